@@ -55,7 +55,7 @@ const CLIENTS = [
   ['your own client', () => ({ client: new DynamoDBClient({ maxAttempts: 2 }) })],
 ] as const
 
-it.each(CLIENTS)('`transact` succeeds after idle TCP connections were silently dropped, using %s', async (_, own) => {
+it.each(CLIENTS)('with %s, `transact` recovers from silently dropped TCP connections', async (_, own) => {
   const { answer, drop, seen } = await startEndpoint()
   const outbox = createOutbox({ tableName: 'outbox', ...own() })
   await Promise.all([times(4, () => outbox.transact({ events: [EVENT] })), answer(4)])
@@ -67,23 +67,20 @@ it.each(CLIENTS)('`transact` succeeds after idle TCP connections were silently d
 it.each([
   [1, 1],
   [60, 0],
-])(
-  'the SQS publisher still sends after its connections were silently dropped (idle for %i s)',
-  async (seconds, resets) => {
-    const { url, answer, drop, seen } = await startEndpoint()
-    const { publish } = createSqsPublisher({ client: createSqsClient(), queueUrl: `${url}/1/q.fifo` })
-    const send = () => publish([{ body: '{}', groupId: 'g', deduplicationId: 'd' }])
-    await Promise.all([times(20, send), answer(20)])
-    await new Promise(setImmediate)
-    drop()
-    vi.setSystemTime(Date.now() + seconds * 1000)
-    void answer()
-    expect(await send()).toEqual([{ status: 'accepted' }])
-    expect(seen.resets).toBe(resets)
-  },
-)
+])('the SQS publisher recovers from silently dropped connections after %i s of idle time', async (seconds, resets) => {
+  const { url, answer, drop, seen } = await startEndpoint()
+  const { publish } = createSqsPublisher({ client: createSqsClient(), queueUrl: `${url}/1/q.fifo` })
+  const send = () => publish([{ body: '{}', groupId: 'g', deduplicationId: 'd' }])
+  await Promise.all([times(20, send), answer(20)])
+  await new Promise(setImmediate)
+  drop()
+  vi.setSystemTime(Date.now() + seconds * 1000)
+  void answer()
+  expect(await send()).toEqual([{ status: 'accepted' }])
+  expect(seen.resets).toBe(resets)
+})
 
-it.each(CLIENTS)('waiting for a free socket does not count toward the request timeout, using %s', async (_, own) => {
+it.each(CLIENTS)('with %s, waiting for a free socket does not count toward the request timeout', async (_, own) => {
   const { answer, arrived } = await startEndpoint()
   const outbox = createOutbox({ tableName: 'outbox', ...own() })
   const calls = times(250, () => outbox.transact({ events: [EVENT] }))
@@ -98,7 +95,7 @@ it.each(CLIENTS)('waiting for a free socket does not count toward the request ti
   expect(new Set(requests.map(({ response }) => response.req.socket)).size).toBe(50)
 })
 
-it.each(CLIENTS)('a hung request is retried even while other requests succeed, using %s', async (_, own) => {
+it.each(CLIENTS)('with %s, a hung request is retried even while other requests succeed', async (_, own) => {
   const { answer, take } = await startEndpoint()
   const outbox = createOutbox({ tableName: 'outbox', ...own() })
   const call = outbox.transact({ events: [EVENT] })

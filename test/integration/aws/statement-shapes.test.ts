@@ -134,7 +134,7 @@ async function handleEvents(): Promise<void> {
   for (const { input } of [...shop.relay.requests, ...shop.consumer.requests]) record(input)
 }
 
-describe("the deployment test's PartiQL compatibility check", () => {
+describe("the check that DynamoDB accepts the library's PartiQL statements", () => {
   it('covers every form of statement that the library sends', async () => {
     const results = await check(createFakeDynamo())
     expect(results.filter(({ problem }) => problem !== undefined)).toEqual([])
@@ -147,7 +147,7 @@ describe("the deployment test's PartiQL compatibility check", () => {
     expect(hasNullParameter).toBe(false)
   })
 
-  it('lists every source file that sends PartiQL', () => {
+  it('accounts for every source file that sends PartiQL', () => {
     const sends = /\b(executeStatements|guardedStatement)\(|new \w*Execute(Statement|Transaction)Command/g
     const places = globSync('{src,functions}/**/*.ts', { exclude: ['src/testing/**'] }).flatMap((file) =>
       Array.from(readFileSync(file, 'utf8').matchAll(sends), () => file),
@@ -173,7 +173,7 @@ describe("the deployment test's PartiQL compatibility check", () => {
       expect(problem).toMatch(/^UPDATE "ledger" SET .*"finished" = \?.*\nValidationError: not today$/)
   })
 
-  it('reports a rejected statement instead of falling back to the syntax for emulators', async () => {
+  it('reports a rejected statement instead of retrying it in emulator-only syntax', async () => {
     const [first] = await problemsWith({
       failPart: (_action, _part, statement) =>
         statement?.Statement?.includes('attribute_not_exists') ? { code: 'ValidationError' } : undefined,

@@ -54,19 +54,15 @@ const conditions = (of: Readonly<Record<string, Resource>>) =>
   Object.entries(of).map(([id, alarm]) => `${id.replace('Alarms', ' ')}: ${conditionOf(alarm)}\n`)
 
 describe('the CloudWatch alarms', () => {
-  it(
-    'have the conditions in alarms.txt, with and without the `causes` option',
-    proves('oldest-pending-age'),
-    async () => {
-      const effects = conditions(byDefault)
-      const causes = conditions(alarms).filter((condition) => !effects.includes(condition))
-      expect(effects.length + causes.length).toBe(Object.keys(alarms).length)
-      const text = `By default:\n\n${effects.join('')}\nOnly with \`causes\`:\n\n${causes.join('')}`
-      await expect(text).toMatchFileSnapshot('alarms.txt')
-    },
-  )
+  it('have the conditions recorded in the snapshot alarms.txt', proves('oldest-pending-age'), async () => {
+    const effects = conditions(byDefault)
+    const causes = conditions(alarms).filter((condition) => !effects.includes(condition))
+    expect(effects.length + causes.length).toBe(Object.keys(alarms).length)
+    const text = `By default:\n\n${effects.join('')}\nOnly with \`causes\`:\n\n${causes.join('')}`
+    await expect(text).toMatchFileSnapshot('alarms.txt')
+  })
 
-  it.each(WATCHED_ALARMS)('cause no dependency cycle or other synthesis error in an app with %s', (_, synthesize) => {
+  it.each(WATCHED_ALARMS)('cause no synthesis error in an app with %s', (_, synthesize) => {
     expect(() => synthesize(TransactionalOutbox)).not.toThrow()
   })
 

@@ -17,41 +17,38 @@ const series = (held: readonly number[], deleted: readonly number[]): Periods =>
   }))
 
 const CASES: readonly (readonly [string, Periods, boolean])[] = [
-  ['one message that is never deleted', series([1, 1, 1, 1, 1], []), true],
-  ['a growing backlog of which only a few messages are deleted', series([9, 18, 27, 36, 45], [2, 2, 2, 2, 2]), true],
-  ['one event that goes through its normal retries', series([0, 1, 1, 1, 1], []), false],
-  ['a busy queue', series([500, 500, 500, 500, 500], [900, 900, 900, 900, 900]), false],
-  ['an idle queue', series([0, 0, 0, 0, 0], []), false],
-  ['a consumer that has recovered', series([5, 5, 5, 5, 5, 5], [0, 0, 0, 0, 0, 5]), false],
+  ['report a message that is never deleted', series([1, 1, 1, 1, 1], []), true],
+  ['report a growing backlog with few deletions', series([9, 18, 27, 36, 45], [2, 2, 2, 2, 2]), true],
+  ['ignore an event that goes through its normal retries', series([0, 1, 1, 1, 1], []), false],
+  ['ignore a busy, healthy queue', series([500, 500, 500, 500, 500], [900, 900, 900, 900, 900]), false],
+  ['ignore an idle queue', series([0, 0, 0, 0, 0], []), false],
+  ['ignore a consumer that has recovered', series([5, 5, 5, 5, 5, 5], [0, 0, 0, 0, 0, 5]), false],
 ]
 
 describe('on a standard SQS queue', () => {
   const alarm = consumerAlarm('MessagesStuck', { fifo: false })
 
-  it.each(CASES)(
-    'the MessagesStuck alarm and the `status` command agree on whether messages are stuck: %s',
-    async (_, periods, isStuck) => {
-      expect(goesOff(alarm, periods)).toBe(isStuck)
-      let now = Math.floor(Date.now() / 1000)
-      const cloudWatch = createServer(async (request, response) => {
-        const { MetricName, Statistics } = (await json(request)) as { MetricName: string; Statistics: [string] }
-        const Datapoints = periods.flatMap((values, n) =>
-          MetricName in values
-            ? [{ Timestamp: now - (periods.length - n) * 300, [Statistics[0]]: values[MetricName] }]
-            : [],
-        )
-        response.end(JSON.stringify({ Datapoints }))
-      }).listen(0, '127.0.0.1')
-      await once(cloudWatch, 'listening')
-      onTestFinished(() => void [cloudWatch.close(), vi.unstubAllEnvs()])
-      vi.stubEnv('AWS_ENDPOINT_URL_CLOUDWATCH', `http://127.0.0.1:${(cloudWatch.address() as AddressInfo).port}`)
-      for (const name of ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY']) vi.stubEnv(name, 'test')
-      const readAge = () => askCloudWatch({ region: 'eu-west-1' }, process.env)('http://127.0.0.1/1/shop')
-      expect(await readAge()).toBe(isStuck ? 1_200_000 : undefined)
-      now -= 3600
-      expect(await readAge(), 'metrics that ended an hour ago').toBeUndefined()
-    },
-  )
+  it.each(CASES)('the MessagesStuck alarm and the `status` command both %s', async (_, periods, isStuck) => {
+    expect(goesOff(alarm, periods)).toBe(isStuck)
+    let now = Math.floor(Date.now() / 1000)
+    const cloudWatch = createServer(async (request, response) => {
+      const { MetricName, Statistics } = (await json(request)) as { MetricName: string; Statistics: [string] }
+      const Datapoints = periods.flatMap((values, n) =>
+        MetricName in values
+          ? [{ Timestamp: now - (periods.length - n) * 300, [Statistics[0]]: values[MetricName] }]
+          : [],
+      )
+      response.end(JSON.stringify({ Datapoints }))
+    }).listen(0, '127.0.0.1')
+    await once(cloudWatch, 'listening')
+    onTestFinished(() => void [cloudWatch.close(), vi.unstubAllEnvs()])
+    vi.stubEnv('AWS_ENDPOINT_URL_CLOUDWATCH', `http://127.0.0.1:${(cloudWatch.address() as AddressInfo).port}`)
+    for (const name of ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY']) vi.stubEnv(name, 'test')
+    const readAge = () => askCloudWatch({ region: 'eu-west-1' }, process.env)('http://127.0.0.1/1/shop')
+    expect(await readAge()).toBe(isStuck ? 1_200_000 : undefined)
+    now -= 3600
+    expect(await readAge(), 'metrics that ended an hour ago').toBeUndefined()
+  })
 
   it("the MessagesStuck alarm's evaluation window grows with the `oldestMessage` threshold, up to one day", () => {
     const periodsFor = (oldestMessage: Duration) =>
@@ -77,12 +74,15 @@ describe('on a standard SQS queue', () => {
 })
 
 describe('a queue nearing the SQS in-flight message limit', () => {
-  it.each([true, false])('raises the QueueFilling alarm at 60,000 messages, half of the limit (FIFO: %s)', (fifo) => {
+  it.each([
+    ['FIFO', true],
+    ['standard', false],
+  ])('raises the QueueFilling alarm at half of the limit for a %s queue', (_, fifo) => {
     const alarm = consumerAlarm('QueueFilling', { fifo })
     expect([59_999, 60_000].map((held) => goesOff(alarm, series([held], [held])))).toEqual([false, true])
   })
 
-  it('makes the `status` and `pause` commands warn at 60,000 messages', async () => {
+  it('makes the `status` and `pause` commands warn at half of the limit', async () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.deliver({})
     const counting = (visible: number, inFlight: number) => {

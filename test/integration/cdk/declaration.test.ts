@@ -144,9 +144,9 @@ describe('addConsumer with the `consumer` prop', () => {
   })
 
   it.each<[string, object]>([
-    ['both named by the `consumer` prop', { consumer: shipping }],
-    ['one named by `consumerName`', { consumerName: 'shipping' }],
-  ])('rejects two consumers with the same name in different stacks (%s)', (_, props) => {
+    ['the `consumer` prop', { consumer: shipping }],
+    ['the `consumerName` prop', { consumerName: 'shipping' }],
+  ])('rejects a name that a consumer in another stack has set with %s', (_, props) => {
     const { app, add } = openStack()
     add('First', props)
     add('Second', { consumer: shipping }, new Stack(app, 'Other'))
@@ -184,29 +184,29 @@ describe('addConsumer with the `consumer` prop', () => {
 describe('CDK synthesis', () => {
   const star = { name: 'star', handlers: [on('parcel.*', 'track', handle)], ignore: ['order.#'] }
   it.each<[string, object, readonly string[]]>([
-    ['a wildcard pattern in `type`', { type: 'parcel.*' }, ['"parcel.*" looks like a pattern']],
-    ['a wildcard pattern in `source`', { source: ['shop', '*'] }, ['"*" looks like a pattern']],
+    ['warns about a wildcard pattern in `type`', { type: 'parcel.*' }, ['"parcel.*" looks like a pattern']],
+    ['warns about a wildcard pattern in `source`', { source: ['shop', '*'] }, ['"*" looks like a pattern']],
     [
-      'an EventBridge content filter in `type`',
+      'warns about an EventBridge content filter in `type`',
       { type: [{ prefix: 'parcel.' }] },
       ['{"prefix":"parcel."} looks like a pattern'],
     ],
     [
-      'an event type in `type` that has no handler',
+      'warns about an event type in `type` that has no handler',
       { consumer: holding, type: ['price.changed', 'x'] },
       ['neither handles nor ignores x'],
     ],
     [
-      'a `consumer` prop that is undefined, as after a wrong import',
+      'warns about a `consumer` prop that is undefined, as after a wrong import',
       { consumer: undefined },
       ['`consumer` is undefined'],
     ],
     [
-      'nothing if `type` and `source` are literal values and `consumer` is omitted',
+      'does not warn about literal values in `type` and `source`',
       { type: 'order.paid', source: 'https://example.org/a?b=c#d' },
       [],
     ],
-  ])('warns about %s', (_, props, expected) => {
+  ])('%s', (_, props, expected) => {
     const { stack, add } = openStack()
     add('Shipping', props)
     expect(warningsOf(stack)).toEqual(expected.map((text) => expect.stringContaining(text)))
@@ -242,27 +242,28 @@ describe('CloudFormation deployment order', () => {
     (resourceNamed(resources, name).DependsOn ?? []).flatMap((id) => /^Outbox(Relay|Sweeper)\w{8}$/.exec(id)?.[1] ?? [])
 
   it.each([
-    [{ consumer: shipping }, ['Relay', 'Sweeper']],
-    [{}, []],
-  ])(
-    'producers are deployed after the relay only if the `consumer` prop is set (props: %o, dependencies: %j)',
-    (props, expected) => {
-      const { stack, outbox, add } = openStack()
-      outbox.addProducer(someFunction(stack, 'Earlier'))
-      add('Emitting', { emitsEvents: true })
-      add('Shipping', props)
-      outbox.grantEnqueue(someFunction(stack, 'Later').addAlias('live'))
-      outbox.addProducer(someFunction(new NestedStack(stack, 'Inner')))
-      outbox.grantEnqueue(someFunction(stack, 'ByRole').grantPrincipal)
-      const code = { runtime: Runtime.NODEJS_24_X, handler: 'index.handler', code: Code.fromInline(' ') }
-      outbox.addProducer(new SingletonFunction(stack, 'Shared', { ...code, lambdaPurpose: 'Single', uuid: 'ton' }))
-      const resources = resourcesIn(stack)
-      const nested = 'InnerNestedStackInnerNestedStackResource'
-      for (const name of ['ByRole', 'Earlier', 'EmittingFunction', 'Later', 'Singleton', nested])
-        expect(waitsFor(resources, name), name).toEqual(expected)
-      expect(waitsFor(resources, 'ShippingFunction')).toEqual([])
-    },
-  )
+    [
+      'with the `consumer` prop, producers are deployed after the relay and the sweeper',
+      { consumer: shipping },
+      ['Relay', 'Sweeper'],
+    ],
+    ['without the `consumer` prop, producers do not wait for the relay or the sweeper', {}, []],
+  ])('%s', (_, props, expected) => {
+    const { stack, outbox, add } = openStack()
+    outbox.addProducer(someFunction(stack, 'Earlier'))
+    add('Emitting', { emitsEvents: true })
+    add('Shipping', props)
+    outbox.grantEnqueue(someFunction(stack, 'Later').addAlias('live'))
+    outbox.addProducer(someFunction(new NestedStack(stack, 'Inner')))
+    outbox.grantEnqueue(someFunction(stack, 'ByRole').grantPrincipal)
+    const code = { runtime: Runtime.NODEJS_24_X, handler: 'index.handler', code: Code.fromInline(' ') }
+    outbox.addProducer(new SingletonFunction(stack, 'Shared', { ...code, lambdaPurpose: 'Single', uuid: 'ton' }))
+    const resources = resourcesIn(stack)
+    const nested = 'InnerNestedStackInnerNestedStackResource'
+    for (const name of ['ByRole', 'Earlier', 'EmittingFunction', 'Later', 'Singleton', nested])
+      expect(waitsFor(resources, name), name).toEqual(expected)
+    expect(waitsFor(resources, 'ShippingFunction')).toEqual([])
+  })
 
   it("a consumer's stack depends on the outbox's stack", () => {
     const { app, stack, add } = openStack()
@@ -311,21 +312,21 @@ describe('CloudFormation deployment order', () => {
     expect(warningsOf(writers)).toEqual([expect.stringContaining('cannot be deployed after the routes')])
   })
 
-  it.each(['a permission to call it', 'a queue in its nested stack'])(
-    'synthesis warns if a resource cycle prevents deploying a producer after the relay: %s',
-    (way) => {
-      const { stack, outbox, add } = openStack()
-      add('Shipping', { consumer: shipping })
-      const scope = way.includes('nested') ? new NestedStack(stack, 'Inner') : stack
-      const writer = someFunction(scope, 'Writer')
-      if (scope === stack) writer.grantInvoke(outbox.sweeper)
-      else outbox.addRoute({ to: new SqsDestination(new Queue(scope, 'Audit')) })
-      outbox.addProducer(writer)
-      // `Template.fromStack` throws if the template has a dependency cycle.
-      Template.fromStack(stack)
-      expect(warningsOf(stack)).toEqual([expect.stringContaining('cannot be deployed after the routes')])
-    },
-  )
+  it.each([
+    ['the producer may invoke the sweeper', 'a permission to call it'],
+    ["a destination queue is in the producer's nested stack", 'a queue in its nested stack'],
+  ])('synthesis warns that a producer cannot be deployed after the relay if %s', (_, way) => {
+    const { stack, outbox, add } = openStack()
+    add('Shipping', { consumer: shipping })
+    const scope = way.includes('nested') ? new NestedStack(stack, 'Inner') : stack
+    const writer = someFunction(scope, 'Writer')
+    if (scope === stack) writer.grantInvoke(outbox.sweeper)
+    else outbox.addRoute({ to: new SqsDestination(new Queue(scope, 'Audit')) })
+    outbox.addProducer(writer)
+    // `Template.fromStack` throws if the template has a dependency cycle.
+    Template.fromStack(stack)
+    expect(warningsOf(stack)).toEqual([expect.stringContaining('cannot be deployed after the routes')])
+  })
 })
 
 it("a consumer's SSM parameter stores a hash instead of an oversized list of event types", () => {

@@ -90,15 +90,15 @@ it('synthesis warns when a handler emits an event type that has no route', () =>
   ])
 })
 
-it.each(['all types', 'a parameter'])(
-  'synthesis does not warn about an emitted event type if a route might match it (route for %s)',
-  (kind) => {
-    const { stack, outbox, add, said } = openStack()
-    add('Shop', { consumer: declare('shop', { emits: ['shipped'] }) })
-    outbox.addRoute({ ...(kind === 'a parameter' && { type: new CfnParameter(stack, 'Type').valueAsString }), to: [] })
-    expect(said()).toEqual([])
-  },
-)
+it.each([
+  ['matches all types', 'all types'],
+  ['takes its type from a CloudFormation parameter', 'a parameter'],
+])('synthesis assumes that an emitted event type is routed if a route %s', (_, kind) => {
+  const { stack, outbox, add, said } = openStack()
+  add('Shop', { consumer: declare('shop', { emits: ['shipped'] }) })
+  outbox.addRoute({ ...(kind === 'a parameter' && { type: new CfnParameter(stack, 'Type').valueAsString }), to: [] })
+  expect(said()).toEqual([])
+})
 
 it('synthesis reports misconfigurations as info, not as warnings, if no handler uses `emits`', () => {
   const { stack, add, said } = openStack()
@@ -114,7 +114,7 @@ it('synthesis reports misconfigurations as info, not as warnings, if no handler 
   ])
 })
 
-it('synthesis does not report an unfiltered consumer if no other consumer receives the same events', () => {
+it('synthesis accepts a consumer of all event types if it is the only receiver of its events', () => {
   const [alone, apart] = [openStack(), openStack()]
   alone.add('Only', {})
   apart.add('Shop', { source: 'shop' })
@@ -122,7 +122,7 @@ it('synthesis does not report an unfiltered consumer if no other consumer receiv
   expect([alone.said(), apart.said()]).toEqual([[], []])
 })
 
-it('synthesis reports consumers that share a rate limit name but not a ledger table', () => {
+it('synthesis reports consumers that use the same rate limit name with different ledger tables', () => {
   const { stack, timed, add, said } = openStack()
   const { ledgerTable } = add('A', { consumer: declare('a', LIMITED) })
   add('B', {

@@ -33,7 +33,7 @@ it("TransactionalOutbox creates the relay's two internal SQS queues by default",
 })
 
 it.each([
-  ['hints: false', () => ({ hints: false })],
+  ['the prop `hints: false`', () => ({ hints: false })],
   ['a reserved concurrency of 2', () => ({ reservedConcurrency: 2 })],
   [
     'an immutable IAM role',
@@ -48,7 +48,7 @@ it.each([
   })
 })
 
-it('the sweeper still gets the internal queue URLs when routes nearly fill its 4 KB environment', () => {
+it("the sweeper gets the URLs of the relay's internal queues even if routes nearly fill Lambda's 4 KB environment", () => {
   const types = Array.from({ length: 35 }, (_, n) => String(n).padEnd(100, 'x'))
   expect(outboxWith(undefined, types).urls).toEqual(['OUTBOX_HAND_OVER_QUEUE_URL', 'OUTBOX_WAKE_UP_QUEUE_URL'])
 })

@@ -57,21 +57,16 @@ function expectToFit(resources: Resources): void {
 }
 
 it.each([
-  [9, false],
-  [11, true],
-  [12, true],
-])(
-  "the relay's environment variables stay within 4 KB with %i consumers (routes moved to a Lambda layer: %s)",
-  (count, hasLayer) => {
-    const { resources, layer } = withConsumers(count, 5, false).synthesize()
-    expectToFit(resources)
-    expect(layer !== undefined).toBe(hasLayer)
-    expect(variablesOf(resources, 'OutboxRelay')['OUTBOX_ROUTES']?.startsWith('[')).toBe(!hasLayer)
-    expect(deployedRoutes(resources, layer)).toEqual(
-      upTo(count).map((n) => ({ type: typesOf(n, 5), to: [`Team${n}`] })),
-    )
-  },
-)
+  ["the routes of 9 consumers fit into the relay's 4 KB environment", 9, false],
+  ["the routes of 11 consumers move to a Lambda layer, to keep the relay's environment within 4 KB", 11, true],
+  ["the routes of 12 consumers move to a Lambda layer, to keep the relay's environment within 4 KB", 12, true],
+])('%s', (_, count, hasLayer) => {
+  const { resources, layer } = withConsumers(count, 5, false).synthesize()
+  expectToFit(resources)
+  expect(layer !== undefined).toBe(hasLayer)
+  expect(variablesOf(resources, 'OutboxRelay')['OUTBOX_ROUTES']?.startsWith('[')).toBe(!hasLayer)
+  expect(deployedRoutes(resources, layer)).toEqual(upTo(count).map((n) => ({ type: typesOf(n, 5), to: [`Team${n}`] })))
+})
 
 it("routes move to a Lambda layer if JSON escaping pushes the relay's environment over 4 KB", () => {
   const { stack, outbox, synthesize } = openStack()

@@ -81,7 +81,7 @@ describe('an outbox that is moved into a parent construct', () => {
   }
   const data: Parts = ({ outbox, consumer }) => [outbox.table, consumer.queue, consumer.ledgerTable]
 
-  it('keeps all logical ids if the parent is named `Outbox` and the outbox `Default`', () => {
+  it('keeps all logical ids if it is renamed to `Default` and the parent takes its old construct id', () => {
     const moved = deploy((stack) => new TransactionalOutbox(new Construct(stack, 'Outbox'), 'Default'))
     const ids = (stack: Stack) => Object.keys(Template.fromStack(stack).toJSON()['Resources'])
     expect(ids(moved.stack)).toEqual(ids(atFirst().stack))
@@ -120,14 +120,14 @@ describe("the outbox's CloudFormation exports", () => {
     }
   }
 
-  it.each([false, true])(
-    'still exist after the last consumer that imports them is removed (outbox in a nested stack: %s)',
-    (nested) => {
-      const { imported } = deploy({ consumer: true, nested })
-      expect(imported).toHaveLength(4)
-      expect(deploy({ nested }).exported).toEqual(imported)
-    },
-  )
+  it.each([
+    ['top-level', false],
+    ['nested', true],
+  ])('outlive the last consumer that imports them from a %s stack', (_, nested) => {
+    const { imported } = deploy({ consumer: true, nested })
+    expect(imported).toHaveLength(4)
+    expect(deploy({ nested }).exported).toEqual(imported)
+  })
 
   function outputsBesideAnotherStack(create: (shop: Stack) => TransactionalOutbox): readonly string[] {
     const shop = new Stack(createApp({ context: { '@aws-cdk/core:defaultCrossStackReferences': 'strong' } }), 'Shop', {
@@ -146,25 +146,25 @@ describe("the outbox's CloudFormation exports", () => {
     expect(outputs).toHaveLength(3)
   })
 
-  it.each([false, true])(
-    'are not created if the outbox has a CloudFormation condition (outbox in a nested stack: %s)',
-    (nested) => {
-      const outputs = outputsBesideAnotherStack((shop) => {
-        const condition = new CfnCondition(shop, 'IsOn', { expression: Fn.conditionEquals(Aws.REGION, 'us-east-1') })
-        const inner = nested ? new NestedStack(shop, 'Events') : undefined
-        const outbox = new TransactionalOutbox(inner ?? shop, 'Outbox')
-        if (inner?.nestedStackResource) inner.nestedStackResource.cfnOptions.condition = condition
-        else
-          Aspects.of(outbox).add({
-            visit: (node) => {
-              if (CfnResource.isCfnResource(node)) node.cfnOptions.condition = condition
-            },
-          })
-        return outbox
-      })
-      expect(outputs).toEqual([])
-    },
-  )
+  it.each([
+    ['the outbox', false],
+    ["the outbox's nested stack", true],
+  ])('are not created if %s has a CloudFormation condition', (_, nested) => {
+    const outputs = outputsBesideAnotherStack((shop) => {
+      const condition = new CfnCondition(shop, 'IsOn', { expression: Fn.conditionEquals(Aws.REGION, 'us-east-1') })
+      const inner = nested ? new NestedStack(shop, 'Events') : undefined
+      const outbox = new TransactionalOutbox(inner ?? shop, 'Outbox')
+      if (inner?.nestedStackResource) inner.nestedStackResource.cfnOptions.condition = condition
+      else
+        Aspects.of(outbox).add({
+          visit: (node) => {
+            if (CfnResource.isCfnResource(node)) node.cfnOptions.condition = condition
+          },
+        })
+      return outbox
+    })
+    expect(outputs).toEqual([])
+  })
 
   it('are not created in a single-stack app, or with weak cross-stack references', () => {
     expect([deploy({ references: 'weak' }).exported, deploy({ stacks: 1 }).exported]).toEqual([[], []])
@@ -215,7 +215,7 @@ describe('deletion protection of the outbox and ledger tables', () => {
       ['RetainExceptOnCreate, protected', 'RetainExceptOnCreate, protected'],
     ],
     ['off if `deletionProtection` is false', { deletionProtection: false }, () => {}, ['Retain', 'Retain']],
-  ])('depends on the removal policy and props: %s', (_, props, change, expected) => {
+  ])('is %s', (_, props, change, expected) => {
     const template = synthesise((stack) => {
       const outbox = new TransactionalOutbox(stack, 'Outbox', props)
       outbox.addConsumer('Orders', { handler: someFunction(stack) })
@@ -229,21 +229,28 @@ describe('deletion protection of the outbox and ledger tables', () => {
   })
 
   it.each([
-    [RETAIN_ON_UPDATE_OR_DELETE, {}, 2],
-    [RETAIN_ON_UPDATE_OR_DELETE, { deletionProtection: true }, 0],
-    [RemovalPolicy.RETAIN, {}, 0],
-    [DESTROY, {}, 0],
-  ])(
-    'causes a warning only when disabled on a retained table (removal policy: %s, props: %j)',
-    (policy, props, count) => {
-      const stack = new Stack(createApp(), 'Shop')
-      new TransactionalOutbox(stack, 'Outbox', props).addConsumer('Orders', { handler: someFunction(stack) })
-      RemovalPolicies.of(stack).apply(policy)
-      expect(warningsOf(stack, 'unprotected-table')).toEqual(
-        Array(count).fill(expect.stringContaining('deletionProtection: true')),
-      )
-    },
-  )
+    [
+      'is recommended in a warning if RemovalPolicies applies RETAIN_ON_UPDATE_OR_DELETE',
+      RETAIN_ON_UPDATE_OR_DELETE,
+      {},
+      2,
+    ],
+    [
+      'causes no warning under RETAIN_ON_UPDATE_OR_DELETE if `deletionProtection` is true',
+      RETAIN_ON_UPDATE_OR_DELETE,
+      { deletionProtection: true },
+      0,
+    ],
+    ['causes no warning if RemovalPolicies applies RETAIN', RemovalPolicy.RETAIN, {}, 0],
+    ['causes no warning if RemovalPolicies applies DESTROY', DESTROY, {}, 0],
+  ])('%s', (_, policy, props, count) => {
+    const stack = new Stack(createApp(), 'Shop')
+    new TransactionalOutbox(stack, 'Outbox', props).addConsumer('Orders', { handler: someFunction(stack) })
+    RemovalPolicies.of(stack).apply(policy)
+    expect(warningsOf(stack, 'unprotected-table')).toEqual(
+      Array(count).fill(expect.stringContaining('deletionProtection: true')),
+    )
+  })
 })
 
 describe('a producer and an OutboxConsumer in a nested stack', () => {

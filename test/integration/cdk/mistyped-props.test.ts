@@ -33,7 +33,7 @@ it.each<[string, (stack: Stack) => Props]>([
   ['source', () => ({ route: { sources: ['shop'] } })],
   ['topic', (stack) => ({ outbox: { alarms: { topics: [new Topic(stack, 'Topic')] } } })],
   ['oldestMessage', () => ({ consumer: { alarms: { oldestMessages: Duration.minutes(5) } } })],
-])('a misspelled prop causes a CDK warning that suggests the correct name: %s', (meant, props) => {
+])('a misspelled `%s` prop causes a CDK warning that suggests the correct name', (meant, props) => {
   expect(suggestions(props)).toEqual([meant])
 })
 

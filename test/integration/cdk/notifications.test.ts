@@ -28,7 +28,7 @@ it('the outbox adds no topic policy to an alarm topic that uses the default SNS 
 })
 
 it.each<[string, TopicProps, (topic: ITopic) => unknown]>([
-  ['enforceSSL', { enforceSSL: true }, () => {}],
+  ['the `enforceSSL` prop', { enforceSSL: true }, () => {}],
   [
     'a `grantPublish` call for another service',
     {},

@@ -77,11 +77,11 @@ describe('grantOperate for 25 consumers', () => {
   }
 
   it.each([
-    ['Team', 5120, 'Groups'],
-    ['OtherTeam', 5120, 'Groups'],
-    ['OnCall', 10_240, 'Roles'],
-    ['Ann', 2048, 'Users'],
-  ])("fits all permissions within IAM's policy size limits, for the grantee %s", (id, inlineLimit, attachedTo) => {
+    ['a new group', 'Team', 5120, 'Groups'],
+    ['an imported group', 'OtherTeam', 5120, 'Groups'],
+    ['an imported role', 'OnCall', 10_240, 'Roles'],
+    ['a user', 'Ann', 2048, 'Users'],
+  ])("stays within IAM's policy size limits for %s", (_, id, inlineLimit, attachedTo) => {
     const { template } = get()
     const { inline, managed } = policiesOf(template, id)
     expect(inline.map(lengthOf).reduce((sum, length) => sum + length)).toBeLessThan(inlineLimit)
@@ -118,7 +118,7 @@ it('grantOperate creates no dependency cycle for a consumer function with an imp
   )
 })
 
-it('grantOperate limits KMS permissions by an alias condition for a key imported by alias', () => {
+it('grantOperate restricts access to a KMS key imported by alias with an IAM condition on that alias', () => {
   const stack = new Stack(createApp(), 'Shop', { env })
   const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: false, dashboard: false })
   const team = new Group(stack, 'Team')

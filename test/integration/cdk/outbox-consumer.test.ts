@@ -27,17 +27,17 @@ beforeAll(() => {
 })
 
 describe('OutboxConsumer', () => {
-  it.each(['StockQueue', 'StockDeadLetterQueue'])(
-    'creates an encrypted high-throughput FIFO queue with 14-day retention: %s',
-    (name) => {
-      const throughput = { DeduplicationScope: 'messageGroup', FifoThroughputLimit: 'perMessageGroupId' }
-      const more = { MessageRetentionPeriod: 1_209_600, SqsManagedSseEnabled: true }
-      expect(queueOf(template, name)).toMatchObject({
-        ...KEPT_ONCE_CREATED,
-        Properties: { FifoQueue: true, ...throughput, ...more },
-      })
-    },
-  )
+  it.each([
+    ['main queue', 'StockQueue'],
+    ['DLQ', 'StockDeadLetterQueue'],
+  ])('creates the %s as an encrypted high-throughput FIFO queue with 14-day retention', (_, name) => {
+    const throughput = { DeduplicationScope: 'messageGroup', FifoThroughputLimit: 'perMessageGroupId' }
+    const more = { MessageRetentionPeriod: 1_209_600, SqsManagedSseEnabled: true }
+    expect(queueOf(template, name)).toMatchObject({
+      ...KEPT_ONCE_CREATED,
+      Properties: { FifoQueue: true, ...throughput, ...more },
+    })
+  })
 
   it('gives the queue a 30-minute visibility timeout and a maxReceiveCount of 1000 by default', () => {
     const { Properties } = queueOf(template)
@@ -92,20 +92,20 @@ describe('OutboxConsumer', () => {
     expect(queueOf(Template.fromStack(stack)).Properties['VisibilityTimeout']).toBe(5400)
   })
 
-  it.each([undefined, 1])(
-    'accepts Lambda Managed Instances only if perExecutionEnvironmentMaxConcurrency is 1 (given: %j)',
-    (most) => {
-      const stack = new Stack(createApp(), 'Stack')
-      const handler = someFunction(stack)
-      new OutboxConsumer(stack, 'Stock', { handler })
-      const instances = { capacityProviderArn: 'arn', ...(most && { perExecutionEnvironmentMaxConcurrency: most }) }
-      const config = { lambdaManagedInstancesCapacityProviderConfig: instances }
-      Object.assign(handler.node.defaultChild as object, { capacityProviderConfig: config })
-      const synthesis = () => Annotations.fromStack(stack)
-      if (most === 1) synthesis().hasInfo('/Stack/Stock', Match.stringLikeRegexp('Managed Instances.*ctx.signal'))
-      else expect(synthesis).toThrow('Set perExecutionEnvironmentMaxConcurrency to 1')
-    },
-  )
+  it.each<[string, number | undefined]>([
+    ['rejects Lambda Managed Instances if perExecutionEnvironmentMaxConcurrency is not set', undefined],
+    ['accepts Lambda Managed Instances if perExecutionEnvironmentMaxConcurrency is 1', 1],
+  ])('%s', (_, most) => {
+    const stack = new Stack(createApp(), 'Stack')
+    const handler = someFunction(stack)
+    new OutboxConsumer(stack, 'Stock', { handler })
+    const instances = { capacityProviderArn: 'arn', ...(most && { perExecutionEnvironmentMaxConcurrency: most }) }
+    const config = { lambdaManagedInstancesCapacityProviderConfig: instances }
+    Object.assign(handler.node.defaultChild as object, { capacityProviderConfig: config })
+    const synthesis = () => Annotations.fromStack(stack)
+    if (most === 1) synthesis().hasInfo('/Stack/Stock', Match.stringLikeRegexp('Managed Instances.*ctx.signal'))
+    else expect(synthesis).toThrow('Set perExecutionEnvironmentMaxConcurrency to 1')
+  })
 
   // The key schema is checked in upgrade-replaces-nothing.test.ts.
   it('creates a ledger table with a time to live, deletion protection and point-in-time recovery', () => {

@@ -53,19 +53,21 @@ function followingAlarms(): readonly string[] {
   )
 }
 
-it.each<[string, readonly string[]]>([
-  ['Writer', []],
-  ['Reader', []],
-  ['HandlerServiceRole', polling('Handler')],
-  ['OutboxSweeperRole', logging('OutboxSweeper')],
+it.each<[string, string, readonly string[]]>([
+  ['a producer', 'Writer', []],
+  ['a `grantRead` user', 'Reader', []],
+  ['a consumer', 'HandlerServiceRole', polling('Handler')],
+  ['the sweeper', 'OutboxSweeperRole', logging('OutboxSweeper')],
   // The relay never queries the index. It has this permission because it shares its table grant with the sweeper.
   [
+    'the relay',
     'OutboxRelayRole',
     ['dynamodb:Query on OutboxTable/index/pending', ...logging('OutboxRelay'), ...polling('OutboxRelay')],
   ],
   // The operator may also read the event source mappings of the relay's queues. No alarm suggests that command, but
   // `doctor --fix` changes those mappings.
   [
+    'an operator',
     'Operator',
     [
       ...followingAlarms(),
@@ -74,7 +76,7 @@ it.each<[string, readonly string[]]>([
       ...['HandOvers', 'WakeUps'].map((id) => `lambda:GetEventSourceMapping on OutboxRelay${id}Mapping`),
     ],
   ],
-])('the IAM grants match the AWS requests that the code sends, apart from listed extras: %s', (role, besides) => {
+])('%s is granted only the IAM actions that its code uses, apart from known exceptions', (_, role, besides) => {
   expect(grantedTo(template, role)).toEqual([...new Set([...(needed.get(role) ?? []), ...besides])].sort())
 })
 

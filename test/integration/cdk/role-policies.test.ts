@@ -76,14 +76,14 @@ function synthesize({ apart = 0, near = 0, keys, role: kind }: Plan) {
 }
 
 it.each(
-  sweep<Plan>([
-    { apart: 25, keys: 'own' },
-    { apart: 13, near: 12, keys: 'shared' },
-    { near: 25, role: 'created' },
-    { apart: 25, role: 'created' },
-    { near: 25, role: 'imported', keys: 'shared' },
+  sweep<[string, Plan]>([
+    ['that each have their own stack and KMS key', { apart: 25, keys: 'own' }],
+    ['in several stacks that share a KMS key', { apart: 13, near: 12, keys: 'shared' }],
+    ['in one stack, using a custom role', { near: 25, role: 'created' }],
+    ['in separate stacks, using a custom role', { apart: 25, role: 'created' }],
+    ['that share a KMS key, using an imported role', { near: 25, role: 'imported', keys: 'shared' }],
   ]),
-)("the scheduled `verify` function's role stays within IAM's policy limits with 25 consumers: %j", (plan) => {
+)("the scheduled `verify` function stays within IAM's policy limits for 25 consumers %s", (_, plan) => {
   const { names, inline, managed, warnings } = synthesize(plan)
   expect(warnings).toEqual([])
   expect(inline.length).toBeLessThanOrEqual(10_240)

@@ -23,7 +23,7 @@ it('docs/operate/runbook.md has one entry for each alarm of the constructs', () 
   expect(titles.toSorted()).toEqual(alarms.toSorted())
 })
 
-it.each(entries)('docs/operate/runbook.md says which commands to run for the alarm %s', (_, entry) => {
+it.each(entries)('the alarm entry "%s" in docs/operate/runbook.md says which commands to run', (_, entry) => {
   expect(entry).toMatch(/```sh\n(.|\n)*(dynamodb-outbox|aws) [a-z]/)
 })
 

@@ -38,19 +38,19 @@ describe('the AwsSolutions checks of cdk-nag', () => {
     expect(entries).toEqual([[[rule, expect.stringMatching(/ListStreams/)]], hints, hints])
   })
 
-  it.each([{ account: '111111111111', region: 'eu-west-1' }, {}])(
-    'report no violations for an outbox with an imported table: %j',
-    (env) => {
-      const other = createApp()
-      const stack = new Stack(other, 'Stack', { env })
-      const tableArn = Arn.format({ service: 'dynamodb', resource: 'table', resourceName: 'outbox' }, stack)
-      const tableStreamArn = `${tableArn}/stream/2026-01-01T00:00:00.000`
-      const table = TableV2.fromTableAttributes(stack, 'Table', { tableArn, tableStreamArn })
-      const queue = Queue.fromQueueArn(stack, 'Queue', Arn.format({ service: 'sqs', resource: 'q.fifo' }, stack))
-      new TransactionalOutbox(stack, 'Outbox', { table, routes: [{ to: new SqsDestination(queue) }] })
-      expect(violationsOf(other)).toEqual([])
-    },
-  )
+  it.each([
+    ['a stack with a fixed account and Region', { account: '111111111111', region: 'eu-west-1' }],
+    ['an environment-agnostic stack', {}],
+  ])('report no violations for an imported outbox table in %s', (_, env) => {
+    const other = createApp()
+    const stack = new Stack(other, 'Stack', { env })
+    const tableArn = Arn.format({ service: 'dynamodb', resource: 'table', resourceName: 'outbox' }, stack)
+    const tableStreamArn = `${tableArn}/stream/2026-01-01T00:00:00.000`
+    const table = TableV2.fromTableAttributes(stack, 'Table', { tableArn, tableStreamArn })
+    const queue = Queue.fromQueueArn(stack, 'Queue', Arn.format({ service: 'sqs', resource: 'q.fifo' }, stack))
+    new TransactionalOutbox(stack, 'Outbox', { table, routes: [{ to: new SqsDestination(queue) }] })
+    expect(violationsOf(other)).toEqual([])
+  })
 
   it('report no violations for an outbox with a VPC and X-Ray tracing', () => {
     const other = createApp()

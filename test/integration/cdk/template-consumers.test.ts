@@ -207,52 +207,95 @@ it('`template` derives routes from both CommonJS and ESM consumer files', async 
   expect(JSON.parse(out).consumers[0]).toEqual({ name: 'relay', code: expect.stringMatching(/relay\.consumer\.zip$/) })
 })
 
-it.each<[string, string | Buffer | undefined, string, ...string[]]>([
-  ['a missing file', undefined, 'There is no file'],
-  ['only a function', 'export const handler = () => {}', 'does not export the options of createConsumer'],
-  ['a file that throws', 'throw new Error("no secret")', 'could not be loaded: no secret. If it has start-up code'],
-  ['a file that exits', 'process.exit(3)', 'it ended with exit code 3'],
+it.each<[string, string, string | Buffer | undefined, string, ...string[]]>([
+  ['the consumer file is missing', 'a missing file', undefined, 'There is no file'],
   [
+    'the consumer file exports only a function',
+    'only a function',
+    'export const handler = () => {}',
+    'does not export the options of createConsumer',
+  ],
+  [
+    'the consumer file throws',
+    'a file that throws',
+    'throw new Error("no secret")',
+    'could not be loaded: no secret. If it has start-up code',
+  ],
+  ['the consumer file calls process.exit', 'a file that exits', 'process.exit(3)', 'it ended with exit code 3'],
+  [
+    "the consumer file's zod schema rejects the environment variables",
     'a file whose zod schema rejects the environment',
     "import { z } from 'zod'; z.object({ MAIL_FROM: z.string(), MAIL_TOKEN: z.string() }).parse(process.env)",
     '"MAIL_TOKEN"',
   ],
-  ['a file that prints why it exits', 'console.error("Set MAIL_FROM"); process.exit(1)', 'It printed:\nSet MAIL_FROM'],
   [
+    'the consumer file prints a message and exits',
+    'a file that prints why it exits',
+    'console.error("Set MAIL_FROM"); process.exit(1)',
+    'It printed:\nSet MAIL_FROM',
+  ],
+  [
+    'the consumer file prints control characters and exits',
     'a file that prints control characters',
     String.raw`console.error('\x1b[31mSet \u202eMAIL\b'); process.exit(1)`,
     'It printed:\nSet \\u202eMAIL?',
   ],
-  ['an error with colors and tabs', String.raw`throw '\x1b[31mSet\r\n\tMAIL'`, 'loaded: Set\n  MAIL'],
   [
+    'the consumer file throws text with color codes and tabs',
+    'an error with colors and tabs',
+    String.raw`throw '\x1b[31mSet\r\n\tMAIL'`,
+    'loaded: Set\n  MAIL',
+  ],
+  [
+    'the consumer file throws an error with nested causes',
     'an error with causes',
     'throw new Error("no config", { cause: new AggregateError([{ missing: 1 }]) })',
     'no config\nCaused by: AggregateError\nCaused by: { missing: 1 }',
   ],
-  ['a file in UTF-16', Buffer.from('\uFEFFexport default {}', 'utf16le'), 'is saved as UTF-16'],
-  ['a wrong name', `export default ${options('a/b')}`, 'consumer.name must be 1–64'],
-  ['one name twice', `export const a = ${options('a')}, b = ${options('a')}`, 'a and a would share their resources'],
-  ['similar names', `export const a = ${options('a-b')}, b = ${options('a.b')}`, 'must differ in a letter or digit'],
-  ['an unknown --keep', `export default ${options('a')}`, '--keep must be the name of a consumer', '--keep', 'b'],
   [
+    'the consumer file is in UTF-16',
+    'a file in UTF-16',
+    Buffer.from('\uFEFFexport default {}', 'utf16le'),
+    'is saved as UTF-16',
+  ],
+  ["a consumer's name is invalid", 'a wrong name', `export default ${options('a/b')}`, 'consumer.name must be 1–64'],
+  [
+    'two consumers have the same name',
+    'one name twice',
+    `export const a = ${options('a')}, b = ${options('a')}`,
+    'a and a would share their resources',
+  ],
+  [
+    'two consumer names differ only in punctuation',
+    'similar names',
+    `export const a = ${options('a-b')}, b = ${options('a.b')}`,
+    'must differ in a letter or digit',
+  ],
+  [
+    '--keep names an unknown consumer',
+    'an unknown --keep',
+    `export default ${options('a')}`,
+    '--keep must be the name of a consumer',
+    '--keep',
+    'b',
+  ],
+  [
+    'there are too many consumers for one SSM parameter',
     '27 consumers',
     upTo(27)
       .map((n) => `export const c${n} = ${options(`c${n}`)}`)
       .join('\n'),
     'SSM allows 4096',
   ],
-])(
-  'the `template` command writes no files if the consumer file is unusable: %s',
-  async (title, code, message, ...flags) => {
-    const name = `${title.replace(/\W/g, '')}.mjs`
-    const [file, out] = [code === undefined ? name : await source(name, code), join(folder, 'refused')]
-    const ran = await runCommand(['template', file, '--out', out, ...flags])
-    expect(ran).toEqual({ code: 2, out: '', err: expect.stringContaining(message) })
-    expect(existsSync(out)).toBe(false)
-  },
-)
+])('`template` explains the error and writes no files if %s', async (_, title, code, message, ...flags) => {
+  const name = `${title.replace(/\W/g, '')}.mjs`
+  const [file, out] = [code === undefined ? name : await source(name, code), join(folder, 'refused')]
+  const ran = await runCommand(['template', file, '--out', out, ...flags])
+  expect(ran).toEqual({ code: 2, out: '', err: expect.stringContaining(message) })
+  expect(existsSync(out)).toBe(false)
+})
 
-it('`template --own-functions` replaces the consumer functions with stack outputs for deploying them separately', async () => {
+it('`template --own-functions` omits the consumer functions, and adds the stack outputs needed to deploy them separately', async () => {
   const declare = (name: string) => source(`${name}.mjs`, `export default ${options(name)}`)
   const files = await Promise.all(['shipping', 'mail', 'writer'].map(declare))
   const { target, resources: before } = await write(files)

@@ -44,9 +44,9 @@ describe('TransactionalOutbox', () => {
   })
 
   it.each([
-    ['OutboxRelay', 120, 512],
-    ['OutboxSweeper', 75, 1769],
-  ])('creates a function with the default runtime, log group and environment: %s', (name, Timeout, MemorySize) => {
+    ['relay', 'OutboxRelay', 120, 512],
+    ['sweeper', 'OutboxSweeper', 75, 1769],
+  ])('creates the %s function with the default runtime, log group and environment', (_, name, Timeout, MemorySize) => {
     const { Properties } = resourceOf(template, 'AWS::Lambda::Function', name)
     const code = { Runtime: 'nodejs24.x', Architectures: ['arm64'], Handler: 'index.handler' }
     expect(Properties).toMatchObject({ ...code, MemorySize, Timeout })

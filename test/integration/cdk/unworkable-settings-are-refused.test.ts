@@ -87,8 +87,8 @@ describe('the validation rules of the CDK constructs', () => {
       { tableGiven: true, streamKnown: true, tableSettings: ['tableName'] },
       /Set it where/,
     ],
-    ['relayed rows that are kept for only a minute', { keepRelayedSeconds: 60 }, /1 to 365 days, but is 60 seconds/],
-    ['relayed rows that are kept for two years', { keepRelayedSeconds: 2 * 31_536_000 }, /1 to 365 days/],
+    ['a `keepRelayed` period of less than a day', { keepRelayedSeconds: 60 }, /1 to 365 days, but is 60 seconds/],
+    ['a `keepRelayed` period of more than a year', { keepRelayedSeconds: 2 * 31_536_000 }, /1 to 365 days/],
     ['a batching window of more than 60 seconds', { batchingSeconds: 61 }, /at most 60 seconds, but is 61/],
     ['a reserved concurrency of 0', { reservedConcurrency: 0 }, /at least 1/],
     ['its own Region in `takeOverRegions`', { takeOverRegions: ['eu-central-1'] }, /only other Regions/],
@@ -100,8 +100,8 @@ describe('the validation rules of the CDK constructs', () => {
   it.each<[string, Partial<RoutesFacts>, RegExp]>([
     ['no route', { routes: [] }, /call addRoute or addConsumer/],
     ['an empty list of event types', { routes: [{ type: [], to: [QUEUE] }] }, /Leave the list out/],
-    ['a destination without a name', to({ ...QUEUE, name: '' }), /1 to 64 characters/],
-    ['a destination name of 65 characters', to({ ...QUEUE, name: 'n'.repeat(65) }), /1 to 64 characters/],
+    ['an unnamed destination', to({ ...QUEUE, name: '' }), /1 to 64 characters/],
+    ['a destination name longer than 64 characters', to({ ...QUEUE, name: 'n'.repeat(65) }), /1 to 64 characters/],
     ['the same destination name for two queues', to(QUEUE, { ...QUEUE, queueUrl: 'Other' }), /a different `name`/],
   ])('reject routing settings with %s', (_, facts, message) => {
     expect(brokenRules({ ...ROUTES, ...facts }, ROUTES_RULES)).toEqual([expect.stringMatching(message)])
@@ -122,7 +122,7 @@ describe('the validation rules of the CDK constructs', () => {
     ['a FIFO queue and a standard DLQ', { deadLetterFifo: false }, /must be a FIFO queue/],
     ['a standard queue and a FIFO DLQ', { fifo: false, deadLetterFifo: true }, /must be a standard queue/],
     [
-      'a ledger retention below that of the queue plus the DLQ',
+      "a ledger retention shorter than the queue's and the DLQ's retention combined",
       { ledgerDays: 27 },
       /is 27 days.* for 28 days.*Increase ledgerRetention/,
     ],
@@ -220,7 +220,7 @@ describe('TransactionalOutbox', () => {
   const problemsOf = (stack: Stack, ...routes: readonly OutboxRoute[]) =>
     new TransactionalOutbox(stack, 'Outbox', { routes }).node.validate()
 
-  it('rejects an imported table without a stream ARN, or together with `tableName`', () => {
+  it('reports both a missing stream ARN and a conflicting `tableName` prop for an imported table', () => {
     const stack = newStack()
     const props = { table: TableV2.fromTableName(stack, 'Table', 'outbox'), tableName: 'x' }
     const wrong = /stream of the existing table is not known.*tableName cannot change/s

@@ -190,7 +190,7 @@ describe('the scheduled Lambda function that runs `verify`', () => {
   it.each([
     ['outbox', 'Scan'],
     ['ledger', 'BatchGetItem'],
-  ])("uses at most a quarter of a provisioned table's read capacity: %s table", async (kind, request) => {
+  ])("uses at most a quarter of the %s table's provisioned read capacity", async (kind, request) => {
     const reads: { at: number; limit: unknown }[] = []
     const { world, invoke } = await openFunction(async ({ name, input }, send) => {
       const table = kind === 'outbox' ? world.system.outboxTable : world.ledger.tableName

@@ -156,7 +156,7 @@ it.each<[string, readonly string[], RegExp]>([
   ['a handler name without its consumer prefix', [...REPLAY, '--handler', 'count', '--yes'], /consumer\/handler/],
   ['an invalid --from date', [...REPLAY, '--from', 'yesterday'], /--from must be a date/],
   ['an invalid --per-second rate', [...REPLAY, '--per-second', '0'], /--per-second must be/],
-])('the CLI rejects invalid input with a one-line error message: %s', async (_, argv, message) => {
+])('the CLI prints a one-line error for %s', async (_, argv, message) => {
   const { code, out, err } = await run(...argv)
   expect([code, out]).toEqual([EXIT.refused, ''])
   expect(err).toMatch(message)
@@ -166,12 +166,15 @@ it.each<[string, readonly string[], RegExp]>([
 
 const COMMANDS = (await runCommand(['--help'])).out.match(/(?<=^ {2})(?!help)[a-z][a-z-]+/gm) ?? []
 
-it.each(['', ...COMMANDS])('the help text fits into 80 columns: dynamodb-outbox %s --help', async (name) => {
-  const { code, out } = await runCommand([name, '--help'].filter(Boolean))
-  expect(code).toBe(EXIT.ok)
-  expect(out).toMatch(name === '' ? /Exit codes:/ : /Examples:\n {2}\$ dynamodb-outbox/)
-  expect(Math.max(...out.split('\n').map(({ length }) => length))).toBeLessThanOrEqual(80)
-})
+it.each(['', ...COMMANDS].map((name) => [`${name} --help`.trim(), name] as const))(
+  'the output of `%s` fits into 80 columns',
+  async (_, name) => {
+    const { code, out } = await runCommand([name, '--help'].filter(Boolean))
+    expect(code).toBe(EXIT.ok)
+    expect(out).toMatch(name === '' ? /Exit codes:/ : /Examples:\n {2}\$ dynamodb-outbox/)
+    expect(Math.max(...out.split('\n').map(({ length }) => length))).toBeLessThanOrEqual(80)
+  },
+)
 
 it('--version prints the version', async () => {
   expect(await runCommand(['--version'])).toMatchObject({ code: EXIT.ok, out: '1.2.3\n' })

@@ -50,23 +50,51 @@ describe('the alarm checks of `doctor`', () => {
   })
 
   it.each([
-    ['alarm Dead notifies no one', { alarm: silent, CompositeAlarms: composite('ALARM("DeadRows")') }],
-    ['actions are disabled', { alarm: { ActionsEnabled: false } }],
-    ['no confirmed subscription', { topic: { SubscriptionsConfirmed: '0' } }],
-    ['does not let CloudWatch publish', { topic: { Policy: policy('Deny', '*') } }],
-    ['CloudWatch cannot use', { topic: { KmsMasterKeyId: 'alias/aws/sns' } }],
-    ['does not exist', { topic: awsError('NotFoundException') }],
-    ['could not be checked (AuthorizationErrorException)', { topic: awsError('AuthorizationErrorException') }],
-  ])('report a broken alarm or SNS topic with the message "%s"', async (text, given) => {
+    [
+      'an alarm that notifies no one',
+      'alarm Dead notifies no one',
+      { alarm: silent, CompositeAlarms: composite('ALARM("DeadRows")') },
+    ],
+    ['an alarm whose actions are disabled', 'actions are disabled', { alarm: { ActionsEnabled: false } }],
+    [
+      "that an alarm's SNS topic has no confirmed subscription",
+      'no confirmed subscription',
+      { topic: { SubscriptionsConfirmed: '0' } },
+    ],
+    [
+      "that an alarm's SNS topic does not let CloudWatch publish",
+      'does not let CloudWatch publish',
+      { topic: { Policy: policy('Deny', '*') } },
+    ],
+    [
+      "that CloudWatch cannot use the KMS key of an alarm's SNS topic",
+      'CloudWatch cannot use',
+      { topic: { KmsMasterKeyId: 'alias/aws/sns' } },
+    ],
+    ["that an alarm's SNS topic does not exist", 'does not exist', { topic: awsError('NotFoundException') }],
+    [
+      "that access to an alarm's SNS topic was denied",
+      'could not be checked (AuthorizationErrorException)',
+      { topic: awsError('AuthorizationErrorException') },
+    ],
+  ])('report %s', async (_, text, given) => {
     expect(await findings(given)).toEqual([expect.stringContaining(text)])
   })
 
   it.each([
-    ['has no subscription', true, { SubscriptionsConfirmed: '0' }],
-    ['does not let CloudWatch publish', false, { Policy: policy('Deny', '*') }],
-    ['has a KMS key that CloudWatch cannot use', false, { KmsMasterKeyId: 'alias/aws/sns' }],
-    ['was deleted', false, awsError('NotFoundException')],
-  ])('report an SNS topic that %s (only as advice: %s)', async (_, isAdvice, topic) => {
+    ['only give advice if an SNS topic has no subscription', true, { SubscriptionsConfirmed: '0' }],
+    [
+      'report a problem, not just advice, if an SNS topic does not let CloudWatch publish',
+      false,
+      { Policy: policy('Deny', '*') },
+    ],
+    [
+      "report a problem, not just advice, if CloudWatch cannot use an SNS topic's KMS key",
+      false,
+      { KmsMasterKeyId: 'alias/aws/sns' },
+    ],
+    ['report a problem, not just advice, if an SNS topic was deleted', false, awsError('NotFoundException')],
+  ])('%s', async (_, isAdvice, topic) => {
     expect((await findings({ topic })).map((text) => text.endsWith('(advice)'))).toEqual([isAdvice])
   })
 })

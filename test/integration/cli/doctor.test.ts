@@ -154,28 +154,25 @@ it('`doctor` fails on advisory findings only with --strict', async () => {
 })
 
 it.each([
-  [1, EXIT.ok],
-  [8, EXIT.incomplete],
-])(
-  '`doctor --strict` accepts Lambda Managed Instances only with a concurrency of 1 (concurrency: %i, exit code: %i)',
-  async (concurrency, exit) => {
-    const { lambda } = await deploy(1)
-    const instances = { PerExecutionEnvironmentMaxConcurrency: concurrency }
-    lambda.settings = { CapacityProviderConfig: { LambdaManagedInstancesCapacityProviderConfig: instances } }
-    const Dimensions = [{ Value: queueName(world.queue.deadLetterUrl ?? '') }]
-    const dead = {
-      AlarmName: 'Dead',
-      MetricName: 'ApproximateNumberOfMessagesVisible',
-      Dimensions,
-      AlarmActions: ['page'],
-    }
-    vi.spyOn(CloudWatchClient.prototype, 'send').mockImplementation(async () => ({
-      MetricAlarms: [dead, ...queueAlarms()],
-    }))
-    const { code, out } = await doctor('--strict')
-    expect([code, out]).toEqual([exit, expect.stringContaining('Managed Instances (note)')])
-  },
-)
+  ['passes', 1, EXIT.ok],
+  ['fails', 8, EXIT.incomplete],
+])('`doctor --strict` %s for Lambda Managed Instances with a concurrency of %i', async (_, concurrency, exit) => {
+  const { lambda } = await deploy(1)
+  const instances = { PerExecutionEnvironmentMaxConcurrency: concurrency }
+  lambda.settings = { CapacityProviderConfig: { LambdaManagedInstancesCapacityProviderConfig: instances } }
+  const Dimensions = [{ Value: queueName(world.queue.deadLetterUrl ?? '') }]
+  const dead = {
+    AlarmName: 'Dead',
+    MetricName: 'ApproximateNumberOfMessagesVisible',
+    Dimensions,
+    AlarmActions: ['page'],
+  }
+  vi.spyOn(CloudWatchClient.prototype, 'send').mockImplementation(async () => ({
+    MetricAlarms: [dead, ...queueAlarms()],
+  }))
+  const { code, out } = await doctor('--strict')
+  expect([code, out]).toEqual([exit, expect.stringContaining('Managed Instances (note)')])
+})
 
 it('`doctor` prints each fix as a one-line command that keeps the --region flag', async () => {
   await deploy(1)

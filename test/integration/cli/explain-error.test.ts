@@ -69,7 +69,7 @@ it.each<readonly string[]>([
   ['doctor', '--fix', '--yes'],
   ['console', 'shop', 'order/1'],
   ['install', '--yes'],
-])('an access-denied error names the missing IAM permission but not the user (command: %s)', async (...argv) => {
+])('when access is denied, `%s` names the missing IAM permission but not the user', async (...argv) => {
   refuse('AccessDeniedException', DENIED)
   const text = await said(...argv)
   expect(text).toMatch(/Missing permission: ssm:GetParametersByPath on arn:aws:ssm\S+outbox\. Ask for it/)
@@ -87,7 +87,7 @@ it.each<[string, RegExp, string?]>([
   ['ResourceNotFoundException', /does not exist.*--system/],
   ['ValidationException', /not a complete outbox table.*doctor/, NO_INDEX],
   ['LimitExceededException', /LimitExceededException\./],
-])('prints a one-line explanation for the AWS error %s', async (type, says, message) => {
+])('the CLI prints a one-line explanation for the AWS error %s', async (type, says, message) => {
   refuse(type, message)
   expect(await said('list', '--state', 'dead', '--outbox-table', 'orders')).toMatch(says)
 })
@@ -97,13 +97,13 @@ it.each<[string, Environment, RegExp]>([
   ['an invalid Region', { AWS_REGION: 'not a region' }, /Invalid Region/],
   ['no credentials', { AWS_ACCESS_KEY_ID: undefined, AWS_SECRET_ACCESS_KEY: undefined }, /No AWS credentials/],
   ['an invalid endpoint URL', { AWS_ENDPOINT_URL: 'here' }, /AWS_ENDPOINT_URL/],
-])('prints a helpful error when the environment has %s', async (_, env, says) => {
+])('the CLI prints a helpful error when the environment has %s', async (_, env, says) => {
   refuse('InternalFailure')
   setEnvironment({ ...env, AWS_PROFILE: undefined })
   expect(await said('status')).toMatch(says)
 })
 
-it('prints what to check when the AWS endpoint refuses the connection', async () => {
+it('the CLI prints what to check when the AWS endpoint refuses the connection', async () => {
   vi.stubEnv('AWS_ENDPOINT_URL', `http://127.0.0.1:${await freePort()}`)
   expect(await said('status')).toMatch(/AWS does not answer\. Check the network, the Region and AWS_ENDPOINT_URL/)
 })
@@ -113,11 +113,11 @@ it.each<[string, unknown, RegExp]>([
   ['an untrusted certificate', { code: 'DEPTH_ZERO_SELF_SIGNED_CERT' }, /NODE_EXTRA_CA_CERTS/],
   ['a profile without credentials', awsError('CredentialsProviderError'), /no AWS credentials/i],
   ['a thrown null', null, /^Error\./],
-])('returns a readable error message for %s', (_, error, text) => {
+])('`explainError` returns a readable message for %s', (_, error, text) => {
   expect(explainError(error)).toMatch(text)
 })
 
-it('lists the deployed outboxes if --system is missing or matches none of them', async () => {
+it('the CLI lists the deployed outboxes if --system is missing or matches none of them', async () => {
   const of = (name: string) => ({
     Name: `${SYSTEMS_PATH}${name}`,
     Value: JSON.stringify({ kind: 'outbox', outboxTable: `${name}-table`, relay: 'relay', sweeper: 'sweeper' }),
@@ -160,7 +160,7 @@ it('`status` explains why a queue could not be read', () => {
   expect(words).toMatch(/shop │ \? │ \? │ \? │/)
 })
 
-it('prints the minimum Node.js version when run on an older version', async () => {
+it('the CLI prints the minimum Node.js version when run on an older version', async () => {
   const old = vi.spyOn(process, 'version', 'get').mockReturnValue('v20.19.0')
   expect(await said('status')).toContain('needs Node.js 22 or newer, but this is v20.19.0')
   old.mockRestore()

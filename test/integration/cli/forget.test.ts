@@ -68,7 +68,7 @@ async function openQueuedMails() {
   return { id, finish, type: async (line: string) => (await type(line)).replace(/\s+/g, ' ') }
 }
 
-it('`forget` stops an already queued event from being handled only with --undelivered', async () => {
+it('`forget --undelivered` keeps a queued event from being handled, but plain `forget` does not', async () => {
   const { id, type, finish } = await openQueuedMails()
   const warning = '! 1 event is sent, but not started. shop/send will still run'
   expect(JSON.parse(await type('forget mail a --json')).events).toMatchObject([
@@ -108,20 +108,17 @@ it('`forget` on one event of a fan-out does not suggest erasing the parent event
 })
 
 it.each([
-  ['has finished with only this follow-up event', undefined, undefined],
-  ['started a fan-out in pages', 1, true],
-])(
-  '`forget` reports whether the parent event may have other follow-up events (the parent %s)',
-  async (_, next, shared) => {
-    const fanOut = on('order.placed', 'fan-out', (_, ctx) =>
-      ctx.cursor ? undefined : ctx.commit([], { events: [{ source: 'mail', type: 'mail', key: 'a', data: {} }], next }),
-    )
-    const shop = openWiredShop({ handlers: [fanOut, on('mail', 'send', () => {})] })
-    await shop.order([1])
-    const { related = [] } = await forget(shop.system, { source: 'mail', key: 'a' }, { ...WHY, dryRun: true })
-    expect(related.map((one) => one.shared)).toEqual([shared])
-  },
-)
+  ['does not report other follow-up events if the parent event wrote only the erased one', undefined, undefined],
+  ['reports that other follow-up events may exist if the parent event started a paged fan-out', 1, true],
+])('`forget` %s', async (_, next, shared) => {
+  const fanOut = on('order.placed', 'fan-out', (_, ctx) =>
+    ctx.cursor ? undefined : ctx.commit([], { events: [{ source: 'mail', type: 'mail', key: 'a', data: {} }], next }),
+  )
+  const shop = openWiredShop({ handlers: [fanOut, on('mail', 'send', () => {})] })
+  await shop.order([1])
+  const { related = [] } = await forget(shop.system, { source: 'mail', key: 'a' }, { ...WHY, dryRun: true })
+  expect(related.map((one) => one.shared)).toEqual([shared])
+})
 
 it('`forget` reports an event as queued even if the consumer has never run', async () => {
   const shop = openWiredShop()

@@ -5,16 +5,21 @@ import { freePort } from '../../support/free-port.ts'
 
 describe('`install`', () => {
   it.each<[string, readonly string[], Record<string, string>, RegExp]>([
-    ['AWS', [], {}, /create the tables in AWS\. .*--yes/],
-    ['another machine', ['--endpoint', 'http://10.0.0.7:8000'], {}, /another machine\. .*--yes/],
+    ['requires --yes to create tables in AWS', [], {}, /create the tables in AWS\. .*--yes/],
     [
-      'another machine set in AWS_ENDPOINT_URL',
+      'requires --yes if --endpoint points to another machine',
+      ['--endpoint', 'http://10.0.0.7:8000'],
+      {},
+      /another machine\. .*--yes/,
+    ],
+    [
+      'requires --yes if AWS_ENDPOINT_URL points to another machine',
       [],
       { AWS_ENDPOINT_URL: 'http://127.0.0.1.example.org' },
       /another machine/,
     ],
-    ['an endpoint that is not a URL', ['--endpoint', 'here'], {}, /must be a URL/],
-  ])('refuses an invalid or remote endpoint when run without --yes: %s', async (_, more, env, message) => {
+    ['rejects an endpoint that is not a URL', ['--endpoint', 'here'], {}, /must be a URL/],
+  ])('%s', async (_, more, env, message) => {
     const refused = { code: EXIT.refused, out: '', err: expect.stringMatching(message) }
     expect(await runCommand(['install', ...more], env)).toEqual(refused)
   })

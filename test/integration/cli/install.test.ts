@@ -25,7 +25,7 @@ it.each([
     'provisioned',
     { BillingMode: 'PROVISIONED', ProvisionedThroughput: { ReadCapacityUnits: 5, WriteCapacityUnits: 5 } },
   ],
-] as const)('`install` adds a missing GSI to an existing ledger table (billing mode: %s)', async (_, billing) => {
+] as const)('`install` adds a missing GSI to an existing %s ledger table', async (_, billing) => {
   const TableName = tableName('ledger')
   await client.send(new CreateTableCommand({ ...createTableInput(TableName, withoutIndex), ...billing }))
   const Item = { pk: { S: 'id' }, sk: { S: 'c/h' }, openShard: { S: 'd#0' }, openKey: { S: 'c/h' } }

@@ -170,7 +170,7 @@ describe('environment variables such as OUTBOX_TABLE', () => {
     expect((await type(`dead-letters ${BLUE}`, { OUTBOX_TABLE: 'green-outbox' })).out).toContain('3 dead letters')
   })
 
-  it('are overridden by --system in the commands that the web console suggests', async () => {
+  it("are left out of the web console's suggested commands if --system is given", async () => {
     const { system, region } = await openAccount()
     const flagsShown = async (flags: readonly string[]): Promise<string> => {
       const stop = new AbortController()

@@ -81,7 +81,7 @@ it('`show` does not warn about a missing route after `forget` has erased the eve
 })
 
 it.for(['routes', 'consumer'])(
-  '`show` explains that an event was not sent because its type is ignored (`ignore` list from the %s)',
+  '`show` explains that an event was not sent because its type is on the `ignore` list of the %s',
   async (witness) => {
     const { write, relayPending, storeRoutes, run, type, notSent, system } = await open()
     await write({ type: 'order.seen', key: 'seen' })
@@ -95,7 +95,7 @@ it.for(['routes', 'consumer'])(
   },
 )
 
-it('`show` does not label a sent event as ignored after its type leaves the `ignore` list', async () => {
+it('once a type is removed from the `ignore` list, `show` does not label its sent events as ignored', async () => {
   const { write, relayPending, storeRoutes, deploy, deployRoutes, run, type, notSent } = await open()
   await write({ type: 'order.seen', key: 'replayed' })
   await relayPending()

@@ -91,7 +91,7 @@ const NAMINGS: readonly [string, boolean, (mine: Mine) => Naming][] = [
 ]
 
 it.each(sweep(NAMINGS, 2))(
-  "the CLI's suggested commands affect only the selected outbox (selected with %s)",
+  "the CLI's suggested commands affect only the outbox that was selected with %s",
   async (_, isListed, name) => {
     const { mine, stateOfOther } = await openAccount(isListed)
     const before = await stateOfOther()
@@ -131,7 +131,7 @@ it.each(sweep(NAMINGS, 2))(
   },
 )
 
-it('`replay` warns with the number of already handled events that will run again', async () => {
+it('`replay` warns how many already handled events will run again', async () => {
   const runs: unknown[] = []
   const handlers = [on('order.placed', 'pay', ({ key }) => void runs.push(key)), on('order.paid', 'ship', () => {})]
   const shop = await openCommanded(engine.client, { shop: { handlers } })

@@ -97,15 +97,18 @@ async function startProxy(server: Server = createServer()) {
 }
 
 describe('HTTPS_PROXY', () => {
-  it.each(sweep(['', 'https://', 'http://']))(
-    'sends AWS requests through the proxy (proxy URL scheme: "%s")',
-    async (scheme) => {
-      const aws = await startAws('https')
-      const proxy = await startProxy(scheme === 'https://' ? https.createServer(identity) : undefined)
-      await aws.status([], { HTTPS_PROXY: scheme + proxy.address })
-      expect([[...proxy.tunnels], aws.signers.size]).toEqual([[aws.host], 1])
-    },
-  )
+  it.each(
+    sweep<[string, string]>([
+      ['has no scheme', ''],
+      ['starts with https://', 'https://'],
+      ['starts with http://', 'http://'],
+    ]),
+  )('sends AWS requests through a proxy whose URL %s', async (_, scheme) => {
+    const aws = await startAws('https')
+    const proxy = await startProxy(scheme === 'https://' ? https.createServer(identity) : undefined)
+    await aws.status([], { HTTPS_PROXY: scheme + proxy.address })
+    expect([[...proxy.tunnels], aws.signers.size]).toEqual([[aws.host], 1])
+  })
 
   it.each([
     ['an http: endpoint', 'http', {}],
@@ -147,14 +150,14 @@ describe('HTTPS_PROXY', () => {
   })
 
   it.each([
-    ['*', false],
-    ['example.org', false],
-    ['a.test,.EXAMPLE.org', false],
-    ['*.example.org', false],
-    ['sqs.example.org:443', false],
-    ['sqs.example.org:8443', true],
-    ['ample.org,', true],
-  ])('is bypassed for sqs.example.org only if no_proxy matches (no_proxy: %s, proxy used: %s)', (no_proxy, isUsed) => {
+    ['bypassed', '*', false],
+    ['bypassed', 'example.org', false],
+    ['bypassed', 'a.test,.EXAMPLE.org', false],
+    ['bypassed', '*.example.org', false],
+    ['bypassed', 'sqs.example.org:443', false],
+    ['used', 'sqs.example.org:8443', true],
+    ['used', 'ample.org,', true],
+  ])('is %s for sqs.example.org:443 if no_proxy is "%s"', (_, no_proxy, isUsed) => {
     expect(proxyFor('sqs.example.org', 443, { https_proxy: 'proxy.test:3128', no_proxy }) !== undefined).toBe(isUsed)
   })
 })
@@ -188,7 +191,7 @@ describe('AWS profiles', () => {
   })
 
   it.each(['--profile', 'AWS_PROFILE'])(
-    'the CLI prompts for the MFA code only once (profile selected by %s)',
+    'the CLI prompts only once for the MFA code of a profile selected by %s',
     async (way) => {
       const [aws, proxy] = [await startAws('https'), await startProxy()]
       const sts = await startAws('https')
@@ -205,11 +208,15 @@ describe('AWS profiles', () => {
   )
 
   it.each([
-    [undefined, 'needs an MFA code, and there is no terminal'],
-    [undefined, 'unset AWS_PROFILE'],
-    ['654321', 'AWS has refused the MFA code'],
-    ['', 'An MFA code has six digits'],
-  ])('the CLI explains a missing or invalid MFA code: %j', async (answer, message) => {
+    [
+      'explains that it cannot prompt for an MFA code without a terminal',
+      undefined,
+      'needs an MFA code, and there is no terminal',
+    ],
+    ['suggests a workaround if it cannot prompt for an MFA code', undefined, 'unset AWS_PROFILE'],
+    ['reports that AWS has refused a wrong MFA code', '654321', 'AWS has refused the MFA code'],
+    ['rejects an empty MFA code', '', 'An MFA code has six digits'],
+  ])('the CLI %s', async (_, answer, message) => {
     const aws = await startAws('http')
     const ask = vi.fn(async () => answer ?? '')
     const { code, err } = await aws.status(['--profile', 'admin'], {}, answer === undefined ? undefined : ask)

@@ -20,32 +20,33 @@ function nextArguments(out: string): string[] {
   return execFileSync('bash', ['--norc', '-c', line], { encoding: 'utf8' }).split('\0').slice(0, -1)
 }
 
-it.each(['customer-9', "São Paulo/o'Neil \u202e 顧客", '--all'])(
-  '`show --group` prints a working next-page command for a group named %s',
-  async (group) => {
-    const shop = await openShop()
-    shop.retrying.add('pay order/2')
-    const ids = []
-    for (const n of [1, 2, 3]) ids.push(await shop.write({ source: 'Web Shop', key: `order/${n}`, group, data: 'zoe' }))
-    await shop.run()
-    const first = await shop.show('Web Shop', '--group', group, '--limit', '2')
-    expect(first).toMatchObject({ code: 0, err: '' })
-    expect(first.out).toMatch(
-      new RegExp(`${ids[0]} │ relayed.*order/1.*shop/pay +handled.*${ids[1]}.*shop/pay +retrying: Error: down`, 's'),
-    )
-    expect(first.out).not.toMatch(new RegExp(`${ids[2]}|zoe|\u202e`))
-    const second = await runCommand(nextArguments(first.out))
-    expect(second.out).toMatch(
-      new RegExp(`${ids[2]}.*shop/pay +not started.*1 event of group.*1\\s+is\\s+not\\s+finished\\.\n$`, 's'),
-    )
-    expect((await shop.show('Web Shop', '--group', group, '--limit', '2', '--page', '2')).out).toBe(second.out)
-    expect((await shop.show('Web Shop', '--group', group, '--data')).out.match(/zoe/g)).toHaveLength(3)
-    const { events } = JSON.parse((await shop.show('Web Shop', '--group', group, '--json')).out)
-    expect(events.map(({ id }: { id: string }) => id)).toEqual(ids)
-    const one = await shop.show('Web Shop', '--group', group, '--sequence', String(events[2].sequence))
-    expect(one.out).toMatch(/not finished by +shop\/pay\n.*handler +shop\/pay\n +status +not started\n/s)
-  },
-)
+it.each([
+  ['is plain ASCII', 'customer-9'],
+  ['has spaces, a quote and Unicode control characters', "São Paulo/o'Neil \u202e 顧客"],
+  ['looks like a flag', '--all'],
+])('`show --group` prints a working next-page command for a group whose name %s', async (_, group) => {
+  const shop = await openShop()
+  shop.retrying.add('pay order/2')
+  const ids = []
+  for (const n of [1, 2, 3]) ids.push(await shop.write({ source: 'Web Shop', key: `order/${n}`, group, data: 'zoe' }))
+  await shop.run()
+  const first = await shop.show('Web Shop', '--group', group, '--limit', '2')
+  expect(first).toMatchObject({ code: 0, err: '' })
+  expect(first.out).toMatch(
+    new RegExp(`${ids[0]} │ relayed.*order/1.*shop/pay +handled.*${ids[1]}.*shop/pay +retrying: Error: down`, 's'),
+  )
+  expect(first.out).not.toMatch(new RegExp(`${ids[2]}|zoe|\u202e`))
+  const second = await runCommand(nextArguments(first.out))
+  expect(second.out).toMatch(
+    new RegExp(`${ids[2]}.*shop/pay +not started.*1 event of group.*1\\s+is\\s+not\\s+finished\\.\n$`, 's'),
+  )
+  expect((await shop.show('Web Shop', '--group', group, '--limit', '2', '--page', '2')).out).toBe(second.out)
+  expect((await shop.show('Web Shop', '--group', group, '--data')).out.match(/zoe/g)).toHaveLength(3)
+  const { events } = JSON.parse((await shop.show('Web Shop', '--group', group, '--json')).out)
+  expect(events.map(({ id }: { id: string }) => id)).toEqual(ids)
+  const one = await shop.show('Web Shop', '--group', group, '--sequence', String(events[2].sequence))
+  expect(one.out).toMatch(/not finished by +shop\/pay\n.*handler +shop\/pay\n +status +not started\n/s)
+})
 
 it('`show --group` explains that an empty result may be due to expired outbox rows', async () => {
   const { code, out } = await (await openShop()).show('shop', '--group', 'a\u001b[2Jb')

@@ -61,7 +61,7 @@ describe('repeatable filter flags such as --type and --group', () => {
     expect((await type(`${REPLAY} --type a --type x --scan`)).said).toContain('Nothing matches --type x.')
   })
 
-  it('the CLI recognizes a replay that the library already ran with the same filters', async () => {
+  it('`replay` recognizes a finished replay that was started from code with the same filters', async () => {
     const { system, clock, json } = await openShop()
     await replay({ ...system, clock }, { source: 'shop', type: 'a', group: 'a', handlers: ['shop/one'], by: 'ann' })
     expect(await json(`${REPLAY} --type a --group a --yes`)).toHaveProperty('ended')
@@ -220,7 +220,7 @@ describe('a pasted event id', () => {
     expect(await dead()).toBe(6)
   })
 
-  it("keeps its uppercase letters and spaces if they are part of an external event's id", async () => {
+  it("keeps its uppercase letters and spaces if it is the id of another system's event", async () => {
     const { json, send, run, ids } = await openShop(refused)
     const upper = (ids[0] ?? '').toUpperCase()
     for (const id of [upper, '17', '17 '])

@@ -87,7 +87,7 @@ it('the console does not expose data to other sites or to requests without the t
 it.each([
   [1_500_000, 400, /at most 10\d{5}/],
   [3_000_000, 413, /limit of 2 MB. An event can have at most 1044480 bytes/],
-])('the console rejects an oversized event and states the size limit (%i bytes)', async (bytes, status, limit) => {
+])('the console rejects an oversized event of %i bytes and states the size limit', async (bytes, status, limit) => {
   const answer = await ask('/api/send', { body: { ...EVENT, data: 'x'.repeat(bytes) } })
   expect(answer).toMatchObject({ status, body: { error: expect.stringMatching(limit) } })
 })
@@ -126,15 +126,23 @@ it("the console's API redrives dead letters selected by handler and error messag
 })
 
 it.each([
-  [[], "missing required argument 'file'"],
-  [['gone.ts'], 'There is no file gone.ts'],
-  [['package.json', 'gone.ts'], 'There is no file gone.ts'],
-  [['package.json', '--index', 'shop/byDay=day'], 'for a table of --table'],
-  [['src'], 'There is no file src'],
-  [['package.json', '--table', 'shop'], '--table must be name=partitionKey'],
-  [['package.json', '--table', 'shop=pk', 'npm', 'start'], 'Put -- between the tables and the command of your app'],
-  [['package.json', '--port', '99999'], '--port must be a whole number'],
-])('`dev` rejects the invalid arguments %j', async (argv, message) => {
+  ['a call without a consumer file', [], "missing required argument 'file'"],
+  ['a file that does not exist', ['gone.ts'], 'There is no file gone.ts'],
+  ['a second file that does not exist', ['package.json', 'gone.ts'], 'There is no file gone.ts'],
+  [
+    'an --index for a table that --table does not declare',
+    ['package.json', '--index', 'shop/byDay=day'],
+    'for a table of --table',
+  ],
+  ['a folder in place of a file', ['src'], 'There is no file src'],
+  ['a --table without a partition key', ['package.json', '--table', 'shop'], '--table must be name=partitionKey'],
+  [
+    'an app command that follows --table without `--`',
+    ['package.json', '--table', 'shop=pk', 'npm', 'start'],
+    'Put -- between the tables and the command of your app',
+  ],
+  ['a --port that is out of range', ['package.json', '--port', '99999'], '--port must be a whole number'],
+])('`dev` rejects %s', async (_, argv, message) => {
   expect(await runCommand(['dev', ...argv])).toMatchObject({
     code: EXIT.refused,
     err: expect.stringContaining(message),

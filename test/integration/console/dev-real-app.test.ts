@@ -73,10 +73,10 @@ it('`dev` runs an app that uses worker threads, child processes, its own SQS que
 })
 
 it.each([
-  [['--queue', 'https://example.com/1/jobs'], '--queue must be the name of a queue'],
-  [['--queue', 'pool.fifo'], 'which dev uses for a consumer'],
-  [['--env-file', 'src'], 'There is no file src. Check --env-file.'],
-])('`dev` rejects the invalid flags %j', async (flags, message) => {
+  ['a URL as the value of --queue', ['--queue', 'https://example.com/1/jobs'], '--queue must be the name of a queue'],
+  ['a --queue name that a consumer already uses', ['--queue', 'pool.fifo'], 'which dev uses for a consumer'],
+  ['a folder as the value of --env-file', ['--env-file', 'src'], 'There is no file src. Check --env-file.'],
+])('`dev` rejects %s', async (_, flags, message) => {
   const { code, err } = await runCommand(['dev', 'src/base/pool.ts', ...flags])
   expect([code, err]).toEqual([EXIT.refused, expect.stringContaining(message)])
 })

@@ -61,18 +61,15 @@ it('`dev` reloads a workspace package whose dist folder was deleted and rebuilt'
 })
 
 it.each([
-  ['src/main.ts', true],
-  ['dist/main.js', false],
-])(
-  '`dev` advises running compiled JavaScript if tsconfig sets emitDecoratorMetadata (file: %s, advice shown: %s)',
-  async (path, advises) => {
-    const { write } = openFolder()
-    write('tsconfig.base.json', '{ "compilerOptions": { "emitDecoratorMetadata": true } }')
-    write('mail/tsconfig.json', '{ "extends": "../tsconfig.base.json" }')
-    const { until } = await start(write(`mail/${path}`, 'console.log("started")'))
-    expect((await until((text) => text.includes('started'))).includes('on the compiled .js file')).toBe(advises)
-  },
-)
+  ['advises compiling a TypeScript file first', 'src/main.ts', true],
+  ['gives no advice to compile a JavaScript file', 'dist/main.js', false],
+])('if tsconfig sets emitDecoratorMetadata, `dev` %s', async (_, path, advises) => {
+  const { write } = openFolder()
+  write('tsconfig.base.json', '{ "compilerOptions": { "emitDecoratorMetadata": true } }')
+  write('mail/tsconfig.json', '{ "extends": "../tsconfig.base.json" }')
+  const { until } = await start(write(`mail/${path}`, 'console.log("started")'))
+  expect((await until((text) => text.includes('started'))).includes('on the compiled .js file')).toBe(advises)
+})
 
 it('`dev` attributes log output to the right event when handlers run concurrently', async () => {
   const { folder, write } = openFolder()

@@ -87,11 +87,36 @@ it('`dev` cancels a pending code reload when its file watcher is stopped', async
 })
 
 it.each([
-  ['src/base/pool.ts src/base/chunks.ts', ['src/base/pool.ts', 'src/base/chunks.ts'], []],
-  ['src/base/pool.ts ./src/base/pool.ts', ['./src/base/pool.ts'], []],
-  ['src/base/pool.ts -- src/base/chunks.ts', ['src/base/pool.ts'], ['src/base/chunks.ts']],
-  ['src/base/pool.ts src/base/chunks.ts node app.js', ['src/base/pool.ts', 'src/base/chunks.ts'], ['node', 'app.js']],
-  ['src/base/pool.ts -- npm start -- x.ts', ['src/base/pool.ts'], ['npm', 'start', '--', 'x.ts']],
-])("`dev` splits its arguments into consumer files and the app's command: %s", (line, files, command) => {
+  [
+    'takes several file arguments as consumer files',
+    'src/base/pool.ts src/base/chunks.ts',
+    ['src/base/pool.ts', 'src/base/chunks.ts'],
+    [],
+  ],
+  [
+    'counts two paths to the same consumer file as one file',
+    'src/base/pool.ts ./src/base/pool.ts',
+    ['./src/base/pool.ts'],
+    [],
+  ],
+  [
+    "takes a file after `--` as the app's command",
+    'src/base/pool.ts -- src/base/chunks.ts',
+    ['src/base/pool.ts'],
+    ['src/base/chunks.ts'],
+  ],
+  [
+    "finds the app's command after the consumer files even without `--`",
+    'src/base/pool.ts src/base/chunks.ts node app.js',
+    ['src/base/pool.ts', 'src/base/chunks.ts'],
+    ['node', 'app.js'],
+  ],
+  [
+    "keeps a second `--` as part of the app's command",
+    'src/base/pool.ts -- npm start -- x.ts',
+    ['src/base/pool.ts'],
+    ['npm', 'start', '--', 'x.ts'],
+  ],
+])('`dev` %s', (_, line, files, command) => {
   expect(splitArguments(line.replace(' --', '').split(' '), ['dev', ...line.split(' ')])).toEqual({ files, command })
 })

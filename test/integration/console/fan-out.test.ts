@@ -19,8 +19,8 @@ const PER_MINUTE = { runs: 1, perSeconds: 60 }
 
 test.each([
   ['a plain handler', 0, {}],
-  ['a handler that first committed pages for minutes', 5, { rateLimit: PER_MINUTE }],
-])("the console shows the first failure as a problem's start time: %s", async (_, pages, options) => {
+  ['a fan-out handler, not its first page', 5, { rateLimit: PER_MINUTE }],
+])('the console's start time for a problem is the first failure of %s', async (_, pages, options) => {
   const failedAt: number[] = []
   const job = on(
     'order.placed',
@@ -46,7 +46,7 @@ test.each([
   expect([...seen]).toEqual(expect.arrayContaining(['c/job: 1 retrying', 'c/job: 1 dead']))
 })
 
-test('the console shows a fan-out handler between two pages as running, not retrying', async () => {
+test('the console shows a fan-out handler that is between two pages as running, not retrying', async () => {
   const world = openFanOut()
   const id = await world.shop.write({ key: 'a' })
   const looks: unknown[] = []

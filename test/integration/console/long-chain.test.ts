@@ -62,7 +62,7 @@ it('the console finds the dead letters of a fan-out that is too large to load fu
   expect(details?.summary?.kinds[0]?.failures).toMatchObject([{ text: 'Error: No such mailbox' }])
 })
 
-it('the console warns of possibly hidden failures in a large fan-out if a GSI query is denied', async () => {
+it("if a GSI query is denied, the console warns that it may miss a large fan-out's failures", async () => {
   const dynamo = deny(system.dynamo, (input) => input.includes('"IndexName":"open"'))
   const details = await readEventDetails({ ...system, dynamo }, { id, fold: 'yes' }, undefined)
   expect(counts(details)).toEqual(['299 mail.requested handled', '21 mail.requested not read'])

@@ -135,7 +135,7 @@ it('the service map reads event types from SSM for a handler that has never run'
   expect(declaredTypes(outline(Array.from({ length: 300 }, (_, n) => `order.step${n}`)))).toBeUndefined()
 })
 
-it('the service map infers handlers from ledger rows if the consumer has not registered them', async () => {
+it("the service map infers handlers from handled events if the ledger has no list of the consumer's handlers", async () => {
   const world = await openShop()
   const dynamo = {
     ...world.system.dynamo,

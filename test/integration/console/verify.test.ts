@@ -140,7 +140,7 @@ it('the dev console requires a reason to acknowledge a lost event', async () => 
   expect([/console/, /by hand/, /mallory/].map((text) => text.test(stored))).toEqual([true, true, false])
 })
 
-it('the console puts a lost event from the scheduled `verify` Lambda at the top of its problem list', async () => {
+it("a lost event that the scheduled `verify` function has found comes first in the console's problem list", async () => {
   const world = await openWatched()
   const id = await world.lose({ key: 'lost' })
   world.skip(LATER)

@@ -112,7 +112,7 @@ describe('a consumer that processes an SQS batch', () => {
     expect(runs).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10])
   })
 
-  it('does not run a message or the rest of its group if SQS rejects the receipt handle', async () => {
+  it('leaves a message and the rest of its group unhandled if SQS rejects its receipt handle', async () => {
     const { runs, ...kit } = consumerOf()
     await kit.send(...group('a', 2), { group: 'b', n: 9 })
     const setVisibility: ConsumerQueue['setVisibility'] = async (_, entries) =>
@@ -128,7 +128,7 @@ describe('a consumer that processes an SQS batch', () => {
 
 describe('after the consumer crashes', () => {
   it(
-    'the interrupted event is retried within seconds after its lease expires',
+    'the interrupted event is retried within seconds after its claim in the ledger expires',
     proves('timeout-mid-handler'),
     async () => {
       let hang = true
@@ -175,7 +175,7 @@ describe('after the consumer crashes', () => {
     expect([kit.counts.get('takenOver'), kit.counts.get('crashed')]).toEqual([2, undefined])
   })
 
-  it('the interrupted event does not overtake an earlier message of its group', async () => {
+  it('the interrupted event is retried only after the earlier messages of its group', async () => {
     const { runs, ...kit } = consumerOf(() => (runs.length === 1 ? never : undefined))
     await kit.send({ group: 'a', n: 2 })
     void kit.invoke()

@@ -21,7 +21,7 @@ it.each([
   ['an empty object', {}],
   ['an object with a mocked `getRemainingTimeInMillis`', { getRemainingTimeInMillis: vi.fn() }],
   ['a proxy that mocks every property', new Proxy({}, { get: () => vi.fn() })],
-])('a consumer accepts a mocked SQS client and a mocked Lambda context: %s', async (_, context) => {
+])('a consumer with a mocked SQS client accepts %s as its Lambda context', async (_, context) => {
   const { seen, consumerWith, sqs } = open()
   const send = vi.fn()
   const queue = createSqsQueue({ client: { send } as never, deadLetterQueueUrl: sqs.deadLetterUrl })

@@ -56,13 +56,13 @@ describe("a consumer's cold start", () => {
     expect([connections.size, seen.atHandler]).toEqual([1, [1]])
   })
 
-  it('the event is still handled if registering the handlers in the ledger hangs', async () => {
+  it('the event is handled even if writing the list of handlers to the ledger hangs', async () => {
     const { invoke, seen } = await open(systemClock, (handled) => handled.then(() => 200))
     await invoke('a')
     expect(seen).toMatchObject({ manifests: 1, atHandler: { length: 1 } })
   })
 
-  it('the next invocation retries a failed handler registration without waiting for the response', async () => {
+  it('the next invocation retries a failed write of the list of handlers, in the background', async () => {
     const { invoke, seen } = await open(patient, async (handled) =>
       seen.manifests === 1 ? 400 : handled.then(() => 200),
     )

@@ -51,15 +51,15 @@ describe('`on`', () => {
     expect(() => on([], 'note', () => {})).toThrow(setting(/events/))
   })
 
-  it.each<[string, object | undefined, RegExp]>([
-    ['-', undefined, /handler name/],
-    ['a b', undefined, /handler name/],
-    ['x'.repeat(65), undefined, /handler name/],
-    ['h', { maxAttempts: 101 }, /maxAttempts .* 1 to 100/],
-    ['h', { backoff: { firstSeconds: -1 } }, /backoff.firstSeconds/],
-    ['h', { retries: 3 }, /"retries" is not an option/],
-    ['h', { backoff: { max: 3 } }, /"max" is not an option/],
-  ])('throws for an invalid handler name or option (name: %j, options: %j)', (name, options, message) => {
+  it.each<[string, string, object | undefined, RegExp]>([
+    ['the handler name "-"', '-', undefined, /handler name/],
+    ['a handler name with a space', 'a b', undefined, /handler name/],
+    ['a handler name longer than 64 characters', 'x'.repeat(65), undefined, /handler name/],
+    ['a `maxAttempts` above 100', 'h', { maxAttempts: 101 }, /maxAttempts .* 1 to 100/],
+    ['a negative `backoff.firstSeconds`', 'h', { backoff: { firstSeconds: -1 } }, /backoff.firstSeconds/],
+    ['an unknown option', 'h', { retries: 3 }, /"retries" is not an option/],
+    ['an unknown `backoff` option', 'h', { backoff: { max: 3 } }, /"max" is not an option/],
+  ])('throws for %s', (_, name, options, message) => {
     expect(() => on('t', name, () => {}, options)).toThrow(setting(message))
   })
 })
@@ -98,31 +98,41 @@ describe('createConsumer', () => {
   })
 
   it.each<[string, Around, status: string, reason?: string]>([
-    ['waits for the handler', (_, __, next) => next(), 'done'],
-    ['does not wait for the handler', (_, __, next) => void next(), 'done'],
-    ['calls `next` twice', (_, __, next) => next().then(next), 'done'],
-    ['never calls `next`', () => {}, 'failed', 'Error: around has ended without calling next'],
+    ['runs the handler once if the `around` middleware waits for the handler', (_, __, next) => next(), 'done'],
     [
-      'throws after the handler has finished',
+      'runs the handler to completion even if the `around` middleware does not wait for the handler',
+      (_, __, next) => void next(),
+      'done',
+    ],
+    [
+      'runs the handler only once if the `around` middleware calls `next` twice',
+      (_, __, next) => next().then(next),
+      'done',
+    ],
+    [
+      'records a failed attempt if the `around` middleware never calls `next`',
+      () => {},
+      'failed',
+      'Error: around has ended without calling next',
+    ],
+    [
+      'records a failed attempt if the `around` middleware throws after the handler has finished',
       (_, __, next) => next().then(() => Promise.reject(new Error('x'))),
       'failed',
       'Error: x',
     ],
-  ])(
-    'runs the handler at most once and records the outcome if the `around` middleware %s',
-    async (_, around, status, failure) => {
-      let runs = 0
-      const handler = on('order.placed', 'h', async () => {
-        await new Promise((resolve) => setImmediate(resolve))
-        runs++
-      })
-      const kit = createConsumerKit({ handlers: [handler], consumer: { around } })
-      await kit.send({ n: 1 })
-      await kit.invoke()
-      expect(kit.row({ n: 1 }, 'h')).toMatchObject({ status, ...(failure && { failure }) })
-      expect(runs).toBe(failure?.includes('next') ? 0 : 1)
-    },
-  )
+  ])('%s', async (_, around, status, failure) => {
+    let runs = 0
+    const handler = on('order.placed', 'h', async () => {
+      await new Promise((resolve) => setImmediate(resolve))
+      runs++
+    })
+    const kit = createConsumerKit({ handlers: [handler], consumer: { around } })
+    await kit.send({ n: 1 })
+    await kit.invoke()
+    expect(kit.row({ n: 1 }, 'h')).toMatchObject({ status, ...(failure && { failure }) })
+    expect(runs).toBe(failure?.includes('next') ? 0 : 1)
+  })
 
   it("records a failed attempt even if the `around` middleware catches the handler's error", async () => {
     const broken = on('order.placed', 'h', () => Promise.reject(new Error('broken')))

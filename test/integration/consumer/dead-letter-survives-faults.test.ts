@@ -17,7 +17,7 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
   ['is throttled', () => refused('ThrottlingException')],
   ['loses its response', () => unanswered],
   ['is followed by a crash', (shop) => followedBy(shop.crash)],
-])('despite a fault in any one AWS request (the request %s)', (_, trouble) => {
+])('even if any one AWS request %s', (_, trouble) => {
   const story = (open: () => Promise<WiredShop>, check: (shop: WiredShop, where: string) => Promise<void>) =>
     atEachRequest(
       open,
@@ -79,7 +79,7 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
       },
     ))
 
-  it('a DLQ redrive clears a dead letter if its event type is now ignored', () =>
+  it('a DLQ redrive clears the dead letter of a newly ignored event type', () =>
     story(
       async () => {
         const shop = openWiredShop()
@@ -117,10 +117,10 @@ it("an event's ledger row does not expire during a long `retryLater` delay", asy
 
 describe('the ledger row of a dead letter', () => {
   it.each([
-    ['is retried', fail],
-    ['waits for ten days', () => Promise.reject(retryLater({ seconds: 10 * 86_400 }))],
+    ['fails again and is retried', fail],
+    ['is postponed by `retryLater`', () => Promise.reject(retryLater({ seconds: 10 * 86_400 }))],
     ['crashes the process', undefined],
-  ])('does not expire after a redrive (the event %s)', async (_, handle) => {
+  ])('does not expire if the redriven event %s', async (_, handle) => {
     const shop = openWiredShop()
     const [id] = await shop.order([1])
     shop.deploy({ handler: { maxAttempts: 8 }, ledger: keepingOneDay(shop) })
@@ -155,7 +155,7 @@ describe('follow-up events during a replay', () => {
     expect([shop.done.filter((run) => run === 'pay 1').length, effects(shop)]).toEqual([2, 1])
   })
 
-  it('are written again with `withEvents`, even if the replay fails and is redriven', async () => {
+  it('are written again with the `withEvents` option, even if the replay fails and is redriven', async () => {
     const shop = openWiredShop()
     shop.handle = followUp
     await shop.order([1], 'g')
@@ -168,7 +168,7 @@ describe('follow-up events during a replay', () => {
     expect(effects(shop)).toBe(2)
   })
 
-  it('are written when `withDiscarded` replays a discarded event', async () => {
+  it('are written for a discarded event that the `withDiscarded` option includes', async () => {
     const shop = openWiredShop()
     await shop.order([1], 'g')
     await discard(shop.system, { ...ALL, reason: 'a test' })
@@ -295,7 +295,7 @@ it('a stale ledger read does not undo a newer pause', async () => {
   expect(pauses?.until('c/pay')).toBe(until)
 })
 
-it('an event id collision between two sources extends the TTL of the older ledger row', () => {
+it("when a second source reuses an event id, the TTL of the first event's ledger row is extended", () => {
   const body = (source: string) =>
     JSON.stringify({ specversion: '1.0', id: '9d1c4f0e-6a3b-4c57-8e21-0b7f5a2d9c34', source, type: 'order.placed' })
   return atEachRequest(
@@ -320,7 +320,10 @@ it('an event id collision between two sources extends the TTL of the older ledge
 })
 
 describe('the list of retrying events', () => {
-  it.each([true, false])('omits an event after its handler succeeds (with `ctx.commit`: %s)', async (commits) => {
+  it.each([
+    ['with', true],
+    ['without', false],
+  ])('omits an event after its handler succeeds %s `ctx.commit`', async (_, commits) => {
     const shop = openWiredShop({ handler: { maxAttempts: 2 } })
     await shop.order([1])
     shop.handle = ({ ctx }) => commits && ctx.commit([])

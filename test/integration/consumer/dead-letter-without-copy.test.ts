@@ -20,7 +20,7 @@ async function open(error = 'AccessDenied', options?: Parameters<typeof openWire
 
 describe('when sending a dead letter to the DLQ fails', () => {
   it.each(['AccessDenied', 'KmsAccessDenied', 'QueueDoesNotExist'])(
-    'the consumer raises an alarm and continues with the group (error: %s)',
+    "the error %s raises an alarm, and the group's later events run",
     async (error) => {
       const shop = await open(error)
       await shop.run(6000)
@@ -32,7 +32,7 @@ describe('when sending a dead letter to the DLQ fails', () => {
     },
   )
 
-  it('the dead letter still appears in `status` and can be redriven', async () => {
+  it('the dead letter appears in `status` anyway, and can be redriven', async () => {
     const shop = await open()
     await shop.run(MINUTE)
     expect(JSON.stringify((await readStatus(shop.system)).concerns)).toContain('dead letter')
@@ -66,14 +66,14 @@ describe('when sending a dead letter to the DLQ fails', () => {
     expect([shop.done, await shop.listed()]).toEqual([['pay 2', 'pay 3'], ['1 dead']])
   })
 
-  it("the group's later events run before a short SQS retention period ends", async () => {
+  it("the group's later events run before they expire, even with a short SQS retention period", async () => {
     const shop = await open('InternalError', { retentionSeconds: 120 })
     shop.consumer.always(ALARM, refused())
     await shop.run(HOUR)
     expect(shop.done).toEqual(['pay 2', 'pay 3'])
   })
 
-  it("`onDeadLetter: hold` still blocks the group's later events", async () => {
+  it("the `onDeadLetter: hold` option blocks the group's later events as usual", async () => {
     const shop = await open('AccessDenied', { handler: { onDeadLetter: 'hold' } })
     await shop.run(8 * DAY)
     await shop.order([4], 'g')

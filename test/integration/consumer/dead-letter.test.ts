@@ -98,7 +98,7 @@ describeOnBoth('failure tracking in the ledger', 'ledgerTable', (open) => {
 })
 
 describe('dead letters', () => {
-  it('a frozen earlier attempt cannot commit once the event is dead-lettered', async () => {
+  it('a frozen process that resumes after its event was dead-lettered cannot commit', async () => {
     const { kit, state, pay } = setup(undefined, 1)
     const wake = Promise.withResolvers<void>()
     pay.mockImplementation(async (_, ctx) => {
@@ -143,7 +143,7 @@ describe('dead letters', () => {
     expect([state.effects, await kit.list('dead'), await kit.letters(key)]).toEqual([1, [], []])
   })
 
-  it('no dead letter is stored if `forget` erases the event just before the write', async () => {
+  it('no dead letter is stored if `forget` erases the event just before it is dead-lettered', async () => {
     const { kit, key } = setup()
     kit.wire.around = async (action, send) => {
       if (action === 'TransactWriteItems') await transact(kit.table, tombstone(key.id, kit.clock.now()))
@@ -192,25 +192,26 @@ describe('dead letters', () => {
     expect([ship.mock.calls.length, await kit.list('dead')]).toEqual([1, []])
   })
 
-  it.each(['the index', 'letters and pauses', 'permission for transactions'])(
-    'a DLQ redrive works with an incomplete ledger setup (missing: %s)',
-    async (lacks) => {
-      const fake = createFakeDynamo()
-      const { index: _, ...plain } = LEDGER_TABLE
-      fake.createTable(createTableInput('old', plain))
-      const { kit, pay } = setup({ client: fake.client, tableName: 'old' })
-      const { letters: _letters, pauses: _pauses, ...own } = kit.newLedger()
-      if (lacks === 'letters and pauses') kit.deploy({ ledger: own })
-      const denied = Object.assign(new Error('no'), { name: 'AccessDeniedException' })
-      if (lacks.startsWith('permission'))
-        kit.wire.around = (action, send) => (action === 'TransactWriteItems' ? Promise.reject(denied) : send())
-      await kit.send(EVENT)
-      await kit.drain()
-      pay.mockResolvedValue(undefined)
-      await kit.redriveAll()
-      await kit.drain()
-      expect([pay.mock.calls.length, kit.counts.get('handled'), kit.left()]).toEqual([3, 1, 0])
-      expect(await kit.list('dead').catch(isIndexMissing)).toBe(true)
-    },
-  )
+  it.each([
+    ['the ledger table has no GSI', 'the index'],
+    ['a custom ledger cannot store dead letters or pauses', 'letters and pauses'],
+    ['IAM denies transactions on the ledger table', 'permission for transactions'],
+  ])('a DLQ redrive works even if %s', async (_label, lacks) => {
+    const fake = createFakeDynamo()
+    const { index: _, ...plain } = LEDGER_TABLE
+    fake.createTable(createTableInput('old', plain))
+    const { kit, pay } = setup({ client: fake.client, tableName: 'old' })
+    const { letters: _letters, pauses: _pauses, ...own } = kit.newLedger()
+    if (lacks === 'letters and pauses') kit.deploy({ ledger: own })
+    const denied = Object.assign(new Error('no'), { name: 'AccessDeniedException' })
+    if (lacks.startsWith('permission'))
+      kit.wire.around = (action, send) => (action === 'TransactWriteItems' ? Promise.reject(denied) : send())
+    await kit.send(EVENT)
+    await kit.drain()
+    pay.mockResolvedValue(undefined)
+    await kit.redriveAll()
+    await kit.drain()
+    expect([pay.mock.calls.length, kit.counts.get('handled'), kit.left()]).toEqual([3, 1, 0])
+    expect(await kit.list('dead').catch(isIndexMissing)).toBe(true)
+  })
 })

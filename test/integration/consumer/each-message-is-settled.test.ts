@@ -91,10 +91,14 @@ describe('handler failures', () => {
 })
 
 it.each([
-  [{ name: 'StripeError', message: 'card declined' }, 'StripeError: card declined'],
-  [{ message: 'no name' }, 'Error: no name'],
-  ['text', 'text'],
-])('the ledger stores a readable message if a handler throws a non-Error value: %j', async (thrown, reason) => {
+  [
+    'a plain object with a name and a message',
+    { name: 'StripeError', message: 'card declined' },
+    'StripeError: card declined',
+  ],
+  ['a plain object with only a message', { message: 'no name' }, 'Error: no name'],
+  ['a string', 'text', 'text'],
+])('the ledger stores a readable message if a handler throws %s', async (_, thrown, reason) => {
   const kit = await drained(handler('reserve', () => Promise.reject(thrown), { maxAttempts: 1 }))
   expect(kit.row(EVENT, 'reserve')?.failure).toBe(reason)
 })
@@ -360,7 +364,7 @@ describe('a consumer', () => {
     expect(kit.row(EVENT, 'sure')).toMatchObject({ status: 'done', attempts: 0 })
   })
 
-  it('counts no attempt if locking the event times out during crash recovery', async () => {
+  it('counts no attempt if the request to claim an interrupted event times out', async () => {
     const sure = handler('sure', (_, run) => void kit.store.faults.push(...Array(run === 1 ? 99 : 0).fill('outage')))
     const kit = createConsumerKit({ handlers: [sure] })
     const unheard = kit.consumerWith({

@@ -25,8 +25,8 @@ async function expectBothHandled(shop: OrderedGroup, withinMs: number): Promise<
   expect([shop.effects, secondRow(shop)?.['attempts']?.N]).toEqual([['pay 1', 'pay 2'], '0'])
 }
 
-describe("a group's next event, locked in advance", () => {
-  it('is postponed briefly if renewing the lock fails', async () => {
+describe("a group's next event, claimed in the ledger in advance", () => {
+  it('is postponed briefly if renewing the claim fails', async () => {
     const shop = await openOrderedGroup(2)
     afterFirstCommit(shop, () => shop.skip(251))
     shop.consumer.once(asks('BatchExecuteStatement', 'UPDATE', shop.id(2)), refused())
@@ -81,7 +81,7 @@ describe("a group's next event, locked in advance", () => {
     await expectBothHandled(shop, HOUR)
   })
 
-  it("is locked only once if the previous event's handler calls `ctx.commit` several times", async () => {
+  it("is claimed only once, even if the previous event's handler calls `ctx.commit` several times", async () => {
     const shop = await openOrderedGroup(2)
     shop.handle = async (run) => {
       if (shop.runs.length > 1) return shop.commit(run)
@@ -96,7 +96,7 @@ describe("a group's next event, locked in advance", () => {
     expect(shop.consumer.requests.filter(claimOfSecond(shop))).toHaveLength(1)
   })
 
-  it('waits if the previous event is dead-lettered after a deployment adds `onDeadLetter: hold`', async () => {
+  it('waits behind a dead letter if a deployment has added `onDeadLetter: hold` in the meantime', async () => {
     const shop = await openOrderedGroup(2, RETRIES)
     shop.handle = (run) => shop.commit(run, true)
     await shop.deliver()
@@ -109,7 +109,7 @@ describe("a group's next event, locked in advance", () => {
   })
 })
 
-describe('releasing an unused lock on the next event', () => {
+describe("releasing an unused ledger claim on a group's next event", () => {
   async function openFailingOnce(): Promise<OrderedGroup> {
     const shop = await openOrderedGroup(2, RETRIES)
     shop.handle = (run) => shop.commit(run, shop.runs.length === 1)
@@ -119,7 +119,7 @@ describe('releasing an unused lock on the next event', () => {
   it.for([
     ['fails', refused()],
     ['gets no response', unanswered],
-  ] as const)('is retried after one failure (the request %s)', async ([, trouble]) => {
+  ] as const)('is retried if the first request %s', async ([, trouble]) => {
     const shop = await openFailingOnce()
     shop.consumer.once(WITHDRAWAL, trouble)
     await expectBothHandled(shop, 6000)
@@ -136,14 +136,14 @@ describe('releasing an unused lock on the next event', () => {
   })
 })
 
-it('the consumer does not lock the next event while a fan-out has pages left', async () => {
+it('the consumer does not claim the next event while a fan-out has pages left', async () => {
   const shop = await openOrderedGroup(2, RETRIES)
   shop.handle = ({ ctx }) => (shop.runs.length === 1 ? ctx.commit([], { next: 2 }) : Promise.reject(new Error('down')))
   await shop.deliver()
   expect([shop.runs, secondRow(shop)]).toEqual([['pay 1', 'pay 1'], undefined])
 })
 
-it('a lock taken in advance for a paused handler is not reused for another handler', async () => {
+it('a claim made in advance for a paused handler is not reused for another handler', async () => {
   const shop = await openOrderedGroup(1, { names: ['pay', 'ship', 'mail'] })
   const pauseShip = () => pause(shop.direct, { ...ANN, name: 'c/ship' })
   const readPauses = async (): Promise<void> => {
@@ -159,7 +159,7 @@ it('a lock taken in advance for a paused handler is not reused for another handl
   expect(shop.effects.filter((effect) => effect.endsWith(' 1'))).toEqual(['pay 1', 'mail 1', 'ship 1'])
 })
 
-it('an event locked in advance still runs if another source has used the same event id', async () => {
+it('an event claimed in advance runs even if another source has used the same event id', async () => {
   const shop = await openOrderedGroup(2)
   const [first, second] = [shop.id(1), shop.id(2)]
   shop.queue.purge()
@@ -170,7 +170,7 @@ it('an event locked in advance still runs if another source has used the same ev
   expect(shop.effects).toEqual(['pay undefined', 'pay 1', 'pay 2'])
 })
 
-it('the consumer does not lock an event in advance if the event id is a hash', async () => {
+it('the consumer does not claim an event in advance if the event id is a hash', async () => {
   const shop = await openOrderedGroup(0, { names: ['pay', 'ship'] })
   const event = { id: hashedId('shop', ''), source: 'shop', type: 'order.placed', life: '1', data: 1 }
   shop.send(JSON.stringify({ specversion: '1.0', ...event }))
@@ -180,7 +180,7 @@ it('the consumer does not lock an event in advance if the event id is a hash', a
   expect(shop.consumer.requests.filter(asks('BatchExecuteStatement', 'INSERT', 'UPDATE'))).toEqual([])
 })
 
-it('a crash after locking an event in advance does not delay other groups', async () => {
+it('a crash after claiming an event in advance does not delay other groups', async () => {
   const shop = await openOrderedGroup(2, RETRIES)
   shop.handle = (run) => shop.commit(run, run.event.key === '1')
   shop.consumer.once(WITHDRAWAL, shop.crash)

@@ -26,22 +26,23 @@ async function openBlocked(): Promise<OrderedGroup> {
   return shop
 }
 
-describe('the next event or handler in a group', () => {
+describe('to save ledger requests, the consumer', () => {
   it.for([
-    [3, ['pay']],
-    [1, ['pay', 'ship', 'mail']],
-  ] as const)(
-    'is locked in the same request that marks the previous one done (events: %i, handlers: %j)',
-    async ([count, names]) => {
-      const shop = await openOrderedGroup(count, { names })
-      shop.fix()
-      await shop.run()
-      expect(statements(shop)).toEqual(['INSERT', 'INSERT+UPDATE', 'INSERT+UPDATE', 'UPDATE'])
-      expect(shop.done).toHaveLength(3)
-    },
-  )
+    ["claims a group's next event in the same request that marks the previous event as done", 3, ['pay']],
+    [
+      'claims an event for its next handler in the same request that marks the previous handler as done',
+      1,
+      ['pay', 'ship', 'mail'],
+    ],
+  ] as const)('%s', async ([, count, names]) => {
+    const shop = await openOrderedGroup(count, { names })
+    shop.fix()
+    await shop.run()
+    expect(statements(shop)).toEqual(['INSERT', 'INSERT+UPDATE', 'INSERT+UPDATE', 'UPDATE'])
+    expect(shop.done).toHaveLength(3)
+  })
 
-  it('does not start while the outcome of the previous `ctx.commit` is unknown', async () => {
+  it('claims the next event in advance, but does not start it while the outcome of `ctx.commit` is unknown', async () => {
     const shop = await openOrderedGroup(2)
     shop.consumer.always(COMMIT, refused())
     await shop.deliver()
@@ -50,10 +51,10 @@ describe('the next event or handler in a group', () => {
 })
 
 describe.for([
-  ['discarded', (shop: OrderedGroup) => discardRelated(shop.system, SECOND, WHY)],
-  ['erased', (shop: OrderedGroup) => forget(shop.system, SECOND, { ...ANN, undelivered: true })],
-] as const)('an event locked in advance and then %s', ([, close]) => {
-  it('is skipped when the consumer rechecks a lock older than 250 ms', async () => {
+  ['discarded by an operator', (shop: OrderedGroup) => discardRelated(shop.system, SECOND, WHY)],
+  ['erased by `forget`', (shop: OrderedGroup) => forget(shop.system, SECOND, { ...ANN, undelivered: true })],
+] as const)('an event that is claimed in advance and then %s', ([, close]) => {
+  it('is skipped if the claim is older than 250 ms', async () => {
     const shop = await openOrderedGroup(3)
     shop.consumer.once(
       claimOf(shop, 2),
@@ -63,7 +64,7 @@ describe.for([
     expect(shop.runs).toEqual(['pay 1', 'pay 3'])
   })
 
-  it('is skipped if the response to the lock request was lost', async () => {
+  it('is skipped if the response to the claim was lost', async () => {
     const shop = await openOrderedGroup(3)
     shop.consumer.once(claimOf(shop, 2), (send, request) =>
       unanswered(() => send().then((): unknown => close(shop)), request),
@@ -72,7 +73,7 @@ describe.for([
     expect(shop.runs).toEqual(['pay 1', 'pay 3'])
   })
 
-  it('is skipped if the consumer had already released the lock', async () => {
+  it('is skipped if the consumer had already released the claim', async () => {
     const shop = await openBlocked()
     await shop.deliver()
     await close(shop)
@@ -81,7 +82,7 @@ describe.for([
     expect(shop.done).toEqual(['pay 1'])
   })
 
-  it("is skipped if the consumer releases the lock during the operator's command", async () => {
+  it("is skipped if the consumer releases the claim during the operator's command", async () => {
     const shop = await openBlocked()
     const [isRead, isWithdrawn] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
     let closing: Promise<unknown> | undefined
@@ -117,34 +118,37 @@ it('the consumer skips a queued event in the middle of a group after `forget` er
 })
 
 it.for([
-  ['DynamoDB has applied the write', unanswered],
-  ['DynamoDB has not applied the write', refused()],
-] as const)('the consumer finishes the batch if locking the next event in advance fails: %s', async ([, trouble]) => {
-  const shop = await openOrderedGroup(2)
-  shop.consumer.once(claimOf(shop, 2), trouble)
-  await shop.deliver()
-  expect(shop.effects).toEqual(['pay 1', 'pay 2'])
-})
+  ['loses its response', unanswered],
+  ['fails', refused()],
+] as const)(
+  'the consumer finishes the batch if the request that claims the next event in advance %s',
+  async ([, trouble]) => {
+    const shop = await openOrderedGroup(2)
+    shop.consumer.once(claimOf(shop, 2), trouble)
+    await shop.deliver()
+    expect(shop.effects).toEqual(['pay 1', 'pay 2'])
+  },
+)
 
-describe('an event locked in advance but never started', () => {
-  it.for(['arrived', 'was lost'])(
-    'runs later without waiting for the lock to expire (the lock response %s)',
-    async (response) => {
-      const shop = await openBlocked()
-      if (response === 'was lost') shop.consumer.once(claimOf(shop, 2), unanswered)
-      await shop.deliver()
-      expect(shop.consumer.requests.at(-1)?.action).toBe('ChangeMessageVisibilityBatch')
-      shop.handle = shop.commit
-      await shop.run(6000)
-      expect(shop.effects).toEqual(['pay 1', 'pay 2'])
-      expect(rowOf(shop, 2)).toMatchObject({
-        attempts: { N: '0' },
-        runs: { N: '1' },
-        version: rowOf(shop, 1)?.['version'],
-      })
-      expect(Number(rowOf(shop, 2)?.['expires']?.N) * 1000).toBeGreaterThan(shop.clock.now() + 29 * DAY)
-    },
-  )
+describe('an event claimed in advance but never started', () => {
+  it.for([
+    ['without waiting for the claim to expire', 'arrived'],
+    ['without waiting for the claim to expire, even if the response to the claim was lost', 'was lost'],
+  ] as const)('runs later %s', async ([, response]) => {
+    const shop = await openBlocked()
+    if (response === 'was lost') shop.consumer.once(claimOf(shop, 2), unanswered)
+    await shop.deliver()
+    expect(shop.consumer.requests.at(-1)?.action).toBe('ChangeMessageVisibilityBatch')
+    shop.handle = shop.commit
+    await shop.run(6000)
+    expect(shop.effects).toEqual(['pay 1', 'pay 2'])
+    expect(rowOf(shop, 2)).toMatchObject({
+      attempts: { N: '0' },
+      runs: { N: '1' },
+      version: rowOf(shop, 1)?.['version'],
+    })
+    expect(Number(rowOf(shop, 2)?.['expires']?.N) * 1000).toBeGreaterThan(shop.clock.now() + 29 * DAY)
+  })
 
   it('is not dropped when an operator discards all retrying events', async () => {
     const shop = await openBlocked()
@@ -208,7 +212,7 @@ describe('an event locked in advance but never started', () => {
 })
 
 describe('a duplicate or redelivered SQS message', () => {
-  it('is not locked in advance on redelivery', async () => {
+  it('is not claimed in advance on redelivery', async () => {
     const shop = await openBlocked()
     await shop.run(MINUTE)
     expect(shop.runs.length).toBeGreaterThan(2)
@@ -282,7 +286,7 @@ it.for<[string, (shop: OrderedGroup) => unknown]>([
     },
   ],
   ['for a message that SQS is about to expire', (shop) => shop.skip(13.5 * DAY)],
-])('the consumer does not lock the next event in advance %s', async ([, prepare]) => {
+])('the consumer does not claim the next event in advance %s', async ([, prepare]) => {
   const shop = await openOrderedGroup(2)
   shop.fix()
   await prepare(shop)
@@ -292,11 +296,14 @@ it.for<[string, (shop: OrderedGroup) => unknown]>([
 })
 
 it.for<[string, (ledger: Ledger, own: Pick<Ledger, 'claim' | 'complete'>) => Ledger]>([
-  ['copied', (ledger, own) => ({ ...ledger, ...own })],
-  ['extended', (ledger, own) => Object.assign(Object.create(ledger), own)],
-  ['proxied', (ledger, own) => new Proxy(ledger, { get: (_, name) => Reflect.get(name in own ? own : ledger, name) })],
-  ['patched', (ledger, own) => Object.assign(ledger, own)],
-])('the consumer locks no event in advance if the ledger is customized: %s', async ([, wrap]) => {
+  ['in a copy of the built-in ledger', (ledger, own) => ({ ...ledger, ...own })],
+  ['through inheritance', (ledger, own) => Object.assign(Object.create(ledger), own)],
+  [
+    'through a Proxy',
+    (ledger, own) => new Proxy(ledger, { get: (_, name) => Reflect.get(name in own ? own : ledger, name) }),
+  ],
+  ['by patching the built-in ledger', (ledger, own) => Object.assign(ledger, own)],
+])('the consumer claims no event in advance if a custom ledger overrides methods %s', async ([, wrap]) => {
   const shop = await openOrderedGroup(2)
   const ledger = createLedger({ client: shop.direct.dynamo, tableName: shop.ledgerTable, clock: shop.clock })
   const { claim, complete } = ledger
