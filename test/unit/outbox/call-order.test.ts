@@ -45,41 +45,41 @@ describe('concurrent transact calls for the same group', () => {
     expect(results.map(({ events }) => (events[0]?.sequence ?? 0) % 1e9)).toEqual(results.map((_, n) => n + 1))
   })
 
-  it.each([{ tableName: 'other' }, { region: 'eu-west-1' }])(
-    'do not wait for each other if they use different outbox tables or Regions: %o',
-    async (other) => {
-      const options = { client: createFakeDynamo().client, ...where, clock: createManualClock() }
-      const silent = Object.assign(Object.create(options.client), { send: () => new Promise(() => {}) })
-      void createOutbox({ ...options, ...other, client: silent }).transact({ events: [event] })
-      expect(await createOutbox(options).transact({ events: [event] })).toMatchObject({ duplicate: false })
-    },
-  )
+  it.each([
+    ['outbox tables', { tableName: 'other' }],
+    ['Regions', { region: 'eu-west-1' }],
+  ])('do not wait for each other if they use different %s', async (_, other) => {
+    const options = { client: createFakeDynamo().client, ...where, clock: createManualClock() }
+    const silent = Object.assign(Object.create(options.client), { send: () => new Promise(() => {}) })
+    void createOutbox({ ...options, ...other, client: silent }).transact({ events: [event] })
+    expect(await createOutbox(options).transact({ events: [event] })).toMatchObject({ duplicate: false })
+  })
 
-  it.each([{}, { deadline: NOON + 60_000 }])(
-    'all commit with few retries after DynamoDB hangs for a few seconds: %o',
-    async (more) => {
-      const clock = { ...createManualClock(NOON), random: () => 0.5 }
-      const dynamo = createFakeDynamo()
-      const outbox = createOutbox({ client: dynamo.client, ...where, clock })
-      let requests = 0
-      const send = async (input: object) => {
-        requests += 1
-        await clock.sleep(Math.max(10, NOON + 3500 - clock.now()))
-        return dynamo.client.send(new TransactWriteItemsCommand(input as never))
-      }
-      const statuses: string[] = []
-      for (let n = 0; n < 100; n++)
-        void outbox
-          .commit({ writes: [], events: [event], onExisting: 'cancel', send, ...more })
-          .then(({ status }) => statuses.push(status))
-      while (statuses.length < 100) {
-        await new Promise(setImmediate)
-        await clock.advance(10)
-      }
-      expect(statuses).toEqual(Array(100).fill('committed'))
-      expect(requests).toBeLessThan(300)
-    },
-  )
+  it.each([
+    ['without a deadline', {}],
+    ['within their deadline', { deadline: NOON + 60_000 }],
+  ])('need few retries to commit %s after DynamoDB briefly hangs', async (_, more) => {
+    const clock = { ...createManualClock(NOON), random: () => 0.5 }
+    const dynamo = createFakeDynamo()
+    const outbox = createOutbox({ client: dynamo.client, ...where, clock })
+    let requests = 0
+    const send = async (input: object) => {
+      requests += 1
+      await clock.sleep(Math.max(10, NOON + 3500 - clock.now()))
+      return dynamo.client.send(new TransactWriteItemsCommand(input as never))
+    }
+    const statuses: string[] = []
+    for (let n = 0; n < 100; n++)
+      void outbox
+        .commit({ writes: [], events: [event], onExisting: 'cancel', send, ...more })
+        .then(({ status }) => statuses.push(status))
+    while (statuses.length < 100) {
+      await new Promise(setImmediate)
+      await clock.advance(10)
+    }
+    expect(statuses).toEqual(Array(100).fill('committed'))
+    expect(requests).toBeLessThan(300)
+  })
 
   it('do not deadlock if they write to two groups in opposite order', async () => {
     expect(await starts([['a', 'b'], 200], [['c'], 200], [['b', 'a'], 200], [['a'], 200])).toEqual([0, 0, 200, 400])
@@ -93,9 +93,9 @@ describe('concurrent transact calls for the same group', () => {
   })
 
   it.each([
-    ['a new one after a conflict', [], [1, 2]],
-    ['the same one if an earlier request may have been applied', [networkError()], [1, 1, 1]],
-  ])('choose a safe sequence number for a retry: %s', async (_, before, expected) => {
+    ['a new sequence number after a conflict', [], [1, 2]],
+    ['the same sequence number if an earlier request may have been applied', [networkError()], [1, 1, 1]],
+  ])('retry with %s', async (_, before, expected) => {
     const options = { client: createFakeDynamo().client, ...where, clock: testClock() }
     const errors = [...before, transactionCanceled('TransactionConflict')]
     const numbers: number[] = []

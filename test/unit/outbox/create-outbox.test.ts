@@ -64,13 +64,25 @@ function open({ answers = [], pages = [], found = () => undefined, ...options }:
 describe('createOutbox', () => {
   const client = { send: () => {}, config: {} }
   it.each([
-    [{ tableName: '' }, 'tableName must be the name of the outbox table.'],
-    [{ region: '' }, "region must be the name of a Region. Leave it out to use the client's Region."],
-    [{ delivery: 'push' }, 'delivery must be "relay" or "worker".'],
-    [{ documentClient: client }, 'client, documentClient must not both be given.'],
-    [{ client: {} }, 'client must be a client of DynamoDB'],
-    [{ table: 'x' }, 'createOutbox: "table" is not an option; allowed are client, documentClient, tableName, region,'],
-  ])('rejects the invalid options %o', (options, message) => {
+    ['an empty `tableName`', { tableName: '' }, 'tableName must be the name of the outbox table.'],
+    [
+      'an empty `region`',
+      { region: '' },
+      "region must be the name of a Region. Leave it out to use the client's Region.",
+    ],
+    ['an unknown `delivery` mode', { delivery: 'push' }, 'delivery must be "relay" or "worker".'],
+    [
+      '`client` and `documentClient` together',
+      { documentClient: client },
+      'client, documentClient must not both be given.',
+    ],
+    ['a `client` that is not a DynamoDB client', { client: {} }, 'client must be a client of DynamoDB'],
+    [
+      'an unknown option',
+      { table: 'x' },
+      'createOutbox: "table" is not an option; allowed are client, documentClient, tableName, region,',
+    ],
+  ])('rejects %s', (_, options, message) => {
     expect(() => createOutbox({ client, tableName: 'outbox', ...options } as never)).toThrow(
       expect.objectContaining({ code: 'INVALID_SETTING', message: expect.stringContaining(message) }),
     )
@@ -79,11 +91,11 @@ describe('createOutbox', () => {
 
 describe('outbox.transact', () => {
   it.each([
-    [{ writes: {} }, 'writes must be an array of actions.'],
-    [{ events: event }, 'events must be an array of events.'],
-    [{ onExisting: 'skip' }, 'onExisting must be "cancel" or "commit".'],
-    [{ event }, 'transact: "event" is not an option; allowed are writes,'],
-  ])('rejects invalid options: %j', async (options, message) => {
+    ['a `writes` option that is not an array', { writes: {} }, 'writes must be an array of actions.'],
+    ['an `events` option that is not an array', { events: event }, 'events must be an array of events.'],
+    ['an unknown `onExisting` value', { onExisting: 'skip' }, 'onExisting must be "cancel" or "commit".'],
+    ['an unknown option', { event }, 'transact: "event" is not an option; allowed are writes,'],
+  ])('rejects %s', async (_, options, message) => {
     await expect(open().outbox.transact({ events: [event], ...options } as never)).rejects.toMatchObject({
       code: 'INVALID_SETTING',
       message: expect.stringContaining(message),
@@ -102,56 +114,64 @@ describe('outbox.transact', () => {
     awsError('TransactionCanceledException', { CancellationReasons })
   const always = (error: Error) => Array<Error>(MAX_TRIES.busy).fill(error)
 
-  it.each<[answer: Error, code: string, message: string, details: object]>([
+  it.each<[what: string, answer: Error, code: string, message: string, details: object]>([
     [
+      'INVALID_TRANSACTION after a ValidationException',
       awsError('ValidationException'),
       'INVALID_TRANSACTION',
       'DynamoDB refused the transaction (ValidationException). Nothing was written. For the reason, see error.cause.',
       { reason: 'ValidationException' },
     ],
     [
+      'INVALID_TRANSACTION without quoting a validation message that may contain item data',
       reasons({ Code: 'ValidationError', Message: 'secret' }, { Code: 'None' }),
       'INVALID_TRANSACTION',
       'DynamoDB refused writes[0] (ValidationError). Nothing was written. For the reason, see error.cause.CancellationReasons[0].Message.',
       { reason: 'ValidationError', index: 0 },
     ],
     [
+      "INVALID_TRANSACTION with DynamoDB's explanation if an item lacks its key",
       reasons({ Code: 'ValidationError', Message: 'x: Missing the key id in the item' }, { Code: 'None' }),
       'INVALID_TRANSACTION',
       'DynamoDB refused writes[0] (ValidationError). Nothing was written. DynamoDB says: "Missing the key id in the item". Use exactly the key attributes of the table, with their types.',
       { reason: 'ValidationError', index: 0 },
     ],
     [
+      'INVALID_TRANSACTION naming the event that DynamoDB rejected',
       transactionCanceled('None', 'ValidationError'),
       'INVALID_TRANSACTION',
       'DynamoDB refused events[0] (ValidationError). Nothing was written. For the reason, see error.cause.CancellationReasons[1].Message.',
       { reason: 'ValidationError', index: 1 },
     ],
     [
+      "CONDITION_FAILED with the existing item if a write's condition fails",
       reasons({ Code: FAILED, Item: { id: { S: 'a' } } }, { Code: 'None' }),
       'CONDITION_FAILED',
       'The condition of writes[0] failed. Nothing was written. Read the item again, and decide again.',
       { index: 0, reason: FAILED, item: { id: { S: 'a' } } },
     ],
     [
+      'TRANSACTION_BUSY if every retry gets a TransactionConflict',
       transactionCanceled('TransactionConflict', 'None'),
       'TRANSACTION_BUSY',
       'Nothing was written. After all retries, DynamoDB still reports TransactionConflict. Call again.',
       { reason: 'TransactionConflict' },
     ],
     [
+      'UNAVAILABLE if IAM denies the transaction',
       awsError('AccessDeniedException'),
       'UNAVAILABLE',
       'Nothing was written. AWS denied access to one of the tables orders, outbox. Add the missing permission: error.cause.message names it.',
       { reason: 'AccessDeniedException' },
     ],
     [
+      'OUTCOME_UNKNOWN if DynamoDB never responds',
       networkError(),
       'OUTCOME_UNKNOWN',
       'DynamoDB did not answer. It is not known whether the transaction was written. If an event of the call has a key, call again: nothing is written twice. Otherwise, read your data first.',
       {},
     ],
-  ])('maps a DynamoDB error to an error code with advice: "%s" to %s', async (cause, code, message, details) => {
+  ])('throws %s', async (_, cause, code, message, details) => {
     const call = open({ answers: always(cause) }).outbox.transact({ writes: [write], events: [event] })
     const error: unknown = await call.catch((thrown: unknown) => thrown)
     expect(error).toMatchObject({ code, message, cause })
@@ -162,33 +182,30 @@ describe('outbox.transact', () => {
   const unanswered = always(networkError())
   const [conflict, unknown] = [{ code: 'EVENT_CONFLICT' }, { code: 'OUTCOME_UNKNOWN' }]
   it.each<[what: string, found: Script['found'], outcome: object, OnExisting?]>([
-    ['succeeds if the event was stored', (row) => row, { duplicate: false }],
+    ['a success if it finds its own event in the outbox table', (row) => row, { duplicate: false }],
     [
-      'reports a duplicate if another call wrote the same event',
+      'a duplicate if another call wrote the same event',
       another,
       { duplicate: true, events: [{ id: 'another', inserted: false }] },
     ],
     [
-      'fails as retryable if it finds a duplicate and onExisting is "commit"',
+      'TRANSACTION_BUSY if it finds a duplicate event and `onExisting` is "commit"',
       another,
       { code: 'TRANSACTION_BUSY' },
       'commit',
     ],
     [
-      'reports a conflict if a different event has the same key',
+      'EVENT_CONFLICT if a different event has the same key',
       (row) => ({ ...another(row), hash: { S: 'another' } }),
       conflict,
     ],
-    ['reports an unknown outcome if that read fails too', () => expect.unreachable(), unknown],
-  ])(
-    'reads its event from the outbox table after a lost response, and %s',
-    async (_, found = () => undefined, outcome, onExisting = 'cancel') => {
-      for (const answers of [unanswered, [awsError('IdempotentParameterMismatchException')]]) {
-        const call = open({ answers, found }).outbox.transact({ events: [event], onExisting })
-        expect(await call.catch((error: unknown) => error)).toMatchObject(outcome)
-      }
-    },
-  )
+    ['OUTCOME_UNKNOWN if it cannot read the outbox table', () => expect.unreachable(), unknown],
+  ])('treats a lost response as %s', async (_, found = () => undefined, outcome, onExisting = 'cancel') => {
+    for (const answers of [unanswered, [awsError('IdempotentParameterMismatchException')]]) {
+      const call = open({ answers, found }).outbox.transact({ events: [event], onExisting })
+      expect(await call.catch((error: unknown) => error)).toMatchObject(outcome)
+    }
+  })
 
   it('retries without the already stored events if onExisting is "commit"', async () => {
     const isStored = (key: string) => (rows: readonly Item[]) =>
@@ -215,9 +232,13 @@ describe('outbox.transact', () => {
   })
 
   it.each([
-    ['OUTCOME_UNKNOWN if an earlier response was lost', [networkError()], 'OUTCOME_UNKNOWN'],
-    ['UNAVAILABLE if no response was lost', [], 'UNAVAILABLE'],
-  ])('throws if it cannot read the outbox table after a failed condition: %s', async (_, before, code) => {
+    [
+      'OUTCOME_UNKNOWN if it loses a response and then cannot look up why a condition failed',
+      [networkError()],
+      'OUTCOME_UNKNOWN',
+    ],
+    ['UNAVAILABLE if it cannot look up why a condition failed', [], 'UNAVAILABLE'],
+  ])('throws %s', async (_, before, code) => {
     const found = (): never => {
       throw awsError('AccessDeniedException')
     }
@@ -356,7 +377,7 @@ describe('automatic sequence numbers in a group', () => {
   })
 
   it.each<[string, highest: number | undefined, now: number, next: number, others: number[]]>([
-    ["start at today's first number if the group is new", undefined, midnight + 300_000, firstToday, []],
+    ["start at a number derived from today's date if the group is new", undefined, midnight + 300_000, firstToday, []],
     [
       "continue from the group's highest number if that was assigned today",
       firstToday + 7,
@@ -364,23 +385,23 @@ describe('automatic sequence numbers in a group', () => {
       firstToday + 8,
       [],
     ],
-    ['jump to a new range after midnight', firstYesterday + 57, midnight + 300_000, firstToday, []],
+    ["jump to the new day's number range after midnight", firstYesterday + 57, midnight + 300_000, firstToday, []],
     ["never decrease, even if an earlier producer's clock was ahead", firstToday + 7, midnight - 1, firstToday + 8, []],
     [
-      "check yesterday's range for a concurrent producer just after midnight",
+      "are checked for a concurrent write in yesterday's number range just after midnight",
       firstYesterday + 57,
       midnight,
       firstToday,
       [firstYesterday + 58],
     ],
     [
-      "check tomorrow's range for a concurrent producer just before midnight",
+      "are checked for a concurrent write in tomorrow's number range just before midnight",
       firstYesterday + 57,
       midnight - 300_000,
       firstYesterday + 58,
       [firstToday],
     ],
-  ])('are based on the current date, and %s', (_, highest, now, next, others) => {
+  ])('%s', (_, highest, now, next, others) => {
     expect(numberingAfter(highest, now)).toEqual({ next, highest: highest ?? 0, others })
   })
 })

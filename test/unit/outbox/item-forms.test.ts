@@ -36,20 +36,16 @@ describe('a transaction action', () => {
 
   const update = { TableName, UpdateExpression: 'SET a = :a' }
   it.each<[string, ClientKind, object]>([
-    ['key with native values', 'client', { Update: { ...update, Key: { pk: 'a' } } }],
-    ['key with AttributeValues', 'documentClient', { Update: { ...update, Key: { pk: { S: 'a' } } } }],
+    ['native values in its key', 'client', { Update: { ...update, Key: { pk: 'a' } } }],
+    ['AttributeValues in its key', 'documentClient', { Update: { ...update, Key: { pk: { S: 'a' } } } }],
     [
-      'native expression value',
+      'native values in ExpressionAttributeValues',
       'client',
       { Update: { ...update, Key: { pk: { S: 'a' } }, ExpressionAttributeValues: { ':a': 1 } } },
     ],
-  ])(
-    'is rejected if its value format does not match the client: %s with `%s`',
-    proves('item-forms'),
-    (_, kind, write) => {
-      expect(refusal(write, kind)).toMatch(/^Not sent: writes\[3\]\.Update must have .*AttributeValues/)
-    },
-  )
+  ])('is rejected if it has %s but the outbox uses `%s`', proves('item-forms'), (_, kind, write) => {
+    expect(refusal(write, kind)).toMatch(/^Not sent: writes\[3\]\.Update must have .*AttributeValues/)
+  })
 
   const ONE = 'writes[3] must have exactly one of Put, Update, Delete, ConditionCheck'
   it.each([

@@ -25,6 +25,6 @@ test.each([
   ['-120.50', 4],
   ['1.5E+125', 2],
   ['1e-130', 2],
-])("the number %s adds %i bytes to a DynamoDB item's size", (N, bytes) => {
+])('in a DynamoDB item, the byte size of the number %s is %i', (N, bytes) => {
   expect(itemSize({ n: { N } })).toBe(1 + bytes)
 })

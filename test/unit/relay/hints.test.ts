@@ -65,7 +65,7 @@ describe('a burst of events in one group', () => {
     expect(world.log.map(({ fields }) => fields)).toEqual([{ hint: 'hand-over', reason: 'AccessDenied' }])
   })
 
-  it('is sent after earlier unsent events if IAM denies the hand-off to another invocation', async () => {
+  it("stays behind the group's older unsent events if IAM denies the hand-off to another relay invocation", async () => {
     const world = withHints(true)
     for (const row of rows(1, 2)) world.store.put(row)
     await world.relay(rows(3, 4))
@@ -148,21 +148,21 @@ describe('a timer', () => {
     expect(times[0]).toBeGreaterThanOrEqual(Number(soon['due']?.N))
   })
 
-  it.each(['fire', 'readRows'] as const)(
-    'is reported as overdue by the sweeper while a table operation keeps failing: %s',
-    async (method) => {
-      const world = withHints()
-      world.store.put(world.timer('a', -3_600_000))
-      world.store.fail(method)
-      expect(await world.sweep()).toMatchObject({ relayed: 0, overdueTimerMs: 3_600_000 })
-      expect(world.counts.get('overdueTimerMs')).toBe(3_600_000)
-      expect(world.counts.get('oldestPendingMs')).toBe(3_600_000)
-      world.store.fix()
-      await world.sweep()
-      world.store.put(world.timer('elsewhere', -3_600_000, { region: 'eu-west-1' }))
-      expect(await world.sweep()).not.toHaveProperty('overdueTimerMs')
-    },
-  )
+  it.each([
+    ['fire it', 'fire'],
+    ['read its outbox row', 'readRows'],
+  ] as const)('is reported as overdue while the sweeper cannot %s', async (_, method) => {
+    const world = withHints()
+    world.store.put(world.timer('a', -3_600_000))
+    world.store.fail(method)
+    expect(await world.sweep()).toMatchObject({ relayed: 0, overdueTimerMs: 3_600_000 })
+    expect(world.counts.get('overdueTimerMs')).toBe(3_600_000)
+    expect(world.counts.get('oldestPendingMs')).toBe(3_600_000)
+    world.store.fix()
+    await world.sweep()
+    world.store.put(world.timer('elsewhere', -3_600_000, { region: 'eu-west-1' }))
+    expect(await world.sweep()).not.toHaveProperty('overdueTimerMs')
+  })
 
   it('becomes a dead letter if its outbox row has no `region` attribute', async () => {
     const world = withHints()
@@ -186,10 +186,10 @@ it('the relay drops malformed messages from its internal SQS queues without logg
 })
 
 it.each([
-  [{ handOverQueueUrl: 'http://127.0.0.1/0/q' }, /FIFO queue/],
-  [{ wakeUpQueueUrl: 'http://127.0.0.1/0/q.fifo' }, /standard queue/],
-  [{ queueUrl: 'http://127.0.0.1/0/q' }, /queueUrl/],
-])("createSqsHints rejects invalid options for the relay's internal queues: %j", (options, message) => {
+  ['a standard queue as `handOverQueueUrl`', { handOverQueueUrl: 'http://127.0.0.1/0/q' }, /FIFO queue/],
+  ['a FIFO queue as `wakeUpQueueUrl`', { wakeUpQueueUrl: 'http://127.0.0.1/0/q.fifo' }, /standard queue/],
+  ['an unknown option', { queueUrl: 'http://127.0.0.1/0/q' }, /queueUrl/],
+])("createSqsHints, which configures the relay's internal queues, rejects %s", (_, options, message) => {
   const client = { send: () => {}, config: { serviceId: 'SQS' } } as never
   expect(() => createSqsHints({ client, ...options })).toThrow(message)
 })

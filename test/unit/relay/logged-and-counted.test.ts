@@ -114,7 +114,7 @@ describe("the relay's metrics and logs", () => {
     })
   })
 
-  it("report a failure to save an event's delivery progress", async () => {
+  it('report a failure to record which destinations accepted an event', async () => {
     const refusing = async (messages: readonly unknown[]) =>
       messages.map((): PublishOutcome => ({ status: 'failed', reason: 'InternalError' }))
     const world = createRelayWorld({
@@ -185,7 +185,7 @@ describe('the sweeper', () => {
     expect(world.store.calls.get('writeHeartbeat')).toBeUndefined()
   })
 
-  it('still emits metrics if writing its heartbeat item fails', async () => {
+  it('emits metrics even if writing its heartbeat item fails', async () => {
     const world = createRelayWorld()
     world.store.fail('writeHeartbeat')
     world.store.put(deadRow(unorderedRow('d')))

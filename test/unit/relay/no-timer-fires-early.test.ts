@@ -20,7 +20,11 @@ function withTimers(delays: readonly number[], hasQueue: boolean) {
   return { ...world, sent, timers, early }
 }
 
-describe.each([[[100, 500, 900]], [[900, 100]], [[-5000, 1, 999]]])('timers that are due in %j ms', (delays) => {
+describe.each([
+  ['timers that are due within the same second', [100, 500, 900]],
+  ['timers that are written in reverse order of their due times', [900, 100]],
+  ['upcoming timers in a batch with an overdue timer', [-5000, 1, 999]],
+])('%s', (_, delays) => {
   it('do not fire early if their delayed SQS message arrives too soon', async () => {
     const world = withTimers(delays, true)
     await world.relay(world.timers)

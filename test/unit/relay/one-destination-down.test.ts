@@ -33,11 +33,11 @@ function oneDown(hints: HintQueues = {}) {
 
 describe('while one destination queue is down,', () => {
   it.each([
-    ['150 events', 150, () => 'both'],
-    ['many events', volume(1500, 300), () => 'both'],
-    ['every 130th event', 260, (n: number) => (n % 130 === 0 ? 'healthy' : 'down')],
-    ['every other event', 150, (n: number) => (n % 2 === 0 ? 'healthy' : 'down')],
-  ])("a healthy queue still receives a group's events in order: %s", async (_, count, typeOf) => {
+    ["all 150 of a group's events", 150, () => 'both'],
+    ["many hundreds of a group's events", volume(1500, 300), () => 'both'],
+    ["its small share of a group's events", 260, (n: number) => (n % 130 === 0 ? 'healthy' : 'down')],
+    ["its half of a group's events", 150, (n: number) => (n % 2 === 0 ? 'healthy' : 'down')],
+  ])('a healthy queue receives %s in order', async (_, count, typeOf) => {
     const world = oneDown()
     for (const n of range(1, count)) await world.relay([world.row(n, typeOf(n))])
     const healthy = range(1, count).filter((n) => typeOf(n) !== 'down')
@@ -54,7 +54,7 @@ describe('while one destination queue is down,', () => {
     expect(world.queue.accepted).toHaveLength(healthy.length)
   })
 
-  it('another queue catches up after a brief failure, without the sweeper', async () => {
+  it('another queue that fails briefly catches up without the sweeper', async () => {
     const world = oneDown()
     await world.relay(range(1, 120).map((n) => world.row(n, 'all')))
     world.third.outage = 'InternalError'
@@ -91,7 +91,7 @@ describe('while one destination queue is down,', () => {
     expect(world.queue.accepted).toEqual([])
   })
 
-  it('the sweeper needs few reads to find 50 deliverable events among 3,000 blocked ones', async () => {
+  it('the sweeper needs few reads to find the deliverable events among thousands of blocked ones', async () => {
     const world = oneDown()
     for (const n of range(1, 3050)) world.store.put(unorderedRow(`k${n}`, { type: n <= 50 ? 'healthy' : 'down' }))
     expect(await world.sweepLater()).toMatchObject({ relayed: 50, paused: ['down'] })
@@ -106,7 +106,7 @@ describe('while one destination queue is down,', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual([601])
   })
 
-  it('the sweeper still delivers an old, redriven event to a healthy queue', async () => {
+  it('the sweeper delivers an old, redriven event to a healthy queue', async () => {
     const world = oneDown()
     for (const n of range(1, 60)) world.store.put(relayedRow(world.row(n)))
     await world.relay(range(61, 120).map((n) => world.row(n)))
@@ -186,7 +186,7 @@ describe('when a queue has missed events in an outage, the relay', () => {
     expect(arrivals(world.down, 'shop/g')).toEqual(range(1, 321))
   })
 
-  it('catches up on one group immediately, even if it has just failed on another', async () => {
+  it("sends one group's missed events right after failing to send another group's", async () => {
     const world = receiving()
     const other = (...numbers: number[]) => world.writeRows(numbers.map((n) => orderedRow('h', n, { type: 'both' })))
     await other(...range(1, 40))

@@ -7,7 +7,7 @@ const LIMITS = { maxEntries: 10, maxBytes: MIB }
 const entry = (groupId: string, bytes = 1) => ({ groupId, bytes })
 
 describe('planRequests', () => {
-  it('packs one event from each of 25 groups into requests of 10, 10 and 5', () => {
+  it('packs events from different groups into requests of up to 10 entries', () => {
     const { requests, rest } = planRequests(
       Array.from({ length: 25 }, (_, n) => entry(`g${n}`)),
       LIMITS,

@@ -26,37 +26,80 @@ describe('relay options', () => {
     expect((await wire({ keepRelayedSeconds: 86_400 })()).keepSeconds).toBe(86_400)
   })
 
-  it.each<[object, string]>([
-    [{ table: 'x' }, 'createRelay: "table" is not an option; allowed are client, tableName, routes,'],
-    [{ client: new SQSClient({ region: 'eu-west-1' }) }, 'client must be a client of DynamoDB'],
-    [{ tableName: '' }, 'tableName must be the name of the outbox table.'],
-    [{ tableName: 7 }, 'tableName must be the name of the outbox table.'],
-    [{ region: '' }, 'region must be the name of a Region.'],
-    [{ region: 7 }, 'region must be the name of a Region.'],
-    [{ takeOverRegions: 'eu-west-1' }, 'takeOverRegions must be an array of names of Regions.'],
-    [{ takeOverRegions: ['eu-west-1', ''] }, 'takeOverRegions must be an array of names of Regions.'],
-    [{ keepRelayedSeconds: 86_399 }, 'keepRelayedSeconds must be a whole number of seconds from 86400'],
-    [{ routes: undefined }, 'routes must be an array with at least one route.'],
-    [{ routes: [] }, 'routes must be an array with at least one route.'],
+  it.each<[string, object, string]>([
     [
+      'an option is unknown',
+      { table: 'x' },
+      'createRelay: "table" is not an option; allowed are client, tableName, routes,',
+    ],
+    [
+      '`client` is not a DynamoDB client',
+      { client: new SQSClient({ region: 'eu-west-1' }) },
+      'client must be a client of DynamoDB',
+    ],
+    ['`tableName` is empty', { tableName: '' }, 'tableName must be the name of the outbox table.'],
+    ['`tableName` is not a string', { tableName: 7 }, 'tableName must be the name of the outbox table.'],
+    ['`region` is empty', { region: '' }, 'region must be the name of a Region.'],
+    ['`region` is not a string', { region: 7 }, 'region must be the name of a Region.'],
+    [
+      '`takeOverRegions` is not an array',
+      { takeOverRegions: 'eu-west-1' },
+      'takeOverRegions must be an array of names of Regions.',
+    ],
+    [
+      '`takeOverRegions` contains an empty string',
+      { takeOverRegions: ['eu-west-1', ''] },
+      'takeOverRegions must be an array of names of Regions.',
+    ],
+    [
+      '`keepRelayedSeconds` is less than a day',
+      { keepRelayedSeconds: 86_399 },
+      'keepRelayedSeconds must be a whole number of seconds from 86400',
+    ],
+    ['`routes` is missing', { routes: undefined }, 'routes must be an array with at least one route.'],
+    ['`routes` is empty', { routes: [] }, 'routes must be an array with at least one route.'],
+    [
+      'two destinations have the same name',
       { routes: [{ to: queue }, { to: { ...queue } }] },
       'routes[1].to.name is also the name of another destination; give each its own name.',
     ],
     [
+      "a destination's `publish` is not a function",
       { routes: [{ to: { ...queue, publish: 1 } }] },
       'routes[0].to must be a destination, for example made by createSqsPublisher',
     ],
     [
+      "a destination's `sizeOf` is not a function",
       { routes: [{ to: { ...queue, sizeOf: 1 } }] },
       'routes[0].to must be a destination, for example made by createSqsPublisher',
     ],
-    [{ routes: [{ to: { ...queue, name: '' } }] }, '1 to 64'],
-    [{ routes: [{ to: [null] }] }, 'routes[0].to must be a destination, for example made by createSqsPublisher'],
-    [{ routes: [{ to: queue, types: 'a' }] }, 'routes[0]: "types" is not an option; allowed are source, type, to'],
-    [{ routes: [{ to: queue, source: '' }] }, 'routes[0].source must be a non-empty string, or an array of them.'],
-    [{ routes: [{ to: queue, type: ['a', ''] }] }, 'routes[0].type must be a non-empty string, or an array of them.'],
-    [{ routes: [{ to: queue, type: [7] }] }, 'routes[0].type must be a non-empty string, or an array of them.'],
-  ])('are rejected if they are invalid: %o', (more, message) => {
+    ["a destination's name is empty", { routes: [{ to: { ...queue, name: '' } }] }, '1 to 64'],
+    [
+      'a destination is null',
+      { routes: [{ to: [null] }] },
+      'routes[0].to must be a destination, for example made by createSqsPublisher',
+    ],
+    [
+      'a route has an unknown property',
+      { routes: [{ to: queue, types: 'a' }] },
+      'routes[0]: "types" is not an option; allowed are source, type, to',
+    ],
+    [
+      "a route's `source` is empty",
+      { routes: [{ to: queue, source: '' }] },
+      'routes[0].source must be a non-empty string, or an array of them.',
+    ],
+    [
+      "a route's `type` list contains an empty string",
+      { routes: [{ to: queue, type: ['a', ''] }] },
+      'routes[0].type must be a non-empty string, or an array of them.',
+    ],
+    [
+      "a route's `type` list contains a number",
+      { routes: [{ to: queue, type: [7] }] },
+      'routes[0].type must be a non-empty string, or an array of them.',
+    ],
+  ])('are rejected if %s', (_, more, message) => {
     expect(() => wire(more)).toThrow(
       expect.objectContaining({ code: 'INVALID_SETTING', message: expect.stringContaining(message) }),
     )

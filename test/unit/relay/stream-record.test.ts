@@ -69,15 +69,15 @@ describe("the relay's parser for DynamoDB stream records", () => {
   })
 
   it.each([
-    ['a MODIFY', record(unorderedRow('k'), { eventName: 'MODIFY' })],
-    ['a REMOVE', record(undefined, { eventName: 'REMOVE', keys: { pk: { S: 'a' }, sk: { S: 'b' } } })],
+    ['a MODIFY record', record(unorderedRow('k'), { eventName: 'MODIFY' })],
+    ['a REMOVE record', record(undefined, { eventName: 'REMOVE', keys: { pk: { S: 'a' }, sk: { S: 'b' } } })],
     ['an event that is already marked as relayed', record(relayedRow(unorderedRow('k')))],
     ['an event that was written in another Region', record(unorderedRow('k', { region: 'eu-west-1' }))],
     ['an event that is meant for polling workers', record(unorderedRow('k', { shard: 'w#shop#1' }))],
     ['an empty record', {} as never],
-    ['null', null as never],
+    ['a null record', null as never],
     ['a record whose `dynamodb` property is null', { eventName: 'INSERT', dynamodb: null } as never],
-  ])('skips an irrelevant or empty record: %s', (_, odd) => {
+  ])('skips %s', (_, odd) => {
     expect(readRecord(odd, at).kind).toBe('skip')
   })
 

@@ -44,7 +44,7 @@ describe('a timer', () => {
       'replaced by a later event with the same key',
       (row) => ({ ...row, id: { S: 'another' }, due: { N: '1800000000000' } }),
     ],
-  ])('sends no event if it changes just before firing: %s', async (_, change) => {
+  ])('sends no event if, just before firing, it is %s', async (_, change) => {
     const world = withHints()
     const timer = world.timer('a', 0)
     await world.relay([timer, world.timer('beside', 0)])
@@ -65,15 +65,15 @@ describe('the sweeper', () => {
     })
 
   it.each<[string, (world: RelayWorld) => () => void]>([
-    ['reading the timer fails', (world) => around(world, 'readRows', () => Promise.reject(DOWN))],
-    ['the request that fires the timer fails', (world) => around(world, 'fire', () => Promise.reject(DOWN))],
-    ['the PartiQL statement that fires the timer fails', statements('failed')],
-    ['firing the timer keeps hitting transaction conflicts', statements('busy')],
+    ['the relay fails to read the timer', (world) => around(world, 'readRows', () => Promise.reject(DOWN))],
+    ["the relay's request to fire the timer fails", (world) => around(world, 'fire', () => Promise.reject(DOWN))],
+    ["the relay's PartiQL statement to fire the timer fails", statements('failed')],
+    ["the relay's attempts to fire the timer hit transaction conflicts", statements('busy')],
     [
-      'the response is lost after the timer has fired',
+      "the relay fires the timer but loses DynamoDB's response",
       (world) => around(world, 'fire', (call) => call().then(() => Promise.reject(DOWN))),
     ],
-  ])('delivers a due timer exactly once after a failure in the relay: %s', async (_, disturb) => {
+  ])('delivers a due timer exactly once after %s', async (_, disturb) => {
     const world = withHints()
     await world.relay([world.timer('a', 0)])
     const end = disturb(world)
@@ -85,7 +85,7 @@ describe('the sweeper', () => {
 })
 
 describe("the relay's SQS messages to itself", () => {
-  it('pause for 30 seconds after a failed send, separately for each queue', async () => {
+  it('are suspended for 30 seconds after a failed send, but only on the queue that failed', async () => {
     const world = withHints()
     world.hints.refuses = true
     await world.relay([world.timer('a', 60_000)])
@@ -149,7 +149,7 @@ describe("the relay keeps a group's order", () => {
   })
 })
 
-describe('when one of two destination queues rejects an event,', () => {
+describe('a relay with two destination queues', () => {
   function withTwo() {
     let other = undefined as unknown as FakeQueue
     const world = createRelayWorld({
@@ -161,7 +161,7 @@ describe('when one of two destination queues rejects an event,', () => {
     return { ...world, other }
   }
 
-  it('the other queue gets no duplicate, even if dead-lettering the event fails', async () => {
+  it('sends one queue no duplicate of an event that the other rejected, even if dead-lettering fails', async () => {
     const world = withTwo()
     world.other.refuses = () => 'no'
     world.store.fail('deadLetter')
@@ -172,27 +172,24 @@ describe('when one of two destination queues rejects an event,', () => {
   })
 
   it.each([
-    ['up', undefined],
-    ['down', 'down'],
-  ])(
-    'the rejection reason is not stored if `forget` has just erased the event (other queue: %s)',
-    async (_, outage) => {
-      const world = withTwo()
-      const { body: _body, ...erased } = orderedRow('g', 1)
-      world.other.outage = outage
-      world.queue.refuses = () => {
-        world.store.put({ ...erased, forgotten: { N: '1' } })
-        return 'secret'
-      }
-      await world.relay(rows(1, 1))
-      expect(JSON.stringify(world.store.all())).not.toContain('secret')
-      await sweepLater(world)
-      expect(stateOf(world.store.get(keyOfRow(erased)))).toBe('relayed')
-    },
-  )
+    ['both queues are up', undefined],
+    ['one queue is down', 'down'],
+  ])('stores no rejection reason for an event that `forget` has just erased, while %s', async (_, outage) => {
+    const world = withTwo()
+    const { body: _body, ...erased } = orderedRow('g', 1)
+    world.other.outage = outage
+    world.queue.refuses = () => {
+      world.store.put({ ...erased, forgotten: { N: '1' } })
+      return 'secret'
+    }
+    await world.relay(rows(1, 1))
+    expect(JSON.stringify(world.store.all())).not.toContain('secret')
+    await sweepLater(world)
+    expect(stateOf(world.store.get(keyOfRow(erased)))).toBe('relayed')
+  })
 })
 
-describe('during a partial table outage, the sweeper', () => {
+describe('a sweeper run', () => {
   const shard = (start: string) => (call: () => Promise<unknown>, range: { shard: string }) =>
     range.shard.startsWith(start) ? Promise.reject(DOWN) : call()
 
@@ -201,7 +198,7 @@ describe('during a partial table outage, the sweeper', () => {
     ['the GSI shards of timers', 'readIndex', shard('t#'), 2],
     ["a group's outbox rows", 'readGroup', () => Promise.reject(DOWN), 1],
     ['a single outbox row', 'readRows', () => Promise.reject(DOWN), 1],
-  ])('sends what it can and then throws if a read fails: %s', async (_, method, wrap, sent) => {
+  ])('sends what it can and then throws if it cannot read %s', async (_, method, wrap, sent) => {
     const world = createRelayWorld()
     for (const row of [orderedRow('g', 1, { due: 1 }), unorderedRow('k', { due: 1 })]) world.store.put(row)
     around(world, method, wrap)

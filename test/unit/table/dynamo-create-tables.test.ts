@@ -59,7 +59,7 @@ describe('createTables', () => {
   })
 
   it.each(['ResourceNotFoundException', 'ResourceInUseException', 'ValidationException', 'LimitExceededException'])(
-    'retries a transient error up to eight times: %s',
+    'retries up to eight times after the transient error %s',
     async (name) => {
       const passing = await create({
         DescribeTable: [table(described())],
@@ -92,18 +92,38 @@ describe('tableDifference', () => {
   const keys = (...names: readonly string[]) =>
     names.map((AttributeName) => ({ AttributeName, KeyType: 'HASH' as const }))
 
-  it.each<[Partial<TableDescription>, string | undefined]>([
-    [{ StreamSpecification: { StreamEnabled: true, StreamViewType: 'NEW_AND_OLD_IMAGES' } }, undefined],
-    [{ KeySchema: [] }, 'the keys pk and sk'],
-    [{ KeySchema: keys('pk') }, 'the keys pk and sk'],
-    [{ KeySchema: keys('pk', 'other') }, 'the keys pk and sk'],
-    [{ KeySchema: keys('sk', 'pk') }, 'the keys pk and sk'],
-    [{ KeySchema: keys('pk', 'sk', 'more') }, 'the keys pk and sk'],
-    [{ GlobalSecondaryIndexes: [{ IndexName: 'other', KeySchema: keys('shard', 'due') }] }, 'the index pending'],
-    [{ GlobalSecondaryIndexes: [{ IndexName: 'pending', KeySchema: keys('shard', 'id') }] }, 'the index pending'],
-    [{ StreamSpecification: { StreamEnabled: false, StreamViewType: 'NEW_IMAGE' } }, 'a stream of NEW_IMAGE'],
-    [{ StreamSpecification: { StreamEnabled: true, StreamViewType: 'KEYS_ONLY' } }, 'a stream of NEW_IMAGE'],
-  ])('reports a missing or wrong key, index or stream, if there is one: %j', (change, difference) => {
+  it.each<[string, Partial<TableDescription>, string | undefined]>([
+    [
+      'accepts a stream of NEW_AND_OLD_IMAGES',
+      { StreamSpecification: { StreamEnabled: true, StreamViewType: 'NEW_AND_OLD_IMAGES' } },
+      undefined,
+    ],
+    ['reports an empty key schema', { KeySchema: [] }, 'the keys pk and sk'],
+    ['reports a missing sort key', { KeySchema: keys('pk') }, 'the keys pk and sk'],
+    ['reports a sort key with the wrong name', { KeySchema: keys('pk', 'other') }, 'the keys pk and sk'],
+    ['reports swapped partition and sort keys', { KeySchema: keys('sk', 'pk') }, 'the keys pk and sk'],
+    ['reports an extra key attribute', { KeySchema: keys('pk', 'sk', 'more') }, 'the keys pk and sk'],
+    [
+      'reports a GSI with the wrong name',
+      { GlobalSecondaryIndexes: [{ IndexName: 'other', KeySchema: keys('shard', 'due') }] },
+      'the index pending',
+    ],
+    [
+      'reports a GSI with the wrong sort key',
+      { GlobalSecondaryIndexes: [{ IndexName: 'pending', KeySchema: keys('shard', 'id') }] },
+      'the index pending',
+    ],
+    [
+      'reports a disabled stream',
+      { StreamSpecification: { StreamEnabled: false, StreamViewType: 'NEW_IMAGE' } },
+      'a stream of NEW_IMAGE',
+    ],
+    [
+      'reports a KEYS_ONLY stream',
+      { StreamSpecification: { StreamEnabled: true, StreamViewType: 'KEYS_ONLY' } },
+      'a stream of NEW_IMAGE',
+    ],
+  ])('%s', (_, change, difference) => {
     expect(tableDifference(described(change), OUTBOX_TABLE)).toBe(difference)
   })
 })

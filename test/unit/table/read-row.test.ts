@@ -49,7 +49,7 @@ describe('parsing an outbox row', () => {
     expect(readRow(unorderedRow('k', { region: 'eu-west-1' }), new Set([REGION, 'eu-west-1'])).kind).toBe('pending')
   })
 
-  it('still returns the redrive count if the rest of the row is malformed', () => {
+  it('returns the redrive count even if the rest of the row is malformed', () => {
     const malformed = (redrives?: object) => read(unorderedRow('k', { extra: { body: undefined, redrives } }))
     expect(malformed({ N: '2' })).toMatchObject({ kind: 'malformed', redrives: 2 })
     expect(malformed()).toMatchObject({ kind: 'malformed', redrives: 0 })

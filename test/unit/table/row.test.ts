@@ -24,17 +24,17 @@ describe("an outbox row's primary key", () => {
   })
 
   it.each([
-    { pk: 'K#shop', sk: '-' },
-    { pk: 'K#/k', sk: '-' },
-    { pk: 'K#shop/', sk: '-' },
-    { pk: 'K#shop/k', sk: '0000000000000042' },
-    { pk: 'G#shop/g', sk: '-' },
-    { pk: 'G#shop/g', sk: '000000000000042' },
-    { pk: 'G#shop/g', sk: '00000000000000042' },
-    { pk: 'G#shop/g', sk: '00000000000000x2' },
-    { pk: 'G#shop/g', sk: '9007199254740992' },
-    { pk: 'X#shop/g', sk: '0000000000000042' },
-  ])('is parsed as undefined if it is malformed: %j', (key) => {
+    ['pk has no slash after the event source', { pk: 'K#shop', sk: '-' }],
+    ['pk has an empty event source', { pk: 'K#/k', sk: '-' }],
+    ['pk has an empty event key', { pk: 'K#shop/', sk: '-' }],
+    ['an ungrouped event has a sequence number', { pk: 'K#shop/k', sk: '0000000000000042' }],
+    ['a grouped event has no sequence number', { pk: 'G#shop/g', sk: '-' }],
+    ['the sequence number has fewer than 16 digits', { pk: 'G#shop/g', sk: '000000000000042' }],
+    ['the sequence number has more than 16 digits', { pk: 'G#shop/g', sk: '00000000000000042' }],
+    ['the sequence number contains a letter', { pk: 'G#shop/g', sk: '00000000000000x2' }],
+    ['the sequence number exceeds Number.MAX_SAFE_INTEGER', { pk: 'G#shop/g', sk: '9007199254740992' }],
+    ['pk has an unknown prefix', { pk: 'X#shop/g', sk: '0000000000000042' }],
+  ])('is parsed as undefined if %s', (_, key) => {
     expect(rowNames(key)).toBeUndefined()
   })
 

@@ -49,7 +49,7 @@ describe('marking an outbox row as relayed', () => {
   })
 
   it.each(['invalid', 'denied'] as const)(
-    'is retried without the list of destinations if DynamoDB rejects the write as %s',
+    'is retried without the list of destinations if the PartiQL statement is %s',
     async (fault) => {
       const { relay, store, log, counts } = setUp()
       // An invalid PartiQL statement is first retried in the local emulator's syntax, so it has to fail twice.
@@ -63,10 +63,18 @@ describe('marking an outbox row as relayed', () => {
   )
 
   it.each([
-    ['ValidationException', undefined],
-    ['AccessDeniedException', undefined],
-    ['TimeoutError', [queue]],
-  ])('is retried after a request-level error: %s (recorded destinations: %j)', async (name, to) => {
+    [
+      'without the list of destinations if the request fails with ValidationException',
+      'ValidationException',
+      undefined,
+    ],
+    [
+      'without the list of destinations if the request fails with AccessDeniedException',
+      'AccessDeniedException',
+      undefined,
+    ],
+    ['with the list of destinations if the request times out', 'TimeoutError', [queue]],
+  ])('is retried %s', async (_, name, to) => {
     const { relay, store } = setUp()
     vi.spyOn(store, 'markRelayed').mockRejectedValueOnce(awsError(name))
     const row = await relay('placed')

@@ -62,7 +62,7 @@ describe.each(Object.entries(ENDS))('%s() on an event from createClaimer', (_, e
 })
 
 describe.each(['acknowledge', 'fail', 'release'] as const)('after %s() on an event from createClaimer,', (first) => {
-  it.each(['acknowledge', 'fail', 'release'] as const)('a further call has no effect: %s()', async (second) => {
+  it.each(['acknowledge', 'fail', 'release'] as const)('a further call to %s() has no effect', async (second) => {
     const kit = openLoop()
     await kit.write(inGroup('a'))
     const one = await kit.claimOne()
@@ -79,7 +79,7 @@ describe('a custom polling loop with createClaimer', () => {
   it.each([
     ['acknowledge', 'handled'],
     ['fail', 'failed'],
-  ] as const)('can retry a call after a ledger outage: %s()', async (name, metric) => {
+  ] as const)('can retry %s() after a ledger outage', async (name, metric) => {
     const kit = openLoop()
     await kit.write(inGroup('a'))
     const one = await kit.claimOne()
@@ -146,7 +146,7 @@ describe('a custom polling loop with createClaimer', () => {
     expect(await kit.answered(one.acknowledge())).toBe(true)
   })
 
-  it("waits until it is idle before claiming a crashed process's event", async () => {
+  it("finishes its current events before claiming a crashed process's event", async () => {
     const kit = openLoop()
     await kit.write(inGroup('suspect'))
     await kit.start()()
@@ -244,7 +244,10 @@ describe('a custom polling loop with createClaimer', () => {
     expect([(await kit.claimOne()).event.data, kit.isDead('a')]).toEqual(['b', true])
   })
 
-  it.each(['export', 'export/write'])('claims nothing while its consumer or handler is paused: %s', async (name) => {
+  it.each([
+    ['consumer', 'export'],
+    ['handler', 'export/write'],
+  ])('claims nothing while its %s is paused', async (_, name) => {
     const kit = openLoop()
     await kit.write(inGroup('a'))
     await pause(kit.system, { by: 'ann', name })

@@ -48,9 +48,9 @@ async function openGroup(sequences: readonly number[], dead: readonly number[]) 
   }
 }
 
-describe('when a lagging GSI shows only the last redriven event, a worker', () => {
+describe('despite GSI lag, a worker keeps redriven events in order', () => {
   // The worker searches the group backward in pages of 4 and then 16 rows. These counts test the page boundaries.
-  it.each([1, 2, 3, 4, 18, 19, 20])('keeps the order across a gap of already handled events: %i', async (between) => {
+  it.each([1, 2, 3, 4, 18, 19, 20])('if already handled events leave a gap of %i between them', async (between) => {
     const last = between + 2
     const group = await openGroup(upTo(last), [1, last])
     await group.redrive(1, last)
@@ -58,7 +58,7 @@ describe('when a lagging GSI shows only the last redriven event, a worker', () =
     expect(await group.work()).toEqual([1, last])
   })
 
-  it.each([3, 5])('keeps the order if sequence numbers start at 0 (%i events)', async (last) => {
+  it.each([3, 5])('in a group of %i events whose sequence numbers start at 0', async (last) => {
     const group = await openGroup(upTo(last), [1, last])
     await group.redrive(1, last)
     for (const { v: _, prev: __, ...row } of upTo(last).map(group.row)) {
@@ -70,7 +70,7 @@ describe('when a lagging GSI shows only the last redriven event, a worker', () =
     expect(await group.work()).toEqual([1, last])
   })
 
-  it('keeps the order after a second redrive', async () => {
+  it('after a second redrive', async () => {
     const group = await openGroup([1, 2, 3], [1, 2, 3])
     await group.redrive(1, 2, 3)
     await group.work([1, 3])
@@ -79,7 +79,7 @@ describe('when a lagging GSI shows only the last redriven event, a worker', () =
     expect(await group.work()).toEqual([1, 3])
   })
 
-  it('keeps the order if another worker has already handled the first event', async () => {
+  it('if another worker has already handled the first event', async () => {
     const group = await openGroup(upTo(5), [1, 3, 5])
     await group.redrive(1, 3, 5)
     const stop = new AbortController()
@@ -90,7 +90,7 @@ describe('when a lagging GSI shows only the last redriven event, a worker', () =
     expect(await group.work()).toEqual([3, 5])
   })
 
-  it('keeps the order if the outbox rows have no redrive timestamp', async () => {
+  it('if the outbox rows have no redrive timestamp', async () => {
     const group = await openGroup([1, 2, 3], [1, 3])
     await group.redrive(1, 3)
     for (const { history: _, ...row } of [group.row(1), group.row(3)]) group.rows.put(row)
@@ -98,7 +98,7 @@ describe('when a lagging GSI shows only the last redriven event, a worker', () =
     expect(await group.work()).toEqual([1, 3])
   })
 
-  it("keeps the order if the group's partition contains an unrelated item", async () => {
+  it("if the group's partition contains an unrelated item", async () => {
     const group = await openGroup([1, 2, 3], [1, 3])
     await group.redrive(1, 3)
     const { pk, sk } = group.row(2)

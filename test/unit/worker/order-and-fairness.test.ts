@@ -14,7 +14,7 @@ describe("a worker that is busy with one group's backlog", () => {
   it.each([
     ['after 25 events', 0, 25],
     ['after one second', 300, 4],
-  ])('interrupts the backlog to handle another event: %s', async (_, ms, share) => {
+  ])('switches to an unrelated event %s', async (_, ms, share) => {
     const kit = openWiredWorkers()
     await kit.write(...inGroup(40))
     const handler = kit.handler('h', async ({ data }) => {
@@ -30,40 +30,37 @@ describe("a worker that is busy with one group's backlog", () => {
   })
 })
 
-describe('when a lagging GSI shows only the last redriven event, a worker', () => {
+describe('despite GSI lag, a worker keeps redriven events in order', () => {
   it.each([
-    [1, true],
-    [8, true],
-    [8, false],
-  ])(
-    'keeps the order across gaps of %i already handled events (single redrive command: %s)',
-    async (between, isOneCommand) => {
-      const kit = openWiredWorkers()
-      const all = inGroup(2 * between + 3)
-      const bad = [0, between + 1, 2 * between + 2].map((n) => all[n]?.data)
-      const { events } = await kit.write(...all)
-      const handler = kit.handler('h', ({ data }, { redriven }) => {
-        if (!redriven && bad.includes(String(data))) throw permanentError('no')
-      })
-      const first = kit.start([handler])
-      await kit.drain()
-      await first.stop()
-      for (const select of isOneCommand ? [ALL.select] : events.map(({ id = '' }) => ({ ids: [id] }))) {
-        await redrive(kit.system, { ...ALL, select })
-        await kit.clock.advance(1)
-      }
-      const last = kit.row(bad[2] ?? '')?.['sk']?.S
-      kit.wire.always(readsIndex, async (send) => {
-        const page = (await send()) as { Items: { sk: { S: string } }[] }
-        return { ...page, Items: page.Items.filter(({ sk }) => sk.S === last) }
-      })
-      kit.runs.length = 0
-      const second = kit.start([handler])
-      await kit.drain(MINUTE)
-      await second.stop()
-      expect(kit.runs).toEqual(bad.map((name) => `h ${name}`))
-    },
-  )
+    ['if one command redrives them across gaps of one handled event', 1, true],
+    ['if one command redrives them across gaps of eight handled events', 8, true],
+    ['if separate commands redrive them across gaps of eight handled events', 8, false],
+  ])('%s', async (_, between, isOneCommand) => {
+    const kit = openWiredWorkers()
+    const all = inGroup(2 * between + 3)
+    const bad = [0, between + 1, 2 * between + 2].map((n) => all[n]?.data)
+    const { events } = await kit.write(...all)
+    const handler = kit.handler('h', ({ data }, { redriven }) => {
+      if (!redriven && bad.includes(String(data))) throw permanentError('no')
+    })
+    const first = kit.start([handler])
+    await kit.drain()
+    await first.stop()
+    for (const select of isOneCommand ? [ALL.select] : events.map(({ id = '' }) => ({ ids: [id] }))) {
+      await redrive(kit.system, { ...ALL, select })
+      await kit.clock.advance(1)
+    }
+    const last = kit.row(bad[2] ?? '')?.['sk']?.S
+    kit.wire.always(readsIndex, async (send) => {
+      const page = (await send()) as { Items: { sk: { S: string } }[] }
+      return { ...page, Items: page.Items.filter(({ sk }) => sk.S === last) }
+    })
+    kit.runs.length = 0
+    const second = kit.start([handler])
+    await kit.drain(MINUTE)
+    await second.stop()
+    expect(kit.runs).toEqual(bad.map((name) => `h ${name}`))
+  })
 })
 
 describe('an event that was running when its worker crashed', () => {
@@ -101,13 +98,13 @@ describe('an event that was running when its worker crashed', () => {
   })
 })
 
-describe('a worker with an event waiting for a retry', () => {
+describe('a worker', () => {
   const waiting = async (kit: WiredWorkers, seconds: number) => {
     await kit.write(event('a'))
     return kit.start([kit.handler('h', () => kit.runs.length > 1 || Promise.reject(retryLater({ seconds })))])
   }
 
-  it('makes only one ledger request every five minutes after retryLater()', async () => {
+  it('makes only one ledger request every five minutes during a retryLater() delay', async () => {
     const kit = openWiredWorkers()
     const worker = await waiting(kit, 900)
     await kit.pass(1000)
@@ -129,7 +126,7 @@ describe('a worker with an event waiting for a retry', () => {
     await worker.stop()
   })
 
-  it('uses the shortest backoff if several handlers have failed', async () => {
+  it('retries an event after the shortest backoff among its failed handlers', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     const failing = (name: string, firstSeconds: number) =>
@@ -140,7 +137,7 @@ describe('a worker with an event waiting for a retry', () => {
     expect(kit.runs).toEqual(['late a', 'soon a', 'soon a'])
   })
 
-  it('polls the ledger less and less often while the handler is paused', async () => {
+  it('polls the ledger less and less often while an event waits for a paused handler', async () => {
     const kit = openWiredWorkers()
     await pause(kit.system, { by: 'ann', name: 'shop/h' })
     await kit.write(event('a'))
@@ -150,7 +147,7 @@ describe('a worker with an event waiting for a retry', () => {
     expect(ledgerRequests(kit)).toBeLessThan(30)
   })
 
-  it("blocks the event's group until the paused handler is resumed", async () => {
+  it("holds back a group's later events until a paused handler is resumed", async () => {
     const kit = openWiredWorkers()
     await pause(kit.system, { by: 'ann', name: 'shop/h' })
     await kit.write(...inGroup(2))
@@ -189,7 +186,7 @@ describe('a worker that polls the outbox table', () => {
       expect(Math.round((Number(expires?.N) - kit.clock.now() / 1000) / 86_400)).toBe(7)
   })
 
-  it('does not try to lock an event again while still handling it', async () => {
+  it('does not try to claim an event that it is already handling', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     const worker = kit.start([kit.handler('h', () => kit.clock.sleep(30_000))])
@@ -223,18 +220,18 @@ describe('a worker that polls the outbox table', () => {
     expect([kit.isDead('g1'), kit.runs]).toEqual([true, ['h g2']])
   })
 
-  it.each([false, true])(
-    "logs a handler's error message only if logErrorMessages is set: %s",
-    async (logErrorMessages) => {
-      const kit = openWiredWorkers()
-      await kit.write(event('a'))
-      const handler = kit.handler('h', () => Promise.reject(permanentError('secret')))
-      const worker = kit.start([handler], logErrorMessages ? { logErrorMessages } : {})
-      await kit.drain()
-      await worker.stop()
-      expect(JSON.stringify(kit.logs).includes('secret')).toBe(logErrorMessages)
-    },
-  )
+  it.each([
+    ["does not log a handler's error message by default", false],
+    ["logs a handler's error message if `logErrorMessages` is set", true],
+  ])('%s', async (_, logErrorMessages) => {
+    const kit = openWiredWorkers()
+    await kit.write(event('a'))
+    const handler = kit.handler('h', () => Promise.reject(permanentError('secret')))
+    const worker = kit.start([handler], logErrorMessages ? { logErrorMessages } : {})
+    await kit.drain()
+    await worker.stop()
+    expect(JSON.stringify(kit.logs).includes('secret')).toBe(logErrorMessages)
+  })
 
   it('rejects ctx.commit from a handler whose lease has expired', async () => {
     const kit = openWiredWorkers()
@@ -260,7 +257,7 @@ describe("a worker's dead letter", () => {
     await worker.stop()
   }
 
-  it('is redriven only to handlers that failed or were added since', async () => {
+  it('is redriven only to failed handlers and newly added handlers', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     await runAll(kit, kit.handler('good'), doomed(kit))
@@ -271,7 +268,7 @@ describe("a worker's dead letter", () => {
     expect([kit.runs, kit.isDead('a')]).toEqual([['good a', 'doomed a', 'doomed a', 'new a', 'doomed a'], true])
   })
 
-  it('from an older release is not redriven to handlers that succeeded', async () => {
+  it('is not redriven to successful handlers, even if an older release wrote it', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     await runAll(kit, kit.handler('good'), doomed(kit))
@@ -282,7 +279,7 @@ describe("a worker's dead letter", () => {
     expect(kit.runs).toEqual(['good a', 'doomed a', 'doomed a'])
   })
 
-  it('shows as done after its missing handler is added and it is redriven', async () => {
+  it('shows as done once a redrive reaches the handler that was missing', async () => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     await kit.clock.advance(11 * MINUTE)

@@ -2,9 +2,12 @@ import { expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
 import { openWiredWorkers } from '../../support/wired-workers.ts'
 
-it.each([{}, { group: 'ann' }])(
-  'a stopping worker finishes the running handler and leaves the rest to the next worker: %j',
-  async (names) => {
+it.each([
+  ['an ungrouped', {}],
+  ['a grouped', { group: 'ann' }],
+])(
+  "a stopping worker finishes the running handler and leaves %s event's other handlers to the next worker",
+  async (_, names) => {
     const kit = openWiredWorkers()
     const started: string[] = []
     const handlers = ['a', 'b', 'c'].map((name) =>

@@ -33,20 +33,20 @@ describe('when `forget` erases an already fetched event,', () => {
     expect(kit.runs).toHaveLength(1)
   })
 
-  it.each([true, false])(
-    "the worker skips the event's remaining handlers (outbox table readable: %s)",
-    async (canRead) => {
-      const kit = openWiredWorkers()
-      await kit.write(event('a'))
-      const worker = kit.start([kit.handler('slow', () => kit.clock.sleep(2000)), kit.handler('next')])
-      await kit.until(() => kit.runs.length === 1)
-      await forget({ ...kit.system, ledgerTables: [] }, { source: 'shop', key: 'a' }, { by: 'ann', undelivered: true })
-      if (!canRead) kit.wire.once(asks('BatchGetItem', 'K#shop/a'), refused())
-      await kit.drain()
-      await worker.stop()
-      expect(kit.runs).toEqual(['slow a'])
-    },
-  )
+  it.each([
+    ["the worker skips the event's remaining handlers", true],
+    ["the worker skips the event's remaining handlers despite a failed read of the outbox row", false],
+  ])('%s', async (_, canRead) => {
+    const kit = openWiredWorkers()
+    await kit.write(event('a'))
+    const worker = kit.start([kit.handler('slow', () => kit.clock.sleep(2000)), kit.handler('next')])
+    await kit.until(() => kit.runs.length === 1)
+    await forget({ ...kit.system, ledgerTables: [] }, { source: 'shop', key: 'a' }, { by: 'ann', undelivered: true })
+    if (!canRead) kit.wire.once(asks('BatchGetItem', 'K#shop/a'), refused())
+    await kit.drain()
+    await worker.stop()
+    expect(kit.runs).toEqual(['slow a'])
+  })
 })
 
 it("a redrive skips an event's successful handlers, even after their ledger rows have expired", async () => {
@@ -86,7 +86,7 @@ describe("an event's second handler in a worker", () => {
   it.each([
     ['marked as relayed', ({ shard: _, ...row }: Record<string, unknown>) => row],
     ['deleted', () => undefined],
-  ])('is skipped if the outbox row changes during the first handler: %s', async (_, change) => {
+  ])('is skipped if the outbox row is %s while the first handler runs', async (_, change) => {
     const kit = openWiredWorkers()
     await kit.write(event('a'))
     const worker = kit.start([kit.handler('slow', () => kit.clock.sleep(2000)), kit.handler('next')])
@@ -113,7 +113,7 @@ describe("an event's second handler in a worker", () => {
   })
 })
 
-it("a worker still runs an event's second handler if rereading the outbox row fails once", async () => {
+it("a worker runs an event's second handler even if rereading the outbox row fails once", async () => {
   const kit = openWiredWorkers()
   await kit.write(event('a'))
   const doomed = kit.handler('doomed', () => kit.clock.sleep(2000).then(() => Promise.reject(permanentError('no'))))
@@ -208,7 +208,7 @@ it.each([
   ["a group's partition", asks('Query', 'G#shop/g')],
   ['an outbox row', asks('BatchGetItem', 'K#shop/a')],
   ['the ledger', asks('BatchGetItem', '"ledger"')],
-])('a worker recovers from temporary read failures: %s', async (_, match) => {
+])('a worker recovers from temporary failures to read %s', async (_, match) => {
   const kit = openWiredWorkers()
   await kit.write(event('a'), { group: 'g', data: 'b' })
   const end = kit.wire.always(match, refused())

@@ -44,7 +44,7 @@ describe('createClaimer', () => {
   it.each([
     ['is denied', () => Promise.reject(new Error('denied'))],
     ['hangs', () => new Promise<never>(() => {})],
-  ])('still claims events if the check for competing workers %s', async (_, swapWorkerName) => {
+  ])('claims events even if the check for competing workers %s', async (_, swapWorkerName) => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'k' })
     const claimer = createClaimer({

@@ -360,21 +360,34 @@ describe('a worker that polls the outbox table', () => {
     expect(handled).toEqual(['paid', 'placed'])
   })
 
-  it.each<[object, string]>([
-    [{ workers: 1 }, 'runWorker: "workers" is not an option; allowed are client, documentClient, tableName, source,'],
-    [{ name: 'a/b' }, 'name must be 1–64'],
-    [{ ignore: 't' }, 'ignore must be an array of types.'],
-    [{ client: {} }, 'client must be a client of DynamoDB'],
-    [{ source: 'größe' }, 'source'],
-    [{ concurrency: 101 }, 'concurrency must be a whole number of events from 1 to 100.'],
-    [{ idleSeconds: 3601 }, 'idleSeconds must be a whole number of seconds from 1 to 3600.'],
-    [{ handlers: [on('t', 'h', () => {}, { onDeadLetter: 'hold' })] }, 'needs a FIFO queue'],
-    [{ leaseSeconds: 0 }, 'leaseSeconds'],
+  it.each<[string, object, string]>([
     [
+      'an unknown option',
+      { workers: 1 },
+      'runWorker: "workers" is not an option; allowed are client, documentClient, tableName, source,',
+    ],
+    ['a `name` that contains a slash', { name: 'a/b' }, 'name must be 1–64'],
+    ['an `ignore` option that is not an array', { ignore: 't' }, 'ignore must be an array of types.'],
+    ['a `client` that is not a DynamoDB client', { client: {} }, 'client must be a client of DynamoDB'],
+    ['a `source` with non-ASCII characters', { source: 'größe' }, 'source'],
+    ['a `concurrency` above 100', { concurrency: 101 }, 'concurrency must be a whole number of events from 1 to 100.'],
+    [
+      'an `idleSeconds` above one hour',
+      { idleSeconds: 3601 },
+      'idleSeconds must be a whole number of seconds from 1 to 3600.',
+    ],
+    [
+      'a handler with `onDeadLetter: "hold"`, which needs a FIFO queue',
+      { handlers: [on('t', 'h', () => {}, { onDeadLetter: 'hold' })] },
+      'needs a FIFO queue',
+    ],
+    ['a `leaseSeconds` of 0', { leaseSeconds: 0 }, 'leaseSeconds'],
+    [
+      'a custom ledger if a handler has a `rateLimit`',
       { ledger: { claim: () => {} }, handlers: [on('t', 'h', () => {}, { rateLimit: { runs: 1, perSeconds: 1 } })] },
       'must be made by createLedger if a handler has a rateLimit',
     ],
-  ])('rejects the invalid options %o', async (options, message) => {
+  ])('rejects %s', async (_, options, message) => {
     await expect(openWiredWorkers().start([on('t', 'h', () => {})], options).ended).rejects.toMatchObject({
       code: 'INVALID_SETTING',
       message: expect.stringContaining(message),

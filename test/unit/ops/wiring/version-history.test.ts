@@ -38,26 +38,31 @@ function countReads(versions: number): number {
   return reads
 }
 
-it('`verify` does no extra work per event if a consumer has 300 deployed versions', () => {
+it('`verify` does the same work per event whether a consumer has 1 or 300 deployed versions', () => {
   expect(countReads(300)).toBe(countReads(1))
 })
 
 it.each([
-  ['yes, if it was deployed before the discard', { audit: 1, send: 0, first: 0 }, ['c/audit']],
-  ['yes, if it was deployed before the event was sent', { audit: 3, send: 0, first: 4 }, ['c/audit']],
-  ['yes, if both handlers were deployed together', { audit: 3, send: 3, first: 0 }, ['c/audit']],
-  ['no, if it was deployed after the discard', { audit: 3, send: 0, first: 0 }, []],
-])(
-  '`verify` decides whether an event discarded for one handler must still reach a second handler: %s',
-  (_, { audit, send, first }, owed) => {
-    const version = (firstSeen: number, ...names: string[]): Manifest => {
-      const handlers = names.map((name) => ({ name, types: ['t'] }))
-      return { name: 'c', handlers, ignore: [], version: names.join(), keepSeconds: 60, firstSeen, lastSeen: NOW }
-    }
-    const manifests = [version(audit, 'send', 'audit'), version(send, 'send')]
-    const stopped = { name: 'c/send', row: { status: 'done', closed: 'discarded', round: 0, changed: 2 } as never }
-    const consumer = { manifests, current: manifests[0], names: ['c'], pauseEnds: [] }
-    const event = { type: 't', first, expires: Number.POSITIVE_INFINITY }
-    expect(classifyDelivery(event, [stopped], consumer, { now: NOW, afterMs: 0 }).handlers).toEqual(owed)
-  },
-)
+  [
+    'expects delivery to another handler that was deployed before the discard',
+    { audit: 1, send: 0, first: 0 },
+    ['c/audit'],
+  ],
+  [
+    'expects delivery to another handler that was deployed before the event was sent',
+    { audit: 3, send: 0, first: 4 },
+    ['c/audit'],
+  ],
+  ['expects delivery to another handler from the same deployment', { audit: 3, send: 3, first: 0 }, ['c/audit']],
+  ['expects no delivery to a handler that was deployed after the discard', { audit: 3, send: 0, first: 0 }, []],
+])('after an event is discarded for one handler, `verify` %s', (_, { audit, send, first }, owed) => {
+  const version = (firstSeen: number, ...names: string[]): Manifest => {
+    const handlers = names.map((name) => ({ name, types: ['t'] }))
+    return { name: 'c', handlers, ignore: [], version: names.join(), keepSeconds: 60, firstSeen, lastSeen: NOW }
+  }
+  const manifests = [version(audit, 'send', 'audit'), version(send, 'send')]
+  const stopped = { name: 'c/send', row: { status: 'done', closed: 'discarded', round: 0, changed: 2 } as never }
+  const consumer = { manifests, current: manifests[0], names: ['c'], pauseEnds: [] }
+  const event = { type: 't', first, expires: Number.POSITIVE_INFINITY }
+  expect(classifyDelivery(event, [stopped], consumer, { now: NOW, afterMs: 0 }).handlers).toEqual(owed)
+})

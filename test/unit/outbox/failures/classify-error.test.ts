@@ -23,12 +23,12 @@ describe('classifyError', () => {
   })
 
   it.each([
-    [399, 'unanswered'],
-    [400, 'unavailable'],
-    [499, 'unavailable'],
-    [500, 'unanswered'],
-    ['400', 'unanswered'],
-  ])('classifies an unknown error with HTTP status %s as "%s"', (httpStatusCode, kind) => {
+    ['"unanswered" for an unknown error with HTTP status 399', 399, 'unanswered'],
+    ['"unavailable" for an unknown error with HTTP status 400', 400, 'unavailable'],
+    ['"unavailable" for an unknown error with HTTP status 499', 499, 'unavailable'],
+    ['"unanswered" for an unknown error with HTTP status 500', 500, 'unanswered'],
+    ['"unanswered" for an unknown error whose HTTP status is not a number', '400', 'unanswered'],
+  ])('returns %s', (_, httpStatusCode, kind) => {
     const error = { name: 'SomethingNew', $metadata: { httpStatusCode } }
     expect(classifyError(error, 1)).toEqual({ kind, name: 'SomethingNew', sentBefore: false })
     expect(classifyError({ ...error, $retryable: { throttling: true } }, 1).kind).toBe('busy')

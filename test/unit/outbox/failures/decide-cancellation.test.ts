@@ -46,7 +46,7 @@ describe('after a TransactionCanceledException, the transaction', () => {
       { kind: 'committed' },
     ],
     [
-      'reports a failed ledger condition (`guards`) rather than a duplicate event',
+      'reports a failed ledger condition rather than a duplicate event',
       { guards: ['None', FAILED], rows: [equal] },
       { kind: 'guard-failed', index: 1 },
     ],
@@ -108,12 +108,12 @@ describe('after a TransactionCanceledException, the transaction', () => {
       { kind: 'committed' },
     ],
     [
-      'is rebuilt and retried if one of its scheduled events was canceled before being written',
+      'is rebuilt and retried if it sets a timer that was canceled in advance',
       { rows: [canceled, absent] },
       { kind: 'change' },
     ],
     [
-      'is a conflict if one event is already stored and another was canceled before being written',
+      'is a conflict if it contains both a stored event and a timer that was canceled in advance',
       { rows: [canceled, equal] },
       conflict('stored already'),
     ],
@@ -150,7 +150,7 @@ describe('after a TransactionCanceledException, the transaction', () => {
   })
 
   it.each<[string, Partial<Cancellation>]>([
-    ["a write's condition failed, since an earlier attempt may have committed", { writes: [FAILED], rows: [unseen] }],
+    ["a write's condition failed and DynamoDB reports nothing about the event", { writes: [FAILED], rows: [unseen] }],
     [
       'a ledger condition failed and DynamoDB reports nothing about the event',
       { guards: [FAILED], rows: [unseen], onExisting: 'commit' },
@@ -165,7 +165,7 @@ describe('after a TransactionCanceledException, the transaction', () => {
       { rows: [equal, row('None', undefined, 'cancel')] },
     ],
     ['the error omits the existing item', { rows: [row(FAILED)] }],
-  ])('needs a read of the outbox table if the outcome is unclear: %s', (_, given) => {
+  ])('needs a read of the outbox table if %s', (_, given) => {
     expect(decideCancellation(cancellation(given))).toEqual({ kind: 'look' })
   })
 })

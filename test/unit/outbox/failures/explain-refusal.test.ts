@@ -27,7 +27,7 @@ it.each([
   ['ExpiredTokenException', 'AWS does not accept the credentials (ExpiredTokenException). Renew them'],
   ['AccessDeniedException', 'AWS denied access to the table outbox.'],
   ['SomeOtherException', 'refused a call to the table outbox (SomeOtherException). For the reason, see'],
-])('the message for an AWS error gives actionable advice: %s', async (name, text) => {
+])('the error message for %s explains the cause or where to find it', async (name, text) => {
   expect(await explainRefusal(awsError(name), { session, tables: ['outbox'] })).toContain(text)
 })
 
@@ -63,7 +63,7 @@ it.each([
   ['Invalid UpdateExpression: Attribute name is a reserved keyword; ', 'reserved keyword: name'],
   ['', 'An expression attribute value used in expression is not defined; attribute value: :a'],
   ['', 'Transaction request cannot include multiple operations on one item'],
-])("the error quotes DynamoDB's validation message if it contains no item data: %s%s", (before, rule) => {
+])('the error quotes the reason, which contains no item data, from DynamoDB\'s message "%s%s"', (before, rule) => {
   expect(explainInvalid(`${before}${rule}`)).toMatch(`DynamoDB says: "${rule}". `)
   expect(explainInvalid('The parameter cannot be converted to a numeric value: secret')).toBeUndefined()
 })

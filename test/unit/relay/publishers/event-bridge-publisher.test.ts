@@ -176,36 +176,42 @@ describe('PutEvents error handling', () => {
     },
   )
 
-  it.each<[string, string, string]>([
-    ['MalformedDetail', 'Detail is malformed.', 'refused'],
-    ['MalformedDetail', '', 'refused'],
-    ['InvalidArgument', 'Parameter DetailType is not valid. Reason: too long.', 'refused'],
-    ['InvalidArgument', 'Parameter Source is not valid.', 'refused'],
-    ['InvalidArgument', 'Parameter EventBusName is not valid.', 'failed'],
-    ['InvalidArgument', '', 'failed'],
-    ['AccessDeniedException', 'no', 'failed'],
-    ['NotAuthorizedForSourceException', 'no', 'failed'],
-    ['NotAuthorizedForDetailTypeException', 'no', 'failed'],
-    ['InvalidAccountIdException', 'no', 'failed'],
-    ['RedactionFailure', 'no', 'failed'],
-    ['InternalFailure', 'again', 'failed'],
-    ['ThrottlingException', 'slow', 'failed'],
-    ['SomethingNew', 'Parameter Detail', 'failed'],
-  ])(
-    'classifies an entry\'s error as permanent ("refused") or retryable ("failed"): %s (%s) is "%s"',
-    proves('outage-of-permission'),
-    async (code, text, status) => {
-      const { publisher } = given({ refuseEntry: () => ({ code, message: text }) })
-      expect(await publisher.publish([message(1)])).toMatchObject([{ status }])
-    },
-  )
+  it.each<[string, string, string, string]>([
+    ['MalformedDetail error as permanent', 'MalformedDetail', 'Detail is malformed.', 'refused'],
+    ['MalformedDetail error without a message as permanent', 'MalformedDetail', '', 'refused'],
+    [
+      'InvalidArgument error about DetailType as permanent',
+      'InvalidArgument',
+      'Parameter DetailType is not valid. Reason: too long.',
+      'refused',
+    ],
+    ['InvalidArgument error about Source as permanent', 'InvalidArgument', 'Parameter Source is not valid.', 'refused'],
+    [
+      'InvalidArgument error about EventBusName as retryable',
+      'InvalidArgument',
+      'Parameter EventBusName is not valid.',
+      'failed',
+    ],
+    ['InvalidArgument error without a message as retryable', 'InvalidArgument', '', 'failed'],
+    ['AccessDeniedException as retryable', 'AccessDeniedException', 'no', 'failed'],
+    ['NotAuthorizedForSourceException as retryable', 'NotAuthorizedForSourceException', 'no', 'failed'],
+    ['NotAuthorizedForDetailTypeException as retryable', 'NotAuthorizedForDetailTypeException', 'no', 'failed'],
+    ['InvalidAccountIdException as retryable', 'InvalidAccountIdException', 'no', 'failed'],
+    ['RedactionFailure as retryable', 'RedactionFailure', 'no', 'failed'],
+    ['InternalFailure as retryable', 'InternalFailure', 'again', 'failed'],
+    ['ThrottlingException as retryable', 'ThrottlingException', 'slow', 'failed'],
+    ['unknown error code as retryable', 'SomethingNew', 'Parameter Detail', 'failed'],
+  ])("treats an entry's %s", proves('outage-of-permission'), async (_, code, text, status) => {
+    const { publisher } = given({ refuseEntry: () => ({ code, message: text }) })
+    expect(await publisher.publish([message(1)])).toMatchObject([{ status }])
+  })
 
   it.each<[string, string]>([
-    ['text', 'no JSON'],
-    ['[1]', 'no object'],
-    ['{"n":9223372036854775808}', 'an integer beyond 64 bits'],
-    [`{"n":${'['.repeat(1000)}${']'.repeat(1000)}}`, 'over 1,000 levels'],
-  ])('permanently rejects a body that EventBridge cannot parse: %s', proves('refused-for-content'), async (body) => {
+    ['is not JSON', 'text'],
+    ['is not a JSON object', '[1]'],
+    ['contains an integer beyond 64 bits', '{"n":9223372036854775808}'],
+    ['is nested over 1,000 levels deep', `{"n":${'['.repeat(1000)}${']'.repeat(1000)}}`],
+  ])('permanently rejects a body that %s', proves('refused-for-content'), async (_, body) => {
     const { publisher } = given()
     expect(await publisher.publish([message(1, { body }), message(2)])).toEqual([
       { status: 'refused', reason: expect.stringMatching(/^MalformedDetail: the detail must be a JSON object/) },
@@ -220,15 +226,19 @@ describe('PutEvents error handling', () => {
     ])
   })
 
-  it.each<[ServiceFault, string]>([
-    [{ code: 'InternalException', status: 500 }, 'InternalException'],
-    [{ code: 'AccessDeniedException' }, 'AccessDeniedException'],
-    [{ code: 'ThrottlingException' }, 'ThrottlingException'],
-    [{ code: 'ValidationException', message: "Value 'x' at 'entries.1.member.eventBusName'" }, 'ValidationException'],
+  it.each<[string, ServiceFault, string]>([
+    ['InternalException', { code: 'InternalException', status: 500 }, 'InternalException'],
+    ['AccessDeniedException', { code: 'AccessDeniedException' }, 'AccessDeniedException'],
+    ['ThrottlingException', { code: 'ThrottlingException' }, 'ThrottlingException'],
+    [
+      'a ValidationException about the bus name',
+      { code: 'ValidationException', message: "Value 'x' at 'entries.1.member.eventBusName'" },
+      'ValidationException',
+    ],
   ])(
-    'reports a retryable failure for all entries after a request-level error: %j',
+    'reports a retryable failure for all entries if the request fails with %s',
     proves('outage-of-permission'),
-    async (fault, reason) => {
+    async (_, fault, reason) => {
       const { publisher } = given({ failRequest: (action) => (action === 'PutEvents' ? fault : undefined) })
       const outcomes = await publisher.publish([message(1), message(2)])
       expect(outcomes).toEqual(Array(2).fill({ status: 'failed', reason }))
@@ -248,8 +258,9 @@ describe('PutEvents error handling', () => {
     },
   )
 
-  it.each<[ServiceFault, string]>([
+  it.each<[string, ServiceFault, string]>([
     [
+      "a request's ValidationException",
       {
         code: 'ValidationException',
         message:
@@ -258,10 +269,11 @@ describe('PutEvents error handling', () => {
       'ValidationException: entries.1.member.source',
     ],
     [
+      "an entry's InvalidArgument error",
       { code: 'InvalidArgument', message: "Parameter Source is not valid. Reason: 'secret' is too long." },
       'InvalidArgument: Parameter Source',
     ],
-  ])("names the invalid field in the failure reason, but not the field's value: %j", async (fault, reason) => {
+  ])("reports the invalid field's name, but not its value, from %s", async (_, fault, reason) => {
     const failRequest = (action: string) => (action === 'PutEvents' ? fault : undefined)
     const { publisher } = given(fault.code === 'InvalidArgument' ? { refuseEntry: () => fault } : { failRequest })
     expect(await publisher.publish([message(1)])).toEqual([{ status: 'refused', reason }])

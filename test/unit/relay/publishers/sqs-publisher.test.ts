@@ -59,30 +59,42 @@ describe('createSqsPublisher', () => {
   )
 
   it.each([
-    ['InvalidMessageContents', 'Invalid binary character', 'refused'],
-    ['AWS.SimpleQueueService.InvalidMessageContents', 'x', 'refused'],
+    ['InvalidMessageContents error as permanent', 'InvalidMessageContents', 'Invalid binary character', 'refused'],
     [
+      'AWS.SimpleQueueService.InvalidMessageContents error as permanent',
+      'AWS.SimpleQueueService.InvalidMessageContents',
+      'x',
+      'refused',
+    ],
+    [
+      'InvalidParameterValue error about the message size as permanent',
       'InvalidParameterValue',
       'One or more parameters are invalid. Reason: Message must be shorter than 262144 bytes.',
       'refused',
     ],
-    ['InvalidParameterValueException', 'Message must be shorter than 262144 bytes.', 'refused'],
-    ['InvalidParameterValue', 'The queue should either have ContentBasedDeduplication enabled', 'failed'],
-    ['KmsAccessDenied', 'no', 'failed'],
-    ['KmsDisabled', 'no', 'failed'],
-    ['KMS.DisabledException', 'no', 'failed'],
-    ['AccessDenied', 'no', 'failed'],
-    ['MissingParameter', 'no', 'failed'],
-    ['RequestThrottled', 'slow', 'failed'],
-    ['SomethingNew', '', 'failed'],
-  ])(
-    'classifies an entry\'s error as permanent ("refused") or retryable ("failed"): %s (%s) is "%s"',
-    proves('outage-of-permission'),
-    async (code, text, status) => {
-      const { publisher } = publisherWith(() => ({ Failed: [failed('0', code, text)] }))
-      expect(await publisher.publish([message(0)])).toMatchObject([{ status }])
-    },
-  )
+    [
+      'InvalidParameterValueException about the message size as permanent',
+      'InvalidParameterValueException',
+      'Message must be shorter than 262144 bytes.',
+      'refused',
+    ],
+    [
+      "InvalidParameterValue error about the queue's settings as retryable",
+      'InvalidParameterValue',
+      'The queue should either have ContentBasedDeduplication enabled',
+      'failed',
+    ],
+    ['KmsAccessDenied error as retryable', 'KmsAccessDenied', 'no', 'failed'],
+    ['KmsDisabled error as retryable', 'KmsDisabled', 'no', 'failed'],
+    ['KMS.DisabledException as retryable', 'KMS.DisabledException', 'no', 'failed'],
+    ['AccessDenied error as retryable', 'AccessDenied', 'no', 'failed'],
+    ['MissingParameter error as retryable', 'MissingParameter', 'no', 'failed'],
+    ['RequestThrottled error as retryable', 'RequestThrottled', 'slow', 'failed'],
+    ['unknown error code as retryable', 'SomethingNew', '', 'failed'],
+  ])("treats an entry's %s", proves('outage-of-permission'), async (_, code, text, status) => {
+    const { publisher } = publisherWith(() => ({ Failed: [failed('0', code, text)] }))
+    expect(await publisher.publish([message(0)])).toMatchObject([{ status }])
+  })
 
   it.each([
     'QueueDoesNotExist',
@@ -93,7 +105,7 @@ describe('createSqsPublisher', () => {
     'InvalidAddress',
     'ServiceUnavailable',
   ])(
-    'reports a retryable failure for all entries after a request-level error: %s',
+    'reports a retryable failure for all entries if the request fails with %s',
     proves('outage-of-permission'),
     async (name) => {
       const { publisher, inputs } = publisherWith(() => awsError(name))

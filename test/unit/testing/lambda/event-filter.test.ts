@@ -18,7 +18,7 @@ describe('the emulated Lambda event filter', () => {
     { awsRegion: [{ 'anything-but': ['eu-west-1', 'eu-west-2'] }] },
     { awsRegion: [{ 'anything-but': { prefix: 'eu-' } }] },
     { eventName: [{ 'equals-ignore-case': 'insert' }] },
-  ])('accepts a stream record that matches the pattern: %j', (pattern) => {
+  ])('accepts a stream record that matches the pattern %j', (pattern) => {
     expect(matchesFilter(record, [pattern])).toBe(true)
   })
 
@@ -29,7 +29,7 @@ describe('the emulated Lambda event filter', () => {
     { dynamodb: { OldImage: { shard: { S: [{ prefix: 'p#' }] } } } },
     { dynamodb: { NewImage: { shard: { S: [{ exists: false }] } } } },
     { awsRegion: [{ 'anything-but': { suffix: '-1' } }] },
-  ])('drops a stream record that does not match the pattern: %j', (pattern) => {
+  ])('drops a stream record that does not match the pattern %j', (pattern) => {
     expect(matchesFilter(record, [pattern])).toBe(false)
   })
 

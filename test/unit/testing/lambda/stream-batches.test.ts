@@ -14,7 +14,7 @@ describe('a partial batch response', () => {
   })
 
   it.each([undefined, null, '', {}, { batchItemFailures: null }, { batchItemFailures: [] }])(
-    'means success if it is empty: %j',
+    'with the empty value %j means success',
     (response) => {
       expect(judgeStreamResponse(batch, response)).toEqual({ status: 'success' })
       expect(judgeQueueResponse(['a', 'b'], response)).toEqual(['a', 'b'])
@@ -30,7 +30,7 @@ describe('a partial batch response', () => {
     { batchItemFailures: 'all' },
     'text',
     5,
-  ])('fails the whole batch if it is malformed: %j', (response) => {
+  ])('with the malformed value %j fails the whole batch', (response) => {
     expect(judgeStreamResponse(batch, response)).toEqual({ status: 'failure' })
     expect(judgeQueueResponse(['a', 'b'], response)).toEqual([])
   })
@@ -58,14 +58,14 @@ describe('an emulated stream batch with `maxRetries: 2`', () => {
       { records: batch.slice(2) },
     ],
     [
-      'is bisected after a partial failure, without counting a retry',
+      'counts no retry if the `bisect` option splits it after a partial failure',
       2,
       partial(9n),
       true,
       { attempts: again(1, 2), split: true },
     ],
     [
-      'counts a retry if its first record fails, even with `bisect`',
+      'counts a retry if its first record fails, even with the `bisect` option',
       1,
       partial(8n),
       true,

@@ -186,7 +186,7 @@ describe('an emulated DynamoDB Streams event source mapping', () => {
     expect(most).toBeGreaterThan(1)
   })
 
-  it('is not idle while reading the stream fails', async () => {
+  it('does not report itself as idle while its stream reads fail', async () => {
     let broken = true
     const read = async (): Promise<RawStreamRecord[]> => {
       if (broken) throw new Error('stream is away')

@@ -35,7 +35,7 @@ describe('the approximate message counts of a fake SQS queue', () => {
     expect(await counts()).toEqual([0, 1])
   })
 
-  it('lag behind a purge too', async () => {
+  it('do not reflect a purge during the configured lag', async () => {
     const { queue, counts, send } = setUp()
     send('a')
     queue.setCountLag(60_000)
@@ -45,7 +45,7 @@ describe('the approximate message counts of a fake SQS queue', () => {
     expect(await counts()).toEqual([0, 0])
   })
 
-  it.each([-1, Number.NaN])('reject an invalid lag: %d', (ms) => {
+  it.each([-1, Number.NaN])('cannot be given a lag of %d ms', (ms) => {
     expect(() => setUp().queue.setCountLag(ms)).toThrow('0 or more')
   })
 })

@@ -118,10 +118,10 @@ it("counting the fake SQS queue's messages does not hide a newly visible message
 })
 
 it.each([
-  ['visible', 0, 1000],
-  ['invisible', 5000, 1000],
-  ['in one group', 0, 1],
-])('the fake SQS queue returns one message without scanning a backlog that is %s', (_, visibleAt, groups) => {
+  ['visible messages', 0, 1000],
+  ['invisible messages', 5000, 1000],
+  ['messages in the same group', 0, 1],
+])('the fake SQS queue returns one message without scanning a backlog of %s', (_, visibleAt, groups) => {
   const state = createQueueState({ fifo: true })
   const seen = new Set<object>()
   const watched: ProxyHandler<StoredMessage> = {
