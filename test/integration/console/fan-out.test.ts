@@ -20,7 +20,7 @@ const PER_MINUTE = { runs: 1, perSeconds: 60 }
 test.each([
   ['a plain handler', 0, {}],
   ['a fan-out handler, not its first page', 5, { rateLimit: PER_MINUTE }],
-])('the console's start time for a problem is the first failure of %s', async (_, pages, options) => {
+])("the console's start time for a problem is the first failure of %s", async (_, pages, options) => {
   const failedAt: number[] = []
   const job = on(
     'order.placed',
