@@ -120,7 +120,7 @@ const CALLS: readonly Call[] = [
   ['a local queue name with a space', 'name must be 1–70', createQueue, sqs, 'a b'],
 ]
 
-it.each(CALLS)('the public API throws a descriptive error when misused: %s', async (_, says, call, ...given) => {
+it.each(CALLS)('the public API throws a descriptive error for %s', async (_, says, call, ...given) => {
   const error: unknown = await Promise.resolve()
     .then(() => call(...(given as never[])))
     .catch((thrown: unknown) => thrown)

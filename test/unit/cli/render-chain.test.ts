@@ -31,7 +31,7 @@ it.each([
   ['handled', {}],
   ['running', { ...withHandler({ status: 'running' }), owedBy: [{ name, state: 'running' }] }],
   ['scheduled', { state: 'waiting', handlers: [], owedBy: [notStarted] }],
-  ['handled, and their rows have expired', { state: undefined }],
+  ['handled and no longer in the outbox table', { state: undefined }],
 ])('the CLI collapses similar follow-up events into a count if they are %s', (_, more) => {
   expect(shown(several(more))).toBe('e-0 5')
 })
@@ -68,16 +68,20 @@ it('the CLI never collapses the queried event, or an event that may have follow-
 })
 
 it.each([
-  ['parent event', {}, { cause: 'other' }],
-  ['source', {}, { source: 'other' }],
-  ['type', {}, { type: 'other' }],
-  ['state', {}, { state: undefined }],
-  ['erasure by `forget`', {}, { forgotten: true }],
-  ['handler', {}, withHandler({ name: 'mail/other' })],
-  ["handler's state", {}, withHandler({ closed: 'discarded' })],
-  ['number of pages', {}, withHandler({ pages: 3 })],
-  ['error message', withHandler({ status: 'running' }), withHandler({ status: 'running', failure: 'Error: down' })],
-  ['list of outstanding handlers', { state: 'pending' }, { state: 'pending', owedBy: [notStarted] }],
-])('the CLI lists a follow-up event separately if it differs from the rest in its %s', (_, usual, other) => {
+  ['has a different parent event', {}, { cause: 'other' }],
+  ['has a different source', {}, { source: 'other' }],
+  ['has a different type', {}, { type: 'other' }],
+  ['has a different state', {}, { state: undefined }],
+  ['is the only one that `forget` has erased', {}, { forgotten: true }],
+  ['has a different handler', {}, withHandler({ name: 'mail/other' })],
+  ['has a handler in a different state', {}, withHandler({ closed: 'discarded' })],
+  ['has a different number of fan-out pages', {}, withHandler({ pages: 3 })],
+  [
+    'has a different error message',
+    withHandler({ status: 'running' }),
+    withHandler({ status: 'running', failure: 'Error: down' }),
+  ],
+  ['is waiting for different handlers', { state: 'pending' }, { state: 'pending', owedBy: [notStarted] }],
+])('the CLI does not collapse a follow-up event with the others if it %s', (_, usual, other) => {
   expect(shown([...several(usual), event('e-6', other)])).toBe('e-0 5 e-6')
 })

@@ -77,7 +77,7 @@ it("the console reports a handler's dead letters and the groups they block as on
 it.each([
   ['in the outbox table', { dead: { count: 3, capped: false } }, /^3 dead/],
   ['that exist only in a DLQ', { consumers: [consumer('shop', { copies: 4 })] }, /3 more messages/],
-])('the console reports dead letters without a handler as a separate problem: %s', (_, change, text) => {
+])("the console reports dead letters %s separately from a handler's dead letters", (_, change, text) => {
   const causes = causesOf({ handlers: [handler('shop/pay', { dead: 1 })], ...change })
   expect(causes.map((cause) => cause.text)).toEqual(['shop/pay: 1 dead', expect.stringMatching(text)])
 })

@@ -21,30 +21,39 @@ function merge(ofRoot: object, ofPackage: object, include?: readonly string[]) {
 
 const DECORATORS = { experimentalDecorators: true }
 
-it.each<[object, object, string[]?]>([
-  [{ jsx: 'react-jsx' }, { jsx: 'preserve' }],
-  [{ target: 'es2020' }, { target: 'es2022' }],
-  [DECORATORS, DECORATORS],
-  [DECORATORS, {}, ['web']],
-])(
-  "no merged tsconfig is built if a monorepo's root tsconfig is enough: root %j, package %j",
-  (ofRoot, ofPackage, include) => {
-    expect(merge(ofRoot, ofPackage, include).merged).toBeUndefined()
-  },
-)
+it.each<[string, object, object, string[]?]>([
+  ['the root compiles JSX and the package only preserves JSX', { jsx: 'react-jsx' }, { jsx: 'preserve' }],
+  ['the package only has a newer target than the root', { target: 'es2020' }, { target: 'es2022' }],
+  ['the root and the package both enable decorators', DECORATORS, DECORATORS],
+  ['a package that the root excludes needs no special syntax', DECORATORS, {}, ['web']],
+])('in a monorepo, `dev` needs no merged tsconfig if %s', (_, ofRoot, ofPackage, include) => {
+  expect(merge(ofRoot, ofPackage, include).merged).toBeUndefined()
+})
 
-it.each<[object, object, object, string[]?]>([
-  [{ jsx: 'react-jsx' }, { ...DECORATORS, jsx: 'preserve' }, { ...DECORATORS, jsx: 'react-jsx' }],
-  [{ jsx: 'preserve' }, { jsx: 'react-jsx' }, { jsx: 'react-jsx' }],
-  [{ target: 'esnext' }, { target: 'ES2021' }, { useDefineForClassFields: false }],
-  [{ verbatimModuleSyntax: true }, DECORATORS, { verbatimModuleSyntax: false }],
-  [DECORATORS, DECORATORS, DECORATORS, ['web']],
-])(
-  'the merged tsconfig enables the syntax that a monorepo package needs: root %j, package %j',
-  (ofRoot, ofPackage, expected, include) => {
-    expect(merge(ofRoot, ofPackage, include).merged?.config.compilerOptions).toMatchObject(expected)
-  },
-)
+it.each<[string, object, object, object, string[]?]>([
+  [
+    "combines the root's JSX setting with the package's decorators",
+    { jsx: 'react-jsx' },
+    { ...DECORATORS, jsx: 'preserve' },
+    { ...DECORATORS, jsx: 'react-jsx' },
+  ],
+  ["enables the package's JSX runtime", { jsx: 'preserve' }, { jsx: 'react-jsx' }, { jsx: 'react-jsx' }],
+  [
+    "keeps the legacy class fields of the package's older target",
+    { target: 'esnext' },
+    { target: 'ES2021' },
+    { useDefineForClassFields: false },
+  ],
+  [
+    "turns off the root's verbatimModuleSyntax",
+    { verbatimModuleSyntax: true },
+    DECORATORS,
+    { verbatimModuleSyntax: false },
+  ],
+  ['enables decorators for a package that the root excludes', DECORATORS, DECORATORS, DECORATORS, ['web']],
+])("merging a monorepo's root and package tsconfigs %s", (_, ofRoot, ofPackage, expected, include) => {
+  expect(merge(ofRoot, ofPackage, include).merged?.config.compilerOptions).toMatchObject(expected)
+})
 
 it("the merged tsconfig keeps the root's path aliases and included files", () => {
   const paths = { '~/*': [`\${configDir}/lib/*`], db: ['./db.ts'] }

@@ -49,7 +49,7 @@ describe('a payload from a third-party producer', () => {
     ['0.10000000000000001', 0.1, 0.1],
     ['19.990000000000000000', 19.99, 19.99],
     ['1.5e+300', 1.5e300, 1.5e300],
-  ])('has its numbers parsed according to the `largeNumbers` option: %s', (text, standard, asBigint) => {
+  ])('has the number %s parsed according to the `largeNumbers` option', (text, standard, asBigint) => {
     for (const body of waysOf(`{"ids": [${text}]}`)) {
       expect(dataOf(body)).toEqual({ ids: [standard] })
       expect(dataOf(body, { largeNumbers: 'bigint' })).toEqual({ ids: [asBigint] })
@@ -64,13 +64,33 @@ describe('a payload from a third-party producer', () => {
   })
 
   it.each([
-    ['text/plain', Buffer.from('Zoë'), 'Zoë'],
-    ['application/xml; charset="ISO-8859-1"', Buffer.from('<ë/>', 'latin1'), '<ë/>'],
-    ['application/protobuf', Buffer.from([0, 255]), new Uint8Array([0, 255])],
-    [undefined, Buffer.from([1]), new Uint8Array([1])],
-    ['application/json', Buffer.from('{'), 'dead: data_base64 is not JSON'],
-    ['text/plain', Buffer.from([255]), 'dead: data_base64 is not text in the charset of its datacontenttype'],
-  ])('is decoded from data_base64 according to its content type: %s', (type, bytes, data) => {
+    ['is decoded to a string if data_base64 contains text/plain', 'text/plain', Buffer.from('Zoë'), 'Zoë'],
+    [
+      'is decoded with the declared charset if data_base64 contains ISO-8859-1 XML',
+      'application/xml; charset="ISO-8859-1"',
+      Buffer.from('<ë/>', 'latin1'),
+      '<ë/>',
+    ],
+    [
+      'is decoded to bytes if data_base64 contains application/protobuf',
+      'application/protobuf',
+      Buffer.from([0, 255]),
+      new Uint8Array([0, 255]),
+    ],
+    ['is decoded to bytes if data_base64 has no content type', undefined, Buffer.from([1]), new Uint8Array([1])],
+    [
+      'becomes a dead letter if data_base64 contains malformed JSON',
+      'application/json',
+      Buffer.from('{'),
+      'dead: data_base64 is not JSON',
+    ],
+    [
+      'becomes a dead letter if data_base64 contains text that is not valid UTF-8',
+      'text/plain',
+      Buffer.from([255]),
+      'dead: data_base64 is not text in the charset of its datacontenttype',
+    ],
+  ])('%s', (_, type, bytes, data) => {
     const body = binary(bytes, type)
     for (const way of [body, fromBus(body), fromTopic(body)]) expect(dataOf(way)).toEqual(data)
   })

@@ -15,11 +15,11 @@ const NAMES = {
 }
 
 it.each([
-  [['shipping/ship'], { handlers: ['shipping/ship'] }],
-  [undefined, {}],
-  [['ship'], {}],
-  ['shipping/ship', {}],
-])("reads a consumer's handler list from SSM only if the list is valid: %j gives %j", (handlers, read) => {
+  ['returns a valid handler list', ['shipping/ship'], { handlers: ['shipping/ship'] }],
+  ['accepts a missing handler list', undefined, {}],
+  ['ignores a handler list whose names lack the consumer prefix', ['ship'], {}],
+  ['ignores a handler list that is not an array', 'shipping/ship', {}],
+])("reading a consumer's SSM parameter %s", (_, handlers, read) => {
   const value = JSON.stringify({ kind: 'consumer', handler: 'function', ...NAMES, handlers })
   const [outbox] = readDeployedOutboxes([{ name: '/dynamodb-outbox/Shop/Shipping', value }])
   expect(outbox?.consumers).toStrictEqual([{ ...NAMES, handler: 'function', ...read }])
@@ -38,19 +38,19 @@ it("the size of a function's environment variables is measured as the byte lengt
 })
 
 it.each(['parcel.*', '*', 'a.**', 'par*', 'a.#', '#', 'a.>', 'a/+', 'a.%', '^parcel', 'a.{b,c}', 'a.(b|c)', /parcel/])(
-  "detects a wildcard pattern in a route's event type: %s",
+  'the event type "%s" in a route is detected as a wildcard pattern',
   (name) => expect(patternsInRoutes([{ type: name as string }])).toHaveLength(1),
 )
 
 it.each(['a/+/b', 'a:#', 'parcel%', 'a.v?', 'a.v[1-3]', 'a\\.b', 'a.b|a.c'])(
-  "detects less common wildcard syntax in a route's event type: %s",
+  'the event type "%s" in a route is detected as a less common kind of wildcard pattern',
   (type) => {
     expect(patternsInRoutes([{ type }])).toHaveLength(1)
   },
 )
 
 it.each(['order.placed', 'Object Created', 'ORDER#PLACED', 'c++', 'https://example.org/a?b=%20#c', 'urn:a:b', 'a->b'])(
-  'does not mistake an ordinary name for a wildcard pattern: %s',
+  'the name "%s" in a route is not mistaken for a wildcard pattern',
   (name) => expect(patternsInRoutes([{ source: name, type: [name] }])).toEqual([]),
 )
 

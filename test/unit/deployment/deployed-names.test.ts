@@ -70,7 +70,7 @@ describe('discovering deployed outboxes from SSM parameters', () => {
   })
 
   it.each(['', 'not json', 'null', '[]', '{"kind":"outbox"}', '{"kind":"consumer","name":7}', '{"kind":"other"}'])(
-    'skips a malformed SSM parameter: %s',
+    "skips a parameter with the malformed value '%s'",
     (value) => {
       expect(readDeployedOutboxes([parameter('A/Outbox', value), parameter('B/Outbox', outbox('b'))])).toMatchObject([
         { name: 'B/Outbox', outboxTable: 'b', consumers: [] },

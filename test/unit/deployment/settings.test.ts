@@ -41,21 +41,49 @@ describe('relay and sweeper settings', () => {
   const routes = (value: unknown) => ({ OUTBOX_ROUTES: JSON.stringify(value) })
   const to = (target: unknown) => routes([{ to: [target] }])
   it.each([
-    [{ OUTBOX_TABLE: '' }, 'OUTBOX_TABLE is not set'],
-    [{ OUTBOX_ROUTES: undefined }, 'OUTBOX_ROUTES must be a JSON list of routes'],
-    [{ OUTBOX_ROUTES: '[{"to":' }, 'OUTBOX_ROUTES must be JSON; got other text, 7 characters'],
-    [routes([]), 'OUTBOX_ROUTES must be a JSON list'],
-    [routes(['orders']), 'OUTBOX_ROUTES[0] must be a JSON object'],
-    [routes([{ ...RELAY.routes[0], group: 'g' }]), 'OUTBOX_ROUTES[0]: "group" is not an option'],
-    [routes([{ ...RELAY.routes[0], source: [''] }]), 'OUTBOX_ROUTES[0].source must be text'],
-    [routes([{ ...RELAY.routes[0], type: 7 }]), 'OUTBOX_ROUTES[0].type must be text'],
-    [to({ name: 'n' }), 'OUTBOX_ROUTES[0].to[0].kind must be text'],
-    [to({ kind: 'sqs', name: '' }), 'OUTBOX_ROUTES[0].to[0].name must be text'],
-    [to({ kind: 'sqs', name: 'n', queueUrl: 5 }), 'OUTBOX_ROUTES[0].to[0].queueUrl must be text'],
-    [{ OUTBOX_TAKE_OVER_REGIONS: 'eu-west-1' }, 'OUTBOX_TAKE_OVER_REGIONS must be JSON'],
-    [{ OUTBOX_TAKE_OVER_REGIONS: '[]' }, 'OUTBOX_TAKE_OVER_REGIONS must be text'],
-    [{ OUTBOX_KEEP_RELAYED_SECONDS: '7 days' }, 'OUTBOX_KEEP_RELAYED_SECONDS must be a whole number'],
-  ])('are rejected with an error that names the invalid variable: %j', (wrong, message) => {
+    ['OUTBOX_TABLE is empty', { OUTBOX_TABLE: '' }, 'OUTBOX_TABLE is not set'],
+    ['OUTBOX_ROUTES is not set', { OUTBOX_ROUTES: undefined }, 'OUTBOX_ROUTES must be a JSON list of routes'],
+    [
+      'OUTBOX_ROUTES is malformed JSON',
+      { OUTBOX_ROUTES: '[{"to":' },
+      'OUTBOX_ROUTES must be JSON; got other text, 7 characters',
+    ],
+    ['OUTBOX_ROUTES is an empty list', routes([]), 'OUTBOX_ROUTES must be a JSON list'],
+    ['a route is not an object', routes(['orders']), 'OUTBOX_ROUTES[0] must be a JSON object'],
+    [
+      'a route has an unknown option',
+      routes([{ ...RELAY.routes[0], group: 'g' }]),
+      'OUTBOX_ROUTES[0]: "group" is not an option',
+    ],
+    [
+      "a route's source is empty",
+      routes([{ ...RELAY.routes[0], source: [''] }]),
+      'OUTBOX_ROUTES[0].source must be text',
+    ],
+    ["a route's type is a number", routes([{ ...RELAY.routes[0], type: 7 }]), 'OUTBOX_ROUTES[0].type must be text'],
+    ['a destination has no `kind`', to({ name: 'n' }), 'OUTBOX_ROUTES[0].to[0].kind must be text'],
+    ["a destination's name is empty", to({ kind: 'sqs', name: '' }), 'OUTBOX_ROUTES[0].to[0].name must be text'],
+    [
+      "a destination's queue URL is a number",
+      to({ kind: 'sqs', name: 'n', queueUrl: 5 }),
+      'OUTBOX_ROUTES[0].to[0].queueUrl must be text',
+    ],
+    [
+      'OUTBOX_TAKE_OVER_REGIONS is not JSON',
+      { OUTBOX_TAKE_OVER_REGIONS: 'eu-west-1' },
+      'OUTBOX_TAKE_OVER_REGIONS must be JSON',
+    ],
+    [
+      'OUTBOX_TAKE_OVER_REGIONS is an empty list',
+      { OUTBOX_TAKE_OVER_REGIONS: '[]' },
+      'OUTBOX_TAKE_OVER_REGIONS must be text',
+    ],
+    [
+      'OUTBOX_KEEP_RELAYED_SECONDS is not a whole number',
+      { OUTBOX_KEEP_RELAYED_SECONDS: '7 days' },
+      'OUTBOX_KEEP_RELAYED_SECONDS must be a whole number',
+    ],
+  ])('are rejected with a descriptive error if %s', (_, wrong, message) => {
     const refusal = expect.objectContaining({ code: 'INVALID_SETTING', message: expect.stringContaining(message) })
     expect(() => readRelaySettings({ ...relayEnvironment(RELAY), ...wrong })).toThrow(refusal)
   })

@@ -118,16 +118,40 @@ describe('writing to the outbox table', () => {
   })
 
   it.each([
-    [{}, 'written'],
-    [{ Error: { Code: 'ConditionalCheckFailed' } }, 'stale'],
-    [{ Error: { Code: 'TransactionConflict' } }, 'busy'],
-    [{ Error: { Code: 'ThrottlingError' } }, 'throttled'],
-    [{ Error: { Code: 'ProvisionedThroughputExceeded' } }, 'throttled'],
-    [{ Error: { Code: 'RequestLimitExceeded' } }, 'throttled'],
-    [{ Error: { Code: 'InternalServerError' } }, 'busy'],
-    [{ Error: { Code: 'AccessDenied' } }, 'failed'],
-    [{ Error: {} }, 'failed'],
-  ])('maps each PartiQL response to a result: %j gives "%s"', async (response, expected) => {
+    ['returns "written" if a PartiQL statement succeeds', {}, 'written'],
+    [
+      'returns "stale" if a PartiQL statement fails with ConditionalCheckFailed',
+      { Error: { Code: 'ConditionalCheckFailed' } },
+      'stale',
+    ],
+    [
+      'returns "busy" if a PartiQL statement fails with TransactionConflict',
+      { Error: { Code: 'TransactionConflict' } },
+      'busy',
+    ],
+    [
+      'returns "throttled" if a PartiQL statement fails with ThrottlingError',
+      { Error: { Code: 'ThrottlingError' } },
+      'throttled',
+    ],
+    [
+      'returns "throttled" if a PartiQL statement fails with ProvisionedThroughputExceeded',
+      { Error: { Code: 'ProvisionedThroughputExceeded' } },
+      'throttled',
+    ],
+    [
+      'returns "throttled" if a PartiQL statement fails with RequestLimitExceeded',
+      { Error: { Code: 'RequestLimitExceeded' } },
+      'throttled',
+    ],
+    [
+      'returns "busy" if a PartiQL statement fails with InternalServerError',
+      { Error: { Code: 'InternalServerError' } },
+      'busy',
+    ],
+    ['returns "failed" if a PartiQL statement fails with AccessDenied', { Error: { Code: 'AccessDenied' } }, 'failed'],
+    ['returns "failed" if a PartiQL statement fails with no error code', { Error: {} }, 'failed'],
+  ])('%s', async (_, response, expected) => {
     const { store, signal } = scripted({ Responses: [response] })
     expect(await store.markRelayed([mark], signal)).toEqual([expected])
   })

@@ -14,7 +14,7 @@ describe('a failed statement in a PartiQL batch', () => {
     expect(world.counts.get('markFailed')).toBe(2)
   })
 
-  it('is logged for a transaction conflict only if the retries fail too', async () => {
+  it('is not logged if a retry resolves its transaction conflict', async () => {
     const world = createRelayWorld()
     world.store.disturbMarks('busy', 'busy')
     await world.relay([unorderedRow('a')])
@@ -24,7 +24,7 @@ describe('a failed statement in a PartiQL batch', () => {
     expect(world.log).toEqual([warning({ marks: 1, reason: 'TransactionConflict' })])
   })
 
-  it('is also logged when the sweeper fires a timer', async () => {
+  it("is logged if it was the sweeper's write to fire a timer", async () => {
     const world = createRelayWorld()
     world.store.put(unorderedRow('secret', { due: world.clock.now() - 5000, shard: 't#3' }))
     // The read of the row consumes the 'ok', so the write that fires the timer is denied.

@@ -68,7 +68,7 @@ describe('for events without a group, the relay', () => {
     },
   )
 
-  it("does not resend an old event, even if the producer's clock was ahead", async () => {
+  it('does not resend an already relayed event from an old stream record, despite producer clock skew', async () => {
     const world = createRelayWorld()
     const row = unorderedRow('a', { created: world.clock.now() + HOUR })
     world.store.put(relayedRow(row))

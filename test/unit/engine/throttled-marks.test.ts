@@ -27,7 +27,7 @@ function setUp() {
   }
 }
 
-describe('when marking events as relayed is throttled,', () => {
+describe('under DynamoDB write throttling,', () => {
   it('a stream-triggered relay sends its events without waiting for the throttling to end', async () => {
     const world = setUp()
     world.throttle(60_000)
@@ -60,19 +60,19 @@ describe('when marking events as relayed is throttled,', () => {
     return world.hints.map(({ body }) => JSON.parse(body).pk.slice(-1)).sort()
   }
 
-  it.each([0, 3])(
-    'the relay immediately sends a low-traffic group with eight unsent events (already sent: %i)',
-    async (relayed) => {
-      const world = setUp()
-      for (const row of group(1, relayed)) world.store.put(relayedRow(row))
-      for (const row of group(relayed + 1, relayed + 8)) world.store.put(row)
-      expect(await relayInCrowd(world, relayed + 9)).toEqual(['d', 'e'])
-      expect(arrivals(world.queue, 'shop/g')).toEqual(range(relayed + 1, relayed + 9))
-      expect(world.store.calls.get('readGroup')).toBe(4)
-    },
-  )
+  it.each([
+    ['a new', 0],
+    ['an existing', 3],
+  ])('the relay prioritizes %s low-traffic group with a backlog of up to eight events', async (_, relayed) => {
+    const world = setUp()
+    for (const row of group(1, relayed)) world.store.put(relayedRow(row))
+    for (const row of group(relayed + 1, relayed + 8)) world.store.put(row)
+    expect(await relayInCrowd(world, relayed + 9)).toEqual(['d', 'e'])
+    expect(arrivals(world.queue, 'shop/g')).toEqual(range(relayed + 1, relayed + 9))
+    expect(world.store.calls.get('readGroup')).toBe(4)
+  })
 
-  it('the relay immediately sends a low-traffic group after a burst of seven events', async () => {
+  it('the relay treats a group with a burst of fewer than eight events as low-traffic', async () => {
     const world = setUp()
     for (const row of group(1, 12)) world.store.put(relayedRow(row))
     for (const n of range(13, 19)) world.store.put(orderedRow('g', n, { created: world.clock.now() + 9000 }))
@@ -80,14 +80,14 @@ describe('when marking events as relayed is throttled,', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual(range(13, 20))
   })
 
-  it('the relay offloads a group to another invocation after a burst of eight events', async () => {
+  it('the relay leaves a group with a burst of eight events to another invocation', async () => {
     const world = setUp()
     for (const row of group(1, 11)) world.store.put(relayedRow(row))
     for (const n of range(12, 19)) world.store.put(orderedRow('g', n, { created: world.clock.now() + 9000 }))
     expect(await relayInCrowd(world, 20)).toEqual(['e', 'g'])
   })
 
-  it('the relay offloads all backlogged groups to other invocations if it cannot measure their traffic', async () => {
+  it('the relay leaves all backlogged groups to other invocations if it cannot measure their traffic', async () => {
     const world = setUp()
     const { readRows } = world.store
     let reads = 0
@@ -102,7 +102,7 @@ describe('when marking events as relayed is throttled,', () => {
     expect([arrivals(world.queue, 'shop/g'), world.pending()]).toEqual([[1, 2], 0])
   })
 
-  it('the relay immediately sends only the four smallest of six new groups', async () => {
+  it('the relay prioritizes the new groups that have the fewest events', async () => {
     const world = setUp()
     await meetThrottling(world)
     const earlier = Object.entries({ a: 6, b: 5, c: 4, d: 3, e: 2, f: 1 })
@@ -113,31 +113,25 @@ describe('when marking events as relayed is throttled,', () => {
   })
 
   it.each([
-    ['nine unsent events', range(1, 9), 10],
+    ['a backlog of more than eight events', range(1, 9), 10],
     ['unsent events with gaps in their sequence numbers', [5, 19], 20],
-  ])(
-    'the relay offloads even a low-traffic group to another invocation if the group has %s',
-    async (_, pending, next) => {
-      const world = setUp()
-      for (const n of pending) world.store.put(orderedRow('g', n))
-      expect(await relayInCrowd(world, next)).toEqual(['d', 'e', 'g'])
-      expect(arrivals(world.queue, 'shop/g')).toEqual([])
-    },
-  )
+  ])('the relay does not prioritize a low-traffic group that has %s', async (_, pending, next) => {
+    const world = setUp()
+    for (const n of pending) world.store.put(orderedRow('g', n))
+    expect(await relayInCrowd(world, next)).toEqual(['d', 'e', 'g'])
+    expect(arrivals(world.queue, 'shop/g')).toEqual([])
+  })
 
   it.each([
-    [59_000, 2],
-    [60_000, 6],
-  ])(
-    'the relay stops prioritizing low-traffic groups after a minute: after %i ms, it offloads %i of six groups',
-    async (calmMs, count) => {
-      const world = setUp()
-      world.store.put(orderedRow('g', 1))
-      expect(await relayInCrowd(world, 2, {}, calmMs)).toHaveLength(count)
-    },
-  )
+    ['keeps prioritizing low-traffic groups 59 seconds after the throttling', 59_000, 2],
+    ['stops prioritizing low-traffic groups a minute after the throttling', 60_000, 6],
+  ])('the relay %s', async (_, calmMs, count) => {
+    const world = setUp()
+    world.store.put(orderedRow('g', 1))
+    expect(await relayInCrowd(world, 2, {}, calmMs)).toHaveLength(count)
+  })
 
-  it('a relay instance that was never throttled offloads all backlogged groups to other invocations', async () => {
+  it('a relay instance that has not been throttled itself leaves all backlogged groups to other invocations', async () => {
     const world = setUp()
     const names = ['a', 'b', 'c', 'd', 'e', 'f']
     await world.relay(singles(1))
@@ -155,7 +149,7 @@ describe('when marking events as relayed is throttled,', () => {
     expect(await relayInCrowd(world, 2, {}, 59_000)).toHaveLength(2)
   })
 
-  it('the relay prioritizes low-traffic groups even if only an SQS-triggered invocation was throttled', async () => {
+  it('throttling in an SQS-triggered invocation also makes the relay prioritize low-traffic groups', async () => {
     const world = setUp()
     await world.relay(group(1, 30))
     world.throttle(1000)
@@ -172,7 +166,7 @@ describe('when marking events as relayed is throttled,', () => {
     expect(await relayInCrowd(world, 2, { extra: { ahead: { SS: ['other'] } } })).toHaveLength(6)
   })
 
-  it('the relay offloads a backlogged group to another invocation without querying the group', async () => {
+  it('the relay leaves a backlogged group to another invocation without querying the backlog', async () => {
     const world = setUp()
     world.throttle(60_000)
     await world.relay(group(1, 2))
@@ -202,8 +196,8 @@ describe('when marking events as relayed is throttled,', () => {
   it.each([
     ['of one group', group(1, 200), 75],
     ['of many groups', range(1, 600).map((n) => orderedRow(`g${n}`, 1)), 300],
-    ['without a group', singles(600), 300],
-  ])('the sweeper stops sending early, and returns before its timeout: a backlog %s', async (_, rows, most) => {
+    ['of ungrouped events', singles(600), 300],
+  ])('the sweeper sends only part of a backlog %s, and returns before its timeout', async (_, rows, most) => {
     const world = setUp()
     await world.backlog(rows)
     world.throttle(90_000)
@@ -226,7 +220,7 @@ describe('when marking events as relayed is throttled,', () => {
     expect([arrivals(world.queue, 'shop/g'), world.pending()]).toEqual([[2, 4], 0])
   })
 
-  it('the sweeper still fires every timer that becomes due during its run', async () => {
+  it('the sweeper fires every timer that becomes due during the sweep', async () => {
     const world = setUp()
     for (const n of range(1, 40))
       world.store.put(unorderedRow(`t${n}`, { due: world.clock.now() + 200 * n, shard: 't#3' }))
@@ -254,14 +248,14 @@ describe('when marking events as relayed is throttled,', () => {
   })
 })
 
-it.each(['denied', 'busy'] as const)(
-  'the sweeper sends all events even if marking them as relayed always fails: %s',
-  async (kind) => {
-    const world = setUp()
-    await world.backlog([...singles(400), ...group(1, 100)])
-    if (kind === 'denied') world.store.fail('markRelayed', named('AccessDeniedException'))
-    else world.store.answerMarks(() => kind)
-    expect(await world.sweep()).toMatchObject({ relayed: 0, timeIsUp: false })
-    expect(world.queue.accepted).toHaveLength(500)
-  },
-)
+it.each([
+  ['AccessDeniedException', 'denied'],
+  ['a transaction conflict', 'busy'],
+] as const)('the sweeper sends all events even if marking them as relayed always fails with %s', async (_, kind) => {
+  const world = setUp()
+  await world.backlog([...singles(400), ...group(1, 100)])
+  if (kind === 'denied') world.store.fail('markRelayed', named('AccessDeniedException'))
+  else world.store.answerMarks(() => kind)
+  expect(await world.sweep()).toMatchObject({ relayed: 0, timeIsUp: false })
+  expect(world.queue.accepted).toHaveLength(500)
+})

@@ -23,18 +23,23 @@ describe('canonicalJson', () => {
 
 describe('sameJson', () => {
   it.each([
-    ['{"a":1,"b":[{"c":1,"d":2}]}', '{"b":[{"d":2,"c":1}],"a":1}', true],
-    ['1.0', '1', true],
-    ['-0', '0', true],
-    ['1e21', '1000000000000000000000', true],
-    ['"\\u0041"', '"A"', true],
-    ['[1,2]', '[2,1]', false],
-    ['{"a":null}', '{}', false],
-    ['"1"', '1', false],
-    ['[]', '{}', false],
-    ['{"10":1,"9":2}', '{"9":2,"10":1}', true],
-    ['{"__proto__":1}', '{}', false],
-  ])('compares JSON by value, ignoring key order: %s and %s give %s', (a, b, same) => {
+    [
+      'ignores the order of keys, also in nested objects',
+      '{"a":1,"b":[{"c":1,"d":2}]}',
+      '{"b":[{"d":2,"c":1}],"a":1}',
+      true,
+    ],
+    ['treats 1.0 and 1 as equal', '1.0', '1', true],
+    ['treats -0 and 0 as equal', '-0', '0', true],
+    ['treats a number in exponent notation and in full as equal', '1e21', '1000000000000000000000', true],
+    ['treats a Unicode escape and its character as equal', '"\\u0041"', '"A"', true],
+    ['distinguishes arrays whose items are in a different order', '[1,2]', '[2,1]', false],
+    ['distinguishes a null property from a missing property', '{"a":null}', '{}', false],
+    ['distinguishes the string "1" from the number 1', '"1"', '1', false],
+    ['distinguishes an empty array from an empty object', '[]', '{}', false],
+    ['ignores the order of numeric keys', '{"10":1,"9":2}', '{"9":2,"10":1}', true],
+    ['does not overlook a property named __proto__', '{"__proto__":1}', '{}', false],
+  ])('%s', (_, a, b, same) => {
     expect(sameJson(JSON.parse(a), JSON.parse(b))).toBe(same)
   })
 })

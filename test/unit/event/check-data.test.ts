@@ -53,21 +53,23 @@ describe('a class instance in the payload', () => {
     }
   }
 
-  it.each([new Weight(), new Parcel(), new Compiled(), new Money()])(
-    'causes one warning if JSON serialization loses private state: %o',
-    async (value) => {
-      for (const way of WAYS)
-        expect(await write([plain({ lines: [{ value }] })], way)).toEqual({
-          stored: { lines: [{ value: { ...value } }] },
-          warnings: [
-            [
-              expect.stringContaining('toJSON'),
-              { type: 't', paths: ['data[…][0][…]'], classes: [value.constructor.name] },
-            ],
+  it.each([
+    ['a private field behind a getter', new Weight()],
+    ['an inherited private field', new Parcel()],
+    ['a private field that was compiled to a WeakMap', new Compiled()],
+    ['a private field behind a method', new Money()],
+  ])('causes one warning if JSON serialization loses %s', async (_, value) => {
+    for (const way of WAYS)
+      expect(await write([plain({ lines: [{ value }] })], way)).toEqual({
+        stored: { lines: [{ value: { ...value } }] },
+        warnings: [
+          [
+            expect.stringContaining('toJSON'),
+            { type: 't', paths: ['data[…][0][…]'], classes: [value.constructor.name] },
           ],
-        })
-    },
-  )
+        ],
+      })
+  })
 
   it('causes no warning if JSON serialization loses nothing', async () => {
     class Line {
@@ -105,7 +107,7 @@ describe('the warning about undeclared payload properties', () => {
     ['Zod with a transform', user.transform(({ id, cards }) => ({ userId: id, count: cards.length }))],
     ['Valibot', v.object({ id: v.string(), cards: v.array(v.object({ last: v.number() })) })],
     ['ArkType', type({ '+': 'delete', id: 'string', cards: type({ '+': 'delete', last: 'number' }).array() })],
-  ])('is logged once, and omits the property values (schema library: %s)', async (_, schema) => {
+  ])('is logged once, without the property values, for a schema that uses %s', async (_, schema) => {
     for (const way of WAYS)
       expect(await write([typed(schema, data)], way)).toEqual({
         stored: data,
@@ -125,9 +127,9 @@ describe('the warning about undeclared payload properties', () => {
   })
 
   it.each([
-    [z.object({}), { alice: 1 }],
-    [z.object({ id: z.number() }), { id: 1, cus_4711: 1, 'a."b': 1 }],
-  ])('redacts property names that may be customer data: %#', async (schema, given) => {
+    ['the schema declares no properties', z.object({}), { alice: 1 }],
+    ['they contain digits or punctuation', z.object({ id: z.number() }), { id: 1, cus_4711: 1, 'a."b': 1 }],
+  ])('redacts property names as possible customer data if %s', async (_, schema, given) => {
     expect((await write([typed(schema, given)])).warnings).toEqual([
       [expect.any(String), { type: 't', paths: ['data[…]'] }],
     ])
@@ -153,7 +155,7 @@ describe('the warning about undeclared payload properties', () => {
     expect((await write([typed(schema, data)])).warnings).toEqual([])
   })
 
-  it("costs an extra run of the schema's transform only for the first event", async () => {
+  it("needs one extra run of the schema's transform, for the first event only", async () => {
     const rename = vi.fn(({ id }) => ({ key: id }))
     await write([typed(z.object({ id: z.string() }).transform(rename), { id: 'a' })])
     expect(rename).toHaveBeenCalledTimes(3)
@@ -165,18 +167,33 @@ describe('the error for a payload that fails its schema', () => {
     ['Zod', z.object({ at: z.date() })],
     ['Valibot', v.object({ at: v.date() })],
     ['ArkType', type({ at: 'Date' })],
-  ])('suggests accepting a date string if the schema expects a Date: %s', async (_, schema) => {
+  ])('suggests accepting a date string if the %s schema expects a Date', async (_, schema) => {
     for (const way of WAYS)
       await expect(write([typed(schema, { at: new Date() })], way)).rejects.toThrow(
         /^events\[0\]\.data\.at does not fit.* checked as JSON, in which data\.at, a Date, is text.*z\.coerce\.date/,
       )
   })
 
-  it.each<[StandardSchema, unknown, RegExp]>([
-    [z.object({ a: z.instanceof(URL) }), new URL('a:b'), /data\.a, an instance of a class, is plain data/],
-    [z.object({ a: z.object({ grams: z.number() }) }), new Weight(), /data\.a, an instance.*toJSON/],
-    [z.object({ a: z.object({ at: z.string(), n: z.number() }) }), { at: new Date() }, /its type\. For the reasons/],
-  ])('blames the conversion to JSON only if that caused the failure (case %#)', async (schema, a, message) => {
+  it.each<[string, StandardSchema, unknown, RegExp]>([
+    [
+      'explains that JSON serialization turned a class instance into plain data',
+      z.object({ a: z.instanceof(URL) }),
+      new URL('a:b'),
+      /data\.a, an instance of a class, is plain data/,
+    ],
+    [
+      'suggests toJSON if JSON serialization lost a private field',
+      z.object({ a: z.object({ grams: z.number() }) }),
+      new Weight(),
+      /data\.a, an instance.*toJSON/,
+    ],
+    [
+      'does not blame JSON serialization for an unrelated missing property',
+      z.object({ a: z.object({ at: z.string(), n: z.number() }) }),
+      { at: new Date() },
+      /its type\. For the reasons/,
+    ],
+  ])('%s', async (_, schema, a, message) => {
     await expect(write([typed(schema, { a })])).rejects.toThrow(message)
   })
 })

@@ -50,7 +50,7 @@ describe('serializing a payload to JSON', () => {
   })
 
   it.each([
-    ['BigInt', { items: [0, { total: 1n }] }, 'data.items[1].total', 'a bigint', 'text or a number'],
+    ['a BigInt', { items: [0, { total: 1n }] }, 'data.items[1].total', 'a bigint', 'text or a number'],
     ['NaN', { a: { b: Number.NaN } }, 'data.a.b', 'NaN', 'a finite number, null or text'],
     ['Infinity', [[Number.NEGATIVE_INFINITY]], 'data[0][0]', '-Infinity', 'a finite number, null or text'],
     ['a Map', { m: new Map() }, 'data.m', 'a Map', 'an object: Object.fromEntries(map)'],
@@ -63,7 +63,7 @@ describe('serializing a payload to JSON', () => {
     ['a symbol', { s: Symbol('s') }, 'data.s', 'a symbol', 'a JSON value, or leave it out'],
     ['a Promise', [Promise.resolve(1)], 'data[0]', 'a Promise', 'its result: await it'],
     [
-      'Headers',
+      'a Headers object',
       new Headers({ a: 'b' }),
       'data',
       'an instance of Headers',
@@ -78,9 +78,15 @@ describe('serializing a payload to JSON', () => {
       'its name and message',
     ],
     ['an invalid date', { d: new Date('nonsense') }, 'data.d', 'an invalid date', 'a valid date'],
-    ['a cycle', cycle, 'data.self.inner[0]', 'a reference to an outer object (a cycle)', 'data without cycles'],
-    ['undefined itself', undefined, 'data', 'undefined', 'a JSON value, or null for "no data"'],
-  ])('rejects a non-JSON value, and reports its path: %s', proves('not-json'), (_, value, path, got, allowed) => {
+    [
+      'a circular reference',
+      cycle,
+      'data.self.inner[0]',
+      'a reference to an outer object (a cycle)',
+      'data without cycles',
+    ],
+    ['an undefined payload', undefined, 'data', 'undefined', 'a JSON value, or null for "no data"'],
+  ])('rejects %s, and reports its path', proves('not-json'), (_, value, path, got, allowed) => {
     expect(refusal(value)).toEqual({ path, message: `${path} is ${got}, which JSON does not support. Use ${allowed}.` })
   })
 

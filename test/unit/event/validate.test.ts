@@ -33,22 +33,22 @@ describe('an event', () => {
 
   const characters = (count: number) => `other text, ${count} characters long`
   it.each([
-    ['source', undefined, 'undefined'],
-    ['source', '', characters(0)],
-    ['source', 'é', characters(1)],
-    ['source', 'a¦b', characters(3)],
-    ['source', 'x'.repeat(257), characters(257)],
-    ['type', 'x'.repeat(129), characters(129)],
-    ['type', 'a  b', characters(4)],
-    ['type', 'a ', characters(2)],
-    ['type', ['t'], 'an array'],
-    ['type', new Date(0), 'a date'],
-    ['key', '', '0 bytes'],
-    ['key', 'é'.repeat(257), '514 bytes'],
-    ['key', null, 'null'],
-    ['key', 7, 'number'],
-    ['group', {}, 'an object'],
-  ])('is rejected if a field is invalid: %s is %j', (name, value, got) => {
+    ['source is missing', 'source', undefined, 'undefined'],
+    ['source is empty', 'source', '', characters(0)],
+    ['source contains a non-ASCII letter', 'source', 'é', characters(1)],
+    ['source contains a non-ASCII symbol', 'source', 'a¦b', characters(3)],
+    ['source is longer than 256 characters', 'source', 'x'.repeat(257), characters(257)],
+    ['type is longer than 128 characters', 'type', 'x'.repeat(129), characters(129)],
+    ['type contains two consecutive spaces', 'type', 'a  b', characters(4)],
+    ['type ends with a space', 'type', 'a ', characters(2)],
+    ['type is an array', 'type', ['t'], 'an array'],
+    ['type is a Date', 'type', new Date(0), 'a date'],
+    ['key is empty', 'key', '', '0 bytes'],
+    ['key is longer than 512 bytes', 'key', 'é'.repeat(257), '514 bytes'],
+    ['key is null', 'key', null, 'null'],
+    ['key is a number', 'key', 7, 'number'],
+    ['group is an object', 'group', {}, 'an object'],
+  ])('is rejected if its %s', (_, name, value, got) => {
     const source = '1–256 ASCII letters, digits, spaces and punctuation marks'
     const type = '1–128 characters, with single spaces between words'
     const allowed = `must be ${{ source, type }[name] ?? 'text of 1–512 bytes in UTF-8'}`
@@ -56,18 +56,20 @@ describe('an event', () => {
     expect(refusal(event)).toBe(`event.${name} ${allowed}; got ${got}.`)
   })
 
-  it.each(['a\n', '\u001b[2J', '\ud800', '\ufffe'])(
-    'is rejected if its key contains a forbidden character: %j',
-    (key) => {
-      expect(refusal({ ...good, key })).toContain('event.key must not contain line breaks')
-    },
-  )
+  it.each([
+    ['a line break', 'a\n'],
+    ['an ANSI escape sequence', '\u001b[2J'],
+    ['a lone surrogate', '\ud800'],
+    ['a Unicode noncharacter', '\ufffe'],
+  ])('is rejected if its key contains %s', (_, key) => {
+    expect(refusal({ ...good, key })).toContain('event.key must not contain line breaks')
+  })
 
   it('is rejected if it has a sequence number but no group', () => {
     expect(refusal({ ...good, sequence: 1 })).toBe('event.sequence needs a group: it is the number in that group.')
   })
 
-  it.each([0, 1.5, 2 ** 53, '1'])('is rejected if its sequence number is invalid: %j', (sequence) => {
+  it.each([0, 1.5, 2 ** 53, '1'])('is rejected if it has the invalid sequence number %j', (sequence) => {
     expect(refusal({ ...ordered, sequence })).toBe(
       'event.sequence must be "auto" or a whole number from 1 to 9007199254740991.',
     )
@@ -95,15 +97,15 @@ describe('event headers', () => {
   })
 
   it.each([
-    [['x'], 'an array'],
-    [new Map([['a', 'x']]), 'an object'],
-    [null, 'null'],
-    ['x', 'string'],
-  ])('are rejected unless they are a plain object: %o', (headers, got) => {
+    ['an array', ['x'], 'an array'],
+    ['a Map', new Map([['a', 'x']]), 'an object'],
+    ['null', null, 'null'],
+    ['a string', 'x', 'string'],
+  ])('are rejected if they are %s instead of a plain object', (_, headers, got) => {
     expect(refusal({ ...good, headers })).toBe(`event.headers must be a plain object with text values; got ${got}.`)
   })
 
-  it.each(['Tenant', '', '-a', 'a-', 'x'.repeat(21)])('are rejected if a name is malformed: %j', (name) => {
+  it.each(['Tenant', '', '-a', 'a-', 'x'.repeat(21)])('may not use the malformed name %j', (name) => {
     expect(refusal({ ...good, headers: { [name]: 'x' } })).toBe(
       'event.headers[0] must have a name of 1–20 lower-case letters and digits.',
     )
@@ -119,7 +121,12 @@ describe('event headers', () => {
     },
   )
 
-  it.each([1, 'a\n', '\ud800', '\ufffe'])('are rejected if a value is invalid: %j', (tenant) => {
+  it.each<[string, unknown]>([
+    ['is a number', 1],
+    ['contains a line break', 'a\n'],
+    ['contains a lone surrogate', '\ud800'],
+    ['contains a Unicode noncharacter', '\ufffe'],
+  ])('are rejected if a value %s', (_, tenant) => {
     const got = typeof tenant === 'string' ? 'text that has some' : 'number'
     expect(refusal({ ...good, headers: { tenant } })).toBe(
       `event.headers[0] (tenant) must be text without control characters, lone surrogates or noncharacters; got ${got}.`,
@@ -129,7 +136,7 @@ describe('event headers', () => {
 
 describe('an event timestamp', () => {
   it.each(['2026-01-31T12:00:00Z', '2024-02-29T00:00:00.1Z', '2026-12-31T23:59:59.123456789-11:30'])(
-    'in RFC 3339 format is left unchanged: %s',
+    'in RFC 3339 format, such as %s, is left unchanged',
     (time) => {
       expect(validateEvent({ ...good, time }, 'e').time).toBe(time)
     },
@@ -147,20 +154,20 @@ describe('an event timestamp', () => {
     'Mon, 01 Mar 2027 09:00:00 GMT',
     1_803_891_600_000,
     '1803891600000',
-  ])('is accepted in other common formats: %j', (time) => {
+  ])('written as %j is converted to RFC 3339', (time) => {
     const read = '2027-03-01T09:00:00.000Z'
     expect(validateEvent({ ...good, time, deliverAt: time }, 'e')).toMatchObject({ time: read, deliverAt: read })
   })
 
   it.each(['2027-03-01T09:00:00', '2027-03-01 09:00', '2027-03-01'])(
-    'without a time zone is rejected: %s',
+    'without a time zone, such as %s, is rejected',
     (deliverAt) => {
       expect(refusal({ ...good, deliverAt })).toContain('event.deliverAt has no time zone')
     },
   )
 
   it.each([0, 60_000, 1_803_891_600, 1_803_891_600_000_000, Number.NaN])(
-    'is rejected if it is implausible as epoch milliseconds: %d',
+    'of %d is rejected as implausible for epoch milliseconds',
     (deliverAt) => {
       expect(refusal({ ...good, deliverAt })).toContain('must be milliseconds since 1970')
     },
@@ -171,10 +178,10 @@ describe('an event timestamp', () => {
   })
 
   it.each([
-    [new Date('x'), 'an invalid date'],
-    ['yesterday', 'text of 9 characters that is not a valid time'],
-    [new Date(8.64e15), 'a date'],
-  ])('is rejected if it is not a valid time: %s', (time, got) => {
+    ['an invalid Date', new Date('x'), 'an invalid date'],
+    ['the word "yesterday"', 'yesterday', 'text of 9 characters that is not a valid time'],
+    ['a Date in the year 275760', new Date(8.64e15), 'a date'],
+  ])('is rejected if it is %s', (_, time, got) => {
     expect(refusal({ ...good, time })).toBe(
       `event.time must be a Date, milliseconds since 1970, or text such as 2026-01-31T12:00Z; got ${got}.`,
     )
@@ -191,7 +198,7 @@ describe('an event timestamp', () => {
     '2026-01-1T12:00:00Z',
     '2026-01-31T12:00:00.Z',
     '2026-01-31T12:00:00+2:00',
-  ])('is rejected if it is malformed: %j', (time) => {
+  ])('written as %j is rejected as malformed', (time) => {
     expect(refusal({ ...good, time })).toContain('event.time')
   })
 })

@@ -54,7 +54,7 @@ describe('a rate-limited handler', () => {
     expect(takeSlot.mock.calls.map(([, latest]) => latest - begun)).toEqual([2000, 5000])
   })
 
-  it('is postponed after sleeping two seconds for the rate limit', async () => {
+  it('is postponed if it cannot start after sleeping two seconds for the rate limit', async () => {
     const { clock, gate, attempt } = open()
     const takeSlot = gate({ afterMs: 0, inMs: 1900 })
     vi.spyOn(clock, 'sleep').mockImplementationOnce(async (ms) => clock.advance(ms + 200))
@@ -62,19 +62,16 @@ describe('a rate-limited handler', () => {
   })
 
   it.for([
-    [14_000, 1],
-    [15_000, 0],
-  ] as const)(
-    'starts only if enough time is left: after a wait of %d ms, it runs %d times',
-    async ([afterMs, runs]) => {
-      const { gate, run, attempt } = open()
-      gate({ afterMs, inMs: 500 })
-      await attempt()
-      expect(run).toHaveBeenCalledTimes(runs)
-    },
-  )
+    ["runs if its wait leaves at least half of the invocation's remaining time", 14_000, 1],
+    ["does not run if its wait would use more than half of the invocation's remaining time", 15_000, 0],
+  ] as const)('%s', async ([_, afterMs, runs]) => {
+    const { gate, run, attempt } = open()
+    gate({ afterMs, inMs: 500 })
+    await attempt()
+    expect(run).toHaveBeenCalledTimes(runs)
+  })
 
-  it('is postponed if a blocked event loop makes it miss its rate limit slot', async () => {
+  it('is postponed if a blocked event loop makes it miss its reserved start time', async () => {
     const { clock, ledger, run, attempt } = open()
     vi.spyOn(ledger.limits, 'takeSlot').mockImplementation(async () => {
       // The pause check runs just before the handler starts, so advancing the clock there makes the handler miss its
@@ -85,7 +82,7 @@ describe('a rate-limited handler', () => {
     expect([await attempt(), run.mock.calls]).toEqual([{ status: 'retry', due: clock.now(), because: 'stored' }, []])
   })
 
-  it('is retried after its lease expires if postponing it in the ledger fails', async () => {
+  it('is retried only after its lease expires if the ledger cannot record a postponement', async () => {
     const { clock, ledger, attempt } = open()
     const lease = clock.now() + 32_000
     vi.spyOn(ledger.limits, 'takeTurn').mockResolvedValue(clock.now() + 5000)
@@ -94,7 +91,7 @@ describe('a rate-limited handler', () => {
   })
 })
 
-describe('an event that needs a retry in isolation', () => {
+describe('an event that must be retried separately from other events', () => {
   // Such an event is rerun alone because another event may have caused its failure.
   it('waits for its lease to expire if the ledger is unavailable', async () => {
     const { ledger, dependencies, begin } = open()
@@ -115,18 +112,15 @@ describe('an event that needs a retry in isolation', () => {
 })
 
 it.for([
-  ['a stored result', 5],
-  ['a stored turn', 5],
-  ['a result that is not stored', 300],
-] as const)(
-  'only a successful ledger write resets the outage backoff: after %s, the delay is %d s',
-  async ([end, seconds]) => {
-    const { clock, ledger, dependencies, attempt } = open()
-    dueAfterOutage(dependencies, 50)
-    if (end === 'a stored turn') vi.spyOn(ledger.limits, 'takeTurn').mockResolvedValue(clock.now() + 5000)
-    if (end === 'a result that is not stored') vi.spyOn(ledger, 'complete').mockResolvedValue(NO_ANSWER)
-    await attempt()
-    clock.advance(600_000)
-    expect(dueAfterOutage(dependencies, 50) - clock.now()).toBe(seconds * 1000)
-  },
-)
+  ["is reset once the ledger stores a handler's result", 'a stored result', 5],
+  ['is reset once the ledger stores a rate-limit postponement', 'a stored turn', 5],
+  ["is not reset if the ledger fails to store a handler's result", 'a result that is not stored', 300],
+] as const)('the backoff for a ledger outage %s', async ([_, end, seconds]) => {
+  const { clock, ledger, dependencies, attempt } = open()
+  dueAfterOutage(dependencies, 50)
+  if (end === 'a stored turn') vi.spyOn(ledger.limits, 'takeTurn').mockResolvedValue(clock.now() + 5000)
+  if (end === 'a result that is not stored') vi.spyOn(ledger, 'complete').mockResolvedValue(NO_ANSWER)
+  await attempt()
+  clock.advance(600_000)
+  expect(dueAfterOutage(dependencies, 50) - clock.now()).toBe(seconds * 1000)
+})

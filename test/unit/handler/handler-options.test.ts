@@ -27,12 +27,12 @@ describe('defining a handler with on()', () => {
     ['rateLimit.name', { rateLimit: { ...limit, name: 'a b' } }] as const,
     ['rateLimit.key', { rateLimit: { ...limit, key: 'tenant' } }] as const,
     ['rateLimit: "max"', { rateLimit: { max: 5 } }] as const,
-  ])('rejects an invalid option: %s in %j', (path, options) => {
+  ])('rejects the invalid `%s` in the options %j', (path, options) => {
     expect(() => make(options)).toThrow(refusal(path))
   })
 
   it.each([{ timeoutSeconds: '10' }, { maxAttempts: '3' }, { rateLimit: { ...limit, runs: '5' } }])(
-    'rejects a numeric string with an error that names the handler: %j',
+    'rejects the numeric string in %j with an error that names the handler',
     (options) => {
       expect(() => make(options, 'charge')).toThrow(/^on\("charge"\): \S+ must be a whole number .*, but got text/)
     },
@@ -89,20 +89,20 @@ describe('the `next` pagination cursor of ctx.commit', () => {
     expect(text(next)).toBeUndefined()
   })
 
-  it.each([
-    0,
-    true,
-    'token',
-    [[1, 'a']],
-    { pk: { S: 'a' }, sk: { B: new Uint8Array([0, 255]) } },
-    { id: 2n ** 70n },
-    'é'.repeat(4095),
-  ])('survives serialization and parsing unchanged (%#)', (next) => {
+  it.each<[string, unknown]>([
+    ['0', 0],
+    ['true', true],
+    ['a string', 'token'],
+    ['a nested array', [[1, 'a']]],
+    ['a DynamoDB key with a binary attribute', { pk: { S: 'a' }, sk: { B: new Uint8Array([0, 255]) } }],
+    ['an object with a BigInt', { id: 2n ** 70n }],
+    ['a string of the maximum size', 'é'.repeat(4095)],
+  ])('survives serialization and parsing if it is %s', (_, next) => {
     expect(parseCursor(text(next) ?? '')).toEqual(next)
   })
 
   it.each(['0', '-1.5', '9007199254740993', '1e+30', '0.12345678901234567890123', '-123456789012345678901234567890.5'])(
-    'preserves the precision of a DynamoDB NumberValue: %s',
+    'preserves the DynamoDB NumberValue %s exactly',
     (N) => {
       const stored = text({ at: NumberValue.from(N) }) ?? ''
       const cursor = parseCursor(stored) as Record<string, unknown>
@@ -111,11 +111,23 @@ describe('the `next` pagination cursor of ctx.commit', () => {
   )
 
   it.each([
-    [new Date(0), ['Date', 'next']],
-    [{ rows: [{ at: new URL('https://example.com') }] }, ['URL', 'next[…][…][…]']],
-    [{ 'ann@example.com': new Date(0) }, ['Date', 'next[…]']],
-    [{ bytes: Buffer.from('a'), at: NumberValue.from('1'), text: 'a' }, []],
-  ])('is checked for values that JSON turns into strings, such as Dates (case %#)', (next, expected) => {
+    ['causes a warning if it is a Date, which JSON turns into a string', new Date(0), ['Date', 'next']],
+    [
+      'causes a warning if it contains a URL object, which JSON turns into a string',
+      { rows: [{ at: new URL('https://example.com') }] },
+      ['URL', 'next[…][…][…]'],
+    ],
+    [
+      'has its property names redacted in the warning about a Date',
+      { 'ann@example.com': new Date(0) },
+      ['Date', 'next[…]'],
+    ],
+    [
+      'causes no warning if it contains only bytes, a NumberValue and a string',
+      { bytes: Buffer.from('a'), at: NumberValue.from('1'), text: 'a' },
+      [],
+    ],
+  ])('%s', (_, next, expected) => {
     const named: string[] = []
     cursorText(next, {} as Claim, (...both) => named.push(...both))
     expect(named).toEqual(expected)
@@ -127,10 +139,15 @@ describe('the `next` pagination cursor of ctx.commit', () => {
 
   const circular: { self?: unknown } = {}
   circular.self = circular
-  it.each([Number.NaN, new Map([[1, 2]]), Promise.resolve(1), () => 1, { at: new Set() }, circular, 'é'.repeat(4096)])(
-    'is rejected if it cannot be serialized losslessly, or is too large (%#)',
-    (next) => {
-      expect(() => text(next)).toThrow(expect.objectContaining({ code: 'INVALID_USE', details: { path: 'next' } }))
-    },
-  )
+  it.each<[string, unknown]>([
+    ['is NaN', Number.NaN],
+    ['is a Map', new Map([[1, 2]])],
+    ['is a Promise', Promise.resolve(1)],
+    ['is a function', () => 1],
+    ['contains a Set', { at: new Set() }],
+    ['contains a circular reference', circular],
+    ['is too large', 'é'.repeat(4096)],
+  ])('is rejected if it %s', (_, next) => {
+    expect(() => text(next)).toThrow(expect.objectContaining({ code: 'INVALID_USE', details: { path: 'next' } }))
+  })
 })

@@ -14,18 +14,30 @@ const begin = (left: number, leaseSeconds?: number) => {
 
 describe('a Lambda invocation', () => {
   it.each([
-    ['30 s left', 30_000, undefined, { lease: 32_000, deadline: 29_000 }],
-    ['30 s left and a 60 s lease configured', 30_000, 60, { lease: 60_000, deadline: 29_000 }],
-    ['30 s left and a 10 s lease configured', 30_000, 10, { lease: 32_000, deadline: 29_000 }],
-    ['1 s left', 1000, undefined, { lease: 3000, deadline: 800 }],
-  ])(
-    'sets the handler deadline before the Lambda timeout, and the lease expiry after it: %s',
-    (_, left, lease, times) => {
-      expect(begin(left, lease).invocation).toMatchObject(times)
-    },
-  )
+    [
+      "sets the handler's deadline just before the Lambda timeout, and the lease expiry just after",
+      30_000,
+      undefined,
+      { lease: 32_000, deadline: 29_000 },
+    ],
+    ['uses a configured lease that outlasts the Lambda timeout', 30_000, 60, { lease: 60_000, deadline: 29_000 }],
+    [
+      'extends a configured lease that would expire before the Lambda timeout',
+      30_000,
+      10,
+      { lease: 32_000, deadline: 29_000 },
+    ],
+    [
+      "moves the handler's deadline closer to the Lambda timeout if little time is left",
+      1000,
+      undefined,
+      { lease: 3000, deadline: 800 },
+    ],
+  ])('%s', (_, left, lease, times) => {
+    expect(begin(left, lease).invocation).toMatchObject(times)
+  })
 
-  it('leaves no timer running after ending', () => {
+  it('leaves no setTimeout pending after it ends', () => {
     const { clock, invocation } = begin(30_000)
     expect(clock.sleepers()).toBe(1)
     invocation.end()

@@ -83,7 +83,7 @@ describe('batching of ledger operations', () => {
     expect(second).toMatchObject({ reason: { message: expect.stringContaining('returned no answer') } })
   })
 
-  it('leaves no timer pending after all operations have completed', async () => {
+  it('leaves no setImmediate callback pending after all operations have completed', async () => {
     vi.useFakeTimers({ toFake: ['setImmediate'] })
     const { call } = setup()
     const answers = Promise.all([call(job(1, 'a')), call(job(2, 'a'))])

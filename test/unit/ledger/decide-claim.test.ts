@@ -119,13 +119,13 @@ describe('deciding whether to run a handler for an event', () => {
     })
   })
 
-  it('does not reset the ledger row to an earlier redrive when an old message arrives', () => {
+  it('keeps the latest redrive in the ledger row if a message from before that redrive arrives', () => {
     const failed = entry({ status: 'failed', round: LIFE + 9 })
     expect(decideClaim(failed, request(), NOW)).toMatchObject({ state: { round: LIFE + 9 } })
     expect(decideClaim(failed, request({ round: LIFE + 10 }), NOW)).toMatchObject({ state: { round: LIFE + 10 } })
   })
 
-  it('does not run the handler again for an event with no attempts left', () => {
+  it('refuses the run if the event has used up its attempts', () => {
     const { failure, ...silent } = entry({ status: 'failed', attempts: 1, due: NEVER, failure: 'no stock' })
     expect(decideClaim({ ...silent, failure: 'no stock' }, request(), NOW)).toMatchObject({
       status: 'exhausted',

@@ -162,7 +162,7 @@ describe('a conditional write to the ledger', () => {
 })
 
 it(
-  'an event stays locked until the lease expires if the response to the lock request is lost',
+  "a claim whose DynamoDB response was lost blocks the event until the claim's lease expires",
   proves('ledger-unreachable'),
   async () => {
     const clock = testClock()

@@ -16,15 +16,15 @@ function open() {
 }
 
 it.for([
-  [[80, 80], 80],
-  [[20, 400], 400],
-  [[20, 3000], 1000],
-  [[400, 20], 20],
-  [[400, 200], 600],
-  [[200, 9000], 5000],
+  ['the last round-trip time after two fast requests', [80, 80], 80],
+  ['the last round-trip time after one slow request', [20, 400], 400],
+  ['at most 1 s after one very slow request', [20, 3000], 1000],
+  ['only the last round-trip time once requests are fast again', [400, 20], 20],
+  ['1.5 times the longer round-trip time after two slow requests', [400, 200], 600],
+  ['at most 5 s after two slow requests', [200, 9000], 5000],
 ] as const)(
-  'the rate limiter allows for DynamoDB latency: round trips of %j ms delay the start by %d ms',
-  async ([roundTrips, lead]) => {
+  "to allow for DynamoDB latency, the rate limiter delays a handler's start by %s",
+  async ([_, roundTrips, lead]) => {
     const { clock, limits, faults } = open()
     for (const ms of roundTrips) {
       faults.next('UpdateItemCommand', { meanwhile: async () => clock.advance(ms) })
@@ -70,19 +70,19 @@ async function openIdleLine() {
   return { ...opened, wait: async () => (await opened.limits.takeTurn(rate)) - opened.clock.now(), rate }
 }
 
-it('the rate limiter frees capacity reserved for an abandoned backlog, despite clock skew', async () => {
+it('the rate limiter does not queue a new event behind an abandoned backlog, despite clock skew', async () => {
   const { clock, start, rate, wait } = await openIdleLine()
   await start(DAY).takeSlot(rate, clock.now() + DAY)
   expect(await wait()).toBe(0)
 })
 
-it('the rate limiter keeps capacity reserved if it cannot check whether a backlog was abandoned', async () => {
+it('the rate limiter queues a new event behind the backlog if the check for an abandoned backlog fails', async () => {
   const { faults, wait } = await openIdleLine()
   faults.next('BatchGetItemCommand', ...Array(10).fill({ before: networkError() }))
   expect(await wait()).toBe(110_000)
 })
 
-it('the rate limiter ignores reservations from a process whose clock is a day ahead', async () => {
+it('the rate limiter does not queue an event behind one from a process whose clock is a day ahead', async () => {
   const { clock, start, limits } = open()
   const rate = rateOf(1, 10)
   await start(DAY).takeTurn(rate)

@@ -18,7 +18,7 @@ function open() {
   }
 }
 
-it('a cached pause check for one handler does not hide that another handler is paused', async () => {
+it("a handler's pause is detected even if the pause state of another handler is already cached", async () => {
   const { pauses, pause } = open()
   await pause('c/b')
   await pauses.refresh(['c/a'])
@@ -41,7 +41,7 @@ it('repeated checks for paused handlers share one DynamoDB read until the cache 
   expect(reads()).toBe(2)
 })
 
-it("an operator's pause is still detected if the handler pauses itself during a cache refresh", async () => {
+it("an operator's pause is detected even if the handler pauses itself while the pause cache is refreshing", async () => {
   const { clock, faults, pauses, pause } = open()
   await pauses.refresh(['c/a'])
   await pause('c/a')

@@ -17,7 +17,7 @@ const row = {
 }
 
 describe('parseLedgerRow', () => {
-  it.each(['running', 'alone', 'failed', 'dead', 'done'])('parses a row with the status %s', (status) => {
+  it.each(['running', 'alone', 'failed', 'dead', 'done'])('parses a row with the status "%s"', (status) => {
     const { pk: id, sk: name, ...rest } = row
     expect(parseLedgerRow({ ...row, status })).toEqual({ ...rest, id, name, status })
   })

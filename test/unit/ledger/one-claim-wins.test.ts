@@ -40,7 +40,7 @@ const disturbed = (store: LedgerStore, disturb: (write: number) => void): Ledger
   }
 }
 
-describe('locking an event in the ledger', () => {
+describe('claiming an event in the ledger', () => {
   it('backs off for a second after five conflicts with other processes', async () => {
     const { clock, rows, request, claims } = setup()
     await claims.claim(request())
@@ -54,7 +54,7 @@ describe('locking an event in the ledger', () => {
     expect(rows.row(key)).toMatchObject({ status: 'failed', token: 'other-5' })
   })
 
-  it('reports whether an expired lease counts as a crash caused by this event', async () => {
+  it('blames the event for an expired lease only if the event was running alone in its process', async () => {
     const { clock, request, claims } = setup()
     expect(await claims.claim(request())).not.toHaveProperty('takenOver')
     clock.advance(60_000)

@@ -15,16 +15,17 @@ it("a handler's repeated pauses during a five-day outage are recorded as one int
   expect(spans).toEqual([[START, expect.any(Number)]])
 })
 
-it.for([10 * MINUTE, HOUR, 4 * HOUR])(
-  "a handler's pause history keeps a long pause after 30 short ones (%i ms apart)",
-  (gap) => {
-    const end = START + 48 * HOUR
-    let spans: readonly Span[] = [[START, end]]
-    for (let n = 1; n <= 30; n++) spans = withOwnPause(spans, end + n * gap, end + n * gap + 1000)
-    expect([spans.length, spans[0]]).toEqual([8, [START, end]])
-    expect(timeOutside(spans, START, end + 30 * gap)).toBe(30 * gap - 6000)
-  },
-)
+it.for([
+  ['ten minutes', 10 * MINUTE],
+  ['an hour', HOUR],
+  ['four hours', 4 * HOUR],
+] as const)("a long pause stays in a handler's pause history after many short pauses %s apart", ([_, gap]) => {
+  const end = START + 48 * HOUR
+  let spans: readonly Span[] = [[START, end]]
+  for (let n = 1; n <= 30; n++) spans = withOwnPause(spans, end + n * gap, end + n * gap + 1000)
+  expect([spans.length, spans[0]]).toEqual([8, [START, end]])
+  expect(timeOutside(spans, START, end + 30 * gap)).toBe(30 * gap - 6000)
+})
 
 it('a pause that an older release stored without a start time is assumed to start at epoch 0', () => {
   expect(ownSpans({ until: 9 })).toEqual([[0, 9]])

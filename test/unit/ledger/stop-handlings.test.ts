@@ -41,7 +41,7 @@ it('discarding skips an event that was handled in the meantime', async () => {
   expect((await read()).map((row) => stateOf(row))).toEqual(['handled', 'discarded'])
 })
 
-it('discarding skips an event that no longer matches the selection', async () => {
+it("discarding skips an event that no longer matches the operator's filter", async () => {
   const shop = openWiredShop()
   const [dead] = await shop.order([1])
   const { stop, read } = open([dead], shop, { takes: false })
@@ -72,15 +72,12 @@ it('discarding waits for writes in flight before rethrowing AccessDeniedExceptio
 })
 
 it.each([
-  [7, 30],
-  [90, 90],
-])(
-  "a discarded timer's ledger row outlives the due time: %i-day retention keeps it %i days longer",
-  async (keepDays, days) => {
-    const { stop, read, now } = open(['later'], undefined, { inMs: 200 * DAY, keepDays })
-    await stop()
-    expect((await read()).map((row) => [messageDue(row), row.expires])).toEqual([
-      [now + 200 * DAY, Math.floor((now + (200 + days) * DAY) / 1000)],
-    ])
-  },
-)
+  ['at least 30 days', 7, 30],
+  ['the configured retention period if that exceeds 30 days', 90, 90],
+])("a discarded timer's ledger row is kept past the timer's due time for %s", async (_, keepDays, days) => {
+  const { stop, read, now } = open(['later'], undefined, { inMs: 200 * DAY, keepDays })
+  await stop()
+  expect((await read()).map((row) => [messageDue(row), row.expires])).toEqual([
+    [now + 200 * DAY, Math.floor((now + (200 + days) * DAY) / 1000)],
+  ])
+})

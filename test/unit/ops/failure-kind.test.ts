@@ -51,7 +51,7 @@ it.each<[string, readonly string[], Throw]>([
     (why, name) => wrapped(`update t set a = '${name}', ${'b = c, '.repeat(90)}`, why),
   ],
   ['long Japanese text', SQL, (why) => wrapped('注文'.repeat(200), why)],
-])('listDeadLetters groups dead letters by cause in various error message formats: %s', async (_, causes, errorOf) => {
+])('listDeadLetters groups dead letters by cause if the error message is %s', async (_, causes, errorOf) => {
   const { direct } = await openDead(causes, errorOf)
   const { groups, items } = await listDeadLetters(direct)
   expect(
@@ -62,7 +62,7 @@ it.each<[string, readonly string[], Throw]>([
     expect(await redrive(direct, { select: { failure }, ...ANN })).toMatchObject({ done: 3 })
 })
 
-it('`redrive` still selects dead letters by an error pattern that an earlier release printed', async () => {
+it('`redrive` can select dead letters by an error pattern that an earlier release printed', async () => {
   const { direct } = await openDead(CARD, (code, name) => json({ code, name }))
   const failure = failureKind('Error: {"code":"card_expired","name":"ann"}')
   expect(failure).toBe('Error: {…:…,…:…}')

@@ -24,7 +24,7 @@ it('`dev` retries messages one at a time after a process crash', async () => {
   expect(steps).toEqual(['start a', 'end a', 'start b', 'end b'])
 })
 
-it('after a crash, `dev` skips a retry that timed out while waiting for other retries', async () => {
+it('`dev` skips a crash retry that timed out while queued behind other retries', async () => {
   const started: unknown[] = []
   const crashing = (note: (id: unknown) => unknown) => ({
     prepare: async () => async (invocation: { requestId: string }) => {

@@ -95,7 +95,7 @@ it.for([
   ['first', ['shop/first (0 ms): done']],
   ['second', ['shop/first (0 ms): done', 'shop/second (0 ms): retrying after a minute, its process crashed']],
 ] as const)(
-  'after a crash, `dev` prints results only for handlers that started (crashing handler: %s)',
+  '`dev` prints results only for the handlers that started if the %s of two handlers crashes',
   async ([culprit, told]) => {
     const { send, sqs, consumerWith, newLedger, table, key, lines, invoke } = open()
     const crashed = Promise.withResolvers<never>()

@@ -59,16 +59,16 @@ it('`dev` stops collapsing repeated lines once the output slows down', async () 
   expect(clock.sleepers()).toBe(0)
 })
 
-it.each([true, false])(
-  '`dev` escapes control characters in error messages (collapsing repeated lines: %s)',
-  (folds) => {
-    const { terminal, lines } = open(folds)
-    terminal.print('\u001b[32mto \u2067ann\n')
-    for (let n = 0; n < 10; n++) terminal.result('id', 1, { ...failed, failure: 'no \u202efile\u001b[2J' })
-    terminal.stop()
-    const [logged, ...results] = lines()
-    expect(logged).toBe('\u001b[32mto \\u2067ann')
-    expect(results[0]).toContain('no \\u202efile?[2J')
-    expect(results.join()).not.toMatch(/[\p{Cc}\p{Bidi_Control}]/u)
-  },
-)
+it.each([
+  ['on a TTY', true],
+  ['without a TTY', false],
+])('%s, `dev` escapes control characters in error messages', (_, folds) => {
+  const { terminal, lines } = open(folds)
+  terminal.print('\u001b[32mto \u2067ann\n')
+  for (let n = 0; n < 10; n++) terminal.result('id', 1, { ...failed, failure: 'no \u202efile\u001b[2J' })
+  terminal.stop()
+  const [logged, ...results] = lines()
+  expect(logged).toBe('\u001b[32mto \\u2067ann')
+  expect(results[0]).toContain('no \\u202efile?[2J')
+  expect(results.join()).not.toMatch(/[\p{Cc}\p{Bidi_Control}]/u)
+})

@@ -56,7 +56,7 @@ describe('for events in an ordered group, the relay', () => {
     { title: 'in an existing group', first: 2, step: 1 },
     { title: 'in a new group', first: 1, step: 1 },
     { title: 'with gaps in their sequence numbers', first: 20, step: 10 },
-  ])("sends a burst of 400 events without the sweeper's help: $title", async ({ first, step }) => {
+  ])('needs no help from the sweeper to send a large burst of events $title', async ({ first, step }) => {
     const world = createRelayWorld()
     const numbers = range(0, 399).map((n) => first + n * step)
     if (first > 1) world.store.put(relayedRow(orderedRow('g', first - step)))
@@ -250,7 +250,7 @@ describe('unsendable events in an ordered group', () => {
     },
   )
 
-  it('a rejected event is not dead-lettered until the previous event is marked as relayed', async () => {
+  it('a rejected event is dead-lettered only after the previous event is marked as relayed', async () => {
     const world = createRelayWorld()
     world.queue.refuses = ({ body }) => (body.includes('0000000000000002') ? 'InvalidMessageContents' : undefined)
     // The read of row 1 consumes the 'ok', so the write that marks the row as relayed fails.
@@ -327,7 +327,7 @@ describe('unsendable events in an ordered group', () => {
     expect(new Set(states(nowhere, range(1, 60)))).toEqual(new Set(['relayed']))
   })
 
-  it('an event erased by the forget command stays pending until the earlier events are sent', async () => {
+  it('an event erased by `forget` stays pending until the earlier events are sent', async () => {
     const world = createRelayWorld()
     world.queue.fails = ({ body }) => (body.includes('0000000000000001') ? 'InternalError' : undefined)
     const forgotten = orderedRow('g', 2, { extra: { body: undefined, forgotten: { N: '1' } } })
@@ -341,7 +341,7 @@ describe('unsendable events in an ordered group', () => {
     expect(arrivals(world.queue, 'shop/g')).toEqual([1, 3])
   })
 
-  it('an event stays pending if the relay read its row more than a minute ago', async () => {
+  it('the relay does not send an event whose outbox row it read more than a minute ago', async () => {
     // Another process may have sent the event since that read.
     const world = createRelayWorld()
     world.queue.before = (messages) => world.clock.sleep(messages.length > 0 ? 4_000 : 0)

@@ -80,12 +80,13 @@ it('the scheduled `verify` run throttles its own reads, but never waits past its
 })
 
 it.each([
-  [1000, 10],
-  [100_000_000, 200],
-])(
-  '`verify` limits its scan page size if the ledger has little read capacity: %d outbox rows, %d per page',
-  async (ItemCount, limit) => {
-    const { scan } = await open({ outbox: onDemand(-1, { ItemCount }), ledger: provisioned(5) })
-    expect(await scan()).toBe(limit)
-  },
-)
+  ['scans the outbox table in small pages if the ledger has little read capacity', 1000, 10],
+  [
+    'makes its scan pages large enough to finish a huge outbox table, despite low ledger read capacity',
+    100_000_000,
+    200,
+  ],
+])('`verify` %s', async (_, ItemCount, limit) => {
+  const { scan } = await open({ outbox: onDemand(-1, { ItemCount }), ledger: provisioned(5) })
+  expect(await scan()).toBe(limit)
+})

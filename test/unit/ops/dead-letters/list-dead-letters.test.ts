@@ -5,14 +5,26 @@ import type { DeadItem } from '../../../../src/ops/letters/dead-item.ts'
 
 describe('grouping dead letters by error message', () => {
   it.each([
-    ['Error: order 17 of customer-9 has no stock', 'Error: order 18 of customer-12 has no stock'],
-    ['Error: timeout after 3000ms at 10.0.0.7:5432', 'Error: timeout after 2999ms at 10.0.0.8:5432'],
-    ['no such user "ann"', 'no such user "bob"'],
-    ['bounced: ann@example.org', 'bounced: bob@example.org'],
-    ['mailbox 450 is full', 'mailbox 7 is full'],
-    ['Error: no stock for order 599', 'Error: no stock for order 600'],
-    ['item 550e8400-e29b-41d4-a716-446655440000 gone', 'item 00000000-e29b-41d4-a716-446655440000 gone'],
-  ])('ignores variable parts such as ids, numbers and addresses: %s', (one, other) => {
+    [
+      'order and customer ids',
+      'Error: order 17 of customer-9 has no stock',
+      'Error: order 18 of customer-12 has no stock',
+    ],
+    [
+      'durations and IP addresses',
+      'Error: timeout after 3000ms at 10.0.0.7:5432',
+      'Error: timeout after 2999ms at 10.0.0.8:5432',
+    ],
+    ['quoted names', 'no such user "ann"', 'no such user "bob"'],
+    ['email addresses', 'bounced: ann@example.org', 'bounced: bob@example.org'],
+    ['a number that only looks like an HTTP status', 'mailbox 450 is full', 'mailbox 7 is full'],
+    [
+      'a trailing id that only looks like an HTTP status',
+      'Error: no stock for order 599',
+      'Error: no stock for order 600',
+    ],
+    ['UUIDs', 'item 550e8400-e29b-41d4-a716-446655440000 gone', 'item 00000000-e29b-41d4-a716-446655440000 gone'],
+  ])('ignores differences in %s', (_, one, other) => {
     expect(failureKind(one)).toBe(failureKind(other))
     expect(failureKind(one)).not.toBe('')
   })

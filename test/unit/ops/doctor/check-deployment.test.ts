@@ -204,7 +204,7 @@ describe('the `doctor` command', () => {
       /still building its index/,
     ],
     [
-      'environment variables that it may not read',
+      "denied access to a function's environment variables",
       { relay: { ...fn('relay'), environmentError: 'AccessDenied' } },
       /could not be checked/,
     ],
@@ -214,7 +214,7 @@ describe('the `doctor` command', () => {
       /4 days, less than its function assumes/,
     ],
     ['a missing alarm', { alarms: sound.alarms.toSpliced(3, 1) }, /MessagesVisible of shop-dead.fifo does not exist/],
-  ])('reports a problem that it cannot fix automatically: %s', (_, drift, wrong) => {
+  ])('reports, but cannot automatically fix, %s', (_, drift, wrong) => {
     expect(findingOf(drift)).toEqual({ text: expect.stringMatching(wrong), fix: undefined })
   })
 
@@ -242,7 +242,7 @@ describe('the `doctor` command', () => {
   it.each([
     ['--bisect-batch-on-function-error', { bisects: false }],
     ['--enabled', { state: 'Disabled' }],
-  ])('suggests an AWS CLI command that passes a boolean flag without a value: %s', (flag, facts) => {
+  ])('suggests an AWS CLI command that passes the boolean flag %s without a value', (flag, facts) => {
     expect(checkDeployment({ ...sound, ...withMapping(facts) }).map(({ shell }) => shell?.split(' ').at(-1))).toEqual([
       flag,
     ])
@@ -316,7 +316,7 @@ describe('for customized deployments, `doctor`', () => {
   })
 
   it.each<[string, Partial<Deployment>]>([
-    ['a user-deployed consumer with both OUTBOX_CONSUMER and OUTBOX_BATCH_ITEM_FAILURES set', own(TRUSTS, {})],
+    ['a self-deployed consumer with both OUTBOX_CONSUMER and OUTBOX_BATCH_ITEM_FAILURES set', own(TRUSTS, {})],
     ['a disabled event source mapping next to a correct one', own(TRUSTS, {}, { state: 'Disabled' })],
     ['an unrelated environment variable named OUTBOX_CONSUMER', withHandler({ OUTBOX_CONSUMER: 'shop' })],
     [
@@ -326,7 +326,7 @@ describe('for customized deployments, `doctor`', () => {
     ['a large outbox table if no scheduled `verify` is deployed', withTable(load(3e8, 5))],
     ['a large outbox table that the scheduled `verify` scans within a day', verified(0.9, withTable(load(3e8)))],
     [
-      'a week of 340 events a second as small enough for the scheduled `verify`',
+      'an outbox table just below the size limit of the scheduled `verify`',
       verified(undefined, withTable(load(340 * 604_800))),
     ],
     ['an outbox table with enough read capacity for the scheduled `verify`', verified(0.1, withTable(load(1e6, 10)))],
@@ -334,12 +334,23 @@ describe('for customized deployments, `doctor`', () => {
       'a standard queue that has an alarm on NumberOfMessagesDeleted',
       { ...standard, alarms: [...sound.alarms, alarm('NumberOfMessagesDeleted', 'shop.fifo')] },
     ],
-  ])('reports nothing for a valid setup: %s', (_, drift) => expect(checkDeployment({ ...sound, ...drift })).toEqual([]))
+  ])('accepts %s', (_, drift) => expect(checkDeployment({ ...sound, ...drift })).toEqual([]))
 
-  it.each<['error' | 'advice', RegExp, Partial<Deployment>]>([
-    ['error', /batch failures: Events are lost/, withShop({ mappings: [mapped({ reportsFailures: false })] })],
-    ['error', /batch failures: Events are lost: /, own(TRUSTS, { reportsFailures: false })],
+  it.each<[string, 'error' | 'advice', RegExp, Partial<Deployment>]>([
     [
+      'reports that events are lost if a CDK-deployed consumer lacks ReportBatchItemFailures',
+      'error',
+      /batch failures: Events are lost/,
+      withShop({ mappings: [mapped({ reportsFailures: false })] }),
+    ],
+    [
+      'reports that events are lost if OUTBOX_BATCH_ITEM_FAILURES is set without ReportBatchItemFailures',
+      'error',
+      /batch failures: Events are lost: /,
+      own(TRUSTS, { reportsFailures: false }),
+    ],
+    [
+      'reports that events may be lost if an unidentified consumer function lacks ReportBatchItemFailures',
       'error',
       /batch failures: Events are lost, unless/,
       withShop({
@@ -351,26 +362,92 @@ describe('for customized deployments, `doctor`', () => {
     ],
     // Doctor must not suggest OUTBOX_BATCH_ITEM_FAILURES here. The mapping lacks ReportBatchItemFailures, so setting
     // that variable would lose events.
-    ['error', /batch failures: No event is lost/, own(NET, { reportsFailures: false }, { state: 'Disabled' })],
-    ['error', /batch failures: No event is lost/, own(NET, { reportsFailures: false })],
-    ['advice', /lacks OUTBOX_BATCH_ITEM_FAILURES=true/, own(NET, {})],
-    ['advice', /has no valid OUTBOX_CONSUMER/, own({ OUTBOX_CONSUMER: 'shop' }, {})],
-    ['error', /mapping of consumer shop does not exist/, own(TRUSTS)],
-    ['error', /has a filter/, own(TRUSTS, { filters: ['{}'] })],
-    ['advice', /has a filter/, withShop({ mappings: [mapped({ filters: ['{}'] })] })],
-    ['advice', /a second function read the queue \(old\)/, own(TRUSTS, {}, { functionName: 'old' })],
-    ['advice', /shop\/pay has timeoutSeconds: 30/, withShop({ timeLimit: { handler: 'shop/pay', seconds: 30 } })],
-    ['advice', /Managed Instances: .*ctx.signal/, withShop({ handler: { ...fn('h'), onManagedInstances: true } })],
-    ['advice', /MessagesStuck/, standard],
-    ['advice', /QueueFilling/, { alarms: sound.alarms.slice(0, -1) }],
-    ['advice', /more than the verifier reads/, verified(undefined, withTable(load(350 * 604_800)))],
-    ['advice', /orders has 5 read units a second, .* up to 2 /, verified(0.5, withTable(load(1e6, 5)))],
     [
+      'ignores a disabled second event source mapping when it reports missing ReportBatchItemFailures',
+      'error',
+      /batch failures: No event is lost/,
+      own(NET, { reportsFailures: false }, { state: 'Disabled' }),
+    ],
+    [
+      'reports an error, but no lost events, if ReportBatchItemFailures and OUTBOX_BATCH_ITEM_FAILURES are both missing',
+      'error',
+      /batch failures: No event is lost/,
+      own(NET, { reportsFailures: false }),
+    ],
+    [
+      'gives advice if a self-deployed consumer lacks OUTBOX_BATCH_ITEM_FAILURES',
+      'advice',
+      /lacks OUTBOX_BATCH_ITEM_FAILURES=true/,
+      own(NET, {}),
+    ],
+    [
+      'gives advice if a self-deployed consumer has an invalid OUTBOX_CONSUMER variable',
+      'advice',
+      /has no valid OUTBOX_CONSUMER/,
+      own({ OUTBOX_CONSUMER: 'shop' }, {}),
+    ],
+    [
+      'reports an error if a self-deployed consumer has no event source mapping',
+      'error',
+      /mapping of consumer shop does not exist/,
+      own(TRUSTS),
+    ],
+    [
+      "reports an error if a self-deployed consumer's event source mapping has a filter",
+      'error',
+      /has a filter/,
+      own(TRUSTS, { filters: ['{}'] }),
+    ],
+    [
+      "gives advice if a CDK-deployed consumer's event source mapping has a filter",
+      'advice',
+      /has a filter/,
+      withShop({ mappings: [mapped({ filters: ['{}'] })] }),
+    ],
+    [
+      "gives advice if a second function reads a consumer's queue",
+      'advice',
+      /a second function read the queue \(old\)/,
+      own(TRUSTS, {}, { functionName: 'old' }),
+    ],
+    [
+      "gives advice if a handler's timeoutSeconds is as long as the Lambda timeout",
+      'advice',
+      /shop\/pay has timeoutSeconds: 30/,
+      withShop({ timeLimit: { handler: 'shop/pay', seconds: 30 } }),
+    ],
+    [
+      'advises using ctx.signal if a consumer runs on Lambda Managed Instances',
+      'advice',
+      /Managed Instances: .*ctx.signal/,
+      withShop({ handler: { ...fn('h'), onManagedInstances: true } }),
+    ],
+    ['gives advice if a standard queue lacks the MessagesStuck alarm', 'advice', /MessagesStuck/, standard],
+    [
+      'gives advice if the QueueFilling alarm is missing',
+      'advice',
+      /QueueFilling/,
+      { alarms: sound.alarms.slice(0, -1) },
+    ],
+    [
+      'gives advice if the outbox table is too large for the scheduled `verify`',
+      'advice',
+      /more than the verifier reads/,
+      verified(undefined, withTable(load(350 * 604_800))),
+    ],
+    [
+      'gives advice if the outbox table has little read capacity for the scheduled `verify`',
+      'advice',
+      /orders has 5 read units a second, .* up to 2 /,
+      verified(0.5, withTable(load(1e6, 5))),
+    ],
+    [
+      'gives advice if a ledger has little read capacity for the scheduled `verify`',
       'advice',
       /ledger has 5 read units/,
       verified(0.5, withShop({ ledger: table('ledger', { indexes: [OPEN], ...load(1e6, 5) }) })),
     ],
-  ])('reports exactly one finding for a misconfiguration: %s matching %s', (kind, text, drift) => {
+  ])('%s', (_, kind, text, drift) => {
     const findings = checkDeployment({ ...sound, ...drift })
     const said = findings.map((one) => [
       one.advice ? 'advice' : one.severity,
@@ -379,12 +456,28 @@ describe('for customized deployments, `doctor`', () => {
     expect(said).toEqual([[kind, expect.stringMatching(text)]])
   })
 
-  it.each<[RegExp, Partial<Deployment>]>([
-    [/^change it in your own tool.* next deployment: aws /, own(NET, { reportsFailures: false })],
-    [/^change it in your own tool.* next deployment: aws /, own(TRUSTS, { state: 'Disabled' })],
-    [/^deploy the function again with your own tool/, own({ ...TRUSTS, LEDGER_TABLE: 'other' }, {})],
-    [/^deploy the function again with your own tool/, withShop({ ownFunction: true, handler: undefined })],
-  ])('tells users to fix a self-deployed consumer function in their own IaC tool: %s', (command, drift) => {
+  it.each<[string, RegExp, Partial<Deployment>]>([
+    [
+      'lacks ReportBatchItemFailures',
+      /^change it in your own tool.* next deployment: aws /,
+      own(NET, { reportsFailures: false }),
+    ],
+    [
+      'has a disabled event source mapping',
+      /^change it in your own tool.* next deployment: aws /,
+      own(TRUSTS, { state: 'Disabled' }),
+    ],
+    [
+      'uses the wrong ledger table',
+      /^deploy the function again with your own tool/,
+      own({ ...TRUSTS, LEDGER_TABLE: 'other' }, {}),
+    ],
+    [
+      'has no Lambda function',
+      /^deploy the function again with your own tool/,
+      withShop({ ownFunction: true, handler: undefined }),
+    ],
+  ])("points to the user's own IaC tool if a self-deployed consumer %s", (_, command, drift) => {
     expect(checkDeployment({ ...sound, ...drift })).toMatchObject([
       { ownFunction: true, command: expect.stringMatching(command) },
     ])
@@ -426,27 +519,62 @@ describe('with a global table and internal relay queues, `doctor`', () => {
   it('reports nothing for a correct deployment', () => expect(checkDeployment(whole)).toEqual([]))
 
   it.each([1, 10])(
-    'accepts any batch size for the internal FIFO queue if maximum concurrency is set: %i',
+    'accepts a batch size of %i for the internal FIFO queue if maximum concurrency is set',
     (batchSize) => {
       const relayMappings = [{ ...over, batchSize, maxConcurrency: 2 }, wake, stream]
       expect(checkDeployment({ ...whole, relayMappings })).toEqual([])
     },
   )
 
-  it.each<[string, Partial<Deployment>, object?]>([
-    ['queue for wake-ups is not set', { relay: fn('relay', { ...variables, OUTBOX_WAKE_UP_QUEUE_URL: '' }) }],
-    ['is not the same', { sweeper: fn('sweeper', { ...variables, OUTBOX_WAKE_UP_QUEUE_URL: '' }) }],
-    ['queue for wake-ups does not exist', { hintQueues: [queue('over.fifo')] }],
-    ['is of the wrong kind', { hintQueues: [queue('over.fifo'), queue('wake')] }],
-    ['mapping for hand-overs does not exist', { relayMappings: [wake, stream] }],
-    ['mapping of the relay does not exist', { relayMappings: [over, wake] }],
-    ['(wake) is disabled', { relayMappings: [over, { ...wake, state: 'Disabled' }, stream] }, { Enabled: true }],
-    ['batch size above 1', { relayMappings: [{ ...over, batchSize: 10 }, wake, stream] }, { BatchSize: 1 }],
-    ['leaves out timers', filtered(filtersOf(false, true)), ALL],
-    ['no filter for rows that another Region replaces', filtered(filtersOf(true, false)), ALL],
-    ['a stream without old images', withTable({ hasReplicas: true })],
-    ['alarm on ReplacedRows', { alarms: whole.alarms.slice(0, -1) }],
-  ])('reports exactly one finding for a misconfiguration: "%s"', (text, drift, change) => {
+  it.each<[string, string, Partial<Deployment>, object?]>([
+    [
+      'a relay that lacks the URL of the internal timer queue',
+      'queue for wake-ups is not set',
+      { relay: fn('relay', { ...variables, OUTBOX_WAKE_UP_QUEUE_URL: '' }) },
+    ],
+    [
+      'a sweeper whose internal queue settings differ from those of the relay',
+      'is not the same',
+      { sweeper: fn('sweeper', { ...variables, OUTBOX_WAKE_UP_QUEUE_URL: '' }) },
+    ],
+    ['a missing internal timer queue', 'queue for wake-ups does not exist', { hintQueues: [queue('over.fifo')] }],
+    [
+      'an internal timer queue that is FIFO instead of standard',
+      'is of the wrong kind',
+      { hintQueues: [queue('over.fifo'), queue('wake')] },
+    ],
+    [
+      'a missing event source mapping for the internal FIFO queue',
+      'mapping for hand-overs does not exist',
+      { relayMappings: [wake, stream] },
+    ],
+    [
+      'a missing event source mapping for the DynamoDB stream',
+      'mapping of the relay does not exist',
+      { relayMappings: [over, wake] },
+    ],
+    [
+      'a disabled event source mapping for the internal timer queue',
+      '(wake) is disabled',
+      { relayMappings: [over, { ...wake, state: 'Disabled' }, stream] },
+      { Enabled: true },
+    ],
+    [
+      'a batch size above 1 for the internal FIFO queue',
+      'batch size above 1',
+      { relayMappings: [{ ...over, batchSize: 10 }, wake, stream] },
+      { BatchSize: 1 },
+    ],
+    ['a stream filter that leaves out timers', 'leaves out timers', filtered(filtersOf(false, true)), ALL],
+    [
+      'a stream filter that leaves out rows overwritten by another Region',
+      'no filter for rows that another Region replaces',
+      filtered(filtersOf(true, false)),
+      ALL,
+    ],
+    ['a stream without old images', 'a stream without old images', withTable({ hasReplicas: true })],
+    ['a missing ReplacedRows alarm', 'alarm on ReplacedRows', { alarms: whole.alarms.slice(0, -1) }],
+  ])('reports %s', (_, text, drift, change) => {
     const findings = checkDeployment({ ...whole, ...drift })
     expect(findings.map(({ resource, wrong }) => `${resource} ${wrong}`)).toEqual([expect.stringContaining(text)])
     expect(findings[0]?.fix).toEqual(change && expect.objectContaining({ change }))

@@ -5,50 +5,54 @@ const ID = '3fa9c1d2-5b0e-4c47-9a53-0d1f6c2e8b74'
 const OTHER = ID.replace('3f', '4e')
 
 it.each([
-  `${ID}\r`,
-  `${ID}\r\n`,
-  `\uFEFF${ID}`,
-  `\u00A0${ID}\u200B\t`,
-  `"${ID}"`,
-  `  "${ID}",\r`,
-  `'${ID}'`,
-  `\`${ID}\``,
-  `“${ID}”`,
-  `${ID};;`,
-  `(${ID}).`,
-  `│ ${ID} │`,
-  `"eventId": "${ID}",`,
-  `id=${ID}`,
-  `\u001b[32m${ID}\u001b[0m`,
-  `urn:uuid:${ID}`,
-  `{${ID.toUpperCase()}}`,
-  ID.replaceAll('-', '\u2011'),
-])('extracts the event id from pasted text: %j', (text) => {
+  ['with a trailing carriage return', `${ID}\r`],
+  ['with a trailing CRLF', `${ID}\r\n`],
+  ['with a byte order mark', `\uFEFF${ID}`],
+  ['with invisible whitespace', `\u00A0${ID}\u200B\t`],
+  ['in double quotes', `"${ID}"`],
+  ['as an indented item of a JSON array', `  "${ID}",\r`],
+  ['in single quotes', `'${ID}'`],
+  ['in backticks', `\`${ID}\``],
+  ['in curly quotes', `“${ID}”`],
+  ['with trailing semicolons', `${ID};;`],
+  ['in parentheses at the end of a sentence', `(${ID}).`],
+  ['with the borders of a table cell', `│ ${ID} │`],
+  ['as a JSON property', `"eventId": "${ID}",`],
+  ['as id=value', `id=${ID}`],
+  ['with ANSI color codes', `\u001b[32m${ID}\u001b[0m`],
+  ['as a urn:uuid: URN', `urn:uuid:${ID}`],
+  ['as an uppercase GUID in braces', `{${ID.toUpperCase()}}`],
+  ['with non-breaking hyphens', ID.replaceAll('-', '\u2011')],
+])('recognizes an event id that is pasted %s', (_, text) => {
   const spellings = spellingsOf(text)
   expect([spellings[0], spellings.at(-1)]).toEqual([text, ID])
 })
 
-it.each([ID, '3fa9c1', 'billing/Order 17.', `billing/${ID}`, `${ID}@0123456789abcdef`, `${ID},${OTHER}`])(
-  'leaves a pasted event id unchanged if it needs no cleanup: %j',
-  (text) => expect(spellingsOf(text)).toEqual([text]),
-)
+it.each([
+  ['a plain UUID', ID],
+  ['the start of a UUID', '3fa9c1'],
+  ['a custom id with a space and a period', 'billing/Order 17.'],
+  ['a UUID with a source prefix', `billing/${ID}`],
+  ['a UUID with an @ suffix', `${ID}@0123456789abcdef`],
+  ['two UUIDs joined by a comma', `${ID},${OTHER}`],
+])('leaves a pasted event id unchanged if it is %s', (_, text) => expect(spellingsOf(text)).toEqual([text]))
 
 it('a pasted non-hexadecimal id keeps its case and punctuation', () => {
   expect(spellingsOf("'billing/Order 17.'\r").at(-1)).toBe('billing/Order 17.')
 })
 
 it.each([
-  [`${ID}\r\n\r\n${OTHER}\r\n`, [ID, OTHER]],
-  [`${ID} ${OTHER}`, [ID, OTHER]],
-  ['a/order 1\r\na/order 2', ['a/order 1', 'a/order 2']],
-  [`${ID},${OTHER}`, [`${ID},${OTHER}`]],
-  ['\uFEFF\r', []],
-])('splits pasted text into event ids: %j', (text, ids) => expect(splitIds(text)).toEqual(ids))
+  ['is split at line breaks, ignoring empty lines', `${ID}\r\n\r\n${OTHER}\r\n`, [ID, OTHER]],
+  ['is split at a space between UUIDs', `${ID} ${OTHER}`, [ID, OTHER]],
+  ['is not split at a space inside a custom id', 'a/order 1\r\na/order 2', ['a/order 1', 'a/order 2']],
+  ['is not split at a comma', `${ID},${OTHER}`, [`${ID},${OTHER}`]],
+  ['is empty if it has only a byte order mark and a line break', '\uFEFF\r', []],
+])('a pasted list of event ids %s', (_, text, ids) => expect(splitIds(text)).toEqual(ids))
 
 it.each([
-  [ID, OTHER],
-  ['a/order 1', 'a/order 2'],
-])('extracts event ids from a UTF-16 file: %s and %s', (...ids) => {
+  ['UUID event ids', ID, OTHER],
+  ['custom event ids with spaces', 'a/order 1', 'a/order 2'],
+])('extracts %s from a UTF-16 file', (_, ...ids) => {
   const little = Buffer.from(`\uFEFF${ids.join('\r\n')}\r\n`, 'utf16le')
   // Test with and without UTF-16's NUL bytes, because a shell drops them and `readFile` keeps them.
   for (const text of [little.toString(), Buffer.from(little).swap16().toString()])
