@@ -63,9 +63,8 @@ export type Call = Drafts & {
   readonly cancels: readonly Cancel[]
   readonly timers: readonly TimerUse[]
   /**
-   * A random id for this call, which is also the default `ClientRequestToken` of its first request. When the call
-   * changes a named timer or cancels an event, it stores this id on the affected outbox rows. If a retry finds the id
-   * there, an earlier attempt of this call was committed.
+   * A random id for this call. When the call changes a named timer or cancels an event, it stores this id on the
+   * affected outbox rows. If a retry finds the id there, an earlier attempt of this call was committed.
    */
   readonly id: string
   /** When the call began, in epoch milliseconds. It is stored on the call's rows as `created`. */
@@ -115,8 +114,7 @@ export async function openCall(
     request,
     cancels,
     timers,
-    // A secure random id is slow to generate, and the first event's id is just as unique.
-    id: drafts[0]?.id ?? clock.id(),
+    id: clock.id(),
     created,
     region,
     delivery,

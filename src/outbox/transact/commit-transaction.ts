@@ -80,7 +80,7 @@ async function sendCall(deps: CommitDeps, call: Call, rejoin?: () => Promise<voi
   const { session, clock } = deps
   const { request } = call
   const wait = createWait(clock, request.deadline)
-  const first = await plan(deps, call, request.token ?? call.id, NOTHING_FOUND, wait)
+  const first = await plan(deps, call, NOTHING_FOUND, wait, request.token)
   if ('status' in first) return first
   const writes = request.writes.map((write, n) => marshalWrite(session, write, n))
   let attempt = first
@@ -110,7 +110,7 @@ async function sendCall(deps: CommitDeps, call: Call, rejoin?: () => Promise<voi
         attempt = { ...attempt, token: clock.id() }
       if (next.findings === undefined) continue
       if (CONFLICTS.has(next.reason)) await rejoin?.()
-      const planned = await plan(deps, call, clock.id(), next.findings, wait)
+      const planned = await plan(deps, call, next.findings, wait)
       if ('status' in planned) return planned
       if (isDeepStrictEqual(planned.actions, attempt.actions)) continue
       attempt = planned
@@ -137,24 +137,24 @@ function ownWrites({ guards, actions }: WriteAttempt): readonly InternalWrite[] 
 async function plan(
   deps: CommitDeps,
   call: Call,
-  token: string,
   findings: Findings,
   wait: Wait,
+  token?: string,
 ): Promise<WriteAttempt | CommitOutcome> {
-  const { session } = deps
+  const { session, clock } = deps
   try {
     const groups = numberedGroups(call, findings)
     const numberings = groups.size === 0 ? NO_NUMBERINGS : await readNumberings(deps, call, groups)
     const timers = call.timers.length === 0 ? [] : await readTimers(session, call)
-    return planAttempt(call, { token, findings, timers, numberings })
+    return planAttempt(call, { token: token ?? clock.id(), findings, timers, numberings })
   } catch (error) {
     if (isOutboxError(error)) throw error
     const { kind, name: reason } = classifyError(error, 0)
     // The transactional read of a timer conflicted with another transaction's write, so back off and retry.
-    if (kind === 'cancelled' && (await wait('busy'))) return plan(deps, call, token, findings, wait)
+    if (kind === 'cancelled' && (await wait('busy'))) return plan(deps, call, findings, wait, token)
     if (kind === 'busy' || kind === 'cancelled') return { status: 'busy', reason, cause: error }
     // Retry after a `TimeoutError`, which the SDK also throws for a dropped connection.
-    if (reason === 'TimeoutError' && (await wait('refused'))) return plan(deps, call, token, findings, wait)
+    if (reason === 'TimeoutError' && (await wait('refused'))) return plan(deps, call, findings, wait, token)
     const advice = (await session.explainRefusal?.(error, call)) ?? ''
     return { status: 'unavailable', reason, advice, cause: error }
   }

@@ -57,6 +57,20 @@ function forgetfulSend(lost: number) {
 }
 
 describe('`transact`', () => {
+  it("does not use an event's id as its ClientRequestToken, because a consumer may use that id as its own token", async () => {
+    const { events } = await place()
+    expect(tokens()).toEqual([expect.not.stringMatching(events[0]?.id ?? '')])
+  })
+
+  it('passes no hash and no undefined attribute to a custom `send` for an event without a key', async () => {
+    const documents = await openShop(dynamo, { kind: 'documentClient' })
+    const sent: unknown[] = []
+    const { key: _, ...unkeyed } = event
+    await documents.outbox.transact({ events: [unkeyed], send: async (input: unknown) => void sent.push(input) })
+    const { Item = {} } = (sent[0] as TransactWriteItemsInput).TransactItems?.[0]?.Put ?? {}
+    expect(Object.keys(Item).sort().join(' ')).toBe('body created due id pk region shard sk type v')
+  })
+
   const expired = refused('ExpiredTokenException')
   /** A throttling error after the SDK's own retries, one of which did apply the transaction. */
   const throttledLate = { after: awsError('ThrottlingException', { $metadata: { httpStatusCode: 400, attempts: 3 } }) }
@@ -185,6 +199,20 @@ describe('a transaction that conflicts or is throttled', () => {
     shop.faults.next(WRITE, ...faults)
     await shop.outbox.transact({ writes: [shop.newOrder('a')], events: [event], ...options })
     expect(tokens()).toEqual(times(faults.length + 1, tokens()[0]))
+  })
+
+  it('is sent with the token that the caller has passed, even if a timer had to be read twice', async () => {
+    for (const fault of [canceled('TransactionConflict'), refused('TimeoutError')]) {
+      shop.faults.reset()
+      shop.faults.next(READ, fault)
+      const token = shop.clock.id()
+      await shop.outbox.transact({
+        cancels: [{ source: 'shop', timer: 't' }],
+        events: [{ ...event, key: token }],
+        token,
+      })
+      expect([shop.faults.inputs(READ).length, tokens()]).toEqual([2, [token]])
+    }
   })
 
   it("is retried with a new ClientRequestToken instead of the caller's if the event's sequence number changes", async () => {
