@@ -102,7 +102,7 @@ const death: JournalLine = { kind: 'death', ids: [ping.id], invocation: 'i1' }
 const deathBehind: JournalLine = { ...death, ids: [pair.id] }
 const head = (invocation: string): JournalLine => ({ kind: 'head', id: ping.id, invocation })
 const givingUp = (act: 'discard' | 'forget'): JournalLine => ({ kind: 'giving up', act, id: ping.id, body: '' })
-const unstored = (handler: string): JournalLine => ({ kind: 'unstored', id: ping.id, handler, token: 't1' })
+const unstored = (handler: string, token = 't1'): JournalLine => ({ kind: 'unstored', id: ping.id, handler, token })
 const late = { effects: changed(effects, step, { late: true }) }
 const passed = { journal: [...without(journal, pair), outside(pair, 'main/notify')] }
 const forgotten = withLines({ kind: 'forgotten', id: step.id })
@@ -141,6 +141,13 @@ describe('The audit of a correct chaos run', () => {
     [
       'if an event loses an attempt because the ledger did not accept the result of its retry in isolation',
       { ...spent, ...withLines(unstored('main/notify')) },
+    ],
+    [
+      'if an event loses two attempts because the results of two retries after a crash were not stored',
+      {
+        entries: changed(entries, ping, { attempts: 2 }),
+        ...withLines(unstored('main/notify'), unstored('main/notify', 't2')),
+      },
     ],
     [
       'if an event behind a dead letter loses an attempt when its invocation crashes',

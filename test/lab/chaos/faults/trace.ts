@@ -35,7 +35,10 @@ function errorIn({ status, body }: Answer): string {
   return [/#\w+/, /\[[^\]]*\]/].map((part) => part.exec(text)?.[0] ?? '').join('')
 }
 
-/** Keys of rows as `pk sk`, partition keys, and ids of events. */
+/** Enough for a batch of 25 ledger writes, each with an event id and two fencing tokens. */
+const MAX_NAMES = 100
+
+/** Keys of rows as `pk sk`, partition keys, ids of events, and fencing tokens. */
 function namesIn(body: Buffer): string {
   const text = body.toString('latin1')
   const names = [
@@ -44,5 +47,5 @@ function namesIn(body: Buffer): string {
     /":pk":\{"S":"([^"]+)"\}/g,
     /\b([0-9a-f]{64}|[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})\b/g,
   ].flatMap((form) => [...text.matchAll(form)].map(([, ...parts]) => parts.join(' ')))
-  return [...new Set(names)].slice(0, 60).join(', ')
+  return [...new Set(names)].slice(0, MAX_NAMES).join(', ')
 }

@@ -1,41 +1,51 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import type { Claim } from '../../../../src/ledger/decide-claim.ts'
 import type { Ledger } from '../../../../src/ledger/ledger.ts'
 import { createManualClock } from '../../../../src/testing/index.ts'
 import type { JournalLine } from '../audit/books.ts'
 import { notingUnstored } from './unstored.ts'
 
-const UNAVAILABLE = { status: 'unavailable', reason: 'TimeoutError' }
-const rejectedBy = (token: string) => ({ status: 'stale', entry: { token } })
+const clock = createManualClock()
+const lease = clock.now() + 60_000
+const TIMEOUT = { status: 'unavailable', reason: 'TimeoutError' }
+const rejected = (attempts: number, changed: number) => ({ status: 'stale', entry: { attempts, changed } })
+const LAST_TRY = { lease: clock.now() + 8000 }
+
+type Case = [condition: string, outcome: object, claim: Partial<Claim>, claimStatus?: 'unavailable']
 
 /** Makes each write that ends a claim return `outcome`, and returns the journal lines that these writes produce. */
-async function linesAfter(outcome: object, status: Claim['status'], leaseLeftMs: number): Promise<JournalLine[]> {
-  const clock = createManualClock()
+async function linesAfter(...[, outcome, changes, status]: Case): Promise<JournalLine[]> {
   const lines: JournalLine[] = []
-  const write = async () => outcome
-  const inner = { complete: write, decline: write, fail: write, release: write, limits: { awaitTurn: write } }
-  const ledger = notingUnstored({ clock, note: (line) => void lines.push(line) }, inner as unknown as Ledger)
-  const claim = { id: 'e', name: 'h', token: 'ours', status, lease: clock.now() + leaseLeftMs } as Claim
-  for (const end of [ledger.complete, ledger.decline, ledger.fail, ledger.release, ledger.limits?.awaitTurn])
-    expect(await end?.(claim, {} as never, 0)).toBe(outcome)
+  const claim = { id: 'e', name: 'h', token: 't', status: 'alone', attempts: 1, lease, ...changes } as Claim
+  const write = vi.fn(async () => outcome)
+  const writes = { complete: write, decline: write, fail: write, release: write, limits: { awaitTurn: write } }
+  const inner = { ...writes, claim: async () => ({ status: status ?? 'claimed', claim }) } as unknown as Ledger
+  const ledger = notingUnstored({ clock, note: (line) => void lines.push(line) }, inner)
+  await ledger.claim({} as never)
+  for (const end of [ledger.complete, ledger.decline, ledger.fail, ledger.release, ledger.limits?.awaitTurn]) {
+    expect(await end?.(claim, 'result' as never, 0)).toBe(outcome)
+    expect(write).toHaveBeenLastCalledWith(claim, 'result', 0)
+  }
   return lines
 }
 
-describe('The chaos test', () => {
-  it.each([
-    ['the ledger is still unavailable at the deadline', UNAVAILABLE, 8000],
-    ["the ledger row has another process's token", rejectedBy('theirs'), 60_000],
-  ])('lets a retry in isolation use up an attempt if %s', async (_, outcome, leaseLeftMs) => {
-    const line = { kind: 'unstored', id: 'e', handler: 'h', token: 'ours' }
-    expect(await linesAfter(outcome, 'alone', leaseLeftMs)).toEqual(Array(5).fill(line))
+describe("the chaos test's audit", () => {
+  it.each<Case>([
+    ['the ledger is still unavailable at the deadline', TIMEOUT, LAST_TRY],
+    ['a process with a fast clock has counted it as a crash', rejected(2, lease), {}],
+    ['its claim got no response and may still reach DynamoDB', rejected(1, 0), {}, 'unavailable'],
+  ])('lets a retry after a crash use up an attempt if %s', async (...given) => {
+    expect(await linesAfter(...given)).toEqual(Array(5).fill({ kind: 'unstored', id: 'e', handler: 'h', token: 't' }))
   })
 
-  it.each([
-    ['its result was stored', { status: 'written' }, 'alone', 0],
-    ['its consumer has time to retry a failed write', UNAVAILABLE, 'alone', 8001],
-    ['its ledger row still has its token', rejectedBy('ours'), 'alone', 0],
-    ['it was not a retry in isolation', UNAVAILABLE, 'running', 0],
-  ] as const)('does not count a run as a crash if %s', async (_, outcome, status, leaseLeftMs) => {
-    expect(await linesAfter(outcome, status, leaseLeftMs)).toEqual([])
+  it.each<Case>([
+    ['the result was stored', { status: 'written' }, LAST_TRY, 'unavailable'],
+    ['the consumer has time to retry a failed write', TIMEOUT, { lease: LAST_TRY.lease + 1 }],
+    ['DynamoDB rejects the write as invalid', { ...TIMEOUT, reason: 'ValidationError' }, LAST_TRY],
+    ['another process took over before the lease had expired', rejected(2, lease - 1), {}],
+    ['an operator has changed the ledger row', rejected(1, lease), {}],
+    ['the event was not being retried after a crash', TIMEOUT, { ...LAST_TRY, status: 'running' }],
+  ])('does not excuse a lost attempt if %s', async (...given) => {
+    expect(await linesAfter(...given)).toEqual([])
   })
 })

@@ -8,6 +8,9 @@ import type { Station } from './station.ts'
  */
 const LAST_TRY_MS = 8000
 
+/** The chaos test never injects these errors, so they point to a bug in the package. */
+const BUG = /Validation|UnreadableRow|TypeError/
+
 /**
  * Writes a journal line if the ledger does not accept the result of a retry in isolation. The next process cannot tell
  * this from a crash, so it uses up an attempt, as docs/reference/guarantees.md says.
@@ -15,10 +18,15 @@ const LAST_TRY_MS = 8000
  * A consumer that sends no result, or stops retrying too early, gets no such line, so the audit reports it.
  */
 export function notingUnstored({ note, clock }: Pick<Station, 'note' | 'clock'>, ledger: Ledger): Ledger {
+  /** The tokens of claims that got no response. Such a claim can reach DynamoDB after its own release. */
+  const unanswered = new Set<string>()
   const isUnstored = (claim: Claim, outcome: LedgerWriteOutcome): boolean => {
-    if (outcome.status === 'unavailable') return claim.lease - clock.now() <= LAST_TRY_MS
-    // Either the claim itself is still on its way to DynamoDB, or a process with a fast clock has taken over the event.
-    return outcome.status === 'stale' && outcome.entry?.token !== claim.token
+    if (outcome.status === 'written') return false
+    if (outcome.status === 'unavailable') return !BUG.test(outcome.reason) && claim.lease - clock.now() <= LAST_TRY_MS
+    const { attempts = 0, changed = 0 } = outcome.entry ?? {}
+    // Another process has counted a crash, and by its clock the lease had expired.
+    const isTakenOver = attempts > claim.attempts && changed >= claim.lease
+    return isTakenOver || unanswered.has(claim.token)
   }
   const watch =
     <More extends unknown[]>(write: (claim: Claim, ...more: More) => Promise<LedgerWriteOutcome>) =>
@@ -32,6 +40,11 @@ export function notingUnstored({ note, clock }: Pick<Station, 'note' | 'clock'>,
   if (decline === undefined || limits === undefined) throw new Error('the ledger supports no filters or rate limits')
   return {
     ...ledger,
+    claim: async (request) => {
+      const outcome = await ledger.claim(request)
+      if (outcome.status === 'unavailable' && outcome.claim !== undefined) unanswered.add(outcome.claim.token)
+      return outcome
+    },
     complete: watch(ledger.complete),
     decline: watch(decline),
     fail: watch(ledger.fail),
