@@ -16,12 +16,12 @@ export function describeOnBoth(
   kind: 'outboxTable' | 'ledgerTable',
   tests: (open: () => Promise<OpenTable>) => void,
 ): void {
-  describe.each(['the fake DynamoDB', 'an engine'])(`${title} (tested on %s)`, (name) => {
+  describe.each(['the fake DynamoDB', 'a DynamoDB emulator'])(`${title} (tested on %s)`, (name) => {
     let dynamo: Pick<TestDynamo, 'client' | 'tableName' | 'stop'>
     let tables = 0
     beforeAll(async () => {
       const fake = { client: createFakeDynamo().client, tableName: () => `table-${++tables}`, stop: async () => {} }
-      dynamo = name === 'an engine' ? await startDynamo() : fake
+      dynamo = name === 'a DynamoDB emulator' ? await startDynamo() : fake
     })
     afterAll(() => dynamo.stop())
     tests(() => openTable(dynamo, kind))
