@@ -70,19 +70,19 @@ describe('a consumer whose messages approach the SQS maxReceiveCount', () => {
     expect([site.effects, site.dead(), site.breaches]).toEqual([upTo(1300).map((n) => `h g${n}`), [], []])
   })
 
-  it.for([{}, { isStandard: true }])(
-    'dead-letters only the failing event, not the rest of its group (queue settings: %j)',
-    async (queue) => {
-      const site = open((name) => name === 'g1' && fail(new Error('broken')), {}, queue)
-      for (const _ of upTo(10)) site.write('g')
-      await site.useUpReceives(949)
-      await site.pass(MINUTE)
-      expect([site.effects.length, site.dead().length, site.dead()[0]?.runs]).toEqual([9, 1, 2])
-      expect(site.deadLetters.depth().visible).toBe(1)
-    },
-  )
+  it.for([
+    ['FIFO', {}],
+    ['standard', { isStandard: true }],
+  ] as const)('dead-letters only the failing event of a group on a %s queue', async ([, queue]) => {
+    const site = open((name) => name === 'g1' && fail(new Error('broken')), {}, queue)
+    for (const _ of upTo(10)) site.write('g')
+    await site.useUpReceives(949)
+    await site.pass(MINUTE)
+    expect([site.effects.length, site.dead().length, site.dead()[0]?.runs]).toEqual([9, 1, 2])
+    expect(site.deadLetters.depth().visible).toBe(1)
+  })
 
-  it('still retries a failed event before the next event of its group', async () => {
+  it('retries a failed event before the next event of its group', async () => {
     const failing = new Set(['g2'])
     const site = open((name) => failing.delete(name) && fail(new Error('once')))
     for (const _ of upTo(3)) site.write('g')
@@ -94,7 +94,7 @@ describe('a consumer whose messages approach the SQS maxReceiveCount', () => {
   it.for([
     ['repeated retryLater calls', 0, {}],
     ['one retryLater call', 949, { seconds: 12.9 * 86_400 }],
-  ] as const)('still handles an event that was postponed for almost 13 days by %s', async ([, receives, wait]) => {
+  ] as const)('handles an event that was postponed for almost 13 days by %s', async ([, receives, wait]) => {
     const site = open((_, { clock }) => clock.now() < end && fail(retryLater(wait)))
     const end = site.scheduler.now() + 12.7 * DAY
     site.write('g')
@@ -111,7 +111,7 @@ describe('a consumer whose messages approach the SQS maxReceiveCount', () => {
     expect(site.dead()).toMatchObject([{ failure: expect.stringContaining('received 1000 times') }])
   })
 
-  it('still handles an event after the handler was paused for almost 13 days', async () => {
+  it('handles an event after the handler was paused for almost 13 days', async () => {
     const site = open(() => {})
     await site.operate((system) => ops.pause(system, { name: 'c/h', by }))
     site.write('g')
@@ -122,7 +122,7 @@ describe('a consumer whose messages approach the SQS maxReceiveCount', () => {
     expect(site.effects).toEqual(['h g1'])
   })
 
-  it('still handles an event after a ten-minute pause of the handler expires', async () => {
+  it('handles an event after a ten-minute pause of the handler expires', async () => {
     const site = open(() => {})
     const until = site.scheduler.now() + 10 * MINUTE
     await site.operate((system) => ops.pause(system, { name: 'c/h', by, until }))
@@ -132,7 +132,7 @@ describe('a consumer whose messages approach the SQS maxReceiveCount', () => {
     expect([site.effects, site.dead()]).toEqual([['h g1'], []])
   })
 
-  it('still handles events after a rate-limited handler pauses itself with retryLater', async () => {
+  it('handles events after a rate-limited handler pauses itself with retryLater', async () => {
     let runs = 0
     const site = open(() => ++runs === 1 && fail(retryLater({ seconds: 60, all: true })), {
       rateLimit: { runs: 3, perSeconds: 1 },
@@ -151,7 +151,7 @@ describe('a consumer whose messages approach the SQS maxReceiveCount', () => {
     expect([site.rows().map(({ attempts }) => attempts), site.dead()]).toEqual([[1], []])
   })
 
-  it('still handles a redriven event that retryLater postponed for 13 days', async () => {
+  it('handles a redriven event that retryLater postponed for 13 days', async () => {
     let isBroken = true
     const site = open(
       (_, { clock }) => (isBroken ? fail(permanentError('no')) : clock.now() < end && fail(retryLater())),

@@ -37,12 +37,20 @@ function spread(seed: number, role: Role, op: string, kinds: readonly FaultKind[
   })
 }
 
-it.each(sweep(HINT_PLANS))(
-  'scheduled events are handled once and never early, despite crashes (SQS wake-up messages for the relay: %s)',
+const WAKE_UP_LABELS = {
+  none: 'no SQS wake-up messages',
+  working: 'reliable SQS wake-up messages',
+  lossy: 'lost and duplicated SQS wake-up messages',
+  lost: 'all SQS wake-up messages lost',
+  missing: 'the SQS wake-up queues deleted',
+}
+
+it.each(sweep(HINT_PLANS).map((hints) => [WAKE_UP_LABELS[hints], hints] as const))(
+  'scheduled events are handled once and never early when a crash-prone relay runs with %s',
   {
     timeout: 300_000,
   },
-  async (hints) => {
+  async (_, hints) => {
     const { seed } = runs(1)
     const stage = openStage({
       seed,

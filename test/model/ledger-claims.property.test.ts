@@ -25,7 +25,7 @@ const step = fc.record({
   later: fc.integer({ min: 0, max: 5 }).map((n) => n === 0),
 })
 
-describe("an event's lease in the ledger", () => {
+describe('the claim on an event in the ledger', () => {
   it('is held by only one process at a time when several compete for it', proves('late-worker'), async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(step, { maxLength: 60, size: 'max' }), async (steps) => {

@@ -86,16 +86,22 @@ describe.for(RUNNERS)('a paginated fan-out handler in a %s', (runner) => {
     expect(items.some(({ openShard }) => openShard)).toBe(false)
   })
 
-  it.for(['lost', 'retried', 'cut-off', 'crash-before', 'crash-after', 'crash-answered', 'freeze', 'slow'] as const)(
-    'writes each page exactly once despite a fault during ctx.commit: %s',
-    async (kind) => {
-      for (const nth of [0, 2, 4]) {
-        const site = open(undefined, { runner, workers: 2, faults: [commitFault(kind, nth, 70)] })
-        await site.settle(5 * MINUTE)
-        expect([site.effects, site.events(), stateOf(site.row())]).toEqual([upTo(5), 5, 'handled'])
-      }
-    },
-  )
+  it.for([
+    ["a commit's response is lost", 'lost'],
+    ['the SDK sends a commit twice', 'retried'],
+    ['the network fails right after a commit is applied', 'cut-off'],
+    ['the process crashes before sending a commit', 'crash-before'],
+    ["the process crashes before receiving a commit's response", 'crash-after'],
+    ["the process crashes after receiving a commit's response", 'crash-answered'],
+    ['the process freezes during a commit', 'freeze'],
+    ['a commit reaches DynamoDB late', 'slow'],
+  ] as const)('writes each page exactly once even if %s', async ([, kind]) => {
+    for (const nth of [0, 2, 4]) {
+      const site = open(undefined, { runner, workers: 2, faults: [commitFault(kind, nth, 70)] })
+      await site.settle(5 * MINUTE)
+      expect([site.effects, site.events(), stateOf(site.row())]).toEqual([upTo(5), 5, 'handled'])
+    }
+  })
 
   it("does not skip pages after a commit's response is lost", async () => {
     const faults = [commitFault('cut-off', 1, 25)]
@@ -151,7 +157,7 @@ describe.for(RUNNERS)('a paginated fan-out handler in a %s', (runner) => {
     expect([cured.effects.length, stateOf(cured.row()), cured.logs]).toEqual([2, 'handled', []])
   })
 
-  it('receives an ISO string in ctx.cursor where it committed a Date', async () => {
+  it('gets a Date in its cursor back as an ISO string', async () => {
     const cursors = new Set<unknown>()
     const handle = ({ page, commit, context }: Page) => {
       cursors.add(context.cursor?.at)
@@ -164,7 +170,7 @@ describe.for(RUNNERS)('a paginated fan-out handler in a %s', (runner) => {
     expect(site.logs).toEqual([expect.stringMatching(/toJSON.*"class":"Date","place":"next\[…\]"/)])
   })
 
-  it.each(['15555550123', 'alice'])("does not leak the cursor's property names into the log: %s", async (name) => {
+  it.each(['15555550123', 'alice'])("does not leak a cursor's property name such as %j into the log", async (name) => {
     const site = open(
       ({ page, commit }: Page) => commit(page < 2 && { page: page + 1, seen: { [name]: new Date(0) } }),
       { runner },
@@ -187,7 +193,7 @@ describe.for(RUNNERS)('a paginated fan-out handler in a %s', (runner) => {
     expect([keys, site.effects, site.logs]).toEqual([[undefined, { N: digits }], upTo(2), []])
   })
 
-  it('triggers one endless-loop warning if its cursor returns to the first page', async () => {
+  it('logs one warning about an endless loop if its cursor returns to the first page', async () => {
     const site = open(
       ({ page, commit }) => commit(site.runs.length < 10 && { page: page < 3 ? page + 1 : undefined }),
       {
@@ -367,7 +373,7 @@ describe('a paginated fan-out handler on an SQS queue', () => {
     expect(site.effects).toEqual(upTo(5))
   })
 
-  it('finishes ten rate-limited events of one group without reaching maxReceiveCount', async () => {
+  it("finishes a group's rate-limited backlog without reaching maxReceiveCount", async () => {
     const pages = volume(60, 6)
     const site = open(undefined, { pages, options: { rateLimit: { runs: 6, perSeconds: 60 } } })
     for (let n = 1; n < 10; n += 1) site.write('g')
@@ -386,7 +392,7 @@ describe('a paginated fan-out handler on an SQS queue', () => {
     expect([site.effects, stateOf(site.row())]).toEqual([upTo(12), 'handled'])
   })
 
-  it('can still finish when the message is close to maxReceiveCount', async () => {
+  it('finishes all pages even if the message is close to maxReceiveCount', async () => {
     const site = open()
     await site.useUpReceives(960)
     await site.settle()
@@ -453,7 +459,7 @@ describe('a paginated fan-out handler on an SQS queue', () => {
     expect(site.effects).toEqual([...upTo(5), ...upTo(5)])
   })
 
-  it('restarts at the first page when replayed again after a failed, discarded replay', async () => {
+  it('restarts at the first page if a failed replay is discarded and then repeated', async () => {
     let isBroken = false
     const site = open(({ page, commit }) => (page === 3 && isBroken ? Promise.reject(permanentError('no')) : commit()))
     await site.settle()
@@ -468,7 +474,7 @@ describe('a paginated fan-out handler on an SQS queue', () => {
     expect([site.effects, site.events()]).toEqual([[...upTo(5), ...upTo(2), ...upTo(5)], 5])
   })
 
-  it('resumes from its checkpoint when a half-finished, discarded event is replayed', async () => {
+  it('resumes from its checkpoint if a half-finished event is discarded and then replayed', async () => {
     let isBroken = true
     const site = open(({ page, commit }) => (page === 3 && isBroken ? Promise.reject(permanentError('no')) : commit()))
     await site.settle()

@@ -61,9 +61,9 @@ const gate = (kind: Fault['kind'], nth: number, times: number, seconds = 0): Fau
 
 describe.for(RUNNERS)('a rate-limited handler in a %s', (runner) => {
   it.for([
-    { runs: 5, perSeconds: 1 },
-    { runs: 10, perSeconds: 60 },
-  ])('drains a backlog at 90 to 100 percent of the configured rate: %j', async (limit) => {
+    ['per-second', { runs: 5, perSeconds: 1 }],
+    ['per-minute', { runs: 10, perSeconds: 60 }],
+  ] as const)('drains a backlog at 90 to 100 percent of a %s limit', async ([, limit]) => {
     const site = open(limit, 60, { runner })
     await site.drain()
     expect([site.runs.length, peakOf(site.starts(), limit.perSeconds * 1000)]).toEqual([60, limit.runs])
@@ -129,16 +129,16 @@ describe.for(RUNNERS)('a rate-limited handler in a %s', (runner) => {
     expect(JSON.stringify(site.ledger.items())).not.toContain('! gate')
   })
 
-  it.for([{ runs: 20, perSeconds: 1 }, undefined])(
-    'drains an existing backlog faster after the limit is raised or removed (new limit: %j)',
-    async (higher) => {
-      const site = open({ runs: 1, perSeconds: 600 }, 20, { runner })
-      await site.pass(higher ? 7 * MINUTE : MINUTE)
-      site.limit.now = higher
-      await site.restart()
-      await site.drain(20, 6 * MINUTE)
-    },
-  )
+  it.for([
+    ['raised', { runs: 20, perSeconds: 1 }],
+    ['removed', undefined],
+  ] as const)('speeds up on an existing backlog after the limit is %s', async ([, higher]) => {
+    const site = open({ runs: 1, perSeconds: 600 }, 20, { runner })
+    await site.pass(higher ? 7 * MINUTE : MINUTE)
+    site.limit.now = higher
+    await site.restart()
+    await site.drain(20, 6 * MINUTE)
+  })
 
   it('causes no rapid redeliveries while waiting to retry after a crash', async () => {
     const handle = (_: string, __: HandlerContext, process: Process) =>
@@ -156,7 +156,7 @@ describe.for(RUNNERS)('a rate-limited handler in a %s', (runner) => {
     expect([site.runs.length, site.rows().map(stateOf)]).toEqual([2, ['handled']])
   })
 
-  it('drains a backlog that was postponed by a process with its clock a day ahead', async () => {
+  it('promptly drains a backlog that was postponed by a process whose clock ran a day fast', async () => {
     let skew = 86_400_000
     const site = open({ runs: 1, perSeconds: 5 }, 10, { runner, skewOf: () => skew })
     await site.until(() => site.rows().filter(turnOf).length === 9, MINUTE)
@@ -204,18 +204,19 @@ function assertNever(): never {
 }
 
 describe('a rate-limited handler', () => {
-  it.for([{ isStandard: true, batch: 30 }, { isStandard: true }, { batch: 1, atOnce: 12 }])(
-    'stays within the limit under different queue settings: %j',
-    async (mapping) => {
-      const limit = { runs: 1, perSeconds: 1 }
-      const site = open(limit, 30, mapping)
-      await site.drain()
-      expect([site.runs.length, peakOf(site.starts(), 1000)]).toEqual([30, 1])
-      // Ignores the first ten runs, which are slower: the simulated event source mapping polls three times a second,
-      // and receives all new messages before any redelivery.
-      expect(useOf(site.starts().slice(10), limit)).toBeGreaterThan(0.9)
-    },
-  )
+  it.for([
+    ['a standard queue with large batches', { isStandard: true, batch: 30 }],
+    ['a standard queue with the default batch size', { isStandard: true }],
+    ['a FIFO queue with many concurrent invocations', { batch: 1, atOnce: 12 }],
+  ] as const)('stays within the limit on %s', async ([, mapping]) => {
+    const limit = { runs: 1, perSeconds: 1 }
+    const site = open(limit, 30, mapping)
+    await site.drain()
+    expect([site.runs.length, peakOf(site.starts(), 1000)]).toEqual([30, 1])
+    // Ignores the first ten runs, which are slower: the simulated event source mapping polls three times a second,
+    // and receives all new messages before any redelivery.
+    expect(useOf(site.starts().slice(10), limit)).toBeGreaterThan(0.9)
+  })
 
   it('shares the limit with handlers that have the same `rateLimit.name`', async () => {
     const starts: number[] = []
@@ -240,11 +241,14 @@ describe('a rate-limited handler', () => {
     expect([site.runs.length, peakOf(site.starts(), 1000)]).toEqual([150, 14])
   })
 
-  it.for([5, 100])('still runs events when DynamoDB has 150 ms of latency (limit: %d per second)', async (runs) => {
-    const site = open({ runs, perSeconds: 1 }, 20, { faults: [gate('slow-answer', 0, 1e6, 0.15)] })
-    await site.drain(20, MINUTE)
-    expect(peakOf(site.starts(), 1000)).toBeLessThanOrEqual(runs)
-  })
+  it.for([5, 100])(
+    'drains a backlog under a limit of %d per second despite 150 ms of DynamoDB latency',
+    async (runs) => {
+      const site = open({ runs, perSeconds: 1 }, 20, { faults: [gate('slow-answer', 0, 1e6, 0.15)] })
+      await site.drain(20, MINUTE)
+      expect(peakOf(site.starts(), 1000)).toBeLessThanOrEqual(runs)
+    },
+  )
 
   it("stays within the limit when clocks differ by 2 percent of the limit's time window", async () => {
     let n = 0
@@ -253,7 +257,7 @@ describe('a rate-limited handler', () => {
     expect(peakOf(site.starts(), 10_000)).toBeLessThanOrEqual(20)
   })
 
-  it('keeps running events after a process used the limit with its clock a day ahead', async () => {
+  it('is not blocked by an earlier run in a process whose clock ran a day fast', async () => {
     let n = 0
     const site = open({ runs: 1, perSeconds: 1 }, 1, { skewOf: () => (n++ === 0 ? 86_400_000 : 0) })
     await site.drain()
@@ -272,14 +276,17 @@ describe('a rate-limited handler', () => {
     await site.drain()
   })
 
-  it.for([3, 4, 5])('runs only once when a DynamoDB response is 150 seconds late (UpdateItem call %d)', async (nth) => {
-    const faults = [gate('slow-answer', nth, 1, 150)]
-    const site = open({ runs: 86_400, perSeconds: 86_400 }, 1, { runner: 'worker', workers: 2, faults })
-    await site.pass(5 * MINUTE)
-    expect([site.runs.length, site.rows().map(stateOf)]).toEqual([1, ['handled']])
-  })
+  it.for([3, 4, 5])(
+    'runs an event only once if the response to UpdateItem call %d arrives minutes late',
+    async (nth) => {
+      const faults = [gate('slow-answer', nth, 1, 150)]
+      const site = open({ runs: 86_400, perSeconds: 86_400 }, 1, { runner: 'worker', workers: 2, faults })
+      await site.pass(5 * MINUTE)
+      expect([site.runs.length, site.rows().map(stateOf)]).toEqual([1, ['handled']])
+    },
+  )
 
-  it('stays within the limit if its sleep ends too early', async () => {
+  it('stays within the limit even if the process wakes from a sleep too early', async () => {
     const starts: number[] = []
     const handlers = ({ clock }: Process) => {
       const { sleep } = clock
@@ -292,7 +299,7 @@ describe('a rate-limited handler', () => {
     expect([starts.length, peakOf(starts, 1000)]).toEqual([10, 2])
   })
 
-  it('returns an event to the queue instead of sleeping 15 seconds in Lambda', async () => {
+  it('returns an event to the queue instead of waiting a long time in Lambda for the limit', async () => {
     const slept: number[] = []
     let gateMoves = true
     const handle = (_: string, __: HandlerContext, { born, clock }: Process) => {
@@ -336,13 +343,9 @@ describe('a rate-limited handler', () => {
   })
 
   it.for([
-    ['must wait a day for capacity', { runs: 1, perSeconds: 86_400 }, []],
-    [
-      'keeps missing its start time because DynamoDB is slow',
-      { runs: 5, perSeconds: 1 },
-      [gate('slow-answer', 0, 1e6, 6)],
-    ],
-  ] as const)('avoids maxReceiveCount by spacing out redeliveries when a message %s', async ([, limit, faults]) => {
+    ['must wait a day for the rate limit', { runs: 1, perSeconds: 86_400 }, []],
+    ['keeps missing its turn because DynamoDB is slow', { runs: 5, perSeconds: 1 }, [gate('slow-answer', 0, 1e6, 6)]],
+  ] as const)('spaces out the redeliveries of an often-received message that %s', async ([, limit, faults]) => {
     const site = open(limit, 0, { faults, batch: 1 })
     if (faults.length === 0) site.writeMany(1)
     await site.pass(5000)
@@ -360,24 +363,21 @@ describe('a rate-limited handler', () => {
   })
 
   it.for([
-    ['at once', 5000, 7 * MINUTE],
-    ['later', 2 * MINUTE, 30_000],
-  ] as const)(
-    'does not make new events wait behind a purged backlog (new events arrive %s)',
-    async ([, afterMs, withinMs]) => {
-      const site = open({ runs: 1, perSeconds: 5 }, 300)
-      for (let ms = 0; ms < MINUTE && site.rows().filter(turnOf).length <= 280; ms += 250) await site.pass(250)
-      await site.pass(3000)
-      site.queue.purge()
-      await site.pass(afterMs)
-      const names = site.writeMany(3).map(({ name }) => name)
-      expect(await site.until(() => names.every((name) => site.runs.some((run) => run.name === name)), withinMs)).toBe(
-        true,
-      )
-    },
-  )
+    ['seconds', 5000, 7 * MINUTE],
+    ['minutes', 2 * MINUTE, 30_000],
+  ] as const)('does not make an event wait for a backlog that was purged %s earlier', async ([, afterMs, withinMs]) => {
+    const site = open({ runs: 1, perSeconds: 5 }, 300)
+    for (let ms = 0; ms < MINUTE && site.rows().filter(turnOf).length <= 280; ms += 250) await site.pass(250)
+    await site.pass(3000)
+    site.queue.purge()
+    await site.pass(afterMs)
+    const names = site.writeMany(3).map(({ name }) => name)
+    expect(await site.until(() => names.every((name) => site.runs.some((run) => run.name === name)), withinMs)).toBe(
+      true,
+    )
+  })
 
-  it('gets the shortest retryLater backoff even after a long wait for the rate limit', async () => {
+  it('starts the retryLater backoff at its shortest delay, even after a long wait for the limit', async () => {
     const site = open({ runs: 1, perSeconds: 2400 }, 2, {
       handle: (name) => site.runs.length === 2 && name && Promise.reject(retryLater()),
     })
@@ -387,7 +387,7 @@ describe('a rate-limited handler', () => {
     expect((waiting?.due ?? 0) - (waiting?.changed ?? 0)).toSatisfy((ms) => ms > 4000 && ms <= 6000)
   })
 
-  it('still dead-letters an event that keeps crashing the process', async () => {
+  it('dead-letters an event that keeps crashing the process', async () => {
     const handle = (name: string, _: HandlerContext, process: Process) =>
       name === 'k1' && (process.kill('by k1') ?? new Promise(() => {}))
     const site = open({ runs: 1, perSeconds: 7200 }, 1, { handle })

@@ -42,22 +42,23 @@ describe('a replay', () => {
     expect(await site.run({ handlers: ['c/h'], dryRun: true })).toMatchObject({ replayed: 1, mayRepeatEvents: 1 })
   })
 
-  it.each([1, 7, 200])(
-    'resumes at the event where its `handle` callback threw (200 events in %i groups)',
-    async (groups) => {
-      const site = open(on('t', 'h', () => {}))
-      for (let n = 0; n < 200; n += 1) site.write(groups === 200 ? undefined : `g${n % groups}-`)
-      site.queue.purge()
-      const calls: string[] = []
-      const handle = async (event: Event) => {
-        if (calls.push(nameOf(event)) === 50) throw new Error('mine')
-      }
-      await expect(site.run({ handle })).rejects.toThrow('mine')
-      expect(calls).toHaveLength(50)
-      expect(await site.run({ handle })).toMatchObject({ replayed: 151, whole: true })
-      expect(new Set(calls).size).toBe(200)
-    },
-  )
+  it.each([
+    ['one group', 1],
+    ['several groups', 7],
+    ['ungrouped events', 200],
+  ])('of %s resumes at the event for which the `handle` callback threw', async (_, groups) => {
+    const site = open(on('t', 'h', () => {}))
+    for (let n = 0; n < 200; n += 1) site.write(groups === 200 ? undefined : `g${n % groups}-`)
+    site.queue.purge()
+    const calls: string[] = []
+    const handle = async (event: Event) => {
+      if (calls.push(nameOf(event)) === 50) throw new Error('mine')
+    }
+    await expect(site.run({ handle })).rejects.toThrow('mine')
+    expect(calls).toHaveLength(50)
+    expect(await site.run({ handle })).toMatchObject({ replayed: 151, whole: true })
+    expect(new Set(calls).size).toBe(200)
+  })
 
   it('does not query the groups of other event sources', async () => {
     const site = open(counting('t', 'h'))
@@ -111,7 +112,7 @@ describe('a replay of missed events (`missing: true`)', () => {
     expect(site.effects).toEqual(['h k1'])
   })
 
-  it("covers all of the handler's event types, even one that it has never received", async () => {
+  it('covers every event type that the handler subscribes to, even a type never received before', async () => {
     const site = open(counting(['t', 'rare'], 'h'), counting('other', 'else'))
     for (const type of ['t', 'other']) site.write(undefined, { type })
     await site.pass(MINUTE)
@@ -124,7 +125,7 @@ describe('a replay of missed events (`missing: true`)', () => {
     expect(site.effects.toSorted()).toEqual(['else k2', 'h k1', 'h k3', 'h k4'])
   })
 
-  it("measures an event's age from its first delivery, not its creation, when skipping old events", async () => {
+  it('skips an event as too old based on its first delivery, not its creation', async () => {
     const site = open(counting('order.placed', 'h'))
     site.write(undefined, { type: 'order.placed' })
     await site.pass(MINUTE)

@@ -160,7 +160,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       )
     },
   },
-  'handles a new event without waiting for the backlog of ten other groups': {
+  'handles a new event without waiting for the backlog of other groups': {
     not: NO_SCHEDULE,
     trouble: (name, _, clock) => name.startsWith('g') && clock.sleep(2000),
     play: async (site) => {
@@ -336,7 +336,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect([await site.dead(), site.mails()]).toEqual([[], ['g2']])
     },
   },
-  'erases the reason that a handler gave for pausing itself when `forget` erases the event': {
+  "lets `forget` erase the reason that an event's handler gave for pausing itself": {
     not: NO_CONTEXT,
     trouble: throwing(() => retryLater({ seconds: 600, all: true, reason: SECRET })),
     play: async (site) => {
@@ -387,7 +387,15 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
 }
 
-describe.for([...RUNNERS, ...sweep(OWN_LOOPS)])('event processing (%s)', (runner) => {
+const RUNNER_LABELS: Record<Runner, string> = {
+  'Lambda consumer': 'a Lambda consumer',
+  worker: 'a worker',
+  claimer: 'a custom loop around `createClaimer`',
+  processOnce: 'a custom loop around `processOnce`',
+}
+const LABELED_RUNNERS = [...RUNNERS, ...sweep(OWN_LOOPS)].map((runner) => [RUNNER_LABELS[runner], runner] as const)
+
+describe.for(LABELED_RUNNERS)('%s', ([, runner]) => {
   const scenarios = Object.entries(SCENARIOS).filter(([, { not }]) => not?.[runner] === undefined)
   it.for(scenarios)('%s', async ([, { trouble = () => {}, play, not: _, ...more }]) => {
     const site = open(runner, trouble, more)
@@ -401,7 +409,7 @@ it.each([
   ['logErrorMessages', { logErrorMessages: 'false' }],
   ['ignore', { ignore: 't' }],
   ['maxDepth', { maxDepth: 0 }],
-])('createConsumer and runWorker reject an invalid option at startup: %s', async (path, wrong) => {
+])('createConsumer and runWorker reject an invalid `%s` option at startup', async (path, wrong) => {
   const options = { name: 'c', handlers: [on('t', 'mail', () => {})], ...(wrong as object) }
   const refusal = expect.objectContaining({ code: 'INVALID_SETTING', details: { path } })
   expect(() => createConsumer(options)).toThrow(refusal)

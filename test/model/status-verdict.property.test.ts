@@ -62,12 +62,38 @@ const CALLS_TO_TELL: Partial<Record<keyof typeof FAILURES, number>> = {
 const SOUND = {
   succeeds: () => {},
   'polls a job that takes 20 s': ({ ageMs }) => ageMs < 20_000 && later({ seconds: 20 }),
-  'polls twice': ({ earlierCalls }) => earlierCalls < 2 && later({ seconds: 5 }),
+  'postpones each event twice': ({ earlierCalls }) => earlierCalls < 2 && later({ seconds: 5 }),
   'gets a 429 for one event in five': ({ key, ageMs }) => key % 5 === 0 && ageMs === 0 && later({ seconds: 1 }),
 } satisfies Record<string, Behavior>
 
 const OPTIONS = ['no option', 'rateLimit', 'a key', 'a shared limit', 'when', 'hold', 'backoff', 'pages'] as const
 type Option = (typeof OPTIONS)[number]
+
+const OPTION_LABELS: Record<Option, string> = {
+  'no option': 'a handler with default options',
+  rateLimit: 'a rate-limited handler',
+  'a key': 'a handler with a per-key rate limit',
+  'a shared limit': 'a handler with a shared rate limit',
+  when: 'a rate-limited handler with a `when` filter',
+  hold: "a rate-limited handler with `onDeadLetter: 'hold'`",
+  backoff: 'a rate-limited handler with a custom backoff',
+  pages: 'a rate-limited fan-out handler',
+}
+
+const FAILURE_LABELS: Record<keyof typeof FAILURES, string> = {
+  throws: 'thrown errors',
+  'throws a permanent error': 'permanent errors',
+  'calls retryLater': 'retryLater calls',
+  'calls retryLater for 2 s': '2-second retryLater delays',
+  'calls retryLater for 50 s': '50-second retryLater delays',
+  'calls retryLater for an hour': 'one-hour retryLater delays',
+  'pauses itself': 'self-imposed pauses',
+  'throws or calls retryLater': 'mixed errors and retryLater calls',
+  'has its commit denied': 'commits denied by IAM',
+  'commits to a missing table': 'commits to a missing table',
+  'times out': 'timeouts',
+  crashes: 'crashes',
+}
 
 const plans = fc.record({
   perSeconds: fc.constantFrom(8, 15, 30),
@@ -176,26 +202,26 @@ function check(n: number, option: Option, play: (plan: Plan) => Promise<void>): 
   })
 }
 
-it.each(crossed(FAILURES))(
-  '`status` reports a handler that has been failing for ten minutes: it %s (handler options: %s)',
-  (name, option, n) =>
-    check(n, option, async (plan) => {
-      const [behave, expected] = FAILURES[name]
-      // A handler that uses a small part of its limit is only a concern once one process has made ten of the calls.
-      const losesStreak = plan.coldStarts && (option === 'a shared limit' || name === 'pauses itself')
-      for await (const { isDown, mostCalls, read } of observe(behave, option, plan)) {
-        if (!isDown) continue
-        const { concerns, notes, reasons } = await read()
-        const mayBeNote = option !== 'no option' && (losesStreak || mostCalls < (CALLS_TO_TELL[name] ?? 0))
-        if (!mayBeNote) expect(concerns).not.toEqual([])
-        expect(mayBeNote ? reasons + notes : reasons).toContain(expected)
-      }
-    }),
+it.each(
+  crossed(FAILURES).map(([name, option, n]) => [FAILURE_LABELS[name], OPTION_LABELS[option], name, option, n] as const),
+)('`status` reports ten minutes of %s in %s', (_failure, _handler, name, option, n) =>
+  check(n, option, async (plan) => {
+    const [behave, expected] = FAILURES[name]
+    // A handler that uses a small part of its limit is only a concern once one process has made ten of the calls.
+    const losesStreak = plan.coldStarts && (option === 'a shared limit' || name === 'pauses itself')
+    for await (const { isDown, mostCalls, read } of observe(behave, option, plan)) {
+      if (!isDown) continue
+      const { concerns, notes, reasons } = await read()
+      const mayBeNote = option !== 'no option' && (losesStreak || mostCalls < (CALLS_TO_TELL[name] ?? 0))
+      if (!mayBeNote) expect(concerns).not.toEqual([])
+      expect(mayBeNote ? reasons + notes : reasons).toContain(expected)
+    }
+  }),
 )
 
-it.each(crossed(SOUND))(
-  '`status` reports no problem for a healthy handler: it %s (handler options: %s)',
-  (name, option, n) =>
+it.each(crossed(SOUND).map(([name, option, n]) => [OPTION_LABELS[option], name, option, n] as const))(
+  '`status` reports no problem if %s %s',
+  (_, name, option, n) =>
     check(n, option, async (plan) => {
       for await (const { read } of observe(SOUND[name], option, plan)) expect((await read()).concerns).toEqual([])
     }),

@@ -17,7 +17,7 @@ const MAILS = 20
  * Before the stop, deployments add a handler, give one another type, or roll back.
  */
 it.each(Array.from({ length: numRuns }, (_, n) => first * 1000 + n))(
-  '`discard --related` stops one fan-out without affecting another fan-out in the same groups (seed %i)',
+  'with random seed %i, `discard --related` stops one fan-out without affecting another in the same groups',
   async (seed) => {
     let draws = 0
     const luck = (): number => chance(seed, draws++)

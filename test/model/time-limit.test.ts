@@ -84,7 +84,7 @@ describe.for(RUNNERS)('when a handler in a %s exceeds timeoutSeconds,', (runner)
     expect([stateOf(site.row()), site.effects]).toEqual(['dead', []])
   })
 
-  it('a commit that is already in flight can still succeed', async () => {
+  it('a commit that is already in flight can succeed', async () => {
     const faults = [{ role: 'consumer', op: 'TransactWriteItems', nth: 0, times: 1, kind: 'slow', seconds: 8 }] as const
     const site = limited((context, event) => count('h', event, context), { faults })
     await site.pass(MINUTE)
@@ -192,34 +192,34 @@ describe('a timed-out handler that ignores its abort signal', () => {
     expect(site.run('a2')?.process).not.toBe(site.run('g1')?.process)
   })
 
-  it.for([{ runner: 'worker' }, { canExit: false }] as const)(
-    'blocks its group until the handler returns, if the process cannot exit: %j',
-    async (more) => {
-      const site = open(
-        (_, __, { clock }) => clock.sleep(20_000),
-        { ...options, maxAttempts: 1 },
-        { ...more, workers: 2 },
-      )
-      for (const group of ['g', 'g']) site.write(group)
-      await site.pass(MINUTE)
-      expect([site.ends, site.run('g2')?.besideFirst, site.logged('still runs two seconds').length]).toEqual([
-        [],
-        false,
-        1,
-      ])
-      expect(site.row()?.failure).toContain('timeoutSeconds')
-    },
-  )
+  it.for([
+    ['a worker', { runner: 'worker' }],
+    ['a Lambda process that cannot exit', { canExit: false }],
+  ] as const)('blocks its group in %s until the handler returns', async ([, more]) => {
+    const site = open(
+      (_, __, { clock }) => clock.sleep(20_000),
+      { ...options, maxAttempts: 1 },
+      { ...more, workers: 2 },
+    )
+    for (const group of ['g', 'g']) site.write(group)
+    await site.pass(MINUTE)
+    expect([site.ends, site.run('g2')?.besideFirst, site.logged('still runs two seconds').length]).toEqual([
+      [],
+      false,
+      1,
+    ])
+    expect(site.row()?.failure).toContain('timeoutSeconds')
+  })
 })
 
-describe.for([{}, { timeoutSeconds: 60 }])('a handler that hits the Lambda timeout (options: %j)', (limit) => {
+describe.for([
+  ['without timeoutSeconds', {}],
+  ['with a longer timeoutSeconds', { timeoutSeconds: 60 }],
+] as const)('when Lambda times out, a handler %s', ([, limit]) => {
   it.each<[string, First]>([
-    ['ignores its abort signal', never],
-    [
-      'throws when it is aborted',
-      ({ signal }) => once(signal, 'abort').then(() => Promise.reject(new Error('aborted'))),
-    ],
-  ])('has the Lambda timeout recorded as its failure reason if it %s', async (_, first) => {
+    ['ignoring the abort signal', never],
+    ['throwing its own error', ({ signal }) => once(signal, 'abort').then(() => Promise.reject(new Error('aborted')))],
+  ])('gets the Lambda timeout as its failure reason, even after %s', async (_, first) => {
     const site = open(first, { maxAttempts: 1, ...limit })
     site.write('g')
     await site.pass(3 * MINUTE)
@@ -231,7 +231,7 @@ describe.for([{}, { timeoutSeconds: 60 }])('a handler that hits the Lambda timeo
   })
 })
 
-describe.for(RUNNERS)('when a %s runs out of time before timeoutSeconds,', (runner) => {
+describe.for(RUNNERS)("when a %s runs out of time before a handler's timeoutSeconds have passed,", (runner) => {
   it.each<[string, First]>([
     ['returns', ({ signal }) => once(signal, 'abort')],
     ['commits', (context, event) => once(context.signal, 'abort').then(() => count('h', event, context))],
@@ -246,7 +246,7 @@ describe.for(RUNNERS)('when a %s runs out of time before timeoutSeconds,', (runn
   })
 })
 
-it('no failed attempt is counted if a late start in the batch causes a Lambda timeout', async () => {
+it('no failed attempt is counted for an event that hits the Lambda timeout because it started late in the batch', async () => {
   const attempts: number[] = []
   const handlers = ({ clock }: Process) => {
     const handle = async (event: Event, context: HandlerContext) => {
@@ -266,7 +266,7 @@ describe.for(RUNNERS)('when a handler in a %s times out,', (runner) => {
   const blocks: First = (_, __, process) => process.clock.sleep(100).then(() => blockEventLoop(process, 6000))
   const options = { timeoutSeconds: 5, maxAttempts: 2 }
 
-  it('only the event that blocked the event loop loses attempts, not concurrent events', async () => {
+  it('a failed attempt is counted only for the event that blocked the event loop', async () => {
     const site = open(blocks, options, { runner }, 1000)
     for (const group of 'abcdgefhij') site.write(group)
     await site.pass(5 * MINUTE)
@@ -278,14 +278,14 @@ describe.for(RUNNERS)('when a handler in a %s times out,', (runner) => {
     expect(site.logged('the event loop was blocked').length).toBeGreaterThan(8)
   })
 
-  it('the log does not mention a blocked event loop if no other event was running', async () => {
+  it('the log omits the warning about a blocked event loop if the event ran alone', async () => {
     const site = open(blocks, options, { runner })
     site.write('g')
     await site.pass(MINUTE)
     expect([stateOf(site.row()), site.runs.length, site.logged('blocked')]).toEqual(['dead', 2, []])
   })
 
-  it('the log does not mention a blocked event loop if the handler was only awaiting a promise', async () => {
+  it('the log omits the warning about a blocked event loop if the handler was only awaiting a promise', async () => {
     const site = open(({ signal }) => once(signal, 'abort'), options, { runner }, 1000)
     for (const group of 'agb') site.write(group)
     await site.pass(MINUTE)
@@ -293,7 +293,7 @@ describe.for(RUNNERS)('when a handler in a %s times out,', (runner) => {
   })
 })
 
-it("a dead letter's failure reason names the latest attempt's crash, not an earlier Lambda timeout", async () => {
+it("after a Lambda timeout and then a crash, the dead letter's failure reason names the crash", async () => {
   const site = open(({ attempt }, _, process) => (attempt === 2 && process.kill('out of memory')) || never(), {
     maxAttempts: 2,
   })

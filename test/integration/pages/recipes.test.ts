@@ -236,7 +236,7 @@ describe('the concurrency limit recipes', () => {
     expect(await findPeaks(10, batchSize, reportRequested)).toEqual({ all: 6, a: 3, b: 3 })
   })
 
-  it("still detect duplicates when a tenant's events are spread over three groups", async () => {
+  it("detect duplicates although a tenant's events are spread over several groups", async () => {
     const { reportRequested } = await load('request-report.ts')
     const { outbox } = openWiredShop()
     const request = () => outbox.transact({ events: upTo(9).map((n) => reportRequested('a', `r-${n}`)) })

@@ -25,28 +25,25 @@ beforeAll(async () => {
 })
 
 it.each([
-  ['template.yaml', 'Type: AWS::Lambda::EventSourceMapping'],
-  ['serverless.yml', 'name: aws\n  runtime:'],
-  ['outbox.tf', 'lifecycle { ignore_changes = [event_source_arn] }'],
-  ['index.ts', 'new aws.iam.RolePolicyAttachment('],
-  ['template.yaml', 'FunctionResponseTypes: [ReportBatchItemFailures]'],
-  ['serverless.yml', 'functionResponseType: ReportBatchItemFailures'],
-  ['outbox.tf', 'function_response_types = ["ReportBatchItemFailures"]'],
-  ['index.ts', "functionResponseTypes: ['ReportBatchItemFailures']"],
-  ['sst.config.ts', 'batch: { partialResponses: true }'],
-])(
-  "each deployment sample uses the generated template's outputs and has a required setting: %s, %j",
-  async (file, setting) => {
-    const [text = ''] = (await readBlocks(PAGE)).flatMap((one) =>
-      one.kind === 'file' && one.name === file ? one.text : [],
-    )
-    const used = new Set(text.match(/(?<=shop-outbox[-.]|outbox\["|output\(')\w+/g))
-    expect(used).toEqual(
-      new Set(['OutboxTable', 'WriterPolicy', 'ShippingSettings', 'ShippingPolicy', 'ShippingQueueArn']),
-    )
-    expect(outputs).toEqual(expect.arrayContaining([...used]))
-    expect(text).toMatch(/OUTBOX_CONSUMER\b.*ShippingSettings.*\n +OUTBOX_BATCH_ITEM_FAILURES\W+true\W/)
-    expect(text).toContain(setting)
-    if (file.endsWith('.ts')) expect(transformSync(text, { loader: 'ts' }).warnings).toEqual([])
-  },
-)
+  ['template.yaml', 'defines an event source mapping', 'Type: AWS::Lambda::EventSourceMapping'],
+  ['serverless.yml', 'sets the provider and the runtime', 'name: aws\n  runtime:'],
+  ['outbox.tf', 'ignores changes to the event source ARN', 'lifecycle { ignore_changes = [event_source_arn] }'],
+  ['index.ts', 'attaches an IAM policy to a role', 'new aws.iam.RolePolicyAttachment('],
+  ['template.yaml', 'enables partial batch responses', 'FunctionResponseTypes: [ReportBatchItemFailures]'],
+  ['serverless.yml', 'enables partial batch responses', 'functionResponseType: ReportBatchItemFailures'],
+  ['outbox.tf', 'enables partial batch responses', 'function_response_types = ["ReportBatchItemFailures"]'],
+  ['index.ts', 'enables partial batch responses', "functionResponseTypes: ['ReportBatchItemFailures']"],
+  ['sst.config.ts', 'enables partial batch responses', 'batch: { partialResponses: true }'],
+])("the deployment sample %s uses the generated template's outputs and %s", async (file, _, setting) => {
+  const [text = ''] = (await readBlocks(PAGE)).flatMap((one) =>
+    one.kind === 'file' && one.name === file ? one.text : [],
+  )
+  const used = new Set(text.match(/(?<=shop-outbox[-.]|outbox\["|output\(')\w+/g))
+  expect(used).toEqual(
+    new Set(['OutboxTable', 'WriterPolicy', 'ShippingSettings', 'ShippingPolicy', 'ShippingQueueArn']),
+  )
+  expect(outputs).toEqual(expect.arrayContaining([...used]))
+  expect(text).toMatch(/OUTBOX_CONSUMER\b.*ShippingSettings.*\n +OUTBOX_BATCH_ITEM_FAILURES\W+true\W/)
+  expect(text).toContain(setting)
+  if (file.endsWith('.ts')) expect(transformSync(text, { loader: 'ts' }).warnings).toEqual([])
+})

@@ -84,10 +84,13 @@ it(
   },
 )
 
-it.each(['tool', 'console'])(
-  'repeated redrives rerun only the handler that failed: redriven with the %s',
+it.each([
+  ['the `redrive` command', 'tool'],
+  ['the AWS console', 'console'],
+])(
+  'repeated redrives with %s rerun only the handler that failed',
   proves('console-redrive', 'redrive-within-dedup'),
-  async (source) => {
+  async (_, source) => {
     const { aws, write, entry, deadLetters } = pipeline
     const { state, others, redrive, ofFirst } = startConsumer(source, 1)
     const { url: to, deadLetterUrl: from } = pipeline.queue(source)

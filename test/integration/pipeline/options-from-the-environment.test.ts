@@ -47,12 +47,12 @@ it('the outbox and consumers read their tables and queues from environment varia
   }
 })
 
-it.each<[string, () => () => Promise<unknown>]>([
-  ['OUTBOX_TABLE', () => createOutbox().transact.bind(undefined, { events: [EVENT] })],
-  ['OUTBOX_TABLE', () => createClaimer({ source: 'shop', consumer: 'shop', handler: 'ship' }).claim],
-  ['LEDGER_TABLE', () => createLedger().look.bind(undefined, [])],
-  ['DEAD_LETTER_QUEUE_URL', () => createSqsQueue().setVisibility.bind(undefined, '', [])],
-])('a missing environment variable causes an error on first use, not at creation: %s', async (variable, create) => {
+it.each<[string, string, () => () => Promise<unknown>]>([
+  ['OUTBOX_TABLE', 'createOutbox', () => createOutbox().transact.bind(undefined, { events: [EVENT] })],
+  ['OUTBOX_TABLE', 'createClaimer', () => createClaimer({ source: 'shop', consumer: 'shop', handler: 'ship' }).claim],
+  ['LEDGER_TABLE', 'createLedger', () => createLedger().look.bind(undefined, [])],
+  ['DEAD_LETTER_QUEUE_URL', 'createSqsQueue', () => createSqsQueue().setVisibility.bind(undefined, '', [])],
+])('a missing %s variable causes an error on first use, not in the call to `%s`', async (variable, _, create) => {
   vi.stubEnv(variable, undefined)
   const call = create()
   await expect(call()).rejects.toThrow(

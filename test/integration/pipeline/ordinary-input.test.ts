@@ -133,7 +133,7 @@ it('a consumer handles both events if two sources use the same event id', async 
   expect([...seen.values()]).toEqual(Array(4).fill('42'))
 })
 
-it('canceling a key in advance does not stop an event without `deliverAt`', async () => {
+it('an unscheduled event is delivered even if its key was canceled before the write', async () => {
   const Item = { pk: { S: 'a' }, total: { N: '9007199254740993' } }
   const items: TransactWriteItem[] = [{ Put: { TableName: 'shop', Item } }]
   const { aws, outbox, consumer } = await open((_, ctx) => ctx.commit(items))
@@ -175,17 +175,17 @@ it('a handler can reschedule its own timer, unless the timer was canceled in the
   expect(states.at(-1)).toBe('waiting')
 })
 
-it.each([undefined, 'production'])(
-  "the test kit's `aws.env` never names an AWS profile that does not exist (AWS_PROFILE in the shell: %s)",
-  async (profile) => {
-    vi.stubEnv('AWS_PROFILE', profile)
-    const { aws } = await open()
-    const { AWS_PROFILE, AWS_CONFIG_FILE = '', AWS_DEFAULT_REGION, AWS_REGION } = aws.env
-    expect(AWS_DEFAULT_REGION).toBe(AWS_REGION)
-    expect(AWS_PROFILE).toBe(profile && '')
-    if (profile === undefined) return
-    expect(readFileSync(AWS_CONFIG_FILE, 'utf8')).toBe('[profile ""]\n')
-    await aws.stop()
-    expect(existsSync(AWS_CONFIG_FILE)).toBe(false)
-  },
-)
+it.each([
+  ['leaves AWS_PROFILE unset if the shell has none', undefined],
+  ["replaces the shell's AWS_PROFILE with an empty profile", 'production'],
+])("the test kit's `aws.env` %s", async (_, profile) => {
+  vi.stubEnv('AWS_PROFILE', profile)
+  const { aws } = await open()
+  const { AWS_PROFILE, AWS_CONFIG_FILE = '', AWS_DEFAULT_REGION, AWS_REGION } = aws.env
+  expect(AWS_DEFAULT_REGION).toBe(AWS_REGION)
+  expect(AWS_PROFILE).toBe(profile && '')
+  if (profile === undefined) return
+  expect(readFileSync(AWS_CONFIG_FILE, 'utf8')).toBe('[profile ""]\n')
+  await aws.stop()
+  expect(existsSync(AWS_CONFIG_FILE)).toBe(false)
+})

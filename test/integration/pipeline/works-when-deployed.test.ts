@@ -188,7 +188,7 @@ it('a group is not blocked when each of its event types has a handler', async ()
   expect([after.lines, ran]).toEqual([[], ['placed', 'paid', 'packed']])
 })
 
-it("a deployed handler fails if the function's `environment` lacks the variable with its table name", async () => {
+it('a deployed handler fails if it reads a table name from an environment variable that the function lacks', async () => {
   const lend = on(
     'placed',
     'lend',

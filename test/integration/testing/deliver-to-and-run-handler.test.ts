@@ -85,10 +85,10 @@ it("the test kit's `runHandler` applies the handler's commit, and returns the co
 })
 
 it.each([
-  [[], 'one or two keys'],
-  [{ keys: ['id:N'], indexes: { other: ['id:S'] } }, 'two different types'],
-  [{ keys: ['id'], index: {} }, 'index'],
-])('startLocalAws rejects an invalid table definition: %j', async (shop, message) => {
+  ['no key', [], 'one or two keys'],
+  ['two different types for one attribute', { keys: ['id:N'], indexes: { other: ['id:S'] } }, 'two different types'],
+  ['an unknown property', { keys: ['id'], index: {} }, 'index'],
+])('startLocalAws rejects a table definition with %s', async (_, shop, message) => {
   await expect(startLocalAws({ tables: { shop } })).rejects.toThrow(message)
 })
 

@@ -6,7 +6,7 @@ import { engineFor, findEngine, startDynamoEngine } from '../../../src/testing/d
 
 describe("the test kit's launcher for the DynamoDB emulator", () => {
   it.each(['http://127.0.0.1:9', 'localhost:8000'])(
-    'throws ENGINE_MISSING if the configured endpoint is unreachable: %s',
+    'throws if no DynamoDB answers at the configured endpoint %s',
     async (endpoint) => {
       const message = expect.stringContaining(`No DynamoDB answers at ${endpoint}`)
       await expect(startDynamoEngine(endpoint)).rejects.toMatchObject({ code: 'ENGINE_MISSING', message })
@@ -19,7 +19,7 @@ describe("the test kit's launcher for the DynamoDB emulator", () => {
     ['linux', 'arm64', '@dynoxide/linux-arm64', 'dynoxide'],
     ['linux', 'x64', '@dynoxide/linux-x64', 'dynoxide'],
     ['win32', 'x64', '@dynoxide/win32-x64', 'dynoxide.exe'],
-  ])("picks the binary's npm package by platform and CPU: %s %s uses %s", (platform, arch, name, file) => {
+  ])('on %s %s, uses the binary from the npm package %s', (platform, arch, name, file) => {
     expect(engineFor(platform, arch)).toEqual({ package: name, file })
   })
 

@@ -120,7 +120,7 @@ it("the test kit's `aws.events()` lists each written event once, in write order"
 })
 
 it.each(['client', 'documentClient'] as const)(
-  'a mocked SDK client sees a Query and then a TransactWriteItems for a grouped event: %s',
+  'writing a grouped event through a mocked `%s` sends a Query and then a TransactWriteItems',
   async (kind) => {
     await using aws = await startLocalAws()
     // Stub `send` on the prototype, as aws-sdk-client-mock does.
@@ -173,7 +173,7 @@ describe('the test kit with an external DynamoDB emulator', () => {
     expect(await aws.events()).toMatchObject([{ data: 1 }])
   })
 
-  it('suggests missing PartiQL support in the log when a ledger request gets an HTML error page', async () => {
+  it('logs that PartiQL may be unsupported when a ledger request gets an HTML error page', async () => {
     const { aws, warn } = await startBehind([500, '<!doctype html>'])
     const ledger = createLedger({ client: aws.dynamo, tableName: aws.ledgerTable })
     await processOnce(ledger, { consumer: 'shop', handler: 'ship', eventId: 'e-1' }, () => {})

@@ -44,13 +44,16 @@ describe('the fake SQS', () => {
   })
 
   it.each([
-    ['queue', 1],
-    ['messageGroup', 2],
-  ])('drops duplicates according to `DeduplicationScope: %s`', async (DeduplicationScope, messages) => {
-    const fake = createFakeSqs({ attributes: { DeduplicationScope } })
-    await sendBatch(fake, entry('0', 'same', 'g1'), entry('1', 'same', 'g2'))
-    expect(fake.queue.depth().visible).toBe(messages)
-  })
+    ['drops', 'queue', 1],
+    ['accepts', 'messageGroup', 2],
+  ])(
+    '%s a duplicate from another message group if DeduplicationScope is `%s`',
+    async (_, DeduplicationScope, messages) => {
+      const fake = createFakeSqs({ attributes: { DeduplicationScope } })
+      await sendBatch(fake, entry('0', 'same', 'g1'), entry('1', 'same', 'g2'))
+      expect(fake.queue.depth().visible).toBe(messages)
+    },
+  )
 
   it('deduplicates by body when ContentBasedDeduplication is enabled', async () => {
     const fake = createFakeSqs({ attributes: { ContentBasedDeduplication: 'true' } })
@@ -76,7 +79,7 @@ describe('SendMessageBatch validation in the fake SQS', () => {
   const large = { ...entry('0'), MessageBody: 'x'.repeat(oneMiB) }
 
   it.each<[title: string, error: string, entries: object[]]>([
-    ['no entry', 'EmptyBatchRequest', []],
+    ['no entries', 'EmptyBatchRequest', []],
     ['an entry id of 81 characters', 'InvalidBatchEntryId', [entry('x'.repeat(81))]],
     ['a body of 1 MiB plus 2 bytes', 'BatchRequestTooLong', [{ ...large, MessageBody: 'é'.repeat(oneMiB / 2 + 1) }]],
     ['a 1 MiB body plus an attribute', 'BatchRequestTooLong', [{ ...large, MessageAttributes: { a: text('x') } }]],
@@ -112,7 +115,7 @@ describe('SendMessageBatch validation in the fake SQS', () => {
       { MessageGroupId: undefined },
       { queueName: 'standard' },
     ],
-  ])('rejects only the invalid entry of a batch: %s', async (_, Code, bad, options) => {
+  ])('rejects only the batch entry that has %s', async (_, Code, bad, options) => {
     const fake = createFakeSqs(options)
     const good = fake.queue.fifo ? entry('9') : { Id: '9', MessageBody: 'x' }
     const { Successful, Failed } = await sendBatch(fake, { ...entry('0'), ...bad }, good as never)
@@ -127,10 +130,10 @@ describe('SendMessageBatch validation in the fake SQS', () => {
     expect(fake.queue.depth().visible).toBe(0)
   })
 
-  it.each(['\t\n\r \uD7FF\uE000\uFFFD\u{10000}\u{10FFFF}😀', large.MessageBody])(
-    'accepts a message body at the limits of the allowed characters or size: %.20s',
-    async (MessageBody) => {
-      expect((await sendBatch(createFakeSqs(), { ...entry('0'), MessageBody })).Successful).toHaveLength(1)
-    },
-  )
+  it.each([
+    ['with characters at the edges of the allowed Unicode ranges', '\t\n\r \uD7FF\uE000\uFFFD\u{10000}\u{10FFFF}😀'],
+    ['of exactly 1 MiB', large.MessageBody],
+  ])('accepts a message body %s', async (_, MessageBody) => {
+    expect((await sendBatch(createFakeSqs(), { ...entry('0'), MessageBody })).Successful).toHaveLength(1)
+  })
 })

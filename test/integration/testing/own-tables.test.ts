@@ -35,10 +35,13 @@ it.each([
   ],
   ['a table has no key', { fresh: ['pk'], shop: [] }, 'must have one or two keys'],
   ['DynamoDB rejects a table name', { fresh: ['pk'], 'a b': ['pk'] }, /tableName/i],
-])('startLocalAws leaves no new tables in an external database when startup fails: %s', async (_, tables, message) => {
-  await expect(startLocalAws({ dynamoEndpoint, tables })).rejects.toThrow(message)
-  expect(await listTables()).toEqual(before)
-})
+])(
+  'startLocalAws leaves no new tables in an external database after failing because %s',
+  async (_, tables, message) => {
+    await expect(startLocalAws({ dynamoEndpoint, tables })).rejects.toThrow(message)
+    expect(await listTables()).toEqual(before)
+  },
+)
 
 it('startLocalAws throws ResourceInUseException if a table that it should create already exists', async () => {
   const error = await startLocalAws({ dynamoEndpoint, tables: { shop: ['pk'] } }).catch((thrown) => thrown)

@@ -76,7 +76,7 @@ describe("the test kit's SQS emulator", () => {
   })
 
   it.each([
-    ['a name with a dot', 'a.b', {}, 'InvalidParameterValue'],
+    ['a dot in its name', 'a.b', {}, 'InvalidParameterValue'],
     ['a name of 81 characters', 'x'.repeat(81), {}, 'InvalidParameterValue'],
     ['a `.fifo` name but no FifoQueue attribute', 'a.fifo', {}, 'InvalidParameterValue'],
     ['the FifoQueue attribute but no `.fifo` name', 'a', { FifoQueue: 'true' }, 'InvalidParameterValue'],

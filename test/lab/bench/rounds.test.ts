@@ -33,7 +33,7 @@ describe('A benchmark result', () => {
     expect([holds(figure), holds({ ...figure, value: Number.NaN })]).toEqual([true, false])
   })
 
-  it("is printed with both implementations' measurements and any failed limit", () => {
+  it("is printed with both implementations' measurements, and is flagged if outside its allowed range", () => {
     const figures = [
       { ...figure, sides: { unit: 'ms', ours: 3, peer: 48_213.4 }, spread: 0.1 },
       { key: 'y', label: 'why', value: 7.1264, bound: { atMost: 2 } },

@@ -7,7 +7,7 @@ import { type Plan, plansFor } from './plan.ts'
 import { checkEnd, checkListing, watch } from './rules.ts'
 import { openWorld, type World } from './world.ts'
 
-it.for(RUNNERS)('random operator commands never cause a lost or duplicated event: %s', { timeout: 600_000 }, (runner) =>
+it.for(RUNNERS)('random operator commands never make a %s lose or duplicate an event', { timeout: 600_000 }, (runner) =>
   holds(plansFor(runner), runner === 'worker' ? 40 : 160, play),
 )
 

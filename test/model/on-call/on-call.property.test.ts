@@ -22,39 +22,35 @@ const HELD: readonly Step[] = [
 const HANDLED: readonly Step[] = [{ do: 'write', group: 'g' }, { do: 'write', group: 'g' }, wait]
 
 it.for<[string, readonly Step[], Command]>([
-  ['redrive --all', HELD, { do: 'redrive', target: { all: true } }],
-  ['redrive --as', [...HELD, { do: 'rename' }], { do: 'redrive --as' }],
-  ['discard --all', HELD, { do: 'discard', target: { all: true } }],
-  ['discard --all --parked', HELD, { do: 'discard', target: { all: true }, parked: true }],
-  ['discard of a dead letter that blocks its group', HELD, { do: 'discard', target: { event: 0 } }],
+  ['`redrive --all`', HELD, { do: 'redrive', target: { all: true } }],
+  ['`redrive --as`', [...HELD, { do: 'rename' }], { do: 'redrive --as' }],
+  ['`discard --all`', HELD, { do: 'discard', target: { all: true } }],
+  ['`discard --all --parked`', HELD, { do: 'discard', target: { all: true }, parked: true }],
+  ['`discard` of a dead letter that blocks its group', HELD, { do: 'discard', target: { event: 0 } }],
   [
-    'discard of an event that is dead-lettered for one handler and blocked for another',
+    '`discard` of an event that is dead-lettered for one handler and blocked for another',
     HELD,
     { do: 'discard', target: { event: 1 } },
   ],
-  ['forget of a dead letter that blocks its group', HELD, { do: 'forget', event: 0 }],
-  ['replay', HANDLED, { do: 'replay', lane: 'strict', group: 'g' }],
-  ['pause', HELD, { do: 'pause', lane: 'strict' }],
-  ['resume', [...HELD, { do: 'pause', lane: 'strict' }], { do: 'resume', lane: 'strict' }],
-])(
-  'an operator command can safely be rerun after an interruption at any AWS request: %s',
-  { timeout: 600_000 },
-  async ([, before, command]) => {
-    for (const [how, againAfterSeconds] of sweep([
-      ['after', 0],
-      ['lost', 400],
-    ] as const)) {
-      let at = 0
-      for (; ; at += SWEEP_STEP) {
-        const { breaches, story, cuts } = await play({
-          seed: 1,
-          batch: 10,
-          steps: [...before, { ...command, cut: { at, how, againAfterSeconds } }],
-        })
-        if (breaches.length > 0) expect.fail(`${how} request ${at}: ${breaches.join('\n')}\n\n${story.text()}`)
-        if (cuts === 0) break
-      }
-      expect(at).toBeGreaterThan(0)
+  ['`forget` of a dead letter that blocks its group', HELD, { do: 'forget', event: 0 }],
+  ['`replay`', HANDLED, { do: 'replay', lane: 'strict', group: 'g' }],
+  ['`pause`', HELD, { do: 'pause', lane: 'strict' }],
+  ['`resume`', [...HELD, { do: 'pause', lane: 'strict' }], { do: 'resume', lane: 'strict' }],
+])('it is safe to rerun an interrupted %s', { timeout: 600_000 }, async ([, before, command]) => {
+  for (const [how, againAfterSeconds] of sweep([
+    ['after', 0],
+    ['lost', 400],
+  ] as const)) {
+    let at = 0
+    for (; ; at += SWEEP_STEP) {
+      const { breaches, story, cuts } = await play({
+        seed: 1,
+        batch: 10,
+        steps: [...before, { ...command, cut: { at, how, againAfterSeconds } }],
+      })
+      if (breaches.length > 0) expect.fail(`${how} request ${at}: ${breaches.join('\n')}\n\n${story.text()}`)
+      if (cuts === 0) break
     }
-  },
-)
+    expect(at).toBeGreaterThan(0)
+  }
+})

@@ -53,7 +53,7 @@ describe('in a pipeline simulation with random faults,', { timeout: 600_000 }, (
     () => holds(planOf(FOCI.crashes), 150, play),
   )
 
-  it('a consumer keeps the successful writes of a ledger batch when a later read fails', () =>
+  it("no event is lost or applied twice if a consumer's batched ledger reads and writes fail", () =>
     holds(planOf(FOCI.rereads), 60, play))
 
   it("a consumer does not change a message's visibility timeout after SQS has redelivered the message elsewhere", () =>
@@ -84,7 +84,7 @@ describe('in a pipeline simulation with random faults,', { timeout: 600_000 }, (
     expect(breaches).toEqual([])
   })
 
-  it('an event is delivered again if it is rewritten after TTL deleted its outbox row', () =>
+  it("once TTL has deleted an event's outbox row, writing the same event delivers it again", () =>
     holds(planOf(FOCI.expiry), 90, play))
 
   it('delivery finishes and every guarantee holds when all kinds of fault are combined', () =>

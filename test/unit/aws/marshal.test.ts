@@ -15,18 +15,18 @@ describe('a DynamoDB item', () => {
     [{ BS: [bytes] }, new Set([bytes])],
     [{ L: [{ S: 'y' }] }, ['y']],
     [{ M: { k: { N: '2' } } }, { k: 2 }],
-  ])('is unmarshalled to plain JavaScript values: %j', (attribute, value) => {
+  ])('with the attribute %j is unmarshalled to plain JavaScript', (attribute, value) => {
     expect(plainItem({ a: attribute })).toEqual({ a: value })
     expect(plainItem({ a: value })).toEqual({ a: value })
     expect([isAttributeItem({ a: attribute }), isAttributeItem({ a: value })]).toEqual([true, false])
   })
 
   it.each([
-    {},
-    { a: { S: 'x', N: undefined } },
-    { a: { B: bytes, BOOL: undefined }, b: { BOOL: false } },
-    { a: { L: [{ S: 'x' }, { M: { b: { L: [] } } }] } },
-  ])('is recognized as marshalled if every attribute is a valid AttributeValue: %j', (item) => {
+    ['no attributes', {}],
+    ['an AttributeValue that has an extra undefined property', { a: { S: 'x', N: undefined } }],
+    ['binary and boolean AttributeValues', { a: { B: bytes, BOOL: undefined }, b: { BOOL: false } }],
+    ['nested lists and maps', { a: { L: [{ S: 'x' }, { M: { b: { L: [] } } }] } }],
+  ])('with %s is recognized as marshalled', (_, item) => {
     expect(isAttributeItem(item)).toBe(true)
   })
 
@@ -45,7 +45,7 @@ describe('a DynamoDB item', () => {
     { M: null },
     { X: 'x' },
     { S: 'x', N: '1' },
-  ])('is not recognized as marshalled if an AttributeValue is invalid: %j', (value) => {
+  ])('with the invalid AttributeValue %j is not recognized as marshalled', (value) => {
     expect(isAttributeItem({ a: value })).toBe(false)
   })
 

@@ -8,15 +8,18 @@ const statement = {
 const reasonFor = (Message: string) => refusalReason({ Code: 'ValidationError', Message }, statement)
 
 it.each([
-  'User: arn:aws:sts::1:assumed-role/Relay is not authorized to perform: dynamodb:PartiQLUpdate on resource: table/outbox',
-  `Statement wasn't well formed, can't be processed: Unexpected "event"`,
-])('preserves a DynamoDB error message that contains no item data: %s', (message) => {
+  [
+    'an IAM denial',
+    'User: arn:aws:sts::1:assumed-role/Relay is not authorized to perform: dynamodb:PartiQLUpdate on resource: table/outbox',
+  ],
+  ['a syntax error', `Statement wasn't well formed, can't be processed: Unexpected "event"`],
+])('does not redact a DynamoDB error message about %s', (_, message) => {
   expect(reasonFor(message)).toBe(`ValidationError: ${message}`)
 })
 
 it.each([
   ['a key', 'Bad key K#shop/ann@example.com', 'Bad key …#…/…@….…'],
-  ['a key that is cut off', 'Bad key ann@examp', 'Bad key …@…'],
+  ['a truncated key', 'Bad key ann@examp', 'Bad key …@…'],
   ['values inside a map and a list', 'Bad: Müller, 4111', 'Bad: …, …'],
   ['a value inside a longer word', 'Bad: u0022Müller', 'Bad: …'],
   ['any quoted data', `Bad: 'my secret' or "yours" in {S: hers}`, 'Bad: … or … in …'],

@@ -46,14 +46,14 @@ describe('an AWS SDK client that the package creates on Lambda', () => {
   })
 
   it.each(['AWS_CONFIG_FILE', 'AWS_SHARED_CREDENTIALS_FILE', 'AWS_DISABLE_CLOCK_SKEW_CORRECTION'])(
-    'gets no explicit defaults if %s is set',
+    'lets the SDK resolve its own settings if %s is set',
     (variable) => {
       vi.stubEnv(variable, 'set')
       expect(sdkDefaults()).toEqual({})
     },
   )
 
-  it('gets no explicit defaults if ~/.aws exists', () => {
+  it('lets the SDK resolve its own settings if ~/.aws exists', () => {
     mkdirSync(join(home, '.aws'))
     expect(sdkDefaults()).toEqual({})
   })

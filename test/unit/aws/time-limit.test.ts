@@ -55,7 +55,7 @@ describe('the abort signal of a request with a timeout', () => {
     expect(found).toEqual([0, 0, 0])
   })
 
-  it('still works if the global AbortController has been replaced, as jsdom does', async () => {
+  it('works even if the global AbortController has been replaced, as jsdom does', async () => {
     vi.stubGlobal(
       'AbortController',
       class {

@@ -32,17 +32,33 @@ it('an UpdateItem request works with reserved words, special characters and very
   expect(await applied(before, change)).toEqual({ ...set, first: 1, created: 2, count: 2 })
 })
 
-it.each<[Change, boolean]>([
-  [{ expect: { round: { N: '1' } } }, true],
-  [{ expect: { round: { N: '2' } } }, false],
-  [{ expect: { round: undefined } }, false],
-  [{ expect: { other: undefined } }, true],
-  [{ expect: { other: { N: '0' } } }, false],
-  [{ expect: { other: { N: '0' } }, mayLack: ['other'] }, true],
-  [{ expect: { round: { N: '0' }, other: { N: '0' } }, mayLack: ['round', 'other'] }, false],
-  [{ condition: '#round < :limit', values: { ':limit': { N: '2' } } }, true],
-  [{ condition: '#round < :limit', values: { ':limit': { N: '2' } }, expect: { round: undefined } }, false],
-])('an UpdateItem request applies only if the item meets the condition: %j (applies: %s)', async (condition, holds) => {
+it.each<[string, Change, boolean]>([
+  ['succeeds if an attribute has the expected value', { expect: { round: { N: '1' } } }, true],
+  ['fails if an attribute differs from the expected value', { expect: { round: { N: '2' } } }, false],
+  ['fails if an attribute exists that must be absent', { expect: { round: undefined } }, false],
+  ['succeeds if an attribute is absent as expected', { expect: { other: undefined } }, true],
+  ['fails if an expected attribute is missing', { expect: { other: { N: '0' } } }, false],
+  [
+    'succeeds if a missing attribute is listed in `mayLack`',
+    { expect: { other: { N: '0' } }, mayLack: ['other'] },
+    true,
+  ],
+  [
+    'fails if an attribute listed in `mayLack` has the wrong value',
+    { expect: { round: { N: '0' }, other: { N: '0' } }, mayLack: ['round', 'other'] },
+    false,
+  ],
+  [
+    'succeeds if its raw condition expression holds',
+    { condition: '#round < :limit', values: { ':limit': { N: '2' } } },
+    true,
+  ],
+  [
+    'fails if its raw condition expression holds but the `expect` option does not',
+    { condition: '#round < :limit', values: { ':limit': { N: '2' } }, expect: { round: undefined } },
+    false,
+  ],
+])('a conditional UpdateItem request %s', async (_, condition, holds) => {
   const result = await applied({ round: 1 }, { remove: ['round'], ...condition })
   expect(result).toEqual(holds ? {} : 'ConditionalCheckFailedException')
 })

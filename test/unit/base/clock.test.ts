@@ -30,7 +30,7 @@ describe('systemClock.sleep', () => {
 it.for([
   ['the system clock', systemClock],
   ['a custom clock', { ...systemClock, sleep: (ms: number, signal?: AbortSignal) => systemClock.sleep(ms, signal) }],
-] as const)('startTimer does not fire a canceled timer (with %s)', async ([, clock]) => {
+] as const)('startTimer on %s does not run a callback that was canceled', async ([, clock]) => {
   const stopped = vi.fn()
   startTimer(clock, 1, stopped)()
   await new Promise<void>((resolve) => startTimer(clock, 2, resolve))

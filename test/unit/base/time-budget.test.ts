@@ -37,7 +37,7 @@ describe('the time budget of a Lambda invocation', () => {
     await last
   })
 
-  it('leaves no timer running after a call resolves or rejects', async () => {
+  it('leaves no timeout pending after a call resolves or rejects', async () => {
     const clock = createManualClock()
     const budget = createTimeBudget(clock, 60_000)
     expect(await budget.call(async () => 5)).toBe(5)
@@ -62,7 +62,7 @@ describe('the time budget of a Lambda invocation', () => {
     expect(clock.sleepers()).toBe(0)
   })
 
-  it('still times out a call that starts after all earlier calls have finished', async () => {
+  it('times out a call that starts after all earlier calls have finished', async () => {
     const clock = createManualClock()
     const budget = createTimeBudget(clock, 60_000)
     expect(await budget.call(async () => 'answer')).toBe('answer')
@@ -86,7 +86,7 @@ describe('the time budget of a Lambda invocation', () => {
     expect(signal?.aborted).toBe(false)
   })
 
-  it('never starts a timer with a negative delay when time has run out', async () => {
+  it('never sets a timeout with a negative delay when time has run out', async () => {
     const clock = createManualClock()
     const slept: number[] = []
     let late = 0

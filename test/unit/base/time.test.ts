@@ -23,7 +23,7 @@ describe('a time argument of the CLI', () => {
     ['1.5h', '2027-03-10T10:30'],
     ['3 days ago', '2027-03-07T12:00'],
     ['-1w', '2027-03-03T12:00'],
-  ])('is parsed independently of the local time zone: %s is %s UTC', (text, minute) => {
+  ])('such as %j is read as %s UTC, regardless of the local time zone', (text, minute) => {
     vi.stubEnv('TZ', 'America/New_York')
     expect(read(text)).toBe(`${minute}:00.000Z`)
   })
@@ -34,7 +34,7 @@ describe('a time argument of the CLI', () => {
   })
 
   it.each(['', '2', '2027', '2027-02-30', '2027-03-01 x', '03/01/2027', 'order 1', '2 months', '5ms', 'Invalid Date'])(
-    'is rejected if it is malformed: %j',
+    'such as %j is rejected as malformed',
     (text) => {
       expect(() => read(text)).toThrow('--at must be a date or a time such as')
     },

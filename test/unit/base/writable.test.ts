@@ -13,29 +13,29 @@ function logged(fields: Record<string, unknown>, logger?: Logger) {
   return String(warn.mock.lastCall?.[0])
 }
 
-it.each([undefined, OWN])(
-  'the logger serializes a circular HTTP response without leaking credentials: %#',
-  (logger) => {
-    const request = Object.assign(new PassThrough(), { path: '/mail', _header: 'Authorization: SECRET' })
-    const shared = { n: 1n, at: new Date(0) }
-    const config = { headers: { Authorization: 'SECRET', 'X-Api-Key': 'SECRET' } }
-    const response: Record<string, unknown> = { status: 503, request, config, data: [shared, shared] }
-    response.self = response
-    const line = logged({ eventId: 'e-1', error: new RangeError('full'), response }, logger)
-    expect(JSON.parse(line)).toMatchObject({
-      message: 'failed',
-      eventId: 'e-1',
-      error: { name: 'RangeError', message: 'full' },
-      response: {
-        status: 503,
-        self: '[circular]',
-        request: { path: '/mail' },
-        data: Array(2).fill({ n: '1', at: '1970-01-01T00:00:00.000Z' }),
-      },
-    })
-    expect(line).not.toContain('SECRET')
-  },
-)
+it.each([
+  ['the default logger', undefined],
+  ['a custom logger', OWN],
+])('%s logs a circular HTTP response without leaking credentials', (_, logger) => {
+  const request = Object.assign(new PassThrough(), { path: '/mail', _header: 'Authorization: SECRET' })
+  const shared = { n: 1n, at: new Date(0) }
+  const config = { headers: { Authorization: 'SECRET', 'X-Api-Key': 'SECRET' } }
+  const response: Record<string, unknown> = { status: 503, request, config, data: [shared, shared] }
+  response.self = response
+  const line = logged({ eventId: 'e-1', error: new RangeError('full'), response }, logger)
+  expect(JSON.parse(line)).toMatchObject({
+    message: 'failed',
+    eventId: 'e-1',
+    error: { name: 'RangeError', message: 'full' },
+    response: {
+      status: 503,
+      self: '[circular]',
+      request: { path: '/mail' },
+      data: Array(2).fill({ n: '1', at: '1970-01-01T00:00:00.000Z' }),
+    },
+  })
+  expect(line).not.toContain('SECRET')
+})
 
 it('the logger prints [unreadable] for a field whose getter or toJSON throws', () => {
   const fail = () => BigInt(0.5)

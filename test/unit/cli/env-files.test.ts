@@ -19,32 +19,32 @@ const utf16 = (text: string) => Buffer.from(text, 'utf16le')
 it.each([
   ['UTF-8', FIRST + SECOND],
   ['UTF-8 with a byte order mark', BOM + FIRST + SECOND],
-  ['two concatenated parts with byte order marks', BOM + FIRST + BOM + SECOND],
+  ['two concatenated UTF-8 parts with byte order marks', BOM + FIRST + BOM + SECOND],
   ['UTF-8 with CR line endings', (FIRST + SECOND).replaceAll('\n', '')],
   ['UTF-16 LE', utf16(BOM + FIRST + SECOND)],
   ['UTF-16 BE', utf16(BOM + FIRST + SECOND).swap16()],
   ['UTF-16 LE without a byte order mark', utf16(FIRST + SECOND)],
   ['UTF-16 BE without a byte order mark', utf16(FIRST + SECOND).swap16()],
-])('reads an env file without warnings: %s', (_, content) => {
+])('an env file in %s is read without warnings', (_, content) => {
   expect(load([content])).toEqual({ env, warnings: [] })
 })
 
 it.each([
   ['Windows-1252', [Buffer.from(`CITY="Köln \x80"\r\n${SECOND}`, 'latin1')], 'Windows-1252'],
   ['UTF-8 with a comment in Latin-1', [Buffer.from('# für\n', 'latin1'), Buffer.from(FIRST + SECOND)], 'Windows-1252'],
-  ['UTF-8 to which PowerShell has appended', [Buffer.from(FIRST), utf16(SECOND)], 'UTF-16'],
+  ['UTF-8 with UTF-16 lines appended by PowerShell', [Buffer.from(FIRST), utf16(SECOND)], 'UTF-16'],
   ['UTF-32', [utf16((BOM + FIRST + SECOND).replace(/./gs, '$&\0'))], 'UTF-32'],
-])('warns when it has to guess the encoding of an env file: %s', (_, parts, encoding) => {
+])('the CLI warns that it guessed the encoding of an env file in %s', (_, parts, encoding) => {
   expect(load([Buffer.concat(parts)])).toEqual({ env, warnings: [expect.stringContaining(encoding)] })
 })
 
-it('warns that references such as $HOST in an env file are not expanded', () => {
+it('the CLI warns that references such as $HOST in an env file are not expanded', () => {
   const { env, warnings } = load([`A=desk@\${DOMAIN}\nB=$HOST/desk\nC=\${PORT:-80}\nHASH=$2b$10$Abc\nPRICE=$5`])
   expect(env['A']).toBe(`desk@\${DOMAIN}`)
   expect(warnings).toEqual([expect.stringContaining('references in A, B, C are not expanded')])
   expect(warnings.join()).not.toContain('desk@')
 })
 
-it('does not warn about an unexpanded $HOST in an env variable that is overridden', () => {
+it('the CLI omits the warning about an unexpanded $HOST if the variable that contains it is overridden', () => {
   expect(load(['A=$HOST\nB=$HOST', '', 'B=later'], { A: '' })).toEqual({ env: { A: '', B: 'later' }, warnings: [] })
 })

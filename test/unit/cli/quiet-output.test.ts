@@ -20,12 +20,13 @@ function busy(ageMs: number | undefined) {
   return { ...facts, ...judgeStatus(facts, [{ ...queue, name: 'shop', ageMs, isExplained: false }], {}) }
 }
 
-it.each([undefined, 5000, 120_000])(
-  '`status` reports no problem for a busy queue without old messages (oldest: %s ms)',
-  (age) => {
-    expect(render(describeStatus(busy(age), undefined), LAYOUT)).toMatch(/┘\nNothing needs attention\.\n$/)
-  },
-)
+it.each([
+  ['of unknown age', undefined],
+  ['five seconds old', 5000],
+  ['two minutes old', 120_000],
+])('`status` reports no problem for a busy queue whose oldest message is %s', (_, age) => {
+  expect(render(describeStatus(busy(age), undefined), LAYOUT)).toMatch(/┘\nNothing needs attention\.\n$/)
+})
 
 it('`status` suggests a bad deployment as a possible cause of old SQS messages', () => {
   expect(render(describeStatus(busy(600_000), undefined), LAYOUT)).toMatch(/! a message of shop.*bad\sdeployment/s)
@@ -62,7 +63,7 @@ it('`redrive` suggests a replay only for groups known to have been handled out o
   expect(print(outcomes.slice(1))).not.toContain('replay')
 })
 
-it.each(['/', '\\'])('a long stack frame is truncated at a path separator: %s', (slash) => {
+it.each(['/', '\\'])('a long stack frame is truncated at the path separator "%s"', (slash) => {
   for (let length = 150; length < 200; length++) {
     const path = `/${'home/'.repeat(30)}node_modules/${'x'.repeat(length - 30)}/index.js:1:2`.replaceAll('/', slash)
     const stack = `Error: no\n    at async Mailer.send (${path})\n    at ${path}`
@@ -101,13 +102,18 @@ const SHOWN_IN = {
 }
 const ALL = 'status dead-letters show list map verify redrive discard pause resume replay forget doctor console'
 
-it.each(Object.entries(SHOWN_IN))('--help lists a flag only for the commands that use it: %s', async (flag, names) => {
-  const offering: string[] = []
-  for (const name of ALL.split(' ')) {
-    if ((await runCommand([name, '--help'])).out.includes(`  ${flag} <`)) offering.push(name)
-    const needed = { replay: ['--source', 'a', '--handler', 'a/b'], list: ['--state', 'dead'] }[name] ?? []
-    // Commander reports the first unknown option, so an error about --nonsense proves that `flag` was accepted.
-    expect((await runCommand([name, ...needed, flag, 'x', '--nonsense'])).err).toContain("unknown option '--nonsense'")
-  }
-  expect(offering.join(' ')).toBe(names)
-})
+it.each(Object.entries(SHOWN_IN))(
+  '`--help` lists `%s` only for the commands that use the flag',
+  async (flag, names) => {
+    const offering: string[] = []
+    for (const name of ALL.split(' ')) {
+      if ((await runCommand([name, '--help'])).out.includes(`  ${flag} <`)) offering.push(name)
+      const needed = { replay: ['--source', 'a', '--handler', 'a/b'], list: ['--state', 'dead'] }[name] ?? []
+      // Commander reports the first unknown option, so an error about --nonsense proves that `flag` was accepted.
+      expect((await runCommand([name, ...needed, flag, 'x', '--nonsense'])).err).toContain(
+        "unknown option '--nonsense'",
+      )
+    }
+    expect(offering.join(' ')).toBe(names)
+  },
+)

@@ -94,9 +94,9 @@ it('the publisher fails for the ARN of a nonexistent or classic bus', async () =
 
 it.each([
   ['PutRawEvents', EVENT],
-  ['PutEvents with a CloudEvent', { id: 'other', source: 's', 'detail-type': 't', detail: EVENT }],
-  ['PutEvents', { id: 'e-1', source: 'shop', 'detail-type': 'order.placed', detail: EVENT.data }],
-])('a consumer decodes an event with or without EventBridge metadata: sent by %s', (_, Data) => {
+  ['PutEvents as a CloudEvent', { id: 'other', source: 's', 'detail-type': 't', detail: EVENT }],
+  ['PutEvents as plain data', { id: 'e-1', source: 'shop', 'detail-type': 'order.placed', detail: EVENT.data }],
+])('a consumer decodes an event sent by %s, with or without EventBridge metadata', (_, Data) => {
   const { content } = unwrapBody(JSON.stringify(Data))
   expect(content).toMatchObject({ ok: true, event: { id: 'e-1', type: 'order.placed', data: EVENT.data } })
   const metadata = { Metadata: { tenant: 'a' }, SystemMetadata: { 'aws:EventId': '1', 'aws:DeliveryType': 'REPLAY' } }

@@ -123,10 +123,10 @@ describe('The audit of a correct chaos run', () => {
     ['if a transaction skipped an event whose key was already stored', { transactions: [...transactions, spare] }],
     ['if a handler repeats an external side effect', withLines(outside(pair, 'main/notify'))],
     [
-      'if a later event has overtaken an event that the relay dead-lettered',
+      'if an event that the relay dead-lettered is handled out of order',
       { ...passed, rows: changed(rows, pair, { redrives: 1 }) },
     ],
-    ['if a later event has overtaken a dead letter', { ...passed, entries: changed(entries, pair, { round: 1 }) }],
+    ['if a redriven dead letter is handled out of order', { ...passed, entries: changed(entries, pair, { round: 1 }) }],
     [
       'if a discarded event was never handled',
       { effects: without(effects, note), ...withLines({ kind: 'giving up', act: 'discard', id: note.id, body: '' }) },
@@ -139,7 +139,7 @@ describe('The audit of a correct chaos run', () => {
     ],
     ['if the ledger counts an attempt for a handler that crashed', { ...spent, ...withLines(death) }],
     [
-      'if an event loses an attempt because the ledger did not accept the result of its retry in isolation',
+      'if an attempt is counted for a retry whose result the ledger did not store',
       { ...spent, ...withLines(unstored('main/notify')) },
     ],
     [
@@ -150,14 +150,14 @@ describe('The audit of a correct chaos run', () => {
       },
     ],
     [
-      'if an event behind a dead letter loses an attempt when its invocation crashes',
+      "if a crash counts as an attempt for a blocked group's first event, outside the SQS batch",
       { ...spent, ...withLines(head('i1'), deathBehind) },
     ],
     [
-      'if `forget` stopped an event before it had used all attempts',
+      'if `forget` stopped an event that had attempts left',
       { ...spent, ...withLines(givingUp('forget'), letter(ping, 'main/notify', 1)) },
     ],
-    ['if a dead letter has failed four times', withLines(...four, letter(step, 'main/apply', 4))],
+    ['if an event became a dead letter after failing every attempt', withLines(...four, letter(step, 'main/apply', 4))],
     [
       'if a dead letter was caused by a permanent error',
       withLines(failure(step, 'main/apply', true), letter(step, 'main/apply', 1)),
@@ -187,67 +187,155 @@ describe('The audit of a faulty chaos run', () => {
   }
   const { expires: _, ...lasting } = ping
 
-  it.each<[finding: string, changes: Partial<Books>]>([
-    ['lost: plain/record has not handled it', { effects: without(effects, note) }],
-    ['lost: side/echo has not handled it', { journal: without(journal, trail) }],
-    ['lost: main/apply has not handled it', { effects: without(effects, pair, 'main/apply') }],
-    ['lost: 1 of its 2 events are missing', withTransaction('w#1.2', { events: 2 })],
-    ['lost: its writer was told committed', withLines(outcome('w#1.9', 'committed'))],
-    ['lost: its writer was told INVALID_EVENT', withLines(outcome('w#1.9', 'INVALID_EVENT'))],
-    ['lost: 1 numbers of v1 have no event', { aggregates: [{ name: 'v1', version: 4 }] }],
-    ['lost: its keyed event is missing', withoutRow(note)],
-    ['lost: its keyed event has other content', { rows: changed(rows, note, { data: { variant: 1 } }) }],
-    ['lost: 0 events of type follow came of it', withoutRow(follow)],
-    ['lost: 0 events of type trail came of it', withoutRow(trail)],
-
-    ['doubled: main/apply has handled it 2 times', { effects: changed(effects, step, { times: 2 }) }],
+  it.each<[title: string, finding: string, changes: Partial<Books>]>([
     [
+      'an ungrouped event that a handler never committed',
+      'lost: plain/record has not handled it',
+      { effects: without(effects, note) },
+    ],
+    [
+      'an event whose external side effect never happened',
+      'lost: side/echo has not handled it',
+      { journal: without(journal, trail) },
+    ],
+    [
+      'an event that only one of its two handlers handled',
+      'lost: main/apply has not handled it',
+      { effects: without(effects, pair, 'main/apply') },
+    ],
+    [
+      'a transaction that stored only some of its events',
+      'lost: 1 of its 2 events are missing',
+      withTransaction('w#1.2', { events: 2 }),
+    ],
+    [
+      'a missing transaction that the producer saw as committed',
+      'lost: its writer was told committed',
+      withLines(outcome('w#1.9', 'committed')),
+    ],
+    [
+      'a transaction that was rejected with INVALID_EVENT',
+      'lost: its writer was told INVALID_EVENT',
+      withLines(outcome('w#1.9', 'INVALID_EVENT')),
+    ],
+    [
+      "a gap in a group's sequence numbers",
+      'lost: 1 numbers of v1 have no event',
+      { aggregates: [{ name: 'v1', version: 4 }] },
+    ],
+    ['a committed event key that has no outbox row', 'lost: its keyed event is missing', withoutRow(note)],
+    [
+      'an event key that is stored with the wrong payload',
+      'lost: its keyed event has other content',
+      { rows: changed(rows, note, { data: { variant: 1 } }) },
+    ],
+    ['a missing ungrouped follow-up event', 'lost: 0 events of type follow came of it', withoutRow(follow)],
+    ['a missing grouped follow-up event', 'lost: 0 events of type trail came of it', withoutRow(trail)],
+
+    [
+      "a handler's commit that was applied twice",
+      'doubled: main/apply has handled it 2 times',
+      { effects: changed(effects, step, { times: 2 }) },
+    ],
+    [
+      "a handler's commit for an event that was never written",
       'doubled: main/apply has handled it, and it is not stored',
       { effects: [...effects, effectOf(stranger, 'main/apply')] },
     ],
-    ['doubled: main/notify has handled it, and it is not stored', withLines(outside(stranger, 'main/notify'))],
-    ['doubled: side/mirror has handled a ping', { effects: [...effects, effectOf(ping, 'side/mirror')] }],
-    ['doubled: its transaction was not committed', withoutTransaction],
-    ['doubled: it has 2 events instead of 1', withTransaction('w#1.1', { events: 1 })],
+    [
+      'an external side effect for an event that was never written',
+      'doubled: main/notify has handled it, and it is not stored',
+      withLines(outside(stranger, 'main/notify')),
+    ],
+    [
+      'a handler that handled an event type it does not subscribe to',
+      'doubled: side/mirror has handled a ping',
+      { effects: [...effects, effectOf(ping, 'side/mirror')] },
+    ],
+    [
+      'an event whose transaction was never committed',
+      'doubled: its transaction was not committed',
+      withoutTransaction,
+    ],
+    [
+      'a transaction that stored too many events',
+      'doubled: it has 2 events instead of 1',
+      withTransaction('w#1.1', { events: 1 }),
+    ],
     ...['duplicate', 'EVENT_CONFLICT', 'CONDITION_FAILED', 'TRANSACTION_BUSY', 'UNAVAILABLE'].map(
-      (text): [string, Partial<Books>] => [`doubled: its writer was told ${text}`, withLines(outcome('w#1.2', text))],
+      (text): [string, string, Partial<Books>] => [
+        `a committed transaction that the producer saw fail with "${text}"`,
+        `doubled: its writer was told ${text}`,
+        withLines(outcome('w#1.2', text)),
+      ],
     ),
     [
+      'two committed transactions with the same idempotency key',
       'doubled: its idempotency key was used before',
       { transactions: [...transactions, { tx: 'w#1.8', events: 0, shared }] },
     ],
-    ['doubled: 1 events of v1 are beyond its version', { aggregates: [{ name: 'v1', version: 2 }] }],
-    ['doubled: 2 events of type trail came of it', twice],
-    ['lost: main/apply has not handled it; doubled: its handler did not commit', { effects: without(effects, step) }],
-
-    ['reordered: main/apply handled a later one before', late],
-    ['reordered: main/apply handled a later one before', overtaken],
-    ['reordered: main/apply handled a later one before', { ...late, entries: changed(entries, step, { round: 1 }) }],
     [
+      "an event whose sequence number exceeds its aggregate's version",
+      'doubled: 1 events of v1 are beyond its version',
+      { aggregates: [{ name: 'v1', version: 2 }] },
+    ],
+    ['a follow-up event that was written twice', 'doubled: 2 events of type trail came of it', twice],
+    [
+      "a follow-up event that was written without its handler's commit",
+      'lost: main/apply has not handled it; doubled: its handler did not commit',
+      { effects: without(effects, step) },
+    ],
+
+    ['an event that was committed out of order', 'reordered: main/apply handled a later one before', late],
+    [
+      'an out-of-order commit, even if the event was redriven for another handler',
+      'reordered: main/apply handled a later one before',
+      overtaken,
+    ],
+    [
+      'an out-of-order commit by a handler whose dead letters block the group',
+      'reordered: main/apply handled a later one before',
+      { ...late, entries: changed(entries, step, { round: 1 }) },
+    ],
+    [
+      'an out-of-order side effect, even if the event was redriven for another handler',
       'reordered: main/notify acted on 3 before 2',
       { ...passed, entries: changed(entries, pair, { round: 1 }, 'main/apply') },
     ],
-    ['reappeared: its row has data after it was forgotten', forgotten],
+    ['a payload left in the outbox after `forget`', 'reappeared: its row has data after it was forgotten', forgotten],
     [
+      'a payload left in a dead letter after `forget`',
       'reappeared: its letter has data after it was forgotten',
       { ...forgotten, data: [{ id: step.id, place: 'letter' }] },
     ],
-    ['stuck: its letter is still stored', { data: [{ id: step.id, place: 'letter' }] }],
     [
+      "a dead letter's payload that is left over at the end of the run",
+      'stuck: its letter is still stored',
+      { data: [{ id: step.id, place: 'letter' }] },
+    ],
+    [
+      'a discarded event that was handled anyway',
       'doubled: main/apply has handled it, although it was discarded',
       withLines({ kind: 'discarded', id: step.id, handler: 'main/apply' }),
     ],
     [
+      'an external side effect that happened out of order',
       'reordered: main/notify acted on 3 before 2',
       { journal: [...without(journal, pair), outside(pair, 'main/notify')] },
     ],
 
-    ['deadUnrun: main/apply has spent 4 attempts on 0 failures', withLines(letter(step, 'main/apply', 4))],
     [
+      'a dead letter whose handler never failed',
+      'deadUnrun: main/apply has spent 4 attempts on 0 failures',
+      withLines(letter(step, 'main/apply', 4)),
+    ],
+    [
+      'an event that was dead-lettered with attempts left',
       'deadUnrun: main/apply is dead after 1 attempts',
       withLines(failure(step, 'main/apply'), letter(step, 'main/apply', 1)),
     ],
     [
+      'an event that was wrongly dead-lettered for too many SQS receives',
       'deadUnrun: main/notify has given it up, although it had receives left',
       {
         rows: changed(rows, step, {
@@ -259,13 +347,38 @@ describe('The audit of a faulty chaos run', () => {
         ),
       },
     ],
-    ['deadUnrun: the queue main itself has moved it', withLines(letter(step, undefined, 0))],
-    ['deadUnrun: its queue refused it: AccessDenied', { rows: changed(rows, ping, { failure: 'AccessDenied' }) }],
-    ['deadUnrun: main/notify has spent 1 attempts on 0 failures', spent],
-    ['deadUnrun: main/notify has spent 1 attempts on 0 failures', { ...spent, ...withLines(head('i2'), deathBehind) }],
-    ['deadUnrun: main/notify has spent 1 attempts on 0 failures', { ...spent, ...withLines(givingUp('discard')) }],
-    ['deadUnrun: main/notify has spent 1 attempts on 0 failures', { ...spent, ...withLines(unstored('main/apply')) }],
     [
+      'a message that SQS itself moved to the DLQ',
+      'deadUnrun: the queue main itself has moved it',
+      withLines(letter(step, undefined, 0)),
+    ],
+    [
+      'an event of valid size that its queue rejected',
+      'deadUnrun: its queue refused it: AccessDenied',
+      { rows: changed(rows, ping, { failure: 'AccessDenied' }) },
+    ],
+    [
+      'an attempt that was counted without a failure',
+      'deadUnrun: main/notify has spent 1 attempts on 0 failures',
+      spent,
+    ],
+    [
+      'an attempt that was counted for the crash of an unrelated invocation',
+      'deadUnrun: main/notify has spent 1 attempts on 0 failures',
+      { ...spent, ...withLines(head('i2'), deathBehind) },
+    ],
+    [
+      'an attempt that was counted because of `discard`',
+      'deadUnrun: main/notify has spent 1 attempts on 0 failures',
+      { ...spent, ...withLines(givingUp('discard')) },
+    ],
+    [
+      "an attempt that was counted for another handler's unsaved result",
+      'deadUnrun: main/notify has spent 1 attempts on 0 failures',
+      { ...spent, ...withLines(unstored('main/apply')) },
+    ],
+    [
+      'two attempts that were counted for one unsaved result',
       'deadUnrun: main/notify has spent 2 attempts on 1 failures',
       {
         entries: changed(entries, ping, { attempts: 2 }),
@@ -273,31 +386,59 @@ describe('The audit of a faulty chaos run', () => {
       },
     ],
     [
+      'two attempts that were counted for one `forget`',
       'deadUnrun: main/notify has spent 2 attempts on 1 failures',
       { entries: changed(entries, ping, { attempts: 2 }), ...withLines(givingUp('forget')) },
     ],
     [
+      'two attempts that were counted for one crash',
       'deadUnrun: main/notify has spent 2 attempts on 1 failures',
       { entries: changed(entries, ping, { attempts: 2 }), ...withLines(head('i1'), head('i1'), death) },
     ],
 
-    ['stuck: its row is pending', { rows: changed(rows, ping, { state: 'pending' }) }],
-    ['stuck: its row is dead', { rows: changed(rows, ping, { ...long, state: 'dead' }) }],
+    [
+      'an outbox row that was never relayed',
+      'stuck: its row is pending',
+      { rows: changed(rows, ping, { state: 'pending' }) },
+    ],
+    [
+      'an outbox row that remains a dead letter',
+      'stuck: its row is dead',
+      { rows: changed(rows, ping, { ...long, state: 'dead' }) },
+    ],
     // A pending event that was never handled is reported only as stuck, not also as lost.
-    ['stuck: its row is pending', { rows: changed(rows, note, { state: 'pending' }), effects: without(effects, note) }],
-    ...(['running', 'alone', 'failed', 'dead'] as const).map((status): [string, Partial<Books>] => [
+    [
+      'an event that was never relayed as stuck, not as lost',
+      'stuck: its row is pending',
+      { rows: changed(rows, note, { state: 'pending' }), effects: without(effects, note) },
+    ],
+    ...(['running', 'alone', 'failed', 'dead'] as const).map((status): [string, string, Partial<Books>] => [
+      `a ledger row that is left with the status "${status}"`,
       `stuck: main/notify is ${status}`,
       { entries: changed(entries, ping, { status }) },
     ]),
-    ['stuck: main/notify has no entry in the ledger', { entries: without(entries, ping) }],
-    ['stuck: its row never expires', { rows: [...without(rows, ping), lasting] }],
-    ['stuck: its row expires in the wrong unit', { rows: changed(rows, ping, { expires: 1_800_000_000_000 }) }],
-    ['stuck: 2 messages are left in main-dead', { left: { 'main-dead': 2 } }],
     [
+      'a relayed event that has no ledger row for one of its handlers',
+      'stuck: main/notify has no entry in the ledger',
+      { entries: without(entries, ping) },
+    ],
+    [
+      'a relayed outbox row that has no TTL',
+      'stuck: its row never expires',
+      { rows: [...without(rows, ping), lasting] },
+    ],
+    [
+      'an outbox row whose TTL is in milliseconds',
+      'stuck: its row expires in the wrong unit',
+      { rows: changed(rows, ping, { expires: 1_800_000_000_000 }) },
+    ],
+    ['messages that are left in the DLQ', 'stuck: 2 messages are left in main-dead', { left: { 'main-dead': 2 } }],
+    [
+      'a ledger row for an event that was never written',
       'stuck: main/apply has an entry in the ledger, and it is not stored',
       { entries: [...entries, entryOf(stranger, 'main/apply')] },
     ],
-  ])('reports a planted violation: "%s"', (finding, changes) => {
+  ])('reports %s', (_, finding, changes) => {
     expect(findings(changes)).toBe(finding)
   })
 })

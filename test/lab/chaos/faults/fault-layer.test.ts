@@ -83,7 +83,7 @@ describe('The fault injection proxy', () => {
     expect([(await add()) === 'answered', await value()]).toEqual([isAnswered, applied])
   })
 
-  it('applies a request after the client has seen an error (fault `late`)', async () => {
+  it('can return an error to the client and then apply the request anyway', async () => {
     only({ late: 1 })
     const { add, value } = counter()
     expect([(await add()) === 'answered', await value()]).toEqual([false, 0])
@@ -91,7 +91,7 @@ describe('The fault injection proxy', () => {
     expect(await value()).toBe(1)
   })
 
-  it('applies a request only after a delay (fault `delayed`)', async () => {
+  it('can delay a request before applying it', async () => {
     only({ delayed: 1 })
     const { add, value } = counter()
     const added = add()
@@ -101,7 +101,7 @@ describe('The fault injection proxy', () => {
     expect([await added, await value()]).toEqual(['answered', 1])
   })
 
-  it("returns each AWS service's own throttling errors (fault `throttled`)", async () => {
+  it('throttles a request with the error that the real AWS service uses', async () => {
     only({ throttled: 1 })
     const { add, value } = counter()
     const errors = new Set(await Promise.all(Array.from({ length: 20 }, add)))
@@ -142,7 +142,7 @@ describe('The fault injection proxy', () => {
     expect([await relay.add(), await writer.add()]).toEqual(['AccessDeniedException', 'answered'])
   })
 
-  it('returns an outdated GSI query result (fault `staleIndex`)', async () => {
+  it('can return an outdated result for a GSI query', async () => {
     const shard = 'p#07'
     const { dynamo } = clientsOf('sweeper-1')
     const query = async () => {
@@ -163,9 +163,9 @@ describe('The fault injection proxy', () => {
 
 describe('A batch request with an injected partial failure', () => {
   it.each([
-    ['partial failure', { partial: 1 }],
-    ['overloaded queue', { congestion: 1 }],
-  ])('reports SQS messages as successful only if they reached the queue: %s', async (_, rates) => {
+    ['random entries fail', { partial: 1 }],
+    ['the queue is overloaded', { congestion: 1 }],
+  ])('reports only enqueued SQS messages as successful when %s', async (_, rates) => {
     only(rates)
     const { url: QueueUrl } = await aws.createQueue(`parts-${++names}.fifo`)
     const { sqs } = clientsOf('relay-1')
