@@ -123,7 +123,7 @@ describe("the outbox's CloudFormation exports", () => {
   it.each([
     ['top-level', false],
     ['nested', true],
-  ])('outlive the last consumer that imports them from a %s stack', (_, nested) => {
+  ])('outlive the last consumer that imports them, if the outbox is in a %s stack', (_, nested) => {
     const { imported } = deploy({ consumer: true, nested })
     expect(imported).toHaveLength(4)
     expect(deploy({ nested }).exported).toEqual(imported)

@@ -17,7 +17,7 @@ describe.each<[string, (shop: WiredShop) => Trouble]>([
   ['is throttled', () => refused('ThrottlingException')],
   ['loses its response', () => unanswered],
   ['is followed by a crash', (shop) => followedBy(shop.crash)],
-])('even if any one AWS request %s', (_, trouble) => {
+])('even if any one AWS request %s,', (_, trouble) => {
   const story = (open: () => Promise<WiredShop>, check: (shop: WiredShop, where: string) => Promise<void>) =>
     atEachRequest(
       open,
@@ -168,7 +168,7 @@ describe('follow-up events during a replay', () => {
     expect(effects(shop)).toBe(2)
   })
 
-  it('are written for a discarded event that the `withDiscarded` option includes', async () => {
+  it('are written when the `withDiscarded` option replays a discarded event', async () => {
     const shop = openWiredShop()
     await shop.order([1], 'g')
     await discard(shop.system, { ...ALL, reason: 'a test' })

@@ -103,7 +103,7 @@ describe('on a DynamoDB emulator', () => {
     expect(written).toEqual([false, true, false, true, true, false])
   })
 
-  it("a paginated handler's event can be discarded from a stale read, unless the handler has finished since", async () => {
+  it('a discard based on a stale read succeeds only if the paginated handler has not finished', async () => {
     let isBroken = true
     const { write, run, read, ledger, clock } = await open(async ({ key }, { cursor, commit }) => {
       if (cursor === undefined) await commit([], { next: 2 })
@@ -120,7 +120,7 @@ describe('on a DynamoDB emulator', () => {
     expect(await Promise.all(discards)).toEqual([true, false])
   })
 
-  it('a rate limit that was idle spaces out two processes that ask for a turn at the same time', async () => {
+  it('two processes that race for an idle rate limit get start times one interval apart', async () => {
     const [clock, tableName] = [testClock(), engine.tableName('ledger')]
     await createTables({ client: engine.client, ledgerTable: tableName })
     const rate = { name: 'mail', key: '', runs: 1, perSeconds: 10 }
