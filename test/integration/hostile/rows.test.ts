@@ -129,7 +129,7 @@ describe.each(['stream', 'sweeper'] as const)('an outbox row found through the %
   }
 
   it.each(MALFORMED)(
-    'is skipped without blocking other rows if it has %s',
+    'is not sent, and does not block other rows, if it has %s',
     proves('undecodable-row'),
     async (_, name, ...images) => {
       for (const image of images) {

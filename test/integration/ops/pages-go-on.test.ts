@@ -341,7 +341,7 @@ describe('the follow-up events of a fan-out', () => {
     expect(late?.chain?.events).toMatchObject([{ id }, { key: 'a/55/1', writtenBy: 'c/fan' }, { key: 'a/1/0' }, {}])
   })
 
-  test('are not read from the ledger by commands that do not need them', async () => {
+  test('are read from the ledger only as far as a command needs them', async () => {
     const { shop } = openCampaign({ pages: 60 })
     const [id] = await shop.order(['a'])
     await showGroup(shop.system, { source: 'shop', group: 'g' })

@@ -114,7 +114,7 @@ describe('stopping a fan-out with `discardRelated`', () => {
     expect(world.started).toEqual(['reset'])
   })
 
-  it('never lets events that wait behind a dead letter run, even if the command is interrupted', async () => {
+  it('never releases the events behind a dead letter, even if the command is interrupted and rerun', async () => {
     await atEachRequest(
       openHeld,
       ({ shop }) => shop.operator,

@@ -36,7 +36,7 @@ describe('`discard`', () => {
   it.each<[title: string, options: { withoutLetters?: boolean }]>([
     ['stored in the ledger and the DLQ', {}],
     ['stored only in the DLQ', { withoutLetters: true }],
-  ])('--all skips dead letters %s that were just redriven', async (_, options) => {
+  ])('--all skips newly redriven dead letters that are %s', async (_, options) => {
     const shop = openWiredShop(options)
     const ids = await shop.order(upTo(10))
     shop.fix()
@@ -418,7 +418,7 @@ describe('redrive to a renamed handler', () => {
     ['event id', 'id'],
     ['error message', 'failure'],
   ] as const)(
-    'that selects by %s can be interrupted and rerun without duplicating or reordering events',
+    'can be interrupted and rerun without duplicating or reordering events, if they are selected by %s',
     async ([, by]) => {
       const act = ({ shop, id }: World) =>
         redrive(messagesOf(shop), move(by === 'id' ? { ids: [id] } : { failure: 'secret-1' }))

@@ -338,7 +338,7 @@ describe('a dead letter stored only in the DLQ', () => {
     }
   })
 
-  it('is not copied to the ledger if the ledger has no record of its failure', async () => {
+  it('is not copied to the ledger if its ledger row is missing or no longer dead', async () => {
     const shop = await twoDead({ withoutLetters: true })
     shop.rows.delete(shop.ids[0], 'c/pay')
     shop.rows.put({ ...shop.rows.get(shop.ids[1], 'c/pay'), status: { S: 'running' } })

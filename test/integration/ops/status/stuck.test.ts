@@ -47,7 +47,7 @@ it('`status` does not report a consumer as stuck after a new handler is added', 
   expect((await readLater()).stuck).toEqual([])
 })
 
-it('`status` does not mistake ignored events for a stuck consumer if the consumer runs an older release', async () => {
+it('`status` does not report a consumer on an older release as stuck for ignoring events', async () => {
   const { deliver, expire, dropVersions, deployRoutes, readLater } = await open()
   deployRoutes({ handlers: [handler('pay'), handler('all', 'order.viewed')], ignore: [] })
   await expire(await deliver({}))

@@ -12,7 +12,7 @@ import { ANN, createRecorder, HOUR, LATER, openVerified } from '../../../support
 const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', handlers })
 const ALL = { select: { all: true }, by: 'ann' } as const
 
-it("`replay` lists only the handlers that subscribe to an event's type as its recipients", async () => {
+it("`replay` lists a handler as an event's recipient only if it subscribes to the event's type", async () => {
   const { handler } = createRecorder()
   const world = await openVerified({ shop: { handlers: [handler('lend', 'lent'), handler('take-back', 'returned')] } })
   for (const type of ['lent', 'returned']) await world.deliver({ type, group: 'g' })
@@ -28,7 +28,7 @@ it("`replay` lists only the handlers that subscribe to an event's type as its re
 it.each([
   ["the operator selected the event's type explicitly", {}, { type: 'lent' }],
   ['a custom decoder may change the type', { decodeFirst: true, decode: () => undefined }, {}],
-])("`replay` lists a handler of another type as an event's recipient if %s", async (_, reading, selected) => {
+])("`replay` lists a handler of another event type as an event's recipient if %s", async (_, reading, selected) => {
   const { handler } = createRecorder()
   const handlers = [handler('lend', 'lent'), handler('take-back', 'returned')]
   const world = await openVerified({ shop: { handlers, ...reading } })

@@ -168,9 +168,9 @@ describe.each(CHANGES)('right after a deployment adds %s,', (change) => {
 
 describe("when a consumer's SSM parameter does not list its event types, `discard --related`", () => {
   it.each([
-    ['a hash of the types', 'hash'],
-    ['the handler names', 'names'],
-  ] as const)('needs only %s to stop a newly subscribed handler', async (_, declares) => {
+    ['the handler names and a hash of the types', 'hash'],
+    ['only the handler names', 'names'],
+  ] as const)('stops a newly subscribed handler if the parameter has %s', async (_, declares) => {
     const world = openFanOut()
     const withLog = (...types: string[]) => [
       ...world.handlers,
