@@ -14,7 +14,7 @@ describe('a failed statement in a PartiQL batch', () => {
     expect(world.counts.get('markFailed')).toBe(2)
   })
 
-  it('is not logged if a retry resolves its transaction conflict', async () => {
+  it('is logged for a transaction conflict only if the retries fail too', async () => {
     const world = createRelayWorld()
     world.store.disturbMarks('busy', 'busy')
     await world.relay([unorderedRow('a')])

@@ -65,7 +65,7 @@ describe('a burst of events in one group', () => {
     expect(world.log.map(({ fields }) => fields)).toEqual([{ hint: 'hand-over', reason: 'AccessDenied' }])
   })
 
-  it("stays behind the group's older unsent events if IAM denies the hand-off to another relay invocation", async () => {
+  it("is sent after the group's older unsent events if IAM denies the hand-off to another relay invocation", async () => {
     const world = withHints(true)
     for (const row of rows(1, 2)) world.store.put(row)
     await world.relay(rows(3, 4))

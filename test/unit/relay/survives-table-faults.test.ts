@@ -161,7 +161,7 @@ describe('a relay with two destination queues', () => {
     return { ...world, other }
   }
 
-  it('sends one queue no duplicate of an event that the other rejected, even if dead-lettering fails', async () => {
+  it('does not resend an event to one queue if the other queue rejects it and dead-lettering fails', async () => {
     const world = withTwo()
     world.other.refuses = () => 'no'
     world.store.fail('deadLetter')

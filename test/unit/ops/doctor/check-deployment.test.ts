@@ -214,7 +214,7 @@ describe('the `doctor` command', () => {
       /4 days, less than its function assumes/,
     ],
     ['a missing alarm', { alarms: sound.alarms.toSpliced(3, 1) }, /MessagesVisible of shop-dead.fifo does not exist/],
-  ])('reports, but cannot automatically fix, %s', (_, drift, wrong) => {
+  ])('reports %s, and offers no automatic fix', (_, drift, wrong) => {
     expect(findingOf(drift)).toEqual({ text: expect.stringMatching(wrong), fix: undefined })
   })
 

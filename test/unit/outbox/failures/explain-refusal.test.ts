@@ -63,7 +63,7 @@ it.each([
   ['Invalid UpdateExpression: Attribute name is a reserved keyword; ', 'reserved keyword: name'],
   ['', 'An expression attribute value used in expression is not defined; attribute value: :a'],
   ['', 'Transaction request cannot include multiple operations on one item'],
-])('the error quotes the reason, which contains no item data, from DynamoDB\'s message "%s%s"', (before, rule) => {
+])('the error quotes the reason from DynamoDB\'s message "%s%s", which contains no item data', (before, rule) => {
   expect(explainInvalid(`${before}${rule}`)).toMatch(`DynamoDB says: "${rule}". `)
   expect(explainInvalid('The parameter cannot be converted to a numeric value: secret')).toBeUndefined()
 })
