@@ -43,7 +43,11 @@ describe("the chaos test's audit", () => {
     ['the consumer has time to retry a failed write', TIMEOUT, { lease: LAST_TRY.lease + 1 }],
     ['DynamoDB rejects the write as invalid', { ...TIMEOUT, reason: 'ValidationError' }, LAST_TRY],
     ['another process took over before the lease had expired', rejected(2, lease - 1), {}],
+    ['the consumer sent its result only after its lease had expired', rejected(2, lease), { lease: clock.now() }],
     ['an operator has changed the ledger row', rejected(1, lease), {}],
+    ['the ledger row is gone', { status: 'stale' }, {}],
+    ['the ledger row cannot be parsed', { ...TIMEOUT, reason: 'UnreadableRow' }, LAST_TRY],
+    ['the write throws a TypeError', { ...TIMEOUT, reason: 'TypeError' }, LAST_TRY],
     ['the event was not being retried after a crash', TIMEOUT, { ...LAST_TRY, status: 'running' }],
   ])('does not excuse a lost attempt if %s', async (...given) => {
     expect(await linesAfter(...given)).toEqual([])

@@ -24,8 +24,8 @@ export function notingUnstored({ note, clock }: Pick<Station, 'note' | 'clock'>,
     if (outcome.status === 'written') return false
     if (outcome.status === 'unavailable') return !BUG.test(outcome.reason) && claim.lease - clock.now() <= LAST_TRY_MS
     const { attempts = 0, changed = 0 } = outcome.entry ?? {}
-    // Another process has counted a crash, and by its clock the lease had expired.
-    const isTakenOver = attempts > claim.attempts && changed >= claim.lease
+    // Another process has counted a crash, and by its clock the lease had expired. By ours, it has not.
+    const isTakenOver = attempts > claim.attempts && changed >= claim.lease && clock.now() < claim.lease
     return isTakenOver || unanswered.has(claim.token)
   }
   const watch =
