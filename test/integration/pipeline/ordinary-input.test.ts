@@ -133,7 +133,7 @@ it('a consumer handles both events if two sources use the same event id', async 
   expect([...seen.values()]).toEqual(Array(4).fill('42'))
 })
 
-it('an unscheduled event is delivered even if its key was canceled before the write', async () => {
+it('an event without `deliverAt` is delivered even if its key was canceled before the write', async () => {
   const Item = { pk: { S: 'a' }, total: { N: '9007199254740993' } }
   const items: TransactWriteItem[] = [{ Put: { TableName: 'shop', Item } }]
   const { aws, outbox, consumer } = await open((_, ctx) => ctx.commit(items))

@@ -72,7 +72,7 @@ it("runHandler warns about a missing `emits` option even if the handler's commit
   expect(said()).toEqual([expect.stringMatching(/^lend commits 'lent' /)])
 })
 
-it('deliverTo warns that consumers that use the same rate limit name may together exceed the limit', async () => {
+it('deliverTo warns that consumers sharing a rate limit name may together exceed the limit', async () => {
   const { aws, said } = await start()
   const send = (name: string, limit: string) =>
     on('a', name, () => {}, { rateLimit: { name: limit, runs: 1, perSeconds: 1 } })

@@ -43,7 +43,7 @@ it('setting the same timer in two `runHandler` calls leaves only one scheduled e
   expect(await aws.skipToNextEvent()).toBe(false)
 })
 
-it('an unscheduled event is handled even if its key was canceled before the write', async () => {
+it('an event without `deliverAt` is handled even if its key was canceled before the write', async () => {
   const names = { source: 'shop', key: 'k' }
   await createOutbox().transact({ cancels: [names] })
   await createOutbox().transact({ events: [Check.create({ ...names, data: 1 })] })

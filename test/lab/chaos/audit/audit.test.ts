@@ -139,7 +139,7 @@ describe('The audit of a correct chaos run', () => {
     ],
     ['if the ledger counts an attempt for a handler that crashed', { ...spent, ...withLines(death) }],
     [
-      'if an attempt is counted for a retry whose result the ledger did not store',
+      'if an event loses an attempt because the result of a retry after a crash was not stored',
       { ...spent, ...withLines(unstored('main/notify')) },
     ],
     [
@@ -150,7 +150,7 @@ describe('The audit of a correct chaos run', () => {
       },
     ],
     [
-      "if a crash counts as an attempt for a blocked group's first event, outside the SQS batch",
+      'if a crash uses up an attempt of a blocked event that was running but not in the SQS batch',
       { ...spent, ...withLines(head('i1'), deathBehind) },
     ],
     [
@@ -264,7 +264,7 @@ describe('The audit of a faulty chaos run', () => {
     ],
     ...['duplicate', 'EVENT_CONFLICT', 'CONDITION_FAILED', 'TRANSACTION_BUSY', 'UNAVAILABLE'].map(
       (text): [string, string, Partial<Books>] => [
-        `a committed transaction that the producer saw fail with "${text}"`,
+        `a committed transaction whose producer got the outcome "${text}"`,
         `doubled: its writer was told ${text}`,
         withLines(outcome('w#1.2', text)),
       ],
@@ -408,7 +408,7 @@ describe('The audit of a faulty chaos run', () => {
     ],
     // A pending event that was never handled is reported only as stuck, not also as lost.
     [
-      'an event that was never relayed as stuck, not as lost',
+      'a pending event as stuck, not as lost',
       'stuck: its row is pending',
       { rows: changed(rows, note, { state: 'pending' }), effects: without(effects, note) },
     ],
