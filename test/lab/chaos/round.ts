@@ -24,7 +24,7 @@ const PATIENCE_MS = 20 * 60_000
 const TRIES = 10
 /** The faults begin when so many events are parked, one is worn out and one blocked, or after this time (ms of real time). */
 const PARKED_AT_FIRST = 3
-const HOLDING_MS = 60_000
+const HOLDING_MS = 240_000
 const POLL_MS = 1000
 /** How many breaches are traced. */
 const TRACED = 5
