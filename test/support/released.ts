@@ -7,16 +7,18 @@ import { pathToFileURL } from 'node:url'
 
 export const ROOT = join(import.meta.dirname, '../..')
 
-const COMMITS = {
-  cf28da9: 'cf28da94700fb10a41010f589020a1bc224f824f',
-  a141603: 'a1416037ee77b6bedf8b26f9cc3fe993fbe36faf',
-  '1dce0ea': '1dce0ea67a338187965bc3f13a3a32b38f05c8cb',
-  '4fcef0a': '4fcef0ae9aa40069df00eb04b5da3f6530d572ac',
-  fdd27bdf: 'fdd27bdf0a0c8a55bd075c60a9c73f8192bcb241',
-  '4c754112': '4c754112e1d154802f35bc50fca9c75e28d7a51d',
-}
-export type Release = keyof typeof COMMITS
-export const RELEASES = Object.keys(COMMITS) as Release[]
+/** Oldest first. An object would move a hash that has only digits to the front. */
+const COMMITS = new Map([
+  ['cf28da9', 'cf28da94700fb10a41010f589020a1bc224f824f'],
+  ['a141603', 'a1416037ee77b6bedf8b26f9cc3fe993fbe36faf'],
+  ['1dce0ea', '1dce0ea67a338187965bc3f13a3a32b38f05c8cb'],
+  ['4fcef0a', '4fcef0ae9aa40069df00eb04b5da3f6530d572ac'],
+  ['fdd27bdf', 'fdd27bdf0a0c8a55bd075c60a9c73f8192bcb241'],
+  ['4c754112', '4c754112e1d154802f35bc50fca9c75e28d7a51d'],
+  ['16460469', '164604695124e5081621c6c0c9a31af80c004bcf'],
+] as const)
+export const RELEASES = [...COMMITS.keys()]
+export type Release = (typeof RELEASES)[number]
 
 /** This release and all later ones. */
 export const since = (first: Release): Release[] => RELEASES.slice(RELEASES.indexOf(first))
@@ -34,7 +36,7 @@ export function folderOf(version: Release | 'main'): string {
   if (version === 'main') return ROOT
   const folder = join(PARENT, version)
   if (existsSync(folder)) return folder
-  const archive = spawnSync('git', ['archive', COMMITS[version], ...FILES], { cwd: ROOT, maxBuffer: 2 ** 26 })
+  const archive = spawnSync('git', ['archive', `${COMMITS.get(version)}`, ...FILES], { cwd: ROOT, maxBuffer: 2 ** 26 })
   if (archive.status !== 0) {
     throw new Error(
       `This test needs the commit ${version} from the git history. Run it in a clone, after \`git fetch --unshallow\`.`,

@@ -5,6 +5,7 @@ import type { Release } from '../../support/released.ts'
  * nothing here: a new difference breaks a program.
  */
 export const DIFFERENCES: Record<Release, string[]> = {
+  '16460469': [],
   '4c754112': [],
   fdd27bdf: [],
   '4fcef0a': [],

@@ -84,10 +84,7 @@ it.each(since('4fcef0a'))(
 
 it.each([
   ['a141603', 'cdk/template-stack.ts'],
-  ['1dce0ea', 'cdk/template/template-stack.ts'],
-  ['4fcef0a', 'cdk/template/template-stack.ts'],
-  ['fdd27bdf', 'cdk/template/template-stack.ts'],
-  ['4c754112', 'cdk/template/template-stack.ts'],
+  ...since('1dce0ea').map((release) => [release, 'cdk/template/template-stack.ts'] as const),
 ] as const)(
   'the standalone CloudFormation template keeps the tables, queues, parameters and outputs of release %s',
   async (release, file) => {
