@@ -38,7 +38,7 @@ type Time = 'before' | 'after'
 
 /**
  * The code and the commands of a page or of one section, such as `docs/operate/status.md#follow-an-event`, in order. A block of
- * code begins with the name of its file. Each command is one line, without its comment.
+ * code begins with the name of its file. Each command is one line.
  */
 export async function readBlocks(page: string, time: Time = 'after'): Promise<readonly Block[]> {
   const [file = '', section] = page.split('#')
@@ -60,7 +60,7 @@ export async function readCommands(page: string): Promise<readonly string[]> {
 }
 
 function commandsOf(printed: string): readonly string[] {
-  const joined = printed.replaceAll(/\\\n\s*/g, '').replaceAll(/ +# .*$/gm, '')
+  const joined = printed.replaceAll(/\\\n\s*/g, '')
   return joined.trim().split('\n')
 }
 
@@ -90,5 +90,5 @@ export const HARMFUL = /^(?:npx )?(?:dynamodb-outbox )?(?:discard|forget|replay|
 
 /** The pages print such a command as a dry run. This is what their reader types after it, if anything. */
 export function withYes(line: string): readonly string[] {
-  return HARMFUL.test(line) && !line.includes('--yes') ? [`${line.replace(/ +#.*/, '')} --yes`] : []
+  return HARMFUL.test(line) && !line.includes('--yes') ? [`${line} --yes`] : []
 }

@@ -86,7 +86,7 @@ export async function openDrill(services: Record<string, Service>, options?: { f
     read: async (section: string, names: Record<string, string> = {}) => {
       const lines = (await readBlocks(`docs/${section}`))
         .flatMap((block) => (block.kind === 'commands' ? block.lines : []))
-        .map((line) => line.replace(/^npx dynamodb-outbox | +#.*/g, ''))
+        .map((line) => line.replace(/^npx dynamodb-outbox /, ''))
       return (name: string, code = 0, stays?: 'dry'): Promise<Typed> => {
         const at = lines.findIndex((line) => line.startsWith(name))
         expect(at, `${section} goes on with ${name}`).not.toBe(-1)

@@ -1,0 +1,46 @@
+import { spawnSync } from 'node:child_process'
+import { globSync, readFileSync } from 'node:fs'
+import { expect, it } from 'vitest'
+
+const QUOTED = /\\.|'[^']*'|"(?:\\.|[^"\\])*"/gs
+
+/** What goes wrong if the text is pasted into an interactive bash or zsh, which differs from running it as a script. */
+function pasteProblems(text: string): readonly string[] {
+  const unquoted = text.replace(QUOTED, '_')
+  const expanded = text.replace(QUOTED, (part) => (part.startsWith('"') ? part : '_'))
+  const problems = {
+    'zsh passes a comment as arguments. Move it into the text, or quote the #': unquoted.includes('#'),
+    'a <placeholder> redirects. Quote it': /<\w[\w -]*>/.test(unquoted),
+    'zsh rejects a pattern that matches no file. Quote it': /(?<!\$)\?|\[\S|(?<!\/)\*/.test(unquoted),
+    '! expands the history. Use single quotes': /![^\s=]/.test(expanded),
+    'zsh reads a modifier or an index after a variable. Put its name in braces': /\$\w+(:[a-z]|\[)/i.test(expanded),
+    'a prompt is not a command. Remove it': /^\s*[$%] /m.test(unquoted),
+    'the syntax is invalid': spawnSync('bash', ['-n', '-c', text]).status !== 0,
+  }
+  return Object.entries(problems).flatMap(([problem, isFound]) => (isFound ? [problem] : []))
+}
+
+it('every shell block can be pasted into bash and zsh', () => {
+  const pages = globSync(['*.md', '{.github,docs,examples,test}/**/*.md'], { exclude: ['**/node_modules'] })
+  const blocks = pages.flatMap((page) => {
+    const found = readFileSync(page, 'utf8').matchAll(/^ *```(?:sh|bash|zsh|shell|console)\n(.*?)^ *```$/gms)
+    return Array.from(found, ([, text = '']) => ({ page, text, problems: pasteProblems(text) }))
+  })
+  expect(blocks.length).toBeGreaterThan(50)
+  expect(blocks.filter(({ problems }) => problems.length > 0)).toEqual([])
+})
+
+it.each([
+  'npm run demo   # a shop',
+  '# first\nnpm test',
+  'aws dynamodb scan --table-name <table> --select COUNT',
+  'aws cloudformation describe-stacks --query Stacks[0].StackId',
+  'curl localhost/?id=1',
+  'npx dynamodb-outbox list --type order.*',
+  'node -e "if (!done) run()"',
+  'echo "$ACCOUNT:table"',
+  '$ npm test',
+  "echo it's",
+])('reports a block that cannot be pasted: %j', (text) => {
+  expect(pasteProblems(text)).toHaveLength(1)
+})
