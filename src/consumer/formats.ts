@@ -3,7 +3,7 @@ import { isText } from '../base/options.ts'
 import { type DecodedBody, decodeEvent, timeText } from '../event/codec.ts'
 import { type Event, sha256 } from '../event/event.ts'
 import { NOT_JSON, type NumberReading, type ReadJson, readJson, withoutByteOrderMark } from '../event/read-json.ts'
-import type { Envelope } from '../handler/envelope.ts'
+import type { Envelope } from '../handler/define/envelope.ts'
 
 /**
  * An event that your `decode` function returns. The consumer treats two events with the same `source` and `id` as

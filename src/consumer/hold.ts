@@ -1,5 +1,5 @@
-import { earlyDeadLetterJob, isReplayed, type Job, planJob } from '../handler/jobs.ts'
-import { claimRequest, isEarlyDeadLetterJob } from '../handler/task.ts'
+import { earlyDeadLetterJob, isReplayed, type Job, planJob } from '../handler/task/jobs.ts'
+import { claimRequest, isEarlyDeadLetterJob } from '../handler/task/task.ts'
 import type { Held } from '../ledger/dynamo-reads.ts'
 import type { Hold } from '../ledger/items.ts'
 import type { LedgerRow } from '../ledger/ledger-row.ts'

@@ -3,7 +3,7 @@ export { permanentError } from '../base/errors.ts'
 export type { HandledType } from '../deprecated/names.ts'
 export { type PullWorkerOptions, runPullWorker } from '../deprecated/run-pull-worker.ts'
 export type { LargeNumbers } from '../event/read-json.ts'
-export type { Envelope } from '../handler/envelope.ts'
+export type { Envelope } from '../handler/define/envelope.ts'
 export {
   type Around,
   type Commit,
@@ -14,11 +14,11 @@ export {
   type HandlerContext,
   type HandlerOptions,
   on,
-} from '../handler/handler.ts'
-export type { HandlerLogger } from '../handler/handler-logger.ts'
+} from '../handler/define/handler.ts'
+export type { HandlerLogger } from '../handler/define/handler-logger.ts'
+export type { RateLimit } from '../handler/define/rate-limit-option.ts'
+export { type RetryLaterOptions, retryLater } from '../handler/define/retry-later.ts'
 export { type OnceOutcome, type ProcessOnceOptions, processOnce } from '../handler/process-once.ts'
-export type { RateLimit } from '../handler/rate-limit-option.ts'
-export { type RetryLaterOptions, retryLater } from '../handler/retry-later.ts'
 export { createLedger, type LedgerOptions } from '../ledger/dynamo-ledger.ts'
 export type { Ledger } from '../ledger/ledger.ts'
 export { type Consumer, type ConsumerOptions, createConsumer } from './consumer.ts'

@@ -5,7 +5,7 @@ import { type DecodedBody, decodeRerun, isValidRerun, RERUN_ATTRIBUTE, type Reru
 import { type Event, sourcedId, uniqueId } from '../event/event.ts'
 import { watchNumbers } from '../event/number-warning.ts'
 import { checkLargeNumbers, type LargeNumbers } from '../event/read-json.ts'
-import type { Envelope } from '../handler/envelope.ts'
+import type { Envelope } from '../handler/define/envelope.ts'
 import { roundFrom } from '../old-formats/hashed-id.ts'
 import { eventOf, type ForeignEvent, unwrapBody } from './formats.ts'
 import type { SqsAttribute, SqsRecord } from './queue.ts'

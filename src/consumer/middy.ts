@@ -1,6 +1,6 @@
 import { hookIn } from '../base/lambda-context.ts'
 import { type Logger, safeInstruments, type Telemetry } from '../base/telemetry.ts'
-import type { Invocation } from '../handler/invocation.ts'
+import type { Invocation } from '../handler/task/invocation.ts'
 import { exitOnLambda } from './exit.ts'
 import type { LambdaContext, SqsRecord } from './queue.ts'
 

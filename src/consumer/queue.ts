@@ -1,4 +1,4 @@
-import type { SqsRecord } from '../handler/envelope.ts'
+import type { SqsRecord } from '../handler/define/envelope.ts'
 import type { SqsAttribute } from '../ledger/letter.ts'
 
 /**

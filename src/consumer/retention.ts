@@ -1,7 +1,7 @@
 import { runAttempt } from '../handler/attempt.ts'
-import { earlyDeadLetterJob } from '../handler/jobs.ts'
-import type { Registry } from '../handler/registry.ts'
-import type { AttemptDependencies, Task, TaskOutcome } from '../handler/task.ts'
+import type { Registry } from '../handler/define/registry.ts'
+import { earlyDeadLetterJob } from '../handler/task/jobs.ts'
+import type { AttemptDependencies, Task, TaskOutcome } from '../handler/task/task.ts'
 import type { Message } from './message.ts'
 
 /*

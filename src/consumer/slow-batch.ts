@@ -1,6 +1,6 @@
 import { ENDED } from '../base/clock.ts'
 import { isFifo } from '../base/options.ts'
-import type { Invocation } from '../handler/invocation.ts'
+import type { Invocation } from '../handler/task/invocation.ts'
 import type { Message } from './message.ts'
 import type { ConsumerDependencies } from './run-job.ts'
 import { deleteMessages, type KeptMessage, setVisibility } from './visibility.ts'

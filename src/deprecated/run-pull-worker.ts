@@ -1,5 +1,5 @@
 import { invalidSetting } from '../base/options.ts'
-import { currentParts } from '../handler/former-options.ts'
+import { currentParts } from '../handler/define/former-options.ts'
 import type { Puller } from '../old-formats/pull/puller.ts'
 import { runWorker, type WorkerOptions } from '../worker/worker.ts'
 

@@ -1,11 +1,11 @@
 import { permanentError } from '../base/errors.ts'
 import { beginAttempt } from './begin-attempt.ts'
 import { callHandler } from './call-handler.ts'
-import { decideResult, failure } from './decide-result.ts'
-import { endAttempt } from './end-attempt.ts'
-import { releaseUnusedClaim } from './ledger-writes.ts'
 import { type Slot, waitForSlot } from './rate-limit.ts'
-import type { Attempt, AttemptDependencies, Task, TaskOutcome } from './task.ts'
+import { decideResult, failure } from './result/decide-result.ts'
+import { endAttempt } from './result/end-attempt.ts'
+import { releaseUnusedClaim } from './result/ledger-writes.ts'
+import type { Attempt, AttemptDependencies, Task, TaskOutcome } from './task/task.ts'
 import { evaluateWhen } from './when.ts'
 
 /**

@@ -3,13 +3,15 @@ import type { ClaimRequest } from '../ledger/decide-claim.ts'
 import { REFRESH_MS } from '../ledger/dynamo-pauses.ts'
 import type { ClaimOutcome } from '../ledger/ledger.ts'
 import type { Unavailable } from '../ledger/unavailable.ts'
-import { createHandlerLogger } from './handler-logger.ts'
-import { deadLetterJob } from './jobs.ts'
-import { dropLetter, releaseUnchecked, releaseUnusedClaim, waitForLedger } from './ledger-writes.ts'
+import { createHandlerLogger } from './define/handler-logger.ts'
+import { dueWithJitter } from './define/retry-later.ts'
 import { readByLongId } from './long-id.ts'
-import { pageLimitReason } from './pages.ts'
+import { pageLimitReason } from './pages/pages.ts'
 import { isTurnLost, scheduleRecheck } from './rate-limit.ts'
-import { dueWithJitter } from './retry-later.ts'
+import { dropLetter, releaseUnchecked, releaseUnusedClaim, waitForLedger } from './result/ledger-writes.ts'
+import { readTombstoneBeforeRun } from './result/tombstone.ts'
+import { backoffStep } from './result/waits.ts'
+import { deadLetterJob } from './task/jobs.ts'
 import {
   type Attempt,
   type AttemptDependencies,
@@ -18,9 +20,7 @@ import {
   type Retry,
   type Task,
   type TaskOutcome,
-} from './task.ts'
-import { readTombstoneBeforeRun } from './tombstone.ts'
-import { backoffStep } from './waits.ts'
+} from './task/task.ts'
 
 const FORGOTTEN = 'the event was to be forgotten: run `forget` again'
 

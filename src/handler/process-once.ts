@@ -8,9 +8,9 @@ import { currentLedger } from '../ledger/former-ledger.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import type { Committer } from '../outbox/commit.ts'
 import { runAttempt } from './attempt.ts'
-import { checkResult } from './check-result.ts'
-import { completeLedger } from './complete-ledger.ts'
-import type { HandlerContext } from './handler.ts'
+import { checkResult } from './define/check-result.ts'
+import { completeLedger } from './define/complete-ledger.ts'
+import type { HandlerContext } from './define/handler.ts'
 
 export type ProcessOnceOptions = {
   /**

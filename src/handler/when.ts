@@ -1,9 +1,9 @@
 import { cursorOf } from '../ledger/state.ts'
-import { checkWhenResult } from './check-result.ts'
-import { failure } from './decide-result.ts'
-import type { AttemptResult } from './end-attempt.ts'
-import type { HandlerJob } from './jobs.ts'
-import type { Attempt, AttemptDependencies } from './task.ts'
+import { checkWhenResult } from './define/check-result.ts'
+import { failure } from './result/decide-result.ts'
+import type { AttemptResult } from './result/end-attempt.ts'
+import type { HandlerJob } from './task/jobs.ts'
+import type { Attempt, AttemptDependencies } from './task/task.ts'
 
 /**
  * Evaluates the handler's `when` filter. Returns undefined if the handler should run, `declined` if the filter returns

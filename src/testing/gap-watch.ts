@@ -1,7 +1,7 @@
 import { type ConsumerOutline, emittedTypes, outlineOf } from '../deployment/declaration.ts'
 import { type Facts, findGaps, type KnownTable, type OwnParts } from '../deployment/gaps.ts'
-import type { Handler } from '../handler/handler.ts'
-import type { Committed, Reporter } from '../handler/local-report.ts'
+import type { Handler } from '../handler/define/handler.ts'
+import type { Committed, Reporter } from '../handler/task/local-report.ts'
 
 /**
  * Observes an app under the `dev` command or the test kit, and warns about misconfigurations ("gaps") that would only

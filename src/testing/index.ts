@@ -1,5 +1,5 @@
 export { RELAY_FILTER, scaledClock } from '../deprecated/testing.ts'
-export type { Committed } from '../handler/local-report.ts'
+export type { Committed } from '../handler/task/local-report.ts'
 export { createManualClock, type ManualClock, type TimeScale } from './clocks.ts'
 export type { AppTable, AppTables } from './dynamodb/app-tables.ts'
 export type { IndexState, ItemChange } from './dynamodb/dynamo-table.ts'

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { it } from 'vitest'
 import type { Event } from '../../src/event/event.ts'
-import { on } from '../../src/handler/handler.ts'
+import { on } from '../../src/handler/define/handler.ts'
 import { replay } from '../../src/ops/index.ts'
 import { rowKey } from '../../src/table/row.ts'
 import { bodyFor } from '../support/identity.ts'

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { Event } from '../../src/event/event.ts'
-import { type Handler, on } from '../../src/handler/handler.ts'
+import { type Handler, on } from '../../src/handler/define/handler.ts'
 import { forget, type ReplayOptions, redrive, replay } from '../../src/ops/index.ts'
 import { bodyFor } from '../support/identity.ts'
 import { orderedRow, relayedRow, unorderedRow } from '../support/outbox-rows.ts'

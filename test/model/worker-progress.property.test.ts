@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { it } from 'vitest'
 import { permanentError } from '../../src/base/errors.ts'
-import { on } from '../../src/handler/handler.ts'
+import { on } from '../../src/handler/define/handler.ts'
 import { redrive } from '../../src/ops/index.ts'
 import { holds } from './stage/holds.ts'
 import { count, DAY, MINUTE, nameOf, openSite } from './stage/site.ts'

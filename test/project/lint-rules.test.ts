@@ -46,7 +46,7 @@ const BAD: Readonly<Record<string, readonly [says: RegExp, code: string]>> = {
   'src/ops/ledger-key.ts': [/stored format/, uses('holdKey', '../ledger/items.ts')],
   'src/ops/entry.ts': [/never an index file/, uses('on', '../consumer/index.ts')],
   'examples/one/app.ts': [/only its own files/, uses('on', '../other/app.ts')],
-  'examples/one/functions/pay.ts': [/only its own files/, uses('on', '../../../src/handler/handler.ts')],
+  'examples/one/functions/pay.ts': [/only its own files/, uses('on', '../../../src/handler/define/handler.ts')],
 }
 
 /** Files that resemble those in `BAD`, but that the linter must accept. */

@@ -4,7 +4,7 @@ import { type Consumer, type ConsumerOptions, createConsumer } from '../../src/c
 import type { SqsRecord } from '../../src/consumer/queue.ts'
 import { createSqsQueue } from '../../src/consumer/sqs-queue.ts'
 import { decodeRerun, encodeRerun, RERUN_ATTRIBUTE, type Rerun } from '../../src/event/codec.ts'
-import { MAPPED } from '../../src/handler/local-report.ts'
+import { MAPPED } from '../../src/handler/task/local-report.ts'
 import { completionAction } from '../../src/ledger/commit-actions.ts'
 import { createPauses } from '../../src/ledger/dynamo-pauses.ts'
 import { createClaims, type Ledger } from '../../src/ledger/ledger.ts'

@@ -3,7 +3,7 @@ import { type ConsumerDeclaration, handlerNames, outlineOf } from '../../src/dep
 import { declaredTypes, hashOfTypes } from '../../src/deployment/declared-types.ts'
 import { operatedNames } from '../../src/deployment/deployed-names.ts'
 import type { NewEvent } from '../../src/event/event.ts'
-import { type HandlerOptions, on } from '../../src/handler/handler.ts'
+import { type HandlerOptions, on } from '../../src/handler/define/handler.ts'
 import { type DiscardRelatedOptions, discardRelated, type OutboxSystem, showEvent } from '../../src/ops/index.ts'
 import { openWiredShop, WHY } from './wired-shop.ts'
 

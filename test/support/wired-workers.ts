@@ -1,7 +1,7 @@
 import type { SQSClient } from '@aws-sdk/client-sqs'
 import type { MetricKey } from '../../src/base/telemetry.ts'
 import type { Event, NewEvent } from '../../src/event/event.ts'
-import { type HandlerContext, on } from '../../src/handler/handler.ts'
+import { type HandlerContext, on } from '../../src/handler/define/handler.ts'
 import { createLedger } from '../../src/ledger/dynamo-ledger.ts'
 import { createOutbox } from '../../src/outbox/transact/create-outbox.ts'
 import { createManualClock } from '../../src/testing/clocks.ts'

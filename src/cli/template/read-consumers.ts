@@ -14,7 +14,7 @@ import {
 } from '../../deployment/declaration.ts'
 import { ownPartsOf } from '../../deployment/gaps.ts'
 import { CONSUMER_MARK, consumerEnvironment } from '../../deployment/settings.ts'
-import { REPORT } from '../../handler/local-report.ts'
+import { REPORT } from '../../handler/task/local-report.ts'
 import { scriptArguments } from '../../testing/lambda/script-arguments.ts'
 import { usageError } from '../io.ts'
 import type { DeclaredConsumer } from './consumer-part.ts'

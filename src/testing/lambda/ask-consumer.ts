@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/clock.ts'
-import type { Report } from '../../handler/local-report.ts'
+import type { Report } from '../../handler/task/local-report.ts'
 import type { SqsEvent } from '../lambda-events.ts'
 import type { Takes } from '../type-router.ts'
 import { createFunction, type Runner } from './function.ts'

@@ -1,5 +1,5 @@
 import { checkOptions, invalidSetting } from '../../base/options.ts'
-import type { Reporter } from '../../handler/local-report.ts'
+import type { Reporter } from '../../handler/task/local-report.ts'
 import { type LambdaHandler, LOCAL_REGION, type SqsEvent, type StreamEvent } from '../lambda-events.ts'
 import type { LocalQueue, LocalQueueInfo } from '../sqs/local-queue.ts'
 import type { Source } from '../wait.ts'

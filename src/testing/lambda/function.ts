@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts'
 import { errorName } from '../../base/errors.ts'
-import { MAPPED, REPORT, type Reporter } from '../../handler/local-report.ts'
+import { MAPPED, REPORT, type Reporter } from '../../handler/task/local-report.ts'
 import type { LambdaContext, LambdaHandler } from '../lambda-events.ts'
 
 /** One invocation of a function. */

@@ -1,5 +1,5 @@
 import { CONSUMER_MARK, DEV_VARIABLE } from '../../deployment/settings.ts'
-import { REPORT } from '../../handler/local-report.ts'
+import { REPORT } from '../../handler/task/local-report.ts'
 
 /**
  * Extra code for the child processes of the `dev` command. It tags stdout and stderr output with the invocation's

@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
-import { on } from '../../../src/handler/handler.ts'
+import { on } from '../../../src/handler/define/handler.ts'
 import { connectCommand, runCommand } from '../../support/command-line.ts'
 import { openDynamo } from '../../support/dynamo.ts'
 import { openOnCall } from '../../support/on-call.ts'

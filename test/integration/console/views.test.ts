@@ -1,7 +1,7 @@
 import { afterAll, expect, it } from 'vitest'
 import { readEventDetails } from '../../../src/console/views/event-details.ts'
 import { findEvents, listTimers } from '../../../src/console/views/event-lists.ts'
-import { on } from '../../../src/handler/handler.ts'
+import { on } from '../../../src/handler/define/handler.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { DAY, openOnCall } from '../../support/on-call.ts'
 

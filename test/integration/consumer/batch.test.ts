@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import type { ConsumerQueue } from '../../../src/consumer/queue.ts'
 import type { Event } from '../../../src/event/event.ts'
-import { type HandlerContext, on } from '../../../src/handler/handler.ts'
+import { type HandlerContext, on } from '../../../src/handler/define/handler.ts'
 import { proves } from '../../support/cases.ts'
 import {
   createConsumerKit,

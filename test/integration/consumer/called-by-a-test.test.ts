@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest'
 import { createSqsQueue } from '../../../src/consumer/sqs-queue.ts'
-import { on } from '../../../src/handler/handler.ts'
+import { on } from '../../../src/handler/define/handler.ts'
 import { sqsRecord } from '../../../src/testing/lambda-events.ts'
 import { bodyOf, createConsumerKit, START } from '../../support/consumer-kit.ts'
 

@@ -4,7 +4,7 @@ import { describe, expect, expectTypeOf, it } from 'vitest'
 import { type Consumer, createConsumer } from '../../../src/consumer/consumer.ts'
 import { createSqsQueue } from '../../../src/consumer/sqs-queue.ts'
 import { defineEvent } from '../../../src/event/define-event.ts'
-import { type Around, on } from '../../../src/handler/handler.ts'
+import { type Around, on } from '../../../src/handler/define/handler.ts'
 import { createFakeSqs } from '../../../src/testing/sqs/fake-sqs.ts'
 import { createConsumerKit, FUNCTION_MS } from '../../support/consumer-kit.ts'
 

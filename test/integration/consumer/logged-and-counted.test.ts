@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { OutboxError, permanentError } from '../../../src/base/errors.ts'
 import { sha256 } from '../../../src/event/event.ts'
-import { type Handler, type HandlerContext, type HandlerOptions, on } from '../../../src/handler/handler.ts'
+import { type Handler, type HandlerContext, type HandlerOptions, on } from '../../../src/handler/define/handler.ts'
 import { createConsumerKit, type KitOptions, START } from '../../support/consumer-kit.ts'
 import { eventId } from '../../support/identity.ts'
 

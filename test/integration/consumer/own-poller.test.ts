@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import type { Consumer } from '../../../src/consumer/consumer.ts'
 import type { SqsRecord } from '../../../src/consumer/queue.ts'
-import { on } from '../../../src/handler/handler.ts'
+import { on } from '../../../src/handler/define/handler.ts'
 import { createConsumerKit } from '../../support/consumer-kit.ts'
 
 function setUp(change: (record: SqsRecord) => object = () => ({}), handle = (): void => {}) {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { OutboxError } from '../../../src/base/errors.ts'
-import { type HandlerContext, on } from '../../../src/handler/handler.ts'
+import { type HandlerContext, on } from '../../../src/handler/define/handler.ts'
 import type { CommitOutcome } from '../../../src/outbox/commit.ts'
 import { proves } from '../../support/cases.ts'
 import { createConsumerKit, type FakeCommitter } from '../../support/consumer-kit.ts'

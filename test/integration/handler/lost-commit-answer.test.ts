@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { systemClock } from '../../../src/base/clock.ts'
-import type { HandlerContext } from '../../../src/handler/handler.ts'
+import type { HandlerContext } from '../../../src/handler/define/handler.ts'
 import { processOnce } from '../../../src/handler/process-once.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'

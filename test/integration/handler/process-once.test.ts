@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { silentTelemetry } from '../../../src/base/telemetry.ts'
-import { type HandlerContext, on } from '../../../src/handler/handler.ts'
+import { type HandlerContext, on } from '../../../src/handler/define/handler.ts'
 import { processOnce } from '../../../src/handler/process-once.ts'
 import { createConsumerKit, START } from '../../support/consumer-kit.ts'
 

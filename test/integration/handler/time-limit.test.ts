@@ -1,8 +1,8 @@
 import { mock } from 'node:test'
 import { afterEach, expect, it, vi } from 'vitest'
 import { nextImmediate, systemClock } from '../../../src/base/clock.ts'
-import { watchEventLoop } from '../../../src/handler/event-loop-lag.ts'
-import { type HandlerContext, on } from '../../../src/handler/handler.ts'
+import { type HandlerContext, on } from '../../../src/handler/define/handler.ts'
+import { watchEventLoop } from '../../../src/handler/timeout/event-loop-lag.ts'
 import { createConsumerKit, START } from '../../support/consumer-kit.ts'
 
 afterEach(() => {

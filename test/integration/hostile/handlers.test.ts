@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { defineEvent, type StandardSchema } from '../../../src/event/define-event.ts'
 import type { Event } from '../../../src/event/event.ts'
-import { type HandlerContext, on } from '../../../src/handler/handler.ts'
+import { type HandlerContext, on } from '../../../src/handler/define/handler.ts'
 import { createConsumerKit } from '../../support/consumer-kit.ts'
 import { fail, SECRET, THROWN, textOf, thenable, untouchable } from './hostile-things.ts'
 

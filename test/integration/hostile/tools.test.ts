@@ -2,7 +2,7 @@ import { describe, expect, it, vi } from 'vitest'
 import { consoleLogger, type Logger, type Telemetry } from '../../../src/base/telemetry.ts'
 import { type ConsumerOptions, createConsumer } from '../../../src/consumer/consumer.ts'
 import type { ConsumerQueue } from '../../../src/consumer/queue.ts'
-import { on } from '../../../src/handler/handler.ts'
+import { on } from '../../../src/handler/define/handler.ts'
 import { createConsumerKit } from '../../support/consumer-kit.ts'
 import { fail, SECRET, THROWN, textOf } from './hostile-things.ts'
 

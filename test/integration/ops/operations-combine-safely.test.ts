@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { on } from '../../../src/handler/handler.ts'
+import { on } from '../../../src/handler/define/handler.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { discard, forget, listDeadLetters, pause, redrive, replay, resume } from '../../../src/ops/index.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'

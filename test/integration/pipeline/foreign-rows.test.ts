@@ -1,7 +1,7 @@
 import { PutItemCommand } from '@aws-sdk/client-dynamodb'
 import { marshall } from '@aws-sdk/util-dynamodb'
 import { expect, it } from 'vitest'
-import { on } from '../../../src/handler/handler.ts'
+import { on } from '../../../src/handler/define/handler.ts'
 import { GRACE_MS } from '../../../src/table/row.ts'
 import { startLocalAws } from '../../../src/testing/kit/local-aws.ts'
 import { LOCAL_REGION } from '../../../src/testing/lambda-events.ts'

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { on } from '../../../src/handler/handler.ts'
+import { on } from '../../../src/handler/define/handler.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import { type LocalAws, startLocalAws } from '../../../src/testing/kit/local-aws.ts'

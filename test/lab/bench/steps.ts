@@ -1,6 +1,6 @@
 import { type DynamoDBClient, paginateScan } from '@aws-sdk/client-dynamodb'
 import { createConsumer, createLedger, createSqsQueue, type HandleFunction, on } from '../../../src/consumer/index.ts'
-import { describeRunning } from '../../../src/handler/manifest.ts'
+import { describeRunning } from '../../../src/handler/define/manifest.ts'
 import { createOutbox, type NewEvent } from '../../../src/index.ts'
 import { createRelay, createSqsPublisher, createSweeper } from '../../../src/relay/index.ts'
 import { bodyOf } from '../../../src/table/read-row.ts'

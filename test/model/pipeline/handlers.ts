@@ -1,6 +1,6 @@
 import { OutboxError, permanentError } from '../../../src/base/errors.ts'
 import type { Event } from '../../../src/event/event.ts'
-import { type Handler, type HandlerContext, on } from '../../../src/handler/handler.ts'
+import { type Handler, type HandlerContext, on } from '../../../src/handler/define/handler.ts'
 import { fromItem } from '../../../src/ledger/dynamo-ledger.ts'
 import { chance } from '../stage/chance.ts'
 import type { Process } from '../stage/process.ts'

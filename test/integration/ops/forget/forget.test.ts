@@ -1,7 +1,7 @@
 import { DeleteItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { CreateQueueCommand } from '@aws-sdk/client-sqs'
 import { expect, it } from 'vitest'
-import { on } from '../../../../src/handler/handler.ts'
+import { on } from '../../../../src/handler/define/handler.ts'
 import { discard, type ForgetReport, forget, listDeadLetters, pause, showEvent } from '../../../../src/ops/index.ts'
 import { row } from '../../../support/outbox-rows.ts'
 import { upTo } from '../../../support/up-to.ts'

@@ -1,7 +1,7 @@
 import { DeleteItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { permanentError } from '../../../../src/base/errors.ts'
-import { on } from '../../../../src/handler/handler.ts'
+import { on } from '../../../../src/handler/define/handler.ts'
 import { discard } from '../../../../src/ops/dead-letters/redrive.ts'
 import { type ReplayOptions, replay } from '../../../../src/ops/replay/replay.ts'
 import { heartbeatUpdate } from '../../../../src/table/heartbeat.ts'

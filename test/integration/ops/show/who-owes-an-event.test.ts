@@ -1,7 +1,7 @@
 import { type DynamoDBClient, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
 import { on } from '../../../../src/consumer/index.ts'
-import { describeRunning } from '../../../../src/handler/manifest.ts'
+import { describeRunning } from '../../../../src/handler/define/manifest.ts'
 import { createLedger } from '../../../../src/ledger/dynamo-ledger.ts'
 import { discard, forget, type OutboxSystem, pause, resume, showEvent } from '../../../../src/ops/index.ts'
 import { createOutbox } from '../../../../src/outbox/transact/create-outbox.ts'

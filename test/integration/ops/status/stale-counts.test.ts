@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { systemClock } from '../../../../src/base/clock.ts'
-import { on } from '../../../../src/handler/handler.ts'
+import { on } from '../../../../src/handler/define/handler.ts'
 import { readStatus, showEvent } from '../../../../src/ops/index.ts'
 import { peek } from '../../../../src/ops/store/sqs-queues.ts'
 import { type AnyDynamo, openDynamo } from '../../../support/dynamo.ts'

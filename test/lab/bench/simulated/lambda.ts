@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib'
-import { MAPPED } from '../../../../src/handler/local-report.ts'
+import { MAPPED } from '../../../../src/handler/task/local-report.ts'
 import { type StreamRecord, streamRecord } from '../../../../src/testing/index.ts'
 import { matchesFilter } from '../../../../src/testing/lambda/event-filter.ts'
 import type { StoredMessage } from '../../../../src/testing/sqs/queue-state.ts'

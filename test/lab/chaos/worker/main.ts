@@ -1,4 +1,4 @@
-import { MAPPED } from '../../../../src/handler/local-report.ts'
+import { MAPPED } from '../../../../src/handler/task/local-report.ts'
 import type { LambdaContext } from '../../../../src/testing/index.ts'
 import type { Act } from '../plan.ts'
 import { functionOf } from './functions.ts'

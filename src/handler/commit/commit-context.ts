@@ -1,0 +1,217 @@
+import { nextImmediate } from '../../base/clock.ts'
+import { isOutboxError, OutboxError } from '../../base/errors.ts'
+import { alsoAsList } from '../../base/hidden-members.ts'
+import { checkOptions } from '../../base/options.ts'
+import { wasHandled } from '../../ledger/state.ts'
+import type { CommitOutcome, CommitResult } from '../../outbox/commit.ts'
+import type { ClientWrite } from '../../outbox/item-forms.ts'
+import type { Commit } from '../define/handler.ts'
+import { checkNext } from '../pages/cursor.ts'
+import type { Attempt, AttemptDependencies } from '../task/task.ts'
+import type { TimeLimit } from '../timeout/time-limit.ts'
+import { applied, commitError, skipped, type Unanswered, writtenBy } from './commit-outcome.ts'
+import { type CommitOptions, planRequest } from './commit-request.ts'
+import { warnDropped } from './dropped-times.ts'
+
+/** The outcome of the `ctx.commit` calls in one handler run. */
+export type CommitState =
+  /**
+   * Nothing was committed: the handler did not call `ctx.commit`, or one of its own condition expressions failed. The
+   * attempt's result then depends on whether the handler returns or throws.
+   */
+  | { readonly status: 'open' }
+  /** The commit was written, and the event is done. Nothing that the handler does now can change that. */
+  | { readonly status: 'committed' }
+  /**
+   * The handler committed with a `next` cursor, so it will be called again for the next page. The commit stands even if
+   * the handler throws afterwards.
+   */
+  | { readonly status: 'paged' }
+  /**
+   * The commit failed or got no response, and the handler is not to blame. The cause is a transaction conflict,
+   * throttling, an outage, or another process that has taken over the event. The event is retried without using up an
+   * attempt.
+   */
+  | { readonly status: 'undecided'; readonly error: OutboxError }
+  /**
+   * The commit was invalid, for example because an item is malformed, or a new event conflicts with an existing one.
+   * The attempt fails, even if the handler catches the error and returns.
+   */
+  | { readonly status: 'refused'; readonly error: unknown }
+
+type CommitContext = {
+  readonly commit: Commit
+  /**
+   * Returns the final commit state. Waits for a commit that is still in flight, because the handler may not have
+   * awaited it.
+   *
+   * After this call, `ctx.commit` rejects. A late commit could find that this attempt has already marked the event as
+   * handled. It would mistake that for its own earlier request, and report success although its items were never
+   * written.
+   */
+  readonly end: () => Promise<CommitState>
+  /**
+   * Returns a promise that resolves when the current commit succeeds or fails. Returns undefined if no commit is in
+   * flight.
+   */
+  readonly running: () => Promise<unknown> | undefined
+  /** Whether any `ctx.commit` call passed a `next` cursor, even if that commit failed. */
+  readonly hadNext: () => boolean
+}
+
+/**
+ * The promise that `ctx.commit` returns. It detects whether the handler has awaited it, because `await` calls its
+ * overridden `then`.
+ */
+class CommitPromise extends Promise<CommitResult> {
+  static override readonly [Symbol.species] = Promise
+  isAwaited = false
+  failure: { readonly error: unknown } | undefined
+
+  static of(result: Promise<CommitResult>): CommitPromise {
+    const answer = new CommitPromise((resolve) => resolve(result))
+    result.catch((error) => {
+      answer.failure = { error }
+    })
+    // Prevent an unhandled rejection from crashing the process if the handler does not await `ctx.commit`.
+    answer.catch(() => {})
+    answer.isAwaited = false
+    return answer
+  }
+
+  // biome-ignore lint/suspicious/noThenProperty: this is a promise
+  override then: Promise<CommitResult>['then'] = (onResult, onError) => {
+    this.isAwaited = true
+    return super.then(onResult, onError)
+  }
+}
+
+/** Creates the `commit` function for one run of a handler, and remembers how its commits ended. */
+export function createCommitContext(
+  dependencies: AttemptDependencies,
+  attempt: Attempt,
+  limit?: TimeLimit,
+): CommitContext {
+  const { ledger, outbox, report } = dependencies
+  const { claim, logger } = attempt
+  const skipsEvents = wasHandled(claim.row) && !attempt.arrival.eventsAgain
+  const answers: CommitPromise[] = []
+  const unanswered: Unanswered[] = []
+  let state: CommitState = { status: 'open' }
+  let running: Promise<unknown> | undefined
+  let ended = false
+  let hadNext = false
+
+  const unnoticed = (): CommitPromise['failure'] =>
+    answers.find(({ isAwaited, failure }) => failure && !isAwaited)?.failure
+
+  /**
+   * Throws if another `ctx.commit` call of this handler has failed, and the handler never awaited it. The current
+   * commit would otherwise mark the event as handled, and the failed call's writes would be lost unnoticed.
+   */
+  const checkOthers = async (): Promise<void> => {
+    await Promise.resolve()
+    if (answers.length > 1) await nextImmediate()
+    const lost = unnoticed()
+    if (lost !== undefined) throw lost.error
+  }
+
+  const committed = (items: readonly ClientWrite[], options: CommitOptions, outcome: CommitOutcome): CommitResult => {
+    const { events = [], cancels = [] } = skipsEvents ? {} : options
+    report?.({ id: claim.id, handler: claim.name, committed: { items, events, cancels } })
+    if (skipsEvents) return skipped(logger, options)
+    const { status: _, ...result } =
+      'events' in outcome ? outcome : { status: 'committed', ...applied(unanswered, outcome) }
+    warnDropped(logger, events, result)
+    return result
+  }
+
+  const run: Commit = async (items, options = {}) => {
+    // Capture the stack now, because after the first `await` it no longer includes the handler's call site.
+    const caller = new Error()
+    let outcome: CommitOutcome
+    let cursor: string | undefined
+    try {
+      checkOptions('commit', options, OPTIONS)
+      cursor = checkNext(dependencies, attempt, options.next)
+      hadNext ||= cursor !== undefined
+      const request = planRequest(dependencies, attempt, items, skipsEvents ? {} : options, cursor)
+      await checkOthers()
+      const deadline = limit?.end ?? attempt.time.deadline
+      if (cursor === undefined) attempt.onFinishing?.()
+      outcome = await (outbox ?? ledger.committer).commit({ ...request, deadline })
+    } catch (error) {
+      state = { status: 'refused', error }
+      throw withStackOf(caller, error)
+    }
+    const { events = [], cancels = [] } = skipsEvents ? {} : options
+    report?.({ handler: claim.name, sent: { items, events, cancels } })
+    if ('ifApplied' in outcome) unanswered.push({ result: outcome.ifApplied, cursor })
+    const written = writtenBy(outcome, claim, cursor)
+    if (written !== undefined) {
+      state = { status: written === 'page' ? 'paged' : 'committed' }
+      return alsoAsList(committed(items, options, outcome))
+    }
+    const error = commitError(outcome, items)
+    // If one of the handler's own condition expressions failed, the state stays `open`. The handler can then catch the
+    // error, and commit again or return.
+    if (outcome.status === 'conflict') state = { status: 'refused', error }
+    else if (outcome.status !== 'condition-failed') state = { status: 'undecided', error }
+    throw error
+  }
+
+  const misuse = (): string | undefined => {
+    if (ended) return 'commit was called after its handler had ended; await all work inside the handler'
+    if (state.status === 'committed' || state.status === 'paged')
+      return 'commit was called again after it had succeeded; a handler can commit only once'
+    return running && 'commit was called while another one is running; await the first one'
+  }
+
+  const start: Commit = (items, options) => {
+    const timeout = limit?.reached()
+    if (timeout !== undefined) return Promise.reject(timeout.error)
+    const rule = misuse()
+    if (rule !== undefined) {
+      // Leave `state` unchanged: this invalid call does not affect the outcome of an earlier or in-flight commit.
+      logger.error('the items and events of a ctx.commit were not written', { reason: rule })
+      return Promise.reject(new OutboxError('INVALID_USE', `${rule}.`))
+    }
+    state = { status: 'open' }
+    const result = run(items, options)
+    running = result.then(
+      () => (running = undefined),
+      () => (running = undefined),
+    )
+    return result
+  }
+
+  return {
+    commit: (items, options) => {
+      const answer = CommitPromise.of(start(items, options))
+      answers.push(answer)
+      return answer
+    },
+    running: () => running,
+    hadNext: () => hadNext,
+    end: async () => {
+      ended = true
+      // Remember which commits have not failed yet. The handler has already returned, so if one of them fails now, the
+      // handler cannot have caught the error.
+      const unfinished = answers.filter(({ failure }) => failure === undefined)
+      await running
+      const lost = unnoticed() ?? unfinished.find(({ failure }) => failure)?.failure
+      if (state.status !== 'open' || lost === undefined || lost.error === limit?.reached()?.error) return state
+      const message =
+        'ctx.commit failed, and the handler did not await it. Nothing was written. Use `await ctx.commit(…)`.'
+      logger.error(message, {})
+      return { status: 'refused', error: new OutboxError('INVALID_USE', message, { cause: lost.error }) }
+    },
+  }
+}
+
+const OPTIONS = { events: true, cancels: true, next: true } satisfies Record<keyof CommitOptions, true>
+
+function withStackOf(caller: Error, error: unknown): unknown {
+  if (isOutboxError(error)) error.stack = caller.stack?.replace(/^.*/, () => String(error)) ?? ''
+  return error
+}

@@ -1,0 +1,108 @@
+import { type ErrorDetails, errorName, OutboxError, propertyOf } from '../../base/errors.ts'
+import { omitUndefined } from '../../base/options.ts'
+import type { Logger } from '../../base/telemetry.ts'
+import { checkCancel } from '../../event/validate.ts'
+import type { Claim } from '../../ledger/decide-claim.ts'
+import { parseDetails } from '../../ledger/ledger-row.ts'
+import { committedBy } from '../../ledger/state.ts'
+import type { CommitOutcome, CommitResult } from '../../outbox/commit.ts'
+import type { ClientWrite } from '../../outbox/item-forms.ts'
+import type { CommitOptions } from './commit-request.ts'
+
+/* Converts the outcome of a transaction into the result that `ctx.commit` returns, or the error that it throws. */
+
+/** A commit that got no response from DynamoDB, with the result to return if it turns out to have succeeded. */
+export type Unanswered = { readonly result: CommitResult; readonly cursor: string | undefined }
+
+/**
+ * Builds the `ctx.commit` result for a replayed event that the handler has finished before. Its follow-up events and
+ * cancellations are not written again, and are reported as `skipped`.
+ */
+export function skipped(logger: Logger, { events = [], cancels = [] }: CommitOptions): CommitResult {
+  const message = 'the handler has finished this event before, so its events and cancels are not written again'
+  if (events.length + cancels.length > 0) logger.info(message, { events: events.length, cancels: cancels.length })
+  const result = { events: events.map(() => ({ inserted: false, state: 'skipped' }) as const), tooLate: [] }
+  if (cancels.length === 0) return result
+  return { ...result, cancels: cancels.map((one, n) => ({ ...checkCancel(one, `cancels[${n}]`), status: 'skipped' })) }
+}
+
+/**
+ * Returns what a `ctx.commit` has written: `end` if it marked the event as handled, `page` if it stored a `next`
+ * cursor, and undefined if it wrote nothing.
+ *
+ * A failed condition on the ledger row can still mean success. If the row is already done with our fencing token, an
+ * earlier request succeeded and its response was lost:
+ *
+ *     request 1 ── if running with token t1 ──▶ written, but the response is lost
+ *     request 2 ── if running with token t1 ──▶ rejected: the row is done with t1, so request 1 succeeded
+ */
+export function writtenBy(
+  outcome: CommitOutcome,
+  claim: Claim,
+  cursor: string | undefined,
+): 'end' | 'page' | undefined {
+  if (outcome.status === 'guard-failed') return committedBy(outcome.item, claim)
+  if (outcome.status !== 'committed') return undefined
+  return cursor === undefined ? 'end' : 'page'
+}
+
+/**
+ * Returns the result of an earlier `ctx.commit` that succeeded although DynamoDB's response was lost. `unanswered`
+ * lists the commits that got no response, and the cursor or the event ids in the ledger row show which of them was
+ * written. Returns an empty result if none matches. That happens with a custom `outbox`, which does not report such
+ * commits.
+ */
+export function applied(unanswered: readonly Unanswered[], outcome: CommitOutcome): CommitResult {
+  const { wrote = [], cursor } = parseDetails((outcome.status === 'guard-failed' && outcome.item) || {})
+  const isInRow = ({ events }: CommitResult): boolean =>
+    events.every(({ id, inserted }) => !inserted || wrote.some((one) => one.id === id))
+  const found = unanswered.find((one) => one.cursor === cursor && (cursor !== undefined || isInRow(one.result)))
+  return found?.result ?? { events: [], tooLate: [] }
+}
+
+/**
+ * Builds the error that `ctx.commit` throws. Its `code` tells the handler whether one of its own condition expressions
+ * failed.
+ */
+export function commitError(outcome: CommitOutcome, items: readonly ClientWrite[]): OutboxError {
+  switch (outcome.status) {
+    case 'condition-failed': {
+      const { index, item, cause } = outcome
+      const details = item === undefined ? { index } : { index, item }
+      return new OutboxError('CONDITION_FAILED', `The condition of items[${index}] failed. Nothing was written.`, {
+        details,
+        cause,
+      })
+    }
+    case 'conflict':
+      return new OutboxError('EVENT_CONFLICT', `Nothing was written. ${outcome.reason}.`)
+    case 'guard-failed':
+      return new OutboxError('CLAIM_LOST', 'Another process has taken over this event. Nothing was written.')
+    case 'busy':
+    case 'unavailable': {
+      const { reason, cause } = outcome
+      const code = outcome.status === 'busy' ? 'TRANSACTION_BUSY' : 'UNAVAILABLE'
+      const message = `DynamoDB refused the commit (${reason}). Nothing was written. The event is retried later.`
+      return new OutboxError(code, message, { details: errorDetailsOf(reason, cause, items), cause })
+    }
+    default: {
+      const cause = 'cause' in outcome ? outcome.cause : undefined
+      const message = 'DynamoDB did not answer the commit. If it was not written, the event is retried later.'
+      return new OutboxError('OUTCOME_UNKNOWN', message, {
+        details: errorDetailsOf(errorName(cause), cause, items),
+        cause,
+      })
+    }
+  }
+}
+
+/**
+ * Builds the details of a commit error: the reason, and the table that DynamoDB's error message names. Most messages
+ * name no table. In that case, the details list every table in the handler's items.
+ */
+function errorDetailsOf(reason: string, cause: unknown, items: readonly ClientWrite[]): ErrorDetails {
+  const message = propertyOf(cause, 'message')
+  const [, named] = (typeof message === 'string' && /:table\/([\w.-]+)/.exec(message)) || []
+  const tables = new Set(items.flatMap((item) => Object.values(item).map((action) => action?.TableName)))
+  return { reason, ...omitUndefined({ table: named ?? ([...tables].join(', ') || undefined) }) }
+}

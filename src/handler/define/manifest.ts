@@ -1,0 +1,100 @@
+import { type Clock, ENDED } from '../../base/clock.ts'
+import { errorName } from '../../base/errors.ts'
+import { omitUndefined } from '../../base/options.ts'
+import type { Logger } from '../../base/telemetry.ts'
+import {
+  type ConsumerDeclaration,
+  type ConsumerOutline,
+  emittedTypes,
+  outlineOf,
+} from '../../deployment/declaration.ts'
+import { sha256 } from '../../event/event.ts'
+import { type DeclaredLimit, MANIFEST_EVERY_MS, type Running } from '../../ledger/dynamo-manifests.ts'
+import type { CompleteLedger } from './complete-ledger.ts'
+import { rateNamed } from './rate-limit-option.ts'
+import type { Registry } from './registry.ts'
+
+const described = new WeakMap<ConsumerDeclaration, Running>()
+
+/**
+ * Returns the handler names and event types of a consumer or worker, and a version hash of them. Reordering handlers or
+ * types does not change the result.
+ */
+export function describeRunning(declaration: ConsumerDeclaration): Running {
+  let running = described.get(declaration)
+  if (running === undefined) {
+    const outline = sorted(outlineOf(declaration))
+    // Exclude `emits` from the version hash, because it does not affect which events the consumer must handle.
+    const hashed = JSON.stringify(outline, (key, value) => (key === 'emits' ? undefined : value))
+    running = { outline, version: sha256(hashed).slice(0, 10) }
+    described.set(declaration, running)
+  }
+  return running
+}
+
+function sorted(outline: ConsumerOutline): ConsumerOutline {
+  const handlers = [...Map.groupBy(outline.handlers, ({ name }) => name)]
+    .sort(([one], [other]) => (one < other ? -1 : 1))
+    .map(([name, same]) => ({
+      name,
+      types: same.flatMap(({ types }) => types).sort(),
+      ...omitUndefined({ emits: emittedTypes(same) }),
+    }))
+  return { ...outline, handlers, ignore: outline.ignore.toSorted() }
+}
+
+type ManifestDependencies = { readonly ledger: CompleteLedger; readonly clock: Clock; readonly logger: Logger }
+
+/**
+ * Writes the consumer's manifest (its list of handlers) to the ledger, unless it was written recently. Never rejects:
+ * after a failure, the next call tries again.
+ */
+export type ManifestWriter = (dependencies: ManifestDependencies, queueUrl?: () => string | undefined) => Promise<void>
+
+function limitsOf({ name, handlers }: Registry): readonly DeclaredLimit[] | undefined {
+  const limits = handlers.flatMap((one) => {
+    if (one.rateLimit === undefined) return []
+    const handler = `${name}/${one.name}`
+    const isForAll = one.rateLimit.key === undefined && !('when' in one)
+    return [{ handler, types: one.types, limit: rateNamed(handler, one.rateLimit), isForAll }]
+  })
+  return limits.length === 0 ? undefined : limits
+}
+
+export function createManifestWriter(declaration: Registry): ManifestWriter {
+  const limits = limitsOf(declaration)
+  let quietUntil = 0
+  return async ({ ledger, clock, logger }, queueUrl) => {
+    try {
+      await ledger.noteManifest({
+        ...describeRunning(declaration),
+        ...omitUndefined({ queueUrl: queueUrl?.(), limits }),
+      })
+    } catch (error) {
+      if (clock.now() < quietUntil) return
+      quietUntil = clock.now() + MANIFEST_EVERY_MS
+      const fields = { reason: errorName(error), table: ledger.tableName }
+      logger.warn(
+        'the list of handlers was not stored, so `verify` may not know them; it needs dynamodb:UpdateItem',
+        fields,
+      )
+    }
+  }
+}
+
+/**
+ * How long an invocation waits at the end of its batch for the ledger write that stores the consumer's list of handlers
+ * (the manifest), in ms.
+ */
+const LAST_WAIT_MS = 1000
+
+/**
+ * Waits briefly for the ledger write that stores the consumer's list of handlers (the manifest). Lambda freezes the
+ * process once the invocation returns, which would interrupt the write. Never waits past `deadline`.
+ */
+export async function awaitManifest(writing: Promise<unknown>, clock: Clock, deadline: number): Promise<void> {
+  const timer = new AbortController()
+  const limit = clock.sleep(Math.max(0, Math.min(LAST_WAIT_MS, deadline - clock.now())), timer.signal)
+  await Promise.race([writing, limit.catch(() => {})])
+  timer.abort(ENDED)
+}

@@ -1,0 +1,150 @@
+import { retryBackoff } from '../../base/backoff.ts'
+import type { Failure } from '../../ledger/decide-claim.ts'
+import { failureOf } from '../../ledger/ledger.ts'
+import { hasLetter } from '../../ledger/state.ts'
+import { unavailable } from '../../ledger/unavailable.ts'
+import type { Attempt, AttemptDependencies, TaskOutcome } from '../task/task.ts'
+import { countFailedCall, endFailureStreak } from './failure-streak.ts'
+import { dropLetter, nextPage, notWritten, releaseUnchecked, retryUntilDeadline } from './ledger-writes.ts'
+import { RESULT_LOGS } from './result-logs.ts'
+import { readTombstoneAfterRun, redactIfForgotten } from './tombstone.ts'
+import { endOutage } from './waits.ts'
+
+/** The result of one attempt. Times are in epoch milliseconds. */
+export type AttemptResult = Success | FailedResult | WaitResult | Suspect
+
+/**
+ * The handler timed out while the event loop was blocked, and a concurrent handler may have blocked it. The event is
+ * retried in isolation, without using up an attempt.
+ */
+type Suspect = { readonly status: 'suspect' }
+
+/**
+ * A successful attempt:
+ *
+ * - `succeeded`: the handler returned without committing.
+ * - `declined`: the `when` filter skipped the event.
+ * - `committed`: `ctx.commit` has already marked the event as handled.
+ * - `paged`: `ctx.commit` stored a `next` cursor, so the handler will be called again.
+ */
+type Success = { readonly status: 'succeeded' | 'declined' | 'committed' | 'paged' }
+
+/** A failure that counts toward `maxAttempts`. `fields` are added to the log entry. */
+export type FailedResult = Pick<Failure, 'reason' | 'thrown'> & {
+  readonly status: 'failed'
+  readonly isPermanent: boolean
+  readonly fields: Readonly<Record<string, unknown>>
+}
+
+/**
+ * A retry that does not count toward `maxAttempts`. The status `asked` means that the handler threw `retryLater`, and
+ * `reason` is the text that it passed. The status `waits` means that the cause is outside the handler, such as
+ * throttling.
+ */
+export type WaitResult = Pick<Failure, 'due' | 'reason'> & {
+  readonly status: 'waits' | 'asked'
+  /** If set, the handler is paused for all events until this time. */
+  readonly pauseUntil?: number | undefined
+  readonly mayBePoll?: boolean
+}
+
+/**
+ * Stores an attempt's result in the ledger, updates the metrics, and returns what to do with the event. The write is
+ * conditional on the claim's fencing token.
+ */
+export async function endAttempt(
+  dependencies: AttemptDependencies,
+  attempt: Attempt,
+  result: AttemptResult,
+): Promise<TaskOutcome> {
+  const outcome = await store(dependencies, attempt, result)
+  if (outcome.status !== 'retry' || outcome.because !== 'ledger') endOutage(dependencies)
+  const hasEnded = outcome.status === 'handled' || outcome.status === 'done'
+  return hasEnded && hasLetter(attempt.claim.row) ? dropLetter(dependencies, attempt, attempt.claim, outcome) : outcome
+}
+
+async function store(dependencies: AttemptDependencies, attempt: Attempt, result: AttemptResult): Promise<TaskOutcome> {
+  const { ledger, telemetry } = dependencies
+  if (result.status === 'failed') return storeFailure(dependencies, attempt, result)
+  if (result.status === 'waits' || result.status === 'asked') return storeWait(dependencies, attempt, result)
+  if (result.status === 'suspect') return storeSuspect(dependencies, attempt)
+  if (result.status !== 'declined') endFailureStreak(dependencies, attempt)
+  if (result.status === 'paged') return nextPage(dependencies)
+  if (result.status === 'succeeded' || result.status === 'declined') {
+    const end = result.status === 'declined' ? 'decline' : 'complete'
+    attempt.onFinishing?.()
+    const written = await retryUntilDeadline(dependencies, attempt.time.deadline, () => ledger[end](attempt.claim))
+    if (written.status !== 'written') return notWritten(dependencies, attempt, attempt.claim, written)
+  }
+  telemetry.count('handled')
+  return { status: 'handled' }
+}
+
+/**
+ * Records a failed attempt in the ledger. If it was the last attempt, the caller dead-letters the event afterward.
+ * Should the process crash between these two steps, the next delivery finishes the dead-lettering without running the
+ * handler again.
+ */
+async function storeFailure(
+  dependencies: AttemptDependencies,
+  attempt: Attempt,
+  { status: _, isPermanent, fields, ...texts }: FailedResult,
+): Promise<TaskOutcome> {
+  const { ledger, clock, telemetry } = dependencies
+  const { job, claim, logger, time } = attempt
+  logger.warn(RESULT_LOGS.failed, fields)
+  const attempts = claim.attempts + 1
+  const isLast = isPermanent || attempts >= job.maxAttempts
+  const part = job.backoff.jitter ? 1 - clock.random() / 2 : 1
+  const retryAt = isLast ? undefined : clock.now() + Math.ceil(retryBackoff(attempts, job.backoff) * part * 1000)
+  const tombstone = await readTombstoneAfterRun(dependencies, attempt)
+  if (tombstone.status === 'unavailable') return releaseUnchecked(dependencies, attempt, claim, tombstone)
+  const failure = failureOf({
+    attempts,
+    retryAt,
+    ...redactIfForgotten(texts, tombstone),
+    ...countFailedCall(dependencies, attempt),
+  })
+  const written = await retryUntilDeadline(dependencies, time.deadline, () => ledger.fail(claim, failure))
+  if (written.status !== 'written') return notWritten(dependencies, attempt, claim, written)
+  telemetry.count('failed')
+  if (job.kind === 'no-handler') telemetry.count(job.metric)
+  if (retryAt !== undefined) return { status: 'retry', due: retryAt, because: 'stored' }
+  return { status: 'exhausted', exhausted: { ...claim, status: 'failed', attempts, failure: texts.reason } }
+}
+
+/**
+ * Arranges for an event to be retried in isolation. The next process does that for any running event whose lease has
+ * expired, as after a crash, so this function expires the lease now. If the write fails, the lease still expires on its
+ * own later.
+ */
+async function storeSuspect(dependencies: AttemptDependencies, attempt: Attempt): Promise<TaskOutcome> {
+  const { ledger, clock, telemetry } = dependencies
+  const written = await ledger.renew(attempt.claim, clock.now())
+  if (written.status !== 'written') return notWritten(dependencies, attempt, attempt.claim, written)
+  telemetry.count('deferred')
+  return { status: 'suspect' }
+}
+
+/**
+ * Releases the claim and postpones the event without using up an attempt.
+ *
+ * This is safe even after a commit that got no response. If that commit succeeded, the release fails because the event
+ * is already done. If the commit arrives after the release, DynamoDB rejects it because the claim is gone.
+ */
+async function storeWait(dependencies: AttemptDependencies, attempt: Attempt, wait: WaitResult): Promise<TaskOutcome> {
+  const { ledger, telemetry } = dependencies
+  const { claim, logger, time } = attempt
+  const { due, pauseUntil, mayBePoll = false } = wait
+  const call = countFailedCall(dependencies, attempt, { isRequested: wait.status === 'asked', mayBePoll })
+  const { reason } =
+    wait.status === 'asked' ? redactIfForgotten(wait, await readTombstoneAfterRun(dependencies, attempt)) : wait
+  const written = await retryUntilDeadline(dependencies, time.deadline, async () => {
+    const failed = pauseUntil && (await ledger.pauses.extend(claim.name, pauseUntil, claim.id).catch(unavailable))
+    if (failed) logger.warn('the pause was not stored; it only holds in this process', { reason: failed.reason })
+    return ledger.release(claim, { due, reason, ...call })
+  })
+  if (written.status !== 'written') return notWritten(dependencies, attempt, claim, written)
+  telemetry.count('deferred')
+  return { status: 'retry', due, because: 'stored' }
+}

@@ -1,0 +1,34 @@
+import type { Failure, LimitedCall } from '../../ledger/decide-claim.ts'
+import { extendSeries, type Series } from '../../ledger/series.ts'
+import type { CompleteLedger } from '../define/complete-ledger.ts'
+import { type AttemptDependencies, rateOf, type Task } from '../task/task.ts'
+
+/*
+ * Helps the `status` command detect an outage of a rate-limited handler. `status` sees only failed calls, and estimates
+ * the total number of calls from the rate limit. That estimate is too high if several handlers share the limit, so an
+ * outage can look like occasional failures. Each process therefore counts a handler's consecutive failures, and stores
+ * that count with each failure.
+ */
+
+const streaks = new WeakMap<CompleteLedger, Map<string, Series>>()
+
+/**
+ * Increments the handler's count of consecutive failures, and returns it for storing in the ledger row. Does nothing if
+ * the handler has no rate limit.
+ */
+export function countFailedCall(
+  { ledger, clock }: AttemptDependencies,
+  { job }: Task,
+  how: Omit<LimitedCall, 'streak'> = { isRequested: false, mayBePoll: false },
+): Pick<Failure, 'limitedCall'> {
+  if (rateOf(job) === undefined) return {}
+  const byHandler = streaks.get(ledger) ?? new Map<string, Series>()
+  const streak = extendSeries(byHandler.get(job.name), clock.now())
+  streaks.set(ledger, byHandler.set(job.name, streak))
+  return { limitedCall: { streak, ...how } }
+}
+
+/** Resets the handler's count of consecutive failures after a successful call. */
+export function endFailureStreak({ ledger }: AttemptDependencies, { job }: Task): void {
+  streaks.get(ledger)?.delete(job.name)
+}

@@ -1,0 +1,134 @@
+import { jitter, waitSeconds } from '../../base/backoff.ts'
+import { failureReason } from '../../base/errors.ts'
+import { omitUndefined } from '../../base/options.ts'
+import { WAITS_BECAUSE } from '../../base/stored-texts.ts'
+import type { Claim, Exhausted } from '../../ledger/decide-claim.ts'
+import type { LedgerWriteOutcome } from '../../ledger/ledger.ts'
+import type { LedgerKey } from '../../ledger/ledger-row.ts'
+import { committedBy, isDead, isDone, nextTry } from '../../ledger/state.ts'
+import { type Unavailable, unavailable } from '../../ledger/unavailable.ts'
+import type { AttemptDependencies, Retry, Task, TaskOutcome } from '../task/task.ts'
+import { backoffStep, dueAfterOutage } from './waits.ts'
+
+/* Ledger writes that `beginAttempt` and `endAttempt` share, and the handling of outages and failed conditions. */
+
+/**
+ * Retries a ledger write until the deadline while the ledger is unavailable. That is cheaper than losing the result and
+ * running the handler again.
+ */
+export async function retryUntilDeadline<Outcome extends { readonly status: string }>(
+  { clock }: AttemptDependencies,
+  deadline: number,
+  write: () => Promise<Outcome>,
+): Promise<Outcome> {
+  for (let tries = 1; ; tries++) {
+    const outcome = await write()
+    if (outcome.status !== 'unavailable') return outcome
+    const pause = jitter(tries, clock.random, { firstMs: 200, capMs: 5000 })
+    if (clock.now() + pause >= deadline) return outcome
+    await clock.sleep(pause)
+  }
+}
+
+/** Releases a claim whose handler was never called. If the write fails, the claim expires with its lease. */
+export async function releaseUnusedClaim(
+  dependencies: AttemptDependencies,
+  { time }: Task,
+  claim: Claim,
+  reason: string,
+): Promise<void> {
+  const { ledger, clock } = dependencies
+  await retryUntilDeadline(dependencies, time.deadline, () => ledger.release(claim, { due: clock.now(), reason }))
+}
+
+/**
+ * Releases the claim on an event because a ledger read has failed, such as the check for a pause, a rate limit, or an
+ * erasure by `forget`. The event is retried later without using up an attempt.
+ */
+export async function releaseUnchecked(
+  dependencies: AttemptDependencies,
+  task: Task,
+  claim: Claim,
+  failure: Unavailable,
+): Promise<Retry> {
+  const reason = failureReason(`${WAITS_BECAUSE}${failure.reason} (table ${dependencies.ledger.tableName})`)
+  await releaseUnusedClaim(dependencies, task, claim, reason)
+  return waitForLedger(dependencies, task, failure)
+}
+
+/**
+ * Deletes the SQS message that the ledger has stored for an event, now that the event is handled. A message is stored
+ * if its event was a dead letter, or waited behind one.
+ *
+ * Normally returns `outcome`. If the delete fails, returns a retry, so that the next delivery deletes the stored
+ * message without running the handler again.
+ */
+export async function dropLetter(
+  dependencies: AttemptDependencies,
+  task: Task,
+  { id, name }: LedgerKey,
+  outcome: TaskOutcome,
+): Promise<TaskOutcome> {
+  const failed = await dependencies.ledger.letters.drop({ id, name }).catch(unavailable)
+  return failed ? waitForLedger(dependencies, task, failed) : outcome
+}
+
+/**
+ * Decides what to do when an attempt's result could not be stored, because the ledger was unavailable or the event's
+ * ledger row had changed.
+ *
+ * If that row says that the event is finished, there is nothing left to do. Our own commit may have finished it, and
+ * only the response was lost. If another process has taken over the event, the event is retried later.
+ */
+export function notWritten(
+  dependencies: AttemptDependencies,
+  task: Task,
+  claim: Claim | (Exhausted & { readonly lease?: number }),
+  outcome: Exclude<LedgerWriteOutcome, { status: 'written' }>,
+): TaskOutcome {
+  const { telemetry, clock } = dependencies
+  if (outcome.status === 'unavailable') {
+    const retry = waitForLedger(dependencies, task, outcome)
+    return { ...retry, due: Math.max(retry.due, claim.lease ?? 0) }
+  }
+  const { entry } = outcome
+  const committed = committedBy(entry, claim)
+  if (committed === 'page') return nextPage(dependencies)
+  if (committed === 'end') {
+    telemetry.count('handled')
+    return { status: 'handled' }
+  }
+  telemetry.count('claimLost')
+  if (isDone(entry)) return { status: 'done' }
+  if (isDead(entry)) return { status: 'dead' }
+  const soon = clock.now() + waitSeconds(backoffStep(task)) * 1000
+  return { status: 'retry', due: Math.max(soon, nextTry(entry) ?? 0), because: 'row' }
+}
+
+export function nextPage({ clock }: AttemptDependencies): Retry {
+  return { status: 'retry', due: clock.now(), because: 'page' }
+}
+
+export function waitForLedger(dependencies: AttemptDependencies, task: Task, failure: Unavailable): Retry {
+  reportUnavailable(dependencies, failure, { eventId: task.arrival.id, handler: task.job.name })
+  return { status: 'retry', due: dueAfterOutage(dependencies, backoffStep(task)), because: 'ledger' }
+}
+
+/** Logs a failed ledger request, and increments the `ledgerUnavailable` metric. */
+export function reportUnavailable(
+  { telemetry, logger, ledger }: AttemptDependencies,
+  { reason, detail }: Unavailable,
+  about: { readonly eventId?: string; readonly handler?: string },
+): void {
+  telemetry.count('ledgerUnavailable')
+  const hint = reason === 'SyntaxError' && {
+    hint: 'the answer is not JSON; moto, for example, lacks the PartiQL of the ledger',
+  }
+  logger.warn('ledger unavailable', {
+    ...about,
+    table: ledger.tableName,
+    reason,
+    ...omitUndefined({ detail }),
+    ...hint,
+  })
+}

@@ -1,0 +1,75 @@
+import type { Failure } from '../../ledger/decide-claim.ts'
+import { type Unavailable, unavailable, wasDenied } from '../../ledger/unavailable.ts'
+import { type AttemptDependencies, isEarlyDeadLetterJob, type Task, type Tombstone } from '../task/task.ts'
+import { retryUntilDeadline } from './ledger-writes.ts'
+
+/*
+ * An attempt checks twice whether `forget` has erased its event: before the handler starts, and before its error
+ * messages are stored.
+ */
+
+const NONE = { status: 'none' } as const
+
+function ask(read: Promise<boolean>): Promise<Tombstone> {
+  const refused = (failure: Unavailable): Tombstone => (wasDenied(failure) ? { status: 'denied' } : failure)
+  const answered = (isForgotten: boolean): Tombstone => (isForgotten ? { status: 'forgotten' } : NONE)
+  return read.then(answered, (error) => refused(unavailable(error)))
+}
+
+const FRESH_MS = 5000
+/** The maximum message retention of SQS. A message that appears older has a missing or fake timestamp. */
+const OLDEST_MS = 14 * 86_400_000
+
+/**
+ * Checks whether `forget --undelivered` has erased the event, before its handler runs. If the handler had not started
+ * yet, there was no ledger row for `forget` to mark. So this reads a separate item that `forget` writes for the whole
+ * event (its tombstone).
+ *
+ * To save a read, the check is skipped on the first delivery of a message that is at most five seconds old.
+ */
+export async function readTombstoneBeforeRun(
+  { ledger, clock }: AttemptDependencies,
+  { job, arrival: { parked, receiveCount = 1, redriven, sentAt = 0 } }: Task,
+  id: string,
+): Promise<Tombstone> {
+  const age = clock.now() - sentAt
+  const hasWaited = receiveCount > 1 || redriven || (sentAt > 0 && age > FRESH_MS && age <= OLDEST_MS)
+  return hasWaited && parked === undefined && !isEarlyDeadLetterJob(job) ? ask(ledger.letters.isEnded(id)) : NONE
+}
+
+/**
+ * After a handler has run, we check whether `forget` has erased its event. This is how long to retry that check if it
+ * fails, in ms.
+ */
+const ASK_AGAIN_MS = 5000
+
+/**
+ * Checks whether `forget` has erased the event, before the handler's error messages are stored. They may quote the
+ * event's data. If `forget` runs right after this check, the messages are still not stored: `forget` changes the
+ * event's ledger row, which makes their conditional write fail.
+ */
+export async function readTombstoneAfterRun(
+  dependencies: AttemptDependencies,
+  { job, arrival, time }: Task,
+): Promise<Tombstone> {
+  const { ledger, clock } = dependencies
+  if (isEarlyDeadLetterJob(job)) return NONE
+  const deadline = Math.min(time.deadline, clock.now() + ASK_AGAIN_MS)
+  const tombstone = await retryUntilDeadline(dependencies, deadline, () => ask(ledger.letters.isForgotten(arrival.id)))
+  // If IAM denies this read, we normally assume that the event may be erased, and do not store the failure reason. A
+  // user's own batch loop (`createClaimer`) is the exception. Its role needs no read permission, so it would never
+  // store a reason. For such a loop, assume that the event is not erased.
+  return tombstone.status === 'denied' && job.kind === 'own-loop' ? NONE : tombstone
+}
+
+type Texts = Pick<Failure, 'reason' | 'thrown'>
+
+/**
+ * Returns the error messages to store for a failed handler. They may quote the event's data, so they are replaced with
+ * a fixed text if `forget` has erased the event, or if that could not be checked.
+ */
+export function redactIfForgotten(texts: Texts, { status }: Tombstone): Texts {
+  if (status === 'none') return texts
+  if (status === 'forgotten') return { reason: 'the event is forgotten, so the reason is not stored' }
+  return { reason: 'the ledger did not say whether the event is forgotten, so the reason is not stored' }
+}

@@ -1,0 +1,57 @@
+import { hookIn } from '../../base/lambda-context.ts'
+import { type ConsumerDeclaration, type ConsumerOutline, outlineOf } from '../../deployment/declaration.ts'
+import type { Cancel, NewEvent } from '../../event/event.ts'
+import type { ClientWrite } from '../../outbox/item-forms.ts'
+
+/**
+ * The test kit and the `dev` command observe a consumer through a callback on the Lambda context, and this is the
+ * callback's `Symbol.for` key. Using the context works even if the consumer is wrapped in middleware. The callback is
+ * never set on AWS.
+ */
+export const REPORT = 'dynamodb-outbox.report'
+
+/**
+ * The `Symbol.for` key that the test kit's fake event source mapping sets on the Lambda context. The consumer then
+ * behaves as it does with a real mapping: in a slow batch, it deletes finished messages itself.
+ */
+export const MAPPED = 'dynamodb-outbox.mapped'
+
+/** What a handler has written with `ctx.commit`. */
+export type Committed = {
+  /** The transaction items, exactly as the handler passed them. */
+  readonly items: readonly ClientWrite[]
+  /** The events that the handler passed. */
+  readonly events: readonly NewEvent[]
+  /** The events and timers that the handler asked to cancel. */
+  readonly cancels: readonly Cancel[]
+}
+
+export type Report =
+  | { readonly outline: ConsumerOutline }
+  | { readonly id: string; readonly handler: string; readonly committed: Committed }
+  /** How long one call of a handler took. */
+  | { readonly id: string; readonly handler: string; readonly ms: number }
+  /**
+   * The handler threw after a successful commit. The ledger does not record this error, because the event counts as
+   * handled.
+   */
+  | { readonly id: string; readonly handler: string; readonly threwAfterCommit: true }
+  /**
+   * A `ctx.commit` that was sent to DynamoDB, whether or not it succeeded. Even a commit whose condition failed shows
+   * which IAM permissions the handler needs.
+   */
+  | { readonly handler: string; readonly sent: Committed }
+
+export type Reporter = (report: Report) => void
+
+/**
+ * Looks for the reporting callback that the test kit and the `dev` command put on the Lambda context. Reports the
+ * consumer's handlers and event types to the callback, and returns the callback for later reports. Returns undefined on
+ * AWS, where there is none.
+ */
+export function beginReports(registry: ConsumerDeclaration, context: object): Reporter | undefined {
+  const report = hookIn<Reporter>(context, Symbol.for(REPORT))
+  if (report === undefined) return undefined
+  report({ outline: outlineOf(registry) })
+  return report
+}

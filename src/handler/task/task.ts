@@ -1,0 +1,159 @@
+import type { Clock } from '../../base/clock.ts'
+import type { Logger, Telemetry } from '../../base/telemetry.ts'
+import type { Event } from '../../event/event.ts'
+import type { Claim, ClaimRequest, Exhausted } from '../../ledger/decide-claim.ts'
+import type { ClaimOutcome } from '../../ledger/ledger.ts'
+import { type LedgerRow, nameEvent } from '../../ledger/ledger-row.ts'
+import type { Ordered } from '../../ledger/open-index.ts'
+import type { Unavailable } from '../../ledger/unavailable.ts'
+import type { Committer } from '../../outbox/commit.ts'
+import type { CompleteLedger } from '../define/complete-ledger.ts'
+import type { HandlerContext } from '../define/handler.ts'
+import type { Invocation } from './invocation.ts'
+import type { Job } from './jobs.ts'
+import type { Reporter } from './local-report.ts'
+
+export type AttemptDependencies = {
+  readonly ledger: CompleteLedger
+  readonly outbox?: Committer | undefined
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly telemetry: Telemetry
+  readonly report?: Reporter | undefined
+  readonly logErrorMessages?: boolean | undefined
+  readonly lambdaContext?: HandlerContext['lambdaContext']
+}
+
+/** One delivery of an event to this process: from an SQS message, an outbox row, or a `processOnce` call. */
+export type Arrival = Omit<Ordered, 'event'> & {
+  /** The event id, as the ledger stores it and the logs show it. */
+  readonly id: string
+  /**
+   * A counter that lets the ledger tell a redrive or replay from a duplicate. It is 0 for the original message, and
+   * higher for a redrive or replay.
+   */
+  readonly round: number
+  /** The parsed event. Absent if the message is unparsable, and in `processOnce`. */
+  readonly event?: Event | undefined
+  /**
+   * The SQS receive count, from which the backoff is calculated. A worker has no queue, and uses the number of times
+   * that the handler has run instead.
+   */
+  readonly receiveCount?: number
+  readonly redriven: boolean
+  /**
+   * If true, a handler that has already finished this event writes its follow-up events and cancellations again instead
+   * of skipping them.
+   */
+  readonly eventsAgain?: boolean | undefined
+  /**
+   * The event's ledger row. Set only for an event that has waited in the ledger behind a dead letter (`onDeadLetter:
+   * 'hold'`), and has no SQS message of its own.
+   */
+  readonly parked?: LedgerRow | undefined
+}
+
+/** The work of running one handler for one event, with the deadline and lease that this process has for it. */
+export type Task = {
+  readonly job: Job
+  readonly arrival: Arrival
+  readonly time: Pick<Invocation, 'lease' | 'deadline' | 'signal'> &
+    Partial<Pick<Invocation, 'sleepMs' | 'isStopped' | 'onDeadline'>>
+  /** True if the process runs no other handler at the same time, so that a crash can be blamed on this event. */
+  readonly alone: boolean
+  /**
+   * True if earlier handlers have used part of the invocation's time. Reaching the deadline then does not count as a
+   * failed attempt.
+   */
+  readonly late?: boolean
+  /**
+   * Called when this task has used some of the invocation's time. Later tasks then get `late: true`, so that a timeout
+   * is not blamed on them.
+   */
+  readonly onTimeUsed?: () => void
+  /**
+   * Called with the handler's pending promise if it keeps running after its timeout. The attempt then finishes without
+   * waiting, and the caller is responsible for that promise.
+   */
+  readonly onIgnored?: (running: Promise<unknown>) => void
+  /**
+   * Called right before each request that would mark the event as handled. The consumer uses it to claim the ledger row
+   * for the group's next handler at the same time, which saves a round trip.
+   */
+  readonly onFinishing?: () => void
+  /**
+   * Returns the claim that the consumer made for this task while the previous task was finishing. Returns undefined if
+   * there is no such claim, or on a second call. The caller must then claim the ledger row itself.
+   */
+  readonly takeEarlyClaim?: () => Promise<EarlyClaim | undefined>
+}
+
+/**
+ * The result of checking whether the `forget` command has erased an event: `forgotten` if so, `none` if not, and
+ * `denied` if IAM did not allow the read.
+ */
+export type Tombstone = { readonly status: 'none' | 'forgotten' | 'denied' } | Unavailable
+
+/**
+ * The result of claiming an event's ledger row in advance, while the previous handler was finishing. `tombstone` says
+ * whether `forget` has erased the event. If `tombstone` is absent, `beginAttempt` checks that itself.
+ */
+export type EarlyClaim = { readonly outcome: ClaimOutcome; readonly tombstone?: Tombstone }
+
+/** A task whose ledger row this process has claimed. Always finish it with `endAttempt`, which stores the result. */
+export type Attempt = Task & {
+  readonly status: 'begun'
+  readonly claim: Claim
+  /** A logger that adds the event id, handler name and attempt number to each entry. */
+  readonly logger: Logger
+  /** The event id from which `ctx.idempotencyKey` is derived. */
+  readonly knownAs: string
+}
+
+export type Retry = {
+  readonly status: 'retry'
+  /** When to retry, in epoch milliseconds. */
+  readonly due: number
+  /**
+   * Why the event needs a retry:
+   *
+   * - `stored`: this attempt recorded a failure or a delay.
+   * - `row`: the ledger row is claimed by another process, or is not due yet.
+   * - `pause`: the handler is paused.
+   * - `ledger`: the ledger is unavailable.
+   * - `turn`: the event is waiting for the rate limit.
+   * - `page`: more pages of work follow.
+   */
+  readonly because: 'stored' | 'row' | 'pause' | 'ledger' | 'turn' | 'page'
+}
+
+export type TaskOutcome =
+  /**
+   * There is nothing left to do. `handled`: this attempt has finished the event. `done`: the event was already finished
+   * or discarded. `dead`: the event is a dead letter.
+   */
+  | { readonly status: 'handled' | 'done' | 'dead' }
+  | Retry
+  /** The event may have crashed a process or blocked its event loop, so it must be retried in isolation. */
+  | { readonly status: 'suspect' }
+  /** All attempts are used up. The caller must dead-letter the event, then mark the ledger row as dead. */
+  | { readonly status: 'exhausted'; readonly exhausted: Exhausted }
+
+export function claimRequest({ job, arrival, time, alone }: Task): ClaimRequest {
+  const { name, maxAttempts, backoff, holds, version } = job
+  const { id, round, event, parked, groupId, sentAt, sequenceNumber } = arrival
+  const about = { event: event && nameEvent(event), groupId, sentAt, sequenceNumber }
+  const rules = { maxAttempts, backoff, holds, version, early: isEarlyDeadLetterJob(job), rate: rateOf(job) }
+  return { id, name, round, lease: time.lease, alone, parked, about, life: event?.life, ...rules }
+}
+
+export const rateOf = (job: Job): ClaimRequest['rate'] => (job.kind === 'run' ? job.rate : undefined)
+
+/**
+ * Whether the job dead-letters its event immediately, because the message is about to reach the SQS retention period or
+ * `maxReceiveCount`. Such a job ignores retry delays and pauses, and does not check first whether `forget` has erased
+ * the event.
+ */
+export function isEarlyDeadLetterJob(job: Job): boolean {
+  return job.kind === 'give-up' && job.early === true
+}

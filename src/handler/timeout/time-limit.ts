@@ -1,0 +1,85 @@
+import { type Clock, ENDED } from '../../base/clock.ts'
+import { TIMEOUT_SUFFIX } from '../../base/stored-texts.ts'
+import type { Task } from '../task/task.ts'
+import { watchEventLoop } from './event-loop-lag.ts'
+
+/**
+ * How long a timed-out handler may keep running after `ctx.signal` has aborted, in ms. After that, it counts as
+ * ignoring the signal.
+ */
+const GRACE_MS = 2000
+
+/** Describes a handler's timeout after it has occurred. */
+export type Timeout = {
+  readonly error: Error
+  /** True if the Lambda or lease deadline arrived before the handler's `timeoutSeconds` had elapsed. */
+  readonly isCutShort: boolean
+  readonly wasBlocked: boolean
+}
+
+/**
+ * Tracks the timeout of one handler call. It expires after `timeoutSeconds` or at the invocation's deadline, whichever
+ * comes first.
+ */
+export type TimeLimit = {
+  /** Aborts when the handler times out. */
+  readonly signal: AbortSignal
+  /** When the timeout expires, in epoch milliseconds. */
+  readonly end: number
+  /**
+   * Returns the timeout once it has expired, and undefined before that. It checks the clock, because a handler that
+   * blocks the event loop delays the timer.
+   */
+  readonly reached: () => Timeout | undefined
+  /**
+   * Resolves if the handler ignores its timeout, that is, if it is still running two seconds after `timeoutSeconds`. If
+   * a commit is in flight, the two seconds start when it finishes.
+   *
+   * Never settles if `stop` is called first, or if the invocation's deadline came before `timeoutSeconds`.
+   */
+  readonly ignored: (committed: () => Promise<unknown> | undefined) => Promise<'ignored'>
+  readonly stop: () => void
+}
+
+export function startTimeLimit(clock: Clock, seconds: number, time: Task['time']): TimeLimit {
+  const begun = clock.now()
+  const wholeEnd = begun + seconds * 1000
+  const end = Math.min(wholeEnd, time.deadline)
+  const abort = new AbortController()
+  const timer = new AbortController()
+  const wasBlocked = watchEventLoop(clock, seconds * 1000, timer.signal)
+  let timeout: Timeout | undefined
+
+  const expire = (): Timeout => {
+    if (timeout !== undefined) return timeout
+    const isCutShort = end < wholeEnd || (time.signal.aborted && clock.now() < end)
+    const message = isCutShort
+      ? `the handler's time ended before its timeoutSeconds (${seconds} s)`
+      : `the handler has not ended after ${seconds} s ${TIMEOUT_SUFFIX}`
+    const error = Object.assign(new Error(message), { name: 'TimeoutError' })
+    timeout = { error, isCutShort, wasBlocked: wasBlocked() }
+    abort.abort(error)
+    return timeout
+  }
+  // Start the timer before the handler is called, because the handler may block the event loop immediately.
+  const expired = clock.sleep(Math.max(0, end - begun), timer.signal).then(expire)
+  const ignored: TimeLimit['ignored'] = async (committed) => {
+    // If the invocation's deadline caused the timeout, do not wait two more seconds for the handler. The invocation or
+    // its lease ends sooner than that.
+    if ((await expired).isCutShort) return never()
+    await committed()
+    await clock.sleep(GRACE_MS, timer.signal)
+    return 'ignored'
+  }
+  return {
+    signal: AbortSignal.any([time.signal, abort.signal]),
+    end,
+    reached: () => (clock.now() > end || time.signal.aborted ? expire() : timeout),
+    // `stop` cancels the timers, which makes this promise reject. The handler has finished in that case, so return a
+    // promise that never settles.
+    ignored: (committed) => ignored(committed).catch(never),
+    stop: () => timer.abort(ENDED),
+  }
+}
+
+const never = (): Promise<never> => new Promise(() => {})
