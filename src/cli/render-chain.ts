@@ -1,4 +1,4 @@
-import { isClaimed, isDone } from '../ledger/state.ts'
+import { isClaimed, isDone } from '../ledger/format/state.ts'
 import type { Chain, ChainEvent } from '../ops/find/chain.ts'
 import type { Names } from '../ops/letters/dead-item.ts'
 import { headwayText, nameOfRow, plannedWait } from '../ops/planned-waits.ts'

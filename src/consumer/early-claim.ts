@@ -2,7 +2,7 @@ import { reportUnavailable, retryUntilDeadline } from '../handler/result/ledger-
 import { readTombstoneBeforeRun } from '../handler/result/tombstone.ts'
 import { type Job, planJobs } from '../handler/task/jobs.ts'
 import { claimRequest, type EarlyClaim, type Task, type Tombstone } from '../handler/task/task.ts'
-import type { Claim } from '../ledger/decide-claim.ts'
+import type { Claim } from '../ledger/claim/decide-claim.ts'
 import { earlyClaimWritesOf } from '../ledger/dynamo-ledger.ts'
 import type { ClaimOutcome } from '../ledger/ledger.ts'
 import type { Message } from './message.ts'

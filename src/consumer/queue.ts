@@ -1,5 +1,5 @@
 import type { SqsRecord } from '../handler/define/envelope.ts'
-import type { SqsAttribute } from '../ledger/letter.ts'
+import type { SqsAttribute } from '../ledger/format/letter.ts'
 
 /**
  * The parts of Lambda's SQS event that a consumer reads. `SQSEvent` from `@types/aws-lambda` is assignable to this

@@ -1,7 +1,7 @@
 import { permanentError } from '../base/errors.ts'
 import { causeOf } from '../event/cause.ts'
 import { sha256 } from '../event/event.ts'
-import { cursorOf } from '../ledger/state.ts'
+import { cursorOf } from '../ledger/format/state.ts'
 import { createCommitContext } from './commit/commit-context.ts'
 import { parseCursor } from './pages/cursor.ts'
 import type { HandlerEnd } from './result/decide-result.ts'

@@ -1,7 +1,7 @@
 import { type Event, uniqueId } from '../event/event.ts'
-import type { ClaimRequest } from '../ledger/decide-claim.ts'
+import type { ClaimRequest } from '../ledger/claim/decide-claim.ts'
 import type { Ledger } from '../ledger/ledger.ts'
-import type { Unavailable } from '../ledger/unavailable.ts'
+import type { Unavailable } from '../ledger/store/unavailable.ts'
 import { MAX_COUNT } from '../old-formats/hashed-id.ts'
 
 /**

@@ -1,4 +1,4 @@
-import { cursorOf } from '../ledger/state.ts'
+import { cursorOf } from '../ledger/format/state.ts'
 import { checkWhenResult } from './define/check-result.ts'
 import { failure } from './result/decide-result.ts'
 import type { AttemptResult } from './result/end-attempt.ts'

@@ -12,17 +12,9 @@ import { expandSettings, markConsumer, optionalNumber, VARIABLES } from '../depl
 import { type ChosenClient, chooseClient, createSession, defaultClient } from '../outbox/dynamo-session.ts'
 import type { ClientChoice } from '../outbox/item-forms.ts'
 import { committerOf, directCommitterOf } from '../outbox/transact/create-outbox.ts'
-import { coalesce } from './coalesce.ts'
-import { completionAction, pageActions } from './commit-actions.ts'
-import { createLimits } from './dynamo-limits.ts'
-import { createManifests } from './dynamo-manifests.ts'
-import { createPauses } from './dynamo-pauses.ts'
-import { readItems, readRows } from './dynamo-reads.ts'
-import { marshalChange } from './dynamo-transactions.ts'
-import { createWorkerNames } from './dynamo-worker-names.ts'
-import { type FormerMembers, withFormerMembers } from './former-ledger.ts'
-import { type Item, type LedgerTable, rowKey } from './items.ts'
-import { createClaims, type EarlyClaimWrites, type Ledger } from './ledger.ts'
+import { completionAction, pageActions } from './claim/commit-actions.ts'
+import { createLetters } from './dead-letters/letters.ts'
+import { type Item, type LedgerTable, rowKey } from './format/items.ts'
 import {
   type LedgerKey,
   type LedgerRow,
@@ -30,8 +22,16 @@ import {
   type LedgerWrite,
   parseStoredRow,
   type WriteAnswer,
-} from './ledger-row.ts'
-import { createLetters } from './letters.ts'
+} from './format/ledger-row.ts'
+import { type FormerMembers, withFormerMembers } from './former-ledger.ts'
+import { createClaims, type EarlyClaimWrites, type Ledger } from './ledger.ts'
+import { createManifests } from './manifests/dynamo-manifests.ts'
+import { createWorkerNames } from './manifests/dynamo-worker-names.ts'
+import { createPauses } from './pauses/dynamo-pauses.ts'
+import { createLimits } from './rate-limits/dynamo-limits.ts'
+import { coalesce } from './store/coalesce.ts'
+import { readItems, readRows } from './store/dynamo-reads.ts'
+import { marshalChange } from './store/dynamo-transactions.ts'
 
 export type LedgerOptions = ClientChoice & {
   /** The ledger table. Default: the environment variable `LEDGER_TABLE`, which the constructs set. */

@@ -1,4 +1,4 @@
-import type { Claim, ClaimRequest } from './decide-claim.ts'
+import type { Claim, ClaimRequest } from './claim/decide-claim.ts'
 import type { ClaimOutcome, Ledger, LedgerWriteOutcome } from './ledger.ts'
 
 /*

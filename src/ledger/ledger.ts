@@ -15,24 +15,7 @@ import {
   type Refusal,
   type TakenOver,
   turnUnder,
-} from './decide-claim.ts'
-import type { Limits } from './dynamo-limits.ts'
-import type { NoteManifest } from './dynamo-manifests.ts'
-import type { Pauses } from './dynamo-pauses.ts'
-import type { SwapWorkerName } from './dynamo-worker-names.ts'
-import { rowKey } from './items.ts'
-import type { NextPage, Written } from './ledger-row.ts'
-import {
-  type LedgerRow,
-  type LedgerStore,
-  type LedgerWrite,
-  NEVER,
-  parseLedgerRow,
-  type Turn,
-  type WrittenEvent,
-} from './ledger-row.ts'
-import type { Letters } from './letters.ts'
-import type { Ordered } from './open-index.ts'
+} from './claim/decide-claim.ts'
 import {
   byOwner,
   expiry,
@@ -44,8 +27,25 @@ import {
   toHandled,
   toWaiting,
   toWithdrawn,
-} from './transitions.ts'
-import { type Unavailable, unavailable } from './unavailable.ts'
+} from './claim/transitions.ts'
+import type { Letters } from './dead-letters/letters.ts'
+import { rowKey } from './format/items.ts'
+import type { NextPage, Written } from './format/ledger-row.ts'
+import {
+  type LedgerRow,
+  type LedgerStore,
+  type LedgerWrite,
+  NEVER,
+  parseLedgerRow,
+  type Turn,
+  type WrittenEvent,
+} from './format/ledger-row.ts'
+import type { Ordered } from './format/open-index.ts'
+import type { NoteManifest } from './manifests/dynamo-manifests.ts'
+import type { SwapWorkerName } from './manifests/dynamo-worker-names.ts'
+import type { Pauses } from './pauses/dynamo-pauses.ts'
+import type { Limits } from './rate-limits/dynamo-limits.ts'
+import { type Unavailable, unavailable } from './store/unavailable.ts'
 
 /**
  * The idempotency store that `createLedger` returns. It decides which process may run a handler for an event, and

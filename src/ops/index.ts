@@ -24,7 +24,7 @@ export {
   type SystemEntry,
   type Watch,
 } from '../deprecated/ops.ts'
-export type { HandlerState } from '../ledger/ledger-entries.ts'
+export type { HandlerState } from '../ledger/store/ledger-entries.ts'
 export {
   type DiscardRelatedOptions,
   type DiscardRelatedSummary,

@@ -1,4 +1,4 @@
-import type { Rate } from '../ledger/ledger-row.ts'
+import type { Rate } from '../ledger/format/ledger-row.ts'
 import { count, duration } from './words.ts'
 
 /* Formats rate limits and their backlogs for the CLI and the console. Also used in the browser. */

@@ -1,7 +1,6 @@
 import { reasonWithCause } from '../base/errors.ts'
 import { omitUndefined } from '../base/options.ts'
-import type { HandlerState } from '../ledger/ledger-entries.ts'
-import type { LedgerRow, Rate } from '../ledger/ledger-row.ts'
+import type { LedgerRow, Rate } from '../ledger/format/ledger-row.ts'
 import {
   cursorOf,
   deferralOf,
@@ -15,7 +14,8 @@ import {
   stateOf,
   turnOf,
   wasHandledBefore,
-} from '../ledger/state.ts'
+} from '../ledger/format/state.ts'
+import type { HandlerState } from '../ledger/store/ledger-entries.ts'
 import { type NameInHandler, nameInHandler } from './state-names.ts'
 import { count, time } from './words.ts'
 

@@ -1,5 +1,5 @@
 import { checkOptions, invalidSetting, isText } from '../base/options.ts'
-import type { EventNames } from '../ledger/ledger-row.ts'
+import type { EventNames } from '../ledger/format/ledger-row.ts'
 import { failureKind, maskValues } from './failure-kind.ts'
 import { anyOf, checkSeveral, valuesOf } from './several.ts'
 import { covers } from './system.ts'

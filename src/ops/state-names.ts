@@ -1,4 +1,4 @@
-import type { OpenState, State } from '../ledger/state.ts'
+import type { OpenState, State } from '../ledger/format/state.ts'
 import type { RowState } from '../table/row.ts'
 import type { RowSummary } from './row-summary.ts'
 

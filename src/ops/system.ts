@@ -5,7 +5,7 @@ import { checkClient, checkOptions, checkQueuePair, invalidSetting, isText } fro
 import { isHandlerList } from '../deployment/declaration.ts'
 import { isDeclaredTypes } from '../deployment/declared-types.ts'
 import { checkName } from '../event/validate.ts'
-import type { LedgerTable } from '../ledger/items.ts'
+import type { LedgerTable } from '../ledger/format/items.ts'
 import { workerShards } from '../table/row.ts'
 
 /** The resources of a deployed consumer. Several consumers can share a ledger or a queue. */

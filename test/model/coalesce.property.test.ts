@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { coalesce } from '../../src/ledger/coalesce.ts'
+import { coalesce } from '../../src/ledger/store/coalesce.ts'
 import { runs } from './runs.ts'
 
 /**

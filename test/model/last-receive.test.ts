@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { type HandlerContext, type HandlerOptions, on, permanentError, retryLater } from '../../src/consumer/index.ts'
 import type { Event } from '../../src/event/event.ts'
-import { stateOf } from '../../src/ledger/state.ts'
+import { stateOf } from '../../src/ledger/format/state.ts'
 import * as ops from '../../src/ops/index.ts'
 import { upTo } from '../support/up-to.ts'
 import { TRIES_ALL, volume } from './runs.ts'

@@ -9,7 +9,7 @@ import {
   retryLater,
 } from '../../src/consumer/index.ts'
 import type { Event } from '../../src/event/event.ts'
-import { stateOf, turnOf } from '../../src/ledger/state.ts'
+import { stateOf, turnOf } from '../../src/ledger/format/state.ts'
 import * as ops from '../../src/ops/index.ts'
 import { simulateLimited } from '../lab/bench/simulated/limited-consumer.ts'
 import { peakOf, useOf } from '../support/starts.ts'

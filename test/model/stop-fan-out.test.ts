@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { handlerNames } from '../../src/deployment/declaration.ts'
 import { type Handler, on } from '../../src/handler/define/handler.ts'
-import { readManifests } from '../../src/ledger/dynamo-manifests.ts'
+import { readManifests } from '../../src/ledger/manifests/dynamo-manifests.ts'
 import { discardRelated, type OutboxSystem, showEvent, verify } from '../../src/ops/index.ts'
 import { declared, openFanOut } from '../support/fan-out.ts'
 import { precededBy, refused, type Trouble, unanswered } from '../support/wire.ts'

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { describe, expect, it } from 'vitest'
 import { type HandlerContext, type HandlerOptions, on, permanentError, retryLater } from '../../src/consumer/index.ts'
 import type { Event } from '../../src/event/event.ts'
-import { stateOf } from '../../src/ledger/state.ts'
+import { stateOf } from '../../src/ledger/format/state.ts'
 import type { Process } from './stage/process.ts'
 import { blockEventLoop, count, MINUTE, nameOf, openSite, RUNNERS } from './stage/site.ts'
 

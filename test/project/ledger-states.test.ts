@@ -58,7 +58,7 @@ it("only src/ledger reads a ledger row's state fields directly", async () => {
 })
 
 it('docs/internals/ledger.md documents every ledger state', async () => {
-  const source = await readFile(join(ROOT, 'src/ledger/state.ts'), 'utf8')
+  const source = await readFile(join(ROOT, 'src/ledger/format/state.ts'), 'utf8')
   const page = await readFile(join(ROOT, 'docs/internals/ledger.md'), 'utf8')
   const named = [...source.matchAll(/^ {2}\| '(\w+)'$/gm)].map(([, state]) => state)
   expect(new Set([...drawnEdges()].flatMap((edge) => edge.split(' -> ')))).toEqual(new Set(named))

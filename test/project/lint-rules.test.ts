@@ -62,7 +62,7 @@ const GOOD: Readonly<Record<string, string>> = {
       if (waited.getTime() > 5) waited = new Date(5)
       return waited
     }`,
-  'src/ledger/letters.ts': uses('NEVER', './ledger-row.ts'),
+  'src/ledger/dead-letters/letters.ts': uses('NEVER', './ledger-row.ts'),
   'src/ops/ledger-type.ts': `import type { LedgerKey } from '../ledger/ledger-row.ts'\nexport type Key = LedgerKey`,
   'examples/one/functions/ship.ts': uses('ship', '../src/ship.ts'),
   'src/relay/index.ts': `export { c } from './sqs-publisher.ts'`,

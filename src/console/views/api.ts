@@ -1,6 +1,6 @@
 import type { ConsumerOutline } from '../../deployment/declaration.ts'
 import type { NewEvent } from '../../event/event.ts'
-import type { Rate } from '../../ledger/ledger-row.ts'
+import type { Rate } from '../../ledger/format/ledger-row.ts'
 import type { DeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
 import type { Finding } from '../../ops/doctor/deployment.ts'
 import type { GroupRef } from '../../ops/find/find-event.ts'

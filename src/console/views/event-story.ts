@@ -1,5 +1,5 @@
 import { omitUndefined } from '../../base/options.ts'
-import type { HandlerState } from '../../ledger/ledger-entries.ts'
+import type { HandlerState } from '../../ledger/store/ledger-entries.ts'
 import type { ChainEvent } from '../../ops/find/chain.ts'
 import { nextRunOf, plannedWait } from '../../ops/planned-waits.ts'
 import type { HistoryEntry } from '../../ops/row-summary.ts'

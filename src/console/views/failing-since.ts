@@ -1,4 +1,4 @@
-import { readRows } from '../../ledger/dynamo-reads.ts'
+import { readRows } from '../../ledger/store/dynamo-reads.ts'
 import { failingSince } from '../../ops/planned-waits.ts'
 import type { HandlerStatus } from '../../ops/status/failures.ts'
 import { type CheckedSystem, ledgers } from '../../ops/system.ts'

@@ -1,4 +1,4 @@
-import type { Rate } from '../../ledger/ledger-row.ts'
+import type { Rate } from '../../ledger/format/ledger-row.ts'
 import { count, duration } from '../../ops/words.ts'
 
 /**

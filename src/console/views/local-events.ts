@@ -1,6 +1,6 @@
 import { omitUndefined } from '../../base/options.ts'
-import type { LedgerTable } from '../../ledger/items.ts'
-import type { LedgerRow } from '../../ledger/ledger-row.ts'
+import type { LedgerTable } from '../../ledger/format/items.ts'
+import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { withPages } from '../../ops/map/with-pages.ts'
 import type { RowSummary } from '../../ops/row-summary.ts'
 import { nameInOutbox } from '../../ops/state-names.ts'

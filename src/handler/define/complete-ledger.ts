@@ -1,8 +1,8 @@
 import { OutboxError } from '../../base/errors.ts'
-import type { Limits } from '../../ledger/dynamo-limits.ts'
-import type { Pauses } from '../../ledger/dynamo-pauses.ts'
+import type { Letters } from '../../ledger/dead-letters/letters.ts'
 import type { Ledger } from '../../ledger/ledger.ts'
-import type { Letters } from '../../ledger/letters.ts'
+import type { Pauses } from '../../ledger/pauses/dynamo-pauses.ts'
+import type { Limits } from '../../ledger/rate-limits/dynamo-limits.ts'
 
 /**
  * A ledger that has every optional method. `completeLedger` adds fallbacks for those that a user's custom ledger lacks.

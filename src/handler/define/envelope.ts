@@ -1,4 +1,4 @@
-import type { SqsAttribute } from '../../ledger/letter.ts'
+import type { SqsAttribute } from '../../ledger/format/letter.ts'
 
 /* The types of `ctx.envelope`, which is set only when a consumer runs the handler. */
 

@@ -9,7 +9,7 @@ import {
   outlineOf,
 } from '../../deployment/declaration.ts'
 import { sha256 } from '../../event/event.ts'
-import { type DeclaredLimit, MANIFEST_EVERY_MS, type Running } from '../../ledger/dynamo-manifests.ts'
+import { type DeclaredLimit, MANIFEST_EVERY_MS, type Running } from '../../ledger/manifests/dynamo-manifests.ts'
 import type { CompleteLedger } from './complete-ledger.ts'
 import { rateNamed } from './rate-limit-option.ts'
 import type { Registry } from './registry.ts'

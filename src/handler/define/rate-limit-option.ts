@@ -1,6 +1,6 @@
 import { checkOptions, checkShortName, checkType, inRange } from '../../base/options.ts'
 import type { Event } from '../../event/event.ts'
-import type { Rate } from '../../ledger/ledger-row.ts'
+import type { Rate } from '../../ledger/format/ledger-row.ts'
 
 /**
  * Limits how often a handler is called, across all processes. Every call counts, including retries and each page of a

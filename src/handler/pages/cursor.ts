@@ -1,7 +1,7 @@
 import { OutboxError } from '../../base/errors.ts'
 import { isObject } from '../../base/members.ts'
-import type { Claim } from '../../ledger/decide-claim.ts'
-import { cursorOf, repeatsFirstCursor } from '../../ledger/state.ts'
+import type { Claim } from '../../ledger/claim/decide-claim.ts'
+import { cursorOf, repeatsFirstCursor } from '../../ledger/format/state.ts'
 import type { Attempt, AttemptDependencies } from '../task/task.ts'
 import { warnOnce } from '../task/warn-once.ts'
 

@@ -1,5 +1,5 @@
-import type { Claim } from '../../ledger/decide-claim.ts'
-import { cursorOf } from '../../ledger/state.ts'
+import type { Claim } from '../../ledger/claim/decide-claim.ts'
+import { cursorOf } from '../../ledger/format/state.ts'
 import type { Job } from '../task/jobs.ts'
 
 const MAX_PAGES = 100_000

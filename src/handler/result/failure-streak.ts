@@ -1,5 +1,5 @@
-import type { Failure, LimitedCall } from '../../ledger/decide-claim.ts'
-import { extendSeries, type Series } from '../../ledger/series.ts'
+import type { Failure, LimitedCall } from '../../ledger/claim/decide-claim.ts'
+import { extendSeries, type Series } from '../../ledger/format/series.ts'
 import type { CompleteLedger } from '../define/complete-ledger.ts'
 import { type AttemptDependencies, rateOf, type Task } from '../task/task.ts'
 

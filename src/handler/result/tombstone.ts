@@ -1,5 +1,5 @@
-import type { Failure } from '../../ledger/decide-claim.ts'
-import { type Unavailable, unavailable, wasDenied } from '../../ledger/unavailable.ts'
+import type { Failure } from '../../ledger/claim/decide-claim.ts'
+import { type Unavailable, unavailable, wasDenied } from '../../ledger/store/unavailable.ts'
 import { type AttemptDependencies, isEarlyDeadLetterJob, type Task, type Tombstone } from '../task/task.ts'
 import { retryUntilDeadline } from './ledger-writes.ts'
 

@@ -1,6 +1,6 @@
 import { waitSeconds, yieldSeconds } from '../../base/backoff.ts'
-import type { Claim } from '../../ledger/decide-claim.ts'
-import { cursorOf } from '../../ledger/state.ts'
+import type { Claim } from '../../ledger/claim/decide-claim.ts'
+import { cursorOf } from '../../ledger/format/state.ts'
 import type { CompleteLedger } from '../define/complete-ledger.ts'
 import { type AttemptDependencies, rateOf, type Task } from '../task/task.ts'
 

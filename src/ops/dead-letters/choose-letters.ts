@@ -1,5 +1,5 @@
 import { omitUndefined } from '../../base/options.ts'
-import { hasFailed, stateOf } from '../../ledger/state.ts'
+import { hasFailed, stateOf } from '../../ledger/format/state.ts'
 import { type DeadItem, itemState } from '../letters/dead-item.ts'
 import { holdsBehind, stalledHolds } from '../letters/holds.ts'
 import { type DeadLetter, type Stored, storedLetter } from '../letters/stored-letters.ts'

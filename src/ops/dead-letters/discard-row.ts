@@ -1,5 +1,5 @@
-import { discardLedgerEntry, discardTogether } from '../../ledger/change-ledger-entry.ts'
-import { isGivenUp } from '../../ledger/state.ts'
+import { isGivenUp } from '../../ledger/format/state.ts'
+import { discardLedgerEntry, discardTogether } from '../../ledger/operations/change-ledger-entry.ts'
 import { eventIdOf } from '../find/find-event.ts'
 import type { HistoryEntry, RowSummary } from '../row-summary.ts'
 import { readRow } from '../store/dynamo-outbox-rows.ts'

@@ -1,6 +1,6 @@
 import { HANDLER } from '../../base/options.ts'
 import { AFTER_HANDLER } from '../../base/stored-texts.ts'
-import { isGivenUp } from '../../ledger/state.ts'
+import { isGivenUp } from '../../ledger/format/state.ts'
 import { eventIdOf, mayHaveOtherId } from '../find/find-event.ts'
 import { type DeadItem, rowItem } from '../letters/dead-item.ts'
 import type { RowSummary } from '../row-summary.ts'

@@ -1,7 +1,7 @@
-import { restartLine } from '../../ledger/dynamo-limits.ts'
-import type { LedgerTable } from '../../ledger/items.ts'
-import type { LedgerEntry } from '../../ledger/ledger-entries.ts'
-import type { Rate } from '../../ledger/ledger-row.ts'
+import type { LedgerTable } from '../../ledger/format/items.ts'
+import type { Rate } from '../../ledger/format/ledger-row.ts'
+import { restartLine } from '../../ledger/rate-limits/dynamo-limits.ts'
+import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { rateOf } from '../planned-waits.ts'
 
 /**

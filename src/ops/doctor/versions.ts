@@ -1,6 +1,6 @@
 import { errorName } from '../../base/errors.ts'
 import { PACKAGE_VERSION } from '../../base/version.ts'
-import { MANIFEST_EVERY_MS, type Manifest } from '../../ledger/dynamo-manifests.ts'
+import { MANIFEST_EVERY_MS, type Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
 import { readHeartbeats } from '../store/dynamo-outbox-rows.ts'
 import type { CheckedSystem } from '../system.ts'
 import { readDeployed } from '../wiring/wiring.ts'

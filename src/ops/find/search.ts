@@ -1,6 +1,6 @@
 import { forEachConcurrently } from '../../base/pool.ts'
-import type { LedgerEntry } from '../../ledger/ledger-entries.ts'
-import type { EventNames } from '../../ledger/ledger-row.ts'
+import type { EventNames } from '../../ledger/format/ledger-row.ts'
+import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS } from '../../table/row.ts'
 import type { Copy } from '../letters/classify-copy.ts'
 import { eachCopy } from '../letters/each-copy.ts'

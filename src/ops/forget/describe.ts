@@ -1,6 +1,6 @@
 import { omitUndefined } from '../../base/options.ts'
-import type { LedgerEntry } from '../../ledger/ledger-entries.ts'
-import { isGivenUp, type State, stateOf } from '../../ledger/state.ts'
+import { isGivenUp, type State, stateOf } from '../../ledger/format/state.ts'
+import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import type { RowState } from '../../table/row.ts'
 import type { FoundEvent } from '../find/find-event.ts'
 import { type Names, namesOf } from '../letters/dead-item.ts'

@@ -1,5 +1,5 @@
 import { omitUndefined } from '../../base/options.ts'
-import type { WrittenEvent } from '../../ledger/ledger-row.ts'
+import type { WrittenEvent } from '../../ledger/format/ledger-row.ts'
 import type { RowNames } from '../../table/row.ts'
 import { readCauses, walkEffects } from '../find/chain.ts'
 import {

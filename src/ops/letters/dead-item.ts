@@ -1,6 +1,6 @@
 import { omitUndefined } from '../../base/options.ts'
-import type { EventNames } from '../../ledger/ledger-row.ts'
-import type { OpenState } from '../../ledger/state.ts'
+import type { EventNames } from '../../ledger/format/ledger-row.ts'
+import type { OpenState } from '../../ledger/format/state.ts'
 import { rowNames } from '../../table/row.ts'
 import type { RowSummary } from '../row-summary.ts'
 

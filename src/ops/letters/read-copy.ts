@@ -3,8 +3,8 @@ import { omitUndefined } from '../../base/options.ts'
 import { readContent } from '../../consumer/message.ts'
 import { decodeRerun, RERUN_ATTRIBUTE } from '../../event/codec.ts'
 import { uniqueId } from '../../event/event.ts'
-import { type EventNames, nameEvent } from '../../ledger/ledger-row.ts'
-import type { Letter } from '../../ledger/letter.ts'
+import { type EventNames, nameEvent } from '../../ledger/format/ledger-row.ts'
+import type { Letter } from '../../ledger/format/letter.ts'
 import { roundFrom } from '../../old-formats/hashed-id.ts'
 
 /** The metadata that can be read from a DLQ message alone, without the ledger. */

@@ -1,6 +1,7 @@
 import type { Message } from '@aws-sdk/client-sqs'
 import { isOutboxError } from '../../base/errors.ts'
 import { RERUN_ATTRIBUTE, type Rerun } from '../../event/codec.ts'
+import { isDone, isGivenUp, nextRound, stateOf } from '../../ledger/format/state.ts'
 import {
   deleteStaleLetter,
   type Mark,
@@ -9,9 +10,8 @@ import {
   moveLedgerEntry,
   recordOperatorAction,
   reopen,
-} from '../../ledger/change-ledger-entry.ts'
-import { type LedgerEntry, readEvent, readLedgerEntry } from '../../ledger/ledger-entries.ts'
-import { isDone, isGivenUp, nextRound, stateOf } from '../../ledger/state.ts'
+} from '../../ledger/operations/change-ledger-entry.ts'
+import { type LedgerEntry, readEvent, readLedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import type { HistoryEntry } from '../row-summary.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { Copy } from './classify-copy.ts'

@@ -1,4 +1,4 @@
-import type { LedgerRow } from '../../ledger/ledger-row.ts'
+import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import type { MapHandler, SystemMap } from './system-map.ts'
 
 /*

@@ -1,7 +1,7 @@
-import { readEffects } from '../../ledger/dynamo-pages.ts'
-import type { LedgerTable } from '../../ledger/items.ts'
-import { emptyLedgerEntry } from '../../ledger/ledger-entries.ts'
-import type { LedgerRow, WrittenEvent } from '../../ledger/ledger-row.ts'
+import type { LedgerTable } from '../../ledger/format/items.ts'
+import type { LedgerRow, WrittenEvent } from '../../ledger/format/ledger-row.ts'
+import { readEffects } from '../../ledger/operations/dynamo-pages.ts'
+import { emptyLedgerEntry } from '../../ledger/store/ledger-entries.ts'
 
 /**
  * Completes `row.wrote`, the events that a handler wrote. For a paginated handler, the row lists only those of the last

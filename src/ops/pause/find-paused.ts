@@ -1,6 +1,6 @@
 import { HANDLER } from '../../base/options.ts'
 import { handlerNames } from '../../deployment/declaration.ts'
-import type { LedgerTable } from '../../ledger/items.ts'
+import type { LedgerTable } from '../../ledger/format/items.ts'
 import { openEntries, scanLedger } from '../store/open-lists.ts'
 import { type CheckedSystem, covers, ledgers } from '../system.ts'
 import { consumersNamed } from '../wiring/consumer-of.ts'

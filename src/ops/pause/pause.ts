@@ -1,6 +1,6 @@
 import { checkOptions, HANDLER, invalidSetting, omitUndefined } from '../../base/options.ts'
-import { endPause, listPauses, type Pause, setPause } from '../../ledger/dynamo-pauses.ts'
-import type { LedgerTable } from '../../ledger/items.ts'
+import type { LedgerTable } from '../../ledger/format/items.ts'
+import { endPause, listPauses, type Pause, setPause } from '../../ledger/pauses/dynamo-pauses.ts'
 import { signature } from '../row-summary.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { readQueueDepth, readQueueTimes } from '../store/sqs-queues.ts'

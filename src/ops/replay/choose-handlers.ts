@@ -1,4 +1,4 @@
-import { cursorOf, type State, stateOf, wasHandled } from '../../ledger/state.ts'
+import { cursorOf, type State, stateOf, wasHandled } from '../../ledger/format/state.ts'
 import type { PendingRow } from '../../table/read-row.ts'
 import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'

@@ -1,6 +1,6 @@
 import { OutboxError } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
-import { isDone, isGivenUp, placeInHold, redrivenAt, wasHandled } from '../../ledger/state.ts'
+import { isDone, isGivenUp, placeInHold, redrivenAt, wasHandled } from '../../ledger/format/state.ts'
 import { firstDelivery, identityOf } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'

@@ -1,5 +1,5 @@
-import { MANIFEST_EVERY_MS, type Manifest } from '../../ledger/dynamo-manifests.ts'
-import { sampleRetention } from '../../ledger/dynamo-reads.ts'
+import { MANIFEST_EVERY_MS, type Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
+import { sampleRetention } from '../../ledger/store/dynamo-reads.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 
 /**

@@ -1,5 +1,5 @@
-import type { LedgerRow } from '../../ledger/ledger-row.ts'
-import { isDeclined, redrivenAt } from '../../ledger/state.ts'
+import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
+import { isDeclined, redrivenAt } from '../../ledger/format/state.ts'
 import type { Unchecked } from '../unchecked.ts'
 import { typesIn } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'

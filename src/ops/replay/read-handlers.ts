@@ -1,8 +1,8 @@
 import { sourcedId } from '../../event/event.ts'
-import { readRows } from '../../ledger/dynamo-reads.ts'
-import type { LedgerTable } from '../../ledger/items.ts'
-import type { LedgerRow } from '../../ledger/ledger-row.ts'
-import { stateOf, wasHandled } from '../../ledger/state.ts'
+import type { LedgerTable } from '../../ledger/format/items.ts'
+import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
+import { stateOf, wasHandled } from '../../ledger/format/state.ts'
+import { readRows } from '../../ledger/store/dynamo-reads.ts'
 import type { PendingRow } from '../../table/read-row.ts'
 import { eventIn, identityOf } from '../store/row-event.ts'
 

@@ -1,8 +1,8 @@
 import { checkOptions, invalidSetting, isText, omitUndefined } from '../../base/options.ts'
-import { readRows } from '../../ledger/dynamo-reads.ts'
-import type { LedgerTable } from '../../ledger/items.ts'
-import { mayHaveTurnOrPages, type OpenEntry } from '../../ledger/list-open.ts'
-import { isActive, isDone, openState, turnOf } from '../../ledger/state.ts'
+import type { LedgerTable } from '../../ledger/format/items.ts'
+import { isActive, isDone, openState, turnOf } from '../../ledger/format/state.ts'
+import { mayHaveTurnOrPages, type OpenEntry } from '../../ledger/operations/list-open.ts'
+import { readRows } from '../../ledger/store/dynamo-reads.ts'
 import { type Names, namesOf } from '../letters/dead-item.ts'
 import { type ListPart, type PageOptions, readPage } from '../paging.ts'
 import {

@@ -1,6 +1,6 @@
 import { isFifo, omitUndefined } from '../../base/options.ts'
-import { firstInHold, readRows } from '../../ledger/dynamo-reads.ts'
-import { hasWaited, isActive, isDone, isFirstClaim, openState, stateOf } from '../../ledger/state.ts'
+import { hasWaited, isActive, isDone, isFirstClaim, openState, stateOf } from '../../ledger/format/state.ts'
+import { firstInHold, readRows } from '../../ledger/store/dynamo-reads.ts'
 import { rowNames } from '../../table/row.ts'
 import type { FoundEvent } from '../find/find-event.ts'
 import { type Names, namesOf } from '../letters/dead-item.ts'

@@ -1,8 +1,8 @@
 import { omitUndefined } from '../../base/options.ts'
-import { intervalOf } from '../../ledger/dynamo-limits.ts'
-import type { Deferral, Rate } from '../../ledger/ledger-row.ts'
-import { countSince, meanGap, type Series } from '../../ledger/series.ts'
-import { deferralOf, isClaimed, lastDue } from '../../ledger/state.ts'
+import type { Deferral, Rate } from '../../ledger/format/ledger-row.ts'
+import { countSince, meanGap, type Series } from '../../ledger/format/series.ts'
+import { deferralOf, isClaimed, lastDue } from '../../ledger/format/state.ts'
+import { intervalOf } from '../../ledger/rate-limits/dynamo-limits.ts'
 import { failureKind } from '../failure-kind.ts'
 import { hasFailed, type OpenEvent, OVERDUE_ATTEMPTS, OVERDUE_MS, wasPostponed } from './open-events.ts'
 

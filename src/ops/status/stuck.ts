@@ -1,6 +1,6 @@
 import { isFifo } from '../../base/options.ts'
-import { sampleRetention } from '../../ledger/dynamo-reads.ts'
-import { isDone } from '../../ledger/state.ts'
+import { isDone } from '../../ledger/format/state.ts'
+import { sampleRetention } from '../../ledger/store/dynamo-reads.ts'
 import type { Concern } from '../notice.ts'
 import { scanItems } from '../store/dynamo-outbox-rows.ts'
 import type { QueueDepth } from '../store/sqs-queues.ts'

@@ -1,7 +1,7 @@
-import { scanRows } from '../../ledger/dynamo-reads.ts'
-import type { LedgerTable } from '../../ledger/items.ts'
-import type { LedgerRow } from '../../ledger/ledger-row.ts'
-import { isIndexMissing, listOpen, type OpenEntry } from '../../ledger/list-open.ts'
+import type { LedgerTable } from '../../ledger/format/items.ts'
+import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
+import { isIndexMissing, listOpen, type OpenEntry } from '../../ledger/operations/list-open.ts'
+import { scanRows } from '../../ledger/store/dynamo-reads.ts'
 import { isDenied, type Unchecked } from '../unchecked.ts'
 
 /**

@@ -1,6 +1,6 @@
 import { sourcedId } from '../../event/event.ts'
-import { type LedgerEntry, type LedgerEvent, readEvent } from '../../ledger/ledger-entries.ts'
-import type { EventNames } from '../../ledger/ledger-row.ts'
+import type { EventNames } from '../../ledger/format/ledger-row.ts'
+import { type LedgerEntry, type LedgerEvent, readEvent } from '../../ledger/store/ledger-entries.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
 import type { FoundRow } from './dynamo-outbox-rows.ts'
 

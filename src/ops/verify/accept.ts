@@ -1,4 +1,4 @@
-import { writeLossResolution } from '../../ledger/dynamo-verify.ts'
+import { writeLossResolution } from '../../ledger/operations/dynamo-verify.ts'
 import type { HistoryEntry } from '../../table/history.ts'
 import { queueName } from '../store/sqs-queues.ts'
 import { classifyDelivery, openHandlers } from '../wiring/classify-delivery.ts'

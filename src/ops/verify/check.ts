@@ -1,4 +1,4 @@
-import type { EventNames } from '../../ledger/ledger-row.ts'
+import type { EventNames } from '../../ledger/format/ledger-row.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
 import { OVERDUE_MS, type Times } from '../wiring/classify-delivery.ts'

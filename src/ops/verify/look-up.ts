@@ -1,15 +1,15 @@
 import { isFifo } from '../../base/options.ts'
 import { sourcedId } from '../../event/event.ts'
-import { readRows } from '../../ledger/dynamo-reads.ts'
+import { groupHash } from '../../ledger/format/open-index.ts'
+import { isActive, isClaimed, placeInHold, stateOf } from '../../ledger/format/state.ts'
 import {
   type HoldHead,
   readEventWithResolutions,
   readHoldHead,
   readRowsEventuallyConsistent,
-} from '../../ledger/dynamo-verify.ts'
-import { type LedgerEntry, readEvent } from '../../ledger/ledger-entries.ts'
-import { groupHash } from '../../ledger/open-index.ts'
-import { isActive, isClaimed, placeInHold, stateOf } from '../../ledger/state.ts'
+} from '../../ledger/operations/dynamo-verify.ts'
+import { readRows } from '../../ledger/store/dynamo-reads.ts'
+import { type LedgerEntry, readEvent } from '../../ledger/store/ledger-entries.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { queueName } from '../store/sqs-queues.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'

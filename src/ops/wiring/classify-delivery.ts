@@ -1,8 +1,8 @@
-import type { Manifest } from '../../ledger/dynamo-manifests.ts'
-import type { PauseEnd } from '../../ledger/dynamo-pauses.ts'
-import type { LedgerRow } from '../../ledger/ledger-row.ts'
-import { timeOutside } from '../../ledger/pause-spans.ts'
-import { isActive, isBetweenPages, isDone, nextTry, stateOf, turnOf } from '../../ledger/state.ts'
+import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
+import { isActive, isBetweenPages, isDone, nextTry, stateOf, turnOf } from '../../ledger/format/state.ts'
+import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
+import type { PauseEnd } from '../../ledger/pauses/dynamo-pauses.ts'
+import { timeOutside } from '../../ledger/pauses/pause-spans.ts'
 import { covers } from '../system.ts'
 import { historyOf, subscribedHandlers } from './version-history.ts'
 

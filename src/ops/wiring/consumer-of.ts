@@ -1,4 +1,4 @@
-import type { LedgerTable } from '../../ledger/items.ts'
+import type { LedgerTable } from '../../ledger/format/items.ts'
 import { queueName } from '../store/sqs-queues.ts'
 import { type ConsumerResources, covers, type OutboxSystem } from '../system.ts'
 import { consumerPart } from './handler-names.ts'

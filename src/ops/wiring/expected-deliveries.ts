@@ -1,5 +1,5 @@
-import type { LedgerEntry } from '../../ledger/ledger-entries.ts'
-import type { LedgerRow } from '../../ledger/ledger-row.ts'
+import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
+import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { destinationHash, queueHash } from '../../table/sent.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { firstDelivery } from '../store/row-event.ts'

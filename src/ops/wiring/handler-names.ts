@@ -1,6 +1,6 @@
 import { OutboxError } from '../../base/errors.ts'
 import { handlerNames } from '../../deployment/declaration.ts'
-import type { Manifest } from '../../ledger/dynamo-manifests.ts'
+import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
 import { covers } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
 import type { WiredConsumer } from './wiring.ts'

@@ -1,4 +1,4 @@
-import type { LedgerTable } from '../../ledger/items.ts'
+import type { LedgerTable } from '../../ledger/format/items.ts'
 import { currentOf } from './classify-delivery.ts'
 import type { Recipient, Recipients } from './recipients.ts'
 import { routesInto } from './unrouted.ts'

@@ -1,6 +1,6 @@
 import { omitUndefined } from '../../base/options.ts'
-import type { LedgerEntry } from '../../ledger/ledger-entries.ts'
-import { isDone } from '../../ledger/state.ts'
+import { isDone } from '../../ledger/format/state.ts'
+import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { type Headway, headwayOf, headwayText, nameOfRow, reasonOf } from '../planned-waits.ts'
 import type { NameInHandler } from '../state-names.ts'
 import type { StoredEvent } from '../store/read-event.ts'

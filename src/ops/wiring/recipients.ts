@@ -1,4 +1,4 @@
-import { readPauseEnds } from '../../ledger/dynamo-pauses.ts'
+import { readPauseEnds } from '../../ledger/pauses/dynamo-pauses.ts'
 import { queueHash } from '../../table/sent.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'

@@ -1,4 +1,4 @@
-import { MANIFEST_EVERY_MS, type Manifest } from '../../ledger/dynamo-manifests.ts'
+import { MANIFEST_EVERY_MS, type Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
 
 /*
  * For each deployed version of a consumer, the ledger keeps an item that lists its handlers (a manifest) for 400 days.

@@ -1,8 +1,8 @@
-import { readRows } from '../../ledger/dynamo-reads.ts'
-import type { LedgerTable } from '../../ledger/items.ts'
-import type { LedgerKey, LedgerRow } from '../../ledger/ledger-row.ts'
-import { listOpen } from '../../ledger/list-open.ts'
-import { isClaimed, stateOf } from '../../ledger/state.ts'
+import type { LedgerTable } from '../../ledger/format/items.ts'
+import type { LedgerKey, LedgerRow } from '../../ledger/format/ledger-row.ts'
+import { isClaimed, stateOf } from '../../ledger/format/state.ts'
+import { listOpen } from '../../ledger/operations/list-open.ts'
+import { readRows } from '../../ledger/store/dynamo-reads.ts'
 import { isOfRunHandler } from './run-handler.ts'
 
 /**

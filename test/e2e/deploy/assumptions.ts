@@ -12,7 +12,7 @@ import {
 } from '@aws-sdk/client-dynamodb'
 import { thrownReason } from '../../../src/base/errors.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
-import { committedBy } from '../../../src/ledger/state.ts'
+import { committedBy } from '../../../src/ledger/format/state.ts'
 import { type Item, type Prepared, STATEMENT_CASES, type Tables } from './statement-cases.ts'
 import { changesOf, shapeOf } from './statement-shape.ts'
 

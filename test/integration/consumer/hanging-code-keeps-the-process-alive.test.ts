@@ -4,7 +4,7 @@ import { keepAlive } from '../../../src/base/keep-alive.ts'
 import { defineEvent } from '../../../src/event/define-event.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { processOnce } from '../../../src/handler/process-once.ts'
-import { createPauses } from '../../../src/ledger/dynamo-pauses.ts'
+import { createPauses } from '../../../src/ledger/pauses/dynamo-pauses.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { createConsumerKit, FUNCTION_MS, START } from '../../support/consumer-kit.ts'
 

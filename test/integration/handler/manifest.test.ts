@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { type Handler, on, permanentError } from '../../../src/consumer/index.ts'
-import { readManifests } from '../../../src/ledger/dynamo-manifests.ts'
+import { readManifests } from '../../../src/ledger/manifests/dynamo-manifests.ts'
 import { replay } from '../../../src/ops/index.ts'
 import { checkSystem, type OutboxSystem } from '../../../src/ops/system.ts'
 import { readWiring } from '../../../src/ops/wiring/wiring.ts'

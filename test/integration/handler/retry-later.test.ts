@@ -8,7 +8,7 @@ import {
   type RetryLaterOptions,
   retryLater,
 } from '../../../src/consumer/index.ts'
-import { endPause, listPauses, setPause } from '../../../src/ledger/dynamo-pauses.ts'
+import { endPause, listPauses, setPause } from '../../../src/ledger/pauses/dynamo-pauses.ts'
 import { runs, volume } from '../../model/runs.ts'
 import { describeOnBoth } from '../../support/both-dynamos.ts'
 import { START } from '../../support/consumer-kit.ts'

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { recordOperatorAction } from '../../../src/ledger/change-ledger-entry.ts'
-import { readLedgerEntry } from '../../../src/ledger/ledger-entries.ts'
+import { recordOperatorAction } from '../../../src/ledger/operations/change-ledger-entry.ts'
+import { readLedgerEntry } from '../../../src/ledger/store/ledger-entries.ts'
 import { discard, redrive } from '../../../src/ops/dead-letters/redrive.ts'
 import { forget } from '../../../src/ops/forget/forget.ts'
 import { showEvent } from '../../../src/ops/show/show-event.ts'

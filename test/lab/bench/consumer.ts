@@ -1,7 +1,7 @@
 import { CreateTableCommand, type DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import type { SQSEvent } from 'aws-lambda'
 import { createConsumer, createLedger, createSqsQueue, on } from '../../../src/consumer/index.ts'
-import { manifestKey } from '../../../src/ledger/items.ts'
+import { manifestKey } from '../../../src/ledger/format/items.ts'
 import { LEDGER_TABLE } from '../../../src/table/definition.ts'
 import { type Clients, createClients, useInOwnClients } from './clients.ts'
 import { startEngine } from './engine.ts'

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { QueryCommand } from '@aws-sdk/client-dynamodb'
-import { listOpen } from '../../../src/ledger/list-open.ts'
+import { listOpen } from '../../../src/ledger/operations/list-open.ts'
 import { verify } from '../../../src/ops/index.ts'
 import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS, workerShards } from '../../../src/table/row.ts'
 import { audit, type Breach } from './audit/audit.ts'

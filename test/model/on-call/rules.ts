@@ -1,4 +1,4 @@
-import { isClaimed, isGivenUp, type State, stateOf } from '../../../src/ledger/state.ts'
+import { isClaimed, isGivenUp, type State, stateOf } from '../../../src/ledger/format/state.ts'
 import { listDeadLetters, listRetries, readStatus, type Selection } from '../../../src/ops/index.ts'
 import { rowOf } from '../stage/edges.ts'
 import { LANES } from './plan.ts'

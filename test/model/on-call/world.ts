@@ -1,6 +1,6 @@
 import { type HandleFunction, on, permanentError, retryLater } from '../../../src/consumer/index.ts'
 
-import { isClaimed, type State, stateOf } from '../../../src/ledger/state.ts'
+import { isClaimed, type State, stateOf } from '../../../src/ledger/format/state.ts'
 import { rowOf } from '../stage/edges.ts'
 import { count, DAY, MINUTE, nameOf, openSite, type Site } from '../stage/site.ts'
 import { type Group, LANES, type Lane, type Plan, type Script } from './plan.ts'

@@ -1,5 +1,5 @@
 import type { Event } from '../../../src/event/event.ts'
-import type { LedgerRow } from '../../../src/ledger/ledger-row.ts'
+import type { LedgerRow } from '../../../src/ledger/format/ledger-row.ts'
 import { rowNames } from '../../../src/table/row.ts'
 import { eventKey, type Identity } from '../../support/identity.ts'
 import type { Item } from '../stage/dynamo.ts'

@@ -1,5 +1,5 @@
 import { decodeBody, decodeRerun, RERUN_ATTRIBUTE } from '../../../src/event/codec.ts'
-import { stateOf } from '../../../src/ledger/state.ts'
+import { stateOf } from '../../../src/ledger/format/state.ts'
 import { DEDUPLICATION_MS } from '../../../src/testing/sqs/queue-state.ts'
 import type { WireEntry } from '../../../src/testing/sqs/sqs-rules.ts'
 import { rowOf } from '../stage/edges.ts'

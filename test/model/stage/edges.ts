@@ -1,6 +1,6 @@
 import { plainItem } from '../../../src/aws/marshal.ts'
-import { isExpired, type LedgerRow, parseLedgerRow, WITHDRAWN } from '../../../src/ledger/ledger-row.ts'
-import { stateOf } from '../../../src/ledger/state.ts'
+import { isExpired, type LedgerRow, parseLedgerRow, WITHDRAWN } from '../../../src/ledger/format/ledger-row.ts'
+import { stateOf } from '../../../src/ledger/format/state.ts'
 import { drawnEdges } from '../../support/state-diagram.ts'
 import type { Item, Table } from './dynamo.ts'
 

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
-import { stopLedgerEntries } from '../../../src/ledger/change-ledger-entry.ts'
-import { emptyLedgerEntry, readLedgerEntries } from '../../../src/ledger/ledger-entries.ts'
-import { messageDue, stateOf } from '../../../src/ledger/state.ts'
+import { messageDue, stateOf } from '../../../src/ledger/format/state.ts'
+import { stopLedgerEntries } from '../../../src/ledger/operations/change-ledger-entry.ts'
+import { emptyLedgerEntry, readLedgerEntries } from '../../../src/ledger/store/ledger-entries.ts'
 import { asks, precededBy, refused } from '../../support/wire.ts'
 import { DAY, openWiredShop } from '../../support/wired-shop.ts'
 

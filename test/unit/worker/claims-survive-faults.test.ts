@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { hashedId } from '../../../src/event/life.ts'
-import { writeTombstone } from '../../../src/ledger/change-ledger-entry.ts'
+import { writeTombstone } from '../../../src/ledger/operations/change-ledger-entry.ts'
 import { forget, pause, redrive } from '../../../src/ops/index.ts'
 import { type ClaimedEvent, type ClaimerOptions, createClaimer } from '../../../src/worker/index.ts'
 import { withoutManifests } from '../../support/ledger-rows.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { readManifests } from '../../../src/ledger/dynamo-manifests.ts'
+import { readManifests } from '../../../src/ledger/manifests/dynamo-manifests.ts'
 import { createClaimer } from '../../../src/worker/claims.ts'
 import { openWiredWorkers, type WiredWorkers } from '../../support/wired-workers.ts'
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { on, retryLater } from '../../../../src/consumer/index.ts'
-import { manifestKey } from '../../../../src/ledger/items.ts'
+import { manifestKey } from '../../../../src/ledger/format/items.ts'
 import { walkAllEffects } from '../../../../src/ops/find/effects.ts'
 import {
   discard,

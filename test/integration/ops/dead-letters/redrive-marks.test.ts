@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { writeTombstone } from '../../../../src/ledger/change-ledger-entry.ts'
+import { writeTombstone } from '../../../../src/ledger/operations/change-ledger-entry.ts'
 import { discard, listDeadLetters, redrive } from '../../../../src/ops/index.ts'
 import { awsError } from '../../../support/faults.ts'
 import { asks, precededBy, refused, type Trouble, unanswered } from '../../../support/wire.ts'

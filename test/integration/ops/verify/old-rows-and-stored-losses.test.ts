@@ -1,6 +1,6 @@
 import { DeleteItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
-import { NEVER } from '../../../../src/ledger/ledger-row.ts'
+import { NEVER } from '../../../../src/ledger/format/ledger-row.ts'
 import { discard, listDeadLetters, pause, redrive, replay } from '../../../../src/ops/index.ts'
 import { DAY, MINUTE } from '../../../support/on-call.ts'
 import { ANN, createRecorder, HOUR, LATER, openVerified, openWatched } from '../../../support/verified.ts'

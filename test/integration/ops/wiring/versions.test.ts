@@ -5,7 +5,7 @@ import { describeVersions, mixNotes } from '../../../../src/cli/doctor/render-ve
 import { render } from '../../../../src/cli/report.ts'
 import { on } from '../../../../src/consumer/index.ts'
 import { describeRunning } from '../../../../src/handler/define/manifest.ts'
-import { createManifests, readManifests } from '../../../../src/ledger/dynamo-manifests.ts'
+import { createManifests, readManifests } from '../../../../src/ledger/manifests/dynamo-manifests.ts'
 import { readVersions } from '../../../../src/ops/doctor/versions.ts'
 import { checkSystem, type OutboxSystem } from '../../../../src/ops/system.ts'
 import { createSweeper } from '../../../../src/relay/index.ts'

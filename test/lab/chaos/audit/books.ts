@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import { DynamoDBDocumentClient, paginateScan } from '@aws-sdk/lib-dynamodb'
 import { decodeBody } from '../../../../src/index.ts'
-import { type LedgerRow, parseStoredRow } from '../../../../src/ledger/ledger-row.ts'
+import { type LedgerRow, parseStoredRow } from '../../../../src/ledger/format/ledger-row.ts'
 import { type RowState, rowState, unpackBody } from '../../../../src/table/row.ts'
 import type { LocalAws } from '../../../../src/testing/index.ts'
 import { EFFECTS_TABLE, type EventData, SECRET } from '../plan.ts'

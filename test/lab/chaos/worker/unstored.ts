@@ -1,4 +1,4 @@
-import type { Claim } from '../../../../src/ledger/decide-claim.ts'
+import type { Claim } from '../../../../src/ledger/claim/decide-claim.ts'
 import type { Ledger, LedgerWriteOutcome } from '../../../../src/ledger/ledger.ts'
 import type { Station } from './station.ts'
 

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { completeLedger } from '../../../../src/handler/define/complete-ledger.ts'
-import type { Claim } from '../../../../src/ledger/decide-claim.ts'
+import type { Claim } from '../../../../src/ledger/claim/decide-claim.ts'
 import { createLedger } from '../../../../src/ledger/dynamo-ledger.ts'
 import type { Ledger } from '../../../../src/ledger/ledger.ts'
 

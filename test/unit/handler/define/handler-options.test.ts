@@ -13,7 +13,7 @@ import {
 } from '../../../../src/consumer/index.ts'
 import { cursorText, parseCursor } from '../../../../src/handler/pages/cursor.ts'
 import { defineEvent } from '../../../../src/index.ts'
-import type { Claim } from '../../../../src/ledger/decide-claim.ts'
+import type { Claim } from '../../../../src/ledger/claim/decide-claim.ts'
 
 const make = (options: unknown, name = 'h') => on('t', name, () => {}, options as HandlerOptions)
 const refusal = (path: string) => expect.objectContaining({ code: 'INVALID_SETTING', details: { path } })

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import type { Manifest } from '../../../../src/ledger/dynamo-manifests.ts'
+import type { Manifest } from '../../../../src/ledger/manifests/dynamo-manifests.ts'
 import { classifyDelivery, takersSince } from '../../../../src/ops/wiring/classify-delivery.ts'
 import { type Recipient, whyUnknown } from '../../../../src/ops/wiring/recipients.ts'
 

@@ -1,0 +1,591 @@
+import { isText, omitUndefined } from '../../base/options.ts'
+import { sha256 } from '../../event/event.ts'
+import { hashedId } from '../../event/life.ts'
+import { type HistoryEntry, withEntry } from '../../table/history.ts'
+import { type Item, partKey, rowKey, tombstoneKey } from '../format/items.ts'
+import {
+  type Change,
+  type Deferral,
+  type FailedAttempt,
+  FOREVER,
+  isExpired,
+  type LedgerRow,
+  type LedgerWrite,
+  NEVER,
+  type NextPage,
+  type Turn,
+  WITHDRAWN,
+  type Written,
+} from '../format/ledger-row.ts'
+import type { Letter } from '../format/letter.ts'
+import { indexSortKey, OPEN_KEYS, openKeys } from '../format/open-index.ts'
+import { extendSeries } from '../format/series.ts'
+import {
+  cursorOf,
+  deferralOf,
+  hashCursor,
+  isActive,
+  isClaimed,
+  isDead,
+  isDone,
+  nextTry,
+  repeatsFirstCursor,
+  restartsPages,
+  stateOf,
+  turnOf,
+  wasHandled,
+} from '../format/state.ts'
+import { type ItemChange, KEEP_SECONDS, seconds } from '../store/dynamo-transactions.ts'
+import type { HandlerState, LedgerEntry } from '../store/ledger-entries.ts'
+import { changeRow, dropLetter, type Found, removed, storeLetter } from '../store/letter-parts.ts'
+import type { Claim, ClaimedState, ClaimRequest, Exhausted, Failure } from './decide-claim.ts'
+
+/*
+ * Pure functions that build the write for each state transition of a ledger row. `state.ts` defines the states, and
+ * docs/internals/ledger.md has the diagram.
+ *
+ * Each write is conditional on the token and status that were last read, so a stalled process or an operator with stale
+ * data changes nothing.
+ *
+ * A PartiQL write (`LedgerWrite`) removes at most one attribute, the GSI key `openShard`. It sets other obsolete
+ * attributes to null instead, because DynamoDB and its emulators differ in how one statement removes several
+ * attributes.
+ */
+
+/** The current time in epoch milliseconds, and how many seconds a ledger row is kept after its last claim. */
+export type Times = { readonly now: number; readonly keepSeconds: number }
+
+const UNLISTED: Item = { openShard: undefined }
+const LEASE_ENDED = 'the process crashed or timed out while this handler was running'
+
+// Transitions that a consumer or worker writes with a single PartiQL statement
+
+/**
+ * Builds the write that claims a ledger row. The status becomes `running`, or `alone` for a retry in isolation after a
+ * crash. Call it after `decideClaim` has allowed the claim. `seen` is the row that this decision was based on.
+ */
+export function toClaimed(
+  seen: LedgerRow | undefined,
+  request: ClaimRequest,
+  state: ClaimedState & { readonly token: string },
+  times: Times,
+): LedgerWrite {
+  const { id, name, lease, about } = request
+  const again = seen === undefined ? { due: 0 } : claimedAgain(seen, request, times.now)
+  const set = {
+    ...again,
+    ...state,
+    ...omitUndefined({ event: about?.event }),
+    ...versioned(seen, request, times.now),
+    lease,
+    changed: times.now,
+    ...keptUntil(seen && { ...seen, ...again, ...state }, times),
+  }
+  return { id, name, expect: seen, set }
+}
+
+/**
+ * Returns the `version` attribute for a ledger row, which tells `verify` which handlers the consumer had when the event
+ * first arrived. A retry must therefore not overwrite it. It is set only if the row is new, has expired, or belonged to
+ * an earlier event with the same id.
+ */
+function versioned(row: LedgerRow | undefined, { version, life = 0 }: ClaimRequest, now: number): Item {
+  if (row === undefined) return omitUndefined({ version })
+  return isExpired(row, now) || row.round < life ? { version: version ?? null } : {}
+}
+
+/**
+ * Returns the extra attributes to write when claiming a ledger row that already exists. If the event is unfinished,
+ * they add the row to the GSI `open`, so that the CLI lists it. Normally the previous attempt has done that when it
+ * failed, but not if its process crashed.
+ */
+function claimedAgain(row: LedgerRow, { about, life }: ClaimRequest, now: number): Item {
+  const changes = reopened(row, now, life)
+  if ((isDone(row) || isExpired(row, now)) && !isText({ ...row, ...changes }.cursor)) return changes
+  return {
+    ...changes,
+    ...listed({ ...row, row, ...omitUndefined({ about }) }, 0, now),
+    ...(isClaimed(row) && turnOf(row) === undefined && { failure: LEASE_ENDED }),
+  }
+}
+
+/** Builds the write that marks a claimed row as handled. `ctx.commit` uses `toCommitted` instead. */
+export function toHandled(claim: Claim, now: number): LedgerWrite {
+  return byOwner(claim, { status: 'done', ...(claim.row && UNLISTED) }, now)
+}
+
+/** Builds the write that marks a claimed row as handled because the `when` filter skipped the event. */
+export function toDeclined(claim: Claim, now: number): LedgerWrite {
+  const write = toHandled(claim, now)
+  return { ...write, set: { ...write.set, declinedBy: claim.token, runs: claim.runs - 1 } }
+}
+
+/**
+ * Builds the write that records a failed attempt. The row becomes `retrying`, or `exhausted` after the last attempt.
+ */
+export function toFailed(claim: Claim, failure: Failure, times: Times): LedgerWrite {
+  const { attempts, thrown, limitedCall } = failure
+  const errors = thrown && withAttempt(claim.row?.errors ?? [], { ...thrown, at: times.now, attempt: attempts })
+  const details = omitUndefined({ errors, streak: limitedCall?.streak })
+  return toReleased(claim, failure, { attempts, ...details, ...(claim.row?.waits && { waits: null }) }, times)
+}
+
+/** Builds the write that releases a claim and postpones the event, without using up an attempt. */
+export function toWaiting(claim: Claim, wait: Omit<Failure, 'attempts'>, times: Times): LedgerWrite {
+  if (wait.limitedCall === undefined) return toReleased(claim, wait, { waits: true }, times)
+  const { streak, isRequested, mayBePoll } = wait.limitedCall
+  const { round, runs, row } = claim
+  const deferral: Deferral = {
+    ...extendSeries(deferralOf(row), times.now),
+    ...(mayBePoll && { pollMs: (deferralOf(row)?.pollMs ?? 0) + wait.due - times.now }),
+    reason: wait.reason,
+    isRequested,
+    round,
+    runs,
+  }
+  return toReleased(claim, wait, { waits: true, deferral, streak }, times)
+}
+
+/**
+ * Builds the write that undoes a claim that a consumer made in advance and never used. The consumer's IAM role may not
+ * allow deletes, so the ledger row is marked as expired instead. It stays out of the GSI, and older releases can claim
+ * it like any expired row.
+ *
+ * The write fails if the row has the attribute `keep`. An event from another source with the same id has then been
+ * stored under a longer id. Its duplicates are recognized only as long as this row exists.
+ */
+export function toWithdrawn(claim: Claim, { now, keepSeconds }: Times): LedgerWrite {
+  // Older CLI releases do not know that this row is unused. They estimate the ledger's retention from the TTL of
+  // sampled rows, and this row expires immediately. So store the real retention in `keep`, which they read instead.
+  const forOlderVersions = { waits: true, due: now, version: null, keep: keepSeconds }
+  const set = { status: 'failed', token: WITHDRAWN, runs: 0, expires: seconds(now), ...forOlderVersions } as const
+  return { ...byOwner(claim, set, now), lacks: 'keep' }
+}
+
+/**
+ * If an event that a crash interrupted has to wait under a rate limit, its ledger row keeps a lease until the event is
+ * due. This caps that lease, in ms. No handler runs during the lease, so it need not cover the function's timeout.
+ */
+const LONGEST_LEASE_MS = 3_600_000
+
+/**
+ * Builds the write that postpones an event because of a rate limit, before its handler has started. The ledger row
+ * normally becomes `waiting`.
+ *
+ * If the event was about to be retried in isolation after a crash (`alone`), the row goes back to `running` instead.
+ * The next process then still sees the crash, and isolates the event. Only a crash in isolation uses up an attempt, so
+ * a poison message would otherwise be retried forever.
+ */
+export function toAwaitingTurn(claim: Claim, turn: Omit<Turn, 'token'>, due: number, times: Times): LedgerWrite {
+  const reason = `waits for its turn under the rate limit ${turn.name}: ${turn.runs} runs in ${turn.perSeconds} s`
+  const suspect = claim.status === 'alone' && { status: 'running', lease: Math.min(due, times.now + LONGEST_LEASE_MS) }
+  const more = { waits: true, runs: claim.runs - 1, turn: { ...turn, token: claim.token }, ...suspect }
+  return toReleased(claim, { due, reason }, more, times)
+}
+
+/** Builds the write that marks a row as dead, after its attempts are used up and its message was sent to the DLQ. */
+export function toDead(exhausted: Exhausted, now: number): LedgerWrite {
+  const { status, attempts, failure } = exhausted
+  return byOwner(exhausted, { status: 'dead', attempts, ...(status !== 'failed' && { failure }) }, now)
+}
+
+/**
+ * Builds a write that is conditional on the row's fencing token and status, so that a stalled process cannot overwrite
+ * newer state. In both examples, process B claims the event with a new token (t2), so A's late write is rejected:
+ *
+ *     A: claims (t1) ── frozen ─────────────────────────── set done if t1, running ──▶ rejected
+ *     B:                  lease expires ── claims (t2) ── runs …
+ *
+ *     A: reads (t1, failed, last attempt) ── sends to DLQ ───────── set dead if t1, failed ──▶ rejected
+ *     B:                                     DLQ message is redriven ── claims (t2) ── runs …
+ */
+export function byOwner({ id, name, token, status }: Claim | Exhausted, set: Change, now: number): LedgerWrite {
+  return { id, name, expect: { token, status }, set: { ...set, changed: now } }
+}
+
+function toReleased(claim: Claim, { due, reason }: Omit<Failure, 'attempts'>, more: Item, times: Times): LedgerWrite {
+  const { now, keepSeconds } = times
+  // Extend the TTL for a long delay, so that the row does not expire before the retry is due.
+  const isLong = due !== NEVER && due - now > (keepSeconds * 1000) / 2
+  const kept = isLong ? { expires: expiry(claim.row, { now: due, keepSeconds }) } : {}
+  return byOwner(claim, { status: 'failed', due, failure: reason, ...listed(claim, due, now), ...kept, ...more }, now)
+}
+
+/**
+ * Returns a ledger row's TTL in epoch seconds. The row never expires while the ledger has saved its SQS message, as for
+ * a dead letter, or while its handler has unfinished pages.
+ */
+export function expiry(row: LedgerRow | undefined, { now, keepSeconds }: Times): number {
+  if (row?.letter !== undefined || (isText(row?.cursor) && !isDone(row))) return FOREVER
+  return Math.max(seconds(now) + keepSeconds, row?.keepUntil ?? 0)
+}
+
+/**
+ * Returns a ledger row's TTL attributes. A row with a pagination cursor does not expire, so its normal retention period
+ * is saved in `keep`, to be applied once the work is finished.
+ */
+function keptUntil(row: LedgerRow | undefined, times: Times): Item {
+  return { expires: expiry(row, times), ...(isText(row?.cursor) && { keep: times.keepSeconds }) }
+}
+
+function listed(
+  { id, name, about, row }: Pick<Claim, 'id' | 'name' | 'about' | 'row'>,
+  due: number,
+  now: number,
+): Item {
+  return {
+    ...openKeys(due === NEVER ? 'dead' : 'retrying', row?.openKey ?? indexSortKey({ id, name, ...about })),
+    since: row?.since ?? now,
+  }
+}
+
+/** Returns the attributes to reset when a finished or expired row is reused, for example by a replay. */
+function reopened(row: LedgerRow, now: number, life = 0): Item {
+  const ended = { closed: null, since: null, waits: null, ...(row.deferral && { deferral: null }), ...UNLISTED }
+  const anew = row.cursor !== undefined && { cursor: null }
+  if (isExpired(row, now) || row.round < life) return { ...ended, errors: null, wrote: null, finished: null, ...anew }
+  if (!isDone(row)) return {}
+  return { ...ended, ...(wasHandled(row) && { finished: true }), ...(restartsPages(row) && anew) }
+}
+
+/** Caps the size of a row's error history, because every update of the row costs one write unit per KB. */
+const MAX_ERRORS_BYTES = 4096
+
+/**
+ * Appends a failed attempt to a ledger row's error history. Drops the oldest attempts until the history fits into
+ * `MAX_ERRORS_BYTES`.
+ */
+function withAttempt(errors: readonly FailedAttempt[], attempt: FailedAttempt): readonly FailedAttempt[] {
+  const kept = [...errors, attempt]
+  while (kept.length > 1 && Buffer.byteLength(JSON.stringify(kept)) > MAX_ERRORS_BYTES) kept.shift()
+  return kept
+}
+
+// Transitions that are written as part of the `ctx.commit` transaction
+
+/**
+ * The maximum number of follow-up events that a ledger row lists. The list needs a cap, because each replay can add
+ * more. This many fit in a DynamoDB item even with the longest allowed fields.
+ */
+const MAX_WRITTEN = 200
+
+/** Returns the attributes with which `ctx.commit` marks a claimed row as handled. */
+export function toCommitted({ row }: Claim, { events, lastDeliverAt }: Written, times: Times): Item {
+  const all = new Map([...(row?.wrote ?? []), ...events].map((event) => [event.id, event]))
+  const done = row && { ...row, status: 'done' as const }
+  return {
+    status: 'done',
+    changed: times.now,
+    ...(events.length > 0 && { wrote: JSON.stringify([...all.values()].slice(-MAX_WRITTEN)) }),
+    ...(row && removed(...OPEN_KEYS)),
+    ...(row?.cursor !== undefined && { ...removed('cursor', 'firstCursor'), expires: expiry(done, times) }),
+    ...keptForTimer(done, lastDeliverAt, times),
+  }
+}
+
+/**
+ * Returns the row attributes that `ctx.commit` writes when the handler passes a `next` cursor. The row becomes
+ * `waiting` and is due immediately. Each page gets a fresh set of attempts.
+ */
+export function toNextPage(claim: Claim, page: NextPage, lastDeliverAt: number | undefined, times: Times): Item {
+  const { row, token, round, runs } = claim
+  const { now, keepSeconds } = times
+  const before = cursorOf(row) === undefined ? undefined : row?.paged
+  const count = (before?.count ?? 0) + 1
+  const inRound = (before?.round === round ? before.inRound : 0) + 1
+  return {
+    ...{ status: 'failed', waits: true, due: now, changed: now, attempts: 0, errors: undefined },
+    failure: `page ${count} is written, and more follow`,
+    cursor: page.cursor,
+    ...(cursorOf(row) === undefined && { firstCursor: hashCursor(claim.id, page.cursor) }),
+    ...(repeatsFirstCursor(row, page.cursor) && removed('firstCursor')),
+    paged: { token, round, runs, count, inRound, receives: page.receives },
+    ...listed(claim, now, now),
+    ...keptForTimer(row, lastDeliverAt, times),
+    keep: keepSeconds,
+    expires: FOREVER,
+  }
+}
+
+/**
+ * If a commit schedules an event, returns the attributes that extend the ledger row's TTL past that event's `deliverAt`
+ * (epoch milliseconds). `forget --related` needs the row to find the scheduled event.
+ */
+function keptForTimer(row: LedgerRow | undefined, deliverAt: number | undefined, times: Times): Item {
+  if (deliverAt === undefined) return {}
+  const keepUntil = Math.max(seconds(deliverAt) + times.keepSeconds, row?.keepUntil ?? 0)
+  return { keep: times.keepSeconds, keepUntil, expires: Math.max(expiry(row, times), keepUntil) }
+}
+
+// Transitions that are written in one transaction with the event's saved SQS message
+
+const PARKED: Item = { status: 'failed', due: 0, lease: 0, attempts: 0 }
+
+const nextToken = (row: LedgerRow | undefined, now: number): string => sha256(`${row?.token} ${now}`).slice(0, 32)
+
+/**
+ * Returns the ledger row attributes for an event that has to wait behind a dead letter of its group (the state
+ * `parked`). The event can be new, redriven or replayed. `storeLetter` writes the attributes, together with the event's
+ * position in the group's waiting list.
+ */
+export function toParked(row: LedgerRow | undefined, request: ClaimRequest, now: number): Item {
+  const { round, life } = request
+  return {
+    ...(row && reopened(row, now, life)),
+    ...versioned(row, request, now),
+    ...PARKED,
+    runs: row?.runs ?? 0,
+    round,
+    changed: now,
+  }
+}
+
+/**
+ * Builds the writes that delete the saved SQS message of a finished event.
+ *
+ * There is one exception. If the event was replayed while it waited behind a dead letter, it has a second position
+ * (`again`) in its group's waiting list. The message is then kept, and the event waits at that position.
+ */
+export function finishLetter(found: Found, now: number): readonly ItemChange[] {
+  const { row } = found
+  if (row?.again === undefined || row.position === undefined || row.again.position <= row.position)
+    return dropLetter(found, now)
+  const { position, openKey } = row.again
+  const state = { ...reopened(row, now), ...PARKED, token: nextToken(row, now), changed: now, expires: FOREVER }
+  return [changeRow(found, { ...state, position, again: undefined, since: now, ...openKeys('dead', openKey) })]
+}
+
+/**
+ * Builds the write that resets a dead letter to `retrying`, with a fresh set of attempts. Normally a redrive does not
+ * need this, because a message attribute tells the consumer to start over. It is used if the message is too close to
+ * the SQS size limit to add that attribute.
+ */
+export function toReopened(row: LedgerRow, now: number): readonly ItemChange[] {
+  const set = {
+    status: 'failed',
+    round: row.round + 1,
+    attempts: 0,
+    due: now,
+    changed: now,
+    token: nextToken(row, now),
+  }
+  return [changeRow({ ...row, row }, set)]
+}
+
+export type Closing = { readonly as: NonNullable<LedgerRow['closed']>; readonly now: number; readonly set?: Item }
+
+/**
+ * Builds the writes that end an event without its handler, as `discarded`, `forgotten` or `moved`, and delete its saved
+ * SQS message. A ledger row that is already finished keeps its state.
+ *
+ * The row gets a new fencing token, so that a running handler cannot commit. It also gets a higher redrive counter
+ * (`round`), so that the consumer skips the event's DLQ message if someone redrives it.
+ *
+ * Error messages and the pagination cursor may contain personal data, so they are removed unless the event is
+ * discarded. A moved event loses them too: it may continue under a new id, from which `forget` could not find this row.
+ */
+export function toClosed(found: Found, { as, now, set }: Closing): readonly ItemChange[] {
+  const { row } = found
+  const [change, ...parts] = dropLetter(found, now, {
+    ...(row === undefined && { lease: 0, attempts: 0, runs: 0, due: 0 }),
+    ...(!isDone(row) && {
+      status: 'done',
+      closed: as,
+      token: nextToken(row, now),
+      round: closingRound(found, as, now),
+      changed: now,
+    }),
+    ...(as !== 'discarded' && removed('failure', 'errors', 'deferral', 'cursor', 'firstCursor')),
+    ...set,
+  })
+  return [{ ...change, ...(as !== 'moved' && whilePaging(row)) }, ...parts]
+}
+
+/**
+ * Returns a looser write condition for discarding or erasing an event whose handler is working through pages. Returns
+ * undefined for any other event.
+ *
+ * The usual condition checks the fencing token, but that changes with every page, faster than the CLI can read and
+ * write. This condition instead checks that the ledger row is still in the GSI's `retrying` list, which means that the
+ * event is neither finished nor a dead letter.
+ */
+function whilePaging(row: LedgerRow | undefined): Pick<ItemChange, 'expect'> | undefined {
+  if (row?.cursor === undefined || row.openKey === undefined || !isActive(row) || stateOf(row) === 'parked')
+    return undefined
+  const { openShard } = openKeys('retrying', row.openKey)
+  return row.expires === FOREVER
+    ? { expect: { openShard, expires: FOREVER, round: row.round, letter: row.letter } }
+    : undefined
+}
+
+/**
+ * Returns the redrive counter (`round`) to store when an event is discarded, erased or moved. The consumer then drops
+ * every message for this event whose counter is not higher.
+ */
+function closingRound({ id, row }: Found, as: Closing['as'], now: number): number {
+  // Without a ledger row, we do not know the `round` of the event's DLQ message. It is either a small count of redrives
+  // or a past timestamp, so `now` is certainly higher, and the consumer will drop that message.
+  if (row === undefined) return now
+  // In this package's first release, an event's id is a hash of its key, so a later event can have the same id. That
+  // event's `round` is its creation time, which may be before `now`. Storing `now` would make the consumer drop it as a
+  // duplicate.
+  const mayComeAgain = row.event !== undefined && id === hashedId(row.event.source, row.event.key ?? '')
+  // A replay of this event may already be in the queue, and would undo the discard. A replayed message has the replay's
+  // start time as its `round`, so storing `now` makes the consumer drop it.
+  const stopsReplays = as === 'discarded' && !wasHandled(row) && !mayComeAgain
+  return Math.max(row.round + 1, stopsReplays ? now : 0)
+}
+
+/**
+ * Builds the writes for the `discard` command. They must fail if someone has redriven the event since it was read.
+ * Normally the ledger row's fencing token ensures that. If the row is missing and only the saved SQS message is left,
+ * they check that the redrive time on that message (`due`) is unchanged.
+ */
+export function toDiscarded(
+  found: LedgerEntry,
+  act: HistoryEntry,
+  now: number,
+  more: Item = {},
+): readonly ItemChange[] {
+  const { row, event, redrivenAt: due } = found
+  const set = { history: withEntry(row?.history ?? [], act), ...omitUndefined({ event }), ...more }
+  const first = partKey(found, 0).sk
+  return toClosed(found, { as: 'discarded', now, set }).map((change) =>
+    row === undefined && change.key.sk === first ? { ...change, expect: { due } } : change,
+  )
+}
+
+/**
+ * The ledger entry of a handler that has not finished an event. `dueAt` is when the event will be sent, in epoch
+ * milliseconds. `keepSeconds` is the ledger's retention period.
+ */
+export type Unfinished = LedgerEntry & { readonly dueAt: number; readonly keepSeconds: number }
+
+/**
+ * Builds the writes that discard an event whose SQS message may still arrive, and records when the message is expected.
+ * If the handler has no ledger row for the event yet, a discarded row is created, so that the consumer will skip the
+ * message. That row's retention starts at the expected delivery, which for a scheduled event can be a year ahead.
+ */
+export function toStopped(found: Unfinished, act: HistoryEntry, now: number): readonly ItemChange[] {
+  if (found.row !== undefined) return toDiscarded(found, act, now, { due: nextMessage(found.row, now) })
+  const due = Math.max(now, found.dueAt)
+  const keep = Math.max(KEEP_SECONDS, found.keepSeconds)
+  return toDiscarded(found, act, now, { due, keep, expires: seconds(due) + keep })
+}
+
+/**
+ * Builds the write that marks a dead letter as `redriven`, before its message is sent. The event counts as a dead
+ * letter until the consumer receives that message, so any events that wait behind it keep waiting. The write replaces
+ * the fencing token, so that a concurrent discard fails its condition.
+ */
+export function toRedriven(found: LedgerEntry, act: HistoryEntry, now: number): readonly ItemChange[] {
+  const { row } = found
+  if (row === undefined) return [{ key: partKey(found, 0), set: { due: now }, expect: { letter: found.parts } }]
+  // Write `changed` back even though it is the same. In a row from an older release, it is only an estimate and is not
+  // stored, and `stateOf` needs it to recognize a redrive.
+  const { changed } = row
+  const mark = { status: 'dead', changed, due: Math.max(now, changed + 1), token: nextToken(row, now) }
+  return [changeRow(found, { ...mark, history: withEntry(row.history, act) })]
+}
+
+/**
+ * Reverts `toRedriven` if the redriven message could not be sent. The ledger row becomes `dead` again. If it was
+ * already `redriven` before, it gets back the time of that earlier redrive. The write is conditional on the fencing
+ * token that `toRedriven` set.
+ */
+export function toUnsent(unmarked: LedgerEntry, markedAt: number): readonly ItemChange[] {
+  const { row, redrivenAt } = unmarked
+  if (row === undefined) return [{ key: partKey(unmarked, 0), set: { due: redrivenAt }, expect: { due: markedAt } }]
+  const expect = { token: nextToken(row, markedAt), status: 'dead' }
+  return [{ key: rowKey(row), set: { due: redrivenAt ?? NEVER }, expect }]
+}
+
+/**
+ * For `redrive --as`, which sends a dead letter to a renamed handler: copies the saved SQS message from the old
+ * handler's ledger entry (`from`) to the new handler's (`to`). The new ledger row is marked as `redriven`. Its redrive
+ * counter (`round`) is below that of the redriven message, so the consumer does not skip the message as a duplicate.
+ */
+export function toRenamed(
+  from: LedgerEntry,
+  to: LedgerEntry,
+  letter: Letter,
+  act: HistoryEntry,
+): readonly ItemChange[] {
+  const { row, id, name } = to
+  const now = from.ledger.clock.now()
+  const set = {
+    ...removed('closed', 'movedTo'),
+    ...{ status: 'dead', token: nextToken(row, now), round: row?.round ?? -1, changed: now, due: now + 1 },
+    ...{ lease: 0, attempts: from.row?.attempts ?? 0, runs: row?.runs ?? 0 },
+    failure: `moved from ${from.name}`,
+    history: withEntry(row?.history ?? [], act),
+    ...omitUndefined({ event: from.event, keep: from.row?.keep }),
+    since: now,
+  }
+  return storeLetter({ id, name, row }, letter, { place: placeUnder(name, from, letter), set, now })
+}
+
+/**
+ * For `redrive --as`, which sends a dead letter to a renamed handler: copies the pagination cursor from the old
+ * handler's ledger row (`from`) to the new handler's (`to`), before the message is sent.
+ *
+ * If the new handler has no unfinished row for the event, it gets a dead letter with the saved SQS message. So even if
+ * the redrive is interrupted, the cursor does not expire, and the CLI still lists the event.
+ */
+export function toCursorMoved(from: LedgerEntry, to: LedgerEntry, letter: Letter | undefined): readonly ItemChange[] {
+  const { row, id, name } = to
+  const now = from.ledger.clock.now()
+  const { cursor, firstCursor, paged, finished, round = 0, attempts = 0, keep = KEEP_SECONDS } = from.row ?? {}
+  const runs = row?.runs ?? 0
+  // The new handler may already be running this event from an earlier page. Replace the fencing token, so that this run
+  // cannot commit and overwrite the copied cursor.
+  const token = nextToken(row, now)
+  const place = {
+    cursor,
+    firstCursor,
+    paged: { ...paged, runs, inRound: 0, receives: 0 },
+    token,
+    ...omitUndefined({ finished }),
+  }
+  const unforgotten = { key: tombstoneKey(id), set: { expires: seconds(now) }, expect: { forgotten: undefined } }
+  if (row !== undefined && !isDone(row)) return [changeRow(to, { ...place, keep, expires: FOREVER }), unforgotten]
+  const set = {
+    ...removed('closed', 'movedTo', 'waits'),
+    // Carry over the old handler's redrive counter (`round`). For an event from this package's first release, the
+    // counter starts at the event's creation time. A lower value would mean that this row belongs to an earlier event
+    // with the same id, and the consumer would clear the cursor.
+    ...{ status: 'dead', round: Math.max(round, row?.round ?? 0), changed: now, due: NEVER, lease: 0, attempts, runs },
+    ...{ ...place, keep, since: now, failure: `moved from ${from.name}`, ...omitUndefined({ event: from.event }) },
+  }
+  if (letter === undefined) return [changeRow(to, { ...set, expires: seconds(now) + keep }), unforgotten]
+  return storeLetter({ id, name, row }, letter, { place: placeUnder(name, from, letter), set, now })
+}
+
+function placeUnder(name: string, from: LedgerEntry, letter: Letter): string {
+  const [, ...order] = (from.openKey ?? indexSortKey({ ...from, ...letter })).split(' ', 4)
+  return [name, ...order].join(' ')
+}
+
+/**
+ * Builds the writes with which `forget` erases the data in a ledger row. If the event's SQS message is still in the
+ * queue, they also record when it will next be delivered, which `messageDue` in `state.ts` reads.
+ */
+export function toForgotten(found: LedgerEntry, act: HistoryEntry): readonly ItemChange[] {
+  const { row } = found
+  const due = row !== undefined && !isDone(row) && { due: nextMessage(row, act.at) }
+  return toClosed(found, { as: 'forgotten', now: act.at, set: { history: [act], ...due } })
+}
+
+/**
+ * Estimates when SQS will next deliver the message of an event that is being discarded or erased. The consumer deletes
+ * the message at that time. Returns 0 if no message is in the queue.
+ */
+function nextMessage(row: HandlerState, now: number): number {
+  if (stateOf(row) === 'redriven') return now
+  // A redriven message can be in the queue although the row's state is not `redriven`, so check the row's history too.
+  // Older releases never set that state, and a redrive does not set it on an event that waits behind a dead letter
+  // (`parked`).
+  const wasSent = row.history.some(({ action, at }) => action === 'redrive' && at >= row.changed)
+  if (isDead(row) || stateOf(row) === 'parked') return wasSent ? now : 0
+  return Math.max(now, nextTry(row) ?? row.lease)
+}

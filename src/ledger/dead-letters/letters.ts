@@ -1,0 +1,264 @@
+import { KEYS_PER_READ } from '../../aws/batch-read.ts'
+import { OutboxError } from '../../base/errors.ts'
+import { type ClaimRequest, decideClaim, type Exhausted, idAfterCollision } from '../claim/decide-claim.ts'
+import { finishLetter, toClosed, toParked } from '../claim/transitions.ts'
+import {
+  type Hold,
+  holdId,
+  holdKey,
+  type Item,
+  type LedgerTable,
+  parseHold,
+  rowKey,
+  tombstoneKey,
+} from '../format/items.ts'
+import { isExpired, type LedgerKey, type LedgerRow, parseLedgerRow } from '../format/ledger-row.ts'
+import type { Letter } from '../format/letter.ts'
+import { indexSortKey } from '../format/open-index.ts'
+import { hasLetter, isClaimed, isDone, isGivenUp } from '../format/state.ts'
+import { coalesce } from '../store/coalesce.ts'
+import {
+  type Held,
+  isForgotten,
+  isTombstone,
+  readHold,
+  readItems,
+  readPosition,
+  readRows,
+} from '../store/dynamo-reads.ts'
+import { changeHold, type ItemChange, setPosition, transact } from '../store/dynamo-transactions.ts'
+import { storeLetter } from '../store/letter-parts.ts'
+import { raiseAlarm } from './dynamo-alarm.ts'
+
+/**
+ * A consumer's operations on the SQS messages that it saves in the ledger ("letters"). It saves the message of each
+ * dead letter. With `onDeadLetter: 'hold'`, it also saves the group's later messages, and keeps them in a waiting list
+ * (a `Hold`). Each call is safe to retry, and rejects if DynamoDB is unavailable.
+ */
+export type Letters = {
+  readonly isForgotten: (id: string) => Promise<boolean>
+  /** Whether the event was erased with `forget --undelivered`, so that no handler may run it. */
+  readonly isEnded: (id: string) => Promise<boolean>
+  /**
+   * Saves a dead letter's SQS message in the ledger. If the handler has `onDeadLetter: 'hold'`, also makes the group's
+   * later events wait. If `forget` has erased the event, saves nothing, and marks the ledger row as forgotten.
+   */
+  readonly store: (exhausted: Exhausted & Wanted, letter: Letter) => Promise<Storing>
+  /**
+   * Triggers the dead-letter alarm for a dead letter that could not be sent to the DLQ. Normally the DLQ message
+   * triggers it.
+   */
+  readonly raiseAlarm?: (key: LedgerKey) => Promise<void>
+  /**
+   * Deletes the saved SQS message of a finished event. Keeps the message if a replay has queued the event to run a
+   * second time.
+   */
+  readonly drop: (key: LedgerKey) => Promise<void>
+  /**
+   * Marks a dead letter's ledger row as moved, so that it is no longer listed. Call it after the redriven event has run
+   * under another id or handler name, and therefore has a new ledger row.
+   */
+  readonly closeMoved: (key: LedgerKey, round: number) => Promise<void>
+  /**
+   * Adds the event to the end of its group's waiting list, if a dead letter has blocked the group (`onDeadLetter:
+   * 'hold'`). Does nothing for a duplicate of an event that is finished or already waiting. If a replayed event is
+   * already waiting further ahead, it gets a second position at the end.
+   */
+  readonly park: (request: ClaimRequest, letter: Letter, isReplay?: boolean) => Promise<Parking>
+  readonly holdOf: (request: Wanted, groupId: string) => Promise<Hold>
+  /**
+   * Returns the first event of the list in which a group's events wait behind a dead letter. Returns undefined if the
+   * list is empty, or if an operator has removed that event.
+   */
+  readonly head: (hold: Hold) => Promise<Held | undefined>
+  /**
+   * Removes the first event from the list in which a group's events wait behind a dead letter. Does nothing if another
+   * process has changed the list. Returns the current list.
+   */
+  readonly advance: (hold: Hold) => Promise<Hold>
+  /**
+   * Records when the dead letter that blocks this group was last sent to the DLQ. It is resent weekly to keep the alarm
+   * firing.
+   */
+  readonly markCopied: (hold: Hold) => Promise<void>
+}
+
+type Wanted = Pick<ClaimRequest, 'id' | 'name' | 'about' | 'holds'>
+
+type Storing =
+  /** The message was stored. `givenUpAt` is when the last attempt failed, in epoch milliseconds. */
+  | { readonly status: 'written'; readonly givenUpAt?: number }
+  | { readonly status: 'forgotten' }
+  | { readonly status: 'stale'; readonly entry: LedgerRow | undefined }
+
+type Parking =
+  | { readonly status: 'free' }
+  | { readonly status: 'held'; readonly hold: Hold }
+  /** Another process is running the event. Try again at `until`. */
+  | { readonly status: 'deferred'; readonly until: number }
+
+type RowAndHold = Wanted & { readonly row: LedgerRow | undefined; readonly hold: Hold; readonly forgotten: boolean }
+
+/** How many times to try a read-modify-write while other processes keep changing the same items. */
+const MAX_TRIES = 5
+
+/**
+ * Creates the operations on the SQS messages that the ledger saves for dead letters, and for events that wait behind
+ * them. `keepSeconds` is how long a ledger row is kept after its message is deleted.
+ */
+export function createLetters(table: LedgerTable, keepSeconds: number): Letters {
+  const { clock } = table
+
+  /** Runs an optimistic read-modify-write: calls `plan`, writes its changes, and starts over if a condition fails. */
+  const settle = async <Result>(plan: () => Promise<readonly [Result, (readonly ItemChange[])?]>): Promise<Result> => {
+    for (let tries = 0; tries < MAX_TRIES; tries++) {
+      const [result, changes] = await plan()
+      if (changes === undefined || (await transact(table, changes))) return result
+    }
+    throw new OutboxError('TRANSACTION_BUSY', `Other processes kept changing a row of table ${table.tableName}.`)
+  }
+
+  const find = async (wanted: Wanted, groupId: string): Promise<RowAndHold> => {
+    const own = holdId(wanted.name, groupId)
+    const [item = {}, stone, holdItem] = await readItems(table, [rowKey(wanted), tombstoneKey(wanted.id), holdKey(own)])
+    const row = parseLedgerRow(item)
+    const id = idAfterCollision(row, wanted, clock.now())
+    if (id !== undefined) return find({ ...wanted, id }, groupId)
+    // If the event is already waiting behind a dead letter, keep it in that waiting list, even if this message has a
+    // different `MessageGroupId`.
+    const hold =
+      row?.hold === undefined || row.hold === own ? parseHold(own, holdItem) : await readHold(table, row.hold)
+    return { ...wanted, row, hold, forgotten: isTombstone(stone) }
+  }
+
+  const storing = (found: RowAndHold, letter: Letter, set: Item): readonly ItemChange[] =>
+    storeLetter(found, letter, {
+      place: indexSortKey({ ...found, ...found.about }),
+      set: { ...set, event: found.about?.event, keep: keepSeconds },
+      now: clock.now(),
+    })
+
+  /**
+   * Builds the writes that save an SQS message in the ledger, and add its event to the group's waiting list
+   * (`onDeadLetter: 'hold'`), by default at the end. Also returns the updated list.
+   */
+  const holding = (
+    found: RowAndHold,
+    letter: Letter,
+    set: Item,
+    position = found.hold.tail,
+  ): [Hold, readonly ItemChange[]] => {
+    const { hold } = found
+    const next = { ...hold, tail: Math.max(hold.tail, position + 1), token: clock.id() }
+    const changes = [changeHold(hold, next, clock.now()), setPosition(hold, position, found, clock.now())]
+    // A replay can give a waiting event a second position in the list, which is stored in `again`. Clear that attribute
+    // when the event first joins the list, because an older release may have left a stale value.
+    const entering = positionOf(found) === undefined && { again: undefined }
+    return [next, [...storing(found, letter, { hold: hold.id, position, ...entering, ...set }), ...changes]]
+  }
+
+  const forgetting = (found: RowAndHold): readonly ItemChange[] =>
+    toClosed(found, { as: 'forgotten', now: clock.now() })
+
+  const head: Letters['head'] = async (hold) =>
+    hold.head < hold.tail ? readPosition(table, hold.id, hold.head) : undefined
+
+  const park: Letters['park'] = (request, letter, isReplay = false) =>
+    settle<Parking>(async () => {
+      const found = await find(request, letter.groupId)
+      const { row, hold } = found
+      if (hold.head === hold.tail && row?.position === undefined) return [{ status: 'free' }]
+      const step = decideParking(found, request, clock.now())
+      if (step === undefined) return [{ status: 'held', hold }]
+      if ('until' in step) return [{ status: 'deferred', until: step.until }]
+      if (found.forgotten) return [{ status: 'held', hold }, forgetting(found)]
+      // A redriven dead letter must run before the events that wait behind it. Normally its ledger row says that it is
+      // first in the list. If that row has expired, check the list itself.
+      const isHead = row === undefined && request.round > 0 && (await head(hold))?.id === found.id
+      // Change the fencing token. If another process read the ledger row before the event joined the waiting list, its
+      // claim then fails.
+      const set = { ...step.set, token: clock.id() }
+      const position = isHead ? hold.head : positionOf(found)
+      // Suppose that event 2 is waiting behind a dead letter, and an operator replays events 1 and 2. Appending event 1
+      // gives the list [2, 1], so the handler would end with outdated data.
+      // So event 2 gets a second position: [2, 1, 2]. The handler then sees the newest event last.
+      const again = { position: hold.tail, openKey: row?.openKey ?? indexSortKey({ ...found, ...found.about }) }
+      const [next, changes] =
+        isReplay && position !== undefined && position < hold.tail - 1
+          ? holding(found, letter, { ...set, position, again })
+          : holding(found, letter, set, position)
+      return [{ status: 'held', hold: next }, changes]
+    })
+
+  return {
+    isForgotten: (id) => isForgotten(table, id),
+    isEnded: coalesce({
+      maxJobs: KEYS_PER_READ,
+      keyOf: (id: string) => id,
+      send: async (ids) =>
+        (await readItems(table, ids.map(tombstoneKey))).map((item) => item?.['undelivered'] === true),
+    }),
+    store: (exhausted, letter) =>
+      settle<Storing>(async () => {
+        const found = await find(exhausted, letter.groupId)
+        const { row } = found
+        if (row?.token !== exhausted.token || row.status !== exhausted.status) return [{ status: 'stale', entry: row }]
+        if (found.forgotten) return [{ status: 'forgotten' }, forgetting(found)]
+        const changes = found.holds ? holding(found, letter, {}, positionOf(found))[1] : storing(found, letter, {})
+        return [{ status: 'written', givenUpAt: row.changed }, changes]
+      }),
+    raiseAlarm: (key) => raiseAlarm(table, key),
+    drop: (key) =>
+      settle(async () => {
+        const [row] = await readRows(table, [key])
+        if (!isDone(row) || !hasLetter(row)) return [undefined]
+        return [undefined, finishLetter({ ...key, row }, clock.now())]
+      }),
+    closeMoved: (key, round) =>
+      settle(async () => {
+        const [row] = await readRows(table, [key])
+        if (row === undefined || !isGivenUp(row) || row.round >= round) return [undefined]
+        return [undefined, toClosed({ ...key, row }, { as: 'moved', now: clock.now() })]
+      }),
+    park,
+    holdOf: async (request, groupId) => (await find(request, groupId)).hold,
+    head,
+    advance: async (hold) => {
+      const next = { ...hold, head: hold.head + 1, token: clock.id() }
+      const changes = [changeHold(hold, next, clock.now()), setPosition(hold, hold.head, undefined, clock.now())]
+      return (await transact(table, changes)) ? next : readHold(table, hold.id)
+    },
+    markCopied: async (hold) => {
+      await transact(table, [changeHold(hold, { copied: clock.now(), token: clock.id() }, clock.now())])
+    },
+  }
+}
+
+function positionOf({ row, hold }: RowAndHold): number | undefined {
+  const { position = -1 } = row ?? {}
+  return position >= hold.head && position < hold.tail ? position : undefined
+}
+
+/**
+ * Decides whether to add an event to its group's waiting list (`onDeadLetter: 'hold'`). Returns one of:
+ *
+ * - `set`: the ledger row attributes with which to add the event.
+ * - `until`: when to try again, because another process is running the event.
+ * - undefined: there is nothing to do.
+ */
+function decideParking(
+  found: RowAndHold,
+  request: ClaimRequest,
+  now: number,
+): { readonly set: Item } | { readonly until: number } | undefined {
+  const { row } = found
+  if (row === undefined) return { set: toParked(row, request, now) }
+  const decision = decideClaim(row, { ...request, holds: false }, now)
+  // Do not add a duplicate of a finished or dead event to the waiting list. The event's ledger row could expire during
+  // the wait. The duplicate would then look new, and the handler would run twice.
+  if (decision.status === 'done' || decision.status === 'dead') return undefined
+  const isNew = isExpired(row, now) || request.round > row.round
+  if (!isNew && positionOf(found) !== undefined) return undefined
+  if (decision.status === 'deferred' && isClaimed(row)) return { until: decision.until }
+  return { set: isNew ? toParked(row, request, now) : {} }
+}

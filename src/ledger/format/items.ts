@@ -1,0 +1,80 @@
+import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import type { Clock } from '../../base/clock.ts'
+import { sha256 } from '../../event/event.ts'
+import type { LedgerKey, Rate } from './ledger-row.ts'
+
+/*
+ * Builds the keys of all items in the ledger table. Handler names cannot contain spaces, so a sort key that starts with
+ * "! " never collides with a handler's ledger row.
+ */
+
+export type LedgerTable = {
+  /** A `DynamoDBDocumentClient` works too, because the ledger sends only low-level commands with AttributeValues. */
+  readonly client: Pick<DynamoDBClient, 'send'>
+  readonly tableName: string
+  readonly clock: Clock
+}
+
+export type ItemKey = { readonly pk: string; readonly sk: string }
+
+/** An unmarshalled DynamoDB item. */
+export type Item = Readonly<Record<string, unknown>>
+
+export const rowKey = ({ id, name }: LedgerKey): ItemKey => ({ pk: id, sk: name })
+export const partKey = ({ id, name }: LedgerKey, part: number): ItemKey => ({ pk: id, sk: `! letter ${name} ${part}` })
+export const tombstoneKey = (id: string): ItemKey => ({ pk: id, sk: '! forgotten' })
+export const pauseKey = (name: string): ItemKey => ({ pk: 'pause', sk: `! ${name}` })
+export const manifestKey = (hash: string): ItemKey => ({ pk: 'manifests', sk: `! ${hash}` })
+export const slotCounterKey = (hash: string): ItemKey => ({ pk: `gate ${hash}`, sk: '! gate' })
+/**
+ * The key of the counter that schedules the events waiting under a rate limit. The key includes the rate, so that
+ * changing the limit starts a fresh schedule. The limit stays enforced during such a change, because the counter of
+ * handler start times (`slotCounterKey`) keeps its key.
+ */
+export const turnCounterKey = (hash: string, { runs, perSeconds }: Rate): ItemKey => ({
+  pk: `line ${hash}`,
+  sk: `! ${runs} in ${perSeconds}`,
+})
+/**
+ * The key of the item that lists the events from one commit of a paginating handler. There can be thousands of these
+ * items, so they are kept out of the event's own partition, which the CLI reads in full.
+ */
+export const pageKey = ({ id, name }: LedgerKey, run: string): ItemKey => ({
+  pk: `pages ${id}`,
+  sk: `! ${name} ${run}`,
+})
+export const holdKey = (hold: string): ItemKey => ({ pk: `hold ${hold}`, sk: '! hold' })
+export const positionKey = (hold: string, position: number): ItemKey => ({ pk: `hold ${hold}`, sk: `! at ${position}` })
+
+/**
+ * The ledger saves a dead letter's SQS message in one or more items (see {@link partKey}). This extracts the event id,
+ * handler name and part number from the key of such an item. Returns undefined for any other item.
+ */
+export function parsePartKey({ pk, sk }: Item): (LedgerKey & { readonly part: number }) | undefined {
+  const [, name, part] = /^! letter (\S+) (\d+)$/.exec(String(sk)) ?? []
+  return name === undefined ? undefined : { id: String(pk), name, part: Number(part) }
+}
+
+/** Returns the id of the list of events that wait behind a dead letter, for one handler and message group. */
+export function holdId(name: string, groupId: string): string {
+  return sha256(`${name} ${groupId}`).slice(0, 32)
+}
+
+/**
+ * The events of one group that wait behind a dead letter, for one handler. They form a FIFO list: `head` is the
+ * position of the first event, and `tail` is the next free position.
+ */
+export type Hold = {
+  readonly id: string
+  readonly head: number
+  readonly tail: number
+  /** An optimistic-locking token that changes with every write. Undefined if the item does not exist yet. */
+  readonly token: string | undefined
+  /** When the dead letter that blocks the group was last resent to the DLQ, in epoch milliseconds. */
+  readonly copied: number
+}
+
+export function parseHold(id: string, item: Item = {}): Hold {
+  const { head = 0, tail = 0, token, copied = 0 } = item as Partial<Hold>
+  return { id, head, tail, token, copied }
+}

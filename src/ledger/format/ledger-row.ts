@@ -1,0 +1,420 @@
+import { isText, omitUndefined } from '../../base/options.ts'
+import type { Thrown } from '../../base/thrown.ts'
+import { causeOf } from '../../event/cause.ts'
+import { type Event, sha256, uniqueId } from '../../event/event.ts'
+import type { Series } from './series.ts'
+
+/**
+ * One row of the ledger, which records the state of one event for one handler. In the table, `pk` is the event id (or
+ * the SQS message id if the message is not a recognized event), and `sk` is `consumer/handler`.
+ */
+export type LedgerRow = LedgerKey & {
+  /**
+   * The stored status:
+   *
+   * - `running`: claimed by a process that may be running other handlers too.
+   * - `alone`: claimed for a retry in isolation after a crash. Another crash is this handler's fault.
+   * - `failed`: waiting for a retry, waiting behind a dead letter, or about to be sent to the DLQ.
+   * - `dead`: a dead letter, possibly already redriven.
+   * - `done`: handled, unless `closed` gives another reason, such as a discard.
+   */
+  readonly status: 'running' | 'alone' | 'failed' | 'dead' | 'done'
+  /**
+   * The fencing token, a new random value for each claim. Together with `status`, it identifies one version of the row.
+   */
+  readonly token: string
+  /** When the lease expires, in epoch milliseconds. Only used while the status is `running` or `alone`. */
+  readonly lease: number
+  /**
+   * The number of failed attempts. A crash counts only if the event was running in isolation, and is added when the row
+   * is next claimed.
+   */
+  readonly attempts: number
+  /** How many times the handler has run for this event, including redrives and replays. */
+  readonly runs: number
+  /**
+   * When a `failed` row may be claimed again, in epoch milliseconds. `Number.MAX_SAFE_INTEGER` means never, because the
+   * event is being dead-lettered.
+   */
+  readonly due: number
+  /** When the row was last changed, in epoch milliseconds. */
+  readonly changed: number
+  /**
+   * A counter that tells a redrive or replay from a duplicate: a finished or dead event runs again only for a message
+   * with a higher number. It normally starts at 0. A redrive increments it, and a replay sets it to the replay's start
+   * time in epoch milliseconds.
+   */
+  readonly round: number
+  /**
+   * The reason for the last failure or postponement: 1–512 bytes without control characters. A new claim does not clear
+   * it.
+   */
+  readonly failure?: string
+  /**
+   * The TTL, in epoch **seconds**. After this time the row is treated as missing, even if DynamoDB has not deleted it
+   * yet.
+   */
+  readonly expires: number
+} & Partial<RowDetails>
+
+/** The optional attributes of a ledger row. Rows written by older releases do not have them. */
+type RowDetails = {
+  readonly event: EventNames
+  /**
+   * @deprecated Only rows from older releases have it. To find out which handlers must run for an event, use `verify`
+   * or `showEvent`.
+   */
+  readonly takes: string
+  /**
+   * The version of the consumer that created the row, a hash of its handler list. `verify` looks up that list to find
+   * out which other handlers should also have run for this event.
+   */
+  readonly version: string
+  /** The last failed attempts, oldest first. */
+  readonly errors: readonly FailedAttempt[]
+  /** When the event first failed or was postponed, in epoch milliseconds. */
+  readonly since: number
+  /** Set if the last run postponed the event without using up an attempt. */
+  readonly waits: true
+  /**
+   * Set if the ledger has saved the event's SQS message, as it does for a dead letter. It is the number of items that
+   * the message is split into. While this is set, the row does not expire.
+   */
+  readonly letter: number
+  /** The name of the queue from which the saved SQS message was received. */
+  readonly queue: string
+  /**
+   * The consumer's retention period for ledger rows, in seconds. For most rows it is not stored, because it equals the
+   * time from `changed` to `expires`. It is stored if the row has a special TTL, such as a dead letter, which never
+   * expires.
+   */
+  readonly keep: number
+  /**
+   * The row's minimum TTL, in epoch seconds. Set if the handler has scheduled a follow-up event with `deliverAt`. The
+   * row must outlive that event, because `forget --related` finds follow-up events through this row.
+   */
+  readonly keepUntil: number
+  /**
+   * Set if the event is a dead letter that blocks its group, or waits behind one (`onDeadLetter: 'hold'`). It is the id
+   * of the group's waiting list, and `position` is the event's index in that list.
+   */
+  readonly hold: string
+  readonly position: number
+  /**
+   * A second position in the list of the group's events that wait behind a dead letter. It is set if a replay has sent
+   * the event while it was already in that list. The event then runs twice, so that it also comes after the older
+   * events that the replay has added.
+   */
+  readonly again: { readonly position: number; readonly openKey: string }
+  /** The events that the handler has committed. Stored as JSON text. */
+  readonly wrote: readonly WrittenEvent[]
+  /** Set if the handler had already finished this event once, before a redrive or replay made it run again. */
+  readonly finished: true
+  /**
+   * Records that the handler's `when` filter skipped the event, by storing the fencing token of that claim. Read it
+   * with `isDeclined`.
+   */
+  readonly declinedBy: string
+  /**
+   * Why the row has the status `done` although the handler did not finish the event: an operator discarded the event,
+   * erased it with `forget`, or redrove it under another id or handler name (`moved`).
+   */
+  readonly closed: 'discarded' | 'forgotten' | 'moved'
+  /** The handler's new name, if an operator has redriven the dead letter to a renamed handler with `redrive --as`. */
+  readonly movedTo: string
+  /** The sort key of `open`, the sparse GSI of unfinished events. */
+  readonly openKey: string
+  /**
+   * The `next` value that the handler last passed to `ctx.commit`, as JSON. It may contain personal data. Read it with
+   * `cursorOf`.
+   */
+  readonly cursor: string
+  /**
+   * A short hash of the first `next` cursor that the handler committed. If a later page commits the same cursor, the
+   * handler is probably in an endless loop. The consumer then logs a warning, and removes this attribute.
+   */
+  readonly firstCursor: string
+  /** The paging progress as of the last `ctx.commit` that passed a `next` cursor. */
+  readonly paged: Paged
+  /**
+   * The delivery time that the event has reserved in the backlog of the handler's rate limit. Read it with `turnOf`.
+   */
+  readonly turn: Turn
+  /**
+   * Records that the handler was still running when Lambda was about to time out, by storing the fencing token of that
+   * claim. The next process can then report a timeout instead of a crash.
+   */
+  readonly outOfTime: string
+  /**
+   * How often the handler has postponed this event without using up an attempt, for example with `retryLater`, and the
+   * latest reason. It is stored only for rate-limited handlers. For other handlers, `failure` has the reason, but a
+   * wait for the rate limit overwrites that attribute. Read it with `deferralOf`.
+   */
+  readonly deferral: Deferral
+  /**
+   * How many calls of this handler had failed in a row when this event last failed. The count covers all events in one
+   * process. The `status` command uses it to detect outages. Stored only for rate-limited handlers.
+   */
+  readonly streak: Series
+}
+
+/**
+ * Counts the handler calls for one event that failed without using up an attempt. `reason` and the properties after it
+ * describe the latest call.
+ */
+export type Deferral = Series & {
+  readonly reason: string
+  /** True if the handler threw `retryLater`. False for other causes, such as a denied or throttled commit. */
+  readonly isRequested: boolean
+  /** The total delay that the handler has requested with `retryLater({ seconds })`, in ms. */
+  readonly pollMs?: number
+  readonly round: number
+  readonly runs: number
+}
+
+/** A rate limit of `runs` handler calls per `perSeconds` seconds. Handlers with the same limit `name` share it. */
+export type Rate = { readonly name: string; readonly runs: number; readonly perSeconds: number }
+
+/**
+ * An event's place in the backlog of a rate limit. `at` is the delivery time that it has reserved, in epoch
+ * milliseconds. The reservation is valid only until the event is claimed again, which replaces the ledger row's fencing
+ * token (`token`).
+ */
+export type Turn = Rate & {
+  readonly at: number
+  readonly token: string
+  /**
+   * How many deliveries in a row the event could not run because of another handler. That handler uses the same rate
+   * limit name with a higher rate, and has taken every available start time.
+   */
+  readonly missed?: Series
+}
+
+/**
+ * The progress of a handler that works in pages, with the `next` option of `ctx.commit`. `token`, `round` and `runs`
+ * are the ledger row's values when the latest page was committed.
+ */
+export type Paged = {
+  readonly token: string
+  readonly round: number
+  readonly runs: number
+  /** The total number of committed pages. `inRound` counts only those since the last redrive or replay. */
+  readonly count: number
+  readonly inRound: number
+  /** The message's SQS receive count when the page was committed. */
+  readonly receives: number
+}
+
+/** The fields that identify an event. A ledger row stores them so that the event's outbox row can be found. */
+export type EventNames = Pick<Event, 'source' | 'type' | 'key' | 'group' | 'sequence'> & {
+  /**
+   * The event's own CloudEvents `id`. Set only if the ledger stores the event under a different id, such as `source/id`
+   * for an event from another producer.
+   */
+  readonly id?: string
+  /** If this is a follow-up event, the ledger id of the event whose handler wrote it. */
+  readonly cause?: string
+}
+
+export type WrittenEvent = EventNames & { readonly id: string }
+
+/** The follow-up events that a `ctx.commit` writes along with the handler's items. */
+export type Written = {
+  readonly events: readonly WrittenEvent[]
+  /** The latest `deliverAt` among the events, in epoch milliseconds. */
+  readonly lastDeliverAt?: number | undefined
+}
+
+/** The checkpoint to store when more pages of work follow: the cursor as JSON, and the message's SQS receive count. */
+export type NextPage = { readonly cursor: string; readonly receives: number }
+
+/**
+ * The error of one attempt. `at` is in epoch milliseconds. `attempt` starts at 1, and restarts after a redrive or
+ * replay.
+ */
+export type FailedAttempt = Thrown & { readonly at: number; readonly attempt: number }
+
+const MAX_NAME_BYTES = 512
+
+/**
+ * Extracts the event fields that a ledger row stores, such as source, type, key and group. A value over 512 bytes is
+ * replaced by its hash, because events from other producers have no length limits.
+ */
+export function nameEvent(event: Event): EventNames {
+  const short = (name: string): string =>
+    Buffer.byteLength(name) > MAX_NAME_BYTES ? sha256(name) : name.toWellFormed()
+  const optional = (name: unknown): string | undefined => (isText(name) ? short(name) : undefined)
+  return {
+    source: short(event.source),
+    type: short(event.type),
+    ...omitUndefined({
+      id: uniqueId(event) === event.id ? undefined : short(event.id),
+      key: optional(event.key),
+      group: optional(event.group),
+      sequence: Number.isSafeInteger(event.sequence) ? event.sequence : undefined,
+      cause: optional(causeOf(event).cause),
+    }),
+  }
+}
+
+/** The TTL of an item that must never expire: the end of the year 9999. */
+export const FOREVER = 253_402_300_799
+
+/**
+ * The fencing token that marks an unused ledger row. A consumer can claim the next event in advance, and then not run
+ * it, for example because the current event fails. It undoes that claim by setting the row's token to this value.
+ * Readers treat such a row as missing.
+ */
+export const WITHDRAWN = 'withdrawn'
+
+/**
+ * Whether a ledger row counts as missing, because its TTL has passed or it was claimed in advance and never used. A row
+ * whose SQS message is saved in the ledger, such as a dead letter, never expires. That holds even if an older release
+ * has set a TTL on it.
+ */
+export function isExpired(row: LedgerRow, now: number): boolean {
+  return row.token === WITHDRAWN || (row.expires * 1000 <= now && row.letter === undefined)
+}
+
+/** The `due` value that marks a row as having no attempts left. */
+export const NEVER = Number.MAX_SAFE_INTEGER
+
+export type LedgerKey = {
+  /** The event id, or the SQS message id if the message is not a recognized event. */
+  readonly id: string
+  /**
+   * The handler's full name, `consumer/handler`. After a rename, the handler has no ledger rows under its new name, so
+   * it cannot recognize duplicates of earlier events.
+   */
+  readonly name: string
+}
+
+const STATUSES: ReadonlySet<unknown> = new Set<LedgerRow['status']>(['running', 'alone', 'failed', 'dead', 'done'])
+
+/**
+ * Parses an unmarshalled item as a ledger row. Returns undefined if the item is not a valid row. Also returns undefined
+ * for an unused row: one that a consumer claimed in advance, and gave up before the handler started. Never throws.
+ */
+export function parseLedgerRow(row: Readonly<Record<string, unknown>>): LedgerRow | undefined {
+  return row['token'] === WITHDRAWN ? undefined : parseStoredRow(row)
+}
+
+/**
+ * Like `parseLedgerRow`, but also returns an unused row: one that a consumer claimed in advance, and gave up before the
+ * handler started. The next claim must know that this row exists, because it has to use a PartiQL UPDATE instead of an
+ * INSERT.
+ */
+export function parseStoredRow(row: Readonly<Record<string, unknown>>): LedgerRow | undefined {
+  const { pk: id, sk: name, status, token, failure } = row
+  const { lease, attempts, runs, due, changed, round, expires } = withRound(row) as LedgerRow
+  const numbers = { lease, attempts, runs, due, changed, round, expires }
+  if (!isText(id) || !isText(name) || !isText(token) || !STATUSES.has(status)) return undefined
+  if (!Object.values(numbers).every(Number.isFinite)) return undefined
+  const state = { id, name, token, status: status as LedgerRow['status'], ...numbers }
+  return { ...state, ...(isText(failure) ? { failure } : {}), ...parseDetails(row) }
+}
+
+const LONGEST_LEASE_MS = 3_600_000
+
+/**
+ * Converts a ledger row from an older release, which stores the redrive counter `round` under the name `life`. Such a
+ * row lacks `runs` and `changed`, so both are estimated.
+ */
+function withRound(row: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
+  const { life, round = 0, attempts, lease, status } = row as Partial<LedgerRow> & { readonly life?: unknown }
+  if (typeof life !== 'number') return row
+  const runs = Number(attempts) + (status === 'failed' || status === 'dead' ? 0 : 1)
+  // Estimate when the row was last changed: the end of its lease, minus the longest possible lease. The lease's end
+  // alone would not do. It may be in the future, and a `changed` in the future would be mistaken for clock skew.
+  const changed = Math.max(life, Number(lease) - LONGEST_LEASE_MS)
+  // An older release leaves the last retry time in a dead letter's `due`. Reset it, because `stateOf` would otherwise
+  // report the dead letter as redriven.
+  const isOldDeath = status === 'dead' && row['changed'] === undefined
+  return { runs, changed, ...row, ...(isOldDeath && { due: NEVER }), round: Math.max(life, round) }
+}
+
+const isNames = (value: unknown): boolean => isText(Object(value).source) && isText(Object(value).type)
+const isAttempt = (value: unknown): boolean =>
+  Array.isArray(Object(value).frames) && Array.isArray(Object(value).causes)
+
+const isSeries = (value: unknown): boolean =>
+  ['count', 'since', 'at'].every((name) => Number.isFinite(Object(value)[name]))
+
+const DETAILS = Object.entries({
+  event: isNames,
+  takes: isText,
+  version: isText,
+  errors: (value) => Array.isArray(value) && value.every(isAttempt),
+  since: Number.isFinite,
+  waits: (value) => value === true,
+  letter: Number.isSafeInteger,
+  queue: isText,
+  keep: Number.isSafeInteger,
+  keepUntil: Number.isSafeInteger,
+  hold: isText,
+  position: Number.isSafeInteger,
+  again: (value) => Number.isSafeInteger(Object(value).position) && isText(Object(value).openKey),
+  wrote: (value) => Array.isArray(value) && value.every(isNames),
+  finished: (value) => value === true,
+  declinedBy: isText,
+  closed: isText,
+  movedTo: isText,
+  openKey: isText,
+  cursor: isText,
+  firstCursor: isText,
+  paged: (value) => Number.isSafeInteger(Object(value).count),
+  turn: (value) => Number.isFinite(Object(value).at),
+  outOfTime: isText,
+  deferral: (value) => isSeries(value) && isText(Object(value).reason),
+  streak: isSeries,
+} satisfies Record<keyof RowDetails, (value: unknown) => boolean>)
+
+/**
+ * Parses the optional attributes of a ledger row, or of an item that holds a saved SQS message. Omits malformed
+ * attributes.
+ */
+export function parseDetails(stored: Readonly<Record<string, unknown>>): Partial<RowDetails> {
+  const item = isText(stored['wrote']) ? { ...stored, wrote: parseJson(stored['wrote']) } : stored
+  return Object.fromEntries(DETAILS.filter(([name, fits]) => fits(item[name])).map(([name]) => [name, item[name]]))
+}
+
+function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch {
+    return undefined
+  }
+}
+
+/** A conditional write to one ledger row. */
+export type LedgerWrite = LedgerKey & {
+  /**
+   * The token and status that the row must still have (optimistic locking). Each claim changes the token, and each
+   * result changes the status. If `expect` is undefined, the row must not exist yet.
+   */
+  readonly expect: Pick<LedgerRow, 'token' | 'status'> | undefined
+  /** An additional condition: the write fails if the ledger row has this attribute. */
+  readonly lacks?: keyof RowDetails
+  readonly set: Change
+}
+
+/** The attributes to write to a ledger row. An undefined value removes the attribute. */
+export type Change = Readonly<Record<string, unknown>> & Pick<LedgerRow, 'status'>
+
+export type WriteAnswer =
+  | { readonly status: 'applied' }
+  /** The condition failed. `entry` is the current row, or undefined if there is none. */
+  | { readonly status: 'refused'; readonly entry: LedgerRow | undefined }
+  /**
+   * The response was missing or ambiguous, so the write may have been applied. `retryable` means that a retry may
+   * succeed. `detail` is DynamoDB's error message, with item values removed.
+   */
+  | { readonly status: 'failed'; readonly reason: string; readonly retryable: boolean; readonly detail?: string }
+
+/** The storage layer for ledger rows. `createClaims` implements leases and fencing on top of it. */
+export type LedgerStore = {
+  /** Applies one conditional write. It returns failures instead of throwing. */
+  readonly write: (write: LedgerWrite) => Promise<WriteAnswer>
+  /** Returns the current rows, in the order of the keys. Rejects if some could not be read. */
+  readonly read: (keys: readonly LedgerKey[]) => Promise<readonly (LedgerRow | undefined)[]>
+}

@@ -1,0 +1,130 @@
+import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { marshalItem } from '../../aws/marshal.ts'
+import { asUpdate } from '../../aws/update.ts'
+import { isText, omitUndefined } from '../../base/options.ts'
+import { PACKAGE_VERSION } from '../../base/version.ts'
+import { type ConsumerOutline, parseOutline } from '../../deployment/declaration.ts'
+import { sha256 } from '../../event/event.ts'
+import { type Item, type LedgerTable, manifestKey } from '../format/items.ts'
+import type { Rate } from '../format/ledger-row.ts'
+import { readPartition } from '../store/dynamo-reads.ts'
+
+/**
+ * A handler's rate limit, and the event types that the handler subscribes to. `isForAll` is true if every such event
+ * counts against the same quota, because the limit has no `key` function and the handler has no `when` filter.
+ */
+export type DeclaredLimit = {
+  readonly handler: string
+  readonly types: readonly string[]
+  readonly limit: Rate
+  readonly isForAll: boolean
+}
+
+/**
+ * A ledger item that lists the handlers of one version of a consumer or worker, and records when and on which queue it
+ * ran. Times are in epoch milliseconds.
+ */
+export type Manifest = ConsumerOutline & {
+  /**
+   * A hash of the consumer's handler names and event types. It is also stored in the ledger rows that this version
+   * creates.
+   */
+  readonly version: string
+  /** The URL of the consumer's queue. Absent for workers, which have no queue. */
+  readonly queueUrl?: string
+  /** The retention period of the ledger rows that this version writes. */
+  readonly keepSeconds: number
+  readonly firstSeen: number
+  /**
+   * When a process of this consumer version last updated this item. Updates are at most hourly ({@link
+   * MANIFEST_EVERY_MS}), so the version may have run for up to an hour longer.
+   */
+  readonly lastSeen: number
+  /** Maps each release of dynamodb-outbox to the time when this consumer was last seen running it. */
+  readonly packageVersions?: Readonly<Record<string, number>>
+  /**
+   * The handlers' rate limits, according to the process that last updated this item. They are not part of the `version`
+   * hash. Absent if that process has no rate limits, or runs an older release.
+   */
+  readonly limits?: readonly DeclaredLimit[]
+}
+
+export type Running = Pick<Manifest, 'version' | 'queueUrl' | 'limits'> & { readonly outline: ConsumerOutline }
+
+/**
+ * Records in the ledger that a consumer version is running, at most once an hour per process. Rejects if DynamoDB is
+ * unavailable.
+ */
+export type NoteManifest = (running: Running) => Promise<void>
+
+export const MANIFEST_EVERY_MS = 3_600_000
+/**
+ * The minimum TTL of a manifest, the ledger item that lists a consumer's handlers. The consumer renews the TTL only
+ * when it runs, and `verify` needs the list to detect lost events. So the TTL is long enough for a consumer that rarely
+ * runs.
+ */
+const MIN_KEEP_SECONDS = 400 * 86_400
+
+/**
+ * The prefix of the attributes that record when a consumer last ran with each release of this package, such as
+ * `v:0.4.0`. Each release has its own attribute, so that two releases running side by side do not overwrite each other.
+ */
+const SEEN_WITH = 'v:'
+
+export function createManifests(
+  { client, tableName, clock }: LedgerTable,
+  keepSeconds: number,
+  packageVersion = PACKAGE_VERSION,
+): NoteManifest {
+  const noted = new Map<string, number>()
+  return async ({ outline, version, queueUrl = '', limits }) => {
+    const name = `${version} ${queueUrl}`
+    const now = clock.now()
+    if (now < (noted.get(name) ?? 0) + MANIFEST_EVERY_MS) return
+    const expires = Math.floor(now / 1000) + Math.max(keepSeconds + MANIFEST_EVERY_MS / 1000, MIN_KEEP_SECONDS)
+    const set = { outline: JSON.stringify(outline), version, queueUrl, keepSeconds, lastSeen: now, expires }
+    // Include the ledger's retention in this item's key, so that a change of `keepDays` creates a new item. The old
+    // item must remain, because ledger rows with the old TTL still exist.
+    const key = manifestKey(sha256(`${name} ${keepSeconds}`).slice(0, 32))
+    const change = {
+      set: marshalItem({
+        ...set,
+        [SEEN_WITH + packageVersion]: now,
+        ...(limits && { limits: { at: now, all: limits } }),
+      }),
+      defaults: marshalItem({ firstSeen: now }),
+    }
+    await client.send(new UpdateItemCommand(asUpdate(tableName, marshalItem(key), change)))
+    noted.set(name, now)
+  }
+}
+
+/**
+ * Reads the items that list the handlers of each consumer version (manifests), with one consistent query. The most
+ * recently active version comes first.
+ */
+export async function readManifests(table: LedgerTable): Promise<readonly Manifest[]> {
+  const items = await readPartition(table, manifestKey('').pk)
+  return items.flatMap((item) => parseManifest(item) ?? []).sort((one, other) => other.lastSeen - one.lastSeen)
+}
+
+function parseManifest(item: Item): Manifest | undefined {
+  const { version, queueUrl, keepSeconds, firstSeen, lastSeen } = item as Manifest
+  const outline = parseOutline(item['outline'])
+  if (outline === undefined || !isText(version) || ![keepSeconds, firstSeen, lastSeen].every(Number.isFinite))
+    return undefined
+  const seen = Object.entries(item).filter(([name, at]) => name.startsWith(SEEN_WITH) && Number.isFinite(at))
+  // Use the stored rate limits only if the latest write set them (`at` equals `lastSeen`). A process without rate
+  // limits updates `lastSeen`, but leaves the old limits in the item.
+  const { at, all } = Object(item['limits'])
+  return {
+    ...outline,
+    ...(at === lastSeen && Array.isArray(all) && { limits: all }),
+    version,
+    keepSeconds,
+    firstSeen,
+    lastSeen,
+    packageVersions: Object.fromEntries(seen.map(([name, at]) => [name.slice(SEEN_WITH.length), Number(at)])),
+    ...omitUndefined({ queueUrl: URL.canParse(queueUrl ?? '') ? queueUrl : undefined }),
+  }
+}

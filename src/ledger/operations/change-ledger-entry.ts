@@ -1,0 +1,331 @@
+import type { Update } from '@aws-sdk/client-dynamodb'
+import { chunksOf } from '../../base/chunks.ts'
+import { errorName, OutboxError } from '../../base/errors.ts'
+import { omitUndefined } from '../../base/options.ts'
+import { type HistoryEntry, withEntry } from '../../table/history.ts'
+import {
+  finishLetter,
+  toClosed,
+  toCursorMoved,
+  toDiscarded,
+  toForgotten,
+  toRedriven,
+  toRenamed,
+  toReopened,
+  toStopped,
+  toUnsent,
+  type Unfinished,
+} from '../claim/transitions.ts'
+import { type LedgerTable, rowKey } from '../format/items.ts'
+import type { EventNames, LedgerKey, LedgerRow } from '../format/ledger-row.ts'
+import type { Letter } from '../format/letter.ts'
+import { indexSortKey } from '../format/open-index.ts'
+import { cursorOf, isActive, isClaimed, isClosed, isDead, isDone, isGivenUp, stateOf } from '../format/state.ts'
+import { readHold, readPosition, readRows } from '../store/dynamo-reads.ts'
+import {
+  changeHold,
+  type ItemChange,
+  setPosition,
+  tombstone,
+  toUpdate,
+  transact,
+} from '../store/dynamo-transactions.ts'
+import { emptyLedgerEntry, type LedgerEntry, readEvent, readLedgerEntry } from '../store/ledger-entries.ts'
+import { changeRow, storeLetter } from '../store/letter-parts.ts'
+
+/* The ledger writes behind operator commands such as `redrive`, `discard` and `forget`. */
+
+const TRIES = 8
+
+/**
+ * Updates a ledger entry (an event's ledger row for one handler, plus its saved SQS message) with optimistic locking.
+ * Writes the changes that `plan` returns. On a conflict, rereads the entry and calls `plan` again. Returns the entry as
+ * it was last read. Throws `UNAVAILABLE` if the conflicts persist.
+ */
+async function changeLedgerEntry(
+  first: LedgerEntry,
+  plan: (found: LedgerEntry) => readonly ItemChange[] | Promise<readonly ItemChange[]>,
+): Promise<LedgerEntry | undefined> {
+  let found: LedgerEntry | undefined = first
+  for (let tries = 1; found !== undefined; tries += 1) {
+    const changes = await plan(found)
+    if (changes.length === 0 || (await transact(found.ledger, changes))) break
+    if (tries === TRIES)
+      throw new OutboxError('UNAVAILABLE', 'Other processes kept changing a ledger row. Wait a moment, then try again.')
+    found = await readLedgerEntry(first.ledger, first)
+  }
+  return found
+}
+
+/**
+ * Marks a ledger row as discarded, and deletes the SQS message that the ledger has saved for it. The predicate `takes`
+ * decides whether the row may be discarded, and is called again if the row changes concurrently.
+ *
+ * Returns `closed` on success, `refused` if `takes` returns false, and `handled` if the handler finished the event
+ * first.
+ */
+export async function discardLedgerEntry(
+  ledgerEntry: LedgerEntry,
+  act: HistoryEntry,
+  takes: (found: LedgerEntry) => boolean = () => true,
+): Promise<'closed' | 'handled' | 'refused'> {
+  const last = await changeLedgerEntry(ledgerEntry, (found) => {
+    if (isDone(found.row)) return withoutLetter(found)
+    return takes(found) ? toDiscarded(found, act, found.ledger.clock.now()) : []
+  })
+  if (stateOf(last?.row) === 'handled') return 'handled'
+  return last === undefined || isClosed(last.row) || takes(last) ? 'closed' : 'refused'
+}
+
+/** The maximum number of actions in one DynamoDB transaction. */
+const MAX_ACTIONS = 100
+
+/**
+ * Discards these ledger rows and applies `update` in one transaction. Returns false and writes nothing if an item has
+ * changed since it was read, or if the list is empty or too long for a transaction.
+ */
+export async function discardTogether(
+  ledgerEntries: readonly LedgerEntry[],
+  act: HistoryEntry,
+  update: Update,
+): Promise<boolean> {
+  const updates = ledgerEntries.flatMap((found) =>
+    toDiscarded(found, act, found.ledger.clock.now()).map((change) => toUpdate(found.ledger.tableName, change)),
+  )
+  const [first] = ledgerEntries
+  return first !== undefined && updates.length < MAX_ACTIONS && transact(first.ledger, [], [...updates, update])
+}
+
+/**
+ * How many ledger rows to discard in one transaction. It is well below DynamoDB's limit of 100 actions, because the
+ * same transaction also clears each row's saved SQS message.
+ */
+const ROWS_TOGETHER = 25
+/** Errors that mean that the transaction was too large, or kept conflicting with other writes. */
+const TOO_MUCH: ReadonlySet<string> = new Set(['ValidationException', 'TransactionCanceledException'])
+
+/**
+ * The result of trying to discard one ledger row. `isClosed` is true if the row is now discarded. `last` is the row as
+ * it was read before the write. Its page count may be too low, because a running handler may have committed more pages
+ * since that read.
+ */
+export type Stopped = { readonly last: LedgerEntry; readonly isClosed: boolean }
+
+/**
+ * Marks ledger rows as discarded. If a handler has no row for the event yet, creates a discarded one, so that the
+ * consumer drops the event when it arrives. The results are in the order of `rows`.
+ *
+ * Writes 25 rows per transaction, and falls back to one at a time if that fails. A row that has changed since it was
+ * read is discarded only if the predicate `takes` still accepts it.
+ */
+export async function stopLedgerEntries(
+  rows: readonly Unfinished[],
+  act: HistoryEntry,
+  takes: (found: LedgerEntry) => boolean,
+): Promise<readonly Stopped[]> {
+  const stopOne = async (one: Unfinished): Promise<Stopped> => {
+    const isOpen = (found: LedgerEntry): boolean => !isDone(found.row) && takes(found)
+    const last = await changeLedgerEntry(one, (found) =>
+      isOpen(found) ? toStopped({ ...one, ...found }, act, one.ledger.clock.now()) : [],
+    )
+    return { last: last ?? one, isClosed: last !== undefined && (isOpen(last) || stateOf(last.row) === 'discarded') }
+  }
+  const stopTogether = async (some: readonly Unfinished[]): Promise<readonly Stopped[]> => {
+    const updates = some.flatMap((one) =>
+      toStopped(one, act, one.ledger.clock.now()).map((change) => toUpdate(one.ledger.tableName, change)),
+    )
+    const [first] = some
+    const isWritten =
+      first !== undefined &&
+      (await transact(first.ledger, [], updates).catch((error: unknown) => {
+        if (TOO_MUCH.has(errorName(error))) return false
+        throw error
+      }))
+    return isWritten ? some.map((last) => ({ last, isClosed: true })) : allEnded(some.map(stopOne))
+  }
+  return (await allEnded(chunksOf(rows, ROWS_TOGETHER).map(stopTogether))).flat()
+}
+
+/**
+ * Like `Promise.all`, but waits for all promises to settle first, so that no write is still in flight when it rejects.
+ */
+async function allEnded<Result>(writes: readonly Promise<Result>[]): Promise<Result[]> {
+  await Promise.allSettled(writes)
+  return Promise.all(writes)
+}
+
+/** The result of `markRedriven`. `undo` reverts the write, unless another process has changed the row since. */
+export type Mark = { readonly last: LedgerEntry | undefined; readonly undo: () => Promise<void> }
+
+/**
+ * Records a redrive in the ledger. Call it before sending the message.
+ *
+ * If the row is still the dead letter that the caller read, it is marked as redriven. If its state has changed since
+ * then, only a history entry is added. `last` in the result is the entry before this write.
+ */
+export async function markRedriven(ledgerEntry: LedgerEntry, act: HistoryEntry): Promise<Mark> {
+  const now = ledgerEntry.ledger.clock.now()
+  const isSameDeath = ({ row, parts }: LedgerEntry): boolean =>
+    row === undefined ? parts > 0 : isGivenUp(row) && row.round === ledgerEntry.row?.round
+  const last = await changeLedgerEntry(ledgerEntry, (found) =>
+    isSameDeath(found) ? toRedriven(found, act, now) : withOperatorAction(found, act),
+  )
+  const undo = async (): Promise<void> => {
+    if (last === undefined) return
+    const changes = isSameDeath(last) ? toUnsent(last, now) : withoutOperatorAction(last, act)
+    if (changes.length > 0) await transact(last.ledger, changes)
+  }
+  return { last, undo }
+}
+
+/**
+ * Marks a dead letter's ledger row as moved, because its message was redriven under another ledger key: another event
+ * id, or the renamed handler `movedTo`.
+ *
+ * With `keepsLetter`, the same transaction saves the SQS message under the new handler name, so that a queue purge
+ * cannot lose it. That is skipped if the new handler already has the event.
+ */
+export async function moveLedgerEntry(
+  ledgerEntry: LedgerEntry,
+  act: HistoryEntry,
+  { movedTo, keepsLetter }: { readonly movedTo: string | undefined; readonly keepsLetter: boolean },
+): Promise<void> {
+  const { ledger, id } = ledgerEntry
+  const renaming = async (found: LedgerEntry): Promise<readonly ItemChange[]> => {
+    const letter = keepsLetter ? found.letter() : undefined
+    if (letter === undefined || movedTo === undefined) return []
+    const { ledgerEntries, forgotten } = await readEvent(ledger, id)
+    const to = ledgerEntries.find(({ name }) => name === movedTo) ?? emptyLedgerEntry(ledger, { id, name: movedTo })
+    const isFree = to.parts === 0 && ['none', 'moved'].includes(stateOf(to.row))
+    return isFree && !forgotten ? toRenamed(found, to, letter, act) : []
+  }
+  await changeLedgerEntry(ledgerEntry, async (found) => {
+    if (isDone(found.row)) return withoutLetter(found)
+    const closing = toClosed(found, { as: 'moved', now: ledger.clock.now(), set: omitUndefined({ movedTo }) })
+    return [...closing, ...(await renaming(found))]
+  })
+}
+
+/**
+ * Copies the pagination cursor from a dead letter's ledger row to the row of the renamed handler `movedTo`, which then
+ * continues where the old handler stopped. Call it before redriving the message. Copies nothing if the new handler has
+ * finished the event, or has committed at least as many pages.
+ *
+ * Returns false if the dead letter has been resolved in the meantime, or if `forget` has erased the event.
+ */
+export async function moveCursor(ledgerEntry: LedgerEntry, movedTo: string): Promise<boolean> {
+  const { ledger, id } = ledgerEntry
+  let isForgotten = false
+  const last = await changeLedgerEntry(ledgerEntry, async (found) => {
+    const { row } = found
+    if (row === undefined || isDone(row) || cursorOf(row) === undefined) return []
+    const { ledgerEntries, forgotten } = await readEvent(ledger, id)
+    const to = ledgerEntries.find(({ name }) => name === movedTo) ?? emptyLedgerEntry(ledger, { id, name: movedTo })
+    const pages = cursorOf(to.row) === undefined ? 0 : (to.row?.paged?.count ?? 0)
+    const hasEnded = isDone(to.row) && stateOf(to.row) !== 'moved'
+    isForgotten = forgotten
+    if (forgotten || hasEnded || pages >= (row.paged?.count ?? 0)) return []
+    return [changeRow(found, { changed: row.changed }), ...toCursorMoved(found, to, found.letter())]
+  })
+  return last !== undefined && !isDone(last.row) && !isForgotten
+}
+
+/**
+ * Deletes the SQS message that the ledger still has for a finished event. The consumer normally deletes it, but leaves
+ * it behind if it crashes or runs an older release.
+ */
+export async function deleteStaleLetter(ledgerEntry: LedgerEntry): Promise<void> {
+  await changeLedgerEntry(ledgerEntry, withoutLetter)
+}
+
+function withoutLetter(found: LedgerEntry): ReturnType<typeof finishLetter> {
+  return isDone(found.row) && found.parts > 0 ? finishLetter(found, found.ledger.clock.now()) : []
+}
+
+/**
+ * Appends an operator action to a row's history, without invalidating a running handler's claim. Only the last few
+ * actions are kept, because each delivery reads the whole row.
+ */
+export async function recordOperatorAction(ledgerEntry: LedgerEntry, act: HistoryEntry): Promise<void> {
+  await changeLedgerEntry(ledgerEntry, (found) => withOperatorAction(found, act))
+}
+
+function withOperatorAction({ row, storedHistory: history }: LedgerEntry, act: HistoryEntry): readonly ItemChange[] {
+  if (row === undefined) return []
+  return [{ key: rowKey(row), set: { history: withEntry(row.history, act) }, expect: { pk: row.id, history } }]
+}
+
+/**
+ * Builds the write that removes the history entry that {@link withOperatorAction} has added. It is used to undo a
+ * redrive whose message could not be sent. If the event was not a dead letter, that entry is all that the redrive
+ * wrote.
+ */
+function withoutOperatorAction({ row, storedHistory: history }: LedgerEntry, act: HistoryEntry): readonly ItemChange[] {
+  if (row === undefined) return []
+  return [{ key: rowKey(row), set: { history }, expect: { history: withEntry(row.history, act) } }]
+}
+
+/**
+ * Resets a dead letter's ledger row, so that the event gets a fresh set of attempts. Returns false if the row has
+ * changed since it was read.
+ */
+export function reopen(ledger: LedgerTable, row: LedgerRow): Promise<boolean> {
+  return transact(ledger, toReopened(row, ledger.clock.now()))
+}
+
+/**
+ * Saves a dead letter's SQS message in the ledger. This is for dead letters from older releases, which sent the message
+ * only to the DLQ. Does nothing if the ledger row has changed since it was read, or if `forget` has erased the event.
+ */
+export async function addLetter(found: LedgerEntry, letter: Letter, names: EventNames | undefined): Promise<void> {
+  if (!isDead(found.row)) return
+  const { clock } = found.ledger
+  const event = found.event ?? names
+  const place = indexSortKey({ ...found, event, groupId: letter.groupId, sentAt: letter.sentAt })
+  const set = { token: clock.id(), since: letter.sentAt, ...omitUndefined({ event }) }
+  await transact(found.ledger, storeLetter(found, letter, { place, set, now: clock.now() }))
+}
+
+/** Makes a ledger row's next attempt due now. Returns false if the row is not waiting for a retry. */
+export async function makeDue(table: LedgerTable, key: LedgerKey): Promise<boolean> {
+  const [row] = await readRows(table, [key])
+  if (row === undefined || !isActive(row) || isClaimed(row)) return false
+  return transact(table, [changeRow({ ...key, row }, { due: Math.min(row.due, table.clock.now()) })])
+}
+
+/**
+ * Writes the item that marks an event as erased by `forget` (its tombstone). Consumers that see it do not save the
+ * event's message in the ledger again. With `undelivered`, they also do not run handlers for the event.
+ */
+export async function writeTombstone(ledger: LedgerTable, id: string, at: number, undelivered: boolean): Promise<void> {
+  await transact(ledger, tombstone(id, at, undelivered))
+}
+
+/**
+ * Erases the SQS message and the error messages that the ledger has for one event and handler. An unfinished event is
+ * also marked as forgotten, so that it is not retried. Returns false if the predicate `mayClose` rejects the ledger
+ * row, or the row no longer exists.
+ */
+export async function forgetLedgerEntry(
+  ledgerEntry: LedgerEntry,
+  act: HistoryEntry,
+  mayClose: (found: LedgerEntry) => boolean,
+): Promise<boolean> {
+  const last = await changeLedgerEntry(ledgerEntry, (found) => (mayClose(found) ? toForgotten(found, act) : []))
+  return last !== undefined && mayClose(last)
+}
+
+/**
+ * Cleans up the list of a group's events that wait behind a dead letter (`onDeadLetter: 'hold'`). An event that an
+ * operator removes leaves an empty position, and this moves the head of the list past such positions. If the list
+ * becomes empty, it gets a TTL. Stops if a consumer changes the list concurrently.
+ */
+export async function trimHold(table: LedgerTable, id: string): Promise<void> {
+  let hold = await readHold(table, id)
+  while (hold.head < hold.tail && (await readPosition(table, id, hold.head))?.letter === undefined) {
+    const next = { ...hold, head: hold.head + 1, token: table.clock.id() }
+    const now = table.clock.now()
+    if (!(await transact(table, [changeHold(hold, next, now), setPosition(hold, hold.head, undefined, now)]))) return
+    hold = next
+  }
+}

@@ -1,0 +1,211 @@
+import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { errorName } from '../../base/errors.ts'
+import { isText } from '../../base/options.ts'
+import { type Item, type LedgerTable, pauseKey } from '../format/items.ts'
+import { NEVER } from '../format/ledger-row.ts'
+import { readItems, readPartition } from '../store/dynamo-reads.ts'
+import { toUpdate } from '../store/dynamo-transactions.ts'
+import { type Unavailable, unavailable, wasDenied } from '../store/unavailable.ts'
+import { operatorSpans, ownSpans, type Span, withOwnPause } from './pause-spans.ts'
+
+/** The active pauses of a handler or a consumer. Times are in epoch milliseconds. */
+export type Pause = {
+  /** What is paused: one handler (`consumer/handler`), or all handlers of a consumer (`consumer`). */
+  readonly name: string
+  /** A pause that an operator has set. Without `until`, it lasts until an operator ends it. */
+  readonly operator?: { readonly by: string; readonly reason?: string; readonly since: number; readonly until?: number }
+  /** When the pause ends, if the handler has paused itself with `retryLater({ all: true })`. */
+  readonly until?: number
+  readonly reason?: string
+}
+
+function parsePause(item: Item, now: number): Pause | undefined {
+  const { operator, until = 0 } = item as Partial<Pause>
+  const pause = {
+    ...(isText(operator?.by) && (operator.until ?? NEVER) > now && { operator }),
+    ...(until > now && { until }),
+  }
+  return Object.keys(pause).length === 0 ? undefined : { name: String(item['sk']).slice(2), ...pause }
+}
+
+export async function listPauses(table: LedgerTable): Promise<readonly Pause[]> {
+  const items = await readPartition(table, pauseKey('').pk)
+  const pauses = await Promise.all(items.map((item) => withReason(table, item)))
+  return pauses.filter((pause) => pause !== undefined)
+}
+
+/**
+ * Parses a pause item. If the handler paused itself with `retryLater`, also reads the reason from the ledger row of the
+ * event that caused the pause. The reason is stored only there, because it may contain event data, which `forget` must
+ * be able to erase.
+ */
+async function withReason(table: LedgerTable, item: Item): Promise<Pause | undefined> {
+  const pause = parsePause(item, table.clock.now())
+  const { eventId } = item
+  if (pause?.until === undefined || !isText(eventId)) return pause
+  const { failure: reason } = (await readPartition(table, eventId)).find(({ sk }) => sk === pause.name) ?? {}
+  return isText(reason) ? { ...pause, reason } : pause
+}
+
+export async function setPause(
+  table: LedgerTable,
+  name: string,
+  operator: NonNullable<Pause['operator']>,
+): Promise<void> {
+  const item = await readPause(table, name)
+  // If the previous operator pause has expired, save its start and end in the history before overwriting it. If it is
+  // still active, the new pause continues it, so there is nothing to save.
+  const hasRunOut = item['operator'] !== undefined && parsePause(item, table.clock.now())?.operator === undefined
+  const set = { operator, ...(hasRunOut && { operatorSpans: operatorSpans(item) }) }
+  await table.client.send(new UpdateItemCommand(toUpdate(table.tableName, { key: pauseKey(name), set })))
+}
+
+async function readPause(table: LedgerTable, name: string): Promise<Item> {
+  const { pk, sk } = pauseKey(name)
+  return (await readPartition(table, pk)).find((item) => item['sk'] === sk) ?? {}
+}
+
+/** Resumes a handler or consumer, whether an operator paused it or the handler paused itself. */
+export async function endPause(table: LedgerTable, name: string): Promise<void> {
+  const item = await readPause(table, name)
+  const resumed = table.clock.now()
+  const ended = { operator: undefined, until: undefined, eventId: undefined }
+  const set = { ...ended, resumed, operatorSpans: operatorSpans(item, resumed) }
+  await table.client.send(new UpdateItemCommand(toUpdate(table.tableName, { key: pauseKey(name), set })))
+}
+
+/**
+ * The pause history of a handler or consumer. `end` is the end of its latest pause in epoch milliseconds, and `spans`
+ * lists its recent pauses.
+ */
+export type PauseEnd = { readonly name: string; readonly end: number; readonly spans: readonly Span[] }
+
+export async function readPauseEnds(table: LedgerTable): Promise<readonly PauseEnd[]> {
+  return (await readPartition(table, pauseKey('').pk)).map((item) => {
+    const { operator, until = 0, resumed = 0 } = item as Partial<Pause> & { readonly resumed?: number }
+    return {
+      name: String(item['sk']).slice(2),
+      end: Math.max(until, resumed, operator ? (operator.until ?? NEVER) : 0),
+      spans: [...ownSpans(item), ...operatorSpans(item)],
+    }
+  })
+}
+
+/** A process's cache of which handlers are paused. Names are `consumer/handler`. */
+export type Pauses = {
+  /**
+   * Rereads the pauses from the ledger, unless the cache is fresh. If the read fails, cached values stay valid until
+   * they are 30 seconds old.
+   */
+  readonly refresh: (names: readonly string[]) => Promise<void>
+  /** Returns the cached end of a handler's pause in epoch milliseconds, or 0 if it is not paused. */
+  readonly until: (name: string) => number
+  /**
+   * Returns the error of the last attempt to read the pauses, if no attempt has succeeded for 30 seconds. The handler
+   * must not start in that case, because it might be paused.
+   */
+  readonly failure?: (name: string) => Unavailable | undefined
+  /**
+   * Pauses a handler until `until`, but never shortens an existing pause. If the write fails, the pause may apply only
+   * in this process.
+   */
+  readonly extend: (name: string, until: number, eventId: string) => Promise<void>
+}
+
+/** How often a process rereads the pauses, which is how long it can take to notice a pause or resume. */
+export const REFRESH_MS = 10_000
+
+/** How long cached pauses stay valid while refreshing them fails. */
+const TRUSTED_MS = 30_000
+
+type Known = {
+  /** What the pause applies to: `consumer/handler`, or `consumer` for all its handlers. */
+  readonly scope: string
+  until: number
+  readAgainAt: number
+  trustedUntil: number
+  /** The error from the last read, if it failed. */
+  failure?: Unavailable | undefined
+  reading?: Promise<void> | undefined
+  extensions: number
+  spans: readonly Span[]
+}
+
+export function createPauses(table: LedgerTable): Pauses {
+  const { client, tableName, clock } = table
+  const all = new Map<string, Known>()
+  const known = (scope: string): Known => {
+    const found = all.get(scope) ?? { scope, until: 0, readAgainAt: 0, trustedUntil: 0, extensions: 0, spans: [] }
+    all.set(scope, found)
+    return found
+  }
+  const byHandler = new Map<string, readonly Known[]>()
+  /**
+   * Returns the cached pause entries of a handler and of its consumer. Memoized, because it is called several times per
+   * event.
+   */
+  const knownOf = (name: string): readonly Known[] => {
+    const found = byHandler.get(name) ?? [known(name), known(name.replace(/\/.*/, ''))]
+    byHandler.set(name, found)
+    return found
+  }
+  /**
+   * Caches when a pause ends, and schedules the next read of the pause item. Normally that read is due after
+   * `REFRESH_MS`. If the pause ends sooner, it is due then, to check whether another process has extended the pause.
+   */
+  const learn = (one: Known, until: number): void => {
+    one.until = until > clock.now() ? until : 0
+    one.readAgainAt = Math.min(clock.now() + REFRESH_MS, one.until || NEVER)
+  }
+
+  const read = async (stale: readonly Known[]): Promise<void> => {
+    const before = stale.map(({ extensions }) => extensions)
+    const askedAt = clock.now()
+    const answer = await readItems(
+      table,
+      stale.map(({ scope }) => pauseKey(scope)),
+    ).catch(unavailable)
+    const items = 'status' in answer ? undefined : answer
+    // Treat a read that IAM denies as "not paused". Otherwise a role without that permission could never run a handler.
+    const failure = 'status' in answer && !wasDenied(answer) ? answer : undefined
+    for (const [n, one] of stale.entries()) {
+      const { operator, until = 0 } = parsePause(items?.[n] ?? {}, clock.now()) ?? {}
+      const isCurrent = items !== undefined && one.extensions === before[n]
+      learn(one, Math.max(until, operator ? (operator.until ?? NEVER) : 0, isCurrent ? 0 : one.until))
+      if (isCurrent) one.spans = ownSpans(items[n] ?? {})
+      if (failure === undefined) one.trustedUntil = askedAt + TRUSTED_MS
+      else one.readAgainAt = clock.now()
+      one.failure = failure
+      one.reading = undefined
+    }
+  }
+
+  return {
+    refresh: async (names) => {
+      const now = clock.now()
+      const isFresh = (one: Known): boolean => !one.reading && one.readAgainAt > now
+      if (names.every((name) => knownOf(name).every(isFresh))) return
+      const wanted = [...new Set(names.flatMap(knownOf))]
+      const stale = wanted.filter((one) => !one.reading && one.readAgainAt <= now)
+      const reading = stale.length === 0 ? undefined : read(stale)
+      for (const one of stale) one.reading = reading
+      await Promise.all(wanted.map((one) => one.reading))
+    },
+    until: (name) => Math.max(...knownOf(name).map(({ until }) => until)),
+    failure: (name) =>
+      knownOf(name).find(({ failure, trustedUntil }) => failure !== undefined && trustedUntil < clock.now())?.failure,
+    extend: async (name, until, eventId) => {
+      const one = known(name)
+      one.extensions += 1
+      learn(one, Math.max(one.until, until))
+      one.spans = withOwnPause(one.spans, clock.now(), until)
+      const update = toUpdate(tableName, { key: pauseKey(name), set: { until, eventId, spans: one.spans } })
+      try {
+        const ConditionExpression = 'attribute_not_exists(#until) OR #until < :until'
+        await client.send(new UpdateItemCommand({ ...update, ConditionExpression }))
+      } catch (error) {
+        if (errorName(error) !== 'ConditionalCheckFailedException') throw error
+      }
+    },
+  }
+}

@@ -1,0 +1,114 @@
+import { TransactWriteItemsCommand, type Update } from '@aws-sdk/client-dynamodb'
+import { marshalItem } from '../../aws/marshal.ts'
+import { asUpdate, type Change } from '../../aws/update.ts'
+import { jitter } from '../../base/backoff.ts'
+import { classifyError } from '../../outbox/failures/classify-error.ts'
+import {
+  type Hold,
+  holdKey,
+  type Item,
+  type ItemKey,
+  type LedgerTable,
+  positionKey,
+  tombstoneKey,
+} from '../format/items.ts'
+import { FOREVER, type LedgerKey } from '../format/ledger-row.ts'
+
+/**
+ * A change to one ledger item. It is always sent as an update, because a consumer's IAM role may not allow puts or
+ * deletes. To delete an item, remove its attributes and set a TTL.
+ */
+export type ItemChange = {
+  readonly key: ItemKey
+  /** The new values. Undefined removes an attribute. */
+  readonly set: Item
+  /**
+   * The condition of the write: each attribute must have the given value. An undefined value means that the attribute
+   * must not exist.
+   */
+  readonly expect?: Item
+  /** Relaxes `expect` for these attributes: the condition also passes if the attribute does not exist. */
+  readonly mayLack?: readonly string[]
+}
+
+/** The default TTL of ledger items: longer than a message can stay in a queue and its DLQ combined. */
+export const KEEP_SECONDS = 30 * 86_400
+
+export const seconds = (ms: number): number => Math.floor(ms / 1000)
+
+/**
+ * Builds the write that marks an event as erased by `forget` (its tombstone). Consumers that see it do not save the
+ * event's message in the ledger again. With `undelivered`, they also do not run handlers for the event.
+ */
+export function tombstone(id: string, now: number, undelivered = false): readonly ItemChange[] {
+  return [
+    {
+      key: tombstoneKey(id),
+      set: { forgotten: now, ...(undelivered && { undelivered }), expires: seconds(now) + KEEP_SECONDS },
+    },
+  ]
+}
+
+/**
+ * Builds an update of a `Hold`, the list in which a group's events wait behind a dead letter. The update is conditional
+ * on the list being unchanged since it was read. An empty list gets a TTL.
+ */
+export function changeHold(hold: Hold, change: Partial<Hold> & { readonly token: string }, now: number): ItemChange {
+  const { id, ...next } = { ...hold, ...change }
+  const expires = next.head < next.tail ? FOREVER : seconds(now) + KEEP_SECONDS
+  return { key: holdKey(id), set: { ...next, expires }, expect: { token: hold.token } }
+}
+
+/**
+ * Builds the write that puts an event at a position in a group's waiting list (`onDeadLetter: 'hold'`). Without
+ * `event`, it clears the position.
+ */
+export function setPosition(hold: Hold, position: number, event: LedgerKey | undefined, now: number): ItemChange {
+  const expires = event === undefined ? seconds(now) : FOREVER
+  return { key: positionKey(hold.id, position), set: { id: event?.id, name: event?.name, expires } }
+}
+
+const MAX_TRIES = 5
+
+/**
+ * Applies the changes in one transaction. Retries conflicts and throttling a few times, then rejects with the AWS SDK's
+ * error.
+ *
+ * Returns false if a condition failed. The caller should then reread the items: either another process changed them, or
+ * our own write succeeded and its response was lost.
+ */
+export async function transact(
+  { client, tableName, clock }: LedgerTable,
+  changes: readonly ItemChange[],
+  inOtherTables: readonly Update[] = [],
+): Promise<boolean> {
+  const updates = [...changes.map((change) => toUpdate(tableName, change)), ...inOtherTables]
+  const TransactItems = updates.map((Update) => ({ Update }))
+  for (let tries = 1; ; tries++) {
+    try {
+      await client.send(new TransactWriteItemsCommand({ TransactItems }))
+      return true
+    } catch (error) {
+      const { kind, reasons = [] } = classifyError(error, updates.length)
+      if (reasons.some(({ code }) => code === 'ConditionalCheckFailed')) return false
+      if ((kind !== 'cancelled' && kind !== 'busy') || tries === MAX_TRIES) throw error
+      await clock.sleep(jitter(tries, clock.random))
+    }
+  }
+}
+
+export function toUpdate(tableName: string, { key, ...change }: ItemChange): Update {
+  return asUpdate(tableName, marshalItem(key), marshalChange(change))
+}
+
+/** Marshals the values of a change to AttributeValues. */
+export function marshalChange({ set, expect = {}, mayLack = [] }: Omit<ItemChange, 'key'>): Change {
+  const remove = Object.keys(set).filter((name) => set[name] === undefined)
+  const stored = marshalItem(expect)
+  return {
+    set: marshalItem(set),
+    remove,
+    mayLack,
+    expect: Object.fromEntries(Object.keys(expect).map((name) => [name, stored[name]])),
+  }
+}

@@ -1,0 +1,101 @@
+import { type Item, partKey, rowKey, tombstoneKey } from '../format/items.ts'
+import { FOREVER, type LedgerKey, type LedgerRow, WITHDRAWN } from '../format/ledger-row.ts'
+import { type Letter, packLetter } from '../format/letter.ts'
+import { letterSortKey, OPEN_KEYS, openKeys } from '../format/open-index.ts'
+import { type ItemChange, KEEP_SECONDS, seconds } from './dynamo-transactions.ts'
+
+/*
+ * Builds the writes that save an event's SQS message (a "letter") in the ledger, or delete it. They always go into one
+ * transaction with an update of the event's ledger row.
+ */
+
+/**
+ * A ledger row as it was last read, for use in a conditional write. `parts` is the number of items that the event's
+ * saved SQS message is split into. It is needed if the row is missing, or does not record that number.
+ */
+export type Found = LedgerKey & { readonly row?: LedgerRow | undefined; readonly parts?: number | undefined }
+
+export const removed = (...names: readonly string[]): Item => Object.fromEntries(names.map((name) => [name, undefined]))
+
+/** Returns the ledger retention period of the consumer that wrote this row, in seconds. */
+function retentionSecondsOf(row: LedgerRow | undefined): number {
+  if (row?.keep !== undefined) return row.keep
+  return row === undefined || row.expires === FOREVER
+    ? KEEP_SECONDS
+    : Math.max(KEEP_SECONDS, row.expires - seconds(row.changed))
+}
+
+/**
+ * Builds an update of a ledger row that is conditional on the row being unchanged. Besides the fencing token and
+ * status, the condition checks the attribute `letter`. Saving the event's SQS message sets that attribute without
+ * changing the token.
+ */
+export function changeRow({ row, ...key }: Found, set: Item): ItemChange {
+  // If the caller found no row, the item may still exist. A claim that was made in advance and never used leaves an
+  // item with the token `WITHDRAWN`, which readers skip. So accept either no item or such an item.
+  const { token = WITHDRAWN, status = 'failed', letter } = row ?? {}
+  const mayLack = row === undefined ? ['token', 'status'] : []
+  return { key: rowKey(key), set, expect: { token, status, letter }, mayLack }
+}
+
+function emptyParts(found: Found, now: number): readonly ItemChange[] {
+  const set = { ...removed('data', 'letter', 'event', 'queue', 'since', 'due', ...OPEN_KEYS), expires: seconds(now) }
+  const length = Math.max(found.parts ?? 0, found.row?.letter ?? 0)
+  return Array.from({ length }, (_, n) => ({ key: partKey(found, n), set }))
+}
+
+type Storing = {
+  /** The ledger row's sort key in `open`, the GSI of unfinished events. Ignored if the row already has one. */
+  readonly place: string
+  /**
+   * Additional attributes to set on the row. If the row does not exist yet, this must contain all of its attributes.
+   */
+  readonly set?: Item
+  readonly now: number
+}
+
+/**
+ * Builds the writes that store an SQS message in the ledger and keep its row from expiring. The transaction fails if
+ * `forget` has erased the event.
+ */
+export function storeLetter(
+  found: Found,
+  letter: Letter,
+  { place: newPlace, set = {}, now }: Storing,
+): readonly ItemChange[] {
+  const { row } = found
+  const parts = packLetter(letter)
+  const place = row?.openKey ?? newPlace
+  const listed = {
+    letter: parts.length,
+    event: set['event'] ?? row?.event,
+    since: set['since'] ?? row?.since ?? now,
+    queue: letter.queueArn.split(':').at(-1),
+  }
+  const first = { ...listed, due: undefined, ...openKeys('dead', letterSortKey(place)) }
+  return [
+    changeRow(found, {
+      keep: retentionSecondsOf(row),
+      ...set,
+      ...listed,
+      ...openKeys('dead', place),
+      expires: FOREVER,
+    }),
+    ...parts.map((data, n) => ({ key: partKey(found, n), set: { data, expires: FOREVER, ...(n === 0 && first) } })),
+    ...emptyParts(found, now).slice(parts.length),
+    { key: tombstoneKey(found.id), set: { expires: seconds(now) }, expect: { forgotten: undefined } },
+  ]
+}
+
+/**
+ * Builds the writes that delete the SQS message that the ledger has saved for a finished event. They also take the
+ * event out of its group's waiting list (`onDeadLetter: 'hold'`), and give its ledger row a normal TTL again.
+ */
+export function dropLetter(found: Found, now: number, set: Item = {}): readonly [ItemChange, ...ItemChange[]] {
+  const gone = removed('letter', 'queue', 'hold', 'position', 'again', ...OPEN_KEYS)
+  const { keepUntil = 0 } = found.row ?? {}
+  const keep = retentionSecondsOf(found.row)
+  const kept =
+    keepUntil > seconds(now) + keep ? { keep, expires: keepUntil } : { keep: undefined, expires: seconds(now) + keep }
+  return [changeRow(found, { ...gone, ...kept, ...set }), ...emptyParts(found, now)]
+}

@@ -1,0 +1,22 @@
+import { errorName } from '../../base/errors.ts'
+
+/**
+ * A ledger request got no response, or an ambiguous one. A write may still have been applied, which only rereading the
+ * row can tell.
+ */
+export type Unavailable = {
+  readonly status: 'unavailable'
+  /** Name of the AWS error. */
+  readonly reason: string
+  /** DynamoDB's error message for the statement. Item values are redacted, so it is safe to log. */
+  readonly detail?: string
+}
+
+export function unavailable(error: unknown): Unavailable {
+  return { status: 'unavailable', reason: errorName(error) }
+}
+
+/** Whether IAM denied the request, in which case retrying does not help. */
+export function wasDenied({ reason }: Unavailable): boolean {
+  return reason.startsWith('AccessDenied')
+}
