@@ -8,11 +8,11 @@ import { type RedriveOutcome, type RedriveSummary, redrive } from '../ops/dead-l
 import { createRedriveTracker } from '../ops/dead-letters/redrive-tracker.ts'
 import { maskValues } from '../ops/failure-kind.ts'
 import { resolveIds as completeIds } from '../ops/find/resolve-ids.ts'
-import { readDeadLetter } from '../ops/letters/read-copy.ts'
-import { createOrderedSend, messageFromDlqCopy } from '../ops/letters/send-again.ts'
-import { walkDeadLetters } from '../ops/letters/walk-queue.ts'
 import type { ProgressOptions } from '../ops/progress.ts'
 import { type DeadLetterQueue as Queues, remove } from '../ops/store/sqs-queues.ts'
+import { readDeadLetter } from '../ops/stored-messages/read-copy.ts'
+import { createOrderedSend, messageFromDlqCopy } from '../ops/stored-messages/send-again.ts'
+import { walkDeadLetters } from '../ops/stored-messages/walk-queue.ts'
 import type { RedriveOptions } from './named-options.ts'
 
 /** @deprecated Use `RedriveOptions`. */

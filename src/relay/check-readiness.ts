@@ -1,6 +1,6 @@
 import { KEYS_PER_READ } from '../aws/batch-read.ts'
 import { chunksOf } from '../base/chunks.ts'
-import type { GroupRows } from '../engine/groups/read-group.ts'
+import type { GroupRows } from '../dispatch/groups/read-group.ts'
 import { formatSequence } from '../event/event.ts'
 import { numberOf, textOf } from '../table/read-row.ts'
 import { keyText, type RowKey, type RowState, rowState } from '../table/row.ts'

@@ -1,4 +1,4 @@
-import type { Run } from '../engine/run.ts'
+import type { Run } from '../dispatch/run.ts'
 import { keyOf, type RowImage } from '../table/read-row.ts'
 import { keyText, type RowKey } from '../table/row.ts'
 

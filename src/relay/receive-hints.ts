@@ -1,5 +1,5 @@
 import { errorName } from '../base/errors.ts'
-import { relayGroup } from '../engine/groups/relay-group.ts'
+import { relayGroup } from '../dispatch/groups/relay-group.ts'
 import { formatSequence } from '../event/event.ts'
 import { keyText } from '../table/row.ts'
 import { fireTimers } from './fire-timers.ts'

@@ -1,7 +1,7 @@
 import { reasonWithCause } from '../base/errors.ts'
 import { AFTER_HANDLER, CAUSED_BY } from '../base/stored-texts.ts'
 import { withinTime } from '../base/within-time.ts'
-import type { DeliveryResult, Destination } from '../engine/run.ts'
+import type { DeliveryResult, Destination } from '../dispatch/run.ts'
 import { type DecodedBody, decodeRerun } from '../event/codec.ts'
 import { type Event, uniqueId } from '../event/event.ts'
 import { runAttempt } from '../handler/attempt.ts'

@@ -1,6 +1,6 @@
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
-import { relayGroup } from '../engine/groups/relay-group.ts'
-import type { Destination, Run } from '../engine/run.ts'
+import { relayGroup } from '../dispatch/groups/relay-group.ts'
+import type { Destination, Run } from '../dispatch/run.ts'
 import { formatSequence } from '../event/event.ts'
 import { keyOf, type PendingRow, type RowImage } from '../table/read-row.ts'
 import { isOrderedKey, type RowKey } from '../table/row.ts'

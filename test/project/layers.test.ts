@@ -16,7 +16,7 @@ const LAYERS = [
   'src/old-formats',
   'cdk',
   'src/outbox',
-  'src/engine',
+  'src/dispatch',
   'src/relay',
   'src/ledger',
   'src/handler',
@@ -45,9 +45,9 @@ const DEPRECATED = 'src/deprecated'
 
 /** For each folder, the folders that it must not import even though the layer order would allow it. */
 const APART: Readonly<Record<string, readonly string[]>> = {
-  'src/ledger': ['src/engine', 'src/relay'],
-  'src/handler': ['src/engine', 'src/relay'],
-  'src/consumer': ['src/engine', 'src/relay'],
+  'src/ledger': ['src/dispatch', 'src/relay'],
+  'src/handler': ['src/dispatch', 'src/relay'],
+  'src/consumer': ['src/dispatch', 'src/relay'],
   'src/worker': ['src/relay', 'src/consumer'],
 }
 

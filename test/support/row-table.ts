@@ -1,4 +1,4 @@
-import { createDynamoRowStore } from '../../src/engine/dynamo-row-store.ts'
+import { createDynamoRowStore } from '../../src/dispatch/dynamo-row-store.ts'
 import { createHeartbeatStore, type HeartbeatStore } from '../../src/relay/sweep/dynamo-heartbeats.ts'
 import type { RowImage } from '../../src/table/read-row.ts'
 import type { RowKey } from '../../src/table/row.ts'

@@ -1,7 +1,7 @@
 import { parse, resolve } from 'node:path'
 import { systemClock } from '../../base/clock.ts'
 import { CONSUMERS_VARIABLE } from '../../deployment/settings.ts'
-import { readDeadLetter } from '../../ops/letters/read-copy.ts'
+import { readDeadLetter } from '../../ops/stored-messages/read-copy.ts'
 import { createOutbox } from '../../outbox/transact/create-outbox.ts'
 import { createTables } from '../../table/dynamo-create-tables.ts'
 import type { AppTables } from '../../testing/dynamodb/app-tables.ts'

@@ -1,9 +1,9 @@
 import { omitUndefined } from '../../base/options.ts'
 import { hasFailed, stateOf } from '../../ledger/format/state.ts'
-import { type DeadItem, itemState } from '../letters/dead-item.ts'
-import { holdsBehind, stalledHolds } from '../letters/holds.ts'
-import { type DeadLetter, type Stored, storedLetter } from '../letters/stored-letters.ts'
 import { isSelected, type Selection } from '../selection.ts'
+import { type DeadItem, itemState } from '../stored-messages/dead-item.ts'
+import { holdsBehind, stalledHolds } from '../stored-messages/holds.ts'
+import { type DeadLetter, type Stored, storedLetter } from '../stored-messages/stored-letters.ts'
 import type { CheckedSystem } from '../system.ts'
 
 /** The options that determine which events a `redrive` or `discard` affects. */

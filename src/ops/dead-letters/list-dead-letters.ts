@@ -7,9 +7,6 @@ import { readLedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { ALL_DEAD_SHARDS } from '../../table/row.ts'
 import { failureKind } from '../failure-kind.ts'
 import { readPastedSelection } from '../find/resolve-ids.ts'
-import type { DeadItem } from '../letters/dead-item.ts'
-import { eachCopy } from '../letters/each-copy.ts'
-import { type DeadLetter, type HeldGroup, heldGroups, readStored, storedLetter } from '../letters/stored-letters.ts'
 import { type ListPart, type PageOptions, readPage } from '../paging.ts'
 import type { ProgressOptions } from '../progress.ts'
 import type { RowSummary } from '../row-summary.ts'
@@ -17,6 +14,15 @@ import { checkSelection, isSelected, type Selection, selectsRowsOnly } from '../
 import { handlerRanges } from '../several.ts'
 import { readRow } from '../store/dynamo-outbox-rows.ts'
 import { openEntries } from '../store/open-lists.ts'
+import type { DeadItem } from '../stored-messages/dead-item.ts'
+import { eachCopy } from '../stored-messages/each-copy.ts'
+import {
+  type DeadLetter,
+  type HeldGroup,
+  heldGroups,
+  readStored,
+  storedLetter,
+} from '../stored-messages/stored-letters.ts'
 import { checkSwitches } from '../switches.ts'
 import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../system.ts'
 import { ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'

@@ -1,6 +1,6 @@
 import type { Message } from '@aws-sdk/client-sqs'
 import { sha256 } from '../../event/event.ts'
-import { readDeadLetter } from '../letters/read-copy.ts'
+import { readDeadLetter } from '../stored-messages/read-copy.ts'
 
 /** `add` records a redriven message. `has` tells whether a DLQ message is a recorded message that has failed again. */
 type RedriveTracker = { readonly has: (message: Message) => boolean; readonly add: (message: Message) => void }

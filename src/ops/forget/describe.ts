@@ -3,7 +3,7 @@ import { isGivenUp, type State, stateOf } from '../../ledger/format/state.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import type { RowState } from '../../table/row.ts'
 import type { FoundEvent } from '../find/find-event.ts'
-import { type Names, namesOf } from '../letters/dead-item.ts'
+import { type Names, namesOf } from '../stored-messages/dead-item.ts'
 import { isUndelivered } from './erase.ts'
 
 /** An event and its state before `forget` ran. */

@@ -4,12 +4,12 @@ import { forgetLedgerEntry, writeTombstone } from '../../ledger/operations/chang
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import type { RowState } from '../../table/row.ts'
 import type { FoundEvent } from '../find/find-event.ts'
-import { rememberBody } from '../letters/each-copy.ts'
-import { type DeadLetter, storedLetter } from '../letters/stored-letters.ts'
 import type { HistoryEntry, RowSummary } from '../row-summary.ts'
 import { readRow } from '../store/dynamo-outbox-rows.ts'
 import { forgetKey, forgetRow } from '../store/dynamo-row-changes.ts'
 import { readEverywhere } from '../store/read-event.ts'
+import { rememberBody } from '../stored-messages/each-copy.ts'
+import { type DeadLetter, storedLetter } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
 
 const UNDELIVERED: ReadonlySet<RowState> = new Set(['pending', 'waiting', 'worker'])

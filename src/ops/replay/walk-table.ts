@@ -1,6 +1,6 @@
 import { batchRead } from '../../aws/batch-read.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
-import { createDynamoRowStore } from '../../engine/dynamo-row-store.ts'
+import { createDynamoRowStore } from '../../dispatch/dynamo-row-store.ts'
 import { formatSequence, SEQUENCE_DIGITS } from '../../event/event.ts'
 import { keyOf, numberOf, type PendingRow, type RowImage } from '../../table/read-row.ts'
 import { groupKey, isOrderedKey, itemKey, keyText, type RowKey } from '../../table/row.ts'

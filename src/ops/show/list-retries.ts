@@ -3,7 +3,6 @@ import type { LedgerTable } from '../../ledger/format/items.ts'
 import { isActive, isDone, openState, turnOf } from '../../ledger/format/state.ts'
 import { mayHaveTurnOrPages, type OpenEntry } from '../../ledger/operations/list-open.ts'
 import { readRows } from '../../ledger/store/dynamo-reads.ts'
-import { type Names, namesOf } from '../letters/dead-item.ts'
 import { type ListPart, type PageOptions, readPage } from '../paging.ts'
 import {
   errorBeforeTurn,
@@ -16,6 +15,7 @@ import {
 } from '../planned-waits.ts'
 import { checkSeveral, handlerRanges } from '../several.ts'
 import { openEntries } from '../store/open-lists.ts'
+import { type Names, namesOf } from '../stored-messages/dead-item.ts'
 import { checkSystem, ledgers, type OutboxSystem } from '../system.ts'
 import { ifAllowed, ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
 

@@ -1,7 +1,6 @@
 import { errorName } from '../../base/errors.ts'
 import { isFifo, omitUndefined } from '../../base/options.ts'
 import { commandLine } from '../command-line.ts'
-import type { HeldGroup } from '../letters/stored-letters.ts'
 import type { Concern, NotedConcern, Notice } from '../notice.ts'
 import { aboutFillingQueues, aboutLongQueues } from '../pause/in-flight.ts'
 import type { PauseState } from '../pause/pause.ts'
@@ -13,6 +12,7 @@ import {
   queueName,
   readQueueTimes,
 } from '../store/sqs-queues.ts'
+import type { HeldGroup } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, covers, ledgers, type OutboxSystem } from '../system.ts'
 import { isDenied, type Unchecked } from '../unchecked.ts'
 import { consumerOf, matchConsumer } from '../wiring/consumer-of.ts'

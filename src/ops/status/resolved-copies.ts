@@ -1,4 +1,4 @@
-import { eachCopy } from '../letters/each-copy.ts'
+import { eachCopy } from '../stored-messages/each-copy.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { StatusFacts } from './status-facts.ts'
 

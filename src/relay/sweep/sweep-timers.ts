@@ -1,6 +1,6 @@
 import { errorName } from '../../base/errors.ts'
 import { createPool } from '../../base/pool.ts'
-import type { ShardCursor } from '../../engine/sweep-index.ts'
+import type { ShardCursor } from '../../dispatch/sweep-index.ts'
 import type { IndexEntry } from '../../table/queries.ts'
 import { ALL_WAITING_SHARDS } from '../../table/row.ts'
 import { fireTimers, untilDue } from '../fire-timers.ts'

@@ -2,8 +2,8 @@ import { errorName, OutboxError } from '../../base/errors.ts'
 import { timeLeftIn } from '../../base/lambda-context.ts'
 import { omitUndefined } from '../../base/options.ts'
 import { createPool } from '../../base/pool.ts'
-import { ACTIVE_MS, mayRead, relayGroup } from '../../engine/groups/relay-group.ts'
-import { openLane, relayRows } from '../../engine/relay-rows.ts'
+import { ACTIVE_MS, mayRead, relayGroup } from '../../dispatch/groups/relay-group.ts'
+import { openLane, relayRows } from '../../dispatch/relay-rows.ts'
 import {
   ALL_CURSORS,
   areDestinationsPaused,
@@ -13,7 +13,7 @@ import {
   queryShards,
   type ShardCursor,
   type SweepWork,
-} from '../../engine/sweep-index.ts'
+} from '../../dispatch/sweep-index.ts'
 import type { IndexEntry } from '../../table/queries.ts'
 import type { RowImage } from '../../table/read-row.ts'
 import type { RowKey } from '../../table/row.ts'

@@ -3,7 +3,7 @@ import { type AttributeValue, type DynamoDBClient, PutItemCommand } from '@aws-s
 import { marshalItem } from '../../../src/aws/marshal.ts'
 import { systemClock } from '../../../src/base/clock.ts'
 import { describeThrown } from '../../../src/base/thrown.ts'
-import { openLane, relayRows } from '../../../src/engine/relay-rows.ts'
+import { openLane, relayRows } from '../../../src/dispatch/relay-rows.ts'
 import type { Claim, ClaimRequest } from '../../../src/ledger/claim/decide-claim.ts'
 import { createLedger, earlyClaimWritesOf } from '../../../src/ledger/dynamo-ledger.ts'
 import { FOREVER, NEVER } from '../../../src/ledger/format/ledger-row.ts'

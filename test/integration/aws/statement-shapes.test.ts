@@ -3,7 +3,7 @@ import type { BatchExecuteStatementInput } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { describeThrown } from '../../../src/base/thrown.ts'
 import { seededRandom } from '../../../src/cli/demo/chance.ts'
-import { createDynamoRowStore } from '../../../src/engine/dynamo-row-store.ts'
+import { createDynamoRowStore } from '../../../src/dispatch/dynamo-row-store.ts'
 import { pageActions } from '../../../src/ledger/claim/commit-actions.ts'
 import type { Claim } from '../../../src/ledger/claim/decide-claim.ts'
 import { createDynamoStore } from '../../../src/ledger/dynamo-ledger.ts'
@@ -154,7 +154,7 @@ describe("the check that DynamoDB accepts the library's PartiQL statements", () 
     )
     expect(places.toSorted(), `${HOW_TO_ADD} Let this test use the new place too, and list it here.`).toEqual([
       ...Array(2).fill('src/aws/execute-statements.ts'),
-      'src/engine/dynamo-row-store.ts',
+      'src/dispatch/dynamo-row-store.ts',
       'src/ledger/dynamo-ledger.ts',
       'src/table/guard.ts',
       ...Array(2).fill('src/table/transitions.ts'),

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { systemClock } from '../../../src/base/clock.ts'
-import { createDynamoRowStore } from '../../../src/engine/dynamo-row-store.ts'
+import { createDynamoRowStore } from '../../../src/dispatch/dynamo-row-store.ts'
 import { createHeartbeatStore, type HeartbeatStore } from '../../../src/relay/sweep/dynamo-heartbeats.ts'
 import { HEARTBEAT_PK } from '../../../src/table/heartbeat.ts'
 import { type RowImage, storedIdOf } from '../../../src/table/read-row.ts'

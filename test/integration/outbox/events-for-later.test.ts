@@ -1,6 +1,6 @@
 import { type AttributeValue, TransactWriteItemsCommand, type TransactWriteItemsInput } from '@aws-sdk/client-dynamodb'
 import { beforeEach, expect, it } from 'vitest'
-import { createDynamoRowStore } from '../../../src/engine/dynamo-row-store.ts'
+import { createDynamoRowStore } from '../../../src/dispatch/dynamo-row-store.ts'
 import type { EventKey, NewEvent } from '../../../src/event/event.ts'
 import type { AttributeWrite, TransactionInput } from '../../../src/outbox/item-forms.ts'
 import { createOutbox, type Outbox, type Transaction } from '../../../src/outbox/transact/create-outbox.ts'

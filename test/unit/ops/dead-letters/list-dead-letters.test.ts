@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { groupDeadLetters } from '../../../../src/ops/dead-letters/list-dead-letters.ts'
 import { failureKind } from '../../../../src/ops/failure-kind.ts'
-import type { DeadItem } from '../../../../src/ops/letters/dead-item.ts'
+import type { DeadItem } from '../../../../src/ops/stored-messages/dead-item.ts'
 
 describe('grouping dead letters by error message', () => {
   it.each([

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { createDynamoRowStore } from '../../../src/engine/dynamo-row-store.ts'
+import { createDynamoRowStore } from '../../../src/dispatch/dynamo-row-store.ts'
 import { createHeartbeatStore } from '../../../src/relay/sweep/dynamo-heartbeats.ts'
 import type { Mark } from '../../../src/table/transitions.ts'
 import { testClock } from '../../support/clock.ts'

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { MetricKey } from '../../../src/base/telemetry.ts'
 import { createTimeBudget } from '../../../src/base/time-budget.ts'
-import { createMarker } from '../../../src/engine/marker.ts'
+import { createMarker } from '../../../src/dispatch/marker.ts'
 import { type PendingRow, readRow } from '../../../src/table/read-row.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
 import { proves } from '../../support/cases.ts'
