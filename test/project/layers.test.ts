@@ -35,7 +35,9 @@ const LAYERS = [
  * The subfolders of `src/ops`. Each may import from the subfolders listed before it, and from the files directly in
  * `src/ops`.
  */
-const OPS = 'store wiring letters find pause show dead-letters replay forget verify status doctor map'.split(' ')
+const OPS = 'store wiring stored-messages find pause show dead-letters replay forget verify status doctor map'.split(
+  ' ',
+)
 
 /**
  * The folder with the adapters for deprecated names. It belongs to no layer, and within `src` only entry points import

@@ -39,11 +39,11 @@ const BAD: Readonly<Record<string, readonly [says: RegExp, code: string]>> = {
     `import { OutboxError } from '../errors.ts'\nexport const own = (e: unknown) => e instanceof OutboxError`,
   ],
   'src/outbox/cast.ts': [/double assertion hides/, 'export const cast = (x: object) => x as unknown as string'],
-  'src/ops/ledger-write.ts': [/composes writes/, uses('transact', '../ledger/dynamo-transactions.ts')],
-  'src/ops/show/ledger-transition.ts': [/composes writes/, uses('toClosed', '../../ledger/transitions.ts')],
-  'src/ops/ledger-letter.ts': [/composes writes/, uses('storeLetter', '../ledger/letter-parts.ts')],
-  'src/ops/ledger-never.ts': [/stored format/, uses('NEVER', '../ledger/ledger-row.ts')],
-  'src/ops/ledger-key.ts': [/stored format/, uses('holdKey', '../ledger/items.ts')],
+  'src/ops/ledger-write.ts': [/composes writes/, uses('transact', '../ledger/store/dynamo-transactions.ts')],
+  'src/ops/show/ledger-transition.ts': [/composes writes/, uses('toClosed', '../../ledger/claim/transitions.ts')],
+  'src/ops/ledger-letter.ts': [/composes writes/, uses('storeLetter', '../ledger/store/letter-parts.ts')],
+  'src/ops/ledger-never.ts': [/stored format/, uses('NEVER', '../ledger/format/ledger-row.ts')],
+  'src/ops/ledger-key.ts': [/stored format/, uses('holdKey', '../ledger/format/items.ts')],
   'src/ops/entry.ts': [/never an index file/, uses('on', '../consumer/index.ts')],
   'examples/one/app.ts': [/only its own files/, uses('on', '../other/app.ts')],
   'examples/one/functions/pay.ts': [/only its own files/, uses('on', '../../../src/handler/define/handler.ts')],
@@ -62,8 +62,8 @@ const GOOD: Readonly<Record<string, string>> = {
       if (waited.getTime() > 5) waited = new Date(5)
       return waited
     }`,
-  'src/ledger/dead-letters/letters.ts': uses('NEVER', './ledger-row.ts'),
-  'src/ops/ledger-type.ts': `import type { LedgerKey } from '../ledger/ledger-row.ts'\nexport type Key = LedgerKey`,
+  'src/ledger/dead-letters/letters.ts': uses('NEVER', '../format/ledger-row.ts'),
+  'src/ops/ledger-type.ts': `import type { LedgerKey } from '../ledger/format/ledger-row.ts'\nexport type Key = LedgerKey`,
   'examples/one/functions/ship.ts': uses('ship', '../src/ship.ts'),
   'src/relay/index.ts': `export { c } from './sqs-publisher.ts'`,
 }

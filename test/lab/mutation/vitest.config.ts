@@ -10,12 +10,12 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node'
  */
 const JUDGES: Readonly<Record<string, readonly string[]>> = {
   event: ['event/', 'outbox/', 'misuse', 'hostile/data', 'model/event-survives'],
-  table: ['table/', 'relay/', 'contract/row-', 'outbox/', 'hostile/rows', 'hostile/records', 'engine/'],
+  table: ['table/', 'relay/', 'contract/row-', 'outbox/', 'hostile/rows', 'hostile/records', 'dispatch/'],
   outbox: ['outbox/', 'misuse', 'contract/row-', 'table/dynamo-create-', 'hostile/data', 'hostile/options'],
-  engine: ['engine/', 'relay/', 'worker/', 'contract/row-', 'hostile/rows', 'model/deep-tail'],
+  dispatch: ['dispatch/', 'relay/', 'worker/', 'contract/row-', 'hostile/rows', 'model/deep-tail'],
   relay: [
     'relay/',
-    'engine/',
+    'dispatch/',
     'misuse',
     'contract/publisher',
     'contract/row-',
