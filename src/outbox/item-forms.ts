@@ -126,9 +126,14 @@ const VALUE_PARTS = ['Item', 'Key', 'ExpressionAttributeValues'] as const
 
 function marshalParts(write: ClientWrite | InternalWrite, marshal: (values: object) => object): AttributeWrite {
   const marshalled: Record<string, object> = {}
+  // An undefined action or part must stay absent, because DynamoDB rejects an empty one.
   for (const [name, body] of Object.entries(write)) {
+    if (body === undefined) continue
     const parts: Record<string, object> = { ...body }
-    for (const part of VALUE_PARTS) if (part in parts) parts[part] = marshal(parts[part] ?? {})
+    for (const part of VALUE_PARTS) {
+      if (parts[part]) parts[part] = marshal(parts[part])
+      else if (part in parts) delete parts[part]
+    }
     marshalled[name] = parts
   }
   return marshalled

@@ -5,6 +5,8 @@ import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { unmarshalNative } from '../../src/aws/marshal.ts'
 import { createSession } from '../../src/outbox/dynamo-session.ts'
+import type { DocumentWrite } from '../../src/outbox/item-forms.ts'
+import { createOutbox } from '../../src/outbox/transact/create-outbox.ts'
 import { runs } from './runs.ts'
 
 class Money {
@@ -61,7 +63,7 @@ const translateConfig = fc.record(
   { requiredKeys: [] },
 )
 
-it('the outbox marshals and unmarshals values exactly like DynamoDBDocumentClient', async () => {
+function recordingClient() {
   let sent: unknown
   const client = new DynamoDBClient({
     region: 'eu-west-1',
@@ -70,7 +72,7 @@ it('the outbox marshals and unmarshals values exactly like DynamoDBDocumentClien
     requestHandler: {
       handle: async ({ body }: { readonly body: Uint8Array }) => {
         sent = JSON.parse(new TextDecoder().decode(body))
-        throw new Error('Not sent')
+        throw Object.assign(new Error('Not sent'), { name: 'ValidationException' })
       },
     },
   })
@@ -80,6 +82,11 @@ it('the outbox marshals and unmarshals values exactly like DynamoDBDocumentClien
     await expect((async () => send())()).rejects.toThrow()
     return sent
   }
+  return { client, bodyOf }
+}
+
+it('the outbox marshals and unmarshals values exactly like DynamoDBDocumentClient', async () => {
+  const { client, bodyOf } = recordingClient()
   await fc.assert(
     fc.asyncProperty(value, translateConfig, async (any, translate) => {
       const documentClient = DynamoDBDocumentClient.from(client, translate)
@@ -100,6 +107,63 @@ it('the outbox marshals and unmarshals values exactly like DynamoDBDocumentClien
     }),
     runs(1000),
   )
+})
+
+const unset = fc.constant(undefined)
+const orUnset = (...choices: readonly unknown[]) => fc.constantFrom(undefined, ...choices)
+
+/** One action, in which each optional property is missing, undefined or set. */
+const anyWrite = fc
+  .tuple(
+    fc.constantFrom<readonly [string, object]>(
+      ['Put', { Item: { id: '1', note: undefined } }],
+      ['Update', { Key: { id: '1', sk: undefined }, UpdateExpression: 'REMOVE note' }],
+      ['Delete', { Key: { id: '1' } }],
+      ['ConditionCheck', { Key: { id: '1' } }],
+    ),
+    fc.record(
+      {
+        Item: unset,
+        Key: unset,
+        ConditionExpression: orUnset('#a = :a'),
+        ExpressionAttributeNames: orUnset({}, { '#a': 'a' }, { '#a': 'a', '#b': undefined }),
+        ExpressionAttributeValues: orUnset({}, { ':a': 1 }, { ':a': undefined }, { ':a': null, ':b': undefined }),
+        ReturnValuesOnConditionCheckFailure: orUnset('ALL_OLD'),
+      },
+      { requiredKeys: [] },
+    ),
+    fc.record({ Put: unset, Update: unset, Delete: unset, ConditionCheck: unset }, { requiredKeys: [] }),
+  )
+  .map(
+    ([[name, required], optional, others]): DocumentWrite => ({
+      ...others,
+      [name]: { TableName: 'orders', ...optional, ...required },
+    }),
+  )
+
+it('transact sends the same request as DynamoDBDocumentClient, whichever properties are undefined', async () => {
+  const { client, bodyOf } = recordingClient()
+  await fc.assert(
+    fc.asyncProperty(anyWrite, translateConfig, async (write, translate) => {
+      const documentClient = DynamoDBDocumentClient.from(client, translate)
+      const command = new TransactWriteCommand({ TransactItems: [write as never], ClientRequestToken: 'token' })
+      const theirs = await bodyOf(() => documentClient.send(command))
+      expect(theirs).toBeDefined()
+      const outbox = createOutbox({ documentClient, tableName: 'outbox' })
+      expect(await bodyOf(() => outbox.transact({ writes: [write], token: 'token' }))).toEqual(theirs)
+    }),
+    runs(1000),
+  )
+})
+
+it.each([undefined, null])('transact omits ExpressionAttributeValues that are %s', async (values) => {
+  const { client, bodyOf } = recordingClient()
+  const outbox = createOutbox({ documentClient: DynamoDBDocumentClient.from(client), tableName: 'outbox' })
+  const Update = { TableName: 'orders', Key: { id: '1' }, UpdateExpression: 'REMOVE note' }
+  const writes = [{ Put: undefined, Update: { ...Update, ExpressionAttributeValues: values as undefined } }]
+  expect(await bodyOf(() => outbox.transact({ writes }))).toHaveProperty('TransactItems', [
+    { Update: { ...Update, Key: { id: { S: '1' } } } },
+  ])
 })
 
 /** Converts an item to plain JSON for comparison, with sets and bigints as tagged objects. */
