@@ -1,8 +1,12 @@
-import { spawn } from 'node:child_process'
+import type { ChildProcess, SpawnOptions } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { spawn } from 'cross-spawn'
 import type { Clock } from '../../base/clock.ts'
 
 /** How long the app gets to exit after SIGTERM before it is sent SIGHUP, in ms. */
 const ENDING_MS = 2000
+/** Commands of cmd.exe that have no program file. */
+const BUILT_IN = /^(call|cd|copy|del|dir|echo|for|if|mkdir|pushd|set|start|type)$/i
 
 /** Starts the user's app (the command after `dev … --`) as a child process. Returns a function that stops it. */
 export function startApp(
@@ -16,14 +20,17 @@ export function startApp(
     ended.abort()
     print(`${file} ${what}. Your handlers still run. Press Ctrl-C to stop them.\n`)
   }
-  const app = spawn(file, args, {
-    env: { ...process.env, ...env },
-    stdio: 'inherit',
-    // On Windows, npm is a script, and only a shell can run it.
-    shell: process.platform === 'win32',
-  })
-    .on('error', ({ message }) => end(`did not start: ${message}`))
-    .on('exit', () => end('has ended'))
+  const options: SpawnOptions = { env: { ...process.env, ...env }, stdio: 'inherit' }
+  let app: ChildProcess
+  try {
+    app = isShellLine(file, args)
+      ? spawn([file, ...args].join(' '), { ...options, shell: true })
+      : spawn(file, args, options)
+  } catch (error) {
+    end(`did not start: ${(error as Error).message}`)
+    return () => {}
+  }
+  app.on('error', ({ message }) => end(`did not start: ${message}`)).on('exit', () => end('has ended'))
   return () => {
     app.kill()
     // Follow up with SIGHUP, because an interactive shell ignores SIGTERM.
@@ -32,4 +39,10 @@ export function startApp(
       () => {},
     )
   }
+}
+
+/** Whether the user typed a line for the shell, such as `-- "npm start"`, instead of a program and its arguments. */
+function isShellLine(file: string, args: readonly string[]): boolean {
+  const hasWords = /[\s"%&|]/.test(file) && !existsSync(file)
+  return process.platform === 'win32' ? hasWords || BUILT_IN.test(file) : hasWords && args.length === 0
 }

@@ -77,7 +77,7 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
       await Promise.all(consumers.map((consumer) => consumer.load()))
       gaps.setConsumers(consumers.flatMap(({ outline }) => outline() ?? []))
     }
-    const watcher = watchSources(process.cwd(), aws.clock, () => {
+    const watcher = watchSources(process.cwd(), aws.clock, say, () => {
       void load()
       print('dev: the code has changed. New attempts run the new code.\n')
     })

@@ -22,8 +22,11 @@ export type Watcher = {
   readonly stop: () => Promise<void>
 }
 
-/** Calls `reload` when a source file in `folder` changes, or a file that was registered with `add`. */
-export function watchSources(folder: string, clock: Clock, reload: () => void): Watcher {
+/**
+ * Calls `reload` when a source file in `folder` changes, or a file that was registered with `add`. Skips what it cannot
+ * watch, with one warning for each kind of error.
+ */
+export function watchSources(folder: string, clock: Clock, warn: (line: string) => void, reload: () => void): Watcher {
   let waiting = new AbortController()
   const changed = (): void => {
     waiting.abort()
@@ -38,6 +41,12 @@ export function watchSources(folder: string, clock: Clock, reload: () => void): 
     isIgnored(path, stats?.isFile() === true)
   const watcher = watch(folder, { ignored, ignoreInitial: true }).on('all', (change) => {
     if (!change.endsWith('Dir')) changed()
+  })
+  const warned = new Set<string | undefined>()
+  watcher.on('error', (error) => {
+    const { code, message } = error as NodeJS.ErrnoException
+    if (!warned.has(code)) warn(`dev: some files cannot be watched. Restart dev if you change code in them. ${message}`)
+    warned.add(code)
   })
   const polled = new Set<string>()
   let isStopped = false

@@ -5,7 +5,7 @@ import { startDev } from '../../../src/console/dev/start-dev.ts'
 import type { SystemMap } from '../../../src/console/views/api.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 
-const source = (path: string): string => new URL(`../../../src/${path}`, import.meta.url).pathname
+const source = (path: string): string => join(import.meta.dirname, '../../../src', path)
 const CONSUMER = `import { createConsumer, on } from '${source('consumer/index.ts')}'
   export const handler = createConsumer({ name: 'shipping', handlers: [on('order.placed', 'ship', () => {})] })`
 

@@ -6,7 +6,7 @@ import { expect, inject, it, onTestFinished } from 'vitest'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 
-const source = (path: string): string => new URL(`../../../src/${path}`, import.meta.url).pathname
+const source = (path: string): string => join(import.meta.dirname, '../../../src', path)
 
 const FILES = {
   '.env':

@@ -4,7 +4,7 @@ import { expect, inject, it, onTestFinished } from 'vitest'
 import { startDev } from '../../../src/console/dev/start-dev.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 
-const source = (path: string): string => new URL(`../../../src/${path}`, import.meta.url).pathname
+const source = (path: string): string => join(import.meta.dirname, '../../../src', path)
 const consumer = (name: string, handler: string): string =>
   `import { createConsumer, on } from '${source('consumer/index.ts')}'
   export const handler = createConsumer({ name: '${name}', handlers: [${handler}] })`

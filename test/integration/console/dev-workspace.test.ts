@@ -5,7 +5,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { startDev } from '../../../src/console/dev/start-dev.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 
-const source = (path: string): string => JSON.stringify(new URL(`../../../src/${path}`, import.meta.url).pathname)
+const source = (path: string): string => JSON.stringify(join(import.meta.dirname, '../../../src', path))
 const IMPORTS = `import { createConsumer, on } from ${source('consumer/index.ts')}`
 
 function openFolder() {

@@ -80,7 +80,7 @@ it.each(sweep(MISTAKES, 3))('`dev` prints a clear message when %s', async (_, co
 
 it('`dev` cancels a pending code reload when its file watcher is stopped', async () => {
   const clock = createManualClock()
-  const { stop } = watchSources(folder, clock, () => {})
+  const { stop } = watchSources(folder, clock, expect.fail, () => {})
   await waitFor(() => clock.sleepers() > 0 || writeFileSync(entry, ''))
   await stop()
   expect(clock.sleepers()).toBe(0)
