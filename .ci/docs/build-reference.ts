@@ -125,7 +125,7 @@ function writeDeprecated(byEntry: ReadonlyMap<string, readonly Deprecated[]>, se
     return rows.length === 0 ? [] : [`## ${importName(entry)}`, writeRows(['deprecated', 'what to do instead'], rows)]
   })
   return [
-    'These names still work, and will not be removed. [The upgrade page](../operate/upgrading.md#deprecated-values-and-flags) also has the old values and flags.',
+    'These names still work, and will not be removed. [The upgrade page](../operate/upgrading-from-0.1.md#deprecated-values-and-flags) also has the old values and flags.',
     ...tables,
   ]
 }
