@@ -63,13 +63,14 @@ it('every repository path mentioned in the docs exists', async () => {
   expect(named.filter((_, index) => found[index] === undefined)).toEqual([])
 })
 
-it('every docs page is linked from the README or the reference index', async () => {
-  const [, table = ''] = (await read('README.md')).split('## Documentation')
-  const index = await read('docs/reference/README.md')
+it('every docs page is linked from the index or the API reference', async () => {
+  const index = await read('docs/README.md')
+  const reference = await read('docs/reference/README.md')
   const isListed = (page: string): boolean =>
-    table.includes(`(${page})`) || index.includes(`(${relative('docs/reference', page)})`)
+    index.includes(`(${relative('docs', page)})`) || reference.includes(`(${relative('docs/reference', page)})`)
   const unlisted = [...(await readPages()).keys()].filter((page) => !isListed(page) && !FORWARDING.includes(page))
-  expect(unlisted).toEqual(['README.md'])
+  expect(unlisted.toSorted()).toEqual(['README.md', 'docs/README.md'])
+  expect(await read('README.md')).toContain('(docs/README.md)')
 })
 
 it('no docs page has more than 10,000 words', async () => {
@@ -93,7 +94,7 @@ it('every docs page mentioned in the source code exists', async () => {
 })
 
 it('docs/architecture.md lists exactly the folders that exist in the repository', async () => {
-  const [, tables = ''] = (await read('docs/architecture.md')).split('## Where to change what')
+  const [, tables = ''] = (await read('docs/architecture.md')).split(/## (?:Where to change what|Main ideas)/)
   const listed = [...tables.matchAll(/^\| `([\w/-]+)` \|.*/gm)].flatMap(([row, folder]) => [
     folder,
     ...Array.from(row.matchAll(/`([\w/-]+)\/`/g), ([, subfolder]) => `${folder}/${subfolder}`),
