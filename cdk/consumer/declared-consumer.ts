@@ -115,6 +115,21 @@ export function routesTo(
   return routes.filter(({ to }) => to.some(({ queueUrl }) => isQueue(queueUrl)))
 }
 
+/** Returns a validation error for each consumer whose queue would get only the data of events, which it cannot read. */
+export function findDataBodies(
+  consumers: readonly RoutedConsumer[],
+  outbox: Construct,
+  routes: readonly RouteSetting[],
+): string[] {
+  const to = routes.flatMap((route) => route.to).filter(({ kind, body }) => kind === 'sqs' && body === 'data')
+  return consumers
+    .filter((consumer) => routesTo(consumer, outbox, [{ to }]).length > 0)
+    .map(
+      ({ node }) =>
+        `A route with body: 'data' leads to the queue of ${node.path}, which needs whole events. Remove that option. It is for queues that other code reads.`,
+    )
+}
+
 /**
  * Warns if the consumer has a handler for an event type that none of `routes` sends. This is not an error, because an
  * event bus or another outbox may deliver that type.

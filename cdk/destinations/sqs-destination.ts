@@ -7,6 +7,18 @@ import { ACTIONS, allow, grantSend } from '../grants.ts'
 import { isWithin, usesStackOf } from '../stacks.ts'
 import { type DestinationProps, ResourceDestination } from './routes.ts'
 
+type SqsDestinationProps = DestinationProps & {
+  /**
+   * What to send as the message body. `event` sends the whole event as CloudEvents JSON. `data` sends only the payload,
+   * as JSON, or unchanged if it is a string. Use `data` for a queue whose consumer does not use this package. The rest
+   * of the event is then in the message attribute `outbox-event`.
+   * @default - event
+   */
+  readonly body?: 'event' | 'data'
+}
+
+const OPTIONS = { name: true, body: true } satisfies Record<keyof SqsDestinationProps, true>
+
 /**
  * Sends events to an SQS queue. A FIFO queue delivers each group's events in order, but a busy group can delay other
  * groups. A standard queue has no such delay, and does not keep the order.
@@ -20,17 +32,24 @@ import { type DestinationProps, ResourceDestination } from './routes.ts'
  * outbox.addRoute({ source: 'shop', to: new SqsDestination(queue) })
  */
 export class SqsDestination extends ResourceDestination<IQueue> {
-  constructor(queue: IQueue, props?: DestinationProps)
+  private readonly sendsOnlyData: boolean
+
+  constructor(queue: IQueue, props?: SqsDestinationProps)
   /** @deprecated In a subclass, call `super(queue, { name })` without the `allowed` parameter. */
   constructor(queue: IQueue, props?: DestinationProps, allowed?: Readonly<Record<string, true>>)
-  constructor(queue: IQueue, props?: DestinationProps, allowed?: Readonly<Record<string, true>>) {
-    super(queue, props, allowed)
+  constructor(queue: IQueue, props: SqsDestinationProps = {}, allowed?: Readonly<Record<string, true>>) {
+    super(queue, props, allowed ?? OPTIONS)
+    // A subclass that lists its own props may have a `body` with another meaning.
+    const { body = 'event' } = allowed === undefined ? props : {}
+    if (body !== 'event' && body !== 'data') throw invalidSetting('SqsDestination: body', 'must be "event" or "data"')
+    this.sendsOnlyData = body === 'data'
   }
 
-  protected connect(queue: IQueue, sender: IFunction) {
-    if (mustReferenceByName(queue, sender)) return { kind: 'sqs', queueUrl: connectByName(queue, sender) }
+  protected connect(queue: IQueue, sender: IFunction): { kind: string; queueUrl: string } {
+    const format = this.sendsOnlyData && { body: 'data' }
+    if (mustReferenceByName(queue, sender)) return { kind: 'sqs', queueUrl: connectByName(queue, sender), ...format }
     grantSend(queue, sender)
-    return { kind: 'sqs', queueUrl: queue.queueUrl }
+    return { kind: 'sqs', queueUrl: queue.queueUrl, ...format }
   }
 }
 

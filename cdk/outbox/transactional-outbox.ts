@@ -11,7 +11,14 @@ import { RELAY, SWEEPER } from '../../src/deployment/deployed-settings.ts'
 import { patternsInRoutes } from '../../src/deployment/patterns.ts'
 import { type RouteSetting, relayEnvironment, VARIABLES } from '../../src/deployment/settings.ts'
 import { OUTBOX_TABLE } from '../../src/table/definition.ts'
-import { checkTypes, findSameNames, routesTo, warnOfPatterns, warnOfUnrouted } from '../consumer/declared-consumer.ts'
+import {
+  checkTypes,
+  findDataBodies,
+  findSameNames,
+  routesTo,
+  warnOfPatterns,
+  warnOfUnrouted,
+} from '../consumer/declared-consumer.ts'
 import { consumersInApp, OutboxConsumer, type OutboxConsumerProps } from '../consumer/outbox-consumer.ts'
 import { placeConsumer } from '../consumer/place-consumer.ts'
 import { noteDenied, reportRouteGaps } from '../consumer/report-gaps.ts'
@@ -299,6 +306,11 @@ export class TransactionalOutbox extends OutboxBase {
     const consumers = this.consumers()
     for (const consumer of consumers) warnOfUnrouted(consumer, routesTo(consumer, this, routes))
     reportRouteGaps(this.table, routes, consumersInApp(this), (consumer) => routesTo(consumer, this, routes))
-    return [...brokenRules({ routes }, ROUTES_RULES), ...findSameNames(consumers), ...this.routesVariable.validate()]
+    return [
+      ...brokenRules({ routes }, ROUTES_RULES),
+      ...findSameNames(consumers),
+      ...findDataBodies(consumers, this, routes),
+      ...this.routesVariable.validate(),
+    ]
   }
 }

@@ -147,6 +147,22 @@ export async function sendTogether<Entry>(
   return outcomes
 }
 
+/** Like {@link sendTogether}, but an entry for which `faultOf` returns a reason is refused without being sent. */
+export async function sendUnlessFaulty<Entry>(
+  entries: readonly Entry[],
+  faultOf: (entry: Entry) => string | undefined,
+  requests: Requests<Entry>,
+): Promise<readonly PublishOutcome[]> {
+  const faults = entries.map(faultOf)
+  const sendable = entries.filter((_, index) => faults[index] === undefined)
+  const outcomes = sendable.length === 0 ? [] : [...(await sendTogether(sendable, requests))]
+  return faults.map((reason) =>
+    reason === undefined ? (outcomes.shift() ?? NO_OUTCOME) : { status: 'refused', reason },
+  )
+}
+
+const NO_OUTCOME: PublishOutcome = { status: 'failed', reason: 'the entry is missing in the answer' }
+
 /** Throws `INVALID_SETTING` if a name does not have 1–64 characters. */
 export function checkDestinationName(path: string, name: unknown): void {
   if (typeof name === 'string' && name.length >= 1 && name.length <= 64) return

@@ -8,16 +8,16 @@ import {
 import { type Clock, systemClock } from '../../base/clock.ts'
 import { errorName, propertyOf } from '../../base/errors.ts'
 import { checkClient, checkOptions, invalidSetting, isText, omitUndefined } from '../../base/options.ts'
-import { base64Text } from '../../event/base64-data.ts'
 import { decodeBody, escapeNoncharacters } from '../../event/codec.ts'
-import { memberTexts, withoutByteOrderMark } from '../../event/read-json.ts'
+import { withoutByteOrderMark } from '../../event/read-json.ts'
 import {
   checkDestinationName,
   type OutgoingMessage,
   type Publisher,
   type PublishOutcome,
-  sendTogether,
+  sendUnlessFaulty,
 } from '../destinations.ts'
+import { splitEvent } from './split-event.ts'
 
 type Entry = Pick<PutEventsRequestEntry, 'Source' | 'DetailType' | 'Detail' | 'Resources'>
 
@@ -83,8 +83,7 @@ export function createEventBridgePublisher(options: EventBridgePublisherOptions)
   const { name = busName.slice(busName.lastIndexOf('/') + 1) } = options
   checkDestinationName('name', name)
   const lookAtBus = createBusCheck(client, busName, clock)
-  const put = async (entries: readonly Entry[], abortSignal?: AbortSignal): Promise<readonly PublishOutcome[]> => {
-    if (entries.length === 0) return []
+  const put = (entries: readonly Entry[], abortSignal?: AbortSignal): Promise<readonly PublishOutcome[]> => {
     const send = async (some: readonly Entry[]): Promise<PublishOutcome[]> => {
       const answer = await client.send(
         new PutEventsCommand({ Entries: some.map((entry) => ({ EventBusName: busName, ...entry })) }),
@@ -92,7 +91,7 @@ export function createEventBridgePublisher(options: EventBridgePublisherOptions)
       )
       return some.map((_, index) => entryOutcome(answer, index))
     }
-    return sendTogether(entries, { send, isAboutOneEntry, judge: requestOutcome })
+    return sendUnlessFaulty(entries, faultOf, { send, isAboutOneEntry, judge: requestOutcome })
   }
   return {
     name,
@@ -103,17 +102,10 @@ export function createEventBridgePublisher(options: EventBridgePublisherOptions)
       const missing = await lookAtBus()
       if (missing !== undefined) return messages.map(() => ({ status: 'failed', reason: missing }))
       const entries = messages.map((message) => createEntry(message, detail))
-      const faults = entries.map(faultOf)
-      const sendable = entries.filter((_, index) => faults[index] === undefined)
-      const outcomes = [...(await put(sendable, signal))]
-      return faults.map((reason) =>
-        reason === undefined ? (outcomes.shift() ?? NO_OUTCOME) : { status: 'refused', reason },
-      )
+      return put(entries, signal)
     },
   }
 }
-
-const NO_OUTCOME: PublishOutcome = { status: 'failed', reason: 'the entry is missing in the answer' }
 
 /**
  * Builds the `PutEvents` entry for a message. If another program wrote the row, the source and type may have to be read
@@ -128,27 +120,8 @@ function createEntry({ source, type, body: stored }: OutgoingMessage, detail: 'e
   if (!decoded?.ok) return { Source: source, DetailType: type, Detail: body }
   const labels = { Source: source || decoded.event.source, DetailType: type || decoded.event.type }
   if (detail === 'event') return { ...labels, Detail: body }
-  return { ...labels, ...splitBody(body) }
-}
-
-/**
- * Splits a CloudEvent into its data (`Detail`) and its attributes (`Resources`). The original JSON text is copied
- * rather than reserialized, so that large numbers are not rounded.
- */
-function splitBody(body: string): Pick<Entry, 'Detail' | 'Resources'> {
-  const {
-    specversion: _,
-    data = 'null',
-    data_base64: encoded = 'null',
-    ...rest
-  } = Object.fromEntries(memberTexts(body))
-  const attributes = Object.entries(rest).map(([name, text]) => `${JSON.stringify(name)}:${text}`)
-  const isEncoded = data === 'null' && encoded !== 'null'
-  const decoded = isEncoded ? base64Text(JSON.parse(encoded), rest['datacontenttype'] ?? '') : undefined
-  return {
-    Detail: escapeNoncharacters(decoded || data),
-    Resources: [escapeNoncharacters(`{"specversion":"1.0",${attributes.join(',')}}`)],
-  }
+  const { data, attributes } = splitEvent(body)
+  return { ...labels, Detail: escapeNoncharacters(data || 'null'), Resources: [attributes] }
 }
 
 /**

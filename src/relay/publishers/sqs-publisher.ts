@@ -5,7 +5,7 @@ import {
   type SQSClient,
 } from '@aws-sdk/client-sqs'
 import { errorName, propertyOf } from '../../base/errors.ts'
-import { checkClient, checkOptions, checkQueueUrl, isFifo, omitUndefined } from '../../base/options.ts'
+import { checkClient, checkOptions, checkQueueUrl, invalidSetting, isFifo, omitUndefined } from '../../base/options.ts'
 import { RERUN_ATTRIBUTE } from '../../event/codec.ts'
 import { sha256 } from '../../event/event.ts'
 import { isName } from '../../event/validate.ts'
@@ -15,11 +15,18 @@ import {
   type Publisher,
   type PublishOutcome,
   sendTogether,
+  sendUnlessFaulty,
 } from '../destinations.ts'
+import { dataBody, faultOfData } from './sqs-data-body.ts'
 
 /** The maximum total size of the messages in one `SendMessageBatch` request: 1 MiB, including attributes. */
 const MAX_REQUEST_BYTES = 1_048_576
 const MAX_REQUEST_ENTRIES = 10
+
+/** The message attribute that has the rest of the event, if the body has only its data. */
+const EVENT_ATTRIBUTE = 'outbox-event'
+
+type Entry = Omit<SendMessageBatchRequestEntry, 'Id'>
 
 export type SqsPublisherOptions = {
   /** An SQS client. */
@@ -31,9 +38,19 @@ export type SqsPublisherOptions = {
    * name.
    */
   readonly name?: string
+  /**
+   * What the message body contains. `'event'`: the whole event. `'data'`: only its data, as JSON, or unchanged if it is
+   * a string. Use that for a queue whose consumer does not use this package. Default: `'event'`.
+   *
+   * With `'data'`, the rest of the event is JSON text in the message attribute `outbox-event`.
+   */
+  readonly body?: 'event' | 'data'
 }
 
-const OPTIONS = { client: true, queueUrl: true, name: true } satisfies Record<keyof SqsPublisherOptions, true>
+const OPTIONS = { client: true, queueUrl: true, name: true, body: true } satisfies Record<
+  keyof SqsPublisherOptions,
+  true
+>
 
 /**
  * Sends events to an SQS queue. A FIFO queue keeps each group in order. A standard queue does not, but uses SQS fair
@@ -48,51 +65,63 @@ const OPTIONS = { client: true, queueUrl: true, name: true } satisfies Record<ke
  */
 export function createSqsPublisher(options: SqsPublisherOptions): Publisher {
   checkOptions('createSqsPublisher', options, OPTIONS)
-  const { client, queueUrl } = options
+  const { client, queueUrl, body = 'event' } = options
   checkClient('client', client, 'SQS')
   checkQueueUrl('queueUrl', queueUrl)
   const { name = queueUrl.slice(queueUrl.lastIndexOf('/') + 1) } = options
   checkDestinationName('name', name)
+  if (body !== 'event' && body !== 'data') throw invalidSetting('body', 'must be "event" or "data"')
   return {
     name,
     queueUrl,
     maxEntries: MAX_REQUEST_ENTRIES,
     maxBytes: MAX_REQUEST_BYTES,
-    sizeOf: messageBytes,
-    publish: (messages, abortSignal) => {
-      const send = async (some: readonly OutgoingMessage[]): Promise<PublishOutcome[]> => {
+    sizeOf: (message) => entryBytes(contentOf(message, body)),
+    publish: async (messages, abortSignal) => {
+      const send = async (some: readonly Entry[]): Promise<PublishOutcome[]> => {
         // Use the index as the batch entry id, because some event ids are not valid entry ids in SQS.
-        const Entries = some.map((message, index) => ({ Id: String(index), ...createEntry(message, isFifo(queueUrl)) }))
+        const Entries = some.map((entry, index) => ({ Id: String(index), ...entry }))
         const command = new SendMessageBatchCommand({ QueueUrl: queueUrl, Entries })
         const answer = await client.send(command, omitUndefined({ abortSignal }))
         return some.map((_, index) => entryOutcome(answer, index))
       }
-      return sendTogether(messages, { send, isAboutOneEntry, judge: requestOutcome })
+      const entries = messages.map((message) => ({ ...contentOf(message, body), ...idsOf(message, isFifo(queueUrl)) }))
+      const requests = { send, isAboutOneEntry, judge: requestOutcome }
+      if (body === 'event') return sendTogether(entries, requests)
+      return sendUnlessFaulty(entries, ({ MessageBody }) => faultOfData(MessageBody), requests)
     },
   }
 }
 
-/** The size of a message in bytes, as SQS counts it: its body, and the name, type and value of its attribute. */
-function messageBytes({ body, rerun }: OutgoingMessage): number {
-  const attribute = rerun === undefined ? 0 : Buffer.byteLength(`${RERUN_ATTRIBUTE}String${rerun}`)
-  return Buffer.byteLength(body) + attribute
+/** The size of a message in bytes, as SQS counts it: its body, and the name, type and value of each attribute. */
+function entryBytes({ MessageBody = '', MessageAttributes = {} }: Entry): number {
+  const attributes = Object.entries(MessageAttributes).map(([name, value]) => name + value.DataType + value.StringValue)
+  return Buffer.byteLength(MessageBody) + Buffer.byteLength(attributes.join(''))
+}
+
+/** Returns the body and the attributes of a message. A row that is not a CloudEvent is sent unchanged. */
+function contentOf({ body, rerun }: OutgoingMessage, format: 'event' | 'data'): Entry {
+  const parts = format === 'data' ? dataBody(body) : undefined
+  const MessageBody = parts === undefined ? body : parts.data
+  if (parts === undefined && rerun === undefined) return { MessageBody }
+  const texts = Object.entries(omitUndefined({ [RERUN_ATTRIBUTE]: rerun, [EVENT_ATTRIBUTE]: parts?.attributes }))
+  const attributes = texts.map(([name, StringValue]) => [name, { DataType: 'String', StringValue }])
+  return { MessageBody, MessageAttributes: Object.fromEntries(attributes) }
 }
 
 /**
- * Builds the `SendMessageBatch` entry for a message. A FIFO queue orders messages by `MessageGroupId`. A standard queue
- * uses it only as the tenant id for fair queuing, where a separate tenant for each event would be useless. So on a
- * standard queue, an ungrouped event gets its source as `MessageGroupId`, instead of its id.
+ * Returns the group and deduplication ids of a message. A FIFO queue orders messages by `MessageGroupId`. A standard
+ * queue uses it only as the tenant id for fair queuing, where a separate tenant for each event would be useless. So on
+ * a standard queue, an ungrouped event gets its source as `MessageGroupId`, instead of its id.
  */
-function createEntry(message: OutgoingMessage, isOrdered: boolean): Omit<SendMessageBatchRequestEntry, 'Id'> {
-  const { body: MessageBody, rerun, groupId, deduplicationId, source = '' } = message
-  const attributes = { [RERUN_ATTRIBUTE]: { DataType: 'String', StringValue: rerun } }
-  const entry = rerun === undefined ? { MessageBody } : { MessageBody, MessageAttributes: attributes }
-  if (isOrdered) return { ...entry, MessageGroupId: groupId, MessageDeduplicationId: deduplicationId }
+function idsOf(message: OutgoingMessage, isOrdered: boolean): Pick<Entry, 'MessageGroupId' | 'MessageDeduplicationId'> {
+  const { groupId, deduplicationId, source = '' } = message
+  if (isOrdered) return { MessageGroupId: groupId, MessageDeduplicationId: deduplicationId }
   const group = deduplicationId.startsWith(groupId) ? source : groupId
-  if (/^[!-~]{1,128}$/.test(group)) return { ...entry, MessageGroupId: group }
+  if (/^[!-~]{1,128}$/.test(group)) return { MessageGroupId: group }
   // SQS rejects a `MessageGroupId` that has spaces or is too long, so hash it. Omit it if there is no valid source,
   // which can happen if another program wrote the row.
-  return isName(group, 'source') ? { ...entry, MessageGroupId: `h-${sha256(group)}` } : entry
+  return isName(group, 'source') ? { MessageGroupId: `h-${sha256(group)}` } : {}
 }
 
 /**

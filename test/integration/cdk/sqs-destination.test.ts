@@ -1,0 +1,45 @@
+import { Stack } from 'aws-cdk-lib'
+import { type IQueue, Queue } from 'aws-cdk-lib/aws-sqs'
+import { expect, it } from 'vitest'
+import { OutboxConsumer, SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
+import { createApp, someFunction, synthesise } from '../../support/cdk.ts'
+import { environmentOf } from './kit.ts'
+
+it("only a destination with body: 'data' has that setting in the routes", () => {
+  class Released extends SqsDestination {
+    constructor(queue: IQueue, props: { name: string; body: string }) {
+      super(queue, props, { name: true, body: true })
+    }
+  }
+  const template = synthesise((stack) => {
+    const outbox = new TransactionalOutbox(stack, 'Outbox')
+    const own = new OutboxConsumer(stack, 'Own', { handler: someFunction(stack) })
+    const to = [
+      new SqsDestination(new Queue(stack, 'Old'), { body: 'data' }),
+      new SqsDestination(own.queue, { body: 'event' }),
+      new Released(new Queue(stack, 'Other'), { name: 'Other', body: 'its own prop' }),
+    ]
+    outbox.addRoute({ to })
+  })
+  for (const sender of ['OutboxRelay', 'OutboxSweeper'])
+    expect(JSON.parse(environmentOf(template, sender)['OUTBOX_ROUTES'] ?? '')[0].to).toEqual([
+      { kind: 'sqs', name: 'Old', queueUrl: 'Old', body: 'data' },
+      { kind: 'sqs', name: 'Queue', queueUrl: 'OwnQueue' },
+      { kind: 'sqs', name: 'Other', queueUrl: 'Other' },
+    ])
+})
+
+it.each(['the same', 'another'])("synthesis rejects body: 'data' for the queue of a consumer in %s stack", (where) => {
+  const app = createApp()
+  const stack = new Stack(app, 'Shop')
+  const outbox = new TransactionalOutbox(stack, 'Outbox')
+  const handler = someFunction(where === 'another' ? new Stack(app, 'Other') : stack)
+  const { queue } = outbox.addConsumer('Shipping', { handler, emitsEvents: true })
+  outbox.addRoute({ to: new SqsDestination(queue, { body: 'data' }) })
+  expect(() => app.synth()).toThrow(/body: 'data' leads to the queue of \S+Shipping, which needs whole events/)
+})
+
+it('SqsDestination rejects an unknown body', () => {
+  const queue = new Queue(new Stack(createApp(), 'Shop'), 'Queue')
+  expect(() => new SqsDestination(queue, { body: 'raw' as never })).toThrow('body must be "event" or "data"')
+})
