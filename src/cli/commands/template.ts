@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path'
 import type { Command } from 'commander'
 import { zipSync } from 'fflate'
 import { formatTemplate, MAX_BODY_BYTES } from '../../../cdk/template/format-template.ts'
-import { deriveRoutes, describeShortTimeout } from '../../deployment/declaration.ts'
+import { deriveRoutes, describeShortTimeout, type Selection } from '../../deployment/declaration.ts'
 import { findGaps } from '../../deployment/gaps.ts'
 import { describePattern, patternsInHandlers } from '../../deployment/patterns.ts'
 import { createCommand, JSON_HELP } from '../command.ts'
@@ -51,7 +51,7 @@ export function templateCommand(io: Io): Command {
       const contents = await render(consumers, { verify, ownFunctions })
       const template = String(contents['template.json'])
       const warnings = [
-        ...(existsSync(path) ? describeLosses(path, JSON.parse(template)) : []),
+        ...(existsSync(path) ? describeLosses(path, JSON.parse(template), routesOf(consumers)) : []),
         ...describe(consumers, template),
       ]
       await mkdir(out, { recursive: true })
@@ -123,9 +123,14 @@ async function render(
   return { 'template.json': formatTemplate(template), ...code, ...layer }
 }
 
+/** Without files, the template has one route for all events. */
+function routesOf(consumers: readonly TemplateConsumer[]): readonly Selection[] {
+  return consumers.length === 0 ? [{}] : consumers.flatMap(({ outline }) => deriveRoutes(outline, outline.name))
+}
+
 function describe(consumers: readonly TemplateConsumer[], template: string): readonly string[] {
   const warnings = consumers.flatMap(({ outline }) => patternsInHandlers(outline).map(describePattern))
-  const routes = consumers.flatMap(({ outline }) => deriveRoutes(outline, outline.name))
+  const routes = routesOf(consumers)
   const known = consumers.map((one) => ({ ...one, name: one.outline.name, ledger: one.id }))
   warnings.push(...findGaps({ tool: 'template', consumers: known, routes }).map(({ text }) => text))
   const { Resources, Outputs } = JSON.parse(template) as Template

@@ -1,5 +1,7 @@
 import { readTextFile } from '../../base/text-file.ts'
+import type { Selection } from '../../deployment/declaration.ts'
 import { VARIABLES } from '../../deployment/settings.ts'
+import { findLostRoutes } from './compare-routes.ts'
 import type { Template } from './repeat-consumer.ts'
 
 type Resources = Template['Resources']
@@ -10,11 +12,16 @@ const WITH_FUNCTIONS =
 const WITHOUT_FUNCTIONS =
   'The new template deletes the functions of your consumers. Their events wait in the queues until you have deployed your own.'
 
+/** Security settings that this command never writes. */
+const ADDED_BY_HAND = ['PermissionsBoundary', 'VpcConfig', 'KmsKeyArn', 'KmsKeyId', 'KmsMasterKeyId', 'KMSMasterKeyId']
+const KEEP_CHANGES =
+  'If you still need that, add it again before you deploy, or see "Customize the template" in docs/guides/without-cdk.md.'
+
 /**
  * Compares `template` with the previous template at `path`, and warns about what deploying it would remove. The file's
  * formatting does not matter.
  */
-export function describeLosses(path: string, template: Template): readonly string[] {
+export function describeLosses(path: string, template: Template, routes: readonly Selection[]): readonly string[] {
   const before = readResources(path)
   if (before === undefined)
     return [
@@ -23,8 +30,11 @@ export function describeLosses(path: string, template: Template): readonly strin
   const after = template.Resources
   const loses = (json: string): boolean =>
     JSON.stringify(before).includes(json) && !JSON.stringify(after).includes(json)
+  const settings = ADDED_BY_HAND.filter((name) => loses(`"${name}":`))
+  const changes = [...findLostRoutes(before, routes), ...settings.map((name) => `your ${name}`)]
   return [
     ...describeLostStores(before, after),
+    ...(changes.length > 0 ? [`The new template lacks ${changes.join(', ')}. ${KEEP_CHANGES}`] : []),
     ...(loses('"verifier.zip"') ? [WITHOUT_VERIFIER] : []),
     ...(loses(`"${VARIABLES.deadLetterQueueUrl}"`) ? [WITHOUT_FUNCTIONS] : []),
     ...(loses('\\"ownFunction\\"') ? [WITH_FUNCTIONS] : []),

@@ -155,6 +155,29 @@ it.each<[string, (json: string) => string | Buffer, RegExp]>([
   expect((await write([await source('mail.mjs', `export default ${options('mail')}`)], target)).err).toMatch(warning)
 })
 
+const withRoute = (route: object) => (json: string) =>
+  json.replaceAll(/(?<="OUTBOX_ROUTES":\{"Fn::Join":\["",\["\[)/g, `${JSON.stringify(route).replaceAll('"', '\\"')},`)
+
+it.each<[string, (json: string) => string]>([
+  ['your route to stock', withRoute({ to: [{ kind: 'sqs', name: 'stock', queueUrl: 'https://q/1/s', body: 'data' }] })],
+  ['your route to Mail', withRoute({ type: 'b', to: [{ kind: 'sqs', name: 'Mail' }] })],
+  ['the route that ignores b', withRoute({ type: ['a', 'b'], to: [] })],
+  ['your changes to the routes in OUTBOX_ROUTES', (json) => json.replace('ROUTES":{"Fn::Join', 'ROUTES":{"Fn::Sub')],
+  ['your PermissionsBoundary', (json) => json.replace('"AssumeRolePolicyDocument"', '"PermissionsBoundary":"arn",$&')],
+])('`template` warns that it drops %s', async (change, edit) => {
+  const file = await source('mail.mjs', `export default ${options('mail')}`)
+  const { target, resources } = await write([file])
+  await writeFile(join(target, 'template.json'), edit(JSON.stringify({ Resources: resources })))
+  expect((await write([file], target)).err).toContain(`warning: The new template lacks ${change}. If you still`)
+})
+
+it('`template` does not warn about routes that change with the handlers', async () => {
+  const mail = (types: string[], ignore: string[]) =>
+    source('mail.mjs', `export default ${options('mail', types, { ignore })}`)
+  const { target } = await write([await mail(['a', 'b'], ['c', 'd'])])
+  expect((await write([await mail(['a', 'c'], ['d'])], target)).err).not.toContain('lacks')
+})
+
 it('the `template` command exits even if a consumer file starts a long-lived child process', async () => {
   const code = `import { spawn } from 'node:child_process'
     import { writeFileSync } from 'node:fs'

@@ -1,0 +1,44 @@
+import type { Selection } from '../../deployment/declaration.ts'
+import type { ConsumerParameter } from '../../deployment/deployed-names.ts'
+import { type DestinationSetting, type RouteSetting, VARIABLES } from '../../deployment/settings.ts'
+import { parseJoined } from './joined-json.ts'
+import type { Template } from './repeat-consumer.ts'
+
+type Resources = Template['Resources']
+
+/**
+ * Names the routes that someone has added to the previous template, or changed in it. A route that only follows from
+ * the previous handlers is not a loss. `routes` are those of the new template.
+ */
+export function findLostRoutes(before: Resources, routes: readonly Selection[]): readonly string[] {
+  const lost = Object.values(before).flatMap((resource) => {
+    const variable: unknown = Object(resource?.Properties?.['Environment']).Variables?.[VARIABLES.routes]
+    if (variable === undefined) return []
+    try {
+      const previous = parseJoined<readonly RouteSetting[] | { readonly file: string }>(variable)
+      return 'file' in previous ? [] : previous.flatMap((route) => lostIn(route, before, routes))
+    } catch {
+      // This command writes only an `Fn::Join`, so any other form was edited.
+      return [`your changes to the routes in ${VARIABLES.routes}`]
+    }
+  })
+  return [...new Set(lost)]
+}
+
+function lostIn(route: RouteSetting, before: Resources, routes: readonly Selection[]): readonly string[] {
+  if (route.to.length > 0)
+    return route.to.filter((to) => !isDerived(route, to, before)).map(({ name }) => `your route to ${name}`)
+  // A template does not show whether such a route came from `ignore`. Without it, the events become dead letters.
+  return [route.type ?? 'other types']
+    .flat()
+    .filter((one) => !routes.some(({ type = one }) => [type].flat().includes(one)))
+    .map((one) => `the route that ignores ${one}`)
+}
+
+/** Whether the destination is a consumer of the template, and the route has only the types of its handlers. */
+function isDerived({ source, type = [] }: RouteSetting, { name }: DestinationSetting, before: Resources): boolean {
+  const [, parameter] = Object.entries(before).find(([id]) => id.slice(0, -8) === `Outbox${name}Parameter`) ?? []
+  if (parameter === undefined || source !== undefined) return false
+  const { takes } = parseJoined<ConsumerParameter>(parameter.Properties['Value'])
+  return takes === undefined || [type].flat().every((one) => Object.values(takes).flat().includes(one))
+}
