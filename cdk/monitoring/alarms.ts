@@ -1,5 +1,5 @@
 import { Duration, Stack } from 'aws-cdk-lib'
-import { Alarm, ComparisonOperator, type IMetric, TreatMissingData } from 'aws-cdk-lib/aws-cloudwatch'
+import { Alarm, type CfnAlarm, ComparisonOperator, type IMetric, TreatMissingData } from 'aws-cdk-lib/aws-cloudwatch'
 import { SnsAction } from 'aws-cdk-lib/aws-cloudwatch-actions'
 import type { ITopic } from 'aws-cdk-lib/aws-sns'
 import { Construct } from 'constructs'
@@ -80,10 +80,24 @@ function createAlarm(scope: Construct, spec: AlarmSpec, topic: ITopic | undefine
     treatMissingData: missing,
     alarmDescription: `${meaning} Next: ${next}`,
   })
+  if (missing === TreatMissingData.BREACHING) warmUp(alarm, datapoints[1])
   if (topic === undefined) return alarm
   alarm.addAlarmAction(new SnsAction(topic))
   alarm.addOkAction(new SnsAction(topic))
   return alarm
+}
+
+/** How long a first deployment may take to start the function behind an alarm's metric. */
+const START_MINUTES = 15
+
+/**
+ * Keeps a new alarm on missing data from firing before its metric exists. CloudWatch ends the warm-up early once it has
+ * enough data. A CDK that does not know the property ignores it.
+ */
+function warmUp(alarm: Alarm, evaluationPeriods: number): void {
+  const resource = alarm.node.defaultChild as CfnAlarm
+  const periodMinutes = alarm.metric.toMetricConfig().metricStat?.period.toMinutes() ?? 0
+  resource.warmUpConfiguration = { warmUpPeriodDurationInMinutes: START_MINUTES + evaluationPeriods * periodMinutes }
 }
 
 /**

@@ -66,6 +66,15 @@ describe('the CloudWatch alarms', () => {
     expect(() => synthesize(TransactionalOutbox)).not.toThrow()
   })
 
+  it('warm up for longer than their window if missing data would fire them, and otherwise not at all', () => {
+    const warming = Object.entries(alarms).filter(([, { Properties }]) => 'WarmUpConfiguration' in Properties)
+    expect(warming.map(([id, { Properties }]) => [id, Properties['WarmUpConfiguration']])).toEqual([
+      ['OutboxAlarmsSweeperNotRun', { WarmUpPeriodDurationInMinutes: 25 }],
+      ['OutboxAlarmsRelayMappingStopped', { WarmUpPeriodDurationInMinutes: 30 }],
+      ['OutboxOrdersAlarmsHandlerMappingStopped', { WarmUpPeriodDurationInMinutes: 30 }],
+    ])
+  })
+
   it('notify the SNS topic on both ALARM and OK', () => {
     for (const { Properties } of Object.values(alarms)) {
       expect(textOf(Properties['AlarmActions'])).toBe('Pager')
