@@ -19,7 +19,7 @@ import { LogGroup, RetentionDays } from 'aws-cdk-lib/aws-logs'
 import { Asset } from 'aws-cdk-lib/aws-s3-assets'
 import type { Construct } from 'constructs'
 import { invalidSetting, omitUndefined } from '../../src/base/options.ts'
-import { ACTIONS, acknowledge } from '../grants.ts'
+import { ACTIONS, acknowledge, acknowledgeRule } from '../grants.ts'
 import { keepOnceCreated } from '../tables.ts'
 
 /**
@@ -115,14 +115,16 @@ export function createBundledFunction(scope: Construct, id: string, props: Bundl
     logGroup,
     ...omitUndefined({ reservedConcurrentExecutions, tracing, vpc, vpcSubnets, securityGroups }),
   }
-  if (entry !== undefined)
-    return new NodejsFunction(scope, id, { ...settings, entry, handler: code, bundling: BUNDLING })
-  const created = new LambdaFunction(scope, id, {
-    ...settings,
-    code: Code.fromAsset(bundleFolder(code)),
-    handler: 'index.handler',
-  })
-  plainFunctions.set(created, code)
+  const created =
+    entry === undefined
+      ? new LambdaFunction(scope, id, {
+          ...settings,
+          code: Code.fromAsset(bundleFolder(code)),
+          handler: 'index.handler',
+        })
+      : new NodejsFunction(scope, id, { ...settings, entry, handler: code, bundling: BUNDLING })
+  if (entry === undefined) plainFunctions.set(created, code)
+  acknowledgeRule(created, 'AwsSolutions-L1', 'dynamodb-outbox sets the runtime that its code is tested on.')
   return created
 }
 

@@ -2,14 +2,14 @@ import { type App, Arn, Stack, Validations } from 'aws-cdk-lib'
 import { Template } from 'aws-cdk-lib/assertions'
 import { TableV2 } from 'aws-cdk-lib/aws-dynamodb'
 import { Vpc } from 'aws-cdk-lib/aws-ec2'
-import { Tracing } from 'aws-cdk-lib/aws-lambda'
+import { Runtime, RuntimeFamily, Tracing } from 'aws-cdk-lib/aws-lambda'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { AwsSolutionsChecks } from 'cdk-nag'
-import { beforeAll, describe, expect, it } from 'vitest'
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
 import { ShopStack } from '../../../examples/shop/shop-stack.ts'
 import { TRIES_ALL } from '../../model/runs.ts'
-import { createApp, permissionsOf } from '../../support/cdk.ts'
+import { createApp, permissionsOf, someFunction } from '../../support/cdk.ts'
 import { gapsOf } from '../../support/gaps.ts'
 
 let app: App
@@ -35,7 +35,22 @@ describe('the AwsSolutions checks of cdk-nag', () => {
     const rule = expect.stringMatching(/AwsSolutions-IAM5\[Resource::<OutboxTable\w+\.Arn>\/stream\/\*\]$/)
     const entries = acknowledged.map(({ data }) => Object.entries(data as Record<string, string>))
     const hints = [['AwsSolutions-SQS3', expect.stringMatching(/the sweeper finds the rows/)]]
-    expect(entries).toEqual([[[rule, expect.stringMatching(/ListStreams/)]], hints, hints])
+    const runtime = [['AwsSolutions-L1', expect.stringMatching(/tested on/)]]
+    expect(entries).toEqual([[[rule, expect.stringMatching(/ListStreams/)]], runtime, runtime, hints, hints])
+  })
+
+  it("report only the user's function when the CDK learns a newer runtime", () => {
+    // The constructor adds it to `Runtime.ALL`.
+    const next = new Runtime('nodejs98.x', RuntimeFamily.NODEJS)
+    onTestFinished(() => void Runtime.ALL.splice(Runtime.ALL.indexOf(next), 1))
+    const other = createApp()
+    const stack = new Stack(other, 'Stack')
+    new TransactionalOutbox(stack, 'Outbox', { verify: true }).addConsumer('Mail', { handler: someFunction(stack) })
+    const found = violationsOf(other).flatMap(({ ruleName, violatingResources }) =>
+      violatingResources.map(({ constructPath }) => `${ruleName} ${constructPath}`),
+    )
+    expect(found).toContain('AwsSolutions-L1 Stack/Handler/Resource')
+    expect(found.filter((one) => !one.includes(' Stack/Handler/'))).toEqual([])
   })
 
   it.each([
