@@ -1,7 +1,8 @@
 import { join } from 'node:path'
+import { DynamoDBDocumentClient } from '@aws-sdk/lib-dynamodb'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
-import { on } from '../../../src/consumer/index.ts'
+import { createConsumer, createLedger, on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { createSqsPublisher } from '../../../src/relay/index.ts'
 import { someFunction, synthesise } from '../../support/cdk.ts'
@@ -28,6 +29,22 @@ it('the sample handler commits a shipment and a follow-up event', async () => {
   await aws.idle()
   expect(await read('shipments')).toEqual([{ orderId: 'o-1' }])
   expect((await read(aws.outboxTable)).map(({ type }) => type).toSorted()).toEqual(['order.placed', 'shipment.created'])
+})
+
+it("`ctx.commit` marshals a class instance with the options of the ledger's document client", async () => {
+  const { aws, read } = await openPage(PAGE, { shipments: ['orderId'] })
+  const marshallOptions = { convertClassInstanceToMap: true }
+  const documentClient = DynamoDBDocumentClient.from(aws.dynamo, { marshallOptions })
+  class Parcel {
+    readonly grams = 200
+  }
+  const ship = on('order.placed', 'ship', (_, ctx) =>
+    ctx.commit([{ Put: { TableName: 'shipments', Item: { orderId: 'o-1', parcel: new Parcel() } } }]),
+  )
+  await aws.deliverTo(createConsumer({ name: 'shipping', handlers: [ship], ledger: createLedger({ documentClient }) }))
+  await createOutbox().transact({ events: [{ source: 'shop', type: 'order.placed', data: {} }] })
+  await aws.idle()
+  expect(await read('shipments')).toEqual([{ orderId: 'o-1', parcel: { grams: 200 } }])
 })
 
 async function prepareWarehouse(status: number) {
