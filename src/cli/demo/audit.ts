@@ -1,8 +1,7 @@
-import { DynamoDBDocumentClient, paginateScan } from '@aws-sdk/lib-dynamodb'
+import { paginateScan } from '@aws-sdk/lib-dynamodb'
 import { decodeBody } from '../../event/codec.ts'
 import type { Event } from '../../event/event.ts'
-import type { LocalAws } from '../../testing/kit/local-aws.ts'
-import { SHOP_TABLE, SPEED } from './shop.ts'
+import { SHOP_TABLE, type Shop } from './shop.ts'
 
 type Item = Readonly<Record<string, unknown>>
 type StoredEvent = { readonly event: Event; readonly created: number; readonly relayed: boolean }
@@ -10,8 +9,7 @@ type StoredEvent = { readonly event: Event; readonly created: number; readonly r
 /** The contents of the outbox, shop and ledger tables at the end of the demo. */
 export type FinalState = Awaited<ReturnType<typeof readFinalState>>
 
-export async function readFinalState({ dynamo, outboxTable, ledgerTable }: LocalAws) {
-  const client = DynamoDBDocumentClient.from(dynamo)
+export async function readFinalState({ aws: { outboxTable, ledgerTable }, documentClient: client, realTimeOf }: Shop) {
   const scan = async (TableName: string): Promise<Item[]> => {
     const items: Item[] = []
     for await (const { Items = [] } of paginateScan({ client }, { TableName, ConsistentRead: true }))
@@ -23,9 +21,25 @@ export async function readFinalState({ dynamo, outboxTable, ledgerTable }: Local
     // Skip the `order.unpaid` timers, which cancel unpaid orders. The audit checks those timers separately, by counting
     // the order items that have a `canceled` attribute.
     if (!decoded.ok || decoded.event.type === 'order.unpaid') return []
-    return [{ event: decoded.event, created: Number(row['created']), relayed: row['shard'] === undefined }]
+    return [{ event: decoded.event, created: realTimeOf(Number(row['created'])), relayed: row['shard'] === undefined }]
   })
   return { events, shop: await scan(SHOP_TABLE), ledger: await scan(ledgerTable) }
+}
+
+/** Counts the events and timers that have taken effect so far. */
+export async function countEffects({ documentClient: client }: Shop): Promise<number> {
+  const pages = paginateScan(
+    { client },
+    {
+      TableName: SHOP_TABLE,
+      Select: 'COUNT',
+      FilterExpression: 'attribute_exists(#at) OR attribute_exists(canceled)',
+      ExpressionAttributeNames: { '#at': 'at' },
+    },
+  )
+  let effects = 0
+  for await (const { Count = 0 } of pages) effects += Count
+  return effects
 }
 
 /** Counts the dead letters in the ledger. */
@@ -52,7 +66,7 @@ export function audit({ events, shop, ledger }: FinalState, stocked: number) {
 
   const handled = events.filter(effectOf)
   const atOnce = handled.filter(({ event }) => !redriven.has(event.id))
-  const latencies = atOnce.map((stored) => (handledAt(stored) - stored.created) / SPEED).sort((a, b) => a - b)
+  const latencies = atOnce.map((stored) => handledAt(stored) - stored.created).sort((a, b) => a - b)
   const latency = (share: number): number => Math.round(latencies[Math.floor(latencies.length * share)] ?? 0)
   const reserved = [...reservations.values()].filter(({ outcome }) => outcome === 'reserved').length
   const orders = items('ORDER').length

@@ -1,11 +1,15 @@
 import { DynamoDBDocumentClient, GetCommand, UpdateCommand } from '@aws-sdk/lib-dynamodb'
 import type { Mailer } from '../../../examples/shop/src/send-confirmation.ts'
 import { shopOptions } from '../../../examples/shop/src/shop-consumer.ts'
+import { systemClock } from '../../base/clock.ts'
 import { createConsumer } from '../../consumer/consumer.ts'
 import { createSqsQueue } from '../../consumer/sqs-queue.ts'
 import { createLedger } from '../../ledger/dynamo-ledger.ts'
 import { createOutbox } from '../../outbox/transact/create-outbox.ts'
+import { skippingClock } from '../../testing/clocks.ts'
 import { connectLocalAws } from '../../testing/lambda/connection.ts'
+import type { LambdaHandler, SqsEvent } from '../../testing/lambda-events.ts'
+import type { TimedEvent } from './fast-forward.ts'
 
 export type DemoSettings = {
   readonly shopTable: string
@@ -25,7 +29,8 @@ export type DemoSettings = {
  * For some orders, the process is killed at the worst moment: after sending the mail, but before recording that in the
  * ledger.
  */
-const { dynamo, sqs, outboxTable, ledgerTable, clock } = connectLocalAws()
+const { dynamo, sqs, outboxTable, ledgerTable } = connectLocalAws()
+const clock = skippingClock(systemClock)
 const { shopTable, queueUrl, deadLetterQueueUrl, killAfterMail } = JSON.parse(
   process.env['SHOP_DEMO'] ?? '',
 ) as DemoSettings
@@ -43,7 +48,7 @@ const mailer: Mailer = {
         Key: { pk: `MAIL#${idempotencyKey}` },
         UpdateExpression: 'SET orderId = :order, #at = if_not_exists(#at, :now) ADD asked :one',
         ExpressionAttributeNames: { '#at': 'at' },
-        ExpressionAttributeValues: { ':order': orderId, ':now': clock.now(), ':one': 1 },
+        ExpressionAttributeValues: { ':order': orderId, ':now': systemClock.now(), ':one': 1 },
         ReturnValues: 'UPDATED_NEW',
       }),
     )
@@ -53,11 +58,16 @@ const mailer: Mailer = {
 
 const quiet = { info: () => {}, warn: () => {}, error: () => {} }
 
-export const handler = createConsumer({
-  ...shopOptions({ shopTable, mailer, now: clock.now }),
+const consumer = createConsumer({
+  ...shopOptions({ shopTable, mailer }),
   clock,
   logger: quiet,
   ledger: createLedger({ documentClient, tableName: ledgerTable, clock }),
   queue: createSqsQueue({ client: sqs, queueUrl, deadLetterQueueUrl }),
   outbox: createOutbox({ documentClient, tableName: outboxTable, clock }),
 })
+
+export const handler: LambdaHandler<TimedEvent<SqsEvent>> = ({ event, aheadMs }, context) => {
+  clock.skipTo(systemClock.now() + aheadMs)
+  return consumer(event, context)
+}

@@ -1,14 +1,16 @@
 import { once } from 'node:events'
 import type { Order } from '../../../examples/shop/src/place-order.ts'
-import { systemClock } from '../../base/clock.ts'
+import { repeatInBackground, systemClock } from '../../base/clock.ts'
 import { isOutboxError } from '../../base/errors.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import { redrive } from '../../ops/dead-letters/redrive.ts'
 import { verify } from '../../ops/verify/verify.ts'
 import { startLocalAws } from '../../testing/kit/local-aws.ts'
-import { audit, countDead, readFinalState } from './audit.ts'
+import { audit, countDead, countEffects, readFinalState } from './audit.ts'
 import { seededRandom } from './chance.ts'
-import { openShop, SHOP_TABLE, type Shop, SPEED } from './shop.ts'
+import { PROGRESS_MS, waitWhileMoving } from './progress.ts'
+import { openShop, SHOP_TABLE, type Shop } from './shop.ts'
+import { hideUserSettings } from './user-settings.ts'
 
 const CUSTOMERS = 60
 const SKUS = 20
@@ -40,10 +42,18 @@ export async function runDemo({ orders: length, seed, signal, say }: DemoOptions
     sku: `sku-${Math.floor(random() * SKUS)}`,
     quantity: 1,
   }))
-  await using aws = await startLocalAws({ tables: { [SHOP_TABLE]: ['pk'] }, speed: SPEED, onFunctionError: () => {} })
-  const shop = await openShop(aws, { random, killAfterMail: [0.2, 0.5, 0.7].map((share) => idAt(orders, share)) })
-  if (signal.aborted) return undefined
-  return await Promise.race([once(signal, 'abort').then(() => undefined), play(shop, orders, say)])
+  const killAfterMail = [0.2, 0.5, 0.7].map((share) => idAt(orders, share))
+  const ended = new AbortController()
+  const restoreSettings = hideUserSettings()
+  try {
+    await using aws = await startLocalAws({ tables: { [SHOP_TABLE]: ['pk'] }, onFunctionError: () => {} })
+    const shop = await openShop(aws, { random, killAfterMail, ended: ended.signal })
+    if (signal.aborted) return undefined
+    return await Promise.race([once(signal, 'abort').then(() => undefined), play(shop, orders, say)])
+  } finally {
+    ended.abort()
+    restoreSettings()
+  }
 }
 
 function idAt(orders: readonly Order[], share: number): string {
@@ -53,7 +63,10 @@ function idAt(orders: readonly Order[], share: number): string {
 async function play(shop: Shop, orders: readonly Order[], say: Say): Promise<DemoFigures> {
   const started = systemClock.now()
   const { aws, documentClient } = shop
-  const patience = { timeoutMs: 150 * Math.max(1000, orders.length) }
+  const unpaid = Math.ceil(orders.length / UNPAID)
+  const describe = async (): Promise<string> =>
+    `  ${await countEffects(shop)} of ${3 * orders.length + unpaid} events and timers handled`
+  const progress = { describe, say }
   // Stock only about 90 % of what will be ordered, so that the demo also has rejected orders.
   const available = Math.ceil((orders.length / SKUS) * 0.9)
   for (let n = 0; n < SKUS; n++)
@@ -61,29 +74,29 @@ async function play(shop: Shop, orders: readonly Order[], say: Say): Promise<Dem
   const refused = { pk: `BLOCKED#${idAt(orders, 0.3)}` }
   await documentClient.put({ TableName: SHOP_TABLE, Item: refused })
 
-  say(`Placing ${orders.length} orders on local emulators. Simulated time runs ${SPEED} times as fast as real time.`)
+  say(`Placing ${orders.length} orders on local emulators. Simulated time skips the waits.`)
   say('DynamoDB Streams records are dropped, duplicated and reordered, and the consumer is killed several times.')
   await placeAll(shop, orders, say)
   say('All orders are placed. Waiting for the retries. One mail keeps failing, and goes to the dead-letter queue.')
-  await aws.idle(patience)
-  const deadLettered = countDead(await readFinalState(aws))
+  await waitWhileMoving(aws.idle, progress)
+  const deadLettered = countDead(await readFinalState(shop))
 
   say('Fixing the cause, and redriving the dead letter.')
   await documentClient.delete({ TableName: SHOP_TABLE, Key: refused })
   await redrive(shop.system, { select: { all: true }, by: 'demo' })
-  await aws.idle(patience)
+  await waitWhileMoving(aws.idle, progress)
 
   say('Skipping ahead 15 minutes, so that timers cancel the unpaid orders.')
-  while (await aws.skipToNextEvent(patience));
+  while (await waitWhileMoving(aws.skipToNextEvent, progress));
 
   say('Running `verify`, which checks every event in the outbox against the idempotency ledger.')
   const found = await verify(shop.system, { afterSeconds: 0, onEstimate: () => true })
   for (const what of found.unchecked ?? []) say(`Not checked: ${what}.`)
   return {
-    ...audit(await readFinalState(aws), available * SKUS),
+    ...audit(await readFinalState(shop), available * SKUS),
     dropped: shop.dropped(),
     outageSeconds: OUTAGE_SECONDS,
-    unpaid: Math.ceil(orders.length / UNPAID),
+    unpaid,
     deadLettered,
     verified: found.ok ? found.checked - found.waiting - found.unknown : 0,
     unaccounted: found.unaccounted,
@@ -95,28 +108,36 @@ async function play(shop: Shop, orders: readonly Order[], say: Say): Promise<Dem
  * Places the orders from several concurrent producers. Meanwhile, it starts an SQS outage and later kills the consumer.
  */
 async function placeAll(
-  { aws, consumer, placeOrder, payOrder }: Shop,
+  { aws, consumer, ended, placeOrder, payOrder }: Shop,
   orders: readonly Order[],
   say: Say,
 ): Promise<void> {
   let outage: Promise<void> | undefined
+  let reportedAt = systemClock.now()
   await forEachConcurrently(orders.entries(), WRITERS, async ([n, order]) => {
     if (order.orderId === idAt(orders, 0.4)) {
       say(`SQS is down for ${OUTAGE_SECONDS} simulated seconds.`)
       aws.setSqsOutage(true)
-      outage = aws.clock.sleep(OUTAGE_SECONDS * 1000).then(() => aws.setSqsOutage(false))
+      outage = aws.clock
+        .sleep(OUTAGE_SECONDS * 1000, ended)
+        .catch(() => {})
+        .then(() => aws.setSqsOutage(false))
     }
-    if (order.orderId === idAt(orders, 0.8)) consumer.kill()
+    // The clock skips nothing while producers write, so the outage would otherwise outlast them.
+    if (n >= orders.length * 0.6) await outage
+    if (order.orderId === idAt(orders, 0.8)) repeatInBackground(10, () => !ended.aborted && consumer.kill() === 0)
+    if (systemClock.now() - reportedAt >= PROGRESS_MS) {
+      say(`  placing order ${n + 1} of ${orders.length}`)
+      reportedAt = systemClock.now()
+    }
     await withRetries(() => placeOrder(order))
     if (n % UNPAID > 0) await withRetries(() => payOrder(order))
   })
-  await outage
 }
 
 /**
  * Retries a write that fails with `TRANSACTION_BUSY`, as after repeated transaction conflicts. The outbox already
- * retries those for 5 seconds. But the demo's clock runs fast, so that is only 200 ms of real time, which is too short
- * on a busy machine.
+ * retries those for 5 seconds, but the demo's clock can skip most of that time.
  */
 async function withRetries(write: () => Promise<unknown>, callsLeft = 10): Promise<void> {
   try {

@@ -3,6 +3,7 @@ import { DynamoDBDocument } from '@aws-sdk/lib-dynamodb'
 import { StockRejected, StockReserved } from '../../../examples/shop/src/events.ts'
 import { createPayOrder } from '../../../examples/shop/src/payment.ts'
 import { createPlaceOrder } from '../../../examples/shop/src/place-order.ts'
+import { systemClock } from '../../base/clock.ts'
 import { on } from '../../handler/define/handler.ts'
 import { createOutbox } from '../../outbox/transact/create-outbox.ts'
 import { createSqsPublisher } from '../../relay/publishers/sqs-publisher.ts'
@@ -10,9 +11,8 @@ import type { LocalAws } from '../../testing/kit/local-aws.ts'
 import { processFunction } from '../../testing/lambda/process-function.ts'
 import { injectStreamFaults } from './chance.ts'
 import type { DemoSettings } from './demo-consumer.ts'
+import { startFastForward } from './fast-forward.ts'
 
-/** How many times faster than real time the clock runs. Ten minutes of retries take 24 s. */
-export const SPEED = 25
 export const SHOP_TABLE = 'outbox-demo-shop'
 /**
  * The consumer's Lambda timeout, in simulated milliseconds. When the demo kills the consumer's process, the events that
@@ -22,15 +22,20 @@ const FUNCTION_MS = 100_000
 
 const logger = { info: () => {}, warn: () => {}, error: () => {} }
 
-export type ShopOptions = { readonly random: () => number; readonly killAfterMail: readonly string[] }
+export type ShopOptions = {
+  readonly random: () => number
+  readonly killAfterMail: readonly string[]
+  readonly ended: AbortSignal
+}
 export type Shop = Awaited<ReturnType<typeof openShop>>
 
 /**
  * Starts the sample shop on the local emulators. The relay and the sweeper run in this process. The consumer that the
  * demo kills runs in child processes.
  */
-export async function openShop(aws: LocalAws, { random, killAfterMail }: ShopOptions) {
+export async function openShop(aws: LocalAws, { random, killAfterMail, ended }: ShopOptions) {
   const { clock } = aws
+  const { include, realTimeOf } = startFastForward(aws, ended)
   const orders = await aws.createQueue('orders', { deadLetter: true, visibilityTimeoutSeconds: 900 })
   const shipping = await aws.createQueue('shipping', { deadLetter: true, visibilityTimeoutSeconds: 900 })
   const documentClient = DynamoDBDocument.from(aws.dynamo)
@@ -57,19 +62,21 @@ export async function openShop(aws: LocalAws, { random, killAfterMail }: ShopOpt
     env: { SHOP_DEMO: JSON.stringify(settings) },
   })
   const mapping = { timeoutMs: FUNCTION_MS, maxConcurrency: 3 }
-  aws.startConsumer({ queue: orders, consumer, mapping })
+  aws.startConsumer({ queue: orders, consumer: include(consumer), mapping })
   aws.startConsumer({
     queue: shipping,
     mapping,
     logger,
     name: 'shipping',
     handlers: [StockReserved, StockRejected].map((type) =>
-      on(type, 'count-shipment', (event, ctx) => ctx.commit([countShipment(event.data.orderId, clock.now())])),
+      on(type, 'count-shipment', (event, ctx) => ctx.commit([countShipment(event.data.orderId, systemClock.now())])),
     ),
   })
   const outbox = createOutbox({ documentClient, tableName: aws.outboxTable, clock })
   return {
     aws,
+    ended,
+    realTimeOf,
     documentClient,
     dropped: (): number => dropped,
     consumer,

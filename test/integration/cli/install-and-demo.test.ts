@@ -1,5 +1,6 @@
-import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { volume } from '../../model/runs.ts'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { describe, expect, inject, it, onTestFinished, vi } from 'vitest'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 import { freePort } from '../../support/free-port.ts'
 
@@ -26,12 +27,18 @@ describe('`install`', () => {
 })
 
 describe('`demo`', () => {
-  it('handles each event once and in order despite injected faults', async () => {
-    const orders = volume(60, 30)
+  it('handles each event once and in order despite injected faults, with any AWS settings', async () => {
+    onTestFinished(() => void vi.unstubAllEnvs())
+    const config = join(inject('testFiles'), 'demo-config')
+    writeFileSync(config, '[default]\nuse_fips_endpoint = true\n')
+    vi.stubEnv('AWS_CONFIG_FILE', config)
+    vi.stubEnv('AWS_USE_DUALSTACK_ENDPOINT', 'true')
+    const orders = 60
     const [events, unpaid] = [3 * orders, orders / 10]
     const { code, out, err } = await runCommand(['demo', '--orders', String(orders), '--seed', '2', '--json'])
     expect(code, err + out).toBe(EXIT.ok)
     expect(err).toContain('SQS is down')
+    expect(process.env['AWS_CONFIG_FILE']).toBe(config)
     const some = expect.toSatisfy((figure: number) => figure > 0)
     expect(JSON.parse(out)).toEqual({
       ...{ orders, handled: orders, events, delivered: events, paid: orders - unpaid, unpaid, canceled: unpaid },

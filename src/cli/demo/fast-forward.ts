@@ -1,0 +1,62 @@
+import { repeatInBackground, systemClock } from '../../base/clock.ts'
+import type { SkippingClock } from '../../testing/clocks.ts'
+import type { LocalAws } from '../../testing/kit/local-aws.ts'
+import type { Runner } from '../../testing/lambda/function.ts'
+import type { ProcessFunction } from '../../testing/lambda/process-function.ts'
+
+const TICK_MS = 10
+const SKIP_MS = 1000
+
+/** What a child process receives: its event, and how far the demo's clock is ahead of real time. */
+export type TimedEvent<Event> = { readonly event: Event; readonly aheadMs: number }
+
+export type FastForward = {
+  /** Holds the clock to real time while the function runs, and wraps its events in a {@link TimedEvent}. */
+  readonly include: (code: ProcessFunction) => ProcessFunction
+  /** Converts a past time of the demo's clock to real time. */
+  readonly realTimeOf: (time: number) => number
+}
+
+/**
+ * Skips the demo's waits, such as ten minutes of backoff, until `ended` aborts. A clock that always runs fast would also
+ * shorten every timeout, which a busy machine cannot meet. So this one skips only while no request or child process is
+ * at work.
+ */
+export function startFastForward(aws: Pick<LocalAws, 'clock' | 'dynamo' | 'sqs'>, ended: AbortSignal): FastForward {
+  const clock = aws.clock as SkippingClock
+  const aheadMs = (): number => clock.now() - systemClock.now()
+  const skips: { readonly to: number; readonly aheadMs: number }[] = []
+  let working = 0
+  const inRealTime =
+    <Input extends unknown[], Output>(work: (...input: Input) => Promise<Output>) =>
+    async (...input: Input): Promise<Output> => {
+      working += 1
+      try {
+        return await work(...input)
+      } finally {
+        working -= 1
+      }
+    }
+  aws.dynamo.middlewareStack.add((next) => inRealTime(next), { step: 'initialize' })
+  aws.sqs.middlewareStack.add((next) => inRealTime(next), { step: 'initialize' })
+  repeatInBackground(TICK_MS, () => {
+    if (working === 0) {
+      clock.skipTo(clock.now() + SKIP_MS)
+      skips.push({ to: clock.now(), aheadMs: aheadMs() })
+    }
+    return !ended.aborted
+  })
+
+  const timed = <Event>({ prepare, stop }: Runner<TimedEvent<Event>>): Runner<Event> => ({
+    stop,
+    prepare: async () => {
+      const run = inRealTime(await inRealTime(prepare)())
+      return ({ event, deadline, ...rest }) =>
+        run({ ...rest, event: { event, aheadMs: aheadMs() }, deadline: deadline - aheadMs() })
+    },
+  })
+  return {
+    include: (code) => ({ ...code, createRunner: (scale, env) => timed(code.createRunner(scale, env)) }),
+    realTimeOf: (time) => time - (skips.findLast(({ to }) => to <= time)?.aheadMs ?? 0),
+  }
+}
