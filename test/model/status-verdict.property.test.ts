@@ -50,20 +50,26 @@ const FAILURES = {
   crashes: [({ shop }) => shop.crash(), 'process'],
 } satisfies Record<string, readonly [Behavior, string]>
 
-/** These failures look like polling until the handler has been called this often for one event. Until then, a note is enough. */
-const CALLS_TO_TELL: Partial<Record<keyof typeof FAILURES, number>> = {
-  'calls retryLater': 2,
-  'calls retryLater for 2 s': 3,
-  'calls retryLater for 50 s': 2,
-  'pauses itself': 2,
-  'throws or calls retryLater': 2,
-}
+/** These failures look like polling until the handler has been called three times for one event. Until then, a note is enough. */
+const LIKE_POLLING: readonly (keyof typeof FAILURES)[] = [
+  'calls retryLater',
+  'calls retryLater for 2 s',
+  'calls retryLater for 50 s',
+  'pauses itself',
+  'throws or calls retryLater',
+]
 
 const SOUND = {
   succeeds: () => {},
   'polls a job that takes 20 s': ({ ageMs }) => ageMs < 20_000 && later({ seconds: 20 }),
   'postpones each event twice': ({ earlierCalls }) => earlierCalls < 2 && later({ seconds: 5 }),
   'gets a 429 for one event in five': ({ key, ageMs }) => key % 5 === 0 && ageMs === 0 && later({ seconds: 1 }),
+} satisfies Record<string, Behavior>
+
+const SOUND_UNDER_A_LIMIT = {
+  'postpones each event twice by the default delay': ({ earlierCalls }) => earlierCalls < 2 && later(),
+  'postpones each event twice by 45 s': ({ earlierCalls }) => earlierCalls < 2 && later({ seconds: 45 }),
+  'postpones each event twice by 2 min': ({ earlierCalls }) => earlierCalls < 2 && later({ seconds: 120 }),
 } satisfies Record<string, Behavior>
 
 const OPTIONS = ['no option', 'rateLimit', 'a key', 'a shared limit', 'when', 'hold', 'backoff', 'pages'] as const
@@ -212,17 +218,20 @@ it.each(
     for await (const { isDown, mostCalls, read } of observe(behave, option, plan)) {
       if (!isDown) continue
       const { concerns, notes, reasons } = await read()
-      const mayBeNote = option !== 'no option' && (losesStreak || mostCalls < (CALLS_TO_TELL[name] ?? 0))
+      const mayBeNote = option !== 'no option' && (losesStreak || (mostCalls < 3 && LIKE_POLLING.includes(name)))
       if (!mayBeNote) expect(concerns).not.toEqual([])
       expect(mayBeNote ? reasons + notes : reasons).toContain(expected)
     }
   }),
 )
 
-it.each(crossed(SOUND).map(([name, option, n]) => [OPTION_LABELS[option], name, option, n] as const))(
+const sound = [...crossed(SOUND), ...crossed(SOUND_UNDER_A_LIMIT).filter(([, option]) => option !== 'no option')]
+
+it.each(sound.map(([name, option, n]) => [OPTION_LABELS[option], name, option, n] as const))(
   '`status` reports no problem if %s %s',
   (_, name, option, n) =>
     check(n, option, async (plan) => {
-      for await (const { read } of observe(SOUND[name], option, plan)) expect((await read()).concerns).toEqual([])
+      const behave = { ...SOUND, ...SOUND_UNDER_A_LIMIT }[name]
+      for await (const { read } of observe(behave, option, plan)) expect((await read()).concerns).toEqual([])
     }),
 )

@@ -1,5 +1,5 @@
 import { omitUndefined } from '../../base/options.ts'
-import type { Deferral, Rate } from '../../ledger/format/ledger-row.ts'
+import type { Rate } from '../../ledger/format/ledger-row.ts'
 import { countSince, meanGap, type Series } from '../../ledger/format/series.ts'
 import { deferralOf, isClaimed, lastDue } from '../../ledger/format/state.ts'
 import { intervalOf } from '../../ledger/rate-limits/dynamo-limits.ts'
@@ -73,7 +73,7 @@ export function judgeFailedWaits(handler: LimitedHandler, now: number): FailedWa
   const main = kinds.sort((a, b) => b.length - a.length)[0]?.[0]
   if (main?.error === undefined) return undefined
   const rules = [mostAttemptsFail, mostCallsCrash]
-  if (!mayBePolling(handler, now)) rules.push(mostCallsAreDeferred, hasFailureStreak)
+  if (!mayBePolling(handler)) rules.push(mostCallsAreDeferred, hasFailureStreak)
   return {
     count: failed.length,
     ...omitUndefined({ putOff: failed.filter(({ row }) => wasPostponed(row, now)).length || undefined }),
@@ -136,20 +136,12 @@ function mostCallsCrash({ waits }: LimitedHandler, now: number): boolean {
 
 /**
  * Whether the handler may be using `retryLater` to poll for something, rather than to wait out an outage. In a backlog,
- * the two look alike at first, because each event's first call is deferred.
- *
- * It counts as polling if most deferrals were requested by the handler itself, and no event has been deferred for too
- * long. Too long means either of these:
- * - More than a minute, the same threshold as without a rate limit. If the handler chooses its own delays, time spent
- *   waiting for the rate limit does not count.
- * - At least three deferrals, the first of them ten minutes ago or more.
+ * the two look alike until an event is deferred for the third time.
  */
-function mayBePolling(handler: LimitedHandler, now: number): boolean {
+function mayBePolling(handler: LimitedHandler): boolean {
   const deferrals = eventsOf(handler).flatMap(({ row }) => deferralOf(row) ?? [])
   const polls = deferrals.filter(({ isRequested }) => isRequested)
-  const isOverdue = ({ count, since, at, pollMs = at - since }: Deferral): boolean =>
-    pollMs > OVERDUE_MS || (count >= OVERDUE_ATTEMPTS && now - since >= OUTAGE_MS)
-  return polls.length > deferrals.length / 2 && !polls.some(isOverdue)
+  return polls.length > deferrals.length / 2 && polls.every(({ count }) => count < OVERDUE_ATTEMPTS)
 }
 
 const eventsOf = ({ waits, retries }: LimitedHandler): readonly OpenEvent[] => [...waits, ...retries]

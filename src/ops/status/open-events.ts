@@ -1,9 +1,18 @@
 import { omitUndefined } from '../../base/options.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import type { LedgerRow, Rate } from '../../ledger/format/ledger-row.ts'
-import { hasWaited, isActive, isClaimed, isKeptForever, lastDue, stateOf } from '../../ledger/format/state.ts'
+import {
+  deferralOf,
+  hasWaited,
+  isActive,
+  isClaimed,
+  isKeptForever,
+  lastDue,
+  stateOf,
+} from '../../ledger/format/state.ts'
 import { behindHandler, type OpenEntry } from '../../ledger/operations/list-open.ts'
 import { readRows } from '../../ledger/store/dynamo-reads.ts'
+import { failureKind } from '../failure-kind.ts'
 import { failureBeforeTurn, headwayOf, plannedWait, rateOf } from '../planned-waits.ts'
 import { NEEDS_ROWS } from '../show/list-retries.ts'
 import { openEntries } from '../store/open-lists.ts'
@@ -29,6 +38,8 @@ export type OpenEvent = {
   readonly plan: Plan | undefined
   /** The error of the event's last call, if its retry is now waiting for a rate limit. */
   readonly error: string | undefined
+  /** Whether a rate-limited handler has deferred the event once or twice with `retryLater`, and has not failed it. */
+  readonly isPolled: boolean
 }
 
 /** An event needs attention once it has been failing for this long, or has used up this many attempts. */
@@ -154,6 +165,8 @@ function createSampler(ledger: LedgerTable, unchecked: Unchecked, report: (event
    */
   const errors = new Map<string, string>()
   const errorKey = (row: LedgerRow): string => `${row.name} ${hasFailed(row, ledger.clock.now())}`
+  const polledReasons = new Set<string>()
+  const reasonKey = ({ name, failure = '' }: LedgerRow): string => `${name} ${failureKind(failure)}`
 
   const reportRead = (entry: OpenEntry, row: LedgerRow): void => {
     const plan = planOf(row)
@@ -161,7 +174,9 @@ function createSampler(ledger: LedgerTable, unchecked: Unchecked, report: (event
     if (plan !== undefined && stateOf(row) === 'waiting')
       plans.set(planKey(row), plan.limit ? { limit: plan.limit } : plan)
     if (error !== undefined) errors.set(errorKey(row), error)
-    report({ entry, row, plan, error })
+    const isPolled = isPolledRow(row)
+    if (isPolled) polledReasons.add(reasonKey(row))
+    report({ entry, row, plan, error, isPolled })
   }
 
   const flush = async (): Promise<void> => {
@@ -186,13 +201,21 @@ function createSampler(ledger: LedgerTable, unchecked: Unchecked, report: (event
     const used = reads.get(budget) ?? 0
     if (purpose === undefined || used === MAX_ROWS) {
       const hasError = purpose === 'error' && (hasFailed(row, now) || wasPostponed(row, now))
-      return report({ entry, row, plan, error: hasError ? errors.get(errorKey(row)) : undefined })
+      const deferrals = isClaimed(row) ? row.runs - 1 : row.runs
+      const isPolled = !plan && row.attempts === 0 && deferrals < OVERDUE_ATTEMPTS && polledReasons.has(reasonKey(row))
+      return report({ entry, row, plan, error: hasError ? errors.get(errorKey(row)) : undefined, isPolled })
     }
     reads.set(budget, used + 1)
     queued.push(entry)
     if (queued.length === CONCURRENT_ROWS) await flush()
   }
   return { add, flush }
+}
+
+function isPolledRow(row: LedgerRow): boolean {
+  const deferral = deferralOf(row)
+  if (!deferral?.isRequested || row.attempts > 0 || stateOf(row) === 'alone') return false
+  return deferral.count < OVERDUE_ATTEMPTS && deferral.reason === row.failure
 }
 
 function planOf(row: LedgerRow): Plan | undefined {

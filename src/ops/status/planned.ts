@@ -98,8 +98,12 @@ function judgeRetry(event: OpenEvent, now: number): JudgedRetry {
   }
 }
 
-function isOverdue({ entry, row }: OpenEvent, now: number): boolean {
+/** A single `retryLater` delay that lasts longer than this needs attention, even if the handler may only be polling. */
+const LONGEST_POLL_MS = 600_000
+
+function isOverdue({ entry, row, isPolled }: OpenEvent, now: number): boolean {
   if (row.attempts >= OVERDUE_ATTEMPTS) return true
+  if (isPolled) return now - row.changed > LONGEST_POLL_MS
   if (row.turn === undefined && row.paged === undefined) return now - entry.since > OVERDUE_MS
   // With a rate limit or pages of work, a healthy event can be old, so its age says nothing. Instead, report it if it
   // has run several times without committing a page, or if its first failure is more than a minute old.

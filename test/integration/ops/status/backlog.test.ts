@@ -118,14 +118,16 @@ describe('`status` for a failing, rate-limited handler', () => {
     expect((await statusOf(shop)).concerns.map(({ text }) => text).join()).toMatch(/most calls.*its process ended/)
   })
 
-  test('reports a problem once `retryLater` is thrown twice for the same event', async () => {
+  test('reports a problem once `retryLater` is thrown three times for the same event', async () => {
     const shop = limited(PER_MINUTE)
     shop.handle = () => Promise.reject(retryLater())
     await shop.order(upTo(20))
     await shop.run(10 * MINUTE)
     expect((await statusOf(shop)).text).toMatch(/None is overdue yet.\nc\/pay has put off 10 events/)
-    await shop.run(11 * MINUTE)
-    expect(await statusOf(shop)).toMatchObject({ concerns: [{ kind: 'retrying' }] })
+    await shop.run(29 * MINUTE)
+    expect((await statusOf(shop)).concerns).toEqual([])
+    while (shop.runs.length <= 40) await shop.run(MINUTE)
+    expect((await statusOf(shop)).concerns).toContainEqual(expect.objectContaining({ kind: 'retrying' }))
   })
 })
 

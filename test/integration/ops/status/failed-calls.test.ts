@@ -18,12 +18,15 @@ const concernsOf = async ({ system }: { system: OutboxSystem }): Promise<string[
   (await readNotedStatus(system)).concerns.flatMap(({ kind, text }) => (kind === 'no-sweeper' ? [] : text))
 
 describe('when a rate-limited handler postpones events,', () => {
-  test('`status` reports a problem once the same event is postponed twice', async () => {
+  test('`status` reports a problem once the same event is postponed three times', async () => {
     const shop = limited(1, 5)
     shop.handle = down
     await shop.order(upTo(36))
-    await shop.run(3.5 * MINUTE)
-    expect(await concernsOf(shop)).toEqual([expect.stringMatching(/^most calls of c\/pay fail.*HTTP 503/)])
+    await shop.run(6.5 * MINUTE)
+    expect(await concernsOf(shop)).toEqual([
+      expect.stringMatching(/^c\/pay has 2 waiting events/),
+      expect.stringMatching(/^most calls of c\/pay fail.*HTTP 503/),
+    ])
     const causes = findCauses(await readNotedStatus(shop.system))
     expect(causes.find(({ failure }) => failure)).toMatchObject({ mood: 'bad', failure: { text: 'HTTP 503' } })
     shop.fix()
@@ -40,8 +43,8 @@ describe('when a rate-limited handler postpones events,', () => {
     const verdicts: string[][] = []
     await simulateLimited({ limit: { runs, perSeconds: 1 } }, async ({ send, clock, operated, providerDownFor }) => {
       for (const _ of upTo(180 * runs)) send()
-      providerDownFor(6 * MINUTE)
-      for (const minutes of [3.5, 2.4]) {
+      providerDownFor(9 * MINUTE)
+      for (const minutes of [6.5, 2.4]) {
         await clock.sleep(minutes * MINUTE)
         verdicts.push(await concernsOf({ system: operated }))
       }
@@ -53,27 +56,43 @@ describe('when a rate-limited handler postpones events,', () => {
   })
 
   test.each([
-    ['the default delay', undefined],
-    ['an explicit delay', 20],
-  ])('`status` reports no problem if each event is postponed only once, by %s', async (_, seconds) => {
-    const shop = limited(1, 60)
-    shop.handle = () => shop.runs.length <= 14 && Promise.reject(retryLater({ seconds }))
-    await shop.order(upTo(14))
-    for (const _ of upTo(10)) {
-      await shop.run(3 * MINUTE)
+    ['the default delay', undefined, 1, 14],
+    ['20 seconds', 20, 1, 14],
+    ['five minutes', 300, 1, 14],
+    ['45 seconds, far below the limit', 45, 600, 1],
+    ['two minutes, for more events than `status` reads', 120, 6000, 560],
+  ])('`status` reports no problem if each event is postponed twice, by %s', async (_, seconds, runs, events) => {
+    const shop = limited(runs, 60)
+    const calls = new Map<string, number>()
+    shop.handle = ({ event: { id } }) => {
+      calls.set(id, (calls.get(id) ?? 0) + 1)
+      if (calls.get(id) !== 3) throw retryLater({ seconds })
+    }
+    await shop.order(upTo(events))
+    for (const _ of upTo(45)) {
+      await shop.run(1.3 * MINUTE)
       expect(await concernsOf(shop)).toEqual([])
     }
-    expect(shop.done).toHaveLength(14)
+    expect(shop.done).toHaveLength(events)
   })
 
-  test.each([
-    [2, 3],
-    [40, 2],
-  ])('`status` reports a problem once one event has had a %i-second delay %i times', async (seconds, calls) => {
+  test('`status` reports a problem at once if the handler passes `all`', async () => {
+    const shop = limited(5, 1)
+    shop.handle = () => Promise.reject(retryLater({ all: true, reason: 'HTTP 503' }))
+    await shop.order(upTo(20))
+    expect(await concernsOf(shop)).toEqual([expect.stringMatching(/paused itself.*HTTP 503/)])
+    await shop.run(MINUTE)
+    for (const _ of upTo(20)) {
+      await shop.run(0.6 * MINUTE)
+      expect(await concernsOf(shop)).not.toEqual([])
+    }
+  })
+
+  test.each([2, 40])('`status` reports a problem at the third %i-second delay of one event', async (seconds) => {
     const shop = limited(1, 60)
     shop.handle = () => Promise.reject(retryLater({ seconds }))
     await shop.order(upTo(11))
-    await shop.run((11 * (calls - 1) - 0.1) * MINUTE)
+    await shop.run(21.9 * MINUTE)
     expect(await concernsOf(shop)).toEqual([])
     await shop.run(3 * MINUTE)
     expect(await concernsOf(shop)).toContainEqual(expect.stringMatching(/^most calls/))
