@@ -2,7 +2,7 @@ import { mkdir, rename, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { type Bundle, bundleFunction } from './bundle.ts'
-import { BUDGETS, describeSize, kilobytes } from './sizes.ts'
+import { describeSize, kilobytes, RELAY_BUDGET } from './sizes.ts'
 
 /**
  * `node functions/build.ts [--out dist/functions] [--quiet]`
@@ -33,10 +33,10 @@ async function checkBudget(relay: Bundle, say: (line: string) => void): Promise<
   const alone = await bundleFunction(relay.clients)
   const own = relay.gzip - alone.gzip
   say(`relay, gzip, above its AWS clients: ${describeSize('relayAboveClients', own)}`)
-  const over = own - BUDGETS.relayAboveClients
+  const over = own - RELAY_BUDGET
   if (over > 0)
     throw new Error(
-      `The relay is ${over} bytes over its budget of ${kilobytes(BUDGETS.relayAboveClients)}. Use less code: its size delays each cold start.`,
+      `The relay is ${over} bytes over its budget of ${kilobytes(RELAY_BUDGET)}. Use less code: its size delays each cold start.`,
     )
 }
 

@@ -1,6 +1,4 @@
-import { neverThrowing } from '../src/base/telemetry.ts'
-import { relayOn } from '../src/relay/relay.ts'
-import { wireRelayWith } from '../src/relay/run.ts'
+import { createRelay } from '../src/relay/relay.ts'
 import { relayFromEnvironment } from './runtime/relay-options.ts'
 
 const { options, onMiddy } = relayFromEnvironment()
@@ -9,4 +7,4 @@ const { options, onMiddy } = relayFromEnvironment()
  * The relay's Lambda handler, which sends new events to their destinations. It is triggered by the outbox table's
  * stream, and by the relay's two internal SQS queues.
  */
-export const handler = onMiddy(relayOn(wireRelayWith('createRelay', options, () => neverThrowing(options))))
+export const handler = onMiddy(createRelay(options))

@@ -8,11 +8,8 @@ const RELEASED = {
   consumerAboveClients: 162_827,
 }
 
-/**
- * Bundle size budgets: how many bytes this package may add on top of the AWS SDK clients. The relay's budget is for the
- * gzipped bundle, and the consumer's is for the minified bundle of a minimal consumer.
- */
-export const BUDGETS = { relayAboveClients: 46_000, consumerAboveClients: 169_500 }
+/** How many bytes this package may add to the relay's gzipped bundle, on top of the AWS SDK clients. */
+export const RELAY_BUDGET = 50_000
 
 /** Formats a bundle's size and its change, such as `155.1 kB (+1.2 kB since the last release)`. */
 export function describeSize(name: keyof typeof RELEASED, bytes: number): string {

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import middy from '@middy/core'
 import type { Context } from 'aws-lambda'
 import { createDynamoClient } from '../../src/aws/dynamo-client.ts'
-import { type Instruments, OUTBOX_SERVICE } from '../../src/base/telemetry.ts'
+import { OUTBOX_SERVICE } from '../../src/base/telemetry.ts'
 import { readRelaySettings, VARIABLES } from '../../src/deployment/settings.ts'
 import { withCurrentAddresses } from '../../src/deprecated/route-settings.ts'
 import { createSqsHints, type RelayOptions } from '../../src/relay/index.ts'
@@ -17,7 +17,7 @@ type LambdaHandler<Event, Result> = (event: Event, context: Context) => Promise<
  * missing or invalid.
  */
 export function relayFromEnvironment(own?: Destinations): {
-  readonly options: RelayOptions & Instruments
+  readonly options: RelayOptions
   readonly onMiddy: <Event, Result>(handler: LambdaHandler<Event, Result>) => LambdaHandler<Event, Result>
 } {
   const { routes, ...settings } = readRelaySettings(process.env, (path) => readFileSync(path, 'utf8'))

@@ -1,7 +1,7 @@
+import { types } from 'node:util'
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
 import { OutboxError } from '../base/errors.ts'
 import { isObject, mapProperties } from '../base/members.ts'
-import { types } from '../base/node-util.ts'
 
 /** An item, a key or a map of expression values, in DynamoDB's AttributeValue format. */
 export type AttributeItem = Readonly<Record<string, AttributeValue>>

@@ -30,3 +30,10 @@ export function mapProperties<Value>(
   }
   return mapped
 }
+
+/** Returns a function that tells whether the object's properties are still the same. It calls no getter. */
+export function watchProperties(object: object): () => boolean {
+  const read = (name: string): unknown => Object.getOwnPropertyDescriptor(object, name)?.value
+  const originals = Object.keys(object).map((name) => ({ name, value: read(name) }))
+  return () => originals.every(({ name, value }) => read(name) === value)
+}

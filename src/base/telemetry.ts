@@ -182,26 +182,14 @@ export function safeInstruments({
   const adapted =
     (level: keyof Logger): Logger['info'] =>
     (message, fields) =>
-      write(logger, level, message, fields)
-  return neverThrowing({ logger: { info: adapted('info'), warn: adapted('warn'), error: adapted('error') }, telemetry })
-}
-
-export type Instruments = { readonly logger: Logger; readonly telemetry: Telemetry }
-
-/**
- * Wraps a logger and telemetry so that they never throw. Unlike `safeInstruments`, it does not adapt the arguments for
- * pino, bunyan or winston.
- */
-export function neverThrowing({ logger, telemetry }: Instruments): Instruments {
+      attempt(() => write(logger, level, message, fields))
   return {
-    logger: {
-      info: (message, fields) => attempt(() => logger.info(message, fields)),
-      warn: (message, fields) => attempt(() => logger.warn(message, fields)),
-      error: (message, fields) => attempt(() => logger.error(message, fields)),
-    },
+    logger: { info: adapted('info'), warn: adapted('warn'), error: adapted('error') },
     telemetry: { count: (metric, value) => attempt(() => telemetry.count(metric, value)) },
   }
 }
+
+type Instruments = { readonly logger: Logger; readonly telemetry: Telemetry }
 
 /**
  * Writes a log line. If the logger throws and the fields cannot be serialized as JSON, it retries with the fields that

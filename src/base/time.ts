@@ -1,4 +1,4 @@
-import { types } from './node-util.ts'
+import { types } from 'node:util'
 import { invalidSetting } from './options.ts'
 
 /**

@@ -1,8 +1,9 @@
 import { type Clock, systemClock } from '../base/clock.ts'
 import { keepAlive } from '../base/keep-alive.ts'
 import { timeLeftIn } from '../base/lambda-context.ts'
-import { checkOptions, checkRecords, inRange, invalidSetting, RANGES } from '../base/options.ts'
+import { checkOptions, checkRecords, inRange, invalidSetting, omitUndefined, RANGES } from '../base/options.ts'
 import { type Logger, safeInstruments, type Telemetry } from '../base/telemetry.ts'
+import { usesDefaultClient } from '../deployment/default-ledger.ts'
 import { lacksVariable, readVariables } from '../deployment/first-use.ts'
 import { logPatterns, patternsInHandlers } from '../deployment/patterns.ts'
 import { expandSettings, isLocal, markConsumer, optionalNumber, VARIABLES } from '../deployment/settings.ts'
@@ -14,17 +15,17 @@ import { awaitManifest, createManifestWriter } from '../handler/define/manifest.
 import { checkRegistry } from '../handler/define/registry.ts'
 import { beginInvocation } from '../handler/task/invocation.ts'
 import { beginReports, MAPPED } from '../handler/task/local-report.ts'
-import { defaultLedger } from '../ledger/dynamo-ledger.ts'
+import { createLedger } from '../ledger/dynamo-ledger.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import type { Committer } from '../outbox/commit.ts'
-import { createEventCommitter } from '../outbox/transact/create-outbox.ts'
+import { createOutbox } from '../outbox/transact/create-outbox.ts'
 import { runBatch } from './batch.ts'
 import { exitOnLambda } from './exit.ts'
 import { checkReading, type ReadingOptions, readMessage } from './message.ts'
 import { instrumentsOf, withEarlyTimeout, withTextBody } from './middy.ts'
 import { createPollerCheck } from './own-poller.ts'
 import type { BatchResponse, ConsumerQueue, LambdaContext, SqsEvent } from './queue.ts'
-import { defaultQueue } from './sqs-queue.ts'
+import { createSqsQueue } from './sqs-queue.ts'
 import { createMappingGuard } from './untrusted-mapping.ts'
 
 export type ConsumerOptions = ReadingOptions & {
@@ -40,8 +41,8 @@ export type ConsumerOptions = ReadingOptions & {
   readonly queue?: ConsumerQueue
   /**
    * Writes the events that your handlers pass to `ctx.commit`. It must use the same account, Region and kind of
-   * DynamoDB client (document or low-level) as the ledger. Default: `createOutbox()` if `OUTBOX_TABLE` is set and you
-   * pass no `ledger`.
+   * DynamoDB client (document or low-level) as the ledger. Default: `createOutbox()` if `OUTBOX_TABLE` is set, unless
+   * your `ledger` has a client of its own, or is wrapped or modified.
    */
   readonly outbox?: Committer
   /** Your handlers, made by `on`. */
@@ -153,9 +154,8 @@ export function createConsumer(given: ConsumerOptions): Consumer {
   const writeManifest = createManifestWriter(options)
   const guardMapping = createMappingGuard()
   const checkPoller = createPollerCheck()
-  // True until the first batch, because the ledger's DynamoDB client has no open connection before then. If the user
-  // passes a ledger, its client may already be in use, so assume that it is connected.
-  let isCold = options.ledger === undefined
+  // The default client has no open connection before the first batch. A user's own client may already be in use.
+  let isCold = usesDefaultClient(parts.ledger)
 
   const consume = async (event: SqsEvent, context: LambdaContext, fromMiddy: unknown): Promise<BatchResponse> => {
     const records = checkRecords('SQS', event?.Records)
@@ -208,11 +208,9 @@ export function createConsumer(given: ConsumerOptions): Consumer {
 
 /** Validates the options, and fills in the missing ones from the current environment variables. */
 function connect(options: ConsumerOptions) {
-  const { clock = systemClock, queue = defaultQueue(), ledger = defaultLedger(clock) } = options
-  // Create a default outbox only if the ledger is the default too. The two share transactions, so they need the same
-  // kind of DynamoDB client (document or low-level), and the user's ledger may use the other kind.
-  const outboxTable = options.ledger === undefined && expandSettings()[VARIABLES.outboxTable]
-  const { outbox = outboxTable ? createEventCommitter(outboxTable, clock, options.logger) : undefined } = options
+  const { clock = systemClock, queue = createSqsQueue(), ledger = createLedger({ clock }), logger } = options
+  const tableName = usesDefaultClient(ledger) && expandSettings()[VARIABLES.outboxTable]
+  const { outbox = tableName ? createOutbox({ tableName, clock, ...omitUndefined({ logger }) }) : undefined } = options
   if (typeof queue?.deadLetter !== 'function') throw invalidSetting('queue', 'must be made by createSqsQueue')
   const { logErrorMessages = isLocal() } = options
   checkReading(options)

@@ -45,17 +45,6 @@ export function createSqsQueue(options: SqsQueueOptions = {}): ConsumerQueue {
   const { client = createSqsClient() } = options
   checkClient('client', client, 'SQS')
   if (queueUrl !== undefined) checkQueuePair({ queueUrl, deadLetterQueueUrl })
-  return openQueue(client, deadLetterQueueUrl, queueUrl)
-}
-
-/**
- * Equivalent to `createSqsQueue()` without options. It is separate so that bundlers can drop the option-handling code.
- */
-export function defaultQueue(): ConsumerQueue {
-  return withVariable(DEAD_LETTERS, (url) => openQueue(createSqsClient(), url))
-}
-
-function openQueue(client: SQSClient, deadLetterQueueUrl: string, queueUrl?: string): ConsumerQueue {
   checkQueueUrl('deadLetterQueueUrl', deadLetterQueueUrl)
   const fifo = isFifo(deadLetterQueueUrl)
 

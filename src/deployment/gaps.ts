@@ -1,4 +1,5 @@
 import { type ConsumerDeclaration, type ConsumerOutline, emittedTypes, type Selection } from './declaration.ts'
+import { usesDefaultClient } from './default-ledger.ts'
 
 /*
  * Finds misconfigurations ("gaps") that work locally, but fail or behave differently once deployed. The CDK constructs,
@@ -30,7 +31,7 @@ export type KnownConsumer = OwnParts & {
 export type OwnParts = { readonly ownLedger?: boolean; readonly ownOutbox?: boolean }
 
 export function ownPartsOf({ ledger, outbox }: Pick<ConsumerDeclaration, 'ledger' | 'outbox'>): OwnParts {
-  return { ownLedger: ledger !== undefined, ownOutbox: outbox !== undefined }
+  return { ownLedger: ledger !== undefined && !usesDefaultClient(ledger), ownOutbox: outbox !== undefined }
 }
 
 /** What a handler has passed to `ctx.commit` so far. */

@@ -1,8 +1,10 @@
 import { OutboxError } from '../base/errors.ts'
 import { type Logger, safeInstruments } from '../base/telemetry.ts'
-import { adviceOf, schemaOf, validateData } from './define-event.ts'
+import { schemaOf, validateData } from './define-event.ts'
 import type { NewEvent } from './event.ts'
+import { findIgnored } from './ignored-members.ts'
 import { type Conversion, hideNames, jsonText } from './json.ts'
+import { explainMismatch } from './schema-advice.ts'
 
 /**
  * `copyData` turns class instances in an event's data into plain JSON, which loses their private fields. The copied
@@ -33,6 +35,8 @@ export function copyData(event: NewEvent, data: unknown): Pick<NewEvent, 'data'>
   return { data: JSON.parse(dataText), ...(converted.length > 0 && { [CONVERTED]: converted }) }
 }
 
+const IGNORED =
+  'data has members that its schema does not name, and they are stored and sent; leave them out, or use a strict schema to refuse them, or a loose one to allow them'
 const LOST =
   'data has an instance of a class whose private fields and getters are not stored; give the class a toJSON method'
 
@@ -61,7 +65,7 @@ export function prepareCheck(
   logger: Logger,
 ): DataCheck | undefined {
   const { type } = event
-  const [schema, advice] = [schemaOf(event), adviceOf(event)]
+  const schema = schemaOf(event)
   if (schema === undefined && converted.length === 0) return undefined
   const isNew = (message: string): boolean => !warned.get(logger)?.has(`${type} ${message}`)
   const warn = (message: string, paths: readonly string[], fields?: object): void => {
@@ -79,14 +83,13 @@ export function prepareCheck(
       const [first = 'data', ...more] = validation.paths
       const where = `${path}.${first}`
       const others = more.length === 0 ? '' : ` The same is true for ${more.join(', ')}.`
-      const cause = advice?.explainMismatch(validation.paths, converted) ?? ''
+      const cause = explainMismatch(validation.paths, converted)
       const message = `${where} does not fit the schema of its type.${others}${cause} For the reasons, see error.issues.`
       throw new OutboxError('INVALID_EVENT', message, { details: { path: where }, issues: validation.issues })
     }
     const lossy = converted.filter(({ kind }) => kind === 'lossy')
     const paths = lossy.map((one) => hideNames(one.path))
     warn(LOST, paths, { classes: [...new Set(lossy.map(({ className }) => className))] })
-    if (schema && validation && advice && isNew(advice.ignoredWarning))
-      warn(advice.ignoredWarning, await advice.findIgnored(schema, dataText, validation.value))
+    if (schema && validation && isNew(IGNORED)) warn(IGNORED, await findIgnored(schema, dataText, validation.value))
   }
 }

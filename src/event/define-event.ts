@@ -1,7 +1,6 @@
 import { checkOptions } from '../base/options.ts'
 import type { NewEvent } from './event.ts'
 import { memberPath } from './json.ts'
-import { SCHEMA_ADVICE } from './schema-advice.ts'
 import type { SchemaIssue, StandardSchema } from './standard-schema.ts'
 import { checkName, invalidEvent } from './validate.ts'
 
@@ -26,11 +25,6 @@ export type EventDefinition<Input = unknown, Output = Input, Type extends string
  * serialized to JSON.
  */
 const SCHEMA = Symbol.for('dynamodb-outbox.schema')
-/**
- * The symbol under which an event carries the functions that explain schema problems. Attaching them to the event lets
- * a bundler drop them from apps that never use `defineEvent`.
- */
-const ADVICE = Symbol.for('dynamodb-outbox.advice')
 
 /**
  * Defines an event type with a schema from Valibot, Zod, ArkType or another Standard Schema library. The data is
@@ -61,21 +55,13 @@ export function defineEvent<const Type extends string, Schema extends StandardSc
   return {
     type,
     schema,
-    create: (event) =>
-      Object.assign({}, event, { type, [SCHEMA]: schema, [ADVICE]: SCHEMA_ADVICE }) as NewEvent<
-        SchemaInput<Schema>,
-        Type
-      >,
+    create: (event) => Object.assign({}, event, { type, [SCHEMA]: schema }) as NewEvent<SchemaInput<Schema>, Type>,
   }
 }
 
 /** Returns an event's schema, if the event was created through `defineEvent`. */
 export function schemaOf(event: object): StandardSchema | undefined {
   return (event as { readonly [SCHEMA]?: StandardSchema })[SCHEMA]
-}
-
-export function adviceOf(event: object): typeof SCHEMA_ADVICE | undefined {
-  return Reflect.get(event, ADVICE)
 }
 
 /**

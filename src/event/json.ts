@@ -1,6 +1,6 @@
+import { types } from 'node:util'
 import { OutboxError } from '../base/errors.ts'
 import { isObject, isPlain } from '../base/members.ts'
-import { types } from '../base/node-util.ts'
 
 /**
  * The maximum nesting depth of `data`. EventBridge rejects 1,000 levels, counting its own envelope, and many JSON

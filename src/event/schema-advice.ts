@@ -1,8 +1,4 @@
-import { findIgnored } from './ignored-members.ts'
 import type { Conversion } from './json.ts'
-
-const IGNORED =
-  'data has members that its schema does not name, and they are stored and sent; leave them out, or use a strict schema to refuse them, or a loose one to allow them'
 
 const ADVICE = {
   date: 'a Date, is text. Let the schema take text, as with z.coerce.date() or z.iso.datetime()',
@@ -14,12 +10,9 @@ const ADVICE = {
  * Explains the first schema violation that was caused by the conversion to JSON, such as a Date that became a string.
  * Returns an empty string if there is none.
  */
-function explainMismatch(paths: readonly string[], converted: readonly Conversion[]): string {
+export function explainMismatch(paths: readonly string[], converted: readonly Conversion[]): string {
   const cause = converted.find(({ path, kind }) =>
     paths.some((wrong) => wrong === path || (kind === 'lossy' && wrong.startsWith(`${path}.`))),
   )
   return cause === undefined ? '' : ` Data is checked as JSON, in which ${cause.path}, ${ADVICE[cause.kind]}.`
 }
-
-/** The diagnostics that tell a producer why its data fails the schema, or which properties the schema strips. */
-export const SCHEMA_ADVICE = { explainMismatch, findIgnored, ignoredWarning: IGNORED }

@@ -1,6 +1,6 @@
+import { types } from 'node:util'
 import { OutboxError } from '../base/errors.ts'
 import { isObject } from '../base/members.ts'
-import { types } from '../base/node-util.ts'
 import { parseTime } from '../base/time.ts'
 import type { Cancel, NewEvent } from './event.ts'
 

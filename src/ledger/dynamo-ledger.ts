@@ -6,12 +6,14 @@ import { BUSY, THROTTLING } from '../aws/throttling.ts'
 import { asStatement, RETURN_STORED } from '../aws/update.ts'
 import { type Clock, systemClock } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
+import { watchProperties } from '../base/members.ts'
 import { checkOptions, inRange, invalidSetting, omitUndefined, type Range } from '../base/options.ts'
+import { markDefaultClient } from '../deployment/default-ledger.ts'
 import { withVariable } from '../deployment/first-use.ts'
 import { expandSettings, markConsumer, optionalNumber, VARIABLES } from '../deployment/settings.ts'
-import { type ChosenClient, chooseClient, createSession, defaultClient } from '../outbox/dynamo-session.ts'
+import { chooseClient, createSession } from '../outbox/dynamo-session.ts'
 import type { ClientChoice } from '../outbox/item-forms.ts'
-import { committerOf, directCommitterOf } from '../outbox/transact/create-outbox.ts'
+import { commitTransaction } from '../outbox/transact/commit-transaction.ts'
 import { completionAction, pageActions } from './claim/commit-actions.ts'
 import { createLetters } from './dead-letters/letters.ts'
 import { type Item, type LedgerTable, rowKey } from './format/items.ts'
@@ -78,58 +80,38 @@ const TABLE_NAME = /^[A-Za-z0-9_.-]{3,255}$/
 export function createLedger(options: LedgerOptions = {}): Ledger & FormerMembers {
   markConsumer()
   checkOptions('createLedger', options, OPTIONS)
-  const { tableName, clock = systemClock } = options
-  if (tableName === undefined) return withVariable(TABLE, (name) => createLedger({ ...options, tableName: name }))
-  const chosen = chooseClient(options)
-  const committer = directCommitterOf(chosen, clock)
-  const swapWorkerName = createWorkerNames({ client: chosen.client, tableName, clock })
-  const [ledger, writes] = openLedger(chosen, tableName, clock, options.keepDays)
-  return allowEarlyClaims(withFormerMembers({ ...ledger, committer, swapWorkerName }), writes)
+  const { tableName, client, documentClient } = options
+  const open = (name: string): Ledger & FormerMembers => openLedger(name, options)
+  const ledger = tableName === undefined ? withVariable(TABLE, open) : open(tableName)
+  if (client === undefined && documentClient === undefined) markDefaultClient(ledger)
+  return ledger
 }
 
-/**
- * Creates a consumer's default ledger, like `createLedger({ clock })`. It is a separate function, so that bundlers can
- * drop the code that only `createLedger` needs: options, other DynamoDB clients and worker support.
- */
-export function defaultLedger(clock: Clock): Ledger {
-  return withVariable(TABLE, (tableName) => allowEarlyClaims(...openLedger(defaultClient(), tableName, clock)))
-}
+const earlyClaims = new WeakMap<Ledger, { readonly isUnmodified: () => boolean; readonly writes: EarlyClaimWrites }>()
 
-/**
- * Remembers the original methods of each built-in ledger. `earlyClaimWritesOf` compares them with the current ones, to
- * detect whether a user has replaced a method.
- */
-const originals = new WeakMap<Ledger, { readonly properties: [string, unknown][]; readonly writes: EarlyClaimWrites }>()
-
-/**
- * Registers the functions (`writes`) with which a consumer claims the next event in advance, while the current one is
- * finishing. They are tied to this ledger object, so a user's copy or wrapper of it does not get them.
- */
 export function allowEarlyClaims<Created extends Ledger>(ledger: Created, writes: EarlyClaimWrites): Created {
-  originals.set(ledger, { properties: Object.entries(ledger), writes })
+  earlyClaims.set(ledger, { isUnmodified: watchProperties(ledger), writes })
   return ledger
 }
 
 /**
- * Returns the functions with which a consumer claims an event in advance. Returns undefined unless `ledger` is an
- * unmodified built-in ledger. A custom, copied, wrapped or patched ledger may have its own `claim` method, which these
- * functions would bypass.
+ * Returns undefined unless `ledger` is an unmodified built-in ledger. A custom, copied, wrapped or patched ledger may
+ * have its own `claim` method, which an early claim would bypass.
  */
 export function earlyClaimWritesOf(ledger: Ledger): EarlyClaimWrites | undefined {
-  const original = originals.get(ledger)
-  return original?.properties.every(([name, value]) => Reflect.get(ledger, name) === value)
-    ? original.writes
-    : undefined
+  const allowed = earlyClaims.get(ledger)
+  return allowed?.isUnmodified() ? allowed.writes : undefined
 }
 
-function openLedger(chosen: ChosenClient, tableName: string, clock: Clock, days?: number): [Ledger, EarlyClaimWrites] {
+function openLedger(tableName: string, options: LedgerOptions): Ledger & FormerMembers {
+  const { clock = systemClock } = options
+  const chosen = chooseClient(options)
   if (typeof tableName !== 'string' || !TABLE_NAME.test(tableName))
     throw invalidSetting('tableName', 'must be 3–255 letters, digits, "_", "-" and "."')
-  const keepDays = days ?? optionalNumber(expandSettings(), VARIABLES.ledgerKeepDays)
+  const keepDays = options.keepDays ?? optionalNumber(expandSettings(), VARIABLES.ledgerKeepDays)
   const keepSeconds = inRange('keepDays', keepDays, KEEP_DAYS) * 86_400
-  const { client } = chosen
-  const committer = committerOf(createSession(chosen), clock)
-  const table = { client, tableName, clock }
+  const session = createSession(chosen)
+  const table = { client: chosen.client, tableName, clock }
   const { awaitTurn, claimNew, withdraw, ...claims } = createClaims({
     store: createDynamoStore(table),
     clock,
@@ -142,12 +124,13 @@ function openLedger(chosen: ChosenClient, tableName: string, clock: Clock, days?
       completionAction(tableName, claim, { events, lastDeliverAt }, { now: clock.now(), keepSeconds }),
     nextPage: (claim, page, written) => pageActions(tableName, claim, page, written, { now: clock.now(), keepSeconds }),
     limits: { ...createLimits(table), awaitTurn },
-    committer,
+    committer: { kind: session.kind, commit: (request) => commitTransaction({ session, clock }, request) },
     letters: createLetters(table, keepSeconds),
     pauses: createPauses(table),
     noteManifest: createManifests(table, keepSeconds),
+    swapWorkerName: createWorkerNames(table),
   }
-  return [ledger, { claimNew, withdraw }]
+  return allowEarlyClaims(withFormerMembers(ledger), { claimNew, withdraw })
 }
 
 /** The maximum number of statements in one `BatchExecuteStatement`. Each must target a different item. */
@@ -164,8 +147,8 @@ const TRANSIENT_CODES: ReadonlySet<string> = new Set([...BUSY, ...THROTTLING])
 /**
  * Stores the ledger in DynamoDB, batching up to 25 writes into one request.
  *
- * If a write's condition fails, DynamoDB returns the current row. Some local emulators omit it, so those rows are then
- * fetched with one strongly consistent `BatchGetItem`.
+ * If an UPDATE's condition fails, DynamoDB returns the current row. A failed INSERT never returns it, and some emulators
+ * omit it for an UPDATE too. Those rows are fetched with one strongly consistent `BatchGetItem`.
  */
 export function createDynamoStore(options: LedgerTable): LedgerStore {
   const send = async (writes: readonly LedgerWrite[]): Promise<readonly WriteAnswer[]> => {

@@ -1,51 +1,28 @@
 import { hash } from 'node:crypto'
 import type { Clock } from '../base/clock.ts'
+import { OutboxError } from '../base/errors.ts'
 import { invalidSetting, isText } from '../base/options.ts'
 import { consoleLogger, type Logger } from '../base/telemetry.ts'
 import { convertData, type DataCheck, prepareCheck } from '../event/check-data.ts'
 import type { Cancel, NewEvent } from '../event/event.ts'
-import { headersOf } from '../event/inherited-headers.ts'
+import { headersOf, TRACEPARENT } from '../event/inherited-headers.ts'
 import { canonicalJson } from '../event/json.ts'
-import { checkCancel, invalidEvent, type ValidEvent, validateEvent } from '../event/validate.ts'
+import { checkCancel, invalidEvent, isAttributeText, type ValidEvent, validateEvent } from '../event/validate.ts'
 import { groupKey, rowKey } from '../table/row.ts'
 import type { CallOrder } from './call-order.ts'
-import { checkEitherForm, plainWrite } from './check-transaction.ts'
+import { checkRequest, checkWrites } from './check-request.ts'
+import { plainWrite } from './check-transaction.ts'
 import type { CommitRequest, Session } from './commit.ts'
-import type { ClientKind, ClientWrite, InternalWrite } from './item-forms.ts'
 import { snapshot } from './snapshot.ts'
 import { type TimerUse, timersOf } from './timer-uses.ts'
 
 /** Who delivers the events: relay and sweeper, or workers. `pull` is the deprecated name of `worker`. */
 export type DeliveryKind = 'relay' | 'worker' | 'pull'
 
-/**
- * Validation and tracing steps that are needed only when user code commits a transaction directly, as with
- * `outbox.transact`. A handler's `ctx.commit` does not need them by default. They are injected rather than imported, so
- * that they stay out of a consumer's bundle.
- */
-export type DirectSteps = {
-  readonly checkWrites: (request: CommitRequest, kind: ClientKind) => void
-  readonly checkOutbox: (request: CommitRequest, outbox: CommitDeps['outbox']) => void
-  readonly checkDelivery: (drafts: readonly Draft[], delivery: DeliveryKind) => void
-  readonly currentTrace: (outbox: CommitDeps['outbox']) => string | undefined
-}
-
-export type CustomSend = (
-  writes: readonly ClientWrite[],
-  own: readonly InternalWrite[],
-  token: string,
-) => Promise<unknown>
-
 /** The dependencies for committing a transaction. Without `outbox`, the transaction cannot include events. */
 export type CommitDeps = {
   readonly session: Session
   readonly clock: Clock
-  readonly direct?: DirectSteps
-  /**
-   * The user's own `send` function, if the request has one. It then sends the transaction instead of the DynamoDB
-   * client in `session`.
-   */
-  readonly send?: CustomSend | undefined
   readonly outbox?: {
     readonly tableName: string
     readonly region?: string | undefined
@@ -80,19 +57,18 @@ export type Call = Drafts & {
  * `INVALID_SETTING` or `INVALID_USE`.
  */
 export async function openCall(
-  { session, clock, outbox, direct }: CommitDeps,
+  { session, clock, outbox }: CommitDeps,
   given: CommitRequest,
 ): Promise<Call | undefined> {
-  checkLists(given)
+  checkRequest(given)
   // Everything is copied before the first await, because the caller may change its objects from then on.
   const request = { ...given, writes: snapshot(given.writes.map(plainWrite)) }
-  if (direct === undefined) for (const [n, write] of request.writes.entries()) checkEitherForm(write, n)
-  else direct.checkWrites(request, session.kind)
+  checkWrites(request, session.kind)
   const hasEvents = request.events.length > 0
   const cancels = (request.cancels ?? []).map((one, n) => checkCancel(one, `cancels[${n}]`))
-  direct?.checkOutbox(request, outbox)
+  checkOutbox(request, outbox)
   const created = clock.now()
-  const traceparent = hasEvents ? direct?.currentTrace(outbox) : undefined
+  const traceparent = hasEvents ? currentTrace(outbox) : undefined
   const drafted = await draftEvents(request.events, {
     traceparent,
     newId: clock.id,
@@ -104,7 +80,7 @@ export async function openCall(
   checkNumbering(drafts)
   const timers = timersOf(drafts, cancels, request.guards !== undefined)
   const delivery = outbox?.delivery ?? 'relay'
-  direct?.checkDelivery(drafts, delivery)
+  checkDelivery(drafts, delivery)
   const region = hasEvents ? (outbox?.region ?? (await session.region().catch(() => ''))) : ''
   if (hasEvents && !isText(region))
     throw invalidSetting('region', 'is missing. Set AWS_REGION, or set it on the client or in createOutbox')
@@ -122,11 +98,28 @@ export async function openCall(
   }
 }
 
-export function checkLists({ writes, events, cancels = [] }: CommitRequest): void {
-  if (!Array.isArray(writes)) throw invalidSetting('writes', 'must be an array of actions')
-  if (!Array.isArray(events)) throw invalidSetting('events', 'must be an array of events')
-  if (!Array.isArray(cancels))
-    throw invalidSetting('cancels', 'must be an array of events, each with source, and key or timer')
+function checkOutbox({ events, cancels = [] }: CommitRequest, outbox: CommitDeps['outbox']): void {
+  if (outbox === undefined && events.length + cancels.length > 0)
+    throw new OutboxError('INVALID_USE', 'Events need an outbox. Create one for this consumer with createOutbox.')
+}
+
+function checkDelivery(drafts: readonly Draft[], delivery: DeliveryKind): void {
+  const later = drafts.find(({ deliverAt }) => deliverAt !== undefined)
+  if (later !== undefined && delivery === 'worker')
+    throw invalidEvent(
+      `${later.path}.deliverAt`,
+      'cannot be used with workers: they take every event at once. Leave it out, or let the relay deliver the events',
+    )
+}
+
+/** The current `traceparent`. An invalid one is left out, because tracing must never make a write fail. */
+function currentTrace(outbox: CommitDeps['outbox']): string | undefined {
+  try {
+    const text: unknown = outbox?.traceparent?.()
+    return typeof text === 'string' && isAttributeText(text) && TRACEPARENT.test(text) ? text : undefined
+  } catch {
+    return undefined
+  }
 }
 
 /**

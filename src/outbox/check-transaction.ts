@@ -193,14 +193,15 @@ const ACTIONS = ['Put', 'Update', 'Delete', 'ConditionCheck'] as const
 /**
  * Throws `INVALID_TRANSACTION` if a write is not exactly one action, or if its values do not suit the client: plain
  * values for a document client, AttributeValues for a `DynamoDBClient`. Without this check, a document client would
- * silently store AttributeValues as maps. If `kind` is omitted, both formats are accepted.
+ * silently store AttributeValues as maps. If `kind` is omitted, each write may use either format.
  */
 export function checkForm(write: ClientWrite, index: number, kind?: ClientKind): void {
-  if (kind === undefined) {
-    checkEitherForm(write, index)
-    return
-  }
-  const { path, item, values } = readAction(write, index)
+  const { path, main, item, values } = readAction(write, index)
+  if (kind === undefined && isAttributeItem(item) && !isAttributeItem(values))
+    throw invalidWrite(
+      path,
+      `has AttributeValues in its ${main}, so its ExpressionAttributeValues need this form too: { S: "text" }`,
+    )
   if (kind === 'client' && !(isAttributeItem(item) && isAttributeItem(values)))
     throw invalidWrite(
       path,
@@ -212,16 +213,6 @@ export function checkForm(write: ClientWrite, index: number, kind?: ClientKind):
     throw invalidWrite(
       path,
       'must have native values such as "text", not AttributeValues. To use those, create the outbox with `client`',
-    )
-}
-
-/** Like `checkForm`, but accepts both plain values and AttributeValues, as long as one write does not mix them. */
-export function checkEitherForm(write: ClientWrite, index: number): void {
-  const { path, main, item, values } = readAction(write, index)
-  if (isAttributeItem(item) && !isAttributeItem(values))
-    throw invalidWrite(
-      path,
-      `has AttributeValues in its ${main}, so its ExpressionAttributeValues need this form too: { S: "text" }`,
     )
 }
 

@@ -194,17 +194,8 @@ export type Session = {
     tableName: string,
     keys: readonly RowKey[],
   ) => Promise<readonly (Readonly<Record<string, unknown>> | undefined)[]>
-  /**
-   * Returns troubleshooting advice for a request that AWS rejected. `attempt` is the rejected transaction, and is
-   * omitted if a read failed instead. `explainSilence` returns advice for a request that got no response. Without these
-   * functions, an outcome's `advice` is empty.
-   */
-  readonly explainRefusal?: (
-    error: unknown,
-    call: { readonly request: CommitRequest; readonly tableName: string },
-    attempt?: { readonly actions: readonly { readonly holds: string; readonly write: object }[] },
-  ) => Promise<string>
-  readonly explainSilence?: (error: unknown) => string
+  /** Reads a dummy key from a table. That may be a ledger, so this must not use `ALARM_OPERATION`. */
+  readonly probe: (tableName: string) => Promise<unknown>
   /**
    * Returns a group's highest sequence number, or undefined if the group is empty. This is a strongly consistent read
    * that costs one read unit.

@@ -1,5 +1,6 @@
 import {
   type DynamoDBClient,
+  GetItemCommand,
   QueryCommand,
   type QueryCommandInput,
   type QueryCommandOutput,
@@ -24,7 +25,7 @@ import {
   marshalNative,
 } from './item-forms.ts'
 
-export type ChosenClient =
+type ChosenClient =
   | { readonly kind: 'client'; readonly client: DynamoDBClient }
   | { readonly kind: 'documentClient'; readonly client: DocumentClient }
 
@@ -34,17 +35,13 @@ export type ChosenClient =
  */
 export function chooseClient({ client, documentClient }: ClientChoice): ChosenClient {
   if (client === undefined) {
-    if (documentClient === undefined) return defaultClient()
+    if (documentClient === undefined) return { kind: 'documentClient', client: nativeClient(createDynamoClient()) }
     checkClient('documentClient', documentClient, 'DynamoDB')
     return { kind: 'documentClient', client: withTimeLimit(documentClient) }
   }
   if (documentClient !== undefined) throw invalidSetting('client, documentClient', 'must not both be given')
   checkClient('client', client, 'DynamoDB')
   return { kind: 'client', client: withTimeLimit(client) }
-}
-
-export function defaultClient(): ChosenClient {
-  return { kind: 'documentClient', client: nativeClient(createDynamoClient()) }
 }
 
 /**
@@ -76,7 +73,7 @@ export function createSession({ kind, client: chosen }: ChosenClient): Session {
  * Implements the session's reads. They use low-level commands, so rows are returned as AttributeValues with either kind
  * of client.
  */
-function reads(client: DocumentClient): Pick<Session, 'region' | 'readRows' | 'highestSequence'> {
+function reads(client: DocumentClient): Pick<Session, 'region' | 'readRows' | 'probe' | 'highestSequence'> {
   return {
     region: async () => client.config.region(),
     readRows: async (tableName, keys) => {
@@ -85,6 +82,7 @@ function reads(client: DocumentClient): Pick<Session, 'region' | 'readRows' | 'h
       const output: TransactGetItemsCommandOutput = await client.send(command)
       return keys.map((_, n) => output.Responses?.[n]?.Item)
     },
+    probe: (TableName) => client.send(new GetItemCommand({ TableName, Key: itemKey({ pk: '-', sk: '-' }) })),
     highestSequence: async (tableName, pk) => {
       // Usually the first row is the newest event. Rows that other programs put under the group's key are skipped.
       let after: string | undefined

@@ -1,5 +1,5 @@
+import { types } from 'node:util'
 import { isObject, isPlain } from '../base/members.ts'
-import { types } from '../base/node-util.ts'
 import { copyData } from '../event/check-data.ts'
 import type { Cancel, NewEvent } from '../event/event.ts'
 import { checkCancel, validateEvent } from '../event/validate.ts'

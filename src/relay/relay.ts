@@ -4,7 +4,7 @@ import { NEAR_MS, sendWakeUps } from './hints/send-hints.ts'
 import { receiveHints } from './receive-hints.ts'
 import { relayInserts } from './relay-inserts.ts'
 import { restoreReplaced } from './restore-replaced.ts'
-import { beginRun, type RelayOptions, type RelayRun, type WiredRelay, wireRelay } from './run.ts'
+import { beginRun, type RelayOptions, type RelayRun, wireRelay } from './run.ts'
 import {
   type InvocationContext,
   readTimer,
@@ -42,10 +42,7 @@ export type Relay = (event: StreamEvent, context?: InvocationContext) => Promise
  * })
  */
 export function createRelay(options: RelayOptions): Relay {
-  return relayOn(wireRelay('createRelay', options))
-}
-
-export function relayOn(wire: WiredRelay): Relay {
+  const wire = wireRelay('createRelay', options)
   return async (event, context) => {
     const remaining = Math.min(timeLeftIn(context) ?? LONGEST_RUN_MS, LONGEST_RUN_MS)
     return relayBatch(beginRun(await wire(), remaining), checkRecords('DynamoDB', event?.Records))

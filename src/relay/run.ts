@@ -1,7 +1,7 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { type Clock, systemClock } from '../base/clock.ts'
 import { checkClient, checkOptions, inRange, invalidSetting, isText } from '../base/options.ts'
-import { type Instruments, type Logger, type MetricKey, safeInstruments, type Telemetry } from '../base/telemetry.ts'
+import { type Logger, type MetricKey, safeInstruments, type Telemetry } from '../base/telemetry.ts'
 import { createTimeBudget } from '../base/time-budget.ts'
 import { logPatterns, patternsInRoutes } from '../deployment/patterns.ts'
 import { createDynamoRowStore } from '../dispatch/dynamo-row-store.ts'
@@ -70,17 +70,10 @@ const KEEP = { min: 86_400, max: 31_536_000, default: KEEP_RELAYED_SECONDS, unit
  * Validates the options immediately, and returns a function that provides the relay's dependencies. That function is
  * async because the SDK client may have to resolve its Region.
  */
-export function wireRelay(owner: string, options: RelayOptions): WiredRelay {
-  return wireRelayWith(owner, options, () => safeInstruments(options))
-}
-
-export type WiredRelay = () => Promise<RelayDeps & { readonly region: string }>
-
-/**
- * Like `wireRelay`, but uses the caller's logger and telemetry without wrapping them, so they must never throw. This
- * keeps the adapters for third-party loggers out of the prebuilt relay function.
- */
-export function wireRelayWith(owner: string, options: RelayOptions, instruments: () => Instruments): WiredRelay {
+export function wireRelay(
+  owner: string,
+  options: RelayOptions,
+): () => Promise<RelayDeps & { readonly region: string }> {
   checkOptions(owner, options, RELAY_OPTIONS)
   const { client, tableName, routes, takeOverRegions = [], clock = systemClock } = options
   checkClient('client', client, 'DynamoDB')
@@ -96,7 +89,7 @@ export function wireRelayWith(owner: string, options: RelayOptions, instruments:
     pauses: new Map(),
     hints: openHints(options.hints),
     clock,
-    ...instruments(),
+    ...safeInstruments(options),
   }
   logPatterns(wiring.logger, patternsInRoutes(routes))
   return async () => {

@@ -63,7 +63,7 @@ function isLazy(value: unknown): boolean {
  */
 function isUnfinished(value: unknown): boolean {
   // Detect `return retryLater` without parentheses. The function is recognized by a string literal in its source, which
-  // survives minification. Importing it for comparison would add it to every bundle.
+  // survives minification, and is the same in each copy of this package.
   if (typeof value === 'function') return /["'`]retryLater["'`]/.test(String(value))
   return isError(value) || /Promise|Generator/.test(Object.prototype.toString.call(value))
 }

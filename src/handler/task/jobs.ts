@@ -1,5 +1,5 @@
+import { isDeepStrictEqual } from 'node:util'
 import { type Backoff, DEFAULT_BACKOFF } from '../../base/backoff.ts'
-import { isDeepStrictEqual } from '../../base/node-util.ts'
 import { omitUndefined } from '../../base/options.ts'
 import type { MetricKey } from '../../base/telemetry.ts'
 import type { DecodedBody, Rerun } from '../../event/codec.ts'

@@ -9,7 +9,7 @@ import type { RowAction } from '../row-action.ts'
 import { classifyError, type SendFailure } from './classify-error.ts'
 import { classifyRow, type Seen } from './classify-row.ts'
 import { type Decision, decideCancellation } from './decide-cancellation.ts'
-import { explainInvalid } from './explain-refusal.ts'
+import { explainInvalid, explainNoResponse, explainRefusal, tablesOf } from './explain-refusal.ts'
 
 /** An attempt to send a transaction that ended with an error or got no response. */
 export type Failed = {
@@ -79,7 +79,10 @@ export async function giveUp(session: Session, failed: Failed, { pace, reason }:
 
 async function explainUnavailable(session: Session, failed: Failed, reason: string): Promise<CommitOutcome> {
   const { call, attempt, error: cause } = failed
-  const advice = (await session.explainRefusal?.(cause, call, attempt)) ?? ''
+  const checksNumber = attempt.actions.some(({ holds, write }) => holds === 'number' && 'ConditionCheck' in write)
+  // `ctx.commit` has its own messages.
+  const mayProbe = call.request.guards === undefined
+  const advice = await explainRefusal(cause, { session, tables: tablesOf(call), checksNumber, mayProbe })
   return { status: 'unavailable', reason, advice, cause }
 }
 
@@ -107,12 +110,12 @@ async function resolveUnknownOutcome(session: Session, failed: Failed): Promise<
   } catch {
     // The rows cannot be read, so the outcome stays unknown.
   }
-  return unknown(session, failed)
+  return unknown(failed)
 }
 
-function unknown({ explainSilence }: Session, failed: Failed): CommitOutcome {
+function unknown(failed: Failed): CommitOutcome {
   const { error: cause } = failed
-  return { status: 'unknown', advice: explainSilence?.(cause) ?? '', cause, ...unproven(failed) }
+  return { status: 'unknown', advice: explainNoResponse(cause), cause, ...unproven(failed) }
 }
 
 function unproven({ call, attempt, maybeApplied }: Failed): { readonly ifApplied?: CommitResult } {
@@ -138,7 +141,7 @@ async function afterCancellation(
       // Our read of the outbox rows was throttled, or conflicted with another transaction on the same rows. That
       // transaction may be writing the same events, so the outcome cannot be decided yet. Retry our transaction.
       if (kind === 'cancelled' || kind === 'busy') return { pace: 'busy', reason, maybeApplied }
-      if (maybeApplied) return unknown(session, failed)
+      if (maybeApplied) return unknown(failed)
       return explainUnavailable(session, { ...failed, error }, reason)
     }
     decision = decideCancellation({ ...cancellation, rows })

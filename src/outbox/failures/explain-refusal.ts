@@ -4,22 +4,28 @@ import type { Call } from '../call.ts'
 import type { Session } from '../commit.ts'
 
 type Around = {
-  readonly session: Pick<Session, 'region' | 'readRows'>
+  readonly session: Pick<Session, 'region' | 'probe'>
   readonly tables: readonly string[]
   /**
    * Whether the transaction has the extra ConditionCheck that `auto` sequence numbers need around midnight UTC. That
    * check requires its own IAM permission.
    */
   readonly checksNumber?: boolean
+  /** Whether the advice is worth further requests. Default: true. */
+  readonly mayProbe?: boolean
 }
 
 /**
  * Returns troubleshooting advice for a call that AWS rejected, or that never reached AWS. The text may mention tables,
  * the Region and the endpoint, but never contains data.
  */
-export async function explainRefusal(error: unknown, { session, tables, checksNumber }: Around): Promise<string> {
+export async function explainRefusal(
+  error: unknown,
+  { session, tables, checksNumber, mayProbe = true }: Around,
+): Promise<string> {
   const name = errorName(error)
-  if (name === 'ResourceNotFoundException') return explainMissing(await findMissing(tables, session), session)
+  if (name === 'ResourceNotFoundException')
+    return explainMissing(mayProbe ? await findMissing(tables, session) : tables, session)
   const table = describe(tables)
   if (name === 'CredentialsProviderError')
     return 'No AWS credentials were found. Log in (`aws sso login`), or set AWS_PROFILE or AWS_ACCESS_KEY_ID.'
@@ -60,18 +66,16 @@ async function explainMissing(tables: readonly string[], session: Around['sessio
 
 /**
  * Finds out which tables may be missing, because DynamoDB's error does not say. It probes each table with a dummy key.
- * A table exists if the read succeeds, conflicts, or fails only because of the key schema.
+ * A table exists if the read succeeds, or fails only because of the key schema.
  */
-async function findMissing(tables: readonly string[], { readRows }: Around['session']): Promise<readonly string[]> {
+async function findMissing(tables: readonly string[], { probe }: Around['session']): Promise<readonly string[]> {
   if (tables.length === 1) return tables
-  const answers = await Promise.all(
-    tables.map((table) => readRows(table, [{ pk: '-', sk: '-' }]).then(() => 'ok', errorName)),
-  )
+  const answers = await Promise.all(tables.map((table) => probe(table).then(() => 'ok', errorName)))
   const missing = tables.filter((_, n) => !ANSWERS.has(answers[n] ?? ''))
   return missing.length === 0 ? tables : missing
 }
 
-const ANSWERS: ReadonlySet<string> = new Set(['ok', 'TransactionCanceledException', 'ValidationException'])
+const ANSWERS: ReadonlySet<string> = new Set(['ok', 'ValidationException'])
 
 /**
  * Returns DynamoDB's validation message with advice, but only for known messages that never contain an attribute value.
@@ -129,25 +133,8 @@ function addressOf(error: unknown): string | undefined {
 }
 
 /** The tables that a call writes to. */
-function tablesOf({ request, tableName }: Pick<Call, 'request' | 'tableName'>): string[] {
+export function tablesOf({ request, tableName }: Pick<Call, 'request' | 'tableName'>): string[] {
   const actions: unknown[] = [...request.writes, ...(request.guards ?? [])].flatMap((write) => Object.values(write))
   const names = actions.map((action) => propertyOf(action, 'TableName')).filter((name) => typeof name === 'string')
   return [...new Set([...names, ...(request.events.length + (request.cancels ?? []).length > 0 ? [tableName] : [])])]
-}
-
-/**
- * Adds troubleshooting advice for failed requests to a `Session`, the producer's access to DynamoDB. By default, a
- * consumer's ledger does not use this wrapper, because `ctx.commit` has its own error messages. That keeps the advice
- * code out of a small consumer's bundle.
- */
-export function withAdvice(session: Session): Session {
-  return {
-    ...session,
-    explainRefusal: (error, call, attempt) => {
-      if (attempt === undefined) return explainRefusal(error, { session, tables: [call.tableName] })
-      const checksNumber = attempt.actions.some(({ holds, write }) => holds === 'number' && 'ConditionCheck' in write)
-      return explainRefusal(error, { session, tables: tablesOf(call), checksNumber })
-    },
-    explainSilence: explainNoResponse,
-  }
 }

@@ -1,7 +1,7 @@
+import { isDeepStrictEqual } from 'node:util'
 import { jitter } from '../../base/backoff.ts'
 import type { Clock } from '../../base/clock.ts'
 import { isOutboxError, OutboxError } from '../../base/errors.ts'
-import { isDeepStrictEqual } from '../../base/node-util.ts'
 import { rowKey } from '../../table/row.ts'
 import { timerRowKey } from '../../table/timer-row.ts'
 import { type Call, type CommitDeps, groupOf, openCall } from '../call.ts'
@@ -9,6 +9,7 @@ import { checkActionCount, checkTransaction } from '../check-transaction.ts'
 import type { CommitOutcome, CommitRequest, Session } from '../commit.ts'
 import { afterFailure, giveUp, type Resend } from '../failures/after-failure.ts'
 import { classifyError } from '../failures/classify-error.ts'
+import { explainRefusal } from '../failures/explain-refusal.ts'
 import { type AttributeWrite, type ClientWrite, type InternalWrite, marshalAction } from '../item-forms.ts'
 import { type Numbering, numberingAfter } from '../number-events.ts'
 import { type Findings, NOTHING_FOUND, planAttempt, type WriteAttempt } from '../plan-attempt.ts'
@@ -79,6 +80,7 @@ const CONFLICTS: ReadonlySet<string> = new Set(['ConditionalCheckFailed', 'Trans
 async function sendCall(deps: CommitDeps, call: Call, rejoin?: () => Promise<void>): Promise<CommitOutcome> {
   const { session, clock } = deps
   const { request } = call
+  const { send } = request
   const wait = createWait(clock, request.deadline)
   const first = await plan(deps, call, NOTHING_FOUND, wait, request.token)
   if ('status' in first) return first
@@ -87,16 +89,16 @@ async function sendCall(deps: CommitDeps, call: Call, rejoin?: () => Promise<voi
   let own = ownWrites(first).map(marshalAction)
   checkAttempt(call, first, writes, own)
   let maybeApplied = false
-  const ownsToken = request.token === undefined && request.send === undefined
+  const ownsToken = request.token === undefined && send === undefined
   /** The `ClientRequestToken` of a request whose outcome is unknown. Retries of the same actions must keep using it. */
   let tokenInDoubt: string | undefined
   for (;;) {
     if (writes.length + own.length === 0)
       return attempt.findings.stored.size === 0 ? committed(call, attempt) : duplicate(call, attempt)
     try {
-      if (deps.send === undefined)
+      if (send === undefined)
         await session.send({ TransactItems: [...writes, ...own], ClientRequestToken: attempt.token })
-      else await deps.send(request.writes, ownWrites(attempt), attempt.token)
+      else await send({ TransactItems: inClientForm(session, request, attempt), ClientRequestToken: attempt.token })
       return committed(call, attempt)
     } catch (error) {
       const failed = { call, attempt, maybeApplied, error }
@@ -127,6 +129,12 @@ function ownWrites({ guards, actions }: WriteAttempt): readonly InternalWrite[] 
   return [...guards, ...actions.map(({ write }) => write)]
 }
 
+/** The actions for the user's own `send`, which takes the format of the user's client. */
+function inClientForm({ kind }: Session, { writes }: CommitRequest, attempt: WriteAttempt): ClientWrite[] {
+  const own = ownWrites(attempt)
+  return [...writes, ...(kind === 'client' ? own.map(marshalAction) : (own as readonly ClientWrite[]))]
+}
+
 /**
  * Reads the current sequence numbers and timers, and plans the call's outbox actions. The new numbers are optimistic:
  * if another producer takes them first, the conditional writes fail.
@@ -155,7 +163,7 @@ async function plan(
     if (kind === 'busy' || kind === 'cancelled') return { status: 'busy', reason, cause: error }
     // Retry after a `TimeoutError`, which the SDK also throws for a dropped connection.
     if (reason === 'TimeoutError' && (await wait('refused'))) return plan(deps, call, findings, wait, token)
-    const advice = (await session.explainRefusal?.(error, call)) ?? ''
+    const advice = await explainRefusal(error, { session, tables: [call.tableName] })
     return { status: 'unavailable', reason, advice, cause: error }
   }
 }

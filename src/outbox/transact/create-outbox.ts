@@ -10,9 +10,8 @@ import type { Cancel, NewEvent } from '../../event/event.ts'
 import { createPuller, type Puller, type PullOptions } from '../../old-formats/pull/puller.ts'
 import type { DeliveryKind } from '../call.ts'
 import { callOrderOf } from '../call-order.ts'
-import type { CommitOutcome, CommitRequest, CommitResult, Committer, OnExisting, Session } from '../commit.ts'
-import { type ChosenClient, chooseClient, createSession, defaultClient } from '../dynamo-session.ts'
-import { withAdvice } from '../failures/explain-refusal.ts'
+import type { CommitOutcome, CommitRequest, CommitResult, Committer, OnExisting } from '../commit.ts'
+import { chooseClient, createSession } from '../dynamo-session.ts'
 import type {
   AttributeWrite,
   ClientChoice,
@@ -22,7 +21,6 @@ import type {
   Untyped,
 } from '../item-forms.ts'
 import { type Collector, gather } from './collect.ts'
-import { commitDirectly } from './commit-directly.ts'
 import { commitTransaction } from './commit-transaction.ts'
 
 export type OutboxOptions = ClientChoice & {
@@ -186,8 +184,8 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
   if (delivery !== 'relay' && delivery !== 'worker') throw invalidSetting('delivery', 'must be "relay" or "worker"')
   const outbox = { tableName, delivery, region, traceparent, logger, inOrder: callOrderOf(clock) }
   const chosen = chooseClient(options)
-  const session = withAdvice(createSession(chosen))
-  const commit = (request: CommitRequest) => keepAlive(commitDirectly({ session, clock, outbox }, request))
+  const session = createSession(chosen)
+  const commit = (request: CommitRequest) => keepAlive(commitTransaction({ session, clock, outbox }, request))
   const transact: Outbox['transact'] = async (transaction) => {
     checkOptions('transact', transaction, TRANSACTION)
     const { writes = [], events = [], onExisting = 'cancel', ...rest } = transaction
@@ -231,44 +229,9 @@ const COMMITTER_OPTIONS = {
  */
 export function createCommitter(options: CommitterOptions): Committer {
   checkOptions('createCommitter', options, COMMITTER_OPTIONS)
-  return directCommitterOf(chooseClient(options), options.clock ?? systemClock)
-}
-
-/**
- * Returns a committer (the object that sends transactions) for use by user code. It validates each request's options,
- * and adds troubleshooting advice to failures.
- */
-export function directCommitterOf(chosen: ChosenClient, clock: Clock): Committer {
-  const session = withAdvice(createSession(chosen))
-  return { kind: session.kind, commit: (request) => commitDirectly({ session, clock }, request) }
-}
-
-/** Returns a minimal committer for `ctx.commit`. It does not validate options, so do not expose it to user code. */
-export function committerOf(session: Session, clock: Clock): Committer {
+  const { clock = systemClock } = options
+  const session = createSession(chooseClient(options))
   return { kind: session.kind, commit: (request) => commitTransaction({ session, clock }, request) }
-}
-
-/**
- * Creates a minimal outbox that only has `commit`, and otherwise behaves like `createOutbox({ tableName, clock })`.
- * Consumers use it to keep the rest of the outbox code out of their bundles.
- */
-export function createEventCommitter(tableName: string, clock: Clock, logger?: Logger): Committer {
-  let session: Session | undefined
-  const outbox = {
-    tableName,
-    delivery: 'relay',
-    region: undefined,
-    traceparent: undefined,
-    logger,
-    inOrder: callOrderOf(clock),
-  } as const
-  const commit: Committer['commit'] = async (request) => {
-    // Create the DynamoDB client on first use. Creating it at startup would slow down the cold start, and many
-    // invocations commit nothing.
-    session ??= createSession(defaultClient())
-    return commitTransaction({ session, clock, outbox }, request)
-  }
-  return { kind: 'documentClient', commit }
 }
 
 type Failure = Exclude<CommitOutcome, { status: 'committed' | 'duplicate' }>

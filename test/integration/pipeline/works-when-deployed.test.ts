@@ -1,4 +1,5 @@
-import { ScanCommand } from '@aws-sdk/client-dynamodb'
+import { DynamoDBClient, ScanCommand } from '@aws-sdk/client-dynamodb'
+import { DynamoDBDocumentClient } from '@aws-sdk/lib-dynamodb'
 import { Duration, Stack } from 'aws-cdk-lib'
 import { Template } from 'aws-cdk-lib/assertions'
 import type { FunctionProps } from 'aws-cdk-lib/aws-lambda'
@@ -136,8 +137,15 @@ it('a deployed handler can write follow-up events only if it lists them in `emit
   ])
 })
 
+it('a consumer with `ledger: createLedger()` keeps the default outbox, and gets no warning', async () => {
+  const written = shipping({ emits: ['shipped'] }, () => ({ ledger: createLedger() }))
+  expect(await linesOfKit([written], 'placed')).toEqual([])
+  await expectShipped(await deploy((add) => add(written)))
+})
+
 it('a consumer that sets its own `ledger` option must also set `outbox` to write follow-up events', async () => {
-  const withLedger = shipping({ emits: ['shipped'] }, () => ({ ledger: createLedger() }))
+  const own = () => ({ documentClient: DynamoDBDocumentClient.from(new DynamoDBClient()) })
+  const withLedger = shipping({ emits: ['shipped'] }, () => ({ ledger: createLedger(own()) }))
   const cure = ['fails in shipping/ship', '`outbox: createOutbox()`']
   expect(await linesOfKit([withLedger], 'placed')).toEqual([holds('has replaced the `ledger` of shipping', ...cure)])
   const before = await deploy((add) => add(withLedger))
@@ -145,7 +153,7 @@ it('a consumer that sets its own `ledger` option must also set `outbox` to write
   await before.write('placed')
   await before.logs('With your own `ledger`')
 
-  const fixed = shipping({ emits: ['shipped'] }, () => ({ ledger: createLedger(), outbox: createOutbox() }))
+  const fixed = shipping({ emits: ['shipped'] }, () => ({ ledger: createLedger(own()), outbox: createOutbox(own()) }))
   expect(await linesOfKit([fixed], 'placed')).toEqual([])
   await expectShipped(await deploy((add) => add(fixed)))
 })

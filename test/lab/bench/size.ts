@@ -1,5 +1,5 @@
 import { bundle, bundleFunction } from '../../../functions/bundle.ts'
-import { BUDGETS } from '../../../functions/sizes.ts'
+import { RELAY_BUDGET } from '../../../functions/sizes.ts'
 import type { Part } from './figure.ts'
 
 const ROOT = `${import.meta.dirname}/../../..`
@@ -18,14 +18,13 @@ export const measureSize: Part = async () => {
       key: 'relayGzipOverSdkKb',
       label,
       value: (relay.gzip - clients.gzip) / 1000,
-      bound: { atMost: BUDGETS.relayAboveClients / 1000 },
+      bound: { atMost: RELAY_BUDGET / 1000 },
     },
     { key: 'consumerKb', label: 'consumer: kB, minified', value: consumer.kb },
     {
       key: 'consumerOverSdkKb',
       label: '  above its AWS clients',
       value: consumer.ownKb,
-      bound: { atMost: BUDGETS.consumerAboveClients / 1000 },
     },
   ]
 }

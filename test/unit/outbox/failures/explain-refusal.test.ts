@@ -7,12 +7,12 @@ afterEach(() => vi.unstubAllEnvs())
 /** The name of the error that reading each table throws. Reads of other tables, such as the outbox, succeed. */
 const READS: Readonly<Record<string, string>> = {
   gone: 'ResourceNotFoundException',
-  orders: 'TransactionCanceledException',
+  orders: 'ValidationException',
   hidden: 'AccessDeniedException',
 }
 const session = {
   region: async () => 'eu-central-1',
-  readRows: async (table: string) => {
+  probe: async (table: string) => {
     if (READS[table] !== undefined) throw awsError(READS[table])
     return []
   },

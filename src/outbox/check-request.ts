@@ -1,0 +1,39 @@
+import { checkOptions, checkType, invalidSetting, isText } from '../base/options.ts'
+import { checkForm } from './check-transaction.ts'
+import type { CommitRequest } from './commit.ts'
+import type { ClientKind } from './item-forms.ts'
+
+const OPTIONS = {
+  writes: true,
+  guards: true,
+  guardsFor: true,
+  handled: true,
+  events: true,
+  cancels: true,
+  onExisting: true,
+  deadline: true,
+  send: true,
+  token: true,
+} satisfies Record<keyof CommitRequest, true>
+
+export function checkRequest(request: CommitRequest): void {
+  checkOptions('transaction', request, OPTIONS)
+  const { writes, events, cancels = [], onExisting, send, token } = request
+  if (!Array.isArray(writes)) throw invalidSetting('writes', 'must be an array of actions')
+  if (!Array.isArray(events)) throw invalidSetting('events', 'must be an array of events')
+  if (!Array.isArray(cancels))
+    throw invalidSetting('cancels', 'must be an array of events, each with source, and key or timer')
+  if (onExisting !== 'cancel' && onExisting !== 'commit')
+    throw invalidSetting('onExisting', 'must be "cancel" or "commit"')
+  checkType('send', send, 'function')
+  if (token !== undefined && !(isText(token) && token.length <= 36))
+    throw invalidSetting('token', 'must be text of 1–36 characters')
+}
+
+export function checkWrites({ writes, guards, send }: CommitRequest, kind: ClientKind): void {
+  // Writes must normally be in the client's format: plain values or AttributeValues. A request with `guards` comes from
+  // `ctx.commit`, and may use either format, because a handler's types cannot know which client is used. That exception
+  // does not apply with a custom `send` function, which gets the writes unconverted.
+  const takesBothForms = guards !== undefined && send === undefined
+  for (const [n, write] of writes.entries()) checkForm(write, n, takesBothForms ? undefined : kind)
+}

@@ -1,0 +1,31 @@
+import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import { DynamoDBDocumentClient } from '@aws-sdk/lib-dynamodb'
+import { expect, it, vi } from 'vitest'
+import { createLedger } from '../../../src/consumer/index.ts'
+import { usesDefaultClient } from '../../../src/deployment/default-ledger.ts'
+
+const tableName = 'ledger'
+const client = new DynamoDBClient()
+
+it.each([{}, { tableName }, { keepDays: 40 }])('createLedger(%j) can share the default outbox', (options) => {
+  expect(usesDefaultClient(createLedger(options))).toBe(true)
+})
+
+it.each<[string, () => unknown]>([
+  ['has a client', () => createLedger({ client })],
+  ['has a document client', () => createLedger({ documentClient: DynamoDBDocumentClient.from(client) })],
+  ['is a copy', () => ({ ...createLedger({ tableName }) })],
+  ['inherits from one', () => Object.create(createLedger())],
+  ['is a proxy', () => new Proxy(createLedger(), {})],
+  ['has a replaced method', () => Object.assign(createLedger(), { claim: vi.fn() })],
+  [
+    'has a patched committer',
+    () => {
+      const ledger = createLedger({ tableName })
+      vi.spyOn(ledger.committer, 'commit')
+      return ledger
+    },
+  ],
+])('a ledger that %s cannot share the default outbox', (_, create) => {
+  expect(usesDefaultClient(create())).toBe(false)
+})
