@@ -1,3 +1,4 @@
+import { invalidSetting } from '../../base/options.ts'
 import { OutboxError } from '../../base/errors.ts'
 import type { Logger } from '../../base/telemetry.ts'
 import { causedBy } from '../../event/cause.ts'
@@ -11,6 +12,8 @@ import type { Attempt, AttemptDependencies } from '../task/task.ts'
 
 export type CommitOptions = NonNullable<Parameters<Commit>[1]>
 
+const NEEDS_ARRAY =
+  'must be an array of actions, passed directly as the first argument. Unlike transact, ctx.commit takes no object with `writes`: call ctx.commit([{ Put: … }], { events })'
 const NEEDS_OUTBOX =
   'commit needs an outbox for events and cancels. Give the handler `emits`, and pass `consumer` to addConsumer. With your own `ledger`, a worker or processOnce, set `outbox: createOutbox()`.'
 
@@ -25,6 +28,7 @@ export function planRequest(
   { events = [], cancels = [] }: CommitOptions,
   cursor: string | undefined,
 ): CommitRequest {
+  if (!Array.isArray(writes)) throw invalidSetting('writes', NEEDS_ARRAY)
   if (outbox === undefined && events.length + cancels.length > 0) {
     throw new OutboxError('INVALID_USE', NEEDS_OUTBOX)
   }
