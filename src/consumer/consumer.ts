@@ -157,7 +157,8 @@ export function createConsumer(given: ConsumerOptions): Consumer {
   // The default client has no open connection before the first batch. A user's own client may already be in use.
   let isCold = usesDefaultClient(parts.ledger)
 
-  const consume = async (event: SqsEvent, context: LambdaContext, fromMiddy: unknown): Promise<BatchResponse> => {
+  // Use a rest parameter, because Lambda treats a handler with three declared parameters as callback-style.
+  return async (event, context, ...[fromMiddy]: unknown[]) => {
     const records = checkRecords('SQS', event?.Records)
     if (!isConnected) {
       parts = connect(options)
@@ -180,9 +181,10 @@ export function createConsumer(given: ConsumerOptions): Consumer {
     const isMapped =
       Symbol.for(MAPPED) in Object(context) || (exit !== undefined && Object(records[0]).awsRegion !== undefined)
     const endPolledBatch = isMapped ? undefined : checkPoller(instruments.logger, messages)
-    const begun = beginInvocation(clock, timeLeftIn(context) ?? UNKNOWN_TIME_MS, leaseSeconds)
+    const timeLeftMs = timeLeftIn(context)
+    const begun = beginInvocation(clock, timeLeftMs ?? UNKNOWN_TIME_MS, leaseSeconds)
     const invocation = withEarlyTimeout(begun, fromMiddy, instruments)
-    try {
+    const respond = async (): Promise<BatchResponse> => {
       // On a cold start, briefly wait for the first DynamoDB request (which stores the consumer's handler list), so
       // that the batch can reuse its connection. Opening a second connection would take longer.
       if (isCold && writing !== undefined) await awaitManifest(writing, clock, clock.now() + COLD_WAIT_MS)
@@ -192,17 +194,14 @@ export function createConsumer(given: ConsumerOptions): Consumer {
       if (writing !== undefined) await awaitManifest(writing, clock, invocation.deadline)
       await guardMapping(queue, instruments.logger, messages, kept)
       return { batchItemFailures: kept.map(({ messageId }) => ({ itemIdentifier: messageId })) }
+    }
+    try {
+      // The keep-alive timer runs in real time, so the remaining time on a test's clock does not apply to it.
+      return await keepAlive(respond(), clock === systemClock ? timeLeftMs : undefined)
     } finally {
       invocation.end()
       endPolledBatch?.()
     }
-  }
-  // Use a rest parameter, because Lambda treats a handler with three declared parameters as callback-style.
-  return async (event, context, ...[fromMiddy]: unknown[]) => {
-    // A timer keeps the Node.js event loop alive until the function's timeout. That timer runs in real time, so ignore
-    // the context's remaining time if a test has set a fake clock.
-    const timeLeftMs = parts.clock === systemClock ? timeLeftIn(context) : undefined
-    return keepAlive(consume(event, context, fromMiddy), timeLeftMs)
   }
 }
 

@@ -3,6 +3,7 @@ import { causeOf } from '../event/cause.ts'
 import { sha256 } from '../event/event.ts'
 import { cursorOf } from '../ledger/format/state.ts'
 import { createCommitContext } from './commit/commit-context.ts'
+import { PRINT_HOOKS } from './define/printed-context.ts'
 import { parseCursor } from './pages/cursor.ts'
 import type { HandlerEnd } from './result/decide-result.ts'
 import type { HandlerJob } from './task/jobs.ts'
@@ -43,7 +44,7 @@ export async function callHandler(
         idempotencyKey: sha256(`${knownAs} ${job.name}${cursor === undefined ? '' : ` ${cursor}`}`),
         commit: commits.commit,
         logger,
-        ...(lambdaContext && { lambdaContext }),
+        ...(lambdaContext && { lambdaContext, ...PRINT_HOOKS }),
         ...(cursor !== undefined && { cursor: parseCursor(cursor) }),
       })
       return undefined

@@ -1,6 +1,7 @@
 import type { Logger } from '../../base/telemetry.ts'
 import { describeThrown, isError } from '../../base/thrown.ts'
 import { writableFields } from '../../base/writable.ts'
+import { asPrinted } from './printed-context.ts'
 
 /** The type of `ctx.logger`. `fields` is an object with your own log fields, or an error. */
 export type HandlerLogger = {
@@ -43,5 +44,5 @@ function readableFields(value: unknown): object {
 function asFields(value: unknown): object {
   if (value === undefined || value === null) return {}
   if (isError(value)) return { error: describeThrown(value) }
-  return typeof value === 'object' && !Array.isArray(value) ? value : { detail: value }
+  return typeof value === 'object' && !Array.isArray(value) ? asPrinted(value) : { detail: value }
 }

@@ -280,6 +280,9 @@ export type HandlerContext = {
   /**
    * The context that Lambda passed to the consumer, such as `awsRequestId`, with everything that your middy middleware has
    * added. Undefined in a worker and in `processOnce`.
+   *
+   * It may hold secrets, so `JSON.stringify`, `console.log`, `ctx.logger` and Powertools leave it out when they print
+   * `ctx` or a copy. `console.dir(ctx)` still shows it, and so does pino's `info(ctx)`: use `info({ ctx })`.
    */
   // biome-ignore lint/suspicious/noExplicitAny: only with `any` can it be assigned from, and cast to, an interface such as Lambda's Context
   readonly lambdaContext?: Readonly<Record<string, any>>

@@ -4,6 +4,7 @@ import type { Context } from 'aws-lambda'
 import * as v from 'valibot'
 import { describe, expect, it, vi } from 'vitest'
 import { z } from 'zod'
+import { systemClock } from '../../../src/base/clock.ts'
 import { type Around, on, permanentError, processOnce, retryLater } from '../../../src/consumer/index.ts'
 import type { StandardSchema } from '../../../src/event/define-event.ts'
 import { defineEvent } from '../../../src/index.ts'
@@ -119,6 +120,18 @@ it.each([
   await kit.drain()
   expect(kit.row(EVENT, 'h')).toMatchObject({ status: 'dead', attempts: 3 })
   expect(kit.lines.filter(({ message }) => message.startsWith(`${name} is only the cause`))).toHaveLength(1)
+})
+
+it.each([{ writes: [] }, { events: [] }, { Put: {} }])('ctx.commit(%j) fails with the right call', async (given) => {
+  const kit = await consume({ handlers: [on('order.placed', 'h', (_, ctx) => ctx.commit(given as never))] })
+  expect(kit.row(EVENT, 'h')?.failure).toContain('call ctx.commit([{ Put: … }], { events })')
+})
+
+it('a consumer asks for the remaining time once for each invocation', async () => {
+  const getRemainingTimeInMillis = vi.fn(() => 30_000)
+  const kit = createConsumerKit({ handlers: [on('order.placed', 'h', () => {})] })
+  await kit.consumerWith({ clock: systemClock })({ Records: [] }, { getRemainingTimeInMillis })
+  expect(getRemainingTimeInMillis).toHaveBeenCalledOnce()
 })
 
 describe('ctx.lambdaContext', () => {
