@@ -11,10 +11,11 @@ import { warnOfText } from '../event/number-warning.ts'
 import { completeLedger } from '../handler/define/complete-ledger.ts'
 import { currentParts } from '../handler/define/former-options.ts'
 import type { Around, Handler } from '../handler/define/handler.ts'
-import { awaitManifest, createManifestWriter } from '../handler/define/manifest.ts'
+import { awaitManifest, createManifestWriter, describeRunning } from '../handler/define/manifest.ts'
 import { checkRegistry } from '../handler/define/registry.ts'
 import { beginInvocation } from '../handler/task/invocation.ts'
 import { beginReports, MAPPED } from '../handler/task/local-report.ts'
+import { memoryOf } from '../handler/task/memory.ts'
 import { createLedger } from '../ledger/dynamo-ledger.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import type { Committer } from '../outbox/commit.ts'
@@ -216,5 +217,8 @@ function connect(options: ConsumerOptions) {
   checkRegistry(options, ledger, outbox)
   const retention = options.retentionSeconds ?? optionalNumber(expandSettings(), VARIABLES.queueRetentionSeconds)
   const retentionSeconds = inRange('retentionSeconds', retention, RETENTION)
-  return { ledger: completeLedger(ledger), queue, clock, registry: options, outbox, retentionSeconds, logErrorMessages }
+  const complete = completeLedger(ledger)
+  const memory = memoryOf(complete, clock)
+  const registry = { ...options, ...describeRunning(options) }
+  return { ledger: complete, memory, queue, clock, registry, outbox, retentionSeconds, logErrorMessages }
 }

@@ -1,6 +1,6 @@
 import { waitSeconds, yieldSeconds } from '../base/backoff.ts'
 import { isText } from '../base/options.ts'
-import type { Registry } from '../handler/define/registry.ts'
+import type { VersionedRegistry } from '../handler/define/manifest.ts'
 import { dueAfterOutage } from '../handler/result/waits.ts'
 import type { Invocation } from '../handler/task/invocation.ts'
 import { HANDLER_MISSING_MS, type Job } from '../handler/task/jobs.ts'
@@ -22,7 +22,7 @@ export type ConsumerDependencies = AttemptDependencies &
      * poller deletes finished messages itself, and would fail if they were already gone.
      */
     readonly isMapped?: boolean
-    readonly registry: Registry & ReadingOptions
+    readonly registry: VersionedRegistry & ReadingOptions
   }
 
 /** A received message, with the state of the invocation that is processing it. */

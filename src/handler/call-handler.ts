@@ -62,7 +62,7 @@ export async function callHandler(
     if (claim.status === 'alone') void ledger.noteOutOfTime(claim)
   })
   const begun = clock.now()
-  const hadNeighbors = trackConcurrentHandlers(clock)
+  const hadNeighbors = trackConcurrentHandlers(dependencies.memory)
   const running = run()
   let thrown = await (limit === undefined ? running : Promise.race([running, limit.ignored(commits.running)]))
   if (thrown === 'ignored') {

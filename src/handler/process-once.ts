@@ -11,6 +11,7 @@ import { runAttempt } from './attempt.ts'
 import { checkResult } from './define/check-result.ts'
 import { completeLedger } from './define/complete-ledger.ts'
 import type { HandlerContext } from './define/handler.ts'
+import { memoryOf } from './task/memory.ts'
 
 export type ProcessOnceOptions = {
   /**
@@ -170,7 +171,9 @@ export async function processOnce<Result>(
       throw error
     }
   }
-  const dependencies = { ledger: completeLedger(currentLedger(ledger)), ...safeInstruments(options), clock, outbox }
+  const complete = completeLedger(currentLedger(ledger))
+  const memory = memoryOf(complete, clock)
+  const dependencies = { ledger: complete, memory, ...safeInstruments(options), clock, outbox }
   const { signal = new AbortController().signal } = options
   const attempt = runAttempt(dependencies, {
     job: { kind: 'run', name, maxAttempts, backoff, run },

@@ -5,7 +5,7 @@ import type { DeliveryResult, Destination } from '../dispatch/run.ts'
 import { type DecodedBody, decodeRerun } from '../event/codec.ts'
 import { type Event, uniqueId } from '../event/event.ts'
 import { runAttempt } from '../handler/attempt.ts'
-import type { Registry } from '../handler/define/registry.ts'
+import type { VersionedRegistry } from '../handler/define/manifest.ts'
 import { dueBetweenPages } from '../handler/pages/pages.ts'
 import { isTurnLost } from '../handler/rate-limit.ts'
 import { reportUnavailable } from '../handler/result/ledger-writes.ts'
@@ -31,7 +31,7 @@ const IGNORE_MS = 5000
 const LEDGER_MS = 30_000
 
 export type Worker = WorkerTable & {
-  readonly registry: Registry
+  readonly registry: VersionedRegistry
   /** Aborts when the worker is shutting down, so that no more handlers may start. */
   readonly stop: AbortSignal
   /** Whether the worker is at its concurrency limit, and another event is waiting to run. */

@@ -14,6 +14,7 @@ import { warnOfText, watchNumbers } from '../event/number-warning.ts'
 import { checkLargeNumbers, type LargeNumbers } from '../event/read-json.ts'
 import { isName } from '../event/validate.ts'
 import { completeLedger } from '../handler/define/complete-ledger.ts'
+import { memoryOf } from '../handler/task/memory.ts'
 import type { AttemptDependencies } from '../handler/task/task.ts'
 import { createLedger } from '../ledger/dynamo-ledger.ts'
 import type { Ledger } from '../ledger/ledger.ts'
@@ -161,9 +162,11 @@ export function openTable(options: TableOptions): WorkerTable {
    */
   const held = new Map<string, number>()
   const isFree = (key: RowKey, now: number): boolean => (held.get(workName(key)) ?? 0) <= now
+  const complete = completeLedger(ledger)
 
   return {
-    ledger: completeLedger(ledger),
+    ledger: complete,
+    memory: memoryOf(complete, clock),
     clock,
     logger,
     telemetry,

@@ -6,7 +6,7 @@ import { readVariables } from '../deployment/first-use.ts'
 import { logPatterns, patternsInHandlers, patternsInRoutes } from '../deployment/patterns.ts'
 import { openLane, relayRows } from '../dispatch/relay-rows.ts'
 import type { Around, Handler } from '../handler/define/handler.ts'
-import { createManifestWriter } from '../handler/define/manifest.ts'
+import { createManifestWriter, describeRunning } from '../handler/define/manifest.ts'
 import { checkRegistry } from '../handler/define/registry.ts'
 import type { Committer } from '../outbox/commit.ts'
 import { isOrderedKey } from '../table/row.ts'
@@ -128,7 +128,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
     onTurn,
     outbox,
     logErrorMessages,
-    registry: options,
+    registry: { ...options, ...describeRunning(options) },
     stop: signal,
   })
   const run = await table.begin(handlers, () => signal.aborted)

@@ -14,23 +14,18 @@ import type { CompleteLedger } from './complete-ledger.ts'
 import { rateNamed } from './rate-limit-option.ts'
 import type { Registry } from './registry.ts'
 
-const described = new WeakMap<ConsumerDeclaration, Running>()
-
 /**
  * Returns the handler names and event types of a consumer or worker, and a version hash of them. Reordering handlers or
  * types does not change the result.
  */
 export function describeRunning(declaration: ConsumerDeclaration): Running {
-  let running = described.get(declaration)
-  if (running === undefined) {
-    const outline = sorted(outlineOf(declaration))
-    // Exclude `emits` from the version hash, because it does not affect which events the consumer must handle.
-    const hashed = JSON.stringify(outline, (key, value) => (key === 'emits' ? undefined : value))
-    running = { outline, version: sha256(hashed).slice(0, 10) }
-    described.set(declaration, running)
-  }
-  return running
+  const outline = sorted(outlineOf(declaration))
+  // Exclude `emits` from the version hash, because it does not affect which events the consumer must handle.
+  const hashed = JSON.stringify(outline, (key, value) => (key === 'emits' ? undefined : value))
+  return { outline, version: sha256(hashed).slice(0, 10) }
 }
+
+export type VersionedRegistry = Registry & Running
 
 function sorted(outline: ConsumerOutline): ConsumerOutline {
   const handlers = [...Map.groupBy(outline.handlers, ({ name }) => name)]
@@ -62,14 +57,12 @@ function limitsOf({ name, handlers }: Registry): readonly DeclaredLimit[] | unde
 }
 
 export function createManifestWriter(declaration: Registry): ManifestWriter {
+  const running = describeRunning(declaration)
   const limits = limitsOf(declaration)
   let quietUntil = 0
   return async ({ ledger, clock, logger }, queueUrl) => {
     try {
-      await ledger.noteManifest({
-        ...describeRunning(declaration),
-        ...omitUndefined({ queueUrl: queueUrl?.(), limits }),
-      })
+      await ledger.noteManifest({ ...running, ...omitUndefined({ queueUrl: queueUrl?.(), limits }) })
     } catch (error) {
       if (clock.now() < quietUntil) return
       quietUntil = clock.now() + MANIFEST_EVERY_MS

@@ -1,6 +1,5 @@
 import type { Failure, LimitedCall } from '../../ledger/claim/decide-claim.ts'
-import { extendSeries, type Series } from '../../ledger/format/series.ts'
-import type { CompleteLedger } from '../define/complete-ledger.ts'
+import { extendSeries } from '../../ledger/format/series.ts'
 import { type AttemptDependencies, rateOf, type Task } from '../task/task.ts'
 
 /*
@@ -10,25 +9,22 @@ import { type AttemptDependencies, rateOf, type Task } from '../task/task.ts'
  * that count with each failure.
  */
 
-const streaks = new WeakMap<CompleteLedger, Map<string, Series>>()
-
 /**
  * Increments the handler's count of consecutive failures, and returns it for storing in the ledger row. Does nothing if
  * the handler has no rate limit.
  */
 export function countFailedCall(
-  { ledger, clock }: AttemptDependencies,
+  { memory, clock }: AttemptDependencies,
   { job }: Task,
   how: Omit<LimitedCall, 'streak'> = { isRequested: false, mayBePoll: false },
 ): Pick<Failure, 'limitedCall'> {
   if (rateOf(job) === undefined) return {}
-  const byHandler = streaks.get(ledger) ?? new Map<string, Series>()
-  const streak = extendSeries(byHandler.get(job.name), clock.now())
-  streaks.set(ledger, byHandler.set(job.name, streak))
+  const streak = extendSeries(memory.failureStreaks.get(job.name), clock.now())
+  memory.failureStreaks.set(job.name, streak)
   return { limitedCall: { streak, ...how } }
 }
 
 /** Resets the handler's count of consecutive failures after a successful call. */
-export function endFailureStreak({ ledger }: AttemptDependencies, { job }: Task): void {
-  streaks.get(ledger)?.delete(job.name)
+export function endFailureStreak({ memory }: AttemptDependencies, { job }: Task): void {
+  memory.failureStreaks.delete(job.name)
 }

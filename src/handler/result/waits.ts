@@ -1,7 +1,6 @@
 import { waitSeconds, yieldSeconds } from '../../base/backoff.ts'
 import type { Claim } from '../../ledger/claim/decide-claim.ts'
 import { cursorOf } from '../../ledger/format/state.ts'
-import type { CompleteLedger } from '../define/complete-ledger.ts'
 import { type AttemptDependencies, rateOf, type Task } from '../task/task.ts'
 
 /* Calculates the backoff for retries that do not count as failed attempts. */
@@ -41,9 +40,6 @@ export function backoffStep({ job, arrival: { receiveCount = 0, parked } }: Task
   return Math.max(1, runs, receiveCount - (isShared ? SHARED_RECEIVES : forPages + forTurns))
 }
 
-/** When each ledger's current outage began, as observed by this process, in epoch milliseconds. */
-const outages = new WeakMap<CompleteLedger, number>()
-
 /**
  * Returns when to retry an event after a failed ledger request, in epoch milliseconds. The delay is 5 seconds plus the
  * duration of the outage so far.
@@ -51,10 +47,10 @@ const outages = new WeakMap<CompleteLedger, number>()
  * `number` is the backoff step, which comes from the SQS receive count. It only sets the minimum and maximum delay. A
  * high receive count does not imply a long outage, because a rate limit also causes redeliveries.
  */
-export function dueAfterOutage({ ledger, clock }: AttemptDependencies, number: number): number {
+export function dueAfterOutage({ memory, clock }: AttemptDependencies, number: number): number {
   const now = clock.now()
-  const since = Math.min(now, outages.get(ledger) ?? now)
-  outages.set(ledger, since)
+  const since = Math.min(now, memory.ledgerOutage.since ?? now)
+  memory.ledgerOutage.since = since
   const ms = Math.min(waitSeconds(1) * 1000 + now - since, waitSeconds(number) * 1000)
   return now + Math.max(ms, yieldSeconds(number) * 1000)
 }
@@ -63,6 +59,6 @@ export function dueAfterOutage({ ledger, clock }: AttemptDependencies, number: n
  * Resets the ledger's outage backoff. Call it once an attempt's result is stored. A successful claim is not enough,
  * because the next request could still fail.
  */
-export function endOutage({ ledger }: AttemptDependencies): void {
-  outages.delete(ledger)
+export function endOutage({ memory }: AttemptDependencies): void {
+  memory.ledgerOutage.since = undefined
 }

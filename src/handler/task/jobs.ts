@@ -9,7 +9,7 @@ import { roundFrom } from '../../old-formats/hashed-id.ts'
 import { checkResult } from '../define/check-result.ts'
 import type { Envelope } from '../define/envelope.ts'
 import type { Handler, HandlerContext } from '../define/handler.ts'
-import { describeRunning } from '../define/manifest.ts'
+import type { VersionedRegistry } from '../define/manifest.ts'
 import { rateNamed } from '../define/rate-limit-option.ts'
 import type { Registry } from '../define/registry.ts'
 
@@ -84,13 +84,13 @@ type Planned = {
  * instead: the body is malformed, no handler subscribes to the type, or a redrive or replay names a handler that no
  * longer exists.
  */
-export function planJobs(message: Planned, registry: Registry): readonly Job[] {
+export function planJobs(message: Planned, registry: VersionedRegistry): readonly Job[] {
   const jobs = chooseJobs(message, registry)
   // A new ledger row records the consumer's version, from which `verify` learns which handlers should have run for the
   // event. Leave the version out if a redrive or replay targets only some handlers. `verify` would otherwise report the
   // event as lost for the remaining handlers.
   const isForAll = message.rerun?.handlers.includes(`${registry.name}/-`) ?? true
-  return isForAll ? jobs.map((job) => ({ ...job, version: describeRunning(registry).version })) : jobs
+  return isForAll ? jobs.map((job) => ({ ...job, version: registry.version })) : jobs
 }
 
 function chooseJobs(message: Planned, registry: Registry): readonly Job[] {

@@ -12,11 +12,13 @@ import type { HandlerContext } from '../define/handler.ts'
 import type { Invocation } from './invocation.ts'
 import type { Job } from './jobs.ts'
 import type { Reporter } from './local-report.ts'
+import type { Memory } from './memory.ts'
 
 export type AttemptDependencies = {
   readonly ledger: CompleteLedger
   readonly outbox?: Committer | undefined
   readonly clock: Clock
+  readonly memory: Memory
   readonly logger: Logger
   readonly telemetry: Telemetry
   readonly report?: Reporter | undefined

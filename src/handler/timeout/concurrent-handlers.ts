@@ -1,24 +1,16 @@
-import type { Clock } from '../../base/clock.ts'
-
-/**
- * Counts how many handlers are running in this process, and how many have started so far. The map is keyed by clock,
- * because all consumers and workers in one process share the same clock object.
- */
-const counts = new WeakMap<Clock, { running: number; started: number }>()
+import type { Memory } from '../task/memory.ts'
 
 /**
  * Call this when a handler starts. Call the returned function when the handler finishes, to learn whether any other
  * handler ran concurrently.
  */
-export function trackConcurrentHandlers(clock: Clock): () => boolean {
-  const count = counts.get(clock) ?? { running: 0, started: 0 }
-  counts.set(clock, count)
-  const hadOthers = count.running > 0
-  count.running += 1
-  count.started += 1
-  const { started } = count
+export function trackConcurrentHandlers({ handlerCalls }: Memory): () => boolean {
+  const hadOthers = handlerCalls.running > 0
+  handlerCalls.running += 1
+  handlerCalls.started += 1
+  const { started } = handlerCalls
   return () => {
-    count.running -= 1
-    return hadOthers || count.started > started
+    handlerCalls.running -= 1
+    return hadOthers || handlerCalls.started > started
   }
 }

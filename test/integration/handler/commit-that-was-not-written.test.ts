@@ -2,6 +2,7 @@ import { expect, it } from 'vitest'
 import { silentTelemetry } from '../../../src/base/telemetry.ts'
 import { completeLedger } from '../../../src/handler/define/complete-ledger.ts'
 import { notWritten } from '../../../src/handler/result/ledger-writes.ts'
+import { memoryOf } from '../../../src/handler/task/memory.ts'
 import type { Task } from '../../../src/handler/task/task.ts'
 import type { LedgerRow } from '../../../src/ledger/format/ledger-row.ts'
 import type { Ledger, LedgerWriteOutcome } from '../../../src/ledger/ledger.ts'
@@ -40,12 +41,9 @@ it.each<[string, Unwritten, seconds: number]>([
   ['the ledger row is gone, the retry waits 5 seconds', { status: 'stale', entry: undefined }, 5],
 ])("when a handler's result cannot be saved because %s", (_, outcome, seconds) => {
   const due = NOW + seconds * 1000
-  const dependencies = {
-    telemetry: silentTelemetry,
-    logger: silent,
-    clock: testClock(NOW),
-    ledger: completeLedger({ tableName: 'ledger' } as Ledger),
-  }
+  const clock = testClock(NOW)
+  const ledger = completeLedger({ tableName: 'ledger' } as Ledger)
+  const dependencies = { telemetry: silentTelemetry, logger: silent, clock, ledger, memory: memoryOf(ledger, clock) }
   const task = { job: { name: 'c/h' }, arrival: { id: 'e', receiveCount: 1 } } as Task
   const because = outcome.status === 'unavailable' ? 'ledger' : 'row'
   expect(notWritten(dependencies, task, { ...claim, runs: 1 }, outcome)).toEqual({ status: 'retry', due, because })

@@ -5,6 +5,7 @@ import { beginAttempt } from '../../../src/handler/begin-attempt.ts'
 import { completeLedger } from '../../../src/handler/define/complete-ledger.ts'
 import { endAttempt } from '../../../src/handler/result/end-attempt.ts'
 import { dueAfterOutage } from '../../../src/handler/result/waits.ts'
+import { memoryOf } from '../../../src/handler/task/memory.ts'
 import type { Attempt, Task } from '../../../src/handler/task/task.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
@@ -21,7 +22,7 @@ function open() {
   const dynamo = createFakeDynamo()
   const ledger = completeLedger(createLedger({ client: dynamo.client, tableName: 'ledger', clock }))
   const logger = { info: () => {}, warn: () => {}, error: () => {} }
-  const dependencies = { ledger, clock, logger, telemetry: { count: () => {} } }
+  const dependencies = { ledger, clock, memory: memoryOf(ledger, clock), logger, telemetry: { count: () => {} } }
   const run = vi.fn(async () => {})
   const rate = { name: 'provider', runs: 5, perSeconds: 1 }
   const deadline = clock.now() + 30_000

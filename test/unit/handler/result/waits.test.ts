@@ -5,7 +5,7 @@ import { testClock } from '../../../support/clock.ts'
 
 function open() {
   const clock = testClock()
-  const process = { clock, ledger: {} } as unknown as AttemptDependencies
+  const process = { clock, memory: { ledgerOutage: {} } } as unknown as AttemptDependencies
   return { clock, process, secondsAt: (receive: number) => (dueAfterOutage(process, receive) - clock.now()) / 1000 }
 }
 

@@ -1,0 +1,31 @@
+import type { Clock } from '../../base/clock.ts'
+import type { Series } from '../../ledger/format/series.ts'
+import type { CompleteLedger } from '../define/complete-ledger.ts'
+
+/** What a warm process remembers between attempts. Losing it never loses or repeats an event. */
+export type Memory = {
+  /** The consecutive failures of each rate-limited handler. */
+  readonly failureStreaks: Map<string, Series>
+  readonly loggedWarnings: Set<string>
+  /** `since` is in epoch milliseconds. */
+  readonly ledgerOutage: { since?: number | undefined }
+  readonly handlerCalls: { running: number; started: number }
+}
+
+const memories = new WeakMap<CompleteLedger | Clock, Memory>()
+
+/** All users of a ledger share their memory. Handler calls are counted for the process, which the clock stands for. */
+export function memoryOf(ledger: CompleteLedger, clock: Clock): Memory {
+  return { ...ownedBy(ledger), handlerCalls: ownedBy(clock).handlerCalls }
+}
+
+function ownedBy(owner: CompleteLedger | Clock): Memory {
+  const memory: Memory = memories.get(owner) ?? {
+    failureStreaks: new Map(),
+    loggedWarnings: new Set(),
+    ledgerOutage: {},
+    handlerCalls: { running: 0, started: 0 },
+  }
+  memories.set(owner, memory)
+  return memory
+}
