@@ -23,7 +23,7 @@ const MAX_GIVING_BACK_MS = 30_000
 const REFUSED_HANDLE =
   'SQS refused the receipt handle of messages, or they have no id, so no handler runs; in a test, receive them from the queue'
 
-type Batch = Omit<Received, 'message' | 'soFar' | 'isFirst'> & {
+type Batch = Omit<Received, 'message' | 'groupState' | 'isFirst'> & {
   readonly messages: readonly Message[]
   /**
    * Messages that this process must not handle, because SQS rejected their receipt handle or they have no message id.
@@ -51,8 +51,9 @@ export async function runBatch(
   ])
   if (lost.size > 0) logger.warn(REFUSED_HANDLE, { messages: lost.size })
   const held = messages.filter((message) => !lost.has(message))
-  const { suspect, looked } = await findSuspect(dependencies, held, invocation)
-  if (suspect === undefined) return runGroups(dependencies, { messages, lost, invocation, alone: false, looked })
+  const { suspect, checkedForSuspects } = await findSuspect(dependencies, held, invocation)
+  if (suspect === undefined)
+    return runGroups(dependencies, { messages, lost, invocation, alone: false, checkedForSuspects })
   // `suspect` may have crashed an earlier process, so it runs without the rest of the batch. Earlier messages of its
   // FIFO group must still come first, to preserve order. Usually they are already handled.
   const upToSuspect = messages.slice(0, messages.indexOf(suspect) + 1).filter(({ group }) => group === suspect.group)
@@ -67,26 +68,28 @@ export async function runBatch(
   // Try only once to return the other messages to the queue: passing `now` as the deadline disables retries. If the
   // request fails, SQS still redelivers them when their current visibility timeout ends.
   await returnToQueue(dependencies, yielding, now)
-  const kept = await runGroups(dependencies, { messages: upToSuspect, lost, invocation, alone: true, looked })
+  const kept = await runGroups(dependencies, {
+    messages: upToSuspect,
+    lost,
+    invocation,
+    alone: true,
+    checkedForSuspects,
+  })
   return [...others, ...kept]
 }
 
-/**
- * Looks for a redelivered message whose handler was running when a process crashed (`suspect`). If there are several,
- * picks the one with the highest receive count, so that none starves. `looked` is false if the ledger could not be
- * read.
- */
+/** Finds the suspect with the highest receive count, so that none starves. */
 async function findSuspect(
   { ledger, registry, logger }: ConsumerDependencies,
   messages: readonly Message[],
   invocation: Invocation,
-): Promise<{ readonly suspect?: Message | undefined; readonly looked: boolean }> {
+): Promise<{ readonly suspect?: Message | undefined; readonly checkedForSuspects: boolean }> {
   const known = messages.filter(({ receiveCount }) => receiveCount > 1)
   const asked = known.flatMap((message) => planJobs(message, registry).map((job) => ({ message, job })))
-  if (asked.length === 0) return { looked: true }
+  if (asked.length === 0) return { checkedForSuspects: true }
   const requestOf = async ({ message, job }: { message: Message; job: Job }): Promise<ClaimRequest> => {
     const own = claimRequest(
-      taskOf({ message, invocation, alone: false, soFar: { progress: false, late: false } }, job),
+      taskOf({ message, invocation, alone: false, groupState: { hasProgressed: false, hasUsedTime: false } }, job),
     )
     // With `onDeadLetter: 'hold'`, older events of the group may be waiting in the ledger, and they run before this
     // message's own event. If a process crashed, it was running the oldest of those events. So check the ledger row of
@@ -98,7 +101,7 @@ async function findSuspect(
   const decisions = await Promise.all(asked.map(requestOf)).then((requests) => ledger.look(requests), unavailable)
   if ('status' in decisions) {
     logger.warn('ledger unavailable', { reason: decisions.reason, table: ledger.tableName })
-    return { looked: false }
+    return { checkedForSuspects: false }
   }
   let suspect: Message | undefined
   // Only the first unfinished message of each group can have caused a crash. The next message can look interrupted too,
@@ -111,7 +114,7 @@ async function findSuspect(
     if (status === 'free' || status === 'deferred') firstUnfinished.set(message.group, message)
     if (status === 'suspect' && message.receiveCount > (suspect?.receiveCount ?? 0)) suspect = message
   }
-  return { suspect, looked: true }
+  return { suspect, checkedForSuspects: true }
 }
 
 /**
@@ -125,13 +128,13 @@ async function runGroups(dependencies: ConsumerDependencies, batch: Batch): Prom
   const groups = [...Map.groupBy(messages, ({ group }) => group).values()]
   const watch = watchGroups(dependencies, invocation, groups.length)
   await forEachConcurrently(groups.entries(), MAX_CONCURRENT_GROUPS, async ([place, group]) => {
-    const soFar = { progress: false, late: place >= MAX_CONCURRENT_GROUPS }
+    const groupState = { hasProgressed: false, hasUsedTime: place >= MAX_CONCURRENT_GROUPS }
     const early = createEarlyClaims(dependencies, group, lost)
     for (const [n, message] of group.entries()) {
-      soFar.progress ||= n > 0
+      groupState.hasProgressed ||= n > 0
       const due = lost.has(message)
         ? clock.now()
-        : await runMessage(dependencies, { ...batch, message, soFar, isFirst: n === 0 }, early)
+        : await runMessage(dependencies, { ...batch, message, groupState, isFirst: n === 0 }, early)
       if (due === undefined) continue
       await early?.withdraw()
       const inTime = dueBeforeExpiry(dependencies, message, due)

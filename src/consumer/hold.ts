@@ -41,7 +41,7 @@ export async function runHolding(
   job: Job,
 ): Promise<JobOutcome> {
   const { letters } = dependencies.ledger
-  const { message, soFar } = received
+  const { message, groupState } = received
   const parking = await letters.park(claimRequest(taskOf(received, job)), message, isReplayed(message))
   if (parking.status === 'deferred') return { status: 'retry', due: parking.until, because: 'row' }
   if (parking.status === 'free') return runJob(dependencies, received, job)
@@ -52,7 +52,7 @@ export async function runHolding(
     const outcome = held === undefined ? DONE : await runHead(dependencies, received, job, hold, held)
     if (outcome.status !== 'done') return outcome
     hold = await letters.advance(hold)
-    soFar.progress = true
+    groupState.hasProgressed = true
   }
   return DONE
 }

@@ -33,17 +33,12 @@ export type Received = {
   readonly alone: boolean
   /** Whether this is the first message of its group in the batch. */
   readonly isFirst: boolean
-  /**
-   * Whether the consumer could read the ledger at the start of the batch, to look for events that a crash had
-   * interrupted.
-   */
-  readonly looked: boolean
+  readonly checkedForSuspects: boolean
   /** What has happened in this message's group during the current invocation. */
-  readonly soFar: {
+  readonly groupState: {
     /** True once a handler has finished one of the group's events, or has committed a page of work for one. */
-    progress: boolean
-    /** True if other handlers have already used part of the invocation's time. */
-    late: boolean
+    hasProgressed: boolean
+    hasUsedTime: boolean
   }
   /**
    * The event's ledger row. Set only for an event that has waited in the ledger behind a dead letter (`onDeadLetter:
@@ -63,7 +58,7 @@ export type JobOutcome = { readonly status: 'done' | 'dead' } | (Omit<Retry, 'be
 /** Runs one handler for one message. If the handler's last attempt fails, turns the event into a dead letter. */
 export async function runJob(dependencies: ConsumerDependencies, received: Received, job: Job): Promise<JobOutcome> {
   const { clock, logger } = dependencies
-  const { message, invocation, looked, soFar } = received
+  const { message, invocation, checkedForSuspects, groupState } = received
   const waitsUntil = message.sentAt + HANDLER_MISSING_MS
   if (job.kind === 'no-handler' && clock.now() < waitsUntil && !isExpiring(dependencies, message)) {
     const warning = 'no handler takes this type; the event waits 10 minutes for a new version of the consumer'
@@ -86,24 +81,22 @@ export async function runJob(dependencies: ConsumerDependencies, received: Recei
     return { status: 'retry', due: ran.status === 'retry' ? ran.due : 0 }
   if (ignoring !== undefined) await ignoring
   invocation.noteRun(clock.now() - begun)
-  soFar.progress ||= ran.status === 'retry' && ran.because === 'page'
+  groupState.hasProgressed ||= ran.status === 'retry' && ran.because === 'page'
   if (ran.status === 'dead' && !dependencies.isMapped && Object.keys(message.attributes).length === 0)
     logger.warn(SKIPPED_DEAD_LETTER, { eventId: message.id, handler: job.name })
   const outcome = ran.status === 'exhausted' ? await deadLetter(dependencies, message, task, ran.exhausted) : ran
   if (outcome.status === 'retry') return outcome
-  // A crash interrupted this event's previous run, so it must be retried with no other handler running. The consumer
-  // arranges that only at the start of a batch, when it looks up redelivered events in the ledger. So return the
-  // message to the queue. If that lookup failed for this batch (`looked` is false), back off as after a ledger outage.
+  // Suspects are isolated only at the start of a batch, so the message must be delivered again.
   if (outcome.status === 'suspect')
-    return looked
+    return checkedForSuspects
       ? yieldToOthers(dependencies, received)
       : { status: 'retry', due: dueAfterOutage(dependencies, message.receiveCount) }
-  soFar.progress ||= outcome.status === 'handled' || ran.status === 'exhausted'
+  groupState.hasProgressed ||= outcome.status === 'handled' || ran.status === 'exhausted'
   return { status: outcome.status === 'dead' ? 'dead' : 'done' }
 }
 
 export function taskOf(
-  { message, invocation, alone, soFar, parked }: Omit<Received, 'looked' | 'isFirst'>,
+  { message, invocation, alone, groupState, parked }: Omit<Received, 'checkedForSuspects' | 'isFirst'>,
   job: Job,
 ): Task {
   const { id, receiveCount, groupId, sentAt, content, rerun, envelope } = message
@@ -117,11 +110,18 @@ export function taskOf(
     eventsAgain: rerun?.events,
   }
   const onTimeUsed = (): void => {
-    soFar.late = true
+    groupState.hasUsedTime = true
   }
   // If a handler runs in isolation (`alone`), a Lambda timeout counts as its failed attempt. That is fair only if it
   // had the whole invocation. So clear `alone` if earlier handlers have used part of the time.
-  return { job, arrival, time: invocation, alone: alone && !soFar.late, late: soFar.late, onTimeUsed }
+  return {
+    job,
+    arrival,
+    time: invocation,
+    alone: alone && !groupState.hasUsedTime,
+    late: groupState.hasUsedTime,
+    onTimeUsed,
+  }
 }
 
 /**
@@ -136,6 +136,9 @@ export function hasTimeFor({ invocation }: Received, job: Job): boolean {
  * Returns a `retry` outcome that requeues the message, although nothing has failed. The message is due at once if its
  * group has finished an event or a page in this invocation. Otherwise the delay grows with the receive count.
  */
-export function yieldToOthers({ clock }: AttemptDependencies, { message, soFar }: Received): JobOutcome {
-  return { status: 'retry', due: clock.now() + (soFar.progress ? 0 : yieldSeconds(message.receiveCount) * 1000) }
+export function yieldToOthers({ clock }: AttemptDependencies, { message, groupState }: Received): JobOutcome {
+  return {
+    status: 'retry',
+    due: clock.now() + (groupState.hasProgressed ? 0 : yieldSeconds(message.receiveCount) * 1000),
+  }
 }

@@ -46,14 +46,13 @@ const ROUTE_WAIT_MS = 3_600_000
 
 /**
  * An outbox row that is not yet relayed or dead. `answers` holds each destination's response. `destinations` is missing
- * if the row cannot be sent, for example because no route matches it. `flaw` is set if the row can never be sent, and
- * becomes the failure reason of its dead letter.
+ * if the row cannot be sent, for example because no route matches it.
  */
 type OpenRow = {
   readonly reading: KeyedReading
   readonly row?: PendingRow
   readonly destinations?: readonly string[]
-  readonly flaw?: string
+  readonly deadLetterReason?: string
   readonly answers: Map<string, DeliveryResult>
 }
 
@@ -109,7 +108,10 @@ function upTo(rows: readonly OpenRow[], isInTheWay: (row: OpenRow) => boolean): 
  * function then returns false.
  */
 async function sendAhead(run: Run, lane: Lane, open: readonly OpenRow[], notAfter: number): Promise<boolean> {
-  const rows = upTo(open, ({ destinations, flaw }) => destinations === undefined && flaw === undefined)
+  const rows = upTo(
+    open,
+    ({ destinations, deadLetterReason }) => destinations === undefined && deadLetterReason === undefined,
+  )
   await sendToAll(run, lane, rows, notAfter)
   for (const { row, answers } of rows) {
     for (const [name, answer] of answers) {
@@ -152,11 +154,11 @@ function openRow(run: Run, lane: Lane, reading: RowReading): readonly OpenRow[] 
       // deployed, and then dead-letter it. If clock skew has put `due` far in the future, dead-letter it now.
       const waited = run.clock.now() - (row.due ?? Number.POSITIVE_INFINITY)
       const isLate = waited > ROUTE_WAIT_MS || (row.due !== undefined && waited < -DUE_HORIZON_MS)
-      return [{ reading, row, answers, ...(isLate ? { flaw: 'no route takes this source and type' } : {}) }]
+      return [{ reading, row, answers, ...(isLate ? { deadLetterReason: 'no route takes this source and type' } : {}) }]
     }
     case 'malformed':
       run.telemetry.count('malformedRows')
-      return [{ reading, answers, flaw: `malformed: ${reading.reason}` }]
+      return [{ reading, answers, deadLetterReason: `malformed: ${reading.reason}` }]
     default:
       if (reading.kind === 'newer') run.telemetry.count('newerRows')
       return [{ reading, answers }]
@@ -216,8 +218,8 @@ async function settleInOrder(run: Run, lane: Lane, open: readonly OpenRow[]): Pr
  * accepted it. It becomes a dead letter if it can never be sent, or if some destinations rejected it and all others
  * accepted it. Otherwise it stays pending.
  */
-function decideRowState({ row, destinations, flaw, answers }: OpenRow): 'relayed' | 'pending' | Refusal {
-  if (flaw !== undefined) return { status: 'refused', reason: flaw }
+function decideRowState({ row, destinations, deadLetterReason, answers }: OpenRow): 'relayed' | 'pending' | Refusal {
+  if (deadLetterReason !== undefined) return { status: 'refused', reason: deadLetterReason }
   if (destinations === undefined) return 'pending'
   let refusal: Refusal | undefined
   for (const name of destinations) {
@@ -278,7 +280,7 @@ async function deadLetterInOrder(
     accepted: namesWith(answers, 'accepted'),
   }
   try {
-    if ((await run.ask((store, signal) => store.deadLetter(guard, change, signal))) === 'written') {
+    if ((await run.callStore((store, signal) => store.deadLetter(guard, change, signal))) === 'written') {
       run.telemetry.count('deadRows')
       run.logger.error('event became a dead letter', {
         ...('id' in row ? { id: row.id } : {}),
@@ -311,7 +313,7 @@ async function record(run: Run, row: PendingRow | undefined, progress: Destinati
   if (row === undefined) return false
   const guard = { ...expectedOf(row), hasData: progress.refused !== undefined }
   try {
-    return (await run.ask((store, signal) => store.addProgress(guard, progress, signal))) === 'written'
+    return (await run.callStore((store, signal) => store.addProgress(guard, progress, signal))) === 'written'
   } catch (error) {
     reportFailure(run, 'could not store which destinations accepted the event', error)
     return false

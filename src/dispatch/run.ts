@@ -57,15 +57,15 @@ export type Run = {
    * Runs one request against the outbox table, with a concurrency limit and a timeout. Rejects if the request fails or
    * times out.
    */
-  readonly ask: <T>(request: (store: RowStore, signal: AbortSignal) => Promise<T>) => Promise<T>
+  readonly callStore: <T>(request: (store: RowStore, signal: AbortSignal) => Promise<T>) => Promise<T>
 }
 
-export function openRun(options: Omit<Run, 'marker' | 'ask'> & MarkerOptions): Run {
+export function openRun(options: Omit<Run, 'marker' | 'callStore'> & MarkerOptions): Run {
   const { store, budget } = options
   const reads = createPool(CONCURRENT_READS)
   return {
     ...options,
     marker: createMarker(options),
-    ask: (request) => reads.run(() => budget.call((signal) => request(store, signal))),
+    callStore: (request) => reads.run(() => budget.call((signal) => request(store, signal))),
   }
 }

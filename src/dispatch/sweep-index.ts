@@ -52,7 +52,7 @@ export async function queryShards(run: Run, cursors: readonly ShardCursor[]): Pr
 async function queryShard(run: Run, { shard, after }: ShardCursor, reasons: Set<string>): Promise<IndexPage> {
   try {
     const range = { shard, limit: ENTRIES_PER_QUERY, ...(after === undefined ? {} : { after }) }
-    const { entries, more } = await run.ask((store, signal) => store.readIndex(range, signal))
+    const { entries, more } = await run.callStore((store, signal) => store.readIndex(range, signal))
     const last = entries.at(-1)
     if (!more || last === undefined) return { entries, next: [], unread: 0 }
     const far = after === undefined ? await queryFarFuture(run, shard) : []
@@ -66,7 +66,7 @@ async function queryShard(run: Run, { shard, after }: ShardCursor, reasons: Set<
 
 async function queryFarFuture(run: Run, shard: string): Promise<readonly IndexEntry[]> {
   const range = { shard, limit: FAR_ENTRIES, latestBeyond: run.clock.now() + DUE_HORIZON_MS }
-  return (await run.ask((store, signal) => store.readIndex(range, signal))).entries
+  return (await run.callStore((store, signal) => store.readIndex(range, signal))).entries
 }
 
 /**

@@ -53,7 +53,7 @@ async function readPage(run: RelayRun, keys: readonly RowKey[]): Promise<readonl
   // become pending even during such an outage, so that the alarms on pending events count it.
   if (run.timeIsUp()) return undefined
   return run
-    .ask((store, signal) => store.readRows(keys, signal, 'consistent'))
+    .callStore((store, signal) => store.readRows(keys, signal, 'consistent'))
     .catch((error: unknown) => void warn(run, keys.length, errorName(error)))
 }
 
@@ -82,7 +82,7 @@ async function fire(run: RelayRun, timers: readonly Timer[], readAt: number): Pr
   const answers = await writeBatch(
     run.clock,
     timers,
-    (open, explain) => run.ask((store, signal) => store.fire(open, at, signal, explain)),
+    (open, explain) => run.callStore((store, signal) => store.fire(open, at, signal, explain)),
     (reason) => reasons.add(reason),
   )
   const failed = [...answers.values()].filter((answer) => answer !== 'written' && answer !== 'stale')

@@ -8,7 +8,7 @@ export async function readImages(
   keys: readonly RowKey[],
   mode?: 'bare',
 ): Promise<ReadonlyMap<string, RowImage>> {
-  const images = await run.ask((store, signal) => store.readRows(keys, signal, mode))
+  const images = await run.callStore((store, signal) => store.readRows(keys, signal, mode))
   return new Map(
     images.flatMap((image) => {
       const key = keyOf(image)

@@ -204,7 +204,7 @@ async function addRowsToIndex(run: RelayRun, left: readonly LeftRecord[]): Promi
       const { key, notInIndex } = record.insert
       if (notInIndex === undefined) return []
       try {
-        await run.ask((store, signal) => store.schedule({ ...key, ...notInIndex }, run.clock.now(), signal))
+        await run.callStore((store, signal) => store.schedule({ ...key, ...notInIndex }, run.clock.now(), signal))
         return []
       } catch {
         return [record]

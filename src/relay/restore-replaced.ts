@@ -25,7 +25,7 @@ async function restore(run: RelayRun, row: ReplacedRow): Promise<boolean> {
   // its response is lost.
   run.telemetry.count('replacedRows')
   try {
-    await run.ask((store, signal) => store.restore(row, run.clock.now(), signal))
+    await run.callStore((store, signal) => store.restore(row, run.clock.now(), signal))
     run.logger.error('another Region replaced an event; it was restored without its order', { id: row.id })
     return true
   } catch (error) {

@@ -171,7 +171,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
     const [key] = work
     if (isOrderedKey(key)) return takeShare(run, key.pk, work)
     const readAt = clock.now()
-    const images = await run.ask((store, signal) => store.readRows([key], signal))
+    const images = await run.callStore((store, signal) => store.readRows([key], signal))
     return relayRows(run, openLane(), { readings: images.map(run.read), readAt })
   }
 

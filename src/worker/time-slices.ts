@@ -81,7 +81,7 @@ async function findEarlier(run: Run, { pk, sk }: PendingRow): Promise<number | u
   let lowest: number | undefined
   for (let to = Number(sk), limit = FIRST_ROWS; to >= 0; limit = Math.min(MAX_ROWS, limit * 4)) {
     const range = { pk, to: formatSequence(to), limit, descending: true }
-    const { images, more } = await run.ask((store, signal) => store.readGroup(range, signal))
+    const { images, more } = await run.callStore((store, signal) => store.readGroup(range, signal))
     for (const image of images) {
       const reading = run.read(image)
       if (reading.kind === 'unreadable' || !isOrderedKey(reading.key)) continue

@@ -154,7 +154,8 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
   const startPage = async (page: readonly Work[]): Promise<void> => {
     const keys = page.map(([key]) => key).filter((key) => !isOrderedKey(key))
     const readAt = clock.now()
-    const images = keys.length === 0 ? [] : await run.ask((store, abort) => store.readRows(keys, abort)).catch(warn)
+    const images =
+      keys.length === 0 ? [] : await run.callStore((store, abort) => store.readRows(keys, abort)).catch(warn)
     for (const reading of images.map(run.read))
       if (reading.kind !== 'unreadable')
         await start(workName(reading.key), () => relayRows(run, openLane(), { readings: [reading], readAt }))

@@ -125,7 +125,7 @@ export async function findGap(
     last = reading.sequence
     if (isChecked) continue
     const pair = { pk, before: formatSequence(missing), sk: reading.key.sk }
-    if ((await run.ask((store, signal) => store.readBefore(pair, signal))) !== 'absent') return { index, missing }
+    if ((await run.callStore((store, signal) => store.readBefore(pair, signal))) !== 'absent') return { index, missing }
   }
   return undefined
 }
@@ -143,7 +143,7 @@ export function precedingSequence(reading: OrderedReading): number {
  */
 async function readRows(run: Run, range: GroupRange): Promise<GroupRows> {
   const readAt = run.clock.now()
-  const { images, more } = await run.ask((store, signal) => store.readGroup(range, signal))
+  const { images, more } = await run.callStore((store, signal) => store.readGroup(range, signal))
   const readings = images.flatMap((image) => {
     const reading = run.read(image)
     if (reading.kind === 'unreadable' || !isOrderedKey(reading.key)) return []

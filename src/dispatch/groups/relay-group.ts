@@ -42,8 +42,7 @@ type GroupWork = {
    * of 23.
    */
   readonly looksFar?: boolean
-  /** Whether to stop if another process seems to be sending the same group. */
-  readonly givesWay?: boolean
+  readonly stopsIfBeingSent?: boolean
 }
 
 type GroupEnd = {
@@ -113,7 +112,7 @@ async function relayUpward(
   let reached = 0
   let chunk = start
   let tornReads = 0
-  while (!(group.givesWay && isBeingSent(run, lane, chunk))) {
+  while (!(group.stopsIfBeingSent && isBeingSent(run, lane, chunk))) {
     reached = chunk.below ?? reached
     const gap = await findGap(run, group.pk, { readings: chunk.readings, below: reached })
     const readings = chunk.readings.slice(0, gap?.index)

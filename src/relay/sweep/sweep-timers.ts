@@ -67,7 +67,7 @@ async function* waitingEntries(run: RelayRun, until: number, reasons: string[]):
   const read = async (cursor: ShardCursor): Promise<readonly IndexEntry[]> => {
     try {
       const range = { ...cursor, limit: PAGE_ENTRIES, until }
-      const { entries, more } = await run.ask((store, signal) => store.readIndex(range, signal))
+      const { entries, more } = await run.callStore((store, signal) => store.readIndex(range, signal))
       const after = entries.at(-1)
       if (more && after !== undefined) cursors.push({ ...cursor, after })
       return entries

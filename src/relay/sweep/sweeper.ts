@@ -222,7 +222,7 @@ function* sendable(run: RelayRun, entries: readonly IndexEntry[]): Generator<Ind
 async function sweepPage(run: RelayRun, keys: readonly RowKey[]): Promise<readonly RowImage[] | undefined> {
   const readAt = run.clock.now()
   try {
-    const images = await run.ask((store, signal) => store.readRows(keys, signal))
+    const images = await run.callStore((store, signal) => store.readRows(keys, signal))
     const readings = images.map((image) => run.read(image))
     await Promise.all(readings.map((reading) => relayRows(run, openLane(), { readings: [reading], readAt })))
     return images
@@ -239,7 +239,7 @@ async function sweepPage(run: RelayRun, keys: readonly RowKey[]): Promise<readon
 async function sweepGroup(run: RelayRun, pk: string, entries: readonly IndexEntry[]): Promise<boolean> {
   const sequences = entries.map(({ sk }) => Number(sk)).toSorted((a, b) => a - b)
   try {
-    await relayGroup(run, { pk, sequences, bounded: false, givesWay: run.hints.handOver !== undefined })
+    await relayGroup(run, { pk, sequences, bounded: false, stopsIfBeingSent: run.hints.handOver !== undefined })
     return true
   } catch (error) {
     run.logger.warn('group could not be read', { reason: errorName(error) })

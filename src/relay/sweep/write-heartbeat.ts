@@ -24,13 +24,13 @@ export async function writeHeartbeat(
   gauges: { pending: number; oldestPendingMs: number },
 ): Promise<number | undefined> {
   try {
-    const last = await run.ask((_, signal) => store.readHeartbeat(region, signal))
+    const last = await run.callStore((_, signal) => store.readHeartbeat(region, signal))
     const at = run.clock.now()
     const dead = at - (last?.deadCountedAt ?? 0) >= COUNT_DEAD_EVERY_MS ? await countDead(run, store) : undefined
     const counted = dead === undefined ? {} : { dead, deadCountedAt: at }
     const routes = omitUndefined({ routesHash: await storeRoutes(run, store, last?.routesHash) })
     const own = { keepSeconds: run.keepSeconds, packageVersion: PACKAGE_VERSION, ...routes }
-    await run.ask((_, signal) => store.writeHeartbeat(region, { at, ...own, ...gauges, ...counted }, signal))
+    await run.callStore((_, signal) => store.writeHeartbeat(region, { at, ...own, ...gauges, ...counted }, signal))
     return dead
   } catch (error) {
     run.logger.warn('heartbeat could not be written', { reason: errorName(error) })
@@ -43,13 +43,13 @@ export async function writeHeartbeat(
  * the hash, or undefined if the write failed.
  */
 async function storeRoutes(
-  { routes, ask, logger }: RelayRun,
+  { routes, callStore, logger }: RelayRun,
   store: HeartbeatStore,
   stored: string | undefined,
 ): Promise<string | undefined> {
   const hash = routesHash(routes)
   try {
-    if (hash !== stored) await ask((_, signal) => store.writeRoutes(routes, signal))
+    if (hash !== stored) await callStore((_, signal) => store.writeRoutes(routes, signal))
     return hash
   } catch (error) {
     logger.warn('routes could not be stored, so the commands do not know them', { reason: errorName(error) })
@@ -59,7 +59,7 @@ async function storeRoutes(
 
 async function countDead(run: RelayRun, store: HeartbeatStore): Promise<number> {
   const counts = await Promise.all(
-    ALL_DEAD_SHARDS.map((shard) => run.ask((_, signal) => store.countShard(shard, signal))),
+    ALL_DEAD_SHARDS.map((shard) => run.callStore((_, signal) => store.countShard(shard, signal))),
   )
   const dead = counts.reduce((sum, count) => sum + count, 0)
   run.telemetry.count('deadRowsTotal', dead)
