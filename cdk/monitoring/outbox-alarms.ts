@@ -79,9 +79,9 @@ export function outboxAlarms(watched: WatchedOutbox, options: OutboxAlarmOptions
 }
 
 /**
- * Defines the alarms for the verifier, the Lambda function that checks for lost events. `Unverified` fires if the
- * verifier reports lost events, or a consumer that it could not check. `VerifierLate` fires if the verifier stops
- * emitting its metric, which also happens after two days without a complete scan.
+ * Defines the alarms for the verifier. `Unverified` fires if the verifier reports lost events, or a consumer that it
+ * could not check. `VerifierLate` fires if the verifier stops emitting its metric, which also happens after two days
+ * without a complete scan.
  */
 function verifierAlarms({ outbox, relay }: WatchedOutbox, { handler, schedule }: Verifier): readonly AlarmSpec[] {
   return [

@@ -94,8 +94,8 @@ type BundledFunctionProps = {
 const NODE_24 = new Runtime('nodejs24.x', RuntimeFamily.NODEJS)
 
 /**
- * Creates one of this package's Lambda functions: the relay, the sweeper, or the verifier, which checks for lost
- * events. Also creates its log group and execution role. The role gets no AWS managed policies.
+ * Creates one of this package's Lambda functions: the relay, the sweeper, or the verifier. Also creates its log group
+ * and execution role. The role gets no AWS managed policies.
  */
 export function createBundledFunction(scope: Construct, id: string, props: BundledFunctionProps): LambdaFunction {
   const { code, description, timeout, environment, reservedConcurrentExecutions, options } = props

@@ -144,8 +144,7 @@ export class TransactionalOutbox extends OutboxBase {
       sweeper: sweeper.functionName,
       queues: Lazy.list({ produce: () => this.queueUrls() }),
     })
-    // The verifier, which checks for lost events, reads this SSM parameter. So the parameter must exist before the
-    // verifier's schedule first fires.
+    // The verifier reads this SSM parameter. So the parameter must exist before the verifier's schedule first fires.
     verifier?.schedule.node.addDependency(parameter)
     const crowded = props.role ?? this.verifier?.role
     if (crowded !== undefined) this.node.addValidation({ validate: () => warnIfRoleIsFull(this, crowded) })

@@ -17,9 +17,9 @@ import { usesStackOf } from '../stacks.ts'
 const SPARE_CHARACTERS = 600
 
 /**
- * Returns a function that lets the verifier (the Lambda function that checks for lost events) read the consumers'
- * ledger tables. The grants use inline policies up to IAM's size limit, and then managed policies. If a consumer's
- * stack depends on the outbox's stack, the policy is created in the consumer's stack, to avoid a circular dependency.
+ * Returns a function that lets the verifier read the consumers' ledger tables. The grants use inline policies up to
+ * IAM's size limit, and then managed policies. If a consumer's stack depends on the outbox's stack, the policy is
+ * created in the consumer's stack, to avoid a circular dependency.
  */
 export function createLedgerGrants(
   verifier: LambdaFunction,

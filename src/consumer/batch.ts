@@ -105,8 +105,8 @@ async function findSuspect(
   }
   let suspect: Message | undefined
   // Only the first unfinished message of each group can have caused a crash. The next message can look interrupted too,
-  // because the crashed process claimed its ledger row in advance. That message cannot run yet, so retrying it in
-  // isolation would only delay the other groups.
+  // because of its early claim. That message cannot run yet, so retrying it in isolation would only delay the other
+  // groups.
   const firstUnfinished = new Map<string, Message>()
   for (const [n, { message }] of asked.entries()) {
     if ((firstUnfinished.get(message.group) ?? message) !== message) continue

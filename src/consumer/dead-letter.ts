@@ -115,11 +115,11 @@ type Attributes = Readonly<Record<string, SqsAttribute>>
 
 /**
  * Builds the message to send to the DLQ. It has the original body, group and attributes, plus an attribute with the
- * handler name, the failure reason and an incremented redrive counter (`round`).
+ * handler name, the failure reason and an incremented round.
  *
- * If an operator redrives the message, from the AWS console or the CLI, the higher counter tells the consumer that it
- * is not a duplicate. The handler then gets a fresh set of attempts. The result is deterministic, so a retry after a
- * crash builds an identical message.
+ * If an operator redrives the message, from the AWS console or the CLI, the higher round tells the consumer that it is
+ * not a duplicate. The handler then gets a fresh set of attempts. The result is deterministic, so a retry after a crash
+ * builds an identical message.
  */
 export function deadLetterCopy(message: Letter, exhausted: Exhausted): DeadLetterCopy {
   const { id, name, round, attempts, failure } = exhausted

@@ -23,32 +23,18 @@ import { type ConsumerDependencies, hasTimeFor, type JobOutcome, type Received, 
  */
 
 /**
- * The consumer claims the next event's ledger row while the current handler is finishing. This is how long it trusts
- * such a claim, in ms. An older claim is renewed before its handler starts, because an operator may have discarded the
- * event in the meantime.
+ * How long an early claim is trusted, in ms. An older claim is renewed before its handler starts, because an operator
+ * may have discarded the event in the meantime.
  */
 const TRUSTED_MS = 250
-/**
- * How long the consumer retries releasing a claim that it made in advance but did not use, in ms. If that fails, the
- * event stays locked until the claim's lease expires.
- */
+/** How long to retry a withdrawal, in ms. If that fails, the event stays locked until the claim's lease expires. */
 const WITHDRAW_MS = 5000
 
-/**
- * Claims the ledger row for a message group's next handler while the current handler finishes, which saves a DynamoDB
- * round trip. At most one such early claim is outstanding per group.
- */
+/** The early claims of one message group. At most one is outstanding. */
 export type EarlyClaims = {
-  /**
-   * Returns two callbacks for a job (one handler's run for one message). `takeEarlyClaim` gives the job the claim that
-   * was made for it in advance, and `onFinishing` claims the next job's ledger row. Call this right before the job
-   * starts. `outcomes` contains the results of this message's earlier jobs.
-   */
+  /** Call this right before the job starts. `outcomes` contains the results of this message's earlier jobs. */
   readonly hooksFor: (received: Received, job: Job, outcomes: ReadonlyMap<string, JobOutcome>) => Received['earlyHooks']
-  /**
-   * Releases the claim that was made in advance, if its handler never started. Await this before returning the messages
-   * to SQS, or their next delivery could find the event still locked.
-   */
+  /** Await this before returning the messages to SQS, or their next delivery could find the event still locked. */
   readonly withdraw: () => Promise<void>
 }
 
@@ -62,8 +48,7 @@ type OpenClaim = {
 }
 
 /**
- * Creates the object that claims each handler's ledger row in advance, for one message group of a batch. Returns
- * undefined if the ledger does not support that.
+ * Returns undefined if the ledger does not support early claims.
  *
  * `lost` contains the messages whose receipt handle SQS has rejected. Another process may have received them, so
  * nothing is claimed for such a message or for any later one.
@@ -107,7 +92,7 @@ export function createEarlyClaims(
       const onFinishing = (): void => {
         if (open !== undefined || next === undefined) return
         // If an earlier handler of this message needs a retry, the message stays in the queue and blocks the rest of
-        // its FIFO group. So claim nothing in advance, because the claim might go unused.
+        // its FIFO group. An early claim would go unused.
         if ([...outcomes.values()].some(({ status }) => status === 'retry')) return
         received.invocation.noteRun(clock.now() - begun)
         if (isProbablyNew(next.message, received.message) && canStart(dependencies, received, next))
@@ -128,13 +113,10 @@ export function createEarlyClaims(
   }
 }
 
-/**
- * Returns true if the `next` message probably has no ledger row yet. Claiming in advance only works by inserting a new
- * row, so the write would be wasted on a redelivery, redrive or duplicate.
- */
+/** An early claim can only insert a row, so it would be wasted on a redelivery, redrive or duplicate. */
 function isProbablyNew(next: Message, current: Message): boolean {
-  // Do not claim in advance for a duplicate of the current message. Both use the same ledger rows, so the claim could
-  // conflict with the transaction that is completing the current message.
+  // A duplicate uses the same ledger rows, so its claim could conflict with the transaction that is completing the
+  // current message.
   const isDuplicate = next !== current && next.id === current.id
   // `life` is set only on events from this package's first release, whose id is a hash of their key. Such an event may
   // already have a ledger row under another id, so a successful insert would not prove that it is new.
@@ -142,19 +124,16 @@ function isProbablyNew(next: Message, current: Message): boolean {
   return next.receiveCount === 1 && next.rerun === undefined && !isDuplicate && !hasHashedId
 }
 
-/**
- * Whether the given handler is expected to start on the given message as soon as the current handler has finished. Only
- * then is it worth claiming its ledger row in advance.
- */
+/** Whether the step is expected to start as soon as the current one has finished. */
 function canStart(dependencies: ConsumerDependencies, received: Received, { message, job }: Step): boolean {
   if (job.kind !== 'run' || job.holds || received.alone || isExpiring(dependencies, message)) return false
   return dependencies.ledger.pauses.until(job.name) === 0 && hasTimeFor(received, job)
 }
 
 /**
- * Waits for a claim that was sent in advance, and checks that this process still owns the ledger row. A claim that is
- * older than `TRUSTED_MS`, or whose response was lost, is confirmed by renewing it. Returns undefined if this process
- * does not own the row.
+ * Waits for an early claim, and checks that this process still owns the ledger row. A claim that is older than
+ * `TRUSTED_MS`, or whose response was lost, is confirmed by renewing it. Returns undefined if this process does not own
+ * the row.
  */
 async function confirm({ ledger, clock }: ConsumerDependencies, open: OpenClaim): Promise<EarlyClaim | undefined> {
   const [outcome, tombstone] = await open.responses

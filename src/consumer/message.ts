@@ -31,11 +31,6 @@ export type Message = {
   readonly receiveCount: number
   /** When the message was sent to this queue, in epoch milliseconds. */
   readonly sentAt: number
-  /**
-   * A number that tells a redrive or replay from a duplicate: a finished event runs again only if this number is higher
-   * than the one in its ledger row. It is normally 0. A redrive increments it, and a replay sets it to the replay's
-   * start time in epoch milliseconds.
-   */
   readonly round: number
   /** Set only on a replayed or redriven message. It lists the handlers that should run. */
   readonly rerun?: Rerun

@@ -45,10 +45,6 @@ export type Received = {
    * 'hold'`), and has no SQS message of its own.
    */
   readonly parked?: LedgerRow
-  /**
-   * Callbacks that let the consumer claim the ledger row for the group's next handler while the current handler is
-   * still finishing.
-   */
   readonly earlyHooks?: Pick<Task, 'onFinishing' | 'takeEarlyClaim'> | undefined
 }
 

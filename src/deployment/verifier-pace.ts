@@ -1,9 +1,6 @@
 import { VERIFIER } from './deployed-settings.ts'
 
-/*
- * Calculates how fast the verifier, the scheduled function that checks for lost events, may read DynamoDB. The `doctor`
- * command uses the same calculation.
- */
+/* Calculates how fast the verifier may read DynamoDB. The `doctor` command uses the same calculation. */
 
 /**
  * A table's size and capacity, from `DescribeTable`. `readCapacity` is in read units per second, and is undefined for
@@ -33,10 +30,7 @@ export function loadOf(table: Described): TableLoad {
   return { rows: table.ItemCount ?? 0, bytes: table.TableSizeBytes ?? 0, readCapacity }
 }
 
-/**
- * The time reserved at the end of each invocation of the verifier (the function that checks for lost events), to finish
- * its current step and store the result.
- */
+/** The time reserved at the end of each invocation of the verifier, to finish its current step and store the result. */
 export const RESERVE_SECONDS = 60
 const WORKING_SECONDS_A_DAY = (86_400 * (VERIFIER.timeoutSeconds - RESERVE_SECONDS)) / (VERIFIER.everyMinutes * 60)
 

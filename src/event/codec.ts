@@ -172,8 +172,7 @@ export function decodeSource(text: string): string | undefined {
 
 /**
  * The name of the only SQS message attribute that this package sets. Redriven, replayed and dead-lettered messages have
- * it. It holds the names of the target handlers, and a dead letter's failure reason. It also holds a number (`round`)
- * that distinguishes a redrive or replay from a duplicate delivery.
+ * it. It holds the names of the target handlers, the round, and a dead letter's failure reason.
  */
 export const RERUN_ATTRIBUTE = 'outbox'
 

@@ -227,11 +227,7 @@ function toStatement(tableName: string, { id, name, expect, lacks, set }: Ledger
   return { ...asStatement(tableName, marshalItem(key), change), ...RETURN_STORED }
 }
 
-/**
- * Parses a DynamoDB item as a ledger row, or returns undefined if it is not a valid one. A consumer that claims an
- * event in advance and then does not run it leaves an unused row behind. `parseLedgerRow` skips such a row, but this
- * function returns it.
- */
+/** Parses a DynamoDB item as a ledger row, even a withdrawn one. Returns undefined if it is invalid. */
 export function fromItem(item: Readonly<Record<string, AttributeValue>>): LedgerRow | undefined {
   return parseStoredRow(plainItem(item))
 }

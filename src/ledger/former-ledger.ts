@@ -35,7 +35,7 @@ const STATUSES: Readonly<Record<string, string>> = { settled: 'written', lost: '
 
 /**
  * Converts a result from a custom ledger that implements the old `Ledger` interface. Maps the old status names, and
- * copies each row's redrive counter from its old attribute, `life`, to `round`.
+ * copies each row's `life` to `round`.
  */
 function fromLegacyOutcome<Outcome extends ClaimOutcome | LedgerWriteOutcome>(outcome: Outcome): Outcome {
   const rows = Object.entries(outcome).flatMap(([name, row]) =>

@@ -152,10 +152,7 @@ const MAX_TRIES = 5
 
 type Stale = Extract<LedgerWriteOutcome, { status: 'stale' }>
 
-/**
- * The writes that let a consumer claim a group's next event while the current one is finishing. They are separate from
- * `Ledger`, so that custom ledgers need not implement them.
- */
+/** These are separate from `Ledger`, so that custom ledgers need not implement them. */
 export type EarlyClaimWrites = {
   /**
    * Claims an event only if it has no ledger row yet. If a row exists, this changes nothing. It then returns `done` if
@@ -255,7 +252,7 @@ export function createClaims(options: ClaimsOptions): Claims {
     if (seen !== undefined && beside !== undefined) {
       // An event from another source already has this id, so ours is stored under the id `beside`. A later delivery of
       // our event looks under `beside` only if the other event's row still exists. So extend that row's TTL. Also set
-      // `keep`, so that a consumer that has claimed the row in advance cannot undo its claim by expiring the row.
+      // `keep`, so that the withdrawal of an early claim cannot expire the row.
       const set = { status: seen.status, expires: expiry(seen, times()), keep: keepSeconds }
       const kept = await write({ id, name, expect: seen, set })
       return kept.status === 'written' ? claim({ ...request, id: beside }) : kept

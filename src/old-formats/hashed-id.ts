@@ -1,12 +1,11 @@
 /*
- * Each delivery has a number (`round`) that grows with every redrive or replay, so that the ledger does not drop those
- * as duplicates. This file calculates that number for events from this package's first release. Their id is a hash of
- * source and key, so a reused key repeats the id. Only the creation time (`life`) distinguishes such events.
+ * Calculates the round for events from this package's first release. Their id is a hash of source and key, so a reused
+ * key repeats the id. Only the creation time (`life`) distinguishes such events.
  */
 
 /**
- * A message's `round` distinguishes a redrive or replay from a duplicate. A `round` below this value is the number of
- * redrives. A higher one is a timestamp in epoch milliseconds, such as the start of a replay.
+ * A round below this value is the number of redrives. A higher one is a timestamp in epoch milliseconds, such as the
+ * start of a replay.
  */
 export const MAX_COUNT = 1_000_000
 

@@ -190,7 +190,7 @@ export function isRightIndex({ keys, includes }: IndexFacts, index: NonNullable<
 export const ALARM_OPERATION = 'TransactGetItems'
 
 /**
- * The partition key of the outbox table items in which the verifier (the daily check for lost events) stores its state.
- * The sort key of its main item is the Region.
+ * The partition key of the outbox table items in which the verifier stores its state. The sort key of its main item is
+ * the Region.
  */
 export const VERIFIER_PK = 'H#verifier'

@@ -179,8 +179,7 @@ function deniedFunctions(consumers: readonly ConsumerFacts[]): readonly Unchecke
 }
 
 /**
- * Reads the saved state of the verifier, the Lambda function that runs `verify` on a schedule. Returns undefined if
- * that state is missing or unreadable.
+ * Reads the saved state of the verifier. Returns undefined if that state is missing or unreadable.
  *
  * `passDays` is the number of days that the verifier's last complete check took. It is undefined if no check has
  * finished, or if the next check is overdue.

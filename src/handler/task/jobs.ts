@@ -23,9 +23,7 @@ export type Job = {
   readonly holds?: boolean
   /** The consumer's version (a hash of its handler list), which is recorded in a new ledger row. */
   readonly version?: string
-  /**
-   * If set, replaces the message's `round`: the number by which the ledger tells a redrive or replay from a duplicate.
-   */
+  /** If set, replaces the message's round. */
   readonly round?: number
   /** Why the event becomes a dead letter. Set only if this job dead-letters the event instead of running a handler. */
   readonly reason?: string
@@ -127,8 +125,8 @@ function chooseJobs(message: Planned, registry: Registry): readonly Job[] {
   return [...names].map((name) => ({
     ...planJob(message, registry, name, names.size > 1),
     // This redriven dead letter had no handler when it failed, so it goes to all current handlers of its type. One of
-    // them may already have handled the event in a replay. Reset the redrive counter (`round`), so that such a handler
-    // skips the event as a duplicate.
+    // them may already have handled the event in a replay. Reset the round, so that such a handler skips the event as a
+    // duplicate.
     ...(!isReplay && !named.includes(name) && { round: roundFrom(event.life, 0) }),
   }))
 }

@@ -30,10 +30,6 @@ export type AttemptDependencies = {
 export type Arrival = Omit<Ordered, 'event'> & {
   /** The event id, as the ledger stores it and the logs show it. */
   readonly id: string
-  /**
-   * A counter that lets the ledger tell a redrive or replay from a duplicate. It is 0 for the original message, and
-   * higher for a redrive or replay.
-   */
   readonly round: number
   /** The parsed event. Absent if the message is unparsable, and in `processOnce`. */
   readonly event?: Event | undefined
@@ -78,15 +74,9 @@ export type Task = {
    * waiting, and the caller is responsible for that promise.
    */
   readonly onIgnored?: (running: Promise<unknown>) => void
-  /**
-   * Called right before each request that would mark the event as handled. The consumer uses it to claim the ledger row
-   * for the group's next handler at the same time, which saves a round trip.
-   */
+  /** Called right before each request that would mark the event as handled, to send the next early claim. */
   readonly onFinishing?: () => void
-  /**
-   * Returns the claim that the consumer made for this task while the previous task was finishing. Returns undefined if
-   * there is no such claim, or on a second call. The caller must then claim the ledger row itself.
-   */
+  /** Hands over this task's early claim, at most once. Without one, the caller claims the row itself. */
   readonly takeEarlyClaim?: () => Promise<EarlyClaim | undefined>
 }
 
@@ -97,8 +87,8 @@ export type Task = {
 export type Tombstone = { readonly status: 'none' | 'forgotten' | 'denied' } | Unavailable
 
 /**
- * The result of claiming an event's ledger row in advance, while the previous handler was finishing. `tombstone` says
- * whether `forget` has erased the event. If `tombstone` is absent, `beginAttempt` checks that itself.
+ * A claim that was sent while the result of the group's previous task was being stored, which saves a round trip. If
+ * `tombstone` is absent, `beginAttempt` reads it.
  */
 export type EarlyClaim = { readonly outcome: ClaimOutcome; readonly tombstone?: Tombstone }
 

@@ -8,10 +8,7 @@ import { turnOf } from '../format/state.ts'
 
 /** A request to claim the ledger row for one event and one handler, so that this process may run the handler. */
 export type ClaimRequest = LedgerKey & {
-  /**
-   * The message's redrive counter: 0 at first, and higher for a redrive or replay. A finished or dead event runs again
-   * only if this number is higher than the one in its ledger row. Otherwise the message is a duplicate.
-   */
+  /** The message's round. */
   readonly round: number
   /**
    * When the claim's lease expires, in epoch milliseconds. The handler must have stopped by then, because another
@@ -214,8 +211,7 @@ function decideByStatus(row: LedgerRow | undefined, request: ClaimRequest, now: 
   // day ahead would block the event for a day.
   const wait = (until: number): Refusal | undefined =>
     until > now && !isFromWrongClock(row.changed, now) ? { status: 'deferred', until } : undefined
-  // Never lower the row's redrive counter (`round`). A message with a lower number is a leftover from before the latest
-  // redrive or replay.
+  // Never lower the row's round. A message with a lower number is a leftover from before the latest redrive or replay.
   const state = { attempts: row.attempts, round: Math.max(row.round, round), runs }
   if (turnOf(row) !== undefined) {
     // The event is waiting under a rate limit, so its status is normally `failed`. The status `running` means that a

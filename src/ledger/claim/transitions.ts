@@ -147,9 +147,8 @@ export function toWaiting(claim: Claim, wait: Omit<Failure, 'attempts'>, times: 
 }
 
 /**
- * Builds the write that undoes a claim that a consumer made in advance and never used. The consumer's IAM role may not
- * allow deletes, so the ledger row is marked as expired instead. It stays out of the GSI, and older releases can claim
- * it like any expired row.
+ * Withdraws an unused early claim. The consumer's IAM role may not allow deletes, so the ledger row is marked as
+ * expired instead. It stays out of the GSI, and older releases can claim it like any expired row.
  *
  * The write fails if the row has the attribute `keep`. An event from another source with the same id has then been
  * stored under a longer id. Its duplicates are recognized only as long as this row exists.
@@ -378,8 +377,8 @@ export type Closing = { readonly as: NonNullable<LedgerRow['closed']>; readonly 
  * Builds the writes that end an event without its handler, as `discarded`, `forgotten` or `moved`, and delete its saved
  * SQS message. A ledger row that is already finished keeps its state.
  *
- * The row gets a new fencing token, so that a running handler cannot commit. It also gets a higher redrive counter
- * (`round`), so that the consumer skips the event's DLQ message if someone redrives it.
+ * The row gets a new fencing token, so that a running handler cannot commit. It also gets a higher round, so that the
+ * consumer skips the event's DLQ message if someone redrives it.
  *
  * Error messages and the pagination cursor may contain personal data, so they are removed unless the event is
  * discarded. A moved event loses them too: it may continue under a new id, from which `forget` could not find this row.
@@ -419,8 +418,8 @@ function whilePaging(row: LedgerRow | undefined): Pick<ItemChange, 'expect'> | u
 }
 
 /**
- * Returns the redrive counter (`round`) to store when an event is discarded, erased or moved. The consumer then drops
- * every message for this event whose counter is not higher.
+ * Returns the round to store when an event is discarded, erased or moved. The consumer then drops every message for
+ * this event whose round is not higher.
  */
 function closingRound({ id, row }: Found, as: Closing['as'], now: number): number {
   // Without a ledger row, we do not know the `round` of the event's DLQ message. It is either a small count of redrives
@@ -502,8 +501,8 @@ export function toUnsent(unmarked: LedgerEntry, markedAt: number): readonly Item
 
 /**
  * For `redrive --as`, which sends a dead letter to a renamed handler: copies the saved SQS message from the old
- * handler's ledger entry (`from`) to the new handler's (`to`). The new ledger row is marked as `redriven`. Its redrive
- * counter (`round`) is below that of the redriven message, so the consumer does not skip the message as a duplicate.
+ * handler's ledger entry (`from`) to the new handler's (`to`). The new ledger row is marked as `redriven`. Its round is
+ * below that of the redriven message, so the consumer does not skip the message as a duplicate.
  */
 export function toRenamed(
   from: LedgerEntry,
@@ -551,9 +550,9 @@ export function toCursorMoved(from: LedgerEntry, to: LedgerEntry, letter: Letter
   if (row !== undefined && !isDone(row)) return [changeRow(to, { ...place, keep, expires: FOREVER }), unforgotten]
   const set = {
     ...removed('closed', 'movedTo', 'waits'),
-    // Carry over the old handler's redrive counter (`round`). For an event from this package's first release, the
-    // counter starts at the event's creation time. A lower value would mean that this row belongs to an earlier event
-    // with the same id, and the consumer would clear the cursor.
+    // Carry over the old handler's round. For an event from this package's first release, the round starts at the
+    // event's creation time. A lower value would mean that this row belongs to an earlier event with the same id, and
+    // the consumer would clear the cursor.
     ...{ status: 'dead', round: Math.max(round, row?.round ?? 0), changed: now, due: NEVER, lease: 0, attempts, runs },
     ...{ ...place, keep, since: now, failure: `moved from ${from.name}`, ...omitUndefined({ event: from.event }) },
   }

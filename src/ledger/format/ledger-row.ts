@@ -39,11 +39,7 @@ export type LedgerRow = LedgerKey & {
   readonly due: number
   /** When the row was last changed, in epoch milliseconds. */
   readonly changed: number
-  /**
-   * A counter that tells a redrive or replay from a duplicate: a finished or dead event runs again only for a message
-   * with a higher number. It normally starts at 0. A redrive increments it, and a replay sets it to the replay's start
-   * time in epoch milliseconds.
-   */
+  /** A finished or dead event runs again only for a message with a higher round (see `Rerun`). */
   readonly round: number
   /**
    * The reason for the last failure or postponement: 1–512 bytes without control characters. A new claim does not clear
@@ -260,17 +256,12 @@ export function nameEvent(event: Event): EventNames {
 /** The TTL of an item that must never expire: the end of the year 9999. */
 export const FOREVER = 253_402_300_799
 
-/**
- * The fencing token that marks an unused ledger row. A consumer can claim the next event in advance, and then not run
- * it, for example because the current event fails. It undoes that claim by setting the row's token to this value.
- * Readers treat such a row as missing.
- */
+/** The fencing token of a withdrawn early claim. Readers treat such a row as missing. */
 export const WITHDRAWN = 'withdrawn'
 
 /**
- * Whether a ledger row counts as missing, because its TTL has passed or it was claimed in advance and never used. A row
- * whose SQS message is saved in the ledger, such as a dead letter, never expires. That holds even if an older release
- * has set a TTL on it.
+ * Whether a ledger row counts as missing, because its TTL has passed or it was withdrawn. A row whose SQS message is
+ * saved in the ledger, such as a dead letter, never expires. That holds even if an older release has set a TTL on it.
  */
 export function isExpired(row: LedgerRow, now: number): boolean {
   return row.token === WITHDRAWN || (row.expires * 1000 <= now && row.letter === undefined)
@@ -291,18 +282,14 @@ export type LedgerKey = {
 
 const STATUSES: ReadonlySet<unknown> = new Set<LedgerRow['status']>(['running', 'alone', 'failed', 'dead', 'done'])
 
-/**
- * Parses an unmarshalled item as a ledger row. Returns undefined if the item is not a valid row. Also returns undefined
- * for an unused row: one that a consumer claimed in advance, and gave up before the handler started. Never throws.
- */
+/** Parses an unmarshalled item as a ledger row. Returns undefined for an invalid or withdrawn row. Never throws. */
 export function parseLedgerRow(row: Readonly<Record<string, unknown>>): LedgerRow | undefined {
   return row['token'] === WITHDRAWN ? undefined : parseStoredRow(row)
 }
 
 /**
- * Like `parseLedgerRow`, but also returns an unused row: one that a consumer claimed in advance, and gave up before the
- * handler started. The next claim must know that this row exists, because it has to use a PartiQL UPDATE instead of an
- * INSERT.
+ * Like `parseLedgerRow`, but also returns a withdrawn row. The next claim must know that this row exists, because it
+ * has to use a PartiQL UPDATE instead of an INSERT.
  */
 export function parseStoredRow(row: Readonly<Record<string, unknown>>): LedgerRow | undefined {
   const { pk: id, sk: name, status, token, failure } = row
@@ -317,8 +304,8 @@ export function parseStoredRow(row: Readonly<Record<string, unknown>>): LedgerRo
 const LONGEST_LEASE_MS = 3_600_000
 
 /**
- * Converts a ledger row from an older release, which stores the redrive counter `round` under the name `life`. Such a
- * row lacks `runs` and `changed`, so both are estimated.
+ * Converts a ledger row from an older release, which stores `round` under the name `life`. Such a row lacks `runs` and
+ * `changed`, so both are estimated.
  */
 function withRound(row: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
   const { life, round = 0, attempts, lease, status } = row as Partial<LedgerRow> & { readonly life?: unknown }

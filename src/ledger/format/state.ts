@@ -9,10 +9,7 @@ import { type Deferral, FOREVER, type LedgerRow, NEVER, type Turn } from './ledg
  */
 
 export type State =
-  /**
-   * The ledger has no row for this event and handler. A row that a consumer claimed in advance and never used also
-   * counts as missing.
-   */
+  /** The ledger has no row for this event and handler, or only a withdrawn one. */
   | 'none'
   /** A process has claimed the event. It may be running other handlers at the same time. */
   | 'running'
@@ -130,8 +127,8 @@ export function nextTry(row: LedgerRow | undefined): number | undefined {
 }
 
 /**
- * Whether the row has been claimed exactly once and has no result yet. Its handler may not have started, because a
- * consumer can claim the next event while the previous one is finishing.
+ * Whether the row has been claimed exactly once and has no result yet. Its handler may not have started, because this
+ * may be an early claim.
  */
 export function isFirstClaim(row: LedgerRow | undefined): boolean {
   return stateOf(row) === 'running' && row?.runs === 1
@@ -265,11 +262,11 @@ export function messageDue(row: LedgerRow): number | undefined {
 }
 
 /**
- * Returns the redrive counter (`round`) to put on a redriven message. For a dead letter, it is the ledger row's counter
- * plus 1, which makes the handler run again. If the event still has attempts left, the counter stays the same, so the
- * message counts as a duplicate.
+ * Returns the round to put on a redriven message. For a dead letter, it is the ledger row's round plus 1, which makes
+ * the handler run again. If the event still has attempts left, the round stays the same, so the message counts as a
+ * duplicate.
  *
- * The counter on the SQS message that is saved in the ledger is not used. It is outdated if the event has been redriven
+ * The round on the SQS message that is saved in the ledger is not used. It is outdated if the event has been redriven
  * and has failed again.
  */
 export function nextRound(row: LedgerRow): number {

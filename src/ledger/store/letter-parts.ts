@@ -31,8 +31,7 @@ function retentionSecondsOf(row: LedgerRow | undefined): number {
  * changing the token.
  */
 export function changeRow({ row, ...key }: Found, set: Item): ItemChange {
-  // If the caller found no row, the item may still exist. A claim that was made in advance and never used leaves an
-  // item with the token `WITHDRAWN`, which readers skip. So accept either no item or such an item.
+  // If the caller found no row, a withdrawn one may still exist. Accept both.
   const { token = WITHDRAWN, status = 'failed', letter } = row ?? {}
   const mayLack = row === undefined ? ['token', 'status'] : []
   return { key: rowKey(key), set, expect: { token, status, letter }, mayLack }

@@ -139,8 +139,8 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
 
   /**
    * Whether this DLQ message is an event that this command has just redriven, and that has failed again. A redriven
-   * dead letter comes back with a higher redrive counter (`round`). An event that was redriven while waiting or
-   * retrying comes back in a different state.
+   * dead letter comes back with a higher round. An event that was redriven while waiting or retrying comes back in a
+   * different state.
    */
   const diedAgain = ({ letter }: Copy): boolean => {
     const sent = pass.action === 'redrive' ? resolved.get(letter.tag) : undefined

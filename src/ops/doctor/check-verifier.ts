@@ -4,9 +4,7 @@ import type { Deployment, Finding, TableFacts } from './deployment.ts'
 
 const ADVICE = { severity: 'warning', advice: true } as const
 
-/**
- * Checks that the daily `verify` scan can finish in time, while leaving most of each table's read capacity to the app.
- */
+/** Checks that the verifier's scan can finish in time, while leaving most of each table's read capacity to the app. */
 export function checkVerifier({ verifier, outboxTable, consumers }: Deployment): readonly Finding[] {
   if (verifier === undefined || outboxTable === undefined) return []
   const ledgers = new Map(consumers.flatMap(({ ledger }) => (ledger ? [[ledger.name, ledger] as const] : [])))
@@ -18,9 +16,8 @@ export function checkVerifier({ verifier, outboxTable, consumers }: Deployment):
 }
 
 /**
- * Warns if the outbox table is too large for the verifier, the Lambda function that runs `verify` daily. The row limit
- * assumes the default memory size, and more memory makes the scan faster. So there is no warning if the last scan took
- * a day or less (`passDays`).
+ * Warns if the outbox table is too large for the verifier. The row limit assumes the default memory size, and more
+ * memory makes the scan faster. So there is no warning if the last scan took a day or less (`passDays`).
  */
 function checkSize({ name, load }: TableFacts, passDays: number | undefined): readonly Finding[] {
   if (load === undefined || load.rows <= mostRows() || (passDays !== undefined && passDays <= 1)) return []

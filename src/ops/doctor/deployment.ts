@@ -23,8 +23,8 @@ export type Deployment = {
   /** When the sweeper of this Region last ran, in epoch milliseconds. */
   readonly sweptAt: number | undefined
   /**
-   * Set if the function that runs `verify` daily has ever run. `passDays` is how long its last full scan took. It is
-   * undefined if no scan has finished, or if the next one is overdue.
+   * Set if the verifier has ever run. `passDays` is how long its last full scan took. It is undefined if no scan has
+   * finished, or if the next one is overdue.
    */
   readonly verifier?: { readonly passDays: number | undefined } | undefined
   readonly consumers: readonly ConsumerFacts[]

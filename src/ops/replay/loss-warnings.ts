@@ -87,8 +87,8 @@ export function collectLossWarnings(
  */
 function waitOf({ manifests = [], ledger }: WiredConsumer, { type, at, rows }: Seen): number {
   const stored = rows.flatMap(({ row }) => row ?? [])
-  // Only a ledger row from the original delivery shows how long the event waited. Such a row has a redrive counter
-  // (`round`) of 0, and a `version`, which rows created by a redrive or replay lack.
+  // Only a ledger row from the original delivery shows how long the event waited. Such a row has a round of 0, and a
+  // `version`, which rows created by a redrive or replay lack.
   if (stored.length > 0)
     return Math.min(...stored.map((row) => (row.round === 0 && row.version ? (row.since ?? row.changed) - at : 0)))
   const wasOwed = manifests.some(

@@ -7,22 +7,22 @@ import { itemKey } from '../../table/row.ts'
 import type { CheckedSystem } from '../system.ts'
 
 /*
- * Reads the state of the verifier, the Lambda function that runs `verify` daily, from the outbox table. The code in
- * `ops/verify` writes these items and defines their types.
+ * Reads the state of the verifier from the outbox table. The code in `ops/verify` writes these items and defines their
+ * types.
  */
 
 export const VERIFIER_FORMAT = '1'
 /**
- * The verifier (the daily `verify` run) stores lost events in a state item, and in overflow items if there are too
- * many. This is the sort key prefix of the overflow items. State items use the Region name as their sort key, and `~`
- * sorts after every Region name, so a query can exclude the overflow items.
+ * The verifier stores lost events in a state item, and in overflow items if there are too many. This is the sort key
+ * prefix of the overflow items. State items use the Region name as their sort key, and `~` sorts after every Region
+ * name, so a query can exclude the overflow items.
  */
 export const PAGE_PREFIX = '~'
 
 /**
- * Reads the state of the verifier (the daily `verify` run) for the client's Region, with one query. Returns undefined
- * if no verifier has run there. Throws `INVALID_USE` if a newer release wrote the state in an unknown format. That
- * keeps the caller from overwriting the recorded lost events. AWS SDK errors are passed through.
+ * Reads the state of the verifier for the client's Region, with one query. Returns undefined if no verifier has run
+ * there. Throws `INVALID_USE` if a newer release wrote the state in an unknown format. That keeps the caller from
+ * overwriting the recorded lost events. AWS SDK errors are passed through.
  */
 export async function readVerifierItem<State>({
   dynamo,
@@ -66,10 +66,7 @@ export async function readLossPages<Loss>(system: CheckedSystem, keys: readonly 
   return losses
 }
 
-/**
- * A lost event, as recorded by the verifier (the daily `verify` run). The record remains after the event's outbox row
- * has expired.
- */
+/** A lost event, as recorded by the verifier. The record remains after the event's outbox row has expired. */
 export type StoredLoss = {
   readonly id: string
   readonly ledgerTable: string

@@ -88,8 +88,8 @@ export async function classifyCopy(
  */
 function isOutdated(round: number, row: LedgerRow): boolean {
   if (isDone(row)) return true
-  // An outdated redrive counter (`round`) is not enough. SQS itself may have moved a redriven message to the DLQ during
-  // its retries. The ledger then has no copy of that message, so it must not be treated as stale.
+  // An outdated round is not enough. SQS itself may have moved a redriven message to the DLQ during its retries. The
+  // ledger then has no copy of that message, so it must not be treated as stale.
   return round <= row.round && (isDead(row) || hasLetter(row))
 }
 

@@ -15,10 +15,6 @@ export type CopyFacts = {
   readonly id: string
   /** Whether the consumer recorded the id in a message attribute. */
   readonly hasId: boolean
-  /**
-   * The redrive counter that this message carries. If the message is sent back to the queue, a value higher than the
-   * ledger row's tells the consumer that it is a redrive and not a duplicate.
-   */
   readonly round?: number
   readonly event?: EventNames
   /** The handlers that failed, as `consumer/handler`. Empty if SQS itself moved the message to the DLQ. */

@@ -48,9 +48,8 @@ type Prepared = {
 }
 
 /**
- * How `redrive --as` sends an event to the handler's new name. `round` is the redrive counter to put in the message. If
- * the event is a dead letter under the new name too, that ledger row has been marked as redriven, and `mark` can undo
- * that.
+ * How `redrive --as` sends an event to the handler's new name. If the event is a dead letter under the new name too,
+ * that ledger row has been marked as redriven, and `mark` can undo that.
  */
 type Renamed = Pick<Rerun, 'round'> & { readonly mark?: Mark }
 
@@ -68,15 +67,15 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
   const stuck = new Set<string>()
 
   /**
-   * Chooses the redrive counter (`round`) for a message to the handler's new name. A higher counter makes a handler run
-   * the event again. A replay may already have run the event under the new name, so the counter is based on that name's
-   * ledger row, if there is one.
+   * Chooses the round for a message to the handler's new name. A higher round makes a handler run the event again. A
+   * replay may already have run the event under the new name, so the round is based on that name's ledger row, if there
+   * is one.
    */
   const renamed = async ({ ledger, id }: DeadLetter, name: string): Promise<Renamed> => {
     const known = await readLedgerEntry(ledger, { id, name })
     if (known?.row === undefined) return { round: 0 }
     // An earlier `redrive --as` moved the event away from this handler name, and it is now being moved back. Increment
-    // the redrive counter (`round`), or the consumer would drop the message as a duplicate.
+    // the round, or the consumer would drop the message as a duplicate.
     if (stateOf(known.row) === 'moved') return { round: known.row.round + 1 }
     return { round: nextRound(known.row), ...(isGivenUp(known.row) && { mark: await markRedriven(known, act) }) }
   }
@@ -139,9 +138,9 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
     const refusal = await keepCursor(found)
     if (refusal !== undefined) return refusal
 
-    // `round` is the redrive counter, which normally comes from the ledger row. If that row is gone, use the time at
-    // which the message was saved in the ledger. A timestamp is higher than the counter of any earlier message, and
-    // stays the same if the command is repeated.
+    // The round normally comes from the ledger row. If that row is gone, use the time at which the message was saved in
+    // the ledger. A timestamp is higher than the round of any earlier message, and stays the same if the command is
+    // repeated.
     const round = row === undefined ? (found.since ?? 0) : nextRound(row)
     const to: Renamed = as === undefined ? { round } : await renamed(listed, as)
     const rerun = { round: to.round, handlers: [as ?? name], attempts: row?.attempts ?? 0, id }

@@ -39,7 +39,7 @@ export type DeadLetter = LedgerKey & {
 
 /**
  * Returns the `MessageDeduplicationId` that a consumer uses when it sends a dead letter to the DLQ. It is unique per
- * event, handler and redrive counter (`round`).
+ * event, handler and round.
  */
 export function copyId({ id, name, round }: LedgerKey & { readonly round: number }): string {
   return sha256(`${id} ${name} ${round}`)

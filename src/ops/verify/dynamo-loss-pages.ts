@@ -9,10 +9,10 @@ import { MAX_EVENTS } from './findings.ts'
 import { addCount, type CountedLosses, isSameKind, type KeptLoss, type KeptLosses } from './kept-losses.ts'
 
 /*
- * The verifier (the daily `verify` run) keeps its state in one DynamoDB item, which lists up to 1,000 lost events. Any
- * further ones are listed in immutable overflow items, called pages in the code. The state item still counts those
- * events, so `status` and older releases get the correct total without reading the overflow items. If an overflow item
- * is missing, its event ids are gone, but the alarm still fires.
+ * The verifier keeps its state in one DynamoDB item, which lists up to 1,000 lost events. Any further ones are listed
+ * in immutable overflow items, called pages in the code. The state item still counts those events, so `status` and
+ * older releases get the correct total without reading the overflow items. If an overflow item is missing, its event
+ * ids are gone, but the alarm still fires.
  */
 
 /**

@@ -9,10 +9,7 @@ import type { Findings } from './findings.ts'
 import type { KeptLosses } from './kept-losses.ts'
 import type { Pass } from './pass.ts'
 
-/**
- * The persistent state of the verifier, the Lambda function that runs `verify` daily. Each Region has its own. Times
- * are in epoch milliseconds.
- */
+/** The verifier's persistent state. Each Region has its own. Times are in epoch milliseconds. */
 export type VerifierState = {
   /** When the verifier first ran. */
   readonly since: number

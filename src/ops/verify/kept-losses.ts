@@ -10,8 +10,8 @@ import { MAX_EVENTS, type UnaccountedEvent } from './findings.ts'
 import { CONCURRENT_READS } from './look-up.ts'
 
 /**
- * A lost event, as recorded by the verifier (the daily `verify` run). The record omits the event's key, group and
- * payload, so it contains no personal data for `forget` to erase.
+ * A lost event, as recorded by the verifier. The record omits the event's key, group and payload, so it contains no
+ * personal data for `forget` to erase.
  */
 export type KeptLoss = EarlierLoss &
   Partial<Pick<KeptEvent, 'type' | 'sentAt'>> & {

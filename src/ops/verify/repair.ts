@@ -166,8 +166,8 @@ async function send({ sqs }: CheckedSystem, queueUrl: string, message: OutgoingM
 
 /**
  * Returns the `rerun` message attributes for resending a lost event, one per message. Each attribute lists the handlers
- * to run, and has the same redrive counter (`round`) as the lost message. A handler that has finished in the meantime
- * therefore drops the message as a duplicate.
+ * to run, and has the same round as the lost message. A handler that has finished in the meantime therefore drops the
+ * message as a duplicate.
  *
  * Returns `[undefined]` if no handler has seen the event. Without the attribute, the consumer runs all its current
  * handlers for the type.
@@ -177,9 +177,9 @@ function rerunsOf({ traces }: Loss, handlers: readonly string[]): readonly (stri
   return [...Map.groupBy(handlers, roundOf)].map(([round, names]) => encodeRerun({ round, handlers: names }))
 
   /**
-   * Returns the redrive counter (`round`) of the lost message: 0 for the original delivery, or higher for a redrive. A
-   * lost redrive is normally resent from the copy in the ledger, without this function. The exception is a dead letter
-   * from an older release, which saved no copy.
+   * Returns the round of the lost message: 0 for the original delivery, or higher for a redrive. A lost redrive is
+   * normally resent from the copy in the ledger, without this function. The exception is a dead letter from an older
+   * release, which saved no copy.
    */
   function roundOf(name: string): number {
     const row = handlerRecordsOf([name], traces)[0]?.row

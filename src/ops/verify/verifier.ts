@@ -39,9 +39,9 @@ const DAY_MS = 86_400_000
 const STORE_EVERY_MS = 60_000
 
 /**
- * Runs one invocation of the verifier, the Lambda function that checks daily for lost events. It rechecks the lost
- * events that it has recorded, and then starts or resumes the daily scan. Its state is saved with optimistic locking.
- * If two invocations overlap, one of them stops, so no row is counted twice.
+ * Runs one invocation of the verifier. It rechecks the lost events that it has recorded, and then starts or resumes the
+ * daily scan. Its state is saved with optimistic locking. If two invocations overlap, one of them stops, so no row is
+ * counted twice.
  *
  * On an AWS SDK error, it saves its checkpoint and rethrows.
  */

@@ -71,7 +71,7 @@ function Counts({ result, afterSeconds }: { readonly result: VerifyResult; reado
   )
 }
 
-/** Shows the stored result of the daily `verify` run, which has fewer details than a manual run. */
+/** Shows the stored result of the verifier, which has fewer details than a manual run. */
 export function StoredResult({ verified }: { readonly verified: Verified }) {
   const { at, checked, lookedUp, unaccounted, unknown, unchecked, isLate } = verified
   const isWhole = at !== undefined && !isLate && unchecked.length === 0
