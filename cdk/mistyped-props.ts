@@ -34,10 +34,12 @@ export function warnOfTypos(scope: IConstruct, props: object, allowed: Allowed):
  * adjacent letters swapped.
  */
 function isNear(first: string, second: string): boolean {
-  const [a, b] = [first.toLowerCase(), second.toLowerCase()]
+  const a = first.toLowerCase()
+  const b = second.toLowerCase()
   let same = 0
   while (same < a.length && a[same] === b[same]) same += 1
-  const [x, y] = [a.slice(same), b.slice(same)]
+  const x = a.slice(same)
+  const y = b.slice(same)
   const isSwap = x[0] === y[1] && x[1] === y[0] && x.slice(2) === y.slice(2)
   return x.slice(1) === y || x === y.slice(1) || x.slice(1) === y.slice(1) || isSwap
 }

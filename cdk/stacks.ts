@@ -28,7 +28,8 @@ export function usesStackOf(user: IConstruct, resource: IConstruct): boolean {
  * nested) stacks that directly contain them.
  */
 function sidesOf(user: IConstruct, resource: IConstruct): readonly [Stack, Stack] {
-  const [from, to] = [Stack.of(user), Stack.of(resource)]
+  const from = Stack.of(user)
+  const to = Stack.of(resource)
   return deployedStack(from) === deployedStack(to) ? [from, to] : [deployedStack(from), deployedStack(to)]
 }
 

@@ -96,7 +96,8 @@ export function bindRoute(route: OutboxRoute, sender: IFunction): RouteSetting {
 
 /** Throws `INVALID_SETTING` if a destination is in another Region, because the relay sends only within its own. */
 function checkRegion(resource: IResource, sender: IFunction): void {
-  const [there, here] = [ifResolved(resource.env.region), ifResolved(sender.env.region)]
+  const there = ifResolved(resource.env.region)
+  const here = ifResolved(sender.env.region)
   if (there === undefined || here === undefined || there === here) return
   throw invalidSetting(
     resource.node.path,

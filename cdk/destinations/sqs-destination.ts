@@ -61,7 +61,8 @@ function mustReferenceByName(queue: IQueue, sender: IFunction): boolean {
   if (!Resource.isOwnedResource(queue) || !usesStackOf(queue, sender)) return false
   // A nested stack and its parent can reference each other through parameters and outputs, so in that case the queue
   // does not need a fixed name.
-  const [there, here] = [Stack.of(queue), Stack.of(sender)]
+  const there = Stack.of(queue)
+  const here = Stack.of(sender)
   return fixedName(queue) !== undefined || !(isWithin(there, here) || isWithin(here, there))
 }
 

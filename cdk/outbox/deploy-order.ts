@@ -61,7 +61,8 @@ function addDependency(resource: CfnResource, target: CfnResource): void {
 
 /** Whether CloudFormation deploys `resource` after `other`. */
 function waitsFor(resource: CfnResource, other: CfnResource): boolean {
-  const [own, others] = [withNestedStacks(resource), withNestedStacks(other)]
+  const own = withNestedStacks(resource)
+  const others = withNestedStacks(other)
   for (const one of own) {
     const beside = others.find(({ stack }) => stack === one.stack)
     if (beside !== undefined) return reaches(one, beside, usedResources(one.stack))

@@ -198,7 +198,8 @@ export class TransactionalOutbox extends OutboxBase {
     if (!emits && emitsEvents !== undefined) noteDenied(consumer)
     warnOfTypos(consumer, { source, type, emitsEvents, ...props }, { source: true, type: true, emitsEvents: true })
     const { outline } = consumer
-    const [selection, to] = [omitUndefined({ source, type }), new SqsDestination(consumer.queue, { name: id })]
+    const selection = omitUndefined({ source, type })
+    const to = new SqsDestination(consumer.queue, { name: id })
     if (outline !== undefined) checkTypes(consumer, outline, type)
     for (const route of outline ? deriveRoutes(outline, to, selection) : [{ ...selection, to }]) this.addRoute(route)
     this.dashboard?.addConsumer(consumer)

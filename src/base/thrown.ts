@@ -124,7 +124,8 @@ function codeOf(error: unknown): string | undefined {
 }
 
 function framesOf(error: unknown): readonly string[] {
-  const [stack, message] = [propertyOf(error, 'stack'), propertyOf(error, 'message')]
+  const stack = propertyOf(error, 'stack')
+  const message = propertyOf(error, 'message')
   if (typeof stack !== 'string') return []
   // Remove a multi-line message from the stack trace first, because its lines could look like stack frames.
   const lines = (typeof message === 'string' && message.includes('\n') ? stack.replace(message, '') : stack).split('\n')

@@ -36,7 +36,8 @@ export function createProxyAgent(options: https.AgentOptions, env: Environment, 
   const agent = new https.Agent(options)
   const connect = agent.createConnection.bind(agent)
   agent.createConnection = (target, done) => {
-    const [host, port] = [target.host ?? '', Number(target.port)]
+    const host = target.host ?? ''
+    const port = Number(target.port)
     const proxy = proxyFor(host, port, env)
     if (proxy === undefined) return connect(target, done)
     openTunnel(proxy, `${host.includes(':') ? `[${host}]` : host}:${port}`, connectMs)

@@ -185,7 +185,8 @@ function addActions(app: Hono, system: OutboxSystem, { send, retry }: DevTools):
   act('send', send)
   act('retry', ({ id }: { readonly id: string }) => retry(id))
   act('redrive', async (choice: Omit<RedriveOptions, 'by'>) => {
-    let [overtaken, queuedBehind] = [0, 0]
+    let overtaken = 0
+    let queuedBehind = 0
     const onOutcome = (outcome: RedriveOutcome): void => {
       if (outcome.overtaken !== undefined) overtaken += 1
       if (outcome.queuedBehind !== undefined) queuedBehind += 1

@@ -98,7 +98,11 @@ export function taskOf(
   const { id, receiveCount, groupId, sentAt, content, rerun, envelope } = message
   const sequenceNumber = envelope.sqs?.attributes?.SequenceNumber
   const arrival = {
-    ...{ id, receiveCount, groupId, sentAt, parked },
+    id,
+    receiveCount,
+    groupId,
+    sentAt,
+    parked,
     round: job.round ?? message.round,
     event: content.ok ? content.event : undefined,
     sequenceNumber: isText(sequenceNumber) ? sequenceNumber : undefined,

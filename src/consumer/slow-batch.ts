@@ -60,7 +60,8 @@ export function watchGroups(
 
   /** Deletes the finished messages and requeues the unfinished ones. Returns how many failed and need a retry. */
   const free = async (): Promise<number> => {
-    const [finished, waiting] = [[...done], [...kept]]
+    const finished = [...done]
+    const waiting = [...kept]
     const [deleted, given] = await Promise.all([
       deleteMessages(queue, finished),
       setVisibility(queue, waiting, clock.now()),

@@ -73,7 +73,8 @@ function* missingMembers(data: unknown, output: unknown, path: string): Generato
 function watch(data: unknown, reads: Map<object, Set<string>>): unknown {
   if (!isObject(data)) return data
   if (Array.isArray(data)) return data.map((item) => watch(item, reads))
-  const [copy, read] = [{}, new Set<string>()]
+  const copy = {}
+  const read = new Set<string>()
   for (const name of Object.keys(data)) {
     let member = watch(data[name], reads)
     const get = (): unknown => read.add(name) && member

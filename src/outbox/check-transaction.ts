@@ -283,7 +283,8 @@ function valueSize(value: AttributeValue): number {
  * is negative. Leading and trailing zeros do not count.
  */
 function numberSize(text: string): number {
-  let [digits, seen] = [0, 0]
+  let digits = 0
+  let seen = 0
   for (const character of text) {
     if (character === 'e' || character === 'E') break
     if (character >= '1' && character <= '9') digits = ++seen

@@ -19,7 +19,8 @@ export function demoCommand(io: Io): Command {
     examples: ['demo', 'demo --orders 2000 --seed 7'],
   }
   return createCommand<Options>(about, io, async (options) => {
-    const [orders, seed] = [Number(options.orders), Number(options.seed)]
+    const orders = Number(options.orders)
+    const seed = Number(options.seed)
     if (!Number.isSafeInteger(orders) || orders < 10 || orders > 20_000)
       throw usageError('--orders must be a whole number from 10 to 20000.')
     if (!Number.isSafeInteger(seed) || seed < 0) throw usageError('--seed must be a whole number from 0.')

@@ -51,7 +51,9 @@ export function countDead({ ledger }: FinalState): number {
 export function audit({ events, shop, ledger }: FinalState, stocked: number) {
   const items = (prefix: string) => shop.filter(({ pk }) => String(pk).startsWith(`${prefix}#`))
   const byOrder = (prefix: string) => new Map(items(prefix).map((item) => [item['orderId'], item]))
-  const [reservations, mails, shipments] = [byOrder('RESERVATION'), byOrder('MAIL'), byOrder('SHIPMENT')] as const
+  const reservations = byOrder('RESERVATION')
+  const mails = byOrder('MAIL')
+  const shipments = byOrder('SHIPMENT')
   const effectOf = ({ event: { type, data } }: StoredEvent): Item | undefined => {
     const effects = { 'order.placed': reservations, 'order.confirmation-requested': mails }[type] ?? shipments
     return effects.get((data as { orderId?: unknown }).orderId)

@@ -13,7 +13,8 @@ export function shuffled<Item>(items: readonly Item[], random: () => number): It
   const result = [...items]
   for (let n = result.length - 1; n > 0; n--) {
     const other = Math.floor(random() * (n + 1))
-    const [a, b] = [result[n], result[other]]
+    const a = result[n]
+    const b = result[other]
     if (a !== undefined && b !== undefined) [result[n], result[other]] = [b, a]
   }
   return result

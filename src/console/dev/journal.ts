@@ -149,7 +149,8 @@ export function createJournal(
       if ('threwAfterCommit' in said && said.id === eventId) threw.add(said.handler)
       if ('ms' in said && said.id === eventId) times.set(said.handler, (times.get(said.handler) ?? 0) + said.ms)
     }
-    let [timedOut, hasAnswered] = [false, true]
+    let timedOut = false
+    let hasAnswered = true
     try {
       return await run({ ...invocation, report })
     } catch (error) {

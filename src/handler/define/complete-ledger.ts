@@ -23,7 +23,8 @@ const refuse = (option: string) => (): never => {
  * Stubs for a custom ledger that does not support the handler options `onDeadLetter: 'hold'` and `rateLimit`. They
  * throw, but should never be called, because `checkRegistry` rejects those options at startup.
  */
-const [noHolds, noLimits] = [refuse('onDeadLetter'), refuse('rateLimit')]
+const noHolds = refuse('onDeadLetter')
+const noLimits = refuse('rateLimit')
 
 /** Fallbacks for the optional methods that a custom ledger may not implement. */
 const MISSING = {
@@ -34,8 +35,16 @@ const MISSING = {
   limits: { takeTurn: noLimits, takeSlot: noLimits, isTurnLost: no, fasterTaker: () => undefined, awaitTurn: noLimits },
   pauses: { refresh: nothing, until: () => 0, failure: () => undefined, extend: nothing },
   letters: {
-    ...{ isForgotten: no, isEnded: no, raiseAlarm: nothing, drop: nothing, closeMoved: nothing },
-    ...{ park: noHolds, holdOf: noHolds, head: noHolds, advance: noHolds, markCopied: noHolds },
+    isForgotten: no,
+    isEnded: no,
+    raiseAlarm: nothing,
+    drop: nothing,
+    closeMoved: nothing,
+    park: noHolds,
+    holdOf: noHolds,
+    head: noHolds,
+    advance: noHolds,
+    markCopied: noHolds,
     store: async () => ({ status: 'written' }),
   },
 } satisfies Partial<CompleteLedger>

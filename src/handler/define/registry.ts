@@ -63,7 +63,8 @@ function checkRateLimits(handlers: readonly Handler[], ledger: Ledger): void {
   for (const [n, { name, rateLimit }] of handlers.entries()) {
     if (rateLimit === undefined) continue
     if (ledger.limits === undefined) throw unsupportedByLedger('a rateLimit')
-    const [shared, rate] = [rateLimit.name ?? `/${name}`, `${rateLimit.runs} in ${rateLimit.perSeconds}`]
+    const shared = rateLimit.name ?? `/${name}`
+    const rate = `${rateLimit.runs} in ${rateLimit.perSeconds}`
     if ((rates.get(shared) ?? rate) !== rate)
       throw invalidSetting(
         `handlers[${n}]`,

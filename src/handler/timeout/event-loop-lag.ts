@@ -14,7 +14,8 @@ export function watchEventLoop(clock: Clock, limitMs: number, stop: AbortSignal)
   let wasLate = false
   const probe = async (): Promise<void> => {
     for (let n = 0; n < INTERVALS && !wasLate; n += 1) {
-      const [setAt, setAtUptime] = [clock.now(), realUptime(clock)]
+      const setAt = clock.now()
+      const setAtUptime = realUptime(clock)
       // Require both `clock` and real time to show the delay. In a test, fake timers can make `clock` jump although the
       // event loop was not blocked.
       isLate = () => Math.min(clock.now() - setAt, realUptime(clock) - setAtUptime) >= 2 * interval

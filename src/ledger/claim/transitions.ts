@@ -293,7 +293,12 @@ export function toNextPage(claim: Claim, page: NextPage, lastDeliverAt: number |
   const count = (before?.count ?? 0) + 1
   const inRound = (before?.round === round ? before.inRound : 0) + 1
   return {
-    ...{ status: 'failed', waits: true, due: now, changed: now, attempts: 0, errors: undefined },
+    status: 'failed',
+    waits: true,
+    due: now,
+    changed: now,
+    attempts: 0,
+    errors: undefined,
     failure: `page ${count} is written, and more follow`,
     cursor: page.cursor,
     ...(cursorOf(row) === undefined && { firstCursor: hashCursor(claim.id, page.cursor) }),
@@ -514,8 +519,14 @@ export function toRenamed(
   const now = from.ledger.clock.now()
   const set = {
     ...removed('closed', 'movedTo'),
-    ...{ status: 'dead', token: nextToken(row, now), round: row?.round ?? -1, changed: now, due: now + 1 },
-    ...{ lease: 0, attempts: from.row?.attempts ?? 0, runs: row?.runs ?? 0 },
+    status: 'dead',
+    token: nextToken(row, now),
+    round: row?.round ?? -1,
+    changed: now,
+    due: now + 1,
+    lease: 0,
+    attempts: from.row?.attempts ?? 0,
+    runs: row?.runs ?? 0,
     failure: `moved from ${from.name}`,
     history: withEntry(row?.history ?? [], act),
     ...omitUndefined({ event: from.event, keep: from.row?.keep }),
@@ -553,8 +564,18 @@ export function toCursorMoved(from: LedgerEntry, to: LedgerEntry, letter: Letter
     // Carry over the old handler's round. For an event from this package's first release, the round starts at the
     // event's creation time. A lower value would mean that this row belongs to an earlier event with the same id, and
     // the consumer would clear the cursor.
-    ...{ status: 'dead', round: Math.max(round, row?.round ?? 0), changed: now, due: NEVER, lease: 0, attempts, runs },
-    ...{ ...place, keep, since: now, failure: `moved from ${from.name}`, ...omitUndefined({ event: from.event }) },
+    status: 'dead',
+    round: Math.max(round, row?.round ?? 0),
+    changed: now,
+    due: NEVER,
+    lease: 0,
+    attempts,
+    runs,
+    ...place,
+    keep,
+    since: now,
+    failure: `moved from ${from.name}`,
+    ...omitUndefined({ event: from.event }),
   }
   if (letter === undefined) return [changeRow(to, { ...set, expires: seconds(now) + keep }), unforgotten]
   return storeLetter({ id, name, row }, letter, { place: placeUnder(name, from, letter), set, now })

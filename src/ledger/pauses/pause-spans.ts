@@ -73,7 +73,8 @@ function withSpan(spans: readonly Span[], last: Span): readonly Span[] {
 
 /** Returns how many ms between `from` and `to` are not covered by any of these pauses. */
 export function timeOutside(spans: readonly Span[], from: number, to: number): number {
-  let [outside, reached] = [0, from]
+  let outside = 0
+  let reached = from
   for (const [since, until] of [...spans].sort((a, b) => a[0] - b[0])) {
     outside += Math.max(0, Math.min(since, to) - reached)
     reached = Math.max(reached, since, until)

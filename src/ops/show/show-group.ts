@@ -119,7 +119,8 @@ export async function showGroup(
   const group = checkGroup(ref)
   const checked = checkSystem('showGroup', system)
   const { after, data = false, scanLedgers, signal } = options
-  const [limit, page] = [inRange('limit', options.limit, LIMIT), inRange('page', options.page, PAGE)]
+  const limit = inRange('limit', options.limit, LIMIT)
+  const page = inRange('page', options.page, PAGE)
   if (after !== undefined && !(/^\d{1,16}$/.test(after) && Number.isSafeInteger(Number(after))))
     throw invalidSetting('after', 'must be `next` of an earlier page, which is a sequence')
   const unchecked = new Set(ledgers(checked).length === 0 ? [NO_LEDGER] : [])

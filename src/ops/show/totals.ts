@@ -43,8 +43,10 @@ export async function readTotals(
   { findProgress, ...counting }: Counting,
 ): Promise<EffectTotals | undefined> {
   const handlers = createTally()
-  const [outbox, types] = [new Map<string, number>(), new Map<string, number>()]
-  const [writers, busy] = [new Set<string>(), new Set<string>()]
+  const outbox = new Map<string, number>()
+  const types = new Map<string, number>()
+  const writers = new Set<string>()
+  const busy = new Set<string>()
   const counts = { unfinished: 0, dead: 0 }
   const progressOf = (one: StoredEvent): readonly HandlerProgress[] => {
     const progress = findProgress(one).handlers

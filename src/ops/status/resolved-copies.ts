@@ -21,7 +21,8 @@ export async function countResolvedCopies(
   const urls = new Set(filled.map(({ deadLetters }) => deadLetters.queueUrl))
   const reading = { ...system, consumers: system.consumers.filter((one) => urls.has(one.deadLetterQueueUrl)) }
   const enough = new AbortController()
-  let [read, isOpen] = [0, false]
+  let read = 0
+  let isOpen = false
   const rest = await eachCopy(reading, [], { signal: enough.signal, unchecked: new Set() }, async (copies) => {
     read += copies.length
     isOpen ||= copies.some(({ kind }) => kind !== 'resolved')

@@ -76,7 +76,8 @@ export function createCounts(): {
   const counts = new Map<string, Partial<Record<ItemState, number>>>()
   return {
     add: (item) => {
-      const [states = {}, state] = [counts.get(item.handler), itemState(item)]
+      const states = counts.get(item.handler) ?? {}
+      const state = itemState(item)
       counts.set(item.handler, { ...states, [state]: (states[state] ?? 0) + 1 })
     },
     read: () => (counts.size === 0 ? undefined : Object.fromEntries(counts)),

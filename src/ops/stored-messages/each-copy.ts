@@ -124,7 +124,8 @@ async function readQueue(
     if (event === undefined || letters.some((letter) => letter.id === id)) return true
     return wanted.has(groupAt(indexSortKey({ id, name: '', event, groupId: groupOf(message) })))
   }
-  const [visited, deleted] = [new Set<string>(), new Set<string>()]
+  const visited = new Set<string>()
+  const deleted = new Set<string>()
   const allSeen = new AbortController()
   let leftover = 0
 

@@ -83,7 +83,8 @@ export async function walkDeadLetters(
    * messages with them. Together they must fit into one batch of ten. Returns whether any new messages appeared.
    */
   const readAgain = async (groups: readonly string[]): Promise<boolean> => {
-    const [handles, before] = [groups.flatMap(inHand.handles), seen]
+    const handles = groups.flatMap(inHand.handles)
+    const before = seen
     await release(queue, handles)
     requests += 1
     let known = 0

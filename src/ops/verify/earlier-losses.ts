@@ -50,7 +50,8 @@ export async function openEarlierLosses(check: Check): Promise<EarlierLosses | u
   const what = `the losses of earlier days: that needs dynamodb:Query on table ${system.outboxTable}`
   const { state } = (await ifAllowed(readWholeState(system), what, check.unchecked)) ?? {}
   if (state === undefined) return undefined
-  const [found, again] = [noLosses(), new Set<KeptLoss>()]
+  const found = noLosses()
+  const again = new Set<KeptLoss>()
   const isOwn = (loss: KeptLoss | CountedLosses): boolean => isInScope(check, state, loss)
   const others = Map.groupBy(
     [...state.losses.listed, ...state.losses.counted].filter((loss) => !isOwn(loss)),

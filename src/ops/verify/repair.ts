@@ -68,7 +68,8 @@ export function createOutcomes() {
       if (amount > 0) counts[outcome] = (counts[outcome] ?? 0) + amount
     },
     counts: (): RepairCounts => {
-      const [{ sent: repaired = 0, ...unrepaired }, { sent: resent, ...notResent }] = [lost, excused]
+      const { sent: repaired = 0, ...unrepaired } = lost
+      const { sent: resent, ...notResent } = excused
       return { repaired, ...omitUndefined({ unrepaired: ifSome(unrepaired), resent, notResent: ifSome(notResent) }) }
     },
   }

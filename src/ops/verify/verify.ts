@@ -162,7 +162,8 @@ function countGone({ listed, counted }: KeptLosses, now: number): number {
 async function findAndRepair(run: Run): Promise<VerifyResult> {
   const { check, pass, options } = run
   const { repair, dryRun, perSecond = PER_SECOND.default, signal } = options
-  const [outcomes, order] = [createOutcomes(), createOrderWatch(check)]
+  const outcomes = createOutcomes()
+  const order = createOrderWatch(check)
   const messages = new Map<Recipient, number>()
   const signed = repair && !dryRun && signature({ ...repair, at: pass.began })
   const send = signed && createRepair(check, { act: signed, perSecond, signal, report: outcomes.add })

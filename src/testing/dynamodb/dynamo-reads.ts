@@ -203,7 +203,8 @@ function readKeyCondition(text: string | undefined, source: Source, expressions:
  */
 function within(slots: readonly Slot[], { value, high }: Comparison): readonly Slot[] {
   const placeOf = (isBefore: (slot: Slot) => boolean): number => {
-    let [from, to] = [0, slots.length]
+    let from = 0
+    let to = slots.length
     while (from < to) {
       const middle = (from + to) >> 1
       const slot = slots[middle]

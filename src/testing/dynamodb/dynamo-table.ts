@@ -219,7 +219,8 @@ export function compareItems({ sort = '' }: Source, keyNames: readonly string[])
   return (one: DynamoItem, other: DynamoItem): number => {
     const order = orderOf(one[sort], other[sort])
     if (order !== 0 && !Number.isNaN(order)) return order
-    const [first, second] = [keyText(one, keyNames), keyText(other, keyNames)]
+    const first = keyText(one, keyNames)
+    const second = keyText(other, keyNames)
     return first < second ? -1 : first > second ? 1 : 0
   }
 }

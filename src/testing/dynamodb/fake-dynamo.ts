@@ -168,7 +168,8 @@ export function createFakeDynamo(options: FakeDynamoOptions = {}): FakeDynamo {
     definitions.CreateTable(input)
     return table(input.TableName ?? '')
   }
-  const [outboxTable, ledgerTable] = ['outbox', 'ledger']
+  const outboxTable = 'outbox'
+  const ledgerTable = 'ledger'
   createTable(createTableInput(outboxTable, OUTBOX_TABLE))
   createTable(createTableInput(ledgerTable, LEDGER_TABLE))
   return { client, outboxTable, ledgerTable, createTable, table, execute, requests }

@@ -20,7 +20,8 @@ export function createHeap<Item>(rankOf: (item: Item) => number): Heap<Item> {
   const settle = (node: Node): void => {
     for (;;) {
       const left = 2 * node.at + 1
-      const [parent, child] = [nodes[(node.at - 1) >> 1], nodes[rankAt(left + 1) < rankAt(left) ? left + 1 : left]]
+      const parent = nodes[(node.at - 1) >> 1]
+      const child = nodes[rankAt(left + 1) < rankAt(left) ? left + 1 : left]
       const other = parent && parent.rank > node.rank ? parent : child && child.rank < node.rank ? child : undefined
       if (other === undefined) return
       ;[node.at, other.at] = [other.at, node.at]
