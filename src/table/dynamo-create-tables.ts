@@ -65,17 +65,21 @@ type TableTask = {
 
 async function createTable(task: TableTask): Promise<void> {
   const { client, name, definition } = task
+  let existed = false
   try {
     await client.send(new CreateTableCommand(createTableInput(name, definition)))
   } catch (error) {
     // `ResourceInUseException` means that the table already exists, or that another process is creating it.
     if (errorName(error) !== 'ResourceInUseException') throw error
+    existed = true
   }
   const difference = tableDifference(await untilActive(task), definition)
   if (difference !== undefined) {
     throw invalidSetting(
       'table',
-      `${task.name} exists, but does not have ${difference}. It was not changed. Delete it, or use another name`,
+      existed
+        ? `${name} exists, but does not have ${difference}. It was not changed. Delete it, or use another name`
+        : `${name} was created without ${difference}, so this DynamoDB emulator does not support that. dynalite, for example, has neither streams nor transactions. Use dynoxide, which the test kit and \`dev\` start if you set neither dynamoEndpoint nor DYNAMODB_ENDPOINT`,
     )
   }
   await enableExpiry(task)

@@ -138,25 +138,25 @@ it.each(['client', 'documentClient'] as const)(
 describe('the test kit with an external DynamoDB emulator', () => {
   /**
    * Starts the test kit behind a proxy to a DynamoDB emulator. If `answer` is set, the proxy returns it for all PartiQL
-   * requests.
+   * requests. `rewrite` changes each request's body.
    */
-  async function startBehind(answer?: readonly [status: number, body: string]) {
+  async function startBehind(answer?: readonly [status: number, body: string], rewrite = (body: string) => body) {
     const engine = await startLocalAws()
     const server = createServer(async (request, response) => {
-      const body = await text(request)
-      const { host, connection, ...headers } = request.headers as Record<string, string>
+      const body = rewrite(await text(request))
+      const { host, connection, 'content-length': _, ...headers } = request.headers as Record<string, string>
       const pass = () => fetch(engine.address.dynamoEndpoint, { method: 'POST', headers, body })
       const isPartiQl = answer && headers['x-amz-target']?.endsWith('Statement')
       const result = isPartiQl ? new Response(answer[1], { status: answer[0] }) : await pass()
       response.writeHead(result.status).end(await result.text())
     })
     const warn = vi.spyOn(console, 'warn').mockReturnValue()
-    const aws = await startLocalAws({ dynamoEndpoint: `http://127.0.0.1:${await listen(server)}` })
     onTestFinished(async () => {
-      await aws.stop()
       server.close().closeAllConnections()
       await engine.stop()
     })
+    const aws = await startLocalAws({ dynamoEndpoint: `http://127.0.0.1:${await listen(server)}` })
+    onTestFinished(aws.stop)
     return { aws, warn }
   }
   const ship = on('order.placed', 'ship', () => {})
@@ -178,6 +178,15 @@ describe('the test kit with an external DynamoDB emulator', () => {
     const ledger = createLedger({ client: aws.dynamo, tableName: aws.ledgerTable })
     await processOnce(ledger, { consumer: 'shop', handler: 'ship', eventId: 'e-1' }, () => {})
     expect(warn).toHaveBeenLastCalledWith(expect.stringMatching(/ledger unavailable.*moto.*PartiQL/))
+  })
+
+  it('names the emulator as the cause if it creates tables without their stream, as dynalite does', async () => {
+    const withoutStream = (body: string) =>
+      body && JSON.stringify({ ...JSON.parse(body), StreamSpecification: undefined })
+    await expect(startBehind(undefined, withoutStream)).rejects.toMatchObject({
+      code: 'INVALID_SETTING',
+      message: expect.stringMatching(/created without a stream.* emulator .*dynalite.* Use dynoxide/),
+    })
   })
 
   it('does not warn if the emulator supports PartiQL', async () => {
