@@ -194,6 +194,10 @@ export function fromEnvironment(option: string, variable: string): string {
   const env = expandSettings()
   const text = env[variable]
   if (text) return text
+  const setter =
+    variable === VARIABLES.outboxTable
+      ? 'addProducer sets that variable, and addConsumer only with `emitsEvents`, or if a handler of its `consumer` has `emits`. In a handler, write events with ctx.commit'
+      : 'addConsumer sets that variable'
   throw env[VARIABLES.consumer] && !consumerSettingsIn(env)
     ? invalidSetting(
         VARIABLES.consumer,
@@ -201,7 +205,7 @@ export function fromEnvironment(option: string, variable: string): string {
       )
     : invalidSetting(
         option,
-        `is missing. Set it, or ${variable} in the environment. In CDK, addProducer and addConsumer set that variable. On your machine, start your code with \`dynamodb-outbox dev\``,
+        `is missing. Set it, or ${variable} in the environment. In CDK, ${setter}. On your machine, start your code with \`dynamodb-outbox dev\``,
       )
 }
 

@@ -136,3 +136,9 @@ it('consumers, workers and relays warn about a type or source that looks like a 
   )
   expect([...new Set(logged)].join()).toBe('"a.*","b.#","c*","d.*","e*","f*","g.*"')
 })
+
+it('the error for a missing variable says when the CDK constructs set it', async () => {
+  vi.stubEnv('OUTBOX_TABLE', undefined).stubEnv('LEDGER_TABLE', undefined)
+  await expect(createOutbox().transact({ events: [EVENT] })).rejects.toThrow(/addConsumer only .*`emits`.*ctx\.commit/)
+  await expect(createLedger().look([])).rejects.toThrow('In CDK, addConsumer sets that variable.')
+})
