@@ -1,4 +1,3 @@
-import { getEventListeners } from 'node:events'
 import { repeatInBackground } from '../base/clock.ts'
 
 const TICK_MS = 250
@@ -62,30 +61,6 @@ type Send = (command: unknown, options?: { readonly abortSignal?: unknown }) => 
 const limits = new WeakMap<object, RequestTimer>()
 
 /**
- * A pool of AbortControllers from calls that finished without being aborted. They are reused because creating an
- * AbortSignal is slow.
- */
-const spare: AbortController[] = []
-
-/**
- * Returns a pooled AbortController, or a new one. Old SDK versions never remove their abort listener, so a controller
- * that still has a listener is discarded. Otherwise listeners would accumulate on it.
- */
-function takeController(): AbortController {
-  const used = spare.pop()
-  return used !== undefined && hasNoListener(used.signal) ? used : new AbortController()
-}
-
-function hasNoListener(signal: AbortSignal): boolean {
-  try {
-    return getEventListeners(signal, 'abort').length === 0
-  } catch {
-    // `getEventListeners` throws for an AbortSignal from jsdom or from a polyfill.
-    return false
-  }
-}
-
-/**
  * Wraps an SDK client so that a call that gets no response is aborted, and rejects with a `TimeoutError`. By default,
  * the SDK would wait indefinitely. A call that has its own `abortSignal` is passed through unchanged.
  */
@@ -95,7 +70,7 @@ export function withTimeLimit<Client extends { readonly send: unknown }>(client:
   const original = client as { readonly send: Send }
   const send: Send = async (command, options) => {
     if (options?.abortSignal !== undefined) return original.send(command, options)
-    const controller = takeController()
+    const controller = new AbortController()
     const { promise: expired, reject } = Promise.withResolvers<never>()
     const end = limit((error) => {
       reject(error)
@@ -105,7 +80,6 @@ export function withTimeLimit<Client extends { readonly send: unknown }>(client:
       return await Promise.race([original.send(command, { ...options, abortSignal: controller.signal }), expired])
     } finally {
       end()
-      if (!controller.signal.aborted) spare.push(controller)
     }
   }
   return Object.create(client, { send: { value: send } })

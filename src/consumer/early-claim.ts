@@ -19,7 +19,7 @@ import { type ConsumerDependencies, hasTimeFor, type JobOutcome, type Received, 
  *                         claim 2                claim 3
  *
  * Only the claim happens earlier. A handler still starts only after the previous job's result is confirmed.
- * docs/internals/early-claims.md lists the rules.
+ * docs/internals/early-claims.md explains the idea.
  */
 
 /**

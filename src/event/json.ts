@@ -214,11 +214,3 @@ export function canonicalJson(value: unknown): string {
     text += `${text && ','}${JSON.stringify(name)}:${canonicalJson(Reflect.get(value, name))}`
   return `{${text}}`
 }
-
-/**
- * Returns whether two JSON values are equal. The order of object properties is ignored, but the order of array elements
- * matters.
- */
-export function sameJson(a: unknown, b: unknown): boolean {
-  return canonicalJson(a) === canonicalJson(b)
-}

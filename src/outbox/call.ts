@@ -215,7 +215,6 @@ function contentHash({ key, type, group }: ValidEvent, dataText: string): string
  * number, so it would not take the explicit numbers of the same call into account.
  */
 function checkNumbering(drafts: readonly Draft[]): void {
-  if (drafts.length < 2) return
   const given = new Set(drafts.filter(({ event }) => event.sequence !== 'auto').map(groupOf))
   if (drafts.some((draft) => draft.event.sequence === 'auto' && given.has(groupOf(draft))))
     throw invalidEvent(

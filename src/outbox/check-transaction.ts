@@ -110,8 +110,6 @@ function knownSize(write: AttributeWrite): number {
 
 /** Throws if two actions target the same item, which DynamoDB does not allow in a transaction. */
 function checkTargets({ writes, guards, rows }: TransactionParts): void {
-  const tables = [...writes, ...guards, ...rows.map(({ write }) => write)].map(tableOfWrite)
-  if (new Set(tables).size === tables.length) return
   const targets = [
     ...writes.map((write, n) => targetOf(`writes[${n}]`, write)),
     ...guards.map((guard, n) => targetOf(`guards[${n}]`, guard)),
@@ -164,10 +162,6 @@ function rowTarget(path: string, write: AttributeWrite): Target {
   return { path, table, attributes: { ...(pk && { pk }), ...(sk && { sk }) }, isKey: true }
 }
 
-function tableOfWrite({ Put, Update, Delete, ConditionCheck }: AttributeWrite): string {
-  return tableOf((Put ?? Update ?? Delete ?? ConditionCheck)?.TableName)
-}
-
 /** Returns a table's name, given its name or its ARN (`arn:aws:dynamodb:region:account:table/name`). */
 function tableOf(nameOrArn: string | undefined): string {
   return nameOrArn?.slice(nameOrArn.lastIndexOf('/') + 1) ?? ''
@@ -196,7 +190,18 @@ const ACTIONS = ['Put', 'Update', 'Delete', 'ConditionCheck'] as const
  * silently store AttributeValues as maps. If `kind` is omitted, each write may use either format.
  */
 export function checkForm(write: ClientWrite, index: number, kind?: ClientKind): void {
-  const { path, main, item, values } = readAction(write, index)
+  const names = Object.keys(omitUndefined(write ?? {}))
+  const name = ACTIONS.find((action) => names[0] === action)
+  if (names.length !== 1 || name === undefined)
+    throw invalidWrite(`writes[${index}]`, `must have exactly one of ${ACTIONS.join(', ')}`)
+  const path = `writes[${index}].${name}`
+  const body: Record<string, unknown> = { ...write[name] }
+  const main = name === 'Put' ? 'Item' : 'Key'
+  if (typeof body.TableName !== 'string') throw invalidWrite(path, 'must have a TableName')
+  if (typeof body[main] !== 'object' || body[main] === null)
+    throw invalidWrite(path, main === 'Item' ? 'must have an Item' : 'must have a Key')
+  const item = body[main]
+  const values = body.ExpressionAttributeValues ?? {}
   if (kind === undefined && isAttributeItem(item) && !isAttributeItem(values))
     throw invalidWrite(
       path,
@@ -214,31 +219,6 @@ export function checkForm(write: ClientWrite, index: number, kind?: ClientKind):
       path,
       'must have native values such as "text", not AttributeValues. To use those, create the outbox with `client`',
     )
-}
-
-type ActionParts = {
-  readonly path: string
-  readonly main: 'Item' | 'Key'
-  readonly item: unknown
-  readonly values: unknown
-}
-
-/**
- * Returns a write's `Item` or `Key`, and its `ExpressionAttributeValues`. Throws unless the write is exactly one
- * action, with a `TableName` and an `Item` or `Key`.
- */
-function readAction(write: ClientWrite, index: number): ActionParts {
-  const names = Object.keys(omitUndefined(write ?? {}))
-  const name = ACTIONS.find((action) => names[0] === action)
-  if (names.length !== 1 || name === undefined)
-    throw invalidWrite(`writes[${index}]`, `must have exactly one of ${ACTIONS.join(', ')}`)
-  const path = `writes[${index}].${name}`
-  const body: Record<string, unknown> = { ...write[name] }
-  const main = name === 'Put' ? 'Item' : 'Key'
-  if (typeof body.TableName !== 'string') throw invalidWrite(path, 'must have a TableName')
-  if (typeof body[main] !== 'object' || body[main] === null)
-    throw invalidWrite(path, main === 'Item' ? 'must have an Item' : 'must have a Key')
-  return { path, main, item: body[main], values: body.ExpressionAttributeValues ?? {} }
 }
 
 function invalidWrite(path: string, rule: string): OutboxError {

@@ -173,7 +173,7 @@ export function openTable(options: TableOptions): WorkerTable {
     leaseMs,
     checkName: (worker) => {
       const check = async (): Promise<void> => {
-        const otherWorker = (await ledger.swapWorkerName?.(tableName, source, worker)) ?? worker
+        const otherWorker = (await complete.swapWorkerName(tableName, source, worker)) ?? worker
         if (otherWorker !== worker) logger.warn(OTHER_NAME, { worker, otherWorker })
       }
       return withinTime(clock, NAME_CHECK_MS, check(), () => {}).catch(() => {})

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { decodeBody, encodeBody } from '../../src/event/codec.ts'
-import { canonicalJson, jsonText, sameJson } from '../../src/event/json.ts'
+import { canonicalJson, jsonText } from '../../src/event/json.ts'
 import { anyText, data, event, json } from '../support/any-event.ts'
 import { proves } from '../support/cases.ts'
 import { runs } from './runs.ts'
@@ -43,7 +43,7 @@ describe('canonicalJson', () => {
       )
     }
     fc.assert(
-      fc.property(json, (value) => sameJson(value, reverse(value))),
+      fc.property(json, (value) => canonicalJson(value) === canonicalJson(reverse(value))),
       runs(100),
     )
     fc.assert(
@@ -51,7 +51,7 @@ describe('canonicalJson', () => {
       runs(100),
     )
     fc.assert(
-      fc.property(json, (value) => !sameJson(value, [value])),
+      fc.property(json, (value) => canonicalJson(value) !== canonicalJson([value])),
       runs(100),
     )
   })

@@ -7,12 +7,11 @@ import type { Limits } from '../../ledger/rate-limits/dynamo-limits.ts'
 /**
  * A ledger that has every optional method. `completeLedger` adds fallbacks for those that a user's custom ledger lacks.
  */
-export type CompleteLedger = Ledger &
-  Required<Omit<Ledger, 'swapWorkerName'>> & {
-    readonly letters: Required<Letters>
-    readonly pauses: Required<Pauses>
-    readonly limits: Required<Limits>
-  }
+export type CompleteLedger = Required<Ledger> & {
+  readonly letters: Required<Letters>
+  readonly pauses: Required<Pauses>
+  readonly limits: Required<Limits>
+}
 
 const nothing = async (): Promise<undefined> => undefined
 const no = async (): Promise<boolean> => false
@@ -32,6 +31,7 @@ const MISSING = {
   nextPage: refuse('next'),
   noteOutOfTime: async () => ({ status: 'written' }),
   noteManifest: nothing,
+  swapWorkerName: nothing,
   limits: { takeTurn: noLimits, takeSlot: noLimits, isTurnLost: no, fasterTaker: () => undefined, awaitTurn: noLimits },
   pauses: { refresh: nothing, until: () => 0, failure: () => undefined, extend: nothing },
   letters: {

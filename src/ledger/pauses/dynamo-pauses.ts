@@ -139,16 +139,8 @@ export function createPauses(table: LedgerTable): Pauses {
     all.set(scope, found)
     return found
   }
-  const byHandler = new Map<string, readonly Known[]>()
-  /**
-   * Returns the cached pause entries of a handler and of its consumer. Memoized, because it is called several times per
-   * event.
-   */
-  const knownOf = (name: string): readonly Known[] => {
-    const found = byHandler.get(name) ?? [known(name), known(name.replace(/\/.*/, ''))]
-    byHandler.set(name, found)
-    return found
-  }
+  /** The cached pause entries of a handler and of its consumer. */
+  const knownOf = (name: string): readonly Known[] => [known(name), known(name.replace(/\/.*/, ''))]
   /**
    * Caches when a pause ends, and schedules the next read of the pause item. Normally that read is due after
    * `REFRESH_MS`. If the pause ends sooner, it is due then, to check whether another process has extended the pause.

@@ -60,7 +60,8 @@ type Outcome = 'sent' | UnrepairedReason
 /** Counts the outcomes of a repair. */
 export function createOutcomes() {
   type Counts = Partial<Record<Outcome, number>>
-  const [lost, excused]: [Counts, Counts] = [{}, {}]
+  const lost: Counts = {}
+  const excused: Counts = {}
   const ifSome = (reasons: Reasons): Reasons | undefined => (Object.keys(reasons).length > 0 ? reasons : undefined)
   return {
     add: (outcome: Outcome, { isExcused = false, amount = 1 }): void => {

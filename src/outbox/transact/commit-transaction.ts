@@ -151,8 +151,7 @@ async function plan(
 ): Promise<WriteAttempt | CommitOutcome> {
   const { session, clock } = deps
   try {
-    const groups = numberedGroups(call, findings)
-    const numberings = groups.size === 0 ? NO_NUMBERINGS : await readNumberings(deps, call, groups)
+    const numberings = await readNumberings(deps, call, numberedGroups(call, findings))
     const timers = call.timers.length === 0 ? [] : await readTimers(session, call)
     return planAttempt(call, { token: token ?? clock.id(), findings, timers, numberings })
   } catch (error) {
@@ -167,8 +166,6 @@ async function plan(
     return { status: 'unavailable', reason, advice, cause: error }
   }
 }
-
-const NO_NUMBERINGS: ReadonlyMap<string, Numbering> = new Map()
 
 async function readNumberings(
   { session, clock }: CommitDeps,

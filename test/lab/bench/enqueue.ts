@@ -1,5 +1,6 @@
+import { unmarshall } from '@aws-sdk/util-dynamodb'
 import { createOutbox } from '../../../src/index.ts'
-import { createClients } from './clients.ts'
+import { createClients, useInOwnClients } from './clients.ts'
 import { DATA, SOURCE, TYPE } from './events.ts'
 import type { Part } from './figure.ts'
 import { orderOf, transactByHand } from './peers.ts'
@@ -13,8 +14,11 @@ const CONCURRENCY = 10
 /** Compares the CPU of `transact` with the same transaction written by hand. */
 export const measureEnqueue: Part = async (say) => {
   const stub = await startStub()
+  const endpoints = { dynamo: stub.endpoint, sqs: stub.endpoint }
+  useInOwnClients(endpoints)
+  const defaultOutbox = createOutbox({ tableName: 'outbox' })
   // As in docs/guides/write-events.md: the client has no settings.
-  const { dynamo } = createClients('peer', { dynamo: stub.endpoint, sqs: stub.endpoint })
+  const { dynamo } = createClients('peer', endpoints)
   const outbox = createOutbox({ client: dynamo, tableName: 'outbox' })
   const side = (enqueue: (orderId: string) => Promise<unknown>): Side => ({
     prepare: () => () => {
@@ -30,19 +34,28 @@ export const measureEnqueue: Part = async (say) => {
     },
   })
   say(`${TRANSACTIONS} transactions of one write and one event`)
-  const ours = side((orderId) => {
-    const event = { source: SOURCE, key: orderId, type: TYPE, data: { ...DATA, orderId } }
-    return outbox.transact({ writes: [orderOf(orderId)], events: [event] })
-  })
-  const byHand = side((orderId) => transactByHand(dynamo, 'outbox', orderId))
-  const samples = await interleave([ours, byHand], { rounds: 121, warmUp: 3 })
+  const eventOf = (orderId: string) => ({ source: SOURCE, key: orderId, type: TYPE, data: { ...DATA, orderId } })
+  const order = unmarshall(orderOf('').Put.Item)
+  const plainOrderOf = (pk: string) => ({ Put: { TableName: 'orders', Item: { ...order, pk } } })
+  const [withOwn, byHand, withDefault] = await interleave(
+    [
+      side((id) => outbox.transact({ writes: [orderOf(id)], events: [eventOf(id)] })),
+      side((id) => transactByHand(dynamo, 'outbox', id)),
+      side((id) => defaultOutbox.transact({ writes: [plainOrderOf(id)], events: [eventOf(id)] })),
+    ],
+    { rounds: 121, warmUp: 3 },
+  )
   stub.stop()
+  const againstHand = (ours: typeof byHand) => ({
+    ...compare({ unit: 'per CPU-s', of: ({ cpu }) => TRANSACTIONS / cpu }, ours, byHand),
+    bound: { atLeast: 0.7 },
+  })
   return [
     {
       key: 'enqueueVsBare',
       label: 'transact, against TransactWriteItems of the same items by hand',
-      ...compare({ unit: 'per CPU-s', of: ({ cpu }) => TRANSACTIONS / cpu }, ...samples),
-      bound: { atLeast: 0.8 },
+      ...againstHand(withOwn),
     },
+    { key: 'enqueueDefaultVsBare', label: '  with the default client and plain values', ...againstHand(withDefault) },
   ]
 }

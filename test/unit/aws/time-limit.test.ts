@@ -65,8 +65,6 @@ describe('the abort signal of a request with a timeout', () => {
     onTestFinished(() => void vi.unstubAllGlobals())
     const { begin } = clientOf()
     for (let round = 0; round < 2; round += 1) {
-      // AbortControllers are pooled. Start enough requests to use up those left by earlier tests, so that the stubbed
-      // class is instantiated.
       const calls = Array.from({ length: 10 }, begin)
       for (const { answer } of calls) answer()
       await expect(Promise.all(calls.map(({ ended }) => ended))).resolves.toHaveLength(10)

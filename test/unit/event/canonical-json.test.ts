@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { canonicalJson, sameJson } from '../../../src/event/json.ts'
+import { canonicalJson } from '../../../src/event/json.ts'
 
 describe('canonicalJson', () => {
   it('serializes the example from RFC 8785', () => {
@@ -21,7 +21,7 @@ describe('canonicalJson', () => {
   })
 })
 
-describe('sameJson', () => {
+describe('comparing canonical JSON', () => {
   it.each([
     [
       'ignores the order of keys, also in nested objects',
@@ -40,6 +40,6 @@ describe('sameJson', () => {
     ['ignores the order of numeric keys', '{"10":1,"9":2}', '{"9":2,"10":1}', true],
     ['does not overlook a property named __proto__', '{"__proto__":1}', '{}', false],
   ])('%s', (_, a, b, same) => {
-    expect(sameJson(JSON.parse(a), JSON.parse(b))).toBe(same)
+    expect(canonicalJson(JSON.parse(a)) === canonicalJson(JSON.parse(b))).toBe(same)
   })
 })
