@@ -150,7 +150,9 @@ function marshalObject(value: object, options: MarshallOptions): AttributeValue 
   if (types.isMap(value) || kind === undefined || kind === 'Object' || convertClassInstanceToMap)
     return { M: marshalMembers(value, options, removeUndefinedValues) }
   if (kind === 'Date') throw unsupported('a Date. Use text or a number, such as date.toISOString().')
-  throw unsupported(`a ${kind}. Use a plain object, or set the option convertClassInstanceToMap.`)
+  throw unsupported(
+    `a ${kind}. Use a plain object, or set the option convertClassInstanceToMap in the marshallOptions of a documentClient. Pass that client to createOutbox, and for ctx.commit also to createLedger.`,
+  )
 }
 
 /** Marshals a Set. Its values must all have the same type: string, number or binary. */
