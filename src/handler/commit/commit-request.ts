@@ -1,5 +1,5 @@
-import { invalidSetting } from '../../base/options.ts'
 import { OutboxError } from '../../base/errors.ts'
+import { invalidSetting } from '../../base/options.ts'
 import type { Logger } from '../../base/telemetry.ts'
 import { causedBy } from '../../event/cause.ts'
 import type { Event, NewEvent } from '../../event/event.ts'
