@@ -268,7 +268,6 @@ type StatementAction = Action & { readonly refused: 'DuplicateItem' | 'Condition
 function statementOf(request: BatchStatementRequest, tableOf: DynamoState['tableOf']): StatementAction {
   const { Statement = '', Parameters, ReturnValuesOnConditionCheckFailure: returns } = request
   const parser = createExpressions({ Parameters }).parse(Statement)
-  const showsItem = returns === 'ALL_OLD'
   if (parser.skip('INSERT')) {
     parser.take('INTO')
     const table = tableOf(parser.name())
@@ -283,7 +282,8 @@ function statementOf(request: BatchStatementRequest, tableOf: DynamoState['table
     parser.end()
     const item = Object.fromEntries(fields.flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])))
     const change = (): DynamoItem => checked(table, item)
-    return { table, slot: table.slotOf(item), holds: (old) => !old, change, showsItem, refused: 'DuplicateItem' }
+    // As on AWS, `DuplicateItem` never includes the stored item, even with `ALL_OLD`.
+    return { table, slot: table.slotOf(item), holds: (old) => !old, change, showsItem: false, refused: 'DuplicateItem' }
   }
   const isDelete = parser.skip('DELETE')
   parser.take(isDelete ? 'FROM' : 'UPDATE')
@@ -300,7 +300,7 @@ function statementOf(request: BatchStatementRequest, tableOf: DynamoState['table
     // the item is missing.
     holds: (item) => item !== undefined && condition(item),
     change: (item = {}) => (isDelete ? undefined : updated(table, update, item)),
-    showsItem,
+    showsItem: returns === 'ALL_OLD',
     refused: 'ConditionalCheckFailed',
   }
 }

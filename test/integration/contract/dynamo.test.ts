@@ -163,3 +163,16 @@ it('the fake DynamoDB returns the same responses and errors as a DynamoDB emulat
     expect.soft(await answerOf(fake.client, command), request).toEqual(expected)
   }
 })
+
+it('the fake returns the stored item for a failed UPDATE, but like AWS not for a failed INSERT', async () => {
+  const Item = item('taken', { n: N(1) })
+  await fake.client.send(new PutItemCommand({ TableName, Item }))
+  const errorOf = async (Statement: string, ...Parameters: AttributeValue[]) => {
+    const Statements = [{ Statement, Parameters, ReturnValuesOnConditionCheckFailure: 'ALL_OLD' as const }]
+    return (await fake.client.send(new BatchExecuteStatementCommand({ Statements }))).Responses?.[0]?.Error
+  }
+  const insert = `INSERT INTO "${TableName}" VALUE {'pk': ?, 'sk': ?}`
+  expect(await errorOf(insert, Item.pk, Item.sk)).toEqual({ Code: 'DuplicateItem' })
+  const set = `UPDATE "${TableName}" SET "n" = ? WHERE "pk" = ? AND "sk" = ? AND "n" IS MISSING`
+  expect(await errorOf(set, N(2), Item.pk, Item.sk)).toEqual({ Code: 'ConditionalCheckFailed', Item })
+})
