@@ -1,3 +1,4 @@
+import { isClockSkew } from '../aws/clock-skew.ts'
 import { errorName, isOutboxError } from '../base/errors.ts'
 
 /**
@@ -8,13 +9,13 @@ export function explainError(error: unknown): string {
   const name = errorName(error)
   const text = error instanceof Error ? error.message : ''
   if (isOutboxError(error) || name === 'UsageError') return text
+  if (isClockSkew(error))
+    return 'AWS refused the request, because the clock of this machine is wrong. Set the clock, then repeat the command.'
   if (ACCESS_DENIED.has(name)) return missingPermission(text)
   if (EXPIRED.has(name))
     return 'The AWS credentials have expired. Sign in again (`aws sso login`), then repeat the command.'
   if (NO_CREDENTIALS.has(name) || /credential/i.test(name))
     return 'No AWS credentials were found, or they are invalid. Sign in (`aws sso login`) or set AWS_PROFILE, then repeat the command.'
-  if (SKEWED.has(name))
-    return 'AWS refused the request, because the clock of this machine is wrong. Set the clock, then repeat the command.'
   if (/region/i.test(text) && /missing/i.test(text)) return 'No Region is set. Use --region, or set AWS_REGION.'
   if (/^Region not accepted/.test(text))
     return 'Invalid Region. Set --region or AWS_REGION to a name such as eu-central-1.'
@@ -37,7 +38,6 @@ function otherwise(name: string): string {
 
 const ACCESS_DENIED: ReadonlySet<string> = new Set(['AccessDeniedException', 'AccessDenied', 'UnauthorizedOperation'])
 const EXPIRED: ReadonlySet<string> = new Set(['ExpiredTokenException', 'ExpiredToken', 'TokenRefreshRequired'])
-const SKEWED: ReadonlySet<string> = new Set(['RequestTimeTooSkewed', 'RequestExpired'])
 const NO_CREDENTIALS: ReadonlySet<string> = new Set([
   'CredentialsProviderError',
   'UnrecognizedClientException',

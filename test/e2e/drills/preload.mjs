@@ -2,7 +2,7 @@ import { writeSync } from 'node:fs'
 import { ClientRequest } from 'node:http'
 import { peakKilobytes } from '../../support/peak-memory.ts'
 
-// The command lives in the time of its drill, and says how much memory it needed.
+// The command and its responses live in the time of the drill. The command says how much memory it needed.
 const { now } = Date
 Date.now = () => now() + Number(process.env.DRILL_SKIPPED_MS)
 process.on('exit', () => writeSync(2, `peak ${peakKilobytes()} KB\n`))
@@ -22,5 +22,8 @@ ClientRequest.prototype.end = function (body, ...more) {
   const line = `request ${service === 'monitoring' ? 'cloudwatch' : service}:${operation} ${kept}\n`
   if (!printed.has(line)) process.stderr.write(line)
   printed.add(line)
+  this.prependOnceListener('response', ({ headers }) => {
+    headers.date = new Date(Date.now()).toUTCString()
+  })
   return end.call(this, body, ...more)
 }

@@ -13,10 +13,11 @@ import { freePort } from '../../support/free-port.ts'
 
 /** A fake AWS endpoint that returns `answer` for every request. */
 let server: Server
-let answer: { readonly status: number; readonly body: object }
+let answer: { readonly status: number; readonly body: object; readonly date?: string }
 beforeAll(async () => {
   server = createServer((request, response) => {
     request.resume().once('end', () => {
+      if (answer.date !== undefined) response.setHeader('date', answer.date)
       response.writeHead(answer.status, { 'content-type': 'application/x-amz-json-1.1' })
       response.end(JSON.stringify(answer.body))
     })
@@ -83,6 +84,12 @@ it.each<[string, RegExp, string?]>([
   ['ExpiredTokenException', /credentials have expired.*aws sso login/],
   ['UnrecognizedClientException', /No AWS credentials/],
   ['InvalidSignatureException', /No AWS credentials/],
+  ['InvalidSignatureException', /clock of this machine/, 'Signature expired: 20260101T110000Z is now earlier than …'],
+  [
+    'SignatureDoesNotMatch',
+    /clock of this machine/,
+    'Signature not yet current: 20260101T130000Z is still later than …',
+  ],
   ['RequestTimeTooSkewed', /clock of this machine/],
   ['ResourceNotFoundException', /does not exist.*--system/],
   ['ValidationException', /not a complete outbox table.*doctor/, NO_INDEX],
@@ -101,6 +108,21 @@ it.each<[string, Environment, RegExp]>([
   refuse('InternalFailure')
   setEnvironment({ ...env, AWS_PROFILE: undefined })
   expect(await said('status')).toMatch(says)
+})
+
+it.each([
+  [-3600, ['is 1 h behind AWS']],
+  [3600, ['is 1 h ahead of AWS']],
+  [10, null],
+])('with a clock that is off by %i s, a command that AWS accepts warns: %j', async (seconds, warnings) => {
+  for (const line of ['status', 'list --state dead', 'redrive --all --yes']) {
+    const run = (offMs: number) => {
+      answer = { status: 200, body: { Items: [] }, date: new Date(Date.now() - offMs).toUTCString() }
+      return runCommand([...line.split(' '), '--outbox-table', 'orders'])
+    }
+    const { code, err } = await run(seconds * 1000)
+    expect([code, err.match(/(?<=The clock of this machine )[^.]+/g)], line).toEqual([(await run(0)).code, warnings])
+  }
 })
 
 it('the CLI prints what to check when the AWS endpoint refuses the connection', async () => {
