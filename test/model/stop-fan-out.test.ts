@@ -68,7 +68,7 @@ it.each(Array.from({ length: numRuns }, (_, n) => first * 1000 + n))(
     }
     isRough = false
     deploy()
-    await world.start('z')
+    const finished = await world.start('z')
     await shop.run()
     isRough = true
     const id = await shop.write({ key: 'a' })
@@ -84,6 +84,10 @@ it.each(Array.from({ length: numRuns }, (_, n) => first * 1000 + n))(
       clock: shop.clock,
     })
     const known = [...manifests.flatMap(handlerNames), ...(system.consumers[0]?.handlers ?? [])]
+
+    // Whatever is deployed and declared by now, a finished campaign has no work to stop.
+    const { rows, precautions = 0 } = await discardRelated(system, { id: finished }, { ...WHY, dryRun: true })
+    expect(precautions).toBe(rows)
 
     let interruptions = Math.floor(luck() * 3)
     let steps: Promise<void> = Promise.resolve()

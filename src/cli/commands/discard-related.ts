@@ -1,10 +1,10 @@
 import { isOutboxError } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
-import { type DiscardRelatedSummary, discardRelated } from '../../ops/dead-letters/discard-related.ts'
+import { type DiscardRelatedSummary, type Stopped, stopFanOut } from '../../ops/dead-letters/discard-related.ts'
 import { isGroup } from '../../ops/forget/forget.ts'
 import { FILTER_NAMES, type Filter } from '../../ops/selection.ts'
 import { valuesOf } from '../../ops/several.ts'
-import { createTally } from '../../ops/tally.ts'
+import { createTally, type Tally } from '../../ops/tally.ts'
 import { count, countsText } from '../../ops/words.ts'
 import { type ActFlags, operatorName } from '../command.ts'
 import { readEventName, searchOptions } from '../event-name.ts'
@@ -36,7 +36,7 @@ export async function discardRelatedReport(
   if (isGroup(ref)) throw usageError('--related needs one event, not a group.')
   if (yes) announce(io, target)
   const progress = showProgress(io, 'effects read')
-  const summary = await discardRelated(system, ref, {
+  const stopped = await stopFanOut(system, ref, {
     ...{ ...search, by: operatorName(options.by, io), reason, dryRun: !yes, onProgress: progress.seen },
     ...omitUndefined({ handler: valuesOf(options.handler)[0] }),
   })
@@ -48,25 +48,40 @@ export async function discardRelatedReport(
       if (!yes || io.signal.aborted || isOutboxError(error, 'INVALID_SETTING')) throw error
       io.err(`error: ${explainError(error)} The fan-out may not be stopped. Run the same command again.\n`)
     })
-  if (summary === undefined) return { ok: false }
-  const tally = createTally()
-  for (const [handler, states] of Object.entries(summary.counts))
-    for (const [state, rows] of Object.entries(states)) tally.add(handler, state, rows)
+  if (stopped === undefined) return { ok: false }
+  const { summary, work } = stopped
   return {
-    json: withTarget(summary, target, tally),
-    text: [describeTarget(target, tally), describeStop(summary, yes)],
+    json: withTarget(summary, target, tallyOf(summary)),
+    text: [describeTarget(target, tallyOf(work)), describeStop(stopped, yes)],
     ok: summary.stopped,
   }
 }
 
+function tallyOf({ counts }: Pick<DiscardRelatedSummary, 'counts'>): Tally {
+  const tally = createTally()
+  for (const [handler, states] of Object.entries(counts))
+    for (const [state, rows] of Object.entries(states)) tally.add(handler, state, rows)
+  return tally
+}
+
 export const NEEDS_REASON = 'discard needs --reason. Say why you give these events up. The reason is recorded.'
 
-function describeStop(summary: DiscardRelatedSummary, isDone: boolean): Block {
-  const { effects, rows, types, running, spared = {}, woken, leftover, withoutHandler, problems = [] } = summary
-  const what = `${count(rows, 'row')} ${isDone ? '' : 'would be '}discarded, one for each event and handler.`
+function describeStop({ summary, work }: Stopped, isDone: boolean): Block {
+  const { effects, precautions = 0, running, spared = {}, woken, leftover, withoutHandler, problems = [] } = summary
+  const rows = summary.rows - precautions
+  const would = isDone ? '' : 'would be '
+  const sentences = [
+    `The event has ${count(effects, 'effect')}${isDone ? '' : ' so far'}.`,
+    rows === 0 && precautions > 0
+      ? 'No unfinished work was found to discard.'
+      : `${count(rows, 'row')} ${would}discarded, one for each event and handler.`,
+    precautions > 0 &&
+      `${count(precautions, rows > 0 ? 'more row' : 'row')} ${would}closed only as a precaution, for handlers that could still get these events, as after a deployment.`,
+    !isDone && summary.rows > 0 && 'Add --yes to do it.',
+  ]
   return [
-    rows > 0 && `Types: ${countsText(types)}.`,
-    `The event has ${count(effects, 'effect')}${isDone ? '' : ' so far'}. ${what}${isDone || rows === 0 ? '' : ' Add --yes to do it.'}`,
+    rows > 0 && `Types: ${countsText(work.types)}.`,
+    sentences.filter(Boolean).join(' '),
     isDone &&
       rows > 0 &&
       'Their messages leave the queue without a run when they are next received. During a pause, they stay. Until they have left, `status` counts them, and new events under their rate limit can wait behind them.',

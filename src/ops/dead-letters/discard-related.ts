@@ -17,6 +17,7 @@ import { type CheckedSystem, checkSystem, covers, type OutboxSystem } from '../s
 import { addOne, createTally } from '../tally.ts'
 import { ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
 import { doubtText, hidesHandlers } from '../wiring/doubts.ts'
+import { handlerKey } from '../wiring/known-handlers.ts'
 import { deniedAmong, deniedText, readRecipients } from '../wiring/recipients.ts'
 import { shellWord } from '../words.ts'
 import { discardInTree } from './redrive.ts'
@@ -65,6 +66,11 @@ export type DiscardRelatedSummary = MaybeUnchecked & {
   readonly rows: number
   /** The discarded rows, counted by handler and previous state: `{ 'mail/send': { 'not started': 80 } }`. */
   readonly counts: Readonly<Record<string, Readonly<Record<string, number>>>>
+  /**
+   * How many of the rows in `counts` were closed only as a precaution. Their handlers were not known to be waiting for
+   * the event, but could get it after a deployment or a redelivery. Absent if there are none.
+   */
+  readonly precautions?: number
   /** The discarded rows, counted by event type. */
   readonly types: Readonly<Record<string, number>>
   /**
@@ -91,6 +97,12 @@ export type DiscardRelatedSummary = MaybeUnchecked & {
   readonly aborted?: true
 }
 
+export type Stopped = {
+  readonly summary: DiscardRelatedSummary
+  /** The discarded rows without the precautions. */
+  readonly work: Pick<DiscardRelatedSummary, 'counts' | 'types'>
+}
+
 const MAX_PASSES = 5
 
 /**
@@ -106,6 +118,15 @@ export async function discardRelated(
   ref: EventRef,
   options: DiscardRelatedOptions,
 ): Promise<DiscardRelatedSummary> {
+  return (await stopFanOut(outbox, ref, options)).summary
+}
+
+/** Like {@link discardRelated}, but also tells the stopped work apart from the precautions. */
+export async function stopFanOut(
+  outbox: OutboxSystem,
+  ref: EventRef,
+  options: DiscardRelatedOptions,
+): Promise<Stopped> {
   checkOptions('discardRelated', options, OPTIONS)
   checkSwitches(options, ['dryRun', 'scanLedgers'])
   checkRef('discardRelated', ref)
@@ -136,6 +157,8 @@ function goesLast({ row, parts }: LedgerEntry): boolean {
   return row === undefined || placeInHold(row) !== undefined || (isGivenUp(row) && stateOf(row) !== 'redriven')
 }
 
+const entryKey = (entry: LedgerEntry): string => `${handlerKey(entry)} ${entry.id}`
+
 const stateName = ({ row, parts }: LedgerEntry): string =>
   row === undefined ? (parts > 0 ? 'unknown' : 'not started') : nameOfRow(row)
 
@@ -144,7 +167,7 @@ async function stop(
   first: FoundEvent,
   act: HistoryEntry,
   { by, reason, handler, dryRun = false, signal, onProgress }: DiscardRelatedOptions,
-): Promise<DiscardRelatedSummary> {
+): Promise<Stopped> {
   const { id } = first
   const recipients = await readRecipients(system)
   const unchecked: Unchecked = new Set(deniedAmong(recipients).map(deniedText))
@@ -159,10 +182,13 @@ async function stop(
     return rows
   }
   const isSelected = ({ name }: LedgerEntry): boolean => handler === undefined || covers(handler, name)
-  const [tally, types] = [createTally(), new Map<string, number>()]
-  const note = (name: string, state: string, type = 'unknown'): void => {
-    tally.add(name, state)
-    addOne(types, type)
+  const all = { tally: createTally(), types: new Map<string, number>() }
+  const work = { tally: createTally(), types: new Map<string, number>() }
+  const note = (name: string, state: string, type = 'unknown', isPrecaution = false): void => {
+    for (const { tally, types } of isPrecaution ? [all] : [all, work]) {
+      tally.add(name, state)
+      addOne(types, type)
+    }
   }
   /** The ids of finished or discarded events that have no follow-up events. Later traversals skip them. */
   const settled = new Set<string>()
@@ -193,7 +219,9 @@ async function stop(
       const results = dryRun
         ? own.map((last) => ({ last, isClosed: true }))
         : await stopLedgerEntries(now, act, (one) => !goesLast(one))
-      for (const { last, isClosed } of results) if (isClosed) note(last.name, stateName(last), typeOf.get(last.id))
+      const precautions = new Set(own.filter(({ isPrecaution }) => isPrecaution).map(entryKey))
+      for (const { last } of results.filter(({ isClosed }) => isClosed))
+        note(last.name, stateName(last), typeOf.get(last.id), last.row === undefined && precautions.has(entryKey(last)))
       // Collect the ledger rows whose rate-limit reservations must be freed. Include rows that were discarded earlier,
       // because that command may have been interrupted before it freed them.
       const earlier = events
@@ -263,15 +291,17 @@ async function stop(
     hasHiddenHandlers && UNKNOWN_HANDLERS,
     signal?.aborted && 'It was stopped before the end. Run it again.',
   ].filter(isText)
-  const counts = tally.counts()
-  const sum = (amounts: Iterable<number>): number => [...amounts].reduce((all, amount) => all + amount, 0)
-  return {
+  const counts = all.tally.counts()
+  const sum = (amounts: Iterable<number>): number => [...amounts].reduce((total, amount) => total + amount, 0)
+  const rows = sum(all.types.values())
+  const summary: DiscardRelatedSummary = {
     id,
     stopped: problems.length === 0,
     effects: seen,
-    rows: sum(types.values()),
+    rows,
     counts,
-    types: Object.fromEntries(types),
+    ...omitUndefined({ precautions: rows - sum(work.types.values()) || undefined }),
+    types: Object.fromEntries(all.types),
     running: sum(Object.values(counts).map((states) => states['running'] ?? 0)),
     ...(Object.keys(last.spared).length > 0 && { spared: last.spared }),
     ...omitUndefined({ woken: rest.woken || undefined, leftover: rest.leftover || undefined }),
@@ -279,6 +309,7 @@ async function stop(
     ...omitUndefined({ problems: ifAny(problems), unchecked: ifAny(unchecked) }),
     ...(signal?.aborted && { aborted: true }),
   }
+  return { summary, work: { counts: work.tally.counts(), types: Object.fromEntries(work.types) } }
 }
 
 const STILL_FOUND = `Each of ${MAX_PASSES} passes found something that was not finished. Run it again. If that does not help, pause the handlers, and look at the event with \`show\`.`

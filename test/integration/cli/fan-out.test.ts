@@ -4,8 +4,9 @@ import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { on } from '../../../src/handler/define/handler.ts'
 import { runCommand } from '../../support/command-line.ts'
-import { openCommanded } from '../../support/commanded.ts'
+import { openCommanded, serveParameters } from '../../support/commanded.ts'
 import { startDynamo } from '../../support/dynamo.ts'
+import { declared } from '../../support/fan-out.ts'
 import { MINUTE } from '../../support/on-call.ts'
 
 let engine: Awaited<ReturnType<typeof startDynamo>>
@@ -76,4 +77,46 @@ it('`discard --related` warns about a scheduled follow-up event that has no know
   const line = 'discard shop spring --related --reason test --yes'
   const { code, out } = await runCommand([...line.split(' '), ...world.where])
   expect([code, out]).toEqual([0, expect.stringContaining('1 unfinished event has no known handler')])
+})
+
+it.each([
+  [
+    'finished',
+    0,
+    /Region: \S+ The event has 2 effects\. No unfinished work .* 6 rows closed only as a precaution[^.]*\. $/,
+  ],
+  [
+    'unfinished',
+    1,
+    /\. shop\/send: 1 retrying Types: 1 mail\..* 1 row discarded.* 6 more rows closed only as a precaution/,
+  ],
+])('`discard --related` does not present precautions as stopped work if the fan-out is %s', async (_, open, says) => {
+  const events = [0, 1].map((data) => ({ source: 'mail', type: 'mail', data }))
+  const handlers = [
+    on('order.placed', 'fan-out', (_, ctx) => ctx.commit([], { events })),
+    on('mail', 'send', ({ data }) => Number(data) < open && Promise.reject(new Error('no credit'))),
+    on('user.added', 'welcome', () => {}),
+  ]
+  const world = await openCommanded(engine.client, { shop: { handlers } })
+  await world.write({ key: 'spring' })
+  await world.run()
+  const { outboxTable, consumers } = declared(world.system, [{ name: 'shop', handlers }], 'names')
+  await serveParameters({
+    'Shop/Outbox': {
+      kind: 'outbox',
+      outboxTable,
+      relay: 'relay',
+      sweeper: 'sweeper',
+      queues: [consumers[0]?.queueUrl],
+    },
+    'Shop/Consumer': { kind: 'consumer', handler: 'function', ...consumers[0] },
+  })
+  const type = (flag: string) => runCommand(['discard', 'shop', 'spring', '--related', '--reason', 'test', flag])
+  expect(JSON.parse((await type('--json')).out)).toMatchObject({
+    rows: 6 + open,
+    precautions: 6,
+    counts: { 'shop/welcome': { 'not started': 3 } },
+  })
+  const { code, out } = await type('--yes')
+  expect([code, out.replace(/\s+/g, ' ')]).toEqual([0, expect.stringMatching(says)])
 })
