@@ -13,3 +13,5 @@ export const CAUSED_BY = '; caused by '
 export const SHORTENED = '…'
 /** Separates the handler's name from the error, in the failure reason that a worker stores on a dead outbox row. */
 export const AFTER_HANDLER = ': '
+/** The stored reason when a consumer takes over a claim whose lease has expired. */
+export const LEASE_ENDED = 'the process crashed or timed out while this handler was running'

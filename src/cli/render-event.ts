@@ -1,6 +1,7 @@
 import type { FailedAttempt } from '../ledger/format/ledger-row.ts'
 import { isDeclined, redrivenAt } from '../ledger/format/state.ts'
 import type { HandlerState } from '../ledger/store/ledger-entries.ts'
+import { hasUnprovenRun } from '../ops/lapsed-claim.ts'
 import { failureBeforeTurn, headwayText, nameOfRow, nextRunOf } from '../ops/planned-waits.ts'
 import type { HistoryEntry, RowSummary } from '../ops/row-summary.ts'
 import { frameText } from '../ops/show/frame-text.ts'
@@ -102,7 +103,7 @@ function handlerFields(row: HandlerState): readonly Field[] {
   const state = nameOfRow(row)
   const next = time(nextRunOf(row) ?? changed)
   const isRetried = state === 'retrying' || state === 'waiting'
-  const allRuns = pages === undefined ? String(runs) : `${runs} for all pages`
+  const allRuns = `${hasUnprovenRun(row) ? 'at most ' : ''}${runs}${pages === undefined ? '' : ' for all pages'}`
   const last = errors.at(-1)
   const isLastError = last !== undefined && [last.message, `${last.name}: ${last.message}`].includes(failure ?? '')
   const failed = failureBeforeTurn(row)

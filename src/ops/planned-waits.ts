@@ -16,6 +16,7 @@ import {
   wasHandledBefore,
 } from '../ledger/format/state.ts'
 import type { HandlerState } from '../ledger/store/ledger-entries.ts'
+import { CLAIM_LAPSED, shownFailure } from './lapsed-claim.ts'
 import { type NameInHandler, nameInHandler } from './state-names.ts'
 import { count, time } from './words.ts'
 
@@ -97,7 +98,7 @@ export function failureBeforeTurn(row: LedgerRow): string | undefined {
 export function errorBeforeTurn(row: LedgerRow): string | undefined {
   if (plannedWait(row) !== 'turn') return undefined
   const isSuspect = isClaimed(row) && turnOf(row) !== undefined
-  if (row.attempts === 0 && !isSuspect) return undefined
+  if (row.attempts === 0) return isSuspect ? CLAIM_LAPSED : undefined
   const last = row.errors?.at(-1)
   if (last?.attempt !== row.attempts) return 'its process ended while it ran, or its error was not stored'
   const texts = [last, ...last.causes.slice(-1)].map(({ name, message }) => `${name}: ${message}`)
@@ -119,12 +120,11 @@ export function reasonOf(row: LedgerRow): string | undefined {
   if (isBetweenPages(row)) return 'more pages follow'
   // The state `alone` means that the event is rerun in isolation after a crash. So report the crash as the reason, and
   // not the row's `failure`, which a wait for the rate limit may have overwritten.
-  if (stateOf(row) === 'alone' && hasWaited(row) && (row.turn !== undefined || row.attempts > 0))
-    return 'its process ended while it ran'
+  if (stateOf(row) === 'alone' && hasWaited(row) && (row.turn !== undefined || row.attempts > 0)) return CLAIM_LAPSED
   const wasPlanned = isDone(row)
     ? hasWaited(row) && (row.turn ?? row.paged)
     : turnOf(row) === undefined && plannedWait(row)
-  return failureBeforeTurn(row) ?? (wasPlanned ? undefined : row.failure)
+  return failureBeforeTurn(row) ?? (wasPlanned ? undefined : shownFailure(row))
 }
 
 /**

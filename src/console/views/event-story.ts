@@ -1,6 +1,7 @@
 import { omitUndefined } from '../../base/options.ts'
 import type { HandlerState } from '../../ledger/store/ledger-entries.ts'
 import type { ChainEvent } from '../../ops/find/chain.ts'
+import { hasUnprovenRun } from '../../ops/lapsed-claim.ts'
 import { nextRunOf, plannedWait } from '../../ops/planned-waits.ts'
 import type { HistoryEntry } from '../../ops/row-summary.ts'
 import type { EventView } from '../../ops/show/show-event.ts'
@@ -103,9 +104,10 @@ function handlerStory(row: HandlerState, runs: readonly HandlerRun[]): HandlerSt
   const attempts =
     seen.length > 0 ? seen.map(({ thrown, ...step }) => ({ ...step, stack: stackOf(thrown) })) : storedSteps(row)
   const nextAt = stored.stateName === 'retrying' || stored.stateName === 'waiting' ? nextRunOf(row) : undefined
+  const provenRuns = hasUnprovenRun(row) ? row.runs - 1 : row.runs
   // Check whether the timeline lacks some of the handler's runs. That can happen because `dev` remembers only recent
   // invocations, and the ledger stores only recent errors.
-  const isCut = (seen.length > 0 ? seen.length : row.errors === undefined ? row.runs : attempts.length) < row.runs
+  const isCut = (seen.length > 0 ? seen.length : row.errors === undefined ? row.runs : attempts.length) < provenRuns
   return {
     name,
     state,
@@ -116,7 +118,7 @@ function handlerStory(row: HandlerState, runs: readonly HandlerRun[]): HandlerSt
       turn: row.turn,
       cursor: row.cursor,
       planned: plannedWait(row),
-      runs: isCut ? row.runs : undefined,
+      runs: isCut ? provenRuns : undefined,
     }),
     steps: inOrder([...(row.paged ? attempts.map(asPageStep) : attempts), ...row.history.map(actStep)]),
   }

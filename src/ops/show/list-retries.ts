@@ -3,6 +3,7 @@ import type { LedgerTable } from '../../ledger/format/items.ts'
 import { isActive, isDone, openState, turnOf } from '../../ledger/format/state.ts'
 import { mayHaveTurnOrPages, type OpenEntry } from '../../ledger/operations/list-open.ts'
 import { readRows } from '../../ledger/store/dynamo-reads.ts'
+import { CLAIM_LAPSED } from '../lapsed-claim.ts'
 import { type ListPart, type PageOptions, readPage } from '../paging.ts'
 import {
   errorBeforeTurn,
@@ -120,7 +121,7 @@ export const NO_LEDGER = 'what handlers did: no consumer or ledger table is know
 /** Converts a GSI entry to a `Retry`. Pass the full ledger row as `row` if it was read. */
 export function retryOf(entry: OpenEntry, row = entry.row): Retry {
   const { id, name, since, event } = entry
-  const { attempts = 0, failure = 'its process ended while it ran' } = row ?? {}
+  const { attempts = 0, failure = CLAIM_LAPSED } = row ?? {}
   const state = row === undefined ? entry.state : turnOf(row) === undefined ? openState(row) : 'waiting'
   const planned = row && errorBeforeTurn(row) === undefined ? plannedWait(row) : undefined
   return {

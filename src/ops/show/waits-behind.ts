@@ -3,6 +3,7 @@ import { hasWaited, isActive, isDone, isFirstClaim, openState, stateOf } from '.
 import { firstInHold, readRows } from '../../ledger/store/dynamo-reads.ts'
 import { rowNames } from '../../table/row.ts'
 import type { FoundEvent } from '../find/find-event.ts'
+import { shownFailure } from '../lapsed-claim.ts'
 import { failureBeforeTurn, type Headway, headwayOf } from '../planned-waits.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { groupRows } from '../store/dynamo-outbox-rows.ts'
@@ -55,7 +56,7 @@ async function inHolds({ id, ledgerEntries }: FoundEvent, unchecked: Unchecked):
       state: row === undefined ? 'unknown' : openState(row),
       ...(stateOf(row) === 'redriven' && { redriven: true }),
       ...namesOf(row?.event),
-      ...omitUndefined({ reason: row && (failureBeforeTurn(row) ?? row.failure) }),
+      ...omitUndefined({ reason: row && (failureBeforeTurn(row) ?? shownFailure(row)) }),
       ...headwayOf(row),
     })
   }

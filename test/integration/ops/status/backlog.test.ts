@@ -115,7 +115,7 @@ describe('`status` for a failing, rate-limited handler', () => {
     await shop.order(upTo(30))
     shop.handle = () => shop.crash()
     await shop.run(2 * HOUR)
-    expect((await statusOf(shop)).concerns.map(({ text }) => text).join()).toMatch(/most calls.*its process ended/)
+    expect((await statusOf(shop)).concerns.map(({ text }) => text).join()).toMatch(/most calls.*the process crashed/)
   })
 
   test('reports a problem once `retryLater` is thrown three times for the same event', async () => {
