@@ -1,7 +1,7 @@
 import type { AttributeValue, BatchExecuteStatementCommandInput } from '@aws-sdk/client-dynamodb'
 import type { Change } from '../aws/update.ts'
 import { type ExpectedRow, guardedStatement } from './guard.ts'
-import { GRACE_MS, KEEP_RELAYED_SECONDS, pendingShard, type RowKey, rowState } from './row.ts'
+import { GRACE_MS, pendingShard, type RowKey, rowState } from './row.ts'
 import { encodeSent, type Sent } from './sent.ts'
 
 /*
@@ -144,8 +144,8 @@ export function toRedrive(
  * Builds the change that discards a dead letter, by marking its row as relayed without sending it. The row keeps its
  * failure reason, and expires like any relayed row.
  */
-export function toDiscard({ at, history }: Act): Change {
-  return { set: { expires: expiry(at), history }, remove: ['shard', 'due'] }
+export function toDiscard({ at, history }: Act, keepSeconds: number): Change {
+  return { set: { expires: expiry(at, keepSeconds), history }, remove: ['shard', 'due'] }
 }
 
 /**
@@ -156,6 +156,7 @@ export function toDiscard({ at, history }: Act): Change {
 export function toForget(
   { shard, accepted }: ExpectedRow & { readonly accepted: readonly string[] },
   { at, history }: Act,
+  keepSeconds: number,
 ): Change {
   const set = { forgotten: number(at), history }
   const remove = ['body', 'hash', 'failure', 'accepted']
@@ -168,7 +169,11 @@ export function toForget(
   // event, but SQS's message counts lag behind. So a later `forget` trusts an empty queue only if the event was sent
   // long enough ago.
   const wasSent = state === 'relayed' || accepted.length > 0
-  return { set, defaults: { expires: expiry(at) }, remove: [...remove, 'shard', ...(wasSent ? [] : ['due'])] }
+  return {
+    set,
+    defaults: { expires: expiry(at, keepSeconds) },
+    remove: [...remove, 'shard', ...(wasSent ? [] : ['due'])],
+  }
 }
 
 /**
@@ -177,8 +182,8 @@ export function toForget(
  */
 export const TO_FORGET_KEY: Change = { remove: ['hash'] }
 
-function expiry(now: number): AttributeValue {
-  return number(Math.floor(now / 1000) + KEEP_RELAYED_SECONDS)
+function expiry(now: number, keepSeconds: number): AttributeValue {
+  return number(Math.floor(now / 1000) + keepSeconds)
 }
 
 function number(value: number): AttributeValue {

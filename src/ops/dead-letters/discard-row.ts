@@ -16,16 +16,22 @@ const MAX_TOGETHER = 99
  * event also has dead ledger rows. The CLI can find those only through the outbox row, so they are discarded in the
  * same transaction. Ledger rows that do not fit into the transaction are discarded first.
  */
-export async function discardRow(system: CheckedSystem, row: RowSummary, entry: HistoryEntry): Promise<RowChange> {
-  if (row.origin === undefined) return discardDeadRow(system, row, entry)
+export async function discardRow(
+  system: CheckedSystem,
+  row: RowSummary,
+  entry: HistoryEntry,
+  keepSeconds: number,
+): Promise<RowChange> {
+  if (row.origin === undefined) return discardDeadRow(system, row, entry, keepSeconds)
   for (let tries = 1; tries <= TRIES; tries += 1) {
     const found = await readRow(system, row)
     if (found === undefined || !isSameDeadRow(found.summary, row)) break
     const { ledgerEntries } = await readEverywhere(system, eventIdOf(found))
     const dead = ledgerEntries.filter((one) => one.parts === 0 && isGivenUp(one.row))
-    if (dead.length === 0) return discardDeadRow(system, row, entry)
+    if (dead.length === 0) return discardDeadRow(system, row, entry, keepSeconds)
     for (const one of dead.slice(MAX_TOGETHER)) await discardLedgerEntry(one, entry, (now) => isGivenUp(now.row))
-    if (await discardTogether(dead.slice(0, MAX_TOGETHER), entry, discardUpdate(system, found, entry))) return 'written'
+    if (await discardTogether(dead.slice(0, MAX_TOGETHER), entry, discardUpdate(system, found, entry, keepSeconds)))
+      return 'written'
   }
   return 'changed'
 }

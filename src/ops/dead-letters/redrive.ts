@@ -13,7 +13,8 @@ import {
   selectsRowsOnly,
 } from '../selection.ts'
 import { valuesOf } from '../several.ts'
-import { redriveDeadRow } from '../store/dynamo-row-changes.ts'
+import { type RowChange, redriveDeadRow } from '../store/dynamo-row-changes.ts'
+import { createRowRetention } from '../store/row-retention.ts'
 import { createCounts, type DeadItem, type HandlerCounts } from '../stored-messages/dead-item.ts'
 import type { OnlyQueued } from '../stored-messages/only-queued.ts'
 import { createOrderCheck } from '../stored-messages/overtaken.ts'
@@ -285,7 +286,9 @@ async function actOnRows(
   { system, action, select, dryRun, signal, pace, report, unchecked, checkWaits }: Pass,
   entry: HistoryEntry,
 ): Promise<void> {
-  const change = action === 'redrive' ? redriveDeadRow : discardRow
+  const retention = createRowRetention(system, unchecked)
+  const change = async (row: RowSummary): Promise<RowChange> =>
+    action === 'redrive' ? redriveDeadRow(system, row, entry) : discardRow(system, row, entry, await retention())
   const checkOrder = createOrderCheck(system, [])
   const doRow = async (row: RowSummary): Promise<void> => {
     const { item, isShared } = await nameRow({ system, select, unchecked }, row)
@@ -296,7 +299,7 @@ async function actOnRows(
     await pace()
     if (signal?.aborted) return
     if (dryRun) return report([item], { outcome: 'planned', ...warning })
-    report([item], (await change(system, row, entry)) === 'written' ? { outcome: 'done', ...warning } : CHANGED)
+    report([item], (await change(row)) === 'written' ? { outcome: 'done', ...warning } : CHANGED)
   }
   const doGroup = async (rows: readonly RowSummary[]): Promise<void> => {
     for (const row of rows) await doRow(row)

@@ -8,6 +8,7 @@ import type { HistoryEntry, RowSummary } from '../row-summary.ts'
 import { readRow } from '../store/dynamo-outbox-rows.ts'
 import { forgetKey, forgetRow } from '../store/dynamo-row-changes.ts'
 import { readEverywhere } from '../store/read-event.ts'
+import type { RowRetention } from '../store/row-retention.ts'
 import { rememberBody } from '../stored-messages/each-copy.ts'
 import { type DeadLetter, storedLetter } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
@@ -53,6 +54,7 @@ export async function erase(
   event: FoundEvent,
   act: HistoryEntry,
   undelivered: boolean,
+  retention: RowRetention,
 ): Promise<Erased> {
   const ids = idsOf(event)
   const read = async (): Promise<readonly LedgerEntry[]> =>
@@ -74,7 +76,7 @@ export async function erase(
   // to find the ledger rows.
   if (event.names !== undefined && (event.names.group !== undefined || event.row === undefined))
     await forgetKey(system, { id: event.id, ...event.names })
-  const summary = await eraseRow(system, event.row?.summary, act, undelivered)
+  const summary = await eraseRow(system, event.row?.summary, act, undelivered, retention)
   return {
     event: { ...event, row: summary && { summary, body: undefined }, ledgerEntries: await read() },
     entries,
@@ -101,12 +103,13 @@ async function eraseRow(
   first: RowSummary | undefined,
   act: HistoryEntry,
   undelivered: boolean,
+  retention: RowRetention,
 ): Promise<RowSummary | undefined> {
   let row = first
   for (let tries = 1; tries <= TRIES; tries += 1) {
     if (row === undefined || row.id !== first?.id) return undefined
     if (isUnsent(row) && !undelivered) throw undeliveredError('This event')
-    if (row.forgotten !== undefined || (await forgetRow(system, row, act)) === 'written') return row
+    if (row.forgotten !== undefined || (await forgetRow(system, row, act, await retention())) === 'written') return row
     row = (await readRow(system, row))?.summary
   }
   throw new OutboxError('UNAVAILABLE', 'Other processes kept changing the row. Wait a moment, then try again.')

@@ -5,6 +5,7 @@ import { readPastedRef } from '../find/resolve-ids.ts'
 import type { Search, SearchOptions } from '../find/search.ts'
 import { historyEntry } from '../row-summary.ts'
 import { NO_LEDGER } from '../show/list-retries.ts'
+import { createRowRetention } from '../store/row-retention.ts'
 import { wakeHolds } from '../stored-messages/holds.ts'
 import { checkSwitches } from '../switches.ts'
 import { checkSystem, ledgers, type OutboxSystem } from '../system.ts'
@@ -133,9 +134,11 @@ export async function forget(
   if (open !== undefined) throw undeliveredError(events.length === 1 ? 'This event' : `Event ${shellWord(open.id)}`)
   const queuedFor = await findQueued(checked, events)
 
+  // An unknown retention does not make the erasure incomplete.
+  const retention = createRowRetention(checked, new Set())
   const erased: Erased[] = []
   await forEachConcurrently(dryRun ? [] : events, CONCURRENCY, async (event) => {
-    if (!signal?.aborted) erased.push(await erase(checked, event, act, undelivered))
+    if (!signal?.aborted) erased.push(await erase(checked, event, act, undelivered, retention))
   })
   const after = erased.map(({ event }) => event)
   const copies = erased.length === 0 ? undefined : await eraseCopies(checked, events, erased, search, reused)

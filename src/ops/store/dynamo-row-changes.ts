@@ -32,8 +32,13 @@ export function redriveDeadRow(system: CheckedSystem, row: RowSummary, entry: Hi
   return changeRow(system, row, toRedrive(row, actOn(system, row, entry)))
 }
 
-export function discardDeadRow(system: CheckedSystem, row: RowSummary, entry: HistoryEntry): Promise<RowChange> {
-  return changeRow(system, row, toDiscard(actOn(system, row, entry)))
+export function discardDeadRow(
+  system: CheckedSystem,
+  row: RowSummary,
+  entry: HistoryEntry,
+  keepSeconds: number,
+): Promise<RowChange> {
+  return changeRow(system, row, toDiscard(actOn(system, row, entry), keepSeconds))
 }
 
 /** Builds the update that discards a dead row, for use in a transaction. */
@@ -41,13 +46,19 @@ export function discardUpdate(
   system: CheckedSystem,
   { summary: row, storedId }: FoundRow,
   entry: HistoryEntry,
+  keepSeconds: number,
 ): Update {
-  const change = toDiscard(actOn(system, row, entry))
+  const change = toDiscard(actOn(system, row, entry), keepSeconds)
   return guardedUpdate(system.outboxTable ?? '', { ...row, storedId }, change)
 }
 
-export function forgetRow(system: CheckedSystem, row: RowSummary, entry: HistoryEntry): Promise<RowChange> {
-  return changeRow(system, row, toForget(row, { at: entry.at, history: historyValue([entry]) }))
+export function forgetRow(
+  system: CheckedSystem,
+  row: RowSummary,
+  entry: HistoryEntry,
+  keepSeconds: number,
+): Promise<RowChange> {
+  return changeRow(system, row, toForget(row, { at: entry.at, history: historyValue([entry]) }, keepSeconds))
 }
 
 export async function forgetKey(

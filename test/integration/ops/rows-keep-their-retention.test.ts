@@ -1,0 +1,70 @@
+import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { describe, expect, it } from 'vitest'
+import { permanentError } from '../../../src/consumer/index.ts'
+import { discard, discardRelated, forget, type OutboxSystem, showEvent } from '../../../src/ops/index.ts'
+import { HEARTBEAT_PK, heartbeatUpdate } from '../../../src/table/heartbeat.ts'
+import { deadAs } from '../../support/operated.ts'
+import { unorderedRow } from '../../support/outbox-rows.ts'
+import { asks, refused } from '../../support/wire.ts'
+import { DAY, openWiredShop, WHY, type WiredShop } from '../../support/wired-shop.ts'
+import { openWiredWorkers } from '../../support/wired-workers.ts'
+
+const K = { source: 'shop', key: 'k' }
+const discardAll = (system: OutboxSystem) => discard(system, { ...WHY, select: { all: true } })
+const forgetIt = (system: OutboxSystem) => forget(system, K, { ...WHY, undelivered: true })
+
+async function withDeadRow(): Promise<WiredShop> {
+  const shop = openWiredShop()
+  shop.outboxRows.put(deadAs(unorderedRow('k'), 'refused') as never)
+  return shop
+}
+
+async function withTimer(): Promise<WiredShop> {
+  const shop = openWiredShop()
+  await shop.write({ key: 'k', deliverAt: new Date(shop.clock.now() + DAY) })
+  return shop
+}
+
+async function withDeadRowOfWorker(): Promise<{ readonly system: OutboxSystem }> {
+  const kit = openWiredWorkers()
+  await kit.write({ key: 'k', data: 'k' })
+  const worker = kit.start([kit.handler('h', () => Promise.reject(permanentError('refused')))])
+  await kit.until(() => kit.isDead('k'))
+  await worker.stop()
+  return kit
+}
+
+async function daysLeft(system: OutboxSystem): Promise<number> {
+  const expires = (await showEvent(system, K))?.row?.expires ?? 0
+  return Math.round((expires * 1000 - (system.clock?.now() ?? 0)) / DAY)
+}
+
+describe.each([
+  ['`discard` of a dead row', withDeadRow, discardAll],
+  ["`discard` of a worker's dead row", withDeadRowOfWorker, discardAll],
+  ['`discard --related` of a dead row', withDeadRow, (system: OutboxSystem) => discardRelated(system, K, WHY)],
+  ['`forget` of a dead row', withDeadRow, forgetIt],
+  ['`forget` of a scheduled event', withTimer, forgetIt],
+])('%s', (_, open, operate) => {
+  it.each([
+    [90, [90]],
+    [1, [1]],
+    [90, [30, 90]],
+    [7, []],
+  ])('keeps the row for %i days if the sweepers report a keepRelayed of %j', async (expected, regions) => {
+    const { system } = await open()
+    for (const days of regions) {
+      const beat = { at: 1, pending: 0, oldestPendingMs: 0, keepSeconds: days * 86_400 }
+      await system.dynamo.send(new UpdateItemCommand(heartbeatUpdate(system.outboxTable ?? '', `eu-${days}`, beat)))
+    }
+    await operate(system)
+    expect(await daysLeft(system)).toBe(expected)
+  })
+})
+
+it('`discard` keeps the row for 7 days, and says so, if it may not read the retention', async () => {
+  const shop = await withDeadRow()
+  shop.operator.always(asks('Query', HEARTBEAT_PK), refused('AccessDeniedException'))
+  expect(await discardAll(shop.system)).toMatchObject({ done: 1, unchecked: [expect.stringContaining('keepRelayed')] })
+  expect(await daysLeft(shop.direct)).toBe(7)
+})
