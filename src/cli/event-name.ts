@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import type { EventRef } from '../ops/find/find-event.ts'
-import { isOwnId, spellingsOf } from '../ops/find/pasted-id.ts'
+import { isMisencoded, isOwnId, MISENCODED, spellingsOf } from '../ops/find/pasted-id.ts'
 import { oneId, resolveIds } from '../ops/find/resolve-ids.ts'
 import { isSmallTable, type SearchOptions } from '../ops/find/search.ts'
 import type { GroupRef } from '../ops/forget/forget.ts'
@@ -29,8 +29,7 @@ const NOT_FOUND =
  */
 export function notFound(args: readonly string[], { key = '', group = '' }: NameFlags): string {
   const names = [...args, key, group]
-  if (names.some((name) => name.includes('\uFFFD')))
-    return `${NOT_FOUND} The name is not valid UTF-8. If it comes from a file, save that as UTF-8.`
+  if (names.some(isMisencoded)) return `${NOT_FOUND} The name ${MISENCODED}.`
   const hasComma = names.some((name) => name.includes(','))
   const areIds = args.length > 1 && args.every((arg) => spellingsOf(arg).some(isOwnId))
   if (!hasComma && !areIds) return NOT_FOUND

@@ -1,5 +1,6 @@
 import { type Command, Option } from 'commander'
 import { omitUndefined } from '../base/options.ts'
+import { isMisencoded, MISENCODED } from '../ops/find/pasted-id.ts'
 import { oneId, resolveIds } from '../ops/find/resolve-ids.ts'
 import { isSmallTable } from '../ops/find/search.ts'
 import { FILTER_NAMES, type Filter, isSelected, type Selectable } from '../ops/selection.ts'
@@ -43,12 +44,13 @@ export function lastOf(io: Io, flag: string, values: readonly string[] = []): st
  */
 export function unmatchedHints(unmatched: Values, lists: Lists): readonly string[] {
   return Object.entries(unmatched).flatMap(([flag, values = []]) =>
-    values.map((value) => `! Nothing matches --${flag} ${shellWord(value)}.${commaHint(flag, value, lists)}`),
+    values.map((value) => `! Nothing matches --${flag} ${shellWord(value)}.${likelyCause(flag, value, lists)}`),
   )
 }
 
-/** Returns a hint that commas do not separate values, with a leading space. Returns '' if the value has no comma. */
-function commaHint(flag: string, value: string, lists: Lists): string {
+/** Returns a hint about the value's encoding or its commas, with a leading space, or else ''. */
+function likelyCause(flag: string, value: string, lists: Lists): string {
+  if (isMisencoded(value)) return ` It ${MISENCODED}.`
   if (!value.includes(',')) return ''
   const parts = value.split(',').flatMap((part) => (part.trim() === '' ? [] : `--${flag} ${shellWord(part.trim())}`))
   const how = lists === 'repeat' ? `repeat the flag: ${parts.join(' ')}` : 'run the command once for each'
@@ -58,7 +60,7 @@ function commaHint(flag: string, value: string, lists: Lists): string {
 /**
  * Returns the values of a filter flag that match none of the `items`, so that the CLI can warn about them. A flag with
  * a single value needs no warning, because the empty result speaks for itself. The exception is a value such as `a,b`,
- * which the user probably meant as a list.
+ * which the user probably meant as a list, or one that is not valid UTF-8.
  */
 export function unmatchedIn<Item>(
   items: readonly Item[],
@@ -66,7 +68,8 @@ export function unmatchedIn<Item>(
   fits: (item: Item, value: string) => boolean,
 ): readonly string[] {
   return values.filter(
-    (value) => (values.length > 1 || value.includes(',')) && !items.some((item) => fits(item, value)),
+    (value) =>
+      (values.length > 1 || value.includes(',') || isMisencoded(value)) && !items.some((item) => fits(item, value)),
   )
 }
 

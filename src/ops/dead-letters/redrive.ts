@@ -1,5 +1,6 @@
 import { checkOptions, HANDLER, inRange, invalidSetting, omitUndefined } from '../../base/options.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
+import { isMisencoded, MISENCODED } from '../find/pasted-id.ts'
 import { readPastedSelection } from '../find/resolve-ids.ts'
 import { createPace, PER_SECOND } from '../pace.ts'
 import type { ProgressOptions } from '../progress.ts'
@@ -255,6 +256,7 @@ async function act(
     onlyQueued = [],
   } = selectsRowsOnly(select) ? { hidden: 0, leftover: 0 } : await actOnLetters(pass, entry)
   await actOnRows(pass, entry)
+  if ([...missing].some(isMisencoded)) unchecked.add(`an id that ${MISENCODED}`)
   return {
     ...counts,
     hidden,

@@ -7,9 +7,13 @@ const BLANK = /^[\s\p{Cc}\p{Cf}]+|[\s\p{Cc}\p{Cf}]+$/gu
 /** Matches the artifacts of reading a UTF-16 file as UTF-8: the garbled byte order mark, and NUL bytes. */
 const OF_UTF_16 = /^\uFFFD{2}|\0/g
 const QUOTED = /^(?:"(.+)"|'(.+)'|`(.+)`|[“„](.+)[”“]|[‘‚](.+)[’‘]|«(.+)»)[,;]?$/su
-/** Extracts a UUID or UUID prefix from pasted text, ignoring a label such as `id:`, punctuation and table borders. */
+/**
+ * Extracts a UUID or UUID prefix from pasted text, ignoring a label such as `id:`, punctuation and table borders. The
+ * no-break spaces and curly quotes of a Windows-1252 file arrive as U+FFFD. Other ids keep that character, because it
+ * may stand for one of their letters.
+ */
 const IN_TEXT =
-  /^[\s"'`“„‘([{<|│]*(?:(?:event[_ -]?)?id["']?\s*[:=]\s*["']?|urn:uuid:)?([0-9a-f][0-9a-f-]{5,35})[\s"'`”“’)\]}>|│,;:.…]*$/iu
+  /^[\s\uFFFD"'`“„‘([{<|│]*(?:(?:event[_ -]?)?id["']?\s*[:=]\s*["']?|urn:uuid:)?([0-9a-f][0-9a-f-]{5,35})[\s\uFFFD"'`”“’)\]}>|│,;:.…]*$/iu
 const DASH = /[\u2010-\u2015\u2212]/g
 /** The maximum length of an event id from another program. Longer input is used as it is, without cleanup. */
 const LONGEST = 2048
@@ -21,7 +25,7 @@ const LONGEST = 2048
 export function spellingsOf(text: string): readonly string[] {
   if (text.length > LONGEST) return [text]
   const trimmed = stripVTControlCharacters(text.replace(OF_UTF_16, '')).replace(BLANK, '')
-  if (trimmed === '') return []
+  if (trimmed === '' || trimmed === '\uFFFD') return []
   const bare = QUOTED.exec(trimmed)?.slice(1).join('').replace(BLANK, '') || trimmed
   const [, hex = []] = IN_TEXT.exec(bare.replace(DASH, '-')) ?? []
   return [...new Set([text, trimmed, bare, ...[hex].flat().flatMap((id) => [id, id.toLowerCase()])])]
@@ -33,10 +37,15 @@ export function spellingsOf(text: string): readonly string[] {
  */
 export function splitIds(text: string): readonly string[] {
   const isId = (part: string): boolean => spellingsOf(part).length > 0
-  const words = text.split(/\s+/).filter(isId)
+  const words = text.split(/\s+|(?<=[0-9a-f])\uFFFD+(?=[0-9a-f])/i).filter(isId)
   const areUuids = words.every((word) => spellingsOf(word).some(isOwnId))
   return areUuids ? words : text.split(/\r\n?|\n/).filter(isId)
 }
+
+/** Whether text was decoded as UTF-8 although it had another encoding. */
+export const isMisencoded = (text: string): boolean => text.includes('\uFFFD')
+
+export const MISENCODED = 'is not valid UTF-8. If it comes from a file, save that as UTF-8'
 
 /** Whether `id` is a lowercase UUID, the format that this package generates. */
 export function isOwnId(id: string): boolean {

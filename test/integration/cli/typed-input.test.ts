@@ -170,7 +170,7 @@ describe('a comma in an argument', () => {
 })
 
 describe('a pasted event id', () => {
-  const pastings = (id: string) => [`${id}\r`, `\uFEFF"${id.toUpperCase()}",\r\n`]
+  const pastings = (id: string) => [`${id}\r`, `${id}\uFFFD`, `\uFEFF"${id.toUpperCase()}",\r\n`]
 
   it('is accepted by the CLI despite quotes, whitespace or uppercase letters', async () => {
     const { json, ids } = await openShop(refused)
@@ -202,6 +202,25 @@ describe('a pasted event id', () => {
     }
     const begun = await redrive(system, { select: { ids: [`${id.slice(0, 8)}\r`] }, by: 'ann', dryRun: true })
     expect(begun).toMatchObject({ planned: 0, missing: [expect.any(String)] })
+  })
+
+  it('can come from a Windows-1252 file, and otherwise the CLI names the encoding', async () => {
+    const { json, type, ids } = await openShop(refused)
+    const saved = (text: string) => Buffer.from(text, 'latin1').toString()
+    const file = saved(`${ids[0]}\u00A0\r\n\u00A0\r\n${ids[1]}\u00A0\r\n`)
+    for (const args of [[file], file.trim().split('\n')]) {
+      const { planned, missing } = await json('redrive', ...args)
+      expect([planned, missing]).toEqual([6, undefined])
+    }
+    for (const line of [
+      'redrive',
+      'discard --reason test',
+      'show',
+      'forget',
+      'redrive --group',
+      'dead-letters --group',
+    ])
+      expect((await type(line, saved('menu/café'))).said, line).toContain('not valid UTF-8')
   })
 
   it('can come from a file with CRLF line endings and blank lines', async () => {

@@ -31,6 +31,12 @@ export async function runCommand(world: World, command: Command, cut?: Cut): Pro
   return true
 }
 
+/** The ids as they arrive from a Windows-1252 file, each followed by a no-break space. */
+const fromFile = ({ ids, ...select }: ops.Selection): ops.Selection => ({
+  ...select,
+  ...(ids && { ids: ids.map((id) => Buffer.from(`${id}\u00A0\r`, 'latin1').toString()) }),
+})
+
 async function prepare(world: World, command: Command, mayBeCut: boolean): Promise<Run> {
   switch (command.do) {
     case 'pause':
@@ -95,7 +101,7 @@ async function prepareRedrive(
   await world.operate((system) => ops.redrive(system, { ...options, by, dryRun: true, onOutcome: planned.onOutcome }))
   const dead = new Set(planned.jobs.filter((job) => world.stateOf(job) === 'dead').map(({ name }) => name))
   return async (system) => {
-    await ops.redrive(system, { ...options, by, onOutcome: done.onOutcome })
+    await ops.redrive(system, { ...options, select: fromFile(options.select), by, onOutcome: done.onOutcome })
     for (const { name } of done.jobs) if (dead.has(name)) world.record.redriven.add(name)
     if (!mayBeCut) compare(world, planned, done)
   }
