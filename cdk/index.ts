@@ -3,6 +3,7 @@ export { EventBridgeV2Destination } from './destinations/event-bridge-v2-destina
 import { checkCdkVersion } from './cdk-version.ts'
 
 export type { ConsumerDeclaration, ConsumerOutline } from '../src/deployment/declaration.ts'
+export type { DestinationSetting } from '../src/deployment/settings.ts'
 export { OutboxConsumer, type OutboxConsumerProps } from './consumer/outbox-consumer.ts'
 export { EventBridgeDestination, type EventBridgeDestinationProps } from './destinations/event-bridge-destination.ts'
 export type { DestinationProps, OutboxDestination, OutboxRoute } from './destinations/routes.ts'

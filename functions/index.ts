@@ -2,7 +2,8 @@ import { createRelay, createSweeper, type Relay, type Sweeper } from '../src/rel
 import type { Destinations } from './runtime/destinations.ts'
 import { relayFromEnvironment } from './runtime/relay-options.ts'
 
-export type { Destinations }
+export type { StreamResponse, SweepReport } from '../src/relay/index.ts'
+export type { Destinations, Relay, Sweeper }
 
 /**
  * Creates the relay and sweeper Lambda handlers with support for your custom destinations. Export both handlers from

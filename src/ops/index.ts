@@ -24,7 +24,9 @@ export {
   type SystemEntry,
   type Watch,
 } from '../deprecated/ops.ts'
+export type { EventNames } from '../ledger/format/ledger-row.ts'
 export type { HandlerState } from '../ledger/store/ledger-entries.ts'
+export type { Heartbeat } from '../table/heartbeat.ts'
 export {
   type DiscardRelatedOptions,
   type DiscardRelatedSummary,

@@ -1,3 +1,5 @@
+export type { Event } from '../event/event.ts'
+export type { HandlerContext } from '../handler/define/handler.ts'
 export { type ClaimedEvent, type Claimer, type ClaimerOptions, createClaimer } from './claims.ts'
 export type { TableOptions } from './table.ts'
 export { runWorker, type WorkerOptions } from './worker.ts'

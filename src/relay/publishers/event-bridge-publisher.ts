@@ -19,6 +19,8 @@ import {
 } from '../destinations.ts'
 import { splitEvent } from './split-event.ts'
 
+export type { OutgoingMessage, Publisher, PublishOutcome }
+
 type Entry = Pick<PutEventsRequestEntry, 'Source' | 'DetailType' | 'Detail' | 'Resources'>
 
 /** The maximum total size of the entries in one `PutEvents` request: just under 1 MiB. */

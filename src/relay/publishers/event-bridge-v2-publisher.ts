@@ -17,6 +17,8 @@ import {
   sendTogether,
 } from '../destinations.ts'
 
+export type { OutgoingMessage, Publisher, PublishOutcome }
+
 const MAX_REQUEST_BYTES = 1_048_576
 const MAX_REQUEST_ENTRIES = 100
 const CONTENT_TYPE = 'application/json'

@@ -42,6 +42,12 @@ const MONOREPO = {
   beside: 'monorepo.ts',
   commands: ['node out/monorepo.js', ...NODE.commands],
 }
+const LIBRARY = {
+  ...NODE,
+  runner: 'Node, as a library',
+  beside: 'declarations.ts',
+  commands: ['node out/declarations.js', ...NODE.commands],
+}
 const WRITER = { ...NODE, source: 'writer', call: '' } as const
 const MIDDY = {
   ...NODE,
@@ -150,7 +156,7 @@ export const INSTALLATIONS: readonly Installation[] = [
     title: 'TypeScript 7, esbuild',
     packages: [...aws('latest'), ...typescript('7'), 'esbuild'],
     projects: [
-      { ...COMMON, ...NODE },
+      { ...COMMON, ...LIBRARY },
       { ...BUNDLER, ...NODE },
       { ...ES, ...NODE_TEST },
       { ...BUNDLER, ...ESBUILD },
