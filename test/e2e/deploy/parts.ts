@@ -17,6 +17,10 @@ export const PARTS = {
     about: 'an upgrade of a released stack',
     creates: [stacks('Upgraded'), logGroups('Upgraded', { generated: true })],
   },
+  migration: {
+    about: 'a producer moves from SendMessage to transact, and its consumer stays',
+    creates: [stacks('Migrated'), logGroups('Migrated', { generated: true })],
+  },
   stacks: {
     about: 'consumers in other stacks, and the role of an operator',
     creates: [stacks('BlueShop', 'BlueShipping'), stacks('GreenShipping', 'GreenShop')],

@@ -12,6 +12,7 @@ import { hearAlarm } from './alarms.ts'
 import { checkLimitsAndPages, checkRepeatedTransaction, checkStatements } from './assumptions.ts'
 import { findNothing, findWhatNeedsDeployment, fixDrifts } from './doctor.ts'
 import { installEmulator, PYTHON, startEmulator } from './emulator/start.ts'
+import { migrateProducer } from './migration.ts'
 import { dieAHundredTimes, killRedrives, redriveAll, repairPurgedQueue, replayAll } from './operate.ts'
 import { followPagesForOperators } from './operators.ts'
 import { deliverBySweeper, placeDocumentedOrder, placeOrders } from './orders.ts'
@@ -161,6 +162,7 @@ async function checkPermissions(log: string): Promise<string> {
 
 /** These have their own stacks, so they run while the sample waits for its sweeper. */
 async function deployOthers(): Promise<void> {
+  await step(['migration'], 'an existing consumer gets the same bodies, in order', () => migrateProducer(folder))
   await step(['stacks'], 'two teams, each with a consumer in another stack', () => deployTwoStacksTwice(folder))
   await step(['deployments'], 'docs/guides/without-cdk.md, word by word', () =>
     deployTemplate(join(shop, 'without-cdk')),
@@ -180,7 +182,7 @@ async function runSteps(): Promise<void> {
     mockPulumi(join(shop, 'pulumi')),
   )
   await step(
-    [...SAMPLE, 'stacks', 'retries'],
+    [...SAMPLE, 'migration', 'stacks', 'retries'],
     'cdk bootstrap, as in CONTRIBUTING.md',
     async () => void (await typeForSample('npx cdk bootstrap')),
   )

@@ -4,7 +4,9 @@ import { beforeAll, expect, it, vi } from 'vitest'
 import { withoutFunction } from '../../../src/cli/template/own-functions.ts'
 import { ensureTemplates } from '../../support/cdk.ts'
 import { readBlocks } from '../../support/pages.ts'
+import { environmentOf, relayMay } from '../cdk/kit.ts'
 import { openPage } from './open-page.ts'
+import { synthesizeApp } from './synthesize-app.ts'
 
 const PAGE = 'docs/guides/without-cdk.md'
 
@@ -15,6 +17,15 @@ it('the sample consumer saves a shipment for a placed order', async () => {
   await (await open('src/place-order.ts')).handler({ orderId: 'o-1' })
   await aws.idle()
   expect(await read('shipments')).toEqual([{ id: 'o-1' }])
+})
+
+it('the CDK stack beside SAM sends data to an existing queue, and exports what a producer needs', async () => {
+  const template = (await synthesizeApp(PAGE, 'app.ts'))('shop-events')
+  expect(environmentOf(template, 'OutboxRelay')['OUTBOX_ROUTES']).toContain('/orders.fifo","body":"data"')
+  expect(relayMay(template)).toContainEqual(expect.stringMatching(/sqs:SendMessage on .*:orders\.fifo/))
+  for (const name of ['OutboxTable', 'WriterPolicy'])
+    template.hasOutput('*', { Export: { Name: `shop-events-${name}` } })
+  expect(JSON.stringify(template.findResources('AWS::IAM::ManagedPolicy'))).toContain('dynamodb:PutItem')
 })
 
 let outputs: readonly string[]
