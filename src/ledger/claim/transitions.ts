@@ -1,4 +1,5 @@
 import { isText, omitUndefined } from '../../base/options.ts'
+import { LEASE_ENDED } from '../../base/stored-texts.ts'
 import { sha256 } from '../../event/event.ts'
 import { hashedId } from '../../event/life.ts'
 import { type HistoryEntry, withEntry } from '../../table/history.ts'
@@ -56,7 +57,6 @@ import type { Claim, ClaimedState, ClaimRequest, Exhausted, Failure } from './de
 export type Times = { readonly now: number; readonly keepSeconds: number }
 
 const UNLISTED: Item = { openShard: undefined }
-const LEASE_ENDED = 'the process crashed or timed out while this handler was running'
 
 // Transitions that a consumer or worker writes with a single PartiQL statement
 

@@ -30,7 +30,10 @@ export type LedgerRow = LedgerKey & {
    * is next claimed.
    */
   readonly attempts: number
-  /** How many times the handler has run for this event, including redrives and replays. */
+  /**
+   * How many times the handler has run for this event, including redrives and replays. It also counts a claim whose
+   * process crashed before the handler started.
+   */
   readonly runs: number
   /**
    * When a `failed` row may be claimed again, in epoch milliseconds. `Number.MAX_SAFE_INTEGER` means never, because the
@@ -162,7 +165,10 @@ export type Deferral = Series & {
   readonly reason: string
   /** True if the handler threw `retryLater`. False for other causes, such as a denied or throttled commit. */
   readonly isRequested: boolean
-  /** The total delay that the handler has requested with `retryLater({ seconds })`, in ms. */
+  /**
+   * The total delay that the handler has requested with `retryLater({ seconds })`, in ms. Without it, `status` of 0.5.0
+   * takes polling for an outage.
+   */
   readonly pollMs?: number
   readonly round: number
   readonly runs: number

@@ -1,3 +1,4 @@
+import { isClockSkew } from '../../aws/clock-skew.ts'
 import { errorName, propertyOf } from '../../base/errors.ts'
 import { DEV_VARIABLE } from '../../deployment/settings.ts'
 import type { Call } from '../call.ts'
@@ -29,6 +30,8 @@ export async function explainRefusal(
   const table = describe(tables)
   if (name === 'CredentialsProviderError')
     return 'No AWS credentials were found. Log in (`aws sso login`), or set AWS_PROFILE or AWS_ACCESS_KEY_ID.'
+  if (isClockSkew(error))
+    return `AWS rejected the time of the request (${name}). Check the clock of this machine, then try again.`
   if (CREDENTIALS.has(name)) return `AWS does not accept the credentials (${name}). Renew them, then try again.`
   if (name === 'AccessDeniedException') return `AWS denied access to ${table}. ${explainDenial(error, checksNumber)}`
   const address = addressOf(error)

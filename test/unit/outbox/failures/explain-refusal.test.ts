@@ -31,6 +31,14 @@ it.each([
   expect(await explainRefusal(awsError(name), { session, tables: ['outbox'] })).toContain(text)
 })
 
+it.each([
+  ['Signature expired: 20260101T110000Z is now earlier than 20260101T114500Z', 'Check the clock'],
+  ['The request signature we calculated does not match', 'does not accept the credentials'],
+])('the error message for "%s" tells a wrong clock from a wrong key', async (message, text) => {
+  const error = awsError('InvalidSignatureException', { message })
+  expect(await explainRefusal(error, { session, tables: ['outbox'] })).toContain(text)
+})
+
 it('the error message for ECONNREFUSED includes the DynamoDB endpoint', async () => {
   expect(explainNoResponse(refused({ address: '127.0.0.1', port: 8000 }))).toBe(noConnection('127.0.0.1:8000'))
   expect(explainNoResponse(refused({ hostname: 'dynamo.invalid' }))).toBe(noConnection('dynamo.invalid'))
