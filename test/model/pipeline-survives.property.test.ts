@@ -19,7 +19,7 @@ const RUNS = 5
 
 let pipeline: Pipeline
 beforeAll(async () => {
-  pipeline = await startPipeline({ speed: 20, sources: ['shop'] })
+  pipeline = await startPipeline({ sources: ['shop'] })
 })
 afterAll(() => pipeline.aws.stop())
 

@@ -1,5 +1,6 @@
 import { GetItemCommand } from '@aws-sdk/client-dynamodb'
 import { unmarshall } from '@aws-sdk/util-dynamodb'
+import { type FastForward, startFastForward } from '../../src/cli/demo/fast-forward.ts'
 import type { NewEvent } from '../../src/event/event.ts'
 import { createOutbox, type Outbox } from '../../src/outbox/transact/create-outbox.ts'
 import type { Route } from '../../src/relay/destinations.ts'
@@ -12,13 +13,12 @@ export const silent = { info: () => {}, warn: () => {}, error: () => {} }
 
 /** The options of a pipeline. The events of each source go to a queue with the name of the source. */
 export type PipelineOptions = {
-  readonly speed: number
   readonly sources: readonly string[]
   /** More destinations, by source. Each gets the URL of the source's queue, and returns another URL. */
   readonly also?: Readonly<Record<string, (url: string) => string>>
 }
 
-export type Pipeline = {
+export type Pipeline = Pick<FastForward, 'include'> & {
   readonly aws: LocalAws
   readonly outbox: Outbox
   readonly queue: (source: string) => LocalQueueInfo & { readonly deadLetterUrl: string }
@@ -33,9 +33,11 @@ export type Pipeline = {
   readonly deadLetters: (source: string) => number
 }
 
-/** A local AWS with relay and sweeper. Each source has its own queue, so that each test can use another source. */
-export async function startPipeline({ speed, sources, also = {} }: PipelineOptions): Promise<Pipeline> {
-  const aws = await startLocalAws({ speed, onFunctionError: () => {} })
+/** A local AWS with relay and sweeper, whose clock skips waits. Each source has its own queue, for one test. */
+export async function startPipeline({ sources, also = {} }: PipelineOptions): Promise<Pipeline> {
+  const aws = await startLocalAws({ onFunctionError: () => {} })
+  const ended = new AbortController()
+  const { include } = startFastForward(aws, ended.signal)
   const queues = new Map<string, LocalQueueInfo>()
   const routes: Route[] = []
   for (const source of sources) {
@@ -64,7 +66,8 @@ export async function startPipeline({ speed, sources, also = {} }: PipelineOptio
   }
   const row = (names: RowNames) => get(aws.outboxTable, rowKey(names).pk, rowKey(names).sk)
   return {
-    aws,
+    aws: { ...aws, stop: () => aws.stop().finally(() => ended.abort()) },
+    include,
     outbox,
     queue,
     lost,

@@ -6,10 +6,8 @@ import { createConsumer } from '../../consumer/consumer.ts'
 import { createSqsQueue } from '../../consumer/sqs-queue.ts'
 import { createLedger } from '../../ledger/dynamo-ledger.ts'
 import { createOutbox } from '../../outbox/transact/create-outbox.ts'
-import { skippingClock } from '../../testing/clocks.ts'
 import { connectLocalAws } from '../../testing/lambda/connection.ts'
-import type { LambdaHandler, SqsEvent } from '../../testing/lambda-events.ts'
-import type { TimedEvent } from './fast-forward.ts'
+import { createChildClock } from './fast-forward.ts'
 
 export type DemoSettings = {
   readonly shopTable: string
@@ -30,7 +28,7 @@ export type DemoSettings = {
  * ledger.
  */
 const { dynamo, sqs, outboxTable, ledgerTable } = connectLocalAws()
-const clock = skippingClock(systemClock)
+const { clock, follow } = createChildClock()
 const { shopTable, queueUrl, deadLetterQueueUrl, killAfterMail } = JSON.parse(
   process.env['SHOP_DEMO'] ?? '',
 ) as DemoSettings
@@ -67,7 +65,4 @@ const consumer = createConsumer({
   outbox: createOutbox({ documentClient, tableName: outboxTable, clock }),
 })
 
-export const handler: LambdaHandler<TimedEvent<SqsEvent>> = ({ event, aheadMs }, context) => {
-  clock.skipTo(systemClock.now() + aheadMs)
-  return consumer(event, context)
-}
+export const handler = follow(consumer)

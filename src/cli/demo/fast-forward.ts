@@ -1,17 +1,18 @@
-import { repeatInBackground, systemClock } from '../../base/clock.ts'
-import type { SkippingClock } from '../../testing/clocks.ts'
+import { type Clock, repeatInBackground, systemClock } from '../../base/clock.ts'
+import { type SkippingClock, skippingClock } from '../../testing/clocks.ts'
 import type { LocalAws } from '../../testing/kit/local-aws.ts'
 import type { Runner } from '../../testing/lambda/function.ts'
 import type { ProcessFunction } from '../../testing/lambda/process-function.ts'
+import type { LambdaHandler, SqsEvent } from '../../testing/lambda-events.ts'
 
 const TICK_MS = 10
 const SKIP_MS = 1000
 
 /** What a child process receives: its event, and how far the demo's clock is ahead of real time. */
-export type TimedEvent<Event> = { readonly event: Event; readonly aheadMs: number }
+type TimedEvent<Event> = { readonly event: Event; readonly aheadMs: number }
 
 export type FastForward = {
-  /** Holds the clock to real time while the function runs, and wraps its events in a {@link TimedEvent}. */
+  /** Holds the clock to real time while the function runs. Its module must use {@link createChildClock}. */
   readonly include: (code: ProcessFunction) => ProcessFunction
   /** Converts a past time of the demo's clock to real time. */
   readonly realTimeOf: (time: number) => number
@@ -58,5 +59,24 @@ export function startFastForward(aws: Pick<LocalAws, 'clock' | 'dynamo' | 'sqs'>
   return {
     include: (code) => ({ ...code, createRunner: (scale, env) => timed(code.createRunner(scale, env)) }),
     realTimeOf: (time) => time - (skips.findLast(({ to }) => to <= time)?.aheadMs ?? 0),
+  }
+}
+
+type ChildClock = {
+  readonly clock: Clock
+  /** Wraps a consumer, so that `clock` catches up with the parent process before each invocation. */
+  readonly follow: (consumer: LambdaHandler<SqsEvent>) => LambdaHandler<TimedEvent<SqsEvent>>
+}
+
+export function createChildClock(): ChildClock {
+  const clock = skippingClock(systemClock)
+  return {
+    clock,
+    follow:
+      (consumer) =>
+      ({ event, aheadMs }, context) => {
+        clock.skipTo(systemClock.now() + aheadMs)
+        return consumer(event, context)
+      },
   }
 }

@@ -11,7 +11,7 @@ import { type Pipeline, silent, startPipeline } from '../../support/pipeline.ts'
 
 let pipeline: Pipeline
 beforeAll(async () => {
-  pipeline = await startPipeline({ speed: 50, sources: ['schedule', 'tool', 'console'] })
+  pipeline = await startPipeline({ sources: ['schedule', 'tool', 'console'] })
 })
 afterAll(() => pipeline.aws.stop())
 

@@ -37,7 +37,7 @@ const JUNK_BODIES = ['x', '[]', '1e999', '{"specversion":"1.0"}', '['.repeat(50_
 let pipeline: Pipeline
 beforeAll(async () => {
   const also = { late: (url: string) => url.replace('late', 'not-yet') }
-  pipeline = await startPipeline({ speed: 40, sources: SOURCES, also })
+  pipeline = await startPipeline({ sources: SOURCES, also })
 })
 afterAll(() => pipeline.aws.stop())
 
@@ -129,7 +129,7 @@ describe('when a part of the pipeline fails,', () => {
         env: { QUEUE_URL: url, DEAD_LETTER_URL: deadLetterUrl },
       })
       const counts = () => read(aws.ledgerTable, { pk: 'counts', sk: '-' })
-      aws.startConsumer({ queue: queue('killed'), consumer: code })
+      aws.startConsumer({ queue: queue('killed'), consumer: pipeline.include(code) })
       const event = order('killed', 'a')
       await write(event)
       await waitFor(async () => (await counts())?.['starts'] === 1)

@@ -98,7 +98,7 @@ async function deploy(build: (add: Add) => void, speed = 1) {
   await aws.startRelay({ routes, logger })
   vi.spyOn(console, 'warn').mockReturnValue()
   const logs = (text: string) =>
-    waitFor(() => log.some((line) => line.includes(text)), { timeoutMs: 30_000, describe: () => `${text} in ${log}` })
+    waitFor(() => log.some((line) => line.includes(text)), { describe: () => `${text} in ${log}` })
   return { aws, write, log, logs, template, lines: gapsOf(stack) }
 }
 

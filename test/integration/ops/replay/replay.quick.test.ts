@@ -173,7 +173,7 @@ describe('a replay', () => {
 })
 
 it('after a queue purge, `replay --missing` runs each event only for the handlers that missed it', async () => {
-  const { aws, write, row, queue } = await startPipeline({ speed: 20, sources: ['shop'] })
+  const { aws, write, row, queue } = await startPipeline({ sources: ['shop'] })
   const { url: queueUrl, deadLetterUrl: deadLetterQueueUrl } = queue('shop')
   const event = (n: number) => ({ source: 'shop', type: 'step', key: `k${n}`, data: {} })
   const runs: string[] = []

@@ -1,6 +1,6 @@
-import { afterEach, describe, expect, it } from 'vitest'
-import { systemClock } from '../../../../src/base/clock.ts'
-import { scaledClock } from '../../../../src/testing/clocks.ts'
+import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
+import { type Clock, systemClock } from '../../../../src/base/clock.ts'
+import { createManualClock, scaledClock } from '../../../../src/testing/clocks.ts'
 import { createFunction, inProcess } from '../../../../src/testing/lambda/function.ts'
 import type { DiscardedRecords, StreamSettings } from '../../../../src/testing/lambda/stream-batches.ts'
 import {
@@ -12,7 +12,19 @@ import type { LambdaHandler, StreamEvent, StreamRecord } from '../../../../src/t
 import { waitFor, waitUntilIdle } from '../../../../src/testing/wait.ts'
 
 const SPEED = 200
-const clock = scaledClock({ speed: SPEED, origin: Date.now() })
+
+/** Moves by one step at a time, so a busy machine cannot make a test miss a batching window or a record's maximum age. */
+function steppingClock(): Clock {
+  const clock = createManualClock()
+  let isRunning = true
+  onTestFinished(() => {
+    isRunning = false
+  })
+  void (async () => {
+    while (isRunning) await systemClock.sleep(1).then(() => clock.advance(SPEED))
+  })()
+  return clock
+}
 
 let current: StreamSource | undefined
 afterEach(async () => {
@@ -20,7 +32,7 @@ afterEach(async () => {
   current = undefined
 })
 
-type Settings = StreamSettings & { timeoutMs?: number; read?: () => Promise<RawStreamRecord[]> }
+type Settings = StreamSettings & { clock?: Clock; timeoutMs?: number; read?: () => Promise<RawStreamRecord[]> }
 
 /** Starts an emulated event source mapping on an in-memory stream, and records the item keys of each batch. */
 function start(settings: Settings, handler: LambdaHandler<StreamEvent> = () => undefined) {
@@ -33,7 +45,7 @@ function start(settings: Settings, handler: LambdaHandler<StreamEvent> = () => u
     batches.push(event.Records.map(keyOf))
     return handler(event, context)
   }
-  const { timeoutMs = 60_000, read = async () => stream.splice(0) } = settings
+  const { clock = steppingClock(), timeoutMs = 60_000, read = async () => stream.splice(0) } = settings
   const source = createStreamSource(
     { onFailure: (info) => discarded.push(info), ...settings },
     {
@@ -56,7 +68,7 @@ function start(settings: Settings, handler: LambdaHandler<StreamEvent> = () => u
     }
   }
   const idle = () => waitUntilIdle({ sources: () => [source], activity: () => activity })
-  return { source, batches, discarded, push, idle }
+  return { clock, source, batches, discarded, push, idle }
 }
 
 const keyOf = ({ dynamodb }: StreamRecord) => (dynamodb.Keys['pk'] as { S: string }).S
@@ -132,7 +144,7 @@ describe('an emulated DynamoDB Streams event source mapping', () => {
   it("delivers records in Lambda's event format, with timestamps from the emulated clock", async () => {
     const records: StreamRecord[] = []
     const run = start({}, ({ Records }) => void records.push(...Records))
-    const before = clock.now()
+    const before = run.clock.now()
     run.push('a')
     await run.idle()
     expect(records).toMatchObject([
@@ -178,7 +190,7 @@ describe('an emulated DynamoDB Streams event source mapping', () => {
     let most = 0
     const run = start({ parallelization: 4, batchSize: 5 }, async () => {
       most = Math.max(most, run.source.function.running())
-      await clock.sleep(500)
+      await run.clock.sleep(500)
     })
     run.push(...Array.from({ length: 40 }, (_, n) => `item${n % 8}`))
     await run.idle()
@@ -208,7 +220,7 @@ it('the emulated event source mapping polls less often if stream reads are slow'
     await systemClock.sleep(20)
     return []
   }
-  start({ read })
+  start({ read, clock: scaledClock({ speed: SPEED, origin: Date.now() }) })
   await waitFor(() => begun.length > 3)
   const gaps = begun.slice(1).map((at, n) => at - (begun[n] ?? at))
   // Allow some tolerance: each interval includes two timers, and each can fire a millisecond early.
