@@ -1,3 +1,4 @@
+import '../../support/tooling/environment.ts'
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'

@@ -1,3 +1,4 @@
+import '../../support/tooling/environment.ts'
 import assert from 'node:assert/strict'
 import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

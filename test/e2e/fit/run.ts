@@ -1,3 +1,4 @@
+import '../../support/tooling/environment.ts'
 import { rmSync } from 'node:fs'
 import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

@@ -1,3 +1,4 @@
+import '../../support/tooling/environment.ts'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

@@ -2,7 +2,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestUserConfig } from 'vitest/config'
 import { HANG_MS } from '../hang.ts'
-import { NO_ACCOUNT } from './no-account.ts'
+import './environment.ts'
 
 /** What all suites set for Vitest. */
 export const SETTINGS = {
@@ -12,7 +12,6 @@ export const SETTINGS = {
   experimental: { viteModuleRunner: false, nodeLoader: false },
   // Workers and the processes that tests start load the same code, so they share what Node has compiled.
   env: {
-    ...NO_ACCOUNT,
     OUTBOX_WAIT_MS: String(HANG_MS / 2),
     NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'] ?? join(tmpdir(), 'node-compile-cache'),
   },
