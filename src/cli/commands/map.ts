@@ -65,11 +65,11 @@ function isModule(arg: string): boolean {
   )
 }
 
-async function readFiles(files: readonly string[], { signal }: Io): Promise<MapFacts> {
+async function readFiles(files: readonly string[], io: Io): Promise<MapFacts> {
   const consumers = new Map<string, MappedConsumer>()
   const unchecked: string[] = []
   for (const file of new Map(files.map((one) => [resolve(one), one])).values()) {
-    const { outlines, mayHaveMore } = await readOutlines(file, signal)
+    const { outlines, mayHaveMore } = await readOutlines(file, io)
     if (mayHaveMore)
       unchecked.push(`whether other functions of ${shellWord(file)} are consumers: if so, export the options of each`)
     for (const consumer of outlines.length === 0 ? [withOwnLoop(file)] : outlines.map(outlined)) {

@@ -83,10 +83,10 @@ export function templateCommand(io: Io): Command {
     .option('--json', JSON_HELP)
 }
 
-async function readAll(files: readonly string[], { signal }: Io): Promise<readonly DeclaredConsumer[]> {
+async function readAll(files: readonly string[], io: Io): Promise<readonly DeclaredConsumer[]> {
   const declared: DeclaredConsumer[] = []
   for (const file of new Map(files.map((one) => [resolve(one), one])).values())
-    declared.push(...(await readConsumers(file, signal)))
+    declared.push(...(await readConsumers(file, io)))
   return declared
 }
 

@@ -4,7 +4,7 @@ import { statSync } from 'node:fs'
 import { devNull } from 'node:os'
 import { pathToFileURL } from 'node:url'
 import { stripVTControlCharacters } from 'node:util'
-import { decoratorWarnings, loadAdvice, loaderOf } from '../../console/loader/loader.ts'
+import { decoratorWarnings, fallbackWarning, loadAdvice, loadersOf } from '../../console/loader/loader.ts'
 import {
   type ConsumerDeclaration,
   type ConsumerOutline,
@@ -16,7 +16,7 @@ import { ownPartsOf } from '../../deployment/gaps.ts'
 import { CONSUMER_MARK, consumerEnvironment } from '../../deployment/settings.ts'
 import { REPORT } from '../../handler/task/local-report.ts'
 import { scriptArguments } from '../../testing/lambda/script-arguments.ts'
-import { usageError } from '../io.ts'
+import { type Io, usageError } from '../io.ts'
 import type { DeclaredConsumer } from './consumer-part.ts'
 
 const LOAD_MS = 60_000
@@ -66,6 +66,7 @@ type Answer = {
   /** How many functions the file exports, if it creates a consumer. */
   readonly functions?: number
   readonly error?: string
+  readonly isKilled?: boolean
   /** The end of what the file has written to standard error. */
   readonly stderr?: string
 }
@@ -74,8 +75,8 @@ type Answer = {
  * Returns the consumers whose `createConsumer` options a file exports. Throws a usage error if the file exports none,
  * or cannot be loaded.
  */
-export async function readConsumers(file: string, signal: AbortSignal): Promise<readonly DeclaredConsumer[]> {
-  const { declarations = [] } = await read(file, signal, 'options')
+export async function readConsumers(file: string, io: Io): Promise<readonly DeclaredConsumer[]> {
+  const { declarations = [] } = await read(file, io, 'options')
   return declarations.map((one) => ({ outline: outlineOf(one), timeLimit: longestTimeLimit(one), ...ownPartsOf(one) }))
 }
 
@@ -88,18 +89,18 @@ export async function readConsumers(file: string, signal: AbortSignal): Promise<
  */
 export async function readOutlines(
   file: string,
-  signal: AbortSignal,
+  io: Io,
 ): Promise<{ readonly outlines: readonly ConsumerOutline[]; readonly mayHaveMore: boolean }> {
-  const { declarations = [], functions = 0 } = await read(file, signal, 'options-or-handler')
+  const { declarations = [], functions = 0 } = await read(file, io, 'options-or-handler')
   return { outlines: declarations.map(outlineOf), mayHaveMore: functions > Math.max(1, declarations.length) }
 }
 
 type Exports = 'options' | 'options-or-handler'
 
-async function read(file: string, signal: AbortSignal, wanted: Exports): Promise<Answer> {
+async function read(file: string, io: Io, wanted: Exports): Promise<Answer> {
   if (statSync(file, { throwIfNoEntry: false })?.isFile() !== true)
     throw usageError(`There is no file ${file}. Name the modules that export the options of your consumers.`)
-  const answer = await load(file, signal, wanted)
+  const answer = await load(file, io, wanted)
   const { declarations = [], hasOwnLoop, error, stderr } = answer
   if (error !== undefined) throw usageError(describeLoadError(file, error.trim(), stderr?.trim()))
   if (declarations.length === 0 && !hasOwnLoop)
@@ -142,11 +143,30 @@ const PLACEHOLDERS = {
   }),
 }
 
+/** Tries each loader of the file. If all of them fail, returns the first error. */
+async function load(file: string, io: Io, wanted: Exports): Promise<Answer> {
+  const [loader, ...fallbacks] = loadersOf(file)
+  const first = await loadWith(loader, file, io.signal, wanted)
+  if (first.error === undefined || first.isKilled) return first
+  for (const fallback of fallbacks) {
+    const answer = await loadWith(fallback, file, io.signal, wanted)
+    if (answer.error !== undefined) continue
+    io.err(`warning: ${fallbackWarning(file)}\n`)
+    return answer
+  }
+  return first
+}
+
 /** Loads the user's file in a child process, so that its output and timers do not affect the CLI. */
-async function load(file: string, signal: AbortSignal, wanted: Exports): Promise<Answer> {
+async function loadWith(
+  loader: readonly string[],
+  file: string,
+  signal: AbortSignal,
+  wanted: Exports,
+): Promise<Answer> {
   const mayInvoke = wanted === 'options-or-handler'
   const args = [pathToFileURL(file).href, ...(mayInvoke ? [REPORT] : [])]
-  const child = spawn(process.execPath, [...loaderOf(file), '--no-warnings', ...scriptArguments(READER), ...args], {
+  const child = spawn(process.execPath, [...loader, '--no-warnings', ...scriptArguments(READER), ...args], {
     env: { ...(mayInvoke && PLACEHOLDERS), ...withoutCredentials(process.env) },
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     timeout: LOAD_MS,
@@ -166,7 +186,7 @@ async function load(file: string, signal: AbortSignal, wanted: Exports): Promise
   })
   const [code] = await once(child, 'close')
   const error = code === null ? `it took more than ${LOAD_MS / 1000} s` : `it ended with exit code ${code}`
-  return { ...(answer ?? { error }), stderr }
+  return { ...(answer ?? { error, isKilled: code === null }), stderr }
 }
 
 /**

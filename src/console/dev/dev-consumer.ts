@@ -1,4 +1,3 @@
-import { resolve } from 'node:path'
 import { ChangeMessageVisibilityCommand } from '@aws-sdk/client-sqs'
 import type { ConsumerOutline } from '../../deployment/declaration.ts'
 import { consumerEnvironment, DEV_VARIABLE, VARIABLES } from '../../deployment/settings.ts'
@@ -12,18 +11,15 @@ import type { ConsumerResources } from '../../ops/system.ts'
 import { createSqsPublisher } from '../../relay/publishers/sqs-publisher.ts'
 import type { GapWatch } from '../../testing/gap-watch.ts'
 import type { LocalAws } from '../../testing/kit/local-aws.ts'
-import { askConsumer } from '../../testing/lambda/ask-consumer.ts'
-import { runnerOf } from '../../testing/lambda/connect-sources.ts'
 import type { Runner } from '../../testing/lambda/function.ts'
-import { createProcessFunction } from '../../testing/lambda/process-function.ts'
 import type { SqsEvent } from '../../testing/lambda-events.ts'
 import type { TypeRouter } from '../../testing/type-router.ts'
-import { decoratorWarnings, loadAdvice, loaderOf } from '../loader/loader.ts'
+import { decoratorWarnings, loadAdvice } from '../loader/loader.ts'
 import type { DevFile } from '../views/api.ts'
-import { CONCURRENCY, isolateSuspects, PER_PROCESS } from './dev-function.ts'
+import { createDevCode } from './dev-code.ts'
+import { CONCURRENCY, isolateSuspects } from './dev-function.ts'
 import { withHint } from './hints.ts'
 import { createJournal, type Journal } from './journal.ts'
-import { reloadingRunner } from './reloading-runner.ts'
 import type { Terminal } from './terminal.ts'
 
 export type DevConsumer = Pick<Journal, 'runs'> & {
@@ -73,17 +69,13 @@ export async function startDevConsumer(
   const ledger = { client: aws.dynamo, tableName: ledgerTable, clock: aws.clock }
   const journal = createJournal(ledger, terminal, gaps.reporter(onlyInDev(env)))
   for (const warning of decoratorWarnings(file)) print(`dev: ${warning}\n`)
-  const nodeArgs = loaderOf(file)
-  const options = { module: resolve(file), env, nodeArgs, onOutput: journal.addOutput }
-  const code = createProcessFunction(options, { perProcess: PER_PROCESS, onLoad })
-  const reloading = () => reloadingRunner(() => runnerOf<SqsEvent>(code, aws))
-  const [runner, alone] = [reloading(), reloading()]
+  const code = createDevCode(aws, { file, env, onLoad, onOutput: journal.addOutput, print })
   const observe = (one: Runner<SqsEvent>): Runner<SqsEvent> => ({
     ...one,
     prepare: async () => journal.observe(await one.prepare()),
   })
-  const observed = isolateSuspects(observe(runner), observe(alone))
-  const consumer = { ...code, createRunner: <Event>() => observed as Runner<Event> }
+  const observed = isolateSuspects(observe(code.shared), observe(code.alone))
+  const consumer = { ...code.processes, createRunner: <Event>() => observed as Runner<Event> }
   aws.startConsumer({ queue, consumer, mapping: { name, batchSize: 1, maxConcurrency: CONCURRENCY } })
   const setTakes = router.add(createSqsPublisher({ client: aws.sqs, queueUrl: queue.url }))
 
@@ -100,10 +92,8 @@ export async function startDevConsumer(
   let loads = 0
   const load = async (): Promise<void> => {
     const own = ++loads
-    runner.reload()
-    alone.reload()
     try {
-      const takes = await askConsumer(runner, aws.clock)
+      const takes = await code.load()
       if (own !== loads) return
       const outline = takes === 'everything' ? undefined : takes
       loaded = outline

@@ -3,20 +3,35 @@ import module, { createRequire } from 'node:module'
 import { dirname, extname, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { readTextFile } from '../../base/text-file.ts'
-import { isTypeScript, tsconfigOf } from './tsconfig-of.ts'
+import { isTypeScript, nearestConfig, tsconfigOf } from './tsconfig-of.ts'
+
+type NodeArguments = readonly string[]
 
 /**
- * Returns the Node arguments for loading a user's file. Uses `tsx` if the project has it, and otherwise relies on
- * Node's limited TypeScript support.
+ * Returns the ways to load a user's file, in the order in which to try them. Without `tsx` in the project, the only way
+ * is Node's limited TypeScript support.
+ *
+ * The first way follows esbuild. The others are for projects that are built with one tsconfig for all packages. Only
+ * running the code can tell: a legacy decorator also compiles as a standard one, and then throws.
  */
-export function loaderOf(file: string): readonly string[] {
+export function loadersOf(file: string): readonly [NodeArguments, ...NodeArguments[]] {
   const tsx = findTsx(file)
-  if (tsx === undefined) return []
-  // If the user has set `TSX_TSCONFIG_PATH`, that tsconfig applies to all files. So load plain tsx, without our wrapper
-  // that looks up each package's own tsconfig.
-  if (process.env['TSX_TSCONFIG_PATH']) return ['--import', tsx]
+  if (tsx === undefined) return [[]]
+  const plainTsx = ['--import', tsx]
+  if (process.env['TSX_TSCONFIG_PATH']) return [plainTsx]
+  const entry = realpathSync(file)
   const register = pathToFileURL(join(import.meta.dirname, `register-tsx${extname(import.meta.filename)}`))
-  return ['--import', `${register}?${new URLSearchParams({ tsx, file: realpathSync(file) })}`]
+  const using = (tsconfig: 'nearest' | 'shared'): NodeArguments => [
+    '--import',
+    `${register}?${new URLSearchParams({ tsx, file: entry, tsconfig })}`,
+  ]
+  const hasOwnTsconfig = nearestConfig(dirname(entry)) !== nearestConfig(process.cwd())
+  return [using('nearest'), using('shared'), ...(hasOwnTsconfig ? [plainTsx] : [])]
+}
+
+/** The warning for a file that only a later one of its loaders could load. */
+export function fallbackWarning(file: string): string {
+  return `${file} failed to load with each file's nearest tsconfig.json, which esbuild would use. It was loaded with one tsconfig for all files. If your build does that too, set TSX_TSCONFIG_PATH to its tsconfig.`
 }
 
 function findTsx(file: string): string | undefined {

@@ -1,89 +1,51 @@
 /*
- * Registers the tsx loader in a child process, before that process loads a user's file. The query string of this
- * module's URL identifies the user's file and the project's copy of tsx.
+ * Registers the project's copy of tsx in a child process, before that process loads a user's file. The query string of
+ * this module's URL has the settings.
  *
- * tsx reads only the `tsconfig.json` in the working directory. esbuild, which bundles the deployed function, reads the
- * `tsconfig.json` nearest to each file. In a monorepo these differ, so this module also applies the nearest one.
+ * tsx applies one tsconfig to all files. esbuild, which bundles the deployed function, applies the nearest one to each
+ * file. tsx has no option for that, so we give it an esbuild whose `transform` chooses the tsconfig. Module formats,
+ * `import.meta` and source maps remain the job of tsx.
  */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import module, { type ResolveHookSync } from 'node:module'
-import { tmpdir } from 'node:os'
-import { dirname, isAbsolute, join } from 'node:path'
-import { fileURLToPath, pathToFileURL } from 'node:url'
-import { isFileIncluded, resolvePathAlias, type TsconfigResult } from 'get-tsconfig'
-import { mergeTsconfigs } from './merge-tsconfigs.ts'
-import { isTypeScript, tsconfigOf } from './tsconfig-of.ts'
+import module from 'node:module'
+import type * as Esbuild from 'esbuild'
+import { type Compile, withNearestTsconfig, withSharedTsconfig } from './compile.ts'
+import { createResolveHook } from './resolve.ts'
 
-const { file = '', tsx = '' } = Object.fromEntries(new URL(import.meta.url).searchParams)
-const root = tsconfigOf(process.cwd())
-const tsconfigs = new Map<string, TsconfigResult | undefined>()
+const { file = '', tsx = '', tsconfig, thread } = Object.fromEntries(new URL(import.meta.url).searchParams)
+const requireAsTsx = module.createRequire(tsx)
+const esbuild: typeof Esbuild = requireAsTsx('esbuild')
 
-/**
- * Returns the `tsconfig.json` nearest to a file. Returns undefined if there is none, or if it is the working
- * directory's tsconfig, which tsx already applies.
- */
-function packageTsconfigOf(path: string): TsconfigResult | undefined {
-  const folder = dirname(path)
-  if (!tsconfigs.has(folder)) tsconfigs.set(folder, tsconfigOf(folder))
-  const nearest = tsconfigs.get(folder)
-  return nearest?.path === root?.path ? undefined : nearest
-}
-
-/**
- * Imports tsx with the given tsconfig. This needs a temporary file, because tsx reads its settings only from disk, at
- * import time.
- */
-async function importTsxWith(tsconfig: object): Promise<void> {
-  const folder = mkdtempSync(join(tmpdir(), 'dynamodb-outbox-'))
-  const path = join(folder, 'tsconfig.json')
-  try {
-    writeFileSync(path, JSON.stringify(tsconfig))
-    process.env['TSX_TSCONFIG_PATH'] = path
-    await import(tsx)
-  } finally {
-    delete process.env['TSX_TSCONFIG_PATH']
-    rmSync(folder, { recursive: true })
+function replaceTransform(compile: Compile): void {
+  // The user's code may import the same esbuild. The calls of tsx have both of these properties.
+  const isFromTsx = (options: object): boolean => 'tsconfigRaw' in options && 'sourcefile' in options
+  const exports = {
+    ...esbuild,
+    transformSync: (source: string, options: Esbuild.TransformOptions = {}) =>
+      isFromTsx(options) ? compile(source, options) : esbuild.transformSync(source, options),
+    transform: async (source: string, options: Esbuild.TransformOptions = {}) =>
+      isFromTsx(options) ? compile(source, options) : esbuild.transform(source, options),
   }
+  const filename = requireAsTsx.resolve('esbuild')
+  requireAsTsx.cache[filename] = Object.assign(new module.Module(filename), { filename, exports, loaded: true })
+  // The cache of tsx does not know which tsconfig we chose, and is shared with the user's own runs of tsx.
+  process.env['TSX_DISABLE_CACHE'] = '1'
 }
 
-/**
- * Returns the candidate files for an import such as `@app/orders`, using `paths` and `baseUrl` from the importing
- * package's tsconfig.
- */
-function aliasTargets(specifier: string, importer: string): readonly string[] {
-  if (module.isBuiltin(specifier) || isAbsolute(specifier) || /[\\/]node_modules[\\/]/.test(importer)) return []
-  const tsconfig = packageTsconfigOf(importer)
-  // Apply path aliases only to imports in source files. In compiled JavaScript, an alias could redirect a package
-  // import to that package's TypeScript sources.
-  if (tsconfig === undefined || !(isTypeScript(importer) || isFileIncluded(tsconfig, importer))) return []
-  try {
-    return resolvePathAlias(tsconfig, specifier).filter((path) => !/\.d\.[cm]?ts$/.test(path))
-  } catch {
-    // The tsconfig's `paths` option is invalid. Ignore it, so that imports which use no alias still work.
-    return []
+/** With older versions of Node or tsx, tsx compiles on Node's hooks thread. This module must run there first. */
+async function importTsx(): Promise<void> {
+  const { register } = module
+  module.register = (...args: unknown[]): void => {
+    register(`${import.meta.url}&thread=hooks`)
+    Reflect.apply(register, module, args)
   }
+  await import(tsx)
+  module.register = register
 }
 
-/**
- * A Node module resolution hook that tries the path aliases of the importing file's package. If none resolves, it
- * defers to tsx, which tries the root tsconfig's aliases and `node_modules`.
- */
-const resolve: ResolveHookSync = (specifier, context, next) => {
-  const { parentURL = '', conditions } = context
-  const targets = parentURL.startsWith('file:') ? aliasTargets(specifier, fileURLToPath(parentURL)) : []
-  for (const path of targets) {
-    try {
-      return next([...conditions].includes('require') ? path : pathToFileURL(path).href, context)
-    } catch {
-      // Try the next candidate. Misses are normal: an alias can have several targets, and `baseUrl` yields a candidate
-      // for every import.
-    }
-  }
-  return next(specifier, context)
+const shared = withSharedTsconfig(esbuild, file)
+replaceTransform(tsconfig === 'shared' ? shared : withNearestTsconfig(esbuild, shared))
+if (thread !== 'hooks') {
+  await importTsx()
+  // `registerHooks` exists only in Node.js 22.15 and later.
+  module.registerHooks?.({ resolve: createResolveHook(esbuild) })
 }
-
-const own = packageTsconfigOf(file)
-const merged = own && mergeTsconfigs(file, own, root)
-await (merged === undefined ? import(tsx) : importTsxWith(merged))
-// `registerHooks` exists only in Node.js 22.15 and later.
-module.registerHooks?.({ resolve })

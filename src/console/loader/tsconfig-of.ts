@@ -1,7 +1,20 @@
+import { existsSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { getTsconfig, type TsconfigResult } from 'get-tsconfig'
 
 export function isTypeScript(file: string): boolean {
   return /\.[cm]?tsx?$/.test(file)
+}
+
+export function isDependency(path: string): boolean {
+  return /[\\/]node_modules([\\/]|$)/.test(path)
+}
+
+/** Returns the config that esbuild applies to the files of a folder. It ignores `include` and `references`. */
+export function nearestConfig(folder: string): string | undefined {
+  if (isDependency(folder)) return undefined
+  const own = ['tsconfig.json', 'jsconfig.json'].map((name) => join(folder, name)).find(existsSync)
+  return own ?? (dirname(folder) === folder ? undefined : nearestConfig(dirname(folder)))
 }
 
 /**

@@ -3,7 +3,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { startDev } from '../../../src/console/dev/start-dev.ts'
+import { CONSUMER_MARK } from '../../../src/deployment/settings.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
+import { openWorkspace, SOURCES, tsconfig } from '../../support/workspace.ts'
 
 const source = (path: string): string => JSON.stringify(join(import.meta.dirname, '../../../src', path))
 const IMPORTS = `import { createConsumer, on } from ${source('consumer/index.ts')}`
@@ -95,4 +97,21 @@ it('`dev` attributes log output to the right event when handlers run concurrentl
     const outputs = JSON.stringify(await answer.json()).match(/"output":"[^"]*"/g)
     expect(new Set(outputs)).toEqual(new Set([`"output":"${line}\\n"`]))
   }
+})
+
+it("`dev` falls back to the syntax of the consumer's package, decides again at each reload, and prints a mistake once", async () => {
+  const { folder, write } = openWorkspace({
+    'app/tsconfig.json': tsconfig({ experimentalDecorators: true, paths: { lib: ['../lib/name.ts'] } }),
+    'app/main.ts': `import { name } from 'lib'
+      Object.assign(globalThis, { [Symbol.for('${CONSUMER_MARK}')]: true })
+      export const handler = () => console.log('runs', name)`,
+    'lib/name.ts': SOURCES.legacy,
+  })
+  const { until } = await start(join(folder, 'app/main.ts'))
+  await until((text) => text.includes('runs legacy'))
+  write('lib/name.ts', SOURCES.standard)
+  await until((text) => text.includes('runs standard'))
+  write('lib/name.ts', "console.log('connecting'); throw new Error('no database')")
+  const printed = await until((text) => text.includes('main: no database'))
+  expect(printed.match(/set TSX_TSCONFIG_PATH|^connecting/gm)).toEqual(['set TSX_TSCONFIG_PATH', 'connecting'])
 })

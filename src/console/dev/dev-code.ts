@@ -1,0 +1,87 @@
+import { resolve } from 'node:path'
+import type { LocalAws } from '../../testing/kit/local-aws.ts'
+import { askConsumer } from '../../testing/lambda/ask-consumer.ts'
+import { runnerOf } from '../../testing/lambda/connect-sources.ts'
+import type { Runner } from '../../testing/lambda/function.ts'
+import { createProcessFunction, type ProcessFunction } from '../../testing/lambda/process-function.ts'
+import type { SqsEvent } from '../../testing/lambda-events.ts'
+import type { Takes } from '../../testing/type-router.ts'
+import { fallbackWarning, loadersOf } from '../loader/loader.ts'
+import { PER_PROCESS } from './dev-function.ts'
+import { reloadingRunner } from './reloading-runner.ts'
+
+type Options = {
+  readonly file: string
+  readonly env: Readonly<Record<string, string>>
+  readonly onLoad: (file: string) => void
+  readonly onOutput: (text: string, requestId?: string) => void
+  readonly print: (text: string) => void
+}
+
+/** The child processes that run one consumer file. `shared` and `alone` are the runners of `isolateSuspects`. */
+type DevCode = {
+  readonly processes: ProcessFunction
+  readonly shared: Runner<SqsEvent>
+  readonly alone: Runner<SqsEvent>
+  /** Loads the current code with the first loader that works. If none does, rejects with the first error. */
+  readonly load: () => Promise<Takes>
+}
+
+export function createDevCode(aws: LocalAws, { file, env, onLoad, onOutput, print }: Options): DevCode {
+  const [loader, ...fallbacks] = loadersOf(file)
+  const functionOf = (nodeArgs: readonly string[], output = onOutput): ProcessFunction =>
+    createProcessFunction(
+      { module: resolve(file), env, nodeArgs, onOutput: output },
+      { perProcess: PER_PROCESS, onLoad },
+    )
+  let current = functionOf(loader)
+  const shared = reloadingRunner(() => runnerOf<SqsEvent>(current, aws))
+  const alone = reloadingRunner(() => runnerOf<SqsEvent>(current, aws))
+  /** Aborted by the next load and by `stop`, after which this load must start no process. */
+  let loading = new AbortController()
+
+  const loadWith = (nodeArgs: readonly string[]): Promise<Takes> => {
+    current = functionOf(nodeArgs)
+    shared.reload()
+    alone.reload()
+    return askConsumer(shared, aws.clock)
+  }
+
+  /** Tries a loader without output, so that a mistake in the file is printed only once. */
+  const works = async (nodeArgs: readonly string[], signal: AbortSignal): Promise<boolean> => {
+    if (signal.aborted) return false
+    const silent = functionOf(nodeArgs, () => {})
+    const trial = runnerOf<SqsEvent>(silent, aws)
+    signal.addEventListener('abort', () => void trial.stop())
+    const [{ status }] = await Promise.allSettled([askConsumer(trial, aws.clock)])
+    await trial.stop()
+    return status === 'fulfilled' && !signal.aborted
+  }
+
+  const load = async (): Promise<Takes> => {
+    loading.abort()
+    loading = new AbortController()
+    const { signal } = loading
+    try {
+      return await loadWith(loader)
+    } catch (error) {
+      for (const fallback of fallbacks) {
+        if (!(await works(fallback, signal))) continue
+        print(`dev: ${fallbackWarning(file)}\n`)
+        return loadWith(fallback)
+      }
+      throw error
+    }
+  }
+
+  const stop = (): Promise<void> => {
+    loading.abort()
+    return shared.stop()
+  }
+  const processes: ProcessFunction = {
+    createRunner: (scale, variables) => current.createRunner(scale, variables),
+    kill: () => current.kill(),
+    running: () => current.running(),
+  }
+  return { processes, shared: { ...shared, stop }, alone, load }
+}

@@ -1,0 +1,190 @@
+import { symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { build } from 'esbuild'
+import fc from 'fast-check'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { loadersOf } from '../../../src/console/loader/loader.ts'
+import { scriptArguments } from '../../../src/testing/lambda/script-arguments.ts'
+import { runs } from '../../model/runs.ts'
+import { type Files, jsxRuntime, openWorkspace, SOURCES, tsconfig } from '../../support/workspace.ts'
+
+type Workspace = ReturnType<typeof openWorkspace>
+
+/** Imports a file with its first loader, as the commands do, and returns what it prints. */
+async function load({ folder, node }: Workspace, entry: string, cwd?: string): Promise<string> {
+  const file = join(folder, entry)
+  const args = [...loadersOf(file)[0], ...scriptArguments('import(process.argv[1])'), pathToFileURL(file).href]
+  return (await node(args, cwd)).stdout.trim()
+}
+
+async function runBundle({ folder, node }: Workspace, entry: string): Promise<string> {
+  const options = { bundle: true, platform: 'node', target: 'node22', logLevel: 'silent' } as const
+  await build({ ...options, absWorkingDir: folder, entryPoints: [entry], outfile: 'bundle.cjs' })
+  return (await node(['bundle.cjs'])).stdout.trim()
+}
+
+const LAYOUTS = {
+  none: () => ({}),
+  plain: (options) => ({ 'tsconfig.json': tsconfig(options) }),
+  jsconfig: (options) => ({ 'jsconfig.json': tsconfig(options) }),
+  'saved on Windows': (options) => ({ 'tsconfig.json': `\uFEFF// note\r\n${JSON.stringify(tsconfig(options))}` }),
+  'extends the root': (options) => ({ 'tsconfig.json': tsconfig(options, { extends: '../tsconfig.json' }) }),
+  'extends a missing file': (options) => ({ 'tsconfig.json': tsconfig(options, { extends: 'not-installed' }) }),
+  nx: (options) => ({
+    'base.json': tsconfig(options),
+    'tsconfig.json': { extends: ['./base.json'], include: [], references: [{ path: './tsconfig.lib.json' }] },
+    'tsconfig.lib.json': tsconfig({ target: 'es2015' }, { extends: './tsconfig.json', include: ['src'] }),
+  }),
+} satisfies Record<string, (options: object) => Files>
+
+/** Each package imports `own/name`. If no alias applies, that is an installed package. */
+const ALIASES = [
+  {},
+  { baseUrl: 'src' },
+  { paths: { 'own/*': ['./missing/*', './src/own/*'] } },
+  { paths: { 'own/*': [`\${configDir}/src/own/*.js`] } },
+  { paths: { '*': ['./src/*'], 'own/name': ['./src/other'] } },
+  { paths: { 'own/name': ['./src/types.d.ts'] } },
+  { paths: { 'own/*': ['./src/own/*'], 'not/*/valid/*': ['src'] } },
+  { baseUrl: 'src', paths: { 'own/*': ['missing/*'] } },
+]
+
+const anyPackage = fc.record({
+  layout: fc.constantFrom(...(Object.keys(LAYOUTS) as (keyof typeof LAYOUTS)[])),
+  aliases: fc.constantFrom(...ALIASES),
+  jsx: fc.constantFrom(
+    {},
+    { jsx: 'preserve' },
+    { jsx: 'react', jsxFactory: 'h' },
+    ...['preact', 'hono'].map((jsxImportSource) => ({ jsx: 'react-jsx', jsxImportSource })),
+  ),
+  syntax: fc.record(
+    {
+      experimentalDecorators: fc.boolean(),
+      useDefineForClassFields: fc.boolean(),
+      verbatimModuleSyntax: fc.boolean(),
+      target: fc.constantFrom('es2020', 'ES2022', 'esnext'),
+      module: fc.constantFrom('commonjs', 'nodenext'),
+    },
+    { requiredKeys: [] },
+  ),
+})
+type Package = typeof anyPackage extends fc.Arbitrary<infer Value> ? Value : never
+
+/** A package that prints how it was compiled, and which file its alias led to. */
+function filesOf(folder: string, { layout, aliases, jsx, syntax }: Package): Files {
+  const files = {
+    ...LAYOUTS[folder === '.' && layout === 'extends the root' ? 'plain' : layout]({ ...aliases, ...jsx, ...syntax }),
+    'src/own/name.ts': `export const name: string = '${folder}'`,
+    'src/other/index.ts': `export const name: string = '${folder}/other'`,
+    'src/types.d.ts': 'export declare const name: string',
+    'src/unused.ts': `console.log('${folder} keeps unused imports'); export const unused = 1`,
+    'src/index.tsx': `import { name } from 'own/name'
+      import { unused } from './unused'
+      const React = { createElement: () => 'classic' }
+      const h = () => 'factory'
+      let style = ''
+      const note = (_: unknown, key: unknown) => { style = typeof key === 'string' ? 'legacy' : 'standard' }
+      class Service { @note ship() {} }
+      class Order { field?: string }
+      console.log('${folder}', name, style, Object.keys(new Order()), <p />)`,
+  }
+  return Object.fromEntries(Object.entries(files).map(([path, content]) => [join(folder, path), content]))
+}
+
+const FOLDERS = ['.', 'app', 'my lib', 'größen', 'linked']
+const plans = fc.sample(
+  fc.record({
+    packages: fc.tuple(...FOLDERS.map((folder) => fc.tuple(fc.constant(folder), anyPackage))),
+    cwd: fc.constantFrom('.', 'app', 'my lib/src'),
+  }),
+  runs(10),
+)
+
+const PRINT = "import { name } from './name'; console.log(name)"
+const DECORATORS = { experimentalDecorators: true }
+
+describe.each(['module', 'commonjs'])('in a workspace of the type %s', (type) => {
+  const open = (files: Files): Workspace => openWorkspace({ 'package.json': { type }, ...files })
+
+  it.each(plans)("generated packages behave as in esbuild's bundle (%#)", async ({ packages, cwd }) => {
+    const imports = ['../src', './src', '../my lib/src', '../größen/src', 'linked']
+    const workspace = open({
+      ...Object.assign({}, ...packages.map(([folder, plan]) => filesOf(folder, plan))),
+      ...jsxRuntime('preact'),
+      ...jsxRuntime('hono'),
+      'node_modules/own/package.json': { exports: { './name': './name.js' } },
+      'node_modules/own/name.js': "exports.name = 'installed'",
+      'linked/package.json': { type, exports: './src/index.tsx' },
+      'app/main.ts': imports.map((path) => `import '${path}'`).join('\n'),
+    })
+    symlinkSync(join(workspace.folder, 'linked'), join(workspace.folder, 'node_modules/linked'), 'junction')
+    const expected = await runBundle(workspace, 'app/main.ts')
+    expect(expected.match(/legacy|standard/g)).toHaveLength(FOLDERS.length)
+    expect(await load(workspace, 'app/main.ts', cwd), JSON.stringify(packages)).toBe(expected)
+  })
+
+  it("an Nx package has its decorators and the alias of a Lambda layer, when started from the package's folder", async () => {
+    const workspace = open({
+      ...LAYOUTS.nx({ ...DECORATORS, paths: { '/opt/nodejs/*': ['./layer/*'] } }),
+      'layer/calc.ts': SOURCES.parameter,
+      'src/main.ts': "import { name } from '/opt/nodejs/calc'; console.log(name)",
+    })
+    expect(await load(workspace, 'src/main.ts')).toBe('parameter')
+  })
+
+  it("the root's aliases and the entry's syntax apply where a file's own tsconfig is not enough", async () => {
+    const workspace = open({
+      ...jsxRuntime('preact'),
+      'tsconfig.json': tsconfig({ paths: { '@lib/*': ['./lib/*'] } }),
+      'lib/parameter.ts': SOURCES.parameter,
+      'lib/view.tsx': SOURCES.jsx,
+      'app/tsconfig.json': tsconfig({ ...DECORATORS, jsx: 'react-jsx', jsxImportSource: 'preact' }),
+      'app/main.ts': `import { name } from '@lib/parameter'
+        import('@lib/view').then((view) => console.log(name, view.name))`,
+    })
+    expect(await load(workspace, 'app/main.ts')).toBe('parameter preact')
+  })
+
+  it('a file keeps its import.meta.url and the lines of its stack', async () => {
+    const workspace = open({
+      'app/tsconfig.json': tsconfig(DECORATORS),
+      'app/main.ts': 'type Skipped = 1\n\nconsole.log(import.meta.url, new Error().stack)',
+    })
+    const file = join(workspace.folder, 'app/main.ts')
+    const printed = await load(workspace, 'app/main.ts')
+    expect(printed).toContain(`${pathToFileURL(file)} Error`)
+    expect(printed).toContain(`${file}:3:30`)
+  })
+
+  it('a changed tsconfig applies to the next load, and TSX_TSCONFIG_PATH overrides it', async () => {
+    const workspace = open({
+      'all.json': {},
+      'app/tsconfig.json': {},
+      'app/name.ts': SOURCES.field,
+      'app/main.ts': PRINT,
+    })
+    expect(await load(workspace, 'app/main.ts')).toBe('field')
+    workspace.write('app/tsconfig.json', tsconfig({ target: 'es2020' }))
+    expect(await load(workspace, 'app/main.ts')).toBe('none')
+    vi.stubEnv('TSX_TSCONFIG_PATH', 'all.json')
+    onTestFinished(() => void vi.unstubAllEnvs())
+    expect(await load(workspace, 'app/main.ts')).toBe('field')
+  })
+
+  it('the output of tsc imports the compiled package, although an alias names its sources', async () => {
+    const workspace = open({
+      'lib/index.ts': "export const name = 'source'",
+      'node_modules/lib/index.js': "exports.name = 'compiled'",
+      'app/tsconfig.json': tsconfig({ outDir: 'dist', paths: { lib: ['../lib'] } }),
+      'app/dist/main.js': "import { name } from 'lib'; console.log(name)",
+    })
+    expect(await load(workspace, 'app/dist/main.js')).toBe('compiled')
+  })
+
+  it('a syntax error names its file and line', async () => {
+    const workspace = open({ 'tsconfig.json': {}, 'name.ts': '\nexport const name = }', 'main.ts': PRINT })
+    await expect(load(workspace, 'main.ts')).rejects.toThrow('name.ts:2:20: ERROR: Unexpected "}"')
+  })
+})
