@@ -171,8 +171,8 @@ export function decodeSource(text: string): string | undefined {
 }
 
 /**
- * The name of the only SQS message attribute that this package sets. Redriven, replayed and dead-lettered messages have
- * it. It holds the names of the target handlers, the round, and a dead letter's failure reason.
+ * The name of the SQS message attribute that redriven, replayed and dead-lettered messages have.
+ * It holds the names of the target handlers, the round, and a dead letter's failure reason.
  */
 export const RERUN_ATTRIBUTE = 'outbox'
 

@@ -14,7 +14,7 @@ export type EventDefinition<Input = unknown, Output = Input, Type extends string
   readonly type: Type
   readonly schema: StandardSchema<Input, Output>
   /**
-   * Creates an event of this type. The data is validated later, when you write the event. Validation runs after
+   * Creates an event of this type. A schema validates the data later, when you write the event. Validation runs after
    * conversion to JSON, so it sees the value that the handler will receive.
    */
   readonly create: (event: Omit<NewEvent<Input, Type>, 'type'>) => NewEvent<Input, Type>
@@ -26,6 +26,24 @@ export type EventDefinition<Input = unknown, Output = Input, Type extends string
  */
 const SCHEMA = Symbol.for('dynamodb-outbox.schema')
 
+const ACCEPTS_ALL: StandardSchema = {
+  '~standard': { version: 1, vendor: 'dynamodb-outbox', validate: (value) => ({ value }) },
+}
+
+/**
+ * An object without a `schema`, not even an undefined one, which usually comes from a wrong import.
+ * @opaque
+ */
+type WithoutSchema = { readonly [name: `schema${string}`]: never }
+
+/**
+ * Defines an event type without a schema. `defineEvent<Order>({ type })` types the data, and validates nothing. The data
+ * travels as JSON, so a `Date` arrives as a string. For a handler of several types, keep the literal type with
+ * `defineEvent<Order, 'order.placed'>({ type })`.
+ */
+export function defineEvent<Data = unknown, const Type = string>(
+  definition: { readonly type: Type & string } & WithoutSchema,
+): EventDefinition<Data, Data, Type & string>
 /**
  * Defines an event type with a schema from Valibot, Zod, ArkType or another Standard Schema library. The data is
  * validated when you write the event, and again before your handler receives it.
@@ -43,10 +61,12 @@ const SCHEMA = Symbol.for('dynamodb-outbox.schema')
 export function defineEvent<const Type extends string, Schema extends StandardSchema>(definition: {
   readonly type: Type
   readonly schema: Schema
-}): EventDefinition<SchemaInput<Schema>, SchemaOutput<Schema>, Type> {
+}): EventDefinition<SchemaInput<Schema>, SchemaOutput<Schema>, Type>
+export function defineEvent(definition: { readonly type: string; readonly schema?: StandardSchema }): EventDefinition {
   checkOptions('defineEvent', definition, { type: true, schema: true } satisfies Record<keyof typeof definition, true>)
   const { type, schema } = definition
   checkName('type', type, 'type')
+  if (!('schema' in definition)) return { type, schema: ACCEPTS_ALL, create: (event) => ({ ...event, type }) }
   if (typeof schema?.['~standard']?.validate !== 'function')
     throw invalidEvent(
       'schema',
@@ -55,7 +75,7 @@ export function defineEvent<const Type extends string, Schema extends StandardSc
   return {
     type,
     schema,
-    create: (event) => Object.assign({}, event, { type, [SCHEMA]: schema }) as NewEvent<SchemaInput<Schema>, Type>,
+    create: (event) => Object.assign({}, event, { type, [SCHEMA]: schema }),
   }
 }
 

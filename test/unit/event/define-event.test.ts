@@ -1,7 +1,14 @@
 import * as v from 'valibot'
 import { describe, expect, expectTypeOf, it } from 'vitest'
-import { defineEvent, type StandardSchema, schemaOf, validateData } from '../../../src/event/define-event.ts'
+import {
+  defineEvent,
+  type EventDefinition,
+  type StandardSchema,
+  schemaOf,
+  validateData,
+} from '../../../src/event/define-event.ts'
 import type { NewEvent } from '../../../src/event/event.ts'
+import { on } from '../../../src/handler/define/handler.ts'
 
 const OrderPlaced = defineEvent({
   type: 'order.placed',
@@ -52,6 +59,53 @@ describe('defineEvent', () => {
     for (const schema of [undefined, {}, { '~standard': {} }]) {
       expect(refusal({ type: 't', schema })).toThrow('schema must be a Standard Schema')
     }
+  })
+})
+
+describe('defineEvent without a schema', () => {
+  type Order = { readonly total: number }
+
+  it('types the producer and the handler, and validates nothing', async () => {
+    const Placed = defineEvent<Order>({ type: 'order.placed' })
+    // @ts-expect-error total is not a number
+    const event = Placed.create({ source: 'shop', data: { total: '1' } })
+    expect(event).toStrictEqual({ source: 'shop', type: 'order.placed', data: { total: '1' } })
+    const received: unknown[] = []
+    const handler = on(Placed, 'ship', ({ data }) => {
+      expectTypeOf(data).toEqualTypeOf<Order>()
+      received.push(data)
+    })
+    await handler.run(
+      { source: 'shop', type: event.type, data: event.data, id: '1', time: '', headers: {} },
+      {} as never,
+    )
+    expect(received).toEqual([{ total: '1' }])
+  })
+
+  it('keeps the literal type with a second type argument, so that a handler can narrow by it', () => {
+    const Placed = defineEvent<Order, 'order.placed'>({ type: 'order.placed' })
+    const Paid = defineEvent<string, 'order.paid'>({ type: 'order.paid' })
+    const { types } = on([Placed, Paid], 'count', (event) => {
+      if (event.type === 'order.placed') expectTypeOf(event.data).toEqualTypeOf<Order>()
+      else expectTypeOf(event.data).toEqualTypeOf<string>()
+    })
+    expect(types).toEqual(['order.placed', 'order.paid'])
+    // @ts-expect-error the two names differ
+    defineEvent<Order, 'order.placed'>({ type: 'order.paid' })
+    expectTypeOf(defineEvent({ type: 'tick' })).toEqualTypeOf<EventDefinition<unknown, unknown, 'tick'>>()
+  })
+
+  it('is not chosen for a definition that has a `schema`', () => {
+    const sound = { type: 't', schema: v.number() } as const
+    expectTypeOf(defineEvent(sound)).toEqualTypeOf<EventDefinition<number, number, 't'>>()
+    expectTypeOf(defineEvent<'t', typeof sound.schema>).toBeCallableWith(sound)
+    const wrong = { type: 't', schema: { total: v.number() } }
+    // @ts-expect-error this is not a schema
+    expect(() => defineEvent(wrong)).toThrow('must be a Standard Schema')
+    // @ts-expect-error the schema is undefined
+    expect(() => defineEvent<Order>({ type: 't', schema: undefined })).toThrow('must be a Standard Schema')
+    // @ts-expect-error the option is mistyped
+    expect(() => defineEvent({ type: 't', shema: v.number() })).toThrow('"shema" is not an option')
   })
 })
 
