@@ -20,7 +20,9 @@ import { createLedger } from '../ledger/dynamo-ledger.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import type { Committer } from '../outbox/commit.ts'
 import { createOutbox } from '../outbox/transact/create-outbox.ts'
+import { watchCallsIn } from '../outbox/transact/local-watch.ts'
 import { runBatch } from './batch.ts'
+import { createResponder } from './dropped-response.ts'
 import { exitOnLambda } from './exit.ts'
 import { checkReading, type ReadingOptions, readMessage } from './message.ts'
 import { instrumentsOf, withEarlyTimeout, withTextBody } from './middy.ts'
@@ -136,6 +138,7 @@ export type Consumer = (event: SqsEvent, context: LambdaContext) => Promise<Batc
  * - The event does not come from SQS.
  * - A message needs a retry, but the deployment has not confirmed `ReportBatchItemFailures`: it sets the variable
  *   `OUTBOX_CONSUMER` without `OUTBOX_BATCH_ITEM_FAILURES`. Lambda might otherwise delete the message.
+ * - A message needs a retry, but your wrapper has not returned the consumer's earlier responses to Lambda.
  *
  * @example
  * import { createConsumer, on } from 'dynamodb-outbox/consumer'
@@ -154,6 +157,7 @@ export function createConsumer(given: ConsumerOptions): Consumer {
   logPatterns(safeInstruments(options).logger, patternsInHandlers(options))
   const writeManifest = createManifestWriter(options)
   const guardMapping = createMappingGuard()
+  const beginResponse = createResponder(options.name)
   const checkPoller = createPollerCheck()
   // The default client has no open connection before the first batch. A user's own client may already be in use.
   let isCold = usesDefaultClient(parts.ledger)
@@ -185,16 +189,18 @@ export function createConsumer(given: ConsumerOptions): Consumer {
     const timeLeftMs = timeLeftIn(context)
     const begun = beginInvocation(clock, timeLeftMs ?? UNKNOWN_TIME_MS, leaseSeconds)
     const invocation = withEarlyTimeout(begun, fromMiddy, instruments)
+    const dependencies = { ...parts, ...instruments, report, exit, isMapped, lambdaContext: context }
+    const responseFor = beginResponse(dependencies, messages)
+    const onTransact = report && ((transacts: readonly string[]) => report({ consumer: options.name, transacts }))
     const respond = async (): Promise<BatchResponse> => {
       // On a cold start, briefly wait for the first DynamoDB request (which stores the consumer's handler list), so
       // that the batch can reuse its connection. Opening a second connection would take longer.
       if (isCold && writing !== undefined) await awaitManifest(writing, clock, clock.now() + COLD_WAIT_MS)
       isCold = false
-      const dependencies = { ...parts, ...instruments, report, exit, isMapped, lambdaContext: context }
-      const kept = await runBatch(dependencies, messages, invocation)
+      const kept = await watchCallsIn(() => runBatch(dependencies, messages, invocation), onTransact)
       if (writing !== undefined) await awaitManifest(writing, clock, invocation.deadline)
       await guardMapping(queue, instruments.logger, messages, kept)
-      return { batchItemFailures: kept.map(({ messageId }) => ({ itemIdentifier: messageId })) }
+      return responseFor(kept)
     }
     try {
       // The keep-alive timer runs in real time, so the remaining time on a test's clock does not apply to it.

@@ -15,9 +15,6 @@ type Guard = (queue: ConsumerQueue, logger: Logger, all: readonly Message[], kep
  *
  * The guard is needed only if the user creates the mapping with a tool other than our CDK constructs (`OUTBOX_CONSUMER`
  * is then set). The user turns it off with `OUTBOX_BATCH_ITEM_FAILURES=true`.
- *
- * If any message needs a retry, the guard deletes the finished messages and throws `INVALID_SETTING`. If a delete
- * fails, SQS redelivers that message, and the consumer skips it as a duplicate.
  */
 export function createMappingGuard(): Guard {
   let hasWarned = false
@@ -25,11 +22,24 @@ export function createMappingGuard(): Guard {
     if (trustsMapping(process.env)) return
     if (!hasWarned) logger.warn(WARNING, {})
     hasWarned = true
-    if (kept.length === 0) return
-    await deleteMessages(
-      queue,
-      all.filter((message) => !kept.includes(message)),
-    )
-    throw new OutboxError('INVALID_SETTING', `${kept.length} of ${all.length} messages must stay: ${WARNING}.`)
+    await failUnlessFinished(queue, all, kept, WARNING)
   }
+}
+
+/**
+ * If any message must stay in the queue, deletes the finished ones and throws `INVALID_SETTING`. If a delete fails, SQS
+ * redelivers that message, and the consumer skips it as a duplicate.
+ */
+export async function failUnlessFinished(
+  queue: ConsumerQueue,
+  all: readonly Message[],
+  kept: readonly Message[],
+  reason: string,
+): Promise<void> {
+  if (kept.length === 0) return
+  await deleteMessages(
+    queue,
+    all.filter((message) => !kept.includes(message)),
+  )
+  throw new OutboxError('INVALID_SETTING', `${kept.length} of ${all.length} messages must stay: ${reason}.`)
 }

@@ -62,6 +62,9 @@ export type KnownTable = {
   readonly variable: string | undefined
 }
 
+/** A call of `transact` in a consumer whose handlers have no `emits`. */
+type KnownTransact = { readonly caller: string; readonly types: readonly string[] }
+
 export type Facts = {
   readonly tool: 'cdk' | 'template' | 'dev' | 'kit'
   readonly consumers?: readonly KnownConsumer[]
@@ -71,6 +74,9 @@ export type Facts = {
   readonly tables?: readonly KnownTable[]
   /** The types of events that the app has written, but that no consumer handles or ignores. */
   readonly unhandled?: readonly string[]
+  readonly transacts?: readonly KnownTransact[]
+  /** The names of the consumers whose function did not return their response. */
+  readonly droppedResponses?: readonly string[]
 }
 
 export type Gap = {
@@ -85,6 +91,7 @@ export type Gap = {
 
 export function findGaps(facts: Facts): Gap[] {
   const { tool, consumers = [], routes, commits = [], tables = [], unhandled = [] } = facts
+  const { transacts = [], droppedResponses = [] } = facts
   return [
     ...consumers.flatMap((consumer) =>
       [
@@ -100,6 +107,8 @@ export function findGaps(facts: Facts): Gap[] {
     ...commits.flatMap(undeclared),
     ...tables.map(usedTable),
     ...unhandled.map(unhandledType),
+    ...transacts.map(transactInHandler),
+    ...droppedResponses.map(droppedResponse),
   ]
 }
 
@@ -257,6 +266,16 @@ function usedTable({ name, handler, actions, variable }: KnownTable): Gap {
 function unhandledType(type: string): Gap {
   const text = `${WAITS}, unless a route takes it. Add a handler for ${quote(type)}, or add ${ignoring(type)}.`
   return { id: 'unhandled', level: 'warning', text }
+}
+
+function transactInHandler({ caller, types }: KnownTransact): Gap {
+  const text = `${caller} calls \`transact\` or \`collect\`, and has no \`emits\`. Deployed, that call fails for lack of OUTBOX_TABLE and permissions, unless the function is a producer. A retry of the handler can also write its events twice. Give the handler the option \`emits: [${types.map(quote).join(', ')}]\`, and write with \`ctx.commit\`.`
+  return { id: 'transact-in-handler', level: 'warning', text }
+}
+
+function droppedResponse(consumer: string): Gap {
+  const text = `The function of ${consumer} does not return the consumer's response. Deployed, Lambda deletes each message that is not in the result's \`batchItemFailures\`, so events that fail or wait can be lost. Write \`return await consumer(event, context)\`, and let its errors pass.`
+  return { id: 'dropped-response', level: 'warning', text }
 }
 
 type Outlined = ConsumerOutline['handlers'][number]

@@ -42,6 +42,7 @@ const MAX_NAMES = 20
 export function createGapWatch(tool: 'dev' | 'kit', say: (line: string) => void): GapWatch {
   const said = new Set<string>()
   const seen = new Map<string, Set<string>>()
+  const transacting = new Set<string>()
   let known: readonly ConsumerOutline[] = []
 
   const check = (facts: Omit<Facts, 'tool'>): void => {
@@ -69,6 +70,14 @@ export function createGapWatch(tool: 'dev' | 'kit', say: (line: string) => void)
     const types = collect(['types', handler, declared], missing).sort()
     const isGranted = emittedTypes(handlers) !== undefined
     check({ commits: [{ handler, declared, isGranted, types, cancels: cancels.length > 0 }] })
+  }
+
+  /** Warns once for each consumer, or for each handler that `runHandler` runs without a consumer. */
+  const checkTransact = (outline: ConsumerOutline | undefined, caller: string, types: readonly string[]): void => {
+    if (outline === undefined || emittedTypes(outline.handlers) !== undefined) return
+    const key = outline.name || `/${caller}`
+    if (!transacting.has(key)) check({ transacts: [{ caller, types: [...new Set(types)].slice(0, MAX_NAMES) }] })
+    transacting.add(key)
   }
 
   /**
@@ -107,6 +116,9 @@ export function createGapWatch(tool: 'dev' | 'kit', say: (line: string) => void)
           // invocation.
           if (tool === 'kit' && !known.some(({ name }) => name === outline.name)) setConsumers([...known, outline])
         }
+        if ('droppedResponse' in report) check({ droppedResponses: [report.consumer] })
+        if ('transacts' in report)
+          checkTransact(outlines.get(report.consumer), `A handler of ${report.consumer}`, report.transacts)
         const outline = 'sent' in report && outlines.get(report.handler.split('/')[0])
         if (!outline) return
         checkEvents(outline, report.handler, report.sent)
@@ -114,11 +126,13 @@ export function createGapWatch(tool: 'dev' | 'kit', say: (line: string) => void)
       }
     },
     reporterOf: (handler) => (report) => {
-      if (!('sent' in report)) return
+      if (!('sent' in report || 'transacts' in report)) return
       const alone = outlineOf({ name: '', handlers: [handler] })
       const isSame = (other: object): boolean => JSON.stringify(other) === JSON.stringify(alone.handlers[0])
       const owner = known.find(({ handlers }) => handlers.some(isSame))
-      checkEvents(owner ?? alone, owner ? `${owner.name}/${handler.name}` : handler.name, report.sent)
+      const name = owner ? `${owner.name}/${handler.name}` : handler.name
+      if ('sent' in report) checkEvents(owner ?? alone, name, report.sent)
+      else checkTransact(owner ?? alone, name, report.transacts)
     },
   }
 }

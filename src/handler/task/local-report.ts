@@ -41,6 +41,13 @@ export type Report =
    * which IAM permissions the handler needs.
    */
   | { readonly handler: string; readonly sent: Committed }
+  /** The ids of the SQS messages that a consumer was called with. */
+  | { readonly consumer: string; readonly received: readonly string[] }
+  /** The ids of the SQS messages that Lambda may delete. Sent when the consumer's response is first read. */
+  | { readonly consumer: string; readonly deletable: readonly string[] }
+  | { readonly consumer: string; readonly droppedResponse: true }
+  /** A handler has called `transact` or `collect`, with events of these types. */
+  | { readonly consumer: string; readonly transacts: readonly string[] }
 
 export type Reporter = (report: Report) => void
 

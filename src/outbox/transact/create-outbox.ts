@@ -22,6 +22,7 @@ import type {
 } from '../item-forms.ts'
 import { type Collector, gather } from './collect.ts'
 import { commitTransaction } from './commit-transaction.ts'
+import { withLocalWatch } from './local-watch.ts'
 
 export type OutboxOptions = ClientChoice & {
   /**
@@ -186,10 +187,11 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
   const chosen = chooseClient(options)
   const session = createSession(chosen)
   const commit = (request: CommitRequest) => keepAlive(commitTransaction({ session, clock, outbox }, request))
+  const watchedCommit = withLocalWatch(tableName, commit)
   const transact: Outbox['transact'] = async (transaction) => {
     checkOptions('transact', transaction, TRANSACTION)
     const { writes = [], events = [], onExisting = 'cancel', ...rest } = transaction
-    const outcome = await commit({ writes, events, onExisting, ...rest })
+    const outcome = await watchedCommit({ writes, events, onExisting, ...rest })
     if (outcome.status !== 'committed' && outcome.status !== 'duplicate') throw outcomeError(outcome)
     const { status, ...result } = outcome
     return { duplicate: status === 'duplicate', ...result }

@@ -4,6 +4,7 @@ import { type Clock, systemClock } from '../../base/clock.ts'
 import { OutboxError } from '../../base/errors.ts'
 import { checkOptions, invalidSetting, omitUndefined } from '../../base/options.ts'
 import type { Event } from '../../event/event.ts'
+import { watchKeysOf } from '../../outbox/transact/local-watch.ts'
 import { beginRun, type RelayOptions, wireRelay } from '../../relay/run.ts'
 import { sweepTimers } from '../../relay/sweep/sweep-timers.ts'
 import { WAITING } from '../../table/row.ts'
@@ -215,8 +216,10 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     return true
   }
   const profile = createEmptyProfile()
+  const unwatchKeys = watchKeysOf(tables.outboxTable)
   const stop = async (): Promise<void> => {
     profile.remove()
+    unwatchKeys()
     await Promise.all(sources.splice(0).map((source) => source.stop()))
     if (engine.external) await deleteTables(dynamo, ownTables)
     connection.close()

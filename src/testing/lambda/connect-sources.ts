@@ -11,6 +11,7 @@ import { createQueueSource, type QueueSettings, type QueueSource } from './queue
 import { createSchedule, type Schedule, type ScheduledEvent } from './schedule.ts'
 import type { StreamSettings } from './stream-batches.ts'
 import { createStreamSource, openStream, type StreamSource } from './stream-source.ts'
+import { watchResponse } from './watch-response.ts'
 
 /** A Lambda handler, `async (event, context) => …`, or the result of `processFunction`. @opaque */
 export type FunctionCode<Event> = LambdaHandler<Event> | ProcessFunction
@@ -136,9 +137,11 @@ export function runnerOf<Event>(
   code: FunctionCode<Event>,
   { address, clock }: Pick<LocalAwsConnection, 'address' | 'clock'>,
 ): Runner<Event> {
-  return typeof code === 'function'
-    ? inProcess(code, clock)
-    : code.createRunner(address.scale, connectionEnvironment(address))
+  const runner: Runner<Event> =
+    typeof code === 'function'
+      ? inProcess(code, clock)
+      : code.createRunner(address.scale, connectionEnvironment(address))
+  return { prepare: async () => watchResponse(await runner.prepare()), stop: () => runner.stop() }
 }
 
 function checkFilters(filter: FilterPattern | readonly FilterPattern[] | undefined): void {

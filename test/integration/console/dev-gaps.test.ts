@@ -1,4 +1,4 @@
-import { mkdtempSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Table } from 'aws-cdk-lib/aws-dynamodb'
 import { expect, inject, it, onTestFinished, vi } from 'vitest'
@@ -72,5 +72,51 @@ it('`dev` warns once about each mistake that would only show up in AWS', async (
   expect(permissionsOf(template, 'AfterServiceRoleDefaultPolicy')).toEqual([
     expect.stringMatching(/^Allow dynamodb:ConditionCheckItem on .*table\/members/),
     expect.stringMatching(/^Allow dynamodb:PutItem on .*table\/loans/),
+  ])
+})
+
+it('`dev` warns of a dropped response, of transact in a handler, and of writes that a key has skipped', async () => {
+  const folder = mkdtempSync(join(inject('testFiles'), 'dev-'))
+  const file = join(folder, 'loans.mjs')
+  const app = join(folder, 'app.mjs')
+  const appLog = join(folder, 'app.log')
+  const producer = `import { createOutbox } from ${source('index.ts')}
+    const publish = (type, key, writes) => createOutbox().transact({ writes, events: [{ source: 'desk', type, key, data: 1 }] })`
+  writeFileSync(
+    file,
+    `import { createConsumer, on } from ${source('consumer/index.ts')}
+    ${producer}
+    const handlers = [on('asked', 'lend', async () => { await publish('lent') }), on('lent', 'mail', () => {})]
+    const consumer = createConsumer({ name: 'loans', handlers })
+    export const handler = async (event, context) => { await consumer(event, context) }`,
+  )
+  writeFileSync(
+    app,
+    `${producer}
+    import { writeFileSync } from 'node:fs'
+    const warnings = []
+    console.warn = (line) => warnings.push(line)
+    for (const v of [1, 2, 3]) await publish('asked', 'k', [{ Put: { TableName: 'loans', Item: { id: '1', v } } }])
+    writeFileSync(${JSON.stringify(appLog)}, warnings.join('\\n'))`,
+  )
+  let printed = ''
+  const dev = await startDev({
+    files: [file],
+    tables: { loans: ['id'] },
+    port: 0,
+    command: [process.execPath, app],
+    print: (text) => {
+      printed += text
+    },
+    page: new URL('file:///'),
+    explain: String,
+  })
+  onTestFinished(dev.stop)
+  await waitFor(() => printed.match(/: done/g)?.length === 2, { describe: () => printed })
+  const warned = await waitFor(() => (existsSync(appLog) && readFileSync(appLog, 'utf8')) || undefined)
+  expect(gapsIn([printed, warned]).sort()).toEqual([
+    expect.stringContaining('A handler of loans calls `transact`'),
+    expect.stringContaining('The function of loans does not return'),
+    expect.stringContaining('but different writes'),
   ])
 })

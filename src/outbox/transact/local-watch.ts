@@ -1,0 +1,90 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { inspect } from 'node:util'
+import { isLocal } from '../../deployment/settings.ts'
+import { sha256 } from '../../event/event.ts'
+import type { CommitOutcome, CommitRequest } from '../commit.ts'
+
+/* Lets `dev` and the test kit warn about calls of `transact` that succeed, but are probably mistakes. */
+
+type OnTransact = (types: readonly string[]) => void
+
+type TableWatch = {
+  /** By the id of an event with a key: a hash of the writes of the first call with that event. */
+  readonly writes: Map<string, string>
+  hasWarned: boolean
+}
+
+type Watches = { readonly tables: Map<string, TableWatch>; readonly scope: AsyncLocalStorage<OnTransact> }
+
+/** The state is global, because an app and the test kit can load different copies of this package. */
+const WATCHES = Symbol.for('dynamodb-outbox.local-watches')
+const shared = globalThis as { [WATCHES]?: Watches }
+
+const MAX_KEYS = 10_000
+
+function watches(): Watches {
+  shared[WATCHES] ??= { tables: new Map(), scope: new AsyncLocalStorage() }
+  return shared[WATCHES]
+}
+
+/** Runs `work`, and tells `onTransact` the event types of each `transact` that it calls, directly or indirectly. */
+export function watchCallsIn<Result>(work: () => Result, onTransact: OnTransact | undefined): Result {
+  return onTransact === undefined ? work() : watches().scope.run(onTransact, work)
+}
+
+/** Watches the keys that this process writes to an outbox table, until the returned function is called. */
+export function watchKeysOf(tableName: string): () => void {
+  watches().tables.set(tableName, { writes: new Map(), hasWarned: false })
+  return () => void watches().tables.delete(tableName)
+}
+
+type Commit = (request: CommitRequest) => Promise<CommitOutcome>
+
+/** Adds both watches to the commits of `transact`. They do nothing on AWS. */
+export function withLocalWatch(tableName: string, commit: Commit): Commit {
+  if (isLocal() && !watches().tables.has(tableName)) watchKeysOf(tableName)
+  return (request) => {
+    const local = shared[WATCHES]
+    const { writes, events } = request
+    if (local === undefined || !Array.isArray(writes) || !Array.isArray(events)) return commit(request)
+    local.scope.getStore()?.(events.map((event) => event?.type).filter((type) => typeof type === 'string'))
+    const table = local.tables.get(tableName)
+    const hasKey = events.some((event) => event?.key !== undefined)
+    return table !== undefined && !table.hasWarned && hasKey ? compareWrites(table, request, commit) : commit(request)
+  }
+}
+
+const WHOLE = {
+  sorted: true,
+  depth: 100,
+  maxArrayLength: null,
+  maxStringLength: null,
+  customInspect: false,
+} as const
+
+async function compareWrites(table: TableWatch, request: CommitRequest, commit: Commit): Promise<CommitOutcome> {
+  const texts = request.writes.map((write) => inspect(write, WHOLE))
+  const hash = sha256(texts.sort().join())
+  const types = request.events.map((event) => (event?.key === undefined ? undefined : event.type))
+  const outcome = await commit(request)
+  if (outcome.status !== 'committed' && outcome.status !== 'duplicate') return outcome
+  const hasSkippedWrites = outcome.status === 'duplicate' && texts.length > 0
+  for (const [n, { id, inserted }] of outcome.events.entries()) {
+    const type = types[n]
+    // The inserting call compares too, because the response to a concurrent duplicate can arrive first.
+    if (id === undefined || type === undefined || !(inserted || hasSkippedWrites)) continue
+    const earlier = table.writes.get(id) ?? hash
+    table.writes.set(id, earlier)
+    if (earlier === hash || table.hasWarned) continue
+    table.hasWarned = true
+    console.warn(skippedWrites(type))
+  }
+  for (const oldest of table.writes.keys()) {
+    if (table.writes.size <= MAX_KEYS) break
+    table.writes.delete(oldest)
+  }
+  return outcome
+}
+
+const skippedWrites = (type: string): string =>
+  `Two calls had the same \`key\` for an event ${inspect(type)}, but different writes. The later call was a duplicate, so its writes were skipped too. Deployed, a key lasts for days. Unless that call was a retry, give each change its own key, or pass \`onExisting: 'commit'\`.`

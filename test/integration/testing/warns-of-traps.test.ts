@@ -1,0 +1,154 @@
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { type Consumer, createConsumer, on } from '../../../src/consumer/index.ts'
+import { createOutbox } from '../../../src/index.ts'
+import { startLocalAws, waitFor } from '../../../src/testing/index.ts'
+import { gapsIn } from '../../support/gaps.ts'
+
+async function start({ setsVariables = true } = {}) {
+  const aws = await startLocalAws({ tables: { orders: ['id'] }, onFunctionError: () => {} })
+  const warn = vi.spyOn(console, 'warn').mockReturnValue()
+  if (setsVariables) for (const [name, value] of Object.entries(aws.env)) vi.stubEnv(name, value)
+  onTestFinished(async () => {
+    await aws.stop()
+    vi.unstubAllEnvs().restoreAllMocks()
+  })
+  const publish = async (...types: string[]): Promise<void> => {
+    await createOutbox().transact({ events: types.map((type) => event(type)) })
+    await aws.idle()
+  }
+  return { aws, publish, said: () => gapsIn(warn.mock.calls.flat()) }
+}
+
+const event = (type: string, key?: string) => ({ source: 'shop', type, data: {}, ...(key && { key }) })
+const put = <Item>(Item: Item) => ({ Put: { TableName: 'orders', Item } })
+
+describe('a wrapper around a consumer', () => {
+  type Wrapper = (call: () => ReturnType<Consumer>) => Promise<unknown>
+  const DROPPED = [expect.stringMatching(/^The function of shipping does not return .* `return await consumer/)]
+  const wrap = (wrapper: Wrapper) => {
+    const handlers = [on('good', 'ship', () => {}), on('bad', 'fail', () => Promise.reject(new Error('no')))]
+    const consumer = createConsumer({ name: 'shipping', handlers })
+    return (...given: Parameters<Consumer>) => wrapper(() => consumer(...given))
+  }
+
+  it.each<[string, Wrapper]>([
+    ['returns nothing', async (call) => void (await call())],
+    ['returns an empty list of its own', (call) => call().then(() => ({ batchItemFailures: [] }))],
+    ['does not await it', async (call) => void call()],
+  ])('gets one warning, already for healthy batches, if it %s', async (_, wrapper) => {
+    const { aws, publish, said } = await start()
+    await aws.deliverTo(wrap(wrapper))
+    expect(said()).toEqual([])
+    await publish('good')
+    expect(said()).toEqual(DROPPED)
+    await publish('good')
+    expect(said()).toEqual(DROPPED)
+  })
+
+  it('gets a warning if it puts a failure into an HTTP body, and the message is deleted as on Lambda', async () => {
+    const { aws, publish, said } = await start()
+    await aws.deliverTo(wrap(async (call) => ({ statusCode: 200, body: JSON.stringify(await call()) })))
+    await publish('good')
+    await publish('bad')
+    expect(said()).toEqual(DROPPED)
+  })
+
+  it.each<[string, Wrapper]>([
+    ['returns the response', (call) => call()],
+    ['returns a copy', async (call) => ({ ...(await call()), statusCode: 200 })],
+    ['throws if a message has failed', async (call) => void expect((await call()).batchItemFailures).toEqual([])],
+  ])('gets no warning if it %s', async (_, wrapper) => {
+    const { aws, publish, said } = await start()
+    const queue = await aws.createQueue('shipping')
+    const { counts } = aws.startConsumer({ queue, consumer: wrap(wrapper) }).function
+    await aws.startRelay({ queue })
+    await publish('good')
+    await createOutbox().transact({ events: [event('bad')] })
+    await waitFor(() => counts().ok + counts().error >= 2)
+    expect(said()).toEqual([])
+  })
+})
+
+describe('a handler that calls transact', () => {
+  const ship = on('placed', 'ship', async () => void (await createOutbox().transact({ events: [event('shipped')] })))
+  const bill = on('paid', 'bill', async () => void (await createOutbox().collect((tx) => tx.enqueue(event('billed')))))
+  const ignore = ['shipped', 'billed']
+
+  it('gets one warning for its consumer, and runs as before', async () => {
+    const { aws, publish, said } = await start()
+    await aws.deliverTo({ name: 'shipping', handlers: [ship, bill], ignore })
+    await publish('placed')
+    await publish('placed', 'paid')
+    await aws.runHandler(bill, { data: {} })
+    expect(said()).toEqual([
+      expect.stringMatching(
+        /^A handler of shipping .*unless the function is a producer.*`emits: \['shipped'\]`.*`ctx\.commit`/,
+      ),
+    ])
+    expect(await aws.events()).toHaveLength(7)
+  })
+
+  it('gets the warning from runHandler, and for collect', async () => {
+    const { aws, said } = await start()
+    await aws.runHandler(bill, { data: {} })
+    expect(said()).toEqual([expect.stringMatching(/^bill calls .*`emits: \['billed'\]`/)])
+  })
+
+  it('gets no warning if another handler of its consumer has `emits`', async () => {
+    const { aws, publish, said } = await start()
+    await aws.deliverTo({ name: 'shipping', handlers: [ship, on('paid', 'bill', () => {}, { emits: [] })], ignore })
+    await publish('placed')
+    await aws.runHandler(ship, { data: {} })
+    expect(said()).toEqual([])
+  })
+})
+
+describe('calls with the same key and different writes', () => {
+  const SKIPPED = [expect.stringMatching(/'changed', but different writes.* skipped too.* lasts for days/)]
+
+  it.each([{}, { group: 'g' }])('get one warning, which shows neither key nor data: %o', async (group) => {
+    const { said } = await start()
+    for (const key of ['secret-1', 'secret-2'])
+      for (const v of [1, 2, 3])
+        await createOutbox().transact({
+          writes: [put({ id: key, v })],
+          events: [{ ...event('changed', key), ...group }],
+        })
+    expect(said()).toEqual(SKIPPED)
+    expect(said()[0]).not.toContain('secret')
+  })
+
+  it("get the warning without the kit's variables, if they run at once and differ in one late byte", async () => {
+    const { aws, said } = await start({ setsVariables: false })
+    const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })
+    const write = (last: number) => put({ id: { S: '1' }, v: { B: Buffer.alloc(500).fill(last, 499) } })
+    await Promise.all([1, 2].map((last) => outbox.transact({ writes: [write(last)], events: [event('changed', 'k')] })))
+    expect(said()).toEqual(SKIPPED)
+  })
+})
+
+it('a sound producer beside a sound consumer in one process gets no warning', async () => {
+  const { aws, said } = await start()
+  const outbox = createOutbox()
+  const started = Promise.withResolvers<void>()
+  const produced = Promise.withResolvers<void>()
+  const ship = on('placed', 'ship', async ({ id }, ctx) => {
+    started.resolve()
+    await produced.promise
+    await ctx.commit([put({ id })])
+  })
+  await aws.deliverTo(createConsumer({ name: 'shipping', handlers: [ship], outbox }))
+  const events = [event('placed', 'k')]
+  const failing = { Put: { ...put({ id: '1', v: 0 }).Put, ConditionExpression: 'attribute_exists(id)' } }
+  await expect(outbox.transact({ writes: [failing], events })).rejects.toMatchObject({ code: 'CONDITION_FAILED' })
+  await outbox.transact({ writes: [put({ id: '1', v: 1 }), put({ id: '2' })], events })
+
+  await started.promise
+  await outbox.transact({ writes: [put({ id: '2' }), put({ v: 1, id: '1' })], events })
+  await outbox.transact({ events })
+  await outbox.transact({ writes: [put({ id: '1', v: 2 })], events, onExisting: 'commit' })
+  await outbox.transact({ writes: [put({ id: '1', v: 3 })], events: [{ ...event('placed', 'k'), source: 'other' }] })
+  produced.resolve()
+  await aws.idle()
+  expect(said()).toEqual([])
+})
