@@ -96,6 +96,12 @@ report() {
   return 1
 }
 
+# Prints a line with the path and the content's hash for each changed tracked file.
+changed_files() {
+  git diff --name-only --diff-filter=D HEAD 2>/dev/null || return 0
+  git diff -z --name-only --diff-filter=d HEAD | xargs -0r cksum
+}
+
 # run_jobs [--list | <name…>]: without a name, runs all.
 run_jobs() {
   local name group wanted=() needs=' ' needed=() ready
@@ -115,6 +121,7 @@ run_jobs() {
     if [[ $needs = *" $name "* ]]; then needed+=("$name"); fi
   done
 
+  changed_files >"$scratch/changed"
   trap interrupt INT TERM HUP
   # Setups mostly wait for downloads, so all run at once.
   run_together "${#needed[@]}" "${needed[@]}"
@@ -125,5 +132,9 @@ run_jobs() {
     done
     run_together 2 "${ready[@]}"
   done
+  if ! changed_files | diff "$scratch/changed" -; then
+    echo 'These tracked files have changed during the run. No job may do that.'
+    wanted+=(unchanged) result_of[unchanged]=FAILED
+  fi
   report "${needed[@]}" "${wanted[@]}"
 }

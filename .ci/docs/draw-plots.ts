@@ -45,8 +45,9 @@ export function drawPlots(figures: readonly Figure[]): readonly string[] {
   return Object.entries({ cost, latency })
     .filter(([, { groups }]) => groups.some(({ bars }) => bars.length > 0))
     .map(([name, plot]) => {
-      writeFileSync(join(import.meta.dirname, `../../docs/images/${name}.svg`), draw(plot))
-      return `docs/images/${name}.svg`
+      const file = join(process.env['PLOTS_FOLDER'] ?? join(import.meta.dirname, '../../docs/images'), `${name}.svg`)
+      writeFileSync(file, draw(plot))
+      return file
     })
 }
 

@@ -1,6 +1,6 @@
 /**
  * Random tests try the same plans in each run, so that a failure comes from the change at hand. `npm test` tries one in 50,
- * CI tries all. To try ten times as many, and other ones: `MODEL_RUNS=10 MODEL_SEED=7 npx vitest run test/model`.
+ * `test:all` all. To try ten times as many, and other ones: `MODEL_RUNS=10 MODEL_SEED=7 npx vitest run test/model`.
  */
 const { MODEL_RUNS = '0.02', MODEL_SEED = '1' } = process.env
 

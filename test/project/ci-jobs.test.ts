@@ -17,7 +17,7 @@ const JOBS = `
   job last tools 'echo is last' 'passes'`
 
 const bash = (jobs: string, names: readonly string[]): string[] => [
-  ...['-euo', 'pipefail', '-c', `source ${join(ROOT, '.ci/jobs.sh')}\n${jobs}\nrun_jobs "$@"`, 'run'],
+  ...['-euo', 'pipefail', '-c', `source "${join(ROOT, '.ci/jobs.sh')}"\ncd "$scratch"\n${jobs}\nrun_jobs "$@"`, 'run'],
   ...names,
 ]
 
@@ -45,6 +45,17 @@ it('the CI runner runs only the requested jobs and their setup steps', () => {
 
 it.each(['lats', 'tools', ''])('the CI runner rejects the invalid job name "%s"', (name) => {
   expect(run(['last', name])).toMatchObject({ status: 2, stdout: '', stderr: expect.stringContaining('first waits') })
+})
+
+it.each(['echo more >>plot', 'rm plot'])('the CI runner fails if a job changes a tracked file: %s', (change) => {
+  const jobs = `
+    git init -q && touch plot && git add plot
+    git -c user.name=test -c user.email=test@example.com commit -qnm test --no-gpg-sign
+    echo uncommitted >plot
+    job keeps '' 'touch untracked' 'passes'
+    job draws '' '${change}' 'passes too'`
+  expect(run(['keeps'], jobs)).toMatchObject({ status: 0, table: ['keeps passed'] })
+  expect(run(['draws'], jobs)).toMatchObject({ status: 1, table: ['draws passed', 'unchanged FAILED'] })
 })
 
 const HANGS = `job hangs '' 'echo has begun; tail -f /dev/null | cat' 'never ends'`
