@@ -193,6 +193,8 @@ type ClaimsOptions = {
 export function createClaims(options: ClaimsOptions): Claims {
   const { store, clock, keepSeconds } = options
   const times = () => ({ now: clock.now(), keepSeconds })
+  /** The writes of claims in isolation that got no response, and so may still arrive. */
+  const unanswered = new WeakMap<Claim, LedgerWrite>()
 
   const look = async (requests: readonly ClaimRequest[]): Promise<readonly ClaimDecision[] | Unavailable> => {
     try {
@@ -273,7 +275,21 @@ export function createClaims(options: ClaimsOptions): Claims {
     }
     const outcome = await write(change)
     if (outcome.status === 'written') return { status: 'claimed', claim: claimed, ...omitUndefined({ takenOver }) }
-    return outcome.status === 'unavailable' ? { ...outcome, claim: claimed } : outcome
+    if (outcome.status === 'stale') return outcome
+    if (claimed.status === 'alone') unanswered.set(claimed, change)
+    return { ...outcome, claim: claimed }
+  }
+
+  /**
+   * Repeats an unanswered claim before releasing it. Otherwise the claim could arrive after its release, expire, and
+   * count as a crash. Once the repetition is answered, the row no longer fits the first request.
+   */
+  const release: Ledger['release'] = async (claim, wait) => {
+    const change = unanswered.get(claim)
+    const repeated = change && (await write(change))
+    if (repeated?.status === 'unavailable') return repeated
+    unanswered.delete(claim)
+    return write(toWaiting(claim, wait, times()))
   }
 
   /**
@@ -331,7 +347,7 @@ export function createClaims(options: ClaimsOptions): Claims {
     complete: (claim) => write(toHandled(claim, clock.now())),
     decline: (claim) => write(toDeclined(claim, clock.now())),
     fail,
-    release: (claim, wait) => write(toWaiting(claim, wait, times())),
+    release,
     awaitTurn: (claim, turn, due) => write(toAwaitingTurn(claim, turn, due, times())),
     noteOutOfTime: (claim) => write(byOwner(claim, { status: claim.status, outOfTime: claim.token }, clock.now())),
     markDead: (exhausted) => write(toDead(exhausted, clock.now())),

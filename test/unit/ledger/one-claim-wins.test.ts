@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { DEFAULT_BACKOFF } from '../../../src/base/backoff.ts'
 import type { Claim } from '../../../src/ledger/claim/decide-claim.ts'
-import type { LedgerStore } from '../../../src/ledger/format/ledger-row.ts'
+import type { LedgerStore, LedgerWrite } from '../../../src/ledger/format/ledger-row.ts'
 import { createClaims } from '../../../src/ledger/ledger.ts'
 import { proves } from '../../support/cases.ts'
 import { testClock } from '../../support/clock.ts'
@@ -41,6 +41,30 @@ const disturbed = (store: LedgerStore, disturb: (write: number) => void): Ledger
 }
 
 describe('claiming an event in the ledger', () => {
+  it.for([0, 2])(
+    'uses no attempt if a claim in isolation arrives after its release, and %i more timeouts',
+    async (more) => {
+      const { clock, rows, request, claims: crashed } = setup()
+      await crashed.claim(request())
+      clock.advance(61_000)
+      const delayed: LedgerWrite[] = []
+      const write: LedgerStore['write'] = async (change) => {
+        if (change.set.status !== 'alone' || delayed.length > more) return rows.write(change)
+        delayed.push(change)
+        return { status: 'failed', reason: 'TimeoutError', retryable: false }
+      }
+      const claims = createClaims({ store: { ...rows, write }, clock, keepSeconds: 86_400 })
+      const { claim } = (await claims.claim(request({ alone: true }))) as { claim: Claim }
+      for (let n = 0; n < more; n++) expect(await claims.release(claim, WAIT)).toMatchObject({ status: 'unavailable' })
+      await claims.release(claim, WAIT)
+      for (const change of delayed) await rows.write(change)
+
+      clock.advance(61_000)
+      const next = await crashed.claim(request({ alone: true, maxAttempts: 1 }))
+      expect(next).toMatchObject({ status: 'claimed', claim: { attempts: 0 } })
+    },
+  )
+
   it('backs off for a second after five conflicts with other processes', async () => {
     const { clock, rows, request, claims } = setup()
     await claims.claim(request())

@@ -33,7 +33,6 @@ describe("the chaos test's audit", () => {
   it.each<Case>([
     ['the ledger is still unavailable at the deadline', TIMEOUT, LAST_TRY],
     ['a process with a fast clock has counted it as a crash', rejected(2, lease), {}],
-    ['its claim got no response and may still reach DynamoDB', rejected(1, 0), {}, 'unavailable'],
   ])('lets a retry after a crash use up an attempt if %s', async (...given) => {
     expect(await linesAfter(...given)).toEqual(Array(5).fill({ kind: 'unstored', id: 'e', handler: 'h', token: 't' }))
   })
@@ -45,6 +44,7 @@ describe("the chaos test's audit", () => {
     ['another process took over before the lease had expired', rejected(2, lease - 1), {}],
     ['the consumer sent its result only after its lease had expired', rejected(2, lease), { lease: clock.now() }],
     ['an operator has changed the ledger row', rejected(1, lease), {}],
+    ['its claim got no response, and its release is rejected', rejected(1, 0), {}, 'unavailable'],
     ['the ledger row is gone', { status: 'stale' }, {}],
     ['the ledger row cannot be parsed', { ...TIMEOUT, reason: 'UnreadableRow' }, LAST_TRY],
     ['the write throws a TypeError', { ...TIMEOUT, reason: 'TypeError' }, LAST_TRY],

@@ -18,15 +18,12 @@ const BUG = /Validation|UnreadableRow|TypeError/
  * A consumer that sends no result, or stops retrying too early, gets no such line, so the audit reports it.
  */
 export function notingUnstored({ note, clock }: Pick<Station, 'note' | 'clock'>, ledger: Ledger): Ledger {
-  /** The tokens of claims that got no response. Such a claim can reach DynamoDB after its own release. */
-  const unanswered = new Set<string>()
   const isUnstored = (claim: Claim, outcome: LedgerWriteOutcome): boolean => {
     if (outcome.status === 'written') return false
     if (outcome.status === 'unavailable') return !BUG.test(outcome.reason) && claim.lease - clock.now() <= LAST_TRY_MS
     const { attempts = 0, changed = 0 } = outcome.entry ?? {}
     // Another process has counted a crash, and by its clock the lease had expired. By ours, it has not.
-    const isTakenOver = attempts > claim.attempts && changed >= claim.lease && clock.now() < claim.lease
-    return isTakenOver || unanswered.has(claim.token)
+    return attempts > claim.attempts && changed >= claim.lease && clock.now() < claim.lease
   }
   const watch =
     <More extends unknown[]>(write: (claim: Claim, ...more: More) => Promise<LedgerWriteOutcome>) =>
@@ -40,11 +37,6 @@ export function notingUnstored({ note, clock }: Pick<Station, 'note' | 'clock'>,
   if (decline === undefined || limits === undefined) throw new Error('the ledger supports no filters or rate limits')
   return {
     ...ledger,
-    claim: async (request) => {
-      const outcome = await ledger.claim(request)
-      if (outcome.status === 'unavailable' && outcome.claim !== undefined) unanswered.add(outcome.claim.token)
-      return outcome
-    },
     complete: watch(ledger.complete),
     decline: watch(decline),
     fail: watch(ledger.fail),
