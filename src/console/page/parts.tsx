@@ -8,6 +8,7 @@ import { mergeAlike } from '../../ops/unchecked.ts'
 import { shellWord } from '../../ops/words.ts'
 import type { About } from '../views/api.ts'
 import { Bounded, type Bounds } from './folds.tsx'
+import { now } from './now.ts'
 
 export const AboutContext = createContext<About>({ mode: 'console', title: '', options: '' })
 
@@ -31,7 +32,7 @@ export function Time({ at }: { readonly at: number | undefined }) {
   const date = new Date(at)
   return (
     <time dateTime={date.toISOString()} title={EXACT.format(date)}>
-      {ago(at - Date.now())}
+      {ago(at - now.value)}
     </time>
   )
 }
@@ -40,11 +41,11 @@ export function Time({ at }: { readonly at: number | undefined }) {
  * Shows when a handler will next run an event. If that time has passed, the event is due, and is waiting for a Lambda
  * invocation to pick it up.
  */
-export function Due({ at }: { readonly at: number | undefined }) {
+export function Due({ at, what = '' }: { readonly at: number | undefined; readonly what?: string }) {
   if (at === undefined) return null
   return (
     <small>
-      {at > Date.now() ? 'runs' : 'was due'} <Time at={at} />
+      {what} {at > now.value ? 'runs' : 'was due'} <Time at={at} />
     </small>
   )
 }

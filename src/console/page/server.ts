@@ -1,6 +1,7 @@
 import { type ReadonlySignal, useSignal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
 import type { Answers } from '../views/api.ts'
+import { now } from './now.ts'
 
 const TOKEN = 'token'
 
@@ -59,6 +60,7 @@ export function useAnswer<Name extends keyof Answers>(
     try {
       const answer = (await request(path)) as Answers[Name]
       if (latest.current !== path) return
+      now.value = Date.now()
       data.value = answer
       error.value = undefined
     } catch (reason) {

@@ -56,7 +56,8 @@ function HandlerTimeline({ id, handler }: { readonly id: string; readonly handle
     <div class="handling">
       <div class="line">
         <span>
-          <Name text={name} /> <State name={stateName} text={text} /> <Due at={nextAt} />
+          <Name text={name} /> <State name={stateName} text={text} />{' '}
+          <Due at={nextAt} what={stateName === 'retrying' ? 'the next attempt' : ''} />
         </span>
         {isDev && nextAt !== undefined && !planned && (
           <ActionButton run={() => act('retry', { id })}>Try now</ActionButton>

@@ -28,6 +28,7 @@ export type HandlerResult = Pick<LedgerRow, 'name' | 'token'> & {
   /** Why the handler failed or is waiting. Absent once it has succeeded, even if an earlier attempt failed. */
   readonly failure?: string
   readonly thrown?: Thrown
+  readonly backoffMs?: number
   /** The previous attempt's error, if the retry is now waiting for a rate limit. */
   readonly failedBefore?: string
   /** The items and events that the handler committed. Available only under `dev`. */
@@ -101,12 +102,14 @@ export function describeState(row: LedgerRow & Pick<HandlerState, 'pages'>, endi
           failure: failure?.startsWith(WAITS_BECAUSE) ? failure.slice(WAITS_BECAUSE.length) : failure,
         }),
       }
-    case 'retrying':
-      return { ...result(', the last attempt failed'), ...why }
+    case 'retrying': {
+      const used = attempts === 0 ? 'no attempt used up' : `${count(attempts, 'attempt has', 'attempts have')} failed`
+      return { ...result(`, ${used}`), ...why, backoffMs: row.due - row.changed }
+    }
     case 'running':
     case 'not started':
       if (ending === undefined) return result('')
-      if (ending.timedOut) return result(', the last run timed out', 'retrying')
+      if (ending.timedOut) return result(', its run timed out', 'retrying')
       return { ...result(' after a minute, its process crashed', 'retrying'), state: 'crashed' }
   }
 }

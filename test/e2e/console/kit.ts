@@ -11,12 +11,18 @@ export const ROOT = join(import.meta.dirname, '../../..')
 const PICTURES = join(ROOT, 'docs/images')
 const AXE = createRequire(import.meta.url).resolve('axe-core/axe.min.js')
 const PHONE = { width: 360, height: 740 }
+const HALF_SCREEN = { width: 700, height: 740 }
 export const DESK = { width: 1180, height: 720 }
 
 /** The title and the labels that take more than one line. */
 const WRAPPED_LABELS = `[...document.querySelectorAll('header strong, dt')]
   .filter((one) => one.offsetHeight > 1.5 * parseFloat(getComputedStyle(one).lineHeight))
   .map((one) => one.textContent)`
+
+/** The headings of the tables that have columns out of view. */
+const CUT_TABLES = `[...document.querySelectorAll('.table')]
+  .filter((one) => one.scrollWidth > one.clientWidth)
+  .map((one) => one.querySelector('thead').textContent)`
 
 export type Command = {
   readonly child: ChildProcess
@@ -94,6 +100,9 @@ export async function examine(page: Page, name: string): Promise<void> {
     assert.deepEqual(found, [], `${name}, ${colorScheme}`)
     await takePicture(page, process.env['SCREENSHOTS'], `${name}-narrow-${colorScheme}`)
   }
+  await page.setViewportSize(HALF_SCREEN)
+  await takePicture(page, process.env['SCREENSHOTS'], `${name}-half`)
+  assert.deepEqual(await page.evaluate(CUT_TABLES), [], `${name} on half a screen`)
   await page.setViewportSize(DESK)
   await page.evaluate('scrollTo(0, 0)')
   await takePicture(page, process.env['SCREENSHOTS'], name)

@@ -37,16 +37,40 @@ export const handler = createConsumer({
 })
 `
 
+const HASH = '9f86d081884c7d659a2feaa0c55ad015'.repeat(2)
+
+/** Checks that the banner's headline has the age of its oldest problem, also while no new status arrives. */
+async function compareAges(page: Page): Promise<void> {
+  const seen = new Set<string>()
+  while (seen.size < 3) {
+    const banner = await page.locator('.verdict').innerText()
+    const [, age = '', amount, unit] = banner.match(/, for ((\d+) (s|min).*)/) ?? []
+    if (age !== '0 s') assert.match(banner, new RegExp(`began ${amount} ${unit}`))
+    seen.add(age)
+    await page
+      .getByRole('heading', { name: `Something is wrong, for ${age}`, exact: true })
+      .waitFor({ state: 'hidden' })
+  }
+}
+
 async function tryDev(page: Page, folder: string, { url, says }: Command): Promise<void> {
   await page.goto(url)
   assert.equal(new URL(page.url()).hash, '', 'the token stays in the address')
   for (const item of ['coffee', 'tea'])
-    await send(page, { source: 'shop', type: 'order.placed', key: `order-${item}`, data: JSON.stringify({ item }) })
+    await send(page, {
+      source: 'shop',
+      type: 'order.placed',
+      key: `order-${item}-${HASH}`,
+      data: JSON.stringify({ item }),
+    })
   for (const key of ['payment-1', 'payment-2'])
     await send(page, { source: 'shop', type: 'order.paid', key, data: '{"item":"tea"}' })
   for (const state of ['handled', 'retrying', 'dead']) await page.locator(`td .${state}`).first().waitFor()
+  await examine(page, 'long-keys')
 
   await page.getByRole('row', { name: 'order-tea' }).getByRole('link').click()
+  await shows(page, /retrying, 1 attempt has failed the next attempt runs in \d min/)
+  await examine(page, 'retrying')
   await shows(page, 'The truck is full')
   await page.getByText('Output').click()
   await shows(page, 'Shipping tea')
@@ -134,6 +158,7 @@ async function tryConsole(page: Page, folder: string): Promise<void> {
     assert.equal(await page.getByRole('button', { name: 'Redrive' }).count(), 0)
     await open(page, 'Overview')
     await shows(page, /Something is wrong, for \d/)
+    await compareAges(page)
     await page.getByRole('searchbox').fill('order.paid')
     await press(page, 'Search')
     await page.getByRole('row', { name: 'payment-2' }).locator('.dead').waitFor()

@@ -1,6 +1,5 @@
 import { useRef } from 'preact/hooks'
 import { messagesIn } from '../../../ops/status/status-facts.ts'
-import { duration } from '../../../ops/words.ts'
 import type { Answers } from '../../views/api.ts'
 import { Time } from '../parts.tsx'
 import { totalsOf } from '../status.ts'
@@ -25,7 +24,11 @@ export function Figures({ status }: { readonly status: Answers['status'] }) {
         <Figure name="scheduled" count={waiting.count} more={waiting.capped} />
       </div>
       <p class="note">
-        {pending.oldestMs !== undefined && `The oldest event has been pending for ${duration(pending.oldestMs)}. `}
+        {pending.oldestMs !== undefined && (
+          <span>
+            The oldest pending event was written <Time at={status.at - pending.oldestMs} />.{' '}
+          </span>
+        )}
         {sweepers.map(({ region, at }) => (
           <span key={region}>
             The sweeper in {region} ran <Time at={at} />.{' '}

@@ -4,6 +4,7 @@ import { count, duration } from '../../../ops/words.ts'
 import type { Answers } from '../../views/api.ts'
 import type { Cause, Screen } from '../../views/causes.ts'
 import { Bounded, Folded } from '../folds.tsx'
+import { now } from '../now.ts'
 import { Command, eventAddress, Failure, Notes, Time } from '../parts.tsx'
 import { StatusContext, totalsOf } from '../status.ts'
 
@@ -94,9 +95,9 @@ function Remarks({ notes, summary }: { readonly notes: readonly string[]; readon
 }
 
 function judge(status: Answers['status']): readonly [mood: string, headline: string] {
-  const { concerns, causes, unchecked = [], at } = status
+  const { concerns, causes, unchecked = [] } = status
   const first = Math.min(...causes.flatMap(({ since }) => since ?? []))
-  const lasting = Number.isFinite(first) ? `, for ${duration(at - first)}` : ''
+  const lasting = Number.isFinite(first) ? `, for ${duration(now.value - first)}` : ''
   if (concerns.length > 0) return ['bad', `Something is wrong${lasting}`]
   // Do not count events that wait by design (`planned`), such as for a rate limit, because they need no attention.
   const { retrying, waiting } = totalsOf({ ...status, planned: [] })
