@@ -20,19 +20,20 @@ export function cancelStateOf(row: Readonly<Record<string, unknown>> | undefined
 /**
  * Builds the update that cancels the event with this key. The caller must report whether the event existed, but a
  * committed transaction does not return the old row. So the caller guesses (`expected`), and the update's condition
- * checks the guess. For `unknown`, the event must not exist. Otherwise it must be scheduled or already canceled.
+ * checks the guess. Each condition fits only its own state, so that a late request with a wrong guess cannot commit
+ * after the request that replaced it.
  *
  * Canceling an event that does not exist creates a row that is marked as canceled and has no `id`. That row stops a
  * delayed request from scheduling the event afterward.
  *
- * Either condition fails once this call has written the row, so a retry is never applied twice.
+ * Each condition fails once this call has written the row, so a retry is never applied twice.
  */
 export function cancelByKey(call: Call, key: RowKey, expected: CancelState): InternalWrite {
   const byAnother = 'attribute_exists(#canceled) AND #canceled <> :canceled'
   if (expected === 'unknown')
     return cancelIf(call, key, `attribute_not_exists(pk) OR (attribute_not_exists(#id) AND ${byAnother})`)
-  const condition = `begins_with(#shard, :waiting) OR (attribute_exists(#id) AND ${byAnother})`
-  return cancelIf(call, key, condition, { ':waiting': WAITING })
+  if (expected === 'canceled') return cancelIf(call, key, `attribute_exists(#id) AND ${byAnother}`)
+  return cancelIf(call, key, 'begins_with(#shard, :waiting)', { ':waiting': WAITING })
 }
 
 /**

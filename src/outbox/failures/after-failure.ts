@@ -113,7 +113,7 @@ async function resolveUnknownOutcome(session: Session, failed: Failed): Promise<
   return unknown(failed)
 }
 
-function unknown(failed: Failed): CommitOutcome {
+export function unknown(failed: Failed): CommitOutcome {
   const { error: cause } = failed
   return { status: 'unknown', advice: explainNoResponse(cause), cause, ...unproven(failed) }
 }

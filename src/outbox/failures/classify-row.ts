@@ -31,7 +31,7 @@ export function classifyRow(call: Call, action: RowAction, item: Item | undefine
     case 'replaced':
       return { found: free(row?.['id'] === expected && cancel === 'waiting') }
     case 'cancel':
-      return { found: free(cancel !== 'too-late' && (cancel === 'unknown') === (expected === 'unknown')), cancel }
+      return { found: free(cancel === expected), cancel }
     default:
       return row === undefined ? { found: 'absent' } : classifyEventRow(call, action, row)
   }

@@ -7,9 +7,10 @@ import { timerRowKey } from '../../table/timer-row.ts'
 import { type Call, type CommitDeps, groupOf, openCall } from '../call.ts'
 import { checkActionCount, checkTransaction } from '../check-transaction.ts'
 import type { CommitOutcome, CommitRequest, Session } from '../commit.ts'
-import { afterFailure, giveUp, type Resend } from '../failures/after-failure.ts'
+import { afterFailure, type Failed, giveUp, type Resend } from '../failures/after-failure.ts'
 import { classifyError } from '../failures/classify-error.ts'
 import { explainRefusal } from '../failures/explain-refusal.ts'
+import { allowForReplaced, mayFitLater, resendReplaced } from '../failures/replaced-requests.ts'
 import { type AttributeWrite, type ClientWrite, type InternalWrite, marshalAction } from '../item-forms.ts'
 import { type Numbering, numberingAfter } from '../number-events.ts'
 import { type Findings, NOTHING_FOUND, planAttempt, type WriteAttempt } from '../plan-attempt.ts'
@@ -30,6 +31,7 @@ import { isOwnTimer, readTimers } from '../timers.ts'
  *
  * - The old request was sent only once, so no copy can be in flight.
  * - Another call's row occupies one of its keys, so any copy would fail.
+ * - It expects another state of an event to cancel than the retry does, so only one of the two can commit.
  */
 export async function commitTransaction(deps: CommitDeps, request: CommitRequest): Promise<CommitOutcome> {
   const call = await openCall(deps, request)
@@ -92,28 +94,36 @@ async function sendCall(deps: CommitDeps, call: Call, rejoin?: () => Promise<voi
   const ownsToken = request.token === undefined && send === undefined
   /** The `ClientRequestToken` of a request whose outcome is unknown. Retries of the same actions must keep using it. */
   let tokenInDoubt: string | undefined
+  const replaced: Failed[] = []
+  const sendAttempt = (one: WriteAttempt, marshalled = ownWrites(one).map(marshalAction)): Promise<unknown> =>
+    send === undefined
+      ? session.send({ TransactItems: [...writes, ...marshalled], ClientRequestToken: one.token })
+      : send({ TransactItems: inClientForm(session, request, one), ClientRequestToken: one.token })
   for (;;) {
     if (writes.length + own.length === 0)
       return attempt.findings.stored.size === 0 ? committed(call, attempt) : duplicate(call, attempt)
     try {
-      if (send === undefined)
-        await session.send({ TransactItems: [...writes, ...own], ClientRequestToken: attempt.token })
-      else await send({ TransactItems: inClientForm(session, request, attempt), ClientRequestToken: attempt.token })
+      await sendAttempt(attempt, own)
       return committed(call, attempt)
     } catch (error) {
       const failed = { call, attempt, maybeApplied, error }
       const next = await afterFailure(session, failed)
-      if ('status' in next) return next
-      maybeApplied = next.maybeApplied
-      if (!(await wait(next.pace))) return giveUp(session, { ...failed, maybeApplied }, next)
       const { kind, sentBefore } = classifyError(error, 0)
+      const earlier = kind === 'cancelled' && (await resendReplaced(replaced, sendAttempt, () => wait('unanswered')))
+      if (earlier) return earlier
+      if ('status' in next) return allowForReplaced(next, replaced)
+      maybeApplied = next.maybeApplied
       if (maybeApplied || sentBefore) tokenInDoubt = attempt.token
+      if (attempt.token === tokenInDoubt && next.findings !== undefined && mayFitLater(attempt, next.findings))
+        replaced.push({ ...failed, maybeApplied: true })
+      if (!(await wait(next.pace)))
+        return allowForReplaced(await giveUp(session, { ...failed, maybeApplied }, next), replaced)
       if (kind === 'cancelled' && ownsToken && attempt.token !== tokenInDoubt)
         attempt = { ...attempt, token: clock.id() }
       if (next.findings === undefined) continue
       if (CONFLICTS.has(next.reason)) await rejoin?.()
       const planned = await plan(deps, call, next.findings, wait)
-      if ('status' in planned) return planned
+      if ('status' in planned) return allowForReplaced(planned, replaced)
       if (isDeepStrictEqual(planned.actions, attempt.actions)) continue
       attempt = planned
       own = ownWrites(planned).map(marshalAction)

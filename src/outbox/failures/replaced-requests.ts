@@ -1,0 +1,47 @@
+import type { CommitOutcome } from '../commit.ts'
+import type { Findings, WriteAttempt } from '../plan-attempt.ts'
+import { committed } from '../result.ts'
+import { type Failed, unknown } from './after-failure.ts'
+import { classifyError } from './classify-error.ts'
+
+/**
+ * Whether a rejected request could still commit if a copy of it arrives late. Usually it cannot, because it expects a
+ * state that is over. But an event to cancel that is missing now can still be scheduled:
+ *
+ *     this call:     request 1 times out ── again: no such event ─────────────────── request 2 is rejected
+ *     another call:                                              schedules the event
+ *     request 1:                                                           arrives, and commits
+ */
+export function mayFitLater({ actions }: WriteAttempt, { cancels }: Findings): boolean {
+  return actions.some(({ key, expected }) => expected === 'waiting' && cancels.get(key.pk) === 'unknown')
+}
+
+/**
+ * Finds out whether such a request has committed, by sending it again with its `ClientRequestToken`. Its row cannot
+ * tell, because a later cancellation overwrites the call's id. Returns undefined if DynamoDB rejects them all.
+ */
+export async function resendReplaced(
+  replaced: readonly Failed[],
+  send: (attempt: WriteAttempt) => Promise<unknown>,
+  mayRetry: () => Promise<boolean>,
+): Promise<CommitOutcome | undefined> {
+  const [first, ...others] = replaced
+  if (first === undefined) return undefined
+  const { call, attempt } = first
+  try {
+    await send(attempt)
+    return committed(call, attempt)
+  } catch (error) {
+    const size = call.request.writes.length + attempt.guards.length + attempt.actions.length
+    const { kind, reasons } = classifyError(error, size)
+    const isRejected = reasons?.some(({ code }) => code === 'ConditionalCheckFailed') ?? kind === 'cancelled'
+    if (isRejected) return resendReplaced(others, send, mayRetry)
+    return (await mayRetry()) ? resendReplaced(replaced, send, mayRetry) : unknown({ ...first, error })
+  }
+}
+
+/** A call that gives up must not report that nothing was written while such a request may still commit. */
+export function allowForReplaced(outcome: CommitOutcome, [first]: readonly Failed[]): CommitOutcome {
+  const hasGivenUp = outcome.status === 'busy' || outcome.status === 'unavailable'
+  return hasGivenUp && first !== undefined ? unknown({ ...first, error: outcome.cause }) : outcome
+}
