@@ -1,4 +1,5 @@
 import { join } from 'node:path'
+import { GetItemCommand } from '@aws-sdk/client-dynamodb'
 import { build } from 'esbuild'
 import type { TestContext } from 'vitest'
 import { consumerEnvironment } from '../../../src/deployment/settings.ts'
@@ -88,6 +89,11 @@ export async function openDeployment(
     /** Adds the event source mapping. The Runtime API enforces the timeout, so the mapping's own must not come first. */
     consume: ({ invoke }: RuntimeFunction) =>
       aws.startConsumer({ queue, consumer: invoke, mapping: { maxConcurrency: 1, timeoutMs: HANG_MS } }),
+    /** Returns the numbers of the events that a faulty function has committed, in order. */
+    handled: async () => {
+      const { Item } = await aws.dynamo.send(new GetItemCommand({ TableName: 'orders', Key: { id: { S: 'log' } } }))
+      return Item?.['handled']?.L?.map(({ N }) => Number(N))
+    },
     /** Writes one event for each number, all in one group. */
     write: (...numbers: readonly number[]) =>
       createOutbox({ client: aws.dynamo, tableName: aws.outboxTable }).transact({

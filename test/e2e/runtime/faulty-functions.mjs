@@ -2,8 +2,9 @@
 import { writeSync } from 'node:fs'
 import { request } from 'node:http'
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import middy from '@middy/core'
 import { createOutbox, defineEvent } from 'dynamodb-outbox'
-import { createConsumer, createLedger, on, processOnce } from 'dynamodb-outbox/consumer'
+import { createConsumer, createLedger, on, processOnce, retryLater } from 'dynamodb-outbox/consumer'
 import { createPublisher, createRelay } from 'dynamodb-outbox/relay'
 // biome-ignore lint/correctness/noUndeclaredDependencies: install.sh installs it, and deployment.ts resolves it
 import middy5 from 'middy5'
@@ -37,6 +38,28 @@ export const hangsInHandler = consumerWith({ before: hangOnSecond })
 export const hangsBehindMiddy5 = middy5(hangsInHandler, { timeoutEarlyInMillis: 0 })
 export const hangsInAround = consumerWith({ around: ({ data }, _, next) => hangOnSecond(data) ?? next() })
 export const hangsInSchema = consumerWith({ type: OrderPlaced })
+
+const waited = new Set()
+/** Each even event has to wait once. */
+const waits = consumerWith({
+  before: (data) => {
+    if (data % 2 === 1 || waited.has(data)) return
+    waited.add(data)
+    throw retryLater({ seconds: 1 })
+  },
+})
+
+export const dropsResponse = async (event, context) => {
+  await waits(event, context)
+}
+export const behindMiddy5 = middy5(waits, { timeoutEarlyInMillis: 0 })
+export const behindMiddy = middy(waits, { timeoutEarlyInMillis: 0 })
+export const copiesResponse = async (event, context) => ({ ...(await waits(event, context)) })
+export const callsTwice = async ({ Records }, context) => {
+  const first = await waits({ Records: Records.slice(0, 1) }, context)
+  const rest = await waits({ Records: Records.slice(1) }, context)
+  return { batchItemFailures: [...first.batchItemFailures, ...rest.batchItemFailures] }
+}
 
 export const hangsInProcessOnce = () =>
   processOnce(createLedger(), { consumer: 'shipping', handler: 'ship', eventId: 'e-1', leaseSeconds: 1 }, hang)

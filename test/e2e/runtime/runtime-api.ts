@@ -36,7 +36,7 @@ export type RuntimeFunction = {
   readonly stop: () => Promise<void>
 }
 
-/** A Lambda function with one execution environment, which is replaced after an error or a timeout. */
+/** A Lambda function with one execution environment, which is replaced after an exit or a timeout. */
 export function createRuntimeFunction(settings: FunctionSettings): RuntimeFunction {
   const outcomes: Outcome[] = []
   const logs: string[] = []
@@ -47,12 +47,14 @@ export function createRuntimeFunction(settings: FunctionSettings): RuntimeFuncti
   const run = async (event: unknown): Promise<unknown> => {
     if (isStopped) throw new Error('The function was stopped.')
     environment ??= startEnvironment(settings, logs)
-    const { invoke, kill } = await environment
+    const { invoke, survives, kill } = await environment
     const outcome = await invoke(event)
     outcomes.push(outcome)
     if (outcome.status === 'response') return outcome.body
-    await kill()
-    environment = undefined
+    if (outcome.status === 'timeout' || !(await survives())) {
+      await kill()
+      environment = undefined
+    }
     throw new Error(JSON.stringify(outcome))
   }
   return {
@@ -69,7 +71,12 @@ export function createRuntimeFunction(settings: FunctionSettings): RuntimeFuncti
   }
 }
 
-type Environment = { readonly invoke: (event: unknown) => Promise<Outcome>; readonly kill: () => Promise<void> }
+type Environment = {
+  readonly invoke: (event: unknown) => Promise<Outcome>
+  /** Whether the process asks for another invocation, instead of exiting. */
+  readonly survives: () => Promise<boolean>
+  readonly kill: () => Promise<void>
+}
 
 /** Serves the Runtime API to one process, and freezes the process while it waits for its next invocation. */
 async function startEnvironment(settings: FunctionSettings, logs: string[]): Promise<Environment> {
@@ -110,6 +117,7 @@ async function startEnvironment(settings: FunctionSettings, logs: string[]): Pro
   }
   return {
     invoke: (event) => Promise.race([invoke(event), exited]),
+    survives: () => Promise.race([exited.then(() => false), next.then(() => true)]),
     kill: async () => {
       child.kill('SIGKILL')
       await exited

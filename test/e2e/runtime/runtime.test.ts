@@ -1,5 +1,4 @@
 import { join } from 'node:path'
-import { GetItemCommand } from '@aws-sdk/client-dynamodb'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { SYSTEMS_PATH } from '../../../src/deployment/deployed-names.ts'
 import { relayEnvironment } from '../../../src/deployment/settings.ts'
@@ -38,7 +37,7 @@ describe.concurrent.for(VARIANTS)('in the Lambda runtime (Node $node, $format, $
   it.for(['hangsInHandler', 'hangsBehindMiddy5', 'hangsInAround', 'hangsInSchema'])(
     'an event that hangs goes to the DLQ, and the rest of its batch is handled: %s',
     async (name, test) => {
-      const { aws, queue, names, deploy, consume, write } = await openDeployment(variant, test)
+      const { aws, queue, names, deploy, consume, write, handled } = await openDeployment(variant, test)
       await write(1, 2, 3, 4, 5, 6, 7, 8, 9, 10)
       const relay = await aws.startRelay({ queue })
       await aws.idle()
@@ -47,12 +46,40 @@ describe.concurrent.for(VARIANTS)('in the Lambda runtime (Node $node, $format, $
       consume(consumer)
       await aws.idle()
 
-      const { Item } = await aws.dynamo.send(new GetItemCommand({ TableName: 'orders', Key: { id: { S: 'log' } } }))
-      expect(Item?.['handled']?.L?.map(({ N }) => Number(N))).toEqual([1, 3, 4, 5, 6, 7, 8, 9, 10])
+      expect(await handled()).toEqual([1, 3, 4, 5, 6, 7, 8, 9, 10])
       const deadLetters = aws.queue(names.deadLetterQueueUrl).receive(10)
       expect(deadLetters.map(({ body }) => JSON.parse(body).data)).toEqual([2])
       expect(new Set(consumer.outcomes.map(({ status }) => status))).toEqual(new Set(['timeout', 'response']))
       expect(await leftoversOf(consumer)).toEqual(NOTHING)
+    },
+  )
+
+  it('a wrapper that drops the response loses no event after its first invocation', async (test) => {
+    const { aws, queue, deploy, consume, write, handled } = await openDeployment(variant, test)
+    const consumer = deploy('faulty.dropsResponse')
+    consume(consumer)
+    await aws.startRelay({ queue })
+    await write(1)
+    await aws.idle()
+    await write(2, 3, 4, 5)
+    await aws.idle()
+    expect(await handled()).toEqual([1, 2, 3, 4, 5])
+    expect(JSON.stringify(consumer.outcomes[1])).toMatch(/"error".*messages must stay.*did not reach Lambda/)
+  })
+
+  it.for(['behindMiddy5', 'behindMiddy', 'copiesResponse', 'callsTwice'])(
+    'a wrapper that returns the response never fails: %s',
+    async (name, test) => {
+      const { aws, queue, deploy, consume, write, handled } = await openDeployment(variant, test)
+      await write(1, 2, 3, 4)
+      await aws.startRelay({ queue })
+      await aws.idle()
+      const consumer = deploy(`faulty.${name}`)
+      consume(consumer)
+      await aws.idle()
+      expect(await handled()).toEqual([1, 2, 3, 4])
+      expect(consumer.outcomes.filter(({ status }) => status !== 'response')).toEqual([])
+      expect(consumer.logs.join()).not.toContain('did not reach Lambda')
     },
   )
 
