@@ -42,6 +42,8 @@ export function forgetCommand(io: Io): Command {
       progress.end,
     )
     const tally = tallyOf(report)
+    const hasLedger = system.consumers.length + (system.ledgerTables?.length ?? 0) > 0
+    const queued = hasLedger ? describeQueued(report, options) : describeUnstoppable(report)
     if (yes) {
       // The CLI skips consumers that might belong to another outbox (`leftAlone`), and a skipped consumer may still
       // have the data. So report success only if no consumer was skipped, or if the operator chose the consumers with
@@ -51,7 +53,7 @@ export function forgetCommand(io: Io): Command {
       const asked = { mayBeMany: isGroup(ref) || related === true, none: notFound(args, options) }
       return {
         json: withTarget(report, target, tally),
-        text: [describeTarget(target, tally), describeDone(report, asked), describeQueued(report, options)],
+        text: [describeTarget(target, tally), describeDone(report, asked), queued],
         ok: isFound(report) && isWhole,
       }
     }
@@ -64,7 +66,7 @@ export function forgetCommand(io: Io): Command {
       text: [
         planned && [describeEvent(planned), exact('')],
         describeTarget(target, tally),
-        describePlan(report, options),
+        describePlan(report, options, queued),
       ],
       ok: true,
     }
@@ -118,7 +120,16 @@ function describeQueued({ events = [] }: ForgetReport, { undelivered, yes }: Opt
   )
 }
 
-function describePlan(report: ForgetReport, options: Options): Block {
+/** --undelivered works through a ledger, so without one it cannot stop an event that was sent. */
+function describeUnstoppable({ events = [] }: ForgetReport): Block {
+  const sent = events.filter(({ queuedFor }) => queuedFor !== undefined).length
+  return (
+    sent > 0 &&
+    `No consumer is known for ${count(sent, 'event')}. An event that is in a queue will still be handled, even with --undelivered.`
+  )
+}
+
+function describePlan(report: ForgetReport, options: Options, queued: Block): Block {
   const { events = [] } = report
   const { undelivered } = options
   const open = events.filter((event) => event.undelivered && (undelivered || !isOnlyQueued(event))).length
@@ -130,7 +141,7 @@ function describePlan(report: ForgetReport, options: Options): Block {
     describeRelated(report),
     notChecked(report),
     open > 0 && warning,
-    describeQueued(report, options),
+    queued,
     dead > 0 && deadWarning,
     'Add --yes to do it.',
   ]

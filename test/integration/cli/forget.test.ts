@@ -90,6 +90,16 @@ it('`forget --undelivered` keeps a queued event from being handled, but plain `f
   expect(await type('show mail a')).not.toContain('not finished by')
 })
 
+it('`forget` does not promise to stop a sent event if no ledger is known', async () => {
+  const world = await openCommanded(engine.client, { shop: { handlers: [on('order.placed', 'pay', () => {})] } })
+  for (const [n, flags] of [[], ['--yes'], ['--undelivered', '--yes']].entries()) {
+    await world.write({ key: `k${n}` })
+    await world.run()
+    const { out } = await runCommand(['forget', 'shop', `k${n}`, '--outbox-table', world.system.outboxTable, ...flags])
+    expect(out.replace(/\s+/g, ' ')).toContain('will still be handled, even with --undelivered.')
+  }
+})
+
 it('a dry run of `forget --undelivered` counts the queued events that would never be handled', async () => {
   const { type, finish } = await openQueuedMails()
   const plan = await type('forget shop spring --related --undelivered')
