@@ -6,7 +6,7 @@ import { type HandlerContext, on } from '../../src/handler/define/handler.ts'
 import { createLedger, fromItem } from '../../src/ledger/dynamo-ledger.ts'
 import { proves } from '../support/cases.ts'
 import { bodyFor } from '../support/identity.ts'
-import { sweep, volume } from './runs.ts'
+import { sweep } from './runs.ts'
 import { consume } from './stage/consume.ts'
 import { awsError } from './stage/faults.ts'
 import type { Process } from './stage/process.ts'
@@ -123,7 +123,7 @@ describe('a consumer', () => {
     'counts a failed attempt only for the event that crashed the process, not for its whole batch',
     proves('crashing-neighbor'),
     async () => {
-      const GOOD = volume(1000, 200)
+      const GOOD = 1000
       const [GROUPS, APART] = [GOOD / 4, GOOD / 20]
       const play = async (killers: number) => {
         const deaths = new Map<string, number>()

@@ -4,7 +4,6 @@ import type { Event } from '../../src/event/event.ts'
 import { stateOf } from '../../src/ledger/format/state.ts'
 import * as ops from '../../src/ops/index.ts'
 import { upTo } from '../support/up-to.ts'
-import { TRIES_ALL, volume } from './runs.ts'
 import type { Process } from './stage/process.ts'
 import { count, DAY, MINUTE, nameOf, openSite } from './stage/site.ts'
 
@@ -33,7 +32,7 @@ describe('a consumer whose messages approach the SQS maxReceiveCount', () => {
     ['a rate limit', { rateLimit: { runs: 1, perSeconds: 3 } }, 0],
     ['a slow handler', {}, 16_000],
   ] as const)('keeps a redriven group in order when %s delays the events', async ([, options, ms]) => {
-    const parked = volume(70, 40)
+    const parked = 70
     let isBroken = true
     const site = open((_, { clock }) => (isBroken ? fail(permanentError('no')) : clock.sleep(ms)), {
       ...options,
@@ -55,7 +54,7 @@ describe('a consumer whose messages approach the SQS maxReceiveCount', () => {
     expect([site.effects, site.breaches]).toEqual([upTo(parked).map((n) => `h g${n}`), []])
   })
 
-  it.runIf(TRIES_ALL)('loses none of 1,300 redriven events in one rate-limited group', async () => {
+  it('loses none of 1,300 redriven events in one rate-limited group', async () => {
     let isBroken = true
     const options = { rateLimit: { runs: 1, perSeconds: 3 }, onDeadLetter: 'hold' } as const
     const site = open(() => isBroken && fail(permanentError('no')), options)

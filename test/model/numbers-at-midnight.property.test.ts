@@ -4,11 +4,11 @@ import { createOutbox } from '../../src/outbox/transact/create-outbox.ts'
 import { createManualClock } from '../../src/testing/clocks.ts'
 import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
 import { fastClient } from '../support/fast-client.ts'
-import { runs, TRIES_ALL } from './runs.ts'
+import { runs } from './runs.ts'
 import { chance } from './stage/chance.ts'
 
 /** The number of concurrent producers. The full run in CI uses 100. */
-const WRITERS = TRIES_ALL ? 100 : 15
+const WRITERS = 100
 const FOUR_MINUTES = 240_000
 const event = { source: 'shop', type: 'order.placed', group: 'customer-1', data: 1 }
 

@@ -6,7 +6,6 @@ import { FOREVER } from '../../src/ledger/format/ledger-row.ts'
 import { hashCursor, stateOf } from '../../src/ledger/format/state.ts'
 import * as ops from '../../src/ops/index.ts'
 import { peakOf } from '../support/starts.ts'
-import { volume } from './runs.ts'
 import type { Fault } from './stage/faults.ts'
 import type { Process } from './stage/process.ts'
 import { count, DAY, MINUTE, nameOf, openSite, RUNNERS } from './stage/site.ts'
@@ -329,7 +328,7 @@ it('a worker handles a new event promptly while long fan-outs are in progress', 
 })
 
 it("a worker finishes all pages of a rate-limited fan-out before the group's next event", async () => {
-  const [events, pages] = [volume(10, 3), volume(60, 10)]
+  const [events, pages] = [10, 60]
   const site = open(undefined, { runner: 'worker', pages, options: { rateLimit: { runs: 6, perSeconds: 60 } } })
   for (let n = 1; n < events; n += 1) site.write('g')
   await site.settle(events * pages * 11_000)
@@ -374,7 +373,7 @@ describe('a paginated fan-out handler on an SQS queue', () => {
   })
 
   it("finishes a group's rate-limited backlog without reaching maxReceiveCount", async () => {
-    const pages = volume(60, 6)
+    const pages = 60
     const site = open(undefined, { pages, options: { rateLimit: { runs: 6, perSeconds: 60 } } })
     for (let n = 1; n < 10; n += 1) site.write('g')
     // A reduced run has fewer pages, so it raises the receive count first. That leaves the same number of receives per

@@ -1,7 +1,6 @@
 import { expect, it } from 'vitest'
 import { retryLater } from '../../src/consumer/index.ts'
 import { pause, redrive, resume } from '../../src/ops/index.ts'
-import { volume } from './runs.ts'
 import { ANN, DAY, HOUR, MINUTE, openWiredShop } from '../support/wired-shop.ts'
 
 const upTo = (last: number): number[] => Array.from({ length: last }, (_, n) => n + 1)
@@ -13,7 +12,7 @@ async function openHeld(events: number) {
 }
 
 it("a group's backlog drains at 100 events a minute or more after a redrive, despite `retryLater` calls", async () => {
-  const events = volume(1000, 200)
+  const events = 1000
   const { shop, release } = await openHeld(events)
   const told = new Set<unknown>()
   shop.handle = ({ event: { key } }) => {

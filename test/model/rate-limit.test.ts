@@ -13,7 +13,6 @@ import { stateOf, turnOf } from '../../src/ledger/format/state.ts'
 import * as ops from '../../src/ops/index.ts'
 import { simulateLimited } from '../lab/bench/simulated/limited-consumer.ts'
 import { peakOf, useOf } from '../support/starts.ts'
-import { volume } from './runs.ts'
 import type { Fault } from './stage/faults.ts'
 import type { Process } from './stage/process.ts'
 import { MINUTE, nameOf, openSite, RUNNERS } from './stage/site.ts'
@@ -425,7 +424,7 @@ it('a Lambda consumer drains a rate-limited backlog even if the ledger table is 
 })
 
 it('workers drain a rate-limited backlog even if the ledger table is slow', async () => {
-  const [workers, events] = [volume(50, 10), volume(300, 100)]
+  const [workers, events] = [50, 300]
   const site = open({ runs: 50, perSeconds: 1 }, events, { runner: 'worker', workers, slowLedgerMs: 25 })
   await site.drain(events, 10 * MINUTE)
   expect(site.runs).toHaveLength(events)

@@ -9,7 +9,7 @@ import * as ops from '../../src/ops/index.ts'
 import type { StoredMessage } from '../../src/testing/sqs/queue-state.ts'
 import { runWorker } from '../../src/worker/index.ts'
 import { peakOf } from '../support/starts.ts'
-import { sweep, volume } from './runs.ts'
+import { sweep } from './runs.ts'
 import { count, DAY, MINUTE, nameOf, OWN_LOOPS, openSite, RUNNERS, type Runner } from './stage/site.ts'
 
 const SECRET = 'ann@example.com'
@@ -150,7 +150,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
     trouble: throwing(refused, /[13]$/),
     play: async (site) => {
       site.calm()
-      const many = volume(100, 15)
+      const many = 100
       for (let n = 0; n < 3 * many; n += 1) site.write(`g${n % many}-`)
       await site.pass(2 * MINUTE)
       await site.fixAndRedrive()

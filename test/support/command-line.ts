@@ -1,10 +1,7 @@
-import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { vi } from 'vitest'
 import { EXIT } from '../../src/cli/io.ts'
 import { runCli } from '../../src/cli/run-cli.ts'
 import type { OutboxSystem } from '../../src/ops/system.ts'
-import { isInMemory } from './dynamo.ts'
-import { NO_ACCOUNT } from './tooling/no-account.ts'
 
 export type Ran = { readonly code: number; readonly out: string; readonly err: string }
 
@@ -43,7 +40,7 @@ export async function runCommand(
  */
 export async function connectCommand(system: OutboxSystem): Promise<readonly string[]> {
   const { dynamo, sqs, outboxTable, consumers } = system
-  vi.stubEnv('AWS_ENDPOINT_URL_DYNAMODB', isInMemory(dynamo) ? forwardTo(dynamo) : await endpointOf(dynamo))
+  vi.stubEnv('AWS_ENDPOINT_URL_DYNAMODB', await endpointOf(dynamo))
   vi.stubEnv('AWS_ENDPOINT_URL_SQS', await endpointOf(sqs))
   vi.stubEnv('AWS_REGION', await dynamo.config.region())
   vi.stubEnv('AWS_ACCESS_KEY_ID', 'test')
@@ -55,20 +52,6 @@ export async function connectCommand(system: OutboxSystem): Promise<readonly str
     ...(outboxTable === undefined ? [] : ['--outbox-table', outboxTable]),
     ...specs.flatMap((spec) => ['--consumer', spec]),
   ]
-}
-
-/**
- * The command creates its own client, and the DynamoDB in memory has no port. Returns an endpoint: while the environment
- * has it, such clients pass their requests to `dynamo`. Vitest removes the spy after the test file.
- */
-function forwardTo(dynamo: DynamoDBClient): string {
-  const endpoint = `${NO_ACCOUNT.AWS_ENDPOINT_URL}/in-memory`
-  const { send } = Object.getPrototypeOf(DynamoDBClient.prototype) as DynamoDBClient
-  vi.spyOn(DynamoDBClient.prototype, 'send').mockImplementation(function (this: DynamoDBClient, ...request) {
-    const isMeant = process.env['AWS_ENDPOINT_URL_DYNAMODB'] === endpoint && !this.config.isCustomEndpoint
-    return Reflect.apply(isMeant ? dynamo.send : send, this, request)
-  })
-  return endpoint
 }
 
 async function endpointOf(client: Pick<OutboxSystem['dynamo'] | OutboxSystem['sqs'], 'config'>): Promise<string> {

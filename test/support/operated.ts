@@ -1,44 +1,18 @@
 import { type AttributeValue, GetItemCommand, PutItemCommand } from '@aws-sdk/client-dynamodb'
-import { SQSClient } from '@aws-sdk/client-sqs'
 import { unmarshall } from '@aws-sdk/util-dynamodb'
-import { expect } from 'vitest'
-import { systemClock } from '../../src/base/clock.ts'
 import { sha256 } from '../../src/event/event.ts'
 import type { OutboxSystem } from '../../src/ops/system.ts'
-import { createTables } from '../../src/table/dynamo-create-tables.ts'
 import type { RowImage } from '../../src/table/read-row.ts'
 import { deadShard, type RowKey, rowKey } from '../../src/table/row.ts'
-import { type LocalAws, startLocalAws } from '../../src/testing/kit/local-aws.ts'
-import { LOCAL_REGION } from '../../src/testing/lambda-events.ts'
+import { startLocalAws } from '../../src/testing/kit/local-aws.ts'
 import { createQueue } from '../../src/testing/sqs/local-queue.ts'
-import { startSqsServer } from '../../src/testing/sqs/sqs-server.ts'
-import { TRIES_ALL } from '../model/runs.ts'
 import { bodyOf, rowNames, type TestEvent } from './consumer-kit.ts'
 import { sendLetter } from './dead-letters.ts'
-import { openDynamo } from './dynamo.ts'
 import { eventId, type Identity } from './identity.ts'
 
-type Stores = Pick<LocalAws, 'dynamo' | 'sqs' | 'clock' | 'outboxTable' | 'ledgerTable' | 'queue' | 'stop'>
-
-async function openInMemory(): Promise<Stores> {
-  const [{ client: dynamo, tableName }, server] = await Promise.all([openDynamo(), startSqsServer(systemClock)])
-  const tables = { outboxTable: tableName('outbox'), ledgerTable: tableName('ledger') }
-  await createTables({ client: dynamo, ...tables })
-  const sqs = new SQSClient({ endpoint: server.endpoint, region: LOCAL_REGION })
-  const queue = (url: string) => server.queues.find(url) ?? expect.fail(`There is no queue ${url}`)
-  const stop = (): Promise<void> => {
-    sqs.destroy()
-    return server.stop()
-  }
-  return { dynamo, sqs, clock: systemClock, ...tables, queue, stop }
-}
-
-/**
- * An outbox with one consumer. No function runs: the test itself adds rows, ledger rows and dead letters. Its DynamoDB is
- * in memory, unless you set `onEngine` or `MODEL_RUNS=1`.
- */
-export async function openOperated({ onEngine = false } = {}) {
-  const aws: Stores = onEngine || TRIES_ALL ? await startLocalAws() : await openInMemory()
+/** An outbox with one consumer. No function runs: the test itself adds rows, ledger rows and dead letters. */
+export async function openOperated() {
+  const aws = await startLocalAws()
   const { dynamo, sqs, clock, outboxTable, ledgerTable } = aws
   const queue = await createQueue(sqs, 'shop', { deadLetter: true })
   const deadLetterQueueUrl = queue.deadLetterUrl ?? ''

@@ -3,7 +3,7 @@ import { onTestFinished } from 'vitest'
 import { type Handler, type HandlerOptions, on, permanentError } from '../../src/consumer/index.ts'
 import { type OutboxSystem, readStatus, type VerifyOptions, verify } from '../../src/ops/index.ts'
 import { runVerifier } from '../../src/ops/verify/verifier.ts'
-import { openDynamo } from './dynamo.ts'
+import { startDynamo } from './dynamo.ts'
 import { openOnCall, type Service } from './on-call.ts'
 import { through } from './through.ts'
 
@@ -27,9 +27,9 @@ export function createRecorder() {
   return { runs, retrying, refusing, handler }
 }
 
-/** A system to lose events in. Its DynamoDB is in memory, unless you set `onEngine` or `MODEL_RUNS=1`. */
-export async function openVerified(services: Record<string, Service>, { fifo = true, onEngine = false } = {}) {
-  const { client, stop } = await openDynamo({ onEngine })
+/** A system to lose events in. */
+export async function openVerified(services: Record<string, Service>, { fifo = true } = {}) {
+  const { client, stop } = await startDynamo()
   onTestFinished(stop)
   const world = await openOnCall(client, services, { fifo })
   onTestFinished(world.stop)

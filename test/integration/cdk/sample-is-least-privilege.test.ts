@@ -8,16 +8,14 @@ import { AwsSolutionsChecks } from 'cdk-nag'
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
 import { ShopStack } from '../../../examples/shop/shop-stack.ts'
-import { TRIES_ALL } from '../../model/runs.ts'
 import { createApp, permissionsOf, someFunction } from '../../support/cdk.ts'
 import { gapsOf } from '../../support/gaps.ts'
 
 let app: App
 let template: Template
 beforeAll(() => {
-  // Skips bundling, which the deployment test covers. With `MODEL_RUNS=1`, the template is also validated against
-  // CloudFormation's rules.
-  app = createApp({ context: { 'aws:cdk:bundling-stacks': [] }, validate: TRIES_ALL })
+  // Skips bundling, which the deployment test covers. Validates the template against CloudFormation's rules.
+  app = createApp({ context: { 'aws:cdk:bundling-stacks': [] }, validate: true })
   template = Template.fromStack(new ShopStack(app, 'Sample'))
 })
 

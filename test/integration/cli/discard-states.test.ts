@@ -2,11 +2,11 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on, retryLater } from '../../../src/consumer/index.ts'
 import { connectCommand, runCommand } from '../../support/command-line.ts'
-import { openDynamo } from '../../support/dynamo.ts'
+import { startDynamo } from '../../support/dynamo.ts'
 import { openOnCall } from '../../support/on-call.ts'
 
 it('`discard --all` reports the events it skips, and the flag that would include them', async () => {
-  const engine = await openDynamo()
+  const engine = await startDynamo()
   onTestFinished(engine.stop)
   const handle = ({ key }: { readonly key?: string }): void => {
     throw key === 'waits' ? retryLater({ seconds: 3600 }) : permanentError('refused')

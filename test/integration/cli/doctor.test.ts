@@ -28,7 +28,7 @@ import { type Operated, openOperated } from '../../support/operated.ts'
 
 let world: Operated
 beforeAll(async () => {
-  world = await openOperated({ onEngine: true })
+  world = await openOperated()
 })
 afterAll(() => world.aws.stop())
 afterEach(() => {

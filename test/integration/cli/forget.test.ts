@@ -4,13 +4,13 @@ import { on } from '../../../src/handler/define/handler.ts'
 import { forget } from '../../../src/ops/index.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 import { openCommanded } from '../../support/commanded.ts'
-import { type AnyDynamo, openDynamo } from '../../support/dynamo.ts'
+import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
 import { DAY, MINUTE } from '../../support/on-call.ts'
 import { openWiredShop, WHY } from '../../support/wired-shop.ts'
 
-let engine: AnyDynamo
+let engine: TestDynamo
 beforeAll(async () => {
-  engine = await openDynamo()
+  engine = await startDynamo()
 })
 afterAll(() => engine.stop())
 

@@ -8,11 +8,11 @@ import { pause } from '../../../src/ops/pause/pause.ts'
 import { readStatus } from '../../../src/ops/status/status.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 import { openCommanded, serveParameters } from '../../support/commanded.ts'
-import { type AnyDynamo, openDynamo } from '../../support/dynamo.ts'
+import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
 
-let engine: AnyDynamo
+let engine: TestDynamo
 beforeAll(async () => {
-  engine = await openDynamo()
+  engine = await startDynamo()
 })
 afterAll(() => engine.stop())
 

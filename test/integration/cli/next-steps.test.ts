@@ -2,11 +2,11 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { connectCommand, runCommand } from '../../support/command-line.ts'
-import { openDynamo } from '../../support/dynamo.ts'
+import { startDynamo } from '../../support/dynamo.ts'
 import { openOnCall } from '../../support/on-call.ts'
 
 it('the CLI keeps --system and --region in suggested commands', async () => {
-  const engine = await openDynamo()
+  const engine = await startDynamo()
   onTestFinished(engine.stop)
   const pay = on('order.placed', 'pay', ({ key }, { redriven }) => {
     if (key === '1' && !redriven) throw permanentError('refused')

@@ -13,11 +13,11 @@ import { createTables } from '../../../src/table/dynamo-create-tables.ts'
 import { createClaimer } from '../../../src/worker/index.ts'
 import { runCommand } from '../../support/command-line.ts'
 import { openCommanded } from '../../support/commanded.ts'
-import { isInMemory, openDynamo } from '../../support/dynamo.ts'
+import { startDynamo } from '../../support/dynamo.ts'
 import { awsError } from '../../support/faults.ts'
 import { silent } from '../../support/pipeline.ts'
 
-const dynamo = await openDynamo()
+const dynamo = await startDynamo()
 afterAll(dynamo.stop)
 
 const NO_ROUTE = 'No route takes order.lost of shop.'
@@ -69,8 +69,8 @@ it('`show` does not warn about a missing route after `forget` has erased the eve
   await storeRoutes()
   expect(await Promise.all(['lost', 'forgotten'].map(notSent))).toEqual(['unrouted', undefined])
 
-  // Against a DynamoDB emulator, the CLI creates its own client, so spy on the prototype.
-  const client = isInMemory(system.dynamo) ? system.dynamo : DynamoDBClient.prototype
+  // The CLI creates its own client, so spy on the prototype.
+  const client = DynamoDBClient.prototype
   const { send } = client
   const refusing = vi.spyOn(client, 'send').mockImplementation(async function (this: unknown, command, ...more) {
     if (JSON.stringify(command.input).includes('H#routes')) throw awsError('ThrottlingException')

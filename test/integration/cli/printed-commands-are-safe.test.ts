@@ -7,13 +7,13 @@ import { pause, readStatus, replay } from '../../../src/ops/index.ts'
 import { sweep } from '../../model/runs.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 import { openCommanded, serveParameters } from '../../support/commanded.ts'
-import { type AnyDynamo, openDynamo } from '../../support/dynamo.ts'
+import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
 import { MINUTE, type OnCall, openOnCall } from '../../support/on-call.ts'
 import { HARMFUL } from '../../support/pages.ts'
 
-let engine: AnyDynamo
+let engine: TestDynamo
 beforeAll(async () => {
-  engine = await openDynamo()
+  engine = await startDynamo()
 })
 afterAll(() => engine.stop())
 

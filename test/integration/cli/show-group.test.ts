@@ -2,10 +2,10 @@ import { execFileSync } from 'node:child_process'
 import { afterAll, expect, it } from 'vitest'
 import { runCommand } from '../../support/command-line.ts'
 import { openCommanded } from '../../support/commanded.ts'
-import { openDynamo } from '../../support/dynamo.ts'
+import { startDynamo } from '../../support/dynamo.ts'
 import { createRecorder } from '../../support/verified.ts'
 
-const engine = await openDynamo()
+const engine = await startDynamo()
 afterAll(engine.stop)
 
 async function openShop() {

@@ -6,11 +6,11 @@ import { on } from '../../../src/handler/define/handler.ts'
 import { discard, forget, listDeadLetters, listRetries, redrive, replay, showEvent } from '../../../src/ops/index.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 import { openCommanded } from '../../support/commanded.ts'
-import { type AnyDynamo, openDynamo } from '../../support/dynamo.ts'
+import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
 
-let engine: AnyDynamo
+let engine: TestDynamo
 beforeAll(async () => {
-  engine = await openDynamo()
+  engine = await startDynamo()
 })
 afterAll(() => engine.stop())
 

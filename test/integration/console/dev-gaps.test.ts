@@ -46,7 +46,7 @@ it('`dev` warns once about each mistake that would only show up in AWS', async (
   onTestFinished(dev.stop)
   const isOver = (): boolean =>
     printed.match(/: done/g)?.length === 4 && printed.match(/No handler takes/g)?.length === 2
-  await waitFor(isOver, { timeoutMs: 40_000, describe: () => printed })
+  await waitFor(isOver, { describe: () => printed })
 
   const lines = gapsIn([printed]).sort()
   expect(lines).toEqual([

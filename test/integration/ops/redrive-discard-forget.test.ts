@@ -15,7 +15,7 @@ import { orderedRow, relayedRow, row, unorderedRow } from '../../support/outbox-
 
 let world: Operated
 beforeEach(async () => {
-  world = await openOperated({ onEngine: true })
+  world = await openOperated()
 })
 afterEach(() => world.aws.stop())
 

@@ -7,7 +7,6 @@ import type { RowImage } from '../../../src/table/read-row.ts'
 import { packBody } from '../../../src/table/row.ts'
 import { type LocalAws, startLocalAws } from '../../../src/testing/kit/local-aws.ts'
 import { LOCAL_REGION } from '../../../src/testing/lambda-events.ts'
-import { TRIES_ALL } from '../../model/runs.ts'
 import { orderedRow, relayedRow, unorderedRow } from '../../support/outbox-rows.ts'
 import { records } from '../../support/relay-world.ts'
 
@@ -52,7 +51,7 @@ it('the relay uses under 256 MB of memory for a 6 MB stream batch', async () => 
 
 it('the relay uses under 256 MB of memory for groups with many 95 KB events', async () => {
   const rows: RowImage[] = []
-  for (let group = 0; group < (TRIES_ALL ? 60 : 10); group += 1) {
+  for (let group = 0; group < 60; group += 1) {
     const row = (n: number) => orderedRow(`large${group}`, n, options(95_000, n))
     for (let n = 1; n <= 6; n += 1) await put(relayedRow(row(n)))
     await put(row(7))
@@ -65,9 +64,7 @@ it('the relay uses under 256 MB of memory for groups with many 95 KB events', as
 
 it('the relay uses under 256 MB of memory for rows that decompress to 1 MB each', async () => {
   const body = { B: packBody(JSON.stringify('x'.repeat(1_000_000)), 0) as Uint8Array }
-  const rows = Array.from({ length: TRIES_ALL ? 120 : 20 }, (_, n) =>
-    unorderedRow(`packed${n}`, { ...options(0, n), extra: { body } }),
-  )
+  const rows = Array.from({ length: 120 }, (_, n) => unorderedRow(`packed${n}`, { ...options(0, n), extra: { body } }))
   for (const row of rows) await put(row)
   const asBase64 = (row: RowImage) => ({ ...row, body: { B: Buffer.from(row['body']?.B ?? '').toString('base64') } })
   const { failures, megabytes } = await relayInChild(rows.map(asBase64))

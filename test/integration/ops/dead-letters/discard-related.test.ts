@@ -14,7 +14,6 @@ import {
 import { readEverywhere } from '../../../../src/ops/store/read-event.ts'
 import { checkSystem } from '../../../../src/ops/system.ts'
 import { readRecipients } from '../../../../src/ops/wiring/recipients.ts'
-import { TRIES_ALL } from '../../../model/runs.ts'
 import { declared, openFanOut } from '../../../support/fan-out.ts'
 import { asks, atEachRequest, precededBy, readsIndex, refused, unanswered } from '../../../support/wire.ts'
 import { ANN, DAY, HOUR, openWiredShop, WHY } from '../../../support/wired-shop.ts'
@@ -375,7 +374,7 @@ describe('stopping a fan-out with `discardRelated`', () => {
   )
 
   // Set FAN_OUT_PAGES=2000 to test with 100,000 follow-up events.
-  const pages = Number(process.env['FAN_OUT_PAGES'] ?? (TRIES_ALL ? 200 : 20))
+  const pages = Number(process.env['FAN_OUT_PAGES'] ?? 200)
   it('needs at most 1,500 requests per 10,000 follow-up events', {
     timeout: 600_000,
   }, async () => {

@@ -1,10 +1,9 @@
 import { expect, test } from 'vitest'
-import { volume } from '../../../model/runs.ts'
 import { openFanOut } from '../../../support/fan-out.ts'
 import { asks, refused } from '../../../support/wire.ts'
 import { HOUR, MINUTE } from '../../../support/wired-shop.ts'
 
-const MAILS = volume(60, 20)
+const MAILS = 60
 const restart = asks('UpdateItem', '"line ')
 
 /** Sets up two campaigns, `a` and `b`, whose mail events are interleaved under a rate limit of one per minute. */

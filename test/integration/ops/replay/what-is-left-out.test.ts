@@ -7,13 +7,13 @@ import { type ReplayOptions, replay } from '../../../../src/ops/replay/replay.ts
 import { heartbeatUpdate } from '../../../../src/table/heartbeat.ts'
 import { runCommand } from '../../../support/command-line.ts'
 import { openCommanded } from '../../../support/commanded.ts'
-import { type AnyDynamo, openDynamo } from '../../../support/dynamo.ts'
+import { startDynamo, type TestDynamo } from '../../../support/dynamo.ts'
 import { awsError } from '../../../support/faults.ts'
 import { DAY } from '../../../support/on-call.ts'
 
-let engine: AnyDynamo
+let engine: TestDynamo
 beforeAll(async () => {
-  engine = await openDynamo()
+  engine = await startDynamo()
 })
 afterAll(() => engine.stop())
 

@@ -7,7 +7,6 @@ import { on, retryLater } from '../../../../src/consumer/index.ts'
 import { forget, listRetries, type OutboxSystem, redrive, showEvent } from '../../../../src/ops/index.ts'
 import { readNotedStatus } from '../../../../src/ops/status/status.ts'
 import { simulateLimited } from '../../../lab/bench/simulated/limited-consumer.ts'
-import { volume } from '../../../model/runs.ts'
 import { upTo } from '../../../support/up-to.ts'
 import { asks, refused } from '../../../support/wire.ts'
 import { ANN, fail, MINUTE, openWiredShop, WHY } from '../../../support/wired-shop.ts'
@@ -39,7 +38,7 @@ describe('when a rate-limited handler postpones events,', () => {
   })
 
   test('`status` reports a problem even if the calls are spread over many Lambda instances', async () => {
-    const runs = volume(5, 1)
+    const runs = 5
     const verdicts: string[][] = []
     await simulateLimited({ limit: { runs, perSeconds: 1 } }, async ({ send, clock, operated, providerDownFor }) => {
       for (const _ of upTo(180 * runs)) send()

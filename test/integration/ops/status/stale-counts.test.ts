@@ -3,13 +3,13 @@ import { systemClock } from '../../../../src/base/clock.ts'
 import { on } from '../../../../src/handler/define/handler.ts'
 import { readStatus, showEvent } from '../../../../src/ops/index.ts'
 import { peek } from '../../../../src/ops/store/sqs-queues.ts'
-import { type AnyDynamo, openDynamo } from '../../../support/dynamo.ts'
+import { startDynamo, type TestDynamo } from '../../../support/dynamo.ts'
 import { awsError } from '../../../support/faults.ts'
 import { MINUTE, openOnCall } from '../../../support/on-call.ts'
 
-let engine: AnyDynamo
+let engine: TestDynamo
 beforeAll(async () => {
-  engine = await openDynamo()
+  engine = await startDynamo()
 })
 afterAll(() => engine.stop())
 

@@ -176,10 +176,7 @@ describe.for([
 ])('after a queue purge has deleted %s,', ([, kind]) => {
   it.for(['repair', 'redrive'])('a %s that SQS denies does not hide the loss from `verify`', async (action) => {
     const { handler, refusing, runs } = createRecorder()
-    const world = await openVerified(
-      { shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } },
-      { onEngine: true },
-    )
+    const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
     refusing.add('pay 1')
     for (const key of ['1', '2']) await world.deliver({ key, group: 'g' })
     refusing.clear()

@@ -11,12 +11,12 @@ import { createSweeper } from '../../../../src/relay/sweep/sweeper.ts'
 import { queueHash, readSent } from '../../../../src/table/sent.ts'
 import { runCommand } from '../../../support/command-line.ts'
 import { openCommanded, serveParameters } from '../../../support/commanded.ts'
-import { type AnyDynamo, openDynamo } from '../../../support/dynamo.ts'
+import { startDynamo, type TestDynamo } from '../../../support/dynamo.ts'
 import { DAY, MINUTE, type Service } from '../../../support/on-call.ts'
 
-let engine: AnyDynamo
+let engine: TestDynamo
 beforeAll(async () => {
-  engine = await openDynamo()
+  engine = await startDynamo()
 })
 afterAll(() => engine.stop())
 
@@ -213,7 +213,7 @@ describe('`replay --missing`', () => {
     ['warns that expired events may be lost if the consumer was days behind', 6],
   ])('%s', async (_, days) => {
     // Use a DynamoDB emulator, because the in-memory fake does not report a table's creation time.
-    const dynamo = await openDynamo({ onEngine: true })
+    const dynamo = await startDynamo()
     onTestFinished(dynamo.stop)
     const { order, write, relayPending, run, skip, system, clock } = await open({}, {}, dynamo)
     skip(10 * DAY)

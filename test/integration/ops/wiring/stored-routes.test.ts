@@ -7,12 +7,12 @@ import { createPublisher, type Route } from '../../../../src/relay/destinations.
 import { createSqsPublisher } from '../../../../src/relay/publishers/sqs-publisher.ts'
 import { createSweeper } from '../../../../src/relay/sweep/sweeper.ts'
 import { heartbeatUpdate } from '../../../../src/table/heartbeat.ts'
-import { type AnyDynamo, openDynamo } from '../../../support/dynamo.ts'
+import { startDynamo, type TestDynamo } from '../../../support/dynamo.ts'
 import { MINUTE, openOnCall } from '../../../support/on-call.ts'
 
-let engine: AnyDynamo
+let engine: TestDynamo
 beforeAll(async () => {
-  engine = await openDynamo()
+  engine = await startDynamo()
 })
 afterAll(() => engine.stop())
 

@@ -3,16 +3,16 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { on, permanentError, retryLater } from '../../../../src/consumer/index.ts'
 import { createLedger } from '../../../../src/ledger/dynamo-ledger.ts'
 import { forget, type OutboxSystem, pause, readStatus, redrive, replay } from '../../../../src/ops/index.ts'
-import { type AnyDynamo, openDynamo } from '../../../support/dynamo.ts'
+import { startDynamo, type TestDynamo } from '../../../support/dynamo.ts'
 import { awsError } from '../../../support/faults.ts'
 import { DAY, MINUTE, openOnCall, type Service } from '../../../support/on-call.ts'
 import { type Request, through } from '../../../support/through.ts'
 
 /* What the commands do where the record of the wiring is missing, denied, or has several versions. */
 
-let engine: AnyDynamo
+let engine: TestDynamo
 beforeAll(async () => {
-  engine = await openDynamo()
+  engine = await startDynamo()
 })
 afterAll(() => engine.stop())
 

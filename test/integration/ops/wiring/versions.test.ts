@@ -11,12 +11,12 @@ import { checkSystem, type OutboxSystem } from '../../../../src/ops/system.ts'
 import { createSweeper } from '../../../../src/relay/index.ts'
 import { createSqsPublisher } from '../../../../src/relay/publishers/sqs-publisher.ts'
 import { heartbeatUpdate } from '../../../../src/table/heartbeat.ts'
-import { type AnyDynamo, openDynamo } from '../../../support/dynamo.ts'
+import { startDynamo, type TestDynamo } from '../../../support/dynamo.ts'
 import { DAY, MINUTE, openOnCall } from '../../../support/on-call.ts'
 
-let engine: AnyDynamo
+let engine: TestDynamo
 beforeAll(async () => {
-  engine = await openDynamo()
+  engine = await startDynamo()
 })
 afterAll(() => engine.stop())
 
