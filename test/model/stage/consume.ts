@@ -84,6 +84,7 @@ export function consume(stage: Stage, mapping: Mapping): void {
     }
     consumerOf(process)({ Records }, context).then(
       ({ batchItemFailures }) => {
+        stage.running.delete(process)
         if (ended) return
         onAnswer?.(process)
         const kept = new Set(batchItemFailures.map(({ itemIdentifier }) => itemIdentifier))

@@ -89,7 +89,8 @@ export function createModelDynamo(options: ModelDynamoOptions): ModelDynamo {
         if (answer.Count === 0) return answer
       }
       const apply = (partial?: (part: number) => number) => carryOut(process, op, command, partial)
-      const request = { service: 'dynamo', target: 'dynamo', op, about: describe(op, command.input), apply } as const
+      const { input } = command
+      const request = { service: 'dynamo', target: 'dynamo', op, input, about: describe(op, input), apply } as const
       const answering = abortable(() => wire.call(process, request), given)
       if (op === 'TransactGetItems') {
         const answer = await answering.catch((error) => {

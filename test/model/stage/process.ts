@@ -15,6 +15,8 @@ export type Process = {
   readonly kill: (why: string) => void
   /** Nothing reaches it until then, ms. */
   readonly freeze: (until: number) => void
+  /** Ends a freeze now. */
+  readonly thaw: () => void
   /** Runs `happen` in it once it can: not if it is dead, later if it stands still. */
   readonly resume: (happen: () => void) => void
   readonly onEnd: (listener: () => void) => void
@@ -40,14 +42,20 @@ export function createProcess({ scheduler, role, name, skew, random, tell, stops
   let frozenUntil = 0
   let ids = 0
 
+  const postponed = new Set<{ readonly at: number; readonly retry: () => void }>()
+  const postpone = (at: number, retry: () => void): void => {
+    const entry = { at, retry }
+    postponed.add(entry)
+    scheduler.at(at, () => postponed.delete(entry) && retry())
+  }
   const resume = (happen: () => void): void => {
     if (!alive) return
     // As in Node: once it moves again, timers that are due come before answers.
-    if (frozenUntil > scheduler.now()) scheduler.at(frozenUntil + 1, () => resume(happen))
+    if (frozenUntil > scheduler.now()) postpone(frozenUntil + 1, () => resume(happen))
     else happen()
   }
   const wake = (happen: () => void): void => {
-    if (alive && frozenUntil > scheduler.now()) scheduler.at(frozenUntil, () => wake(happen))
+    if (alive && frozenUntil > scheduler.now()) postpone(frozenUntil, () => wake(happen))
     else if (alive) happen()
   }
   const sleep: Clock['sleep'] = (ms, signal) =>
@@ -84,6 +92,11 @@ export function createProcess({ scheduler, role, name, skew, random, tell, stops
       stops(process)
       frozenUntil = until
       tell(name, `stands still for ${Math.round((until - scheduler.now()) / 1000)} s`)
+    },
+    thaw: () => {
+      frozenUntil = 0
+      for (const { retry } of [...postponed].sort((one, other) => one.at - other.at)) scheduler.in(0, retry)
+      postponed.clear()
     },
     onEnd: (listener) => void listeners.push(listener),
     owns: (given) => given.replaceAll('-', '').startsWith(own),

@@ -30,6 +30,7 @@ type SiteOptions = Partial<StageOptions> & {
   readonly handlers: (process: Process) => readonly Handler[]
   readonly workers?: number
   readonly concurrency?: number
+  readonly leaseSeconds?: number
   readonly batch?: number
   /** Invocations at once, and their timeout. */
   readonly atOnce?: number
@@ -56,6 +57,7 @@ export function openSite(options: SiteOptions) {
     handlers,
     workers = 1,
     concurrency = 10,
+    leaseSeconds = 30,
     batch = 10,
     atOnce = 2,
     functionMs,
@@ -112,7 +114,7 @@ export function openSite(options: SiteOptions) {
     process.onEnd(() => void scheduler.in(restartMs, employ))
     const table = { client: dynamo.clientFor(process), tableName: 'outbox', source: 'shop', region: REGION }
     const run = runner === 'claimer' ? runClaimLoop : runWorker
-    run({ ...optionsOf(process), ...table, ...(signal && { signal }), concurrency, leaseSeconds: 30 }).catch((error) =>
+    run({ ...optionsOf(process), ...table, ...(signal && { signal }), concurrency, leaseSeconds }).catch((error) =>
       stage.breach(`${process.name} threw ${String(error)}`),
     )
   }
@@ -162,6 +164,8 @@ export function openSite(options: SiteOptions) {
     until,
     pass,
     systemOf,
+    /** Starts one more worker. */
+    employ,
     /** The rows of the ledger, without its other items. */
     rows: () => stage.ledger.items().flatMap((item) => rowOf(item) ?? []),
     /** Writes the next event of a group, such as `g1`, or one without a group, such as `k1`. */
@@ -218,11 +222,16 @@ export function blockEventLoop(process: Process, ms: number): Promise<void> {
 
 /** Commits one effect of this handler and event. */
 export function count(handler: string, event: Event, { commit }: HandlerContext, more = {}): Promise<unknown> {
+  return commit([increment(`${handler} ${nameOf(event)}`)], more)
+}
+
+/** A write that adds 1 to the counter with this name in the table `data`. */
+export function increment(name: string) {
   const Update = {
     TableName: 'data',
-    Key: { pk: { S: `${handler} ${nameOf(event)}` }, sk: { S: '-' } },
+    Key: { pk: { S: name }, sk: { S: '-' } },
     UpdateExpression: 'ADD n :one',
     ExpressionAttributeValues: { ':one': { N: '1' } },
   }
-  return commit([{ Update }], more)
+  return { Update }
 }

@@ -24,6 +24,7 @@ export type ModelSqs = {
   readonly onLost: (process: Process, listener: (handle: string) => void) => void
   /** Puts a message in as somebody else would, past the wire. */
   readonly put: (queue: string, entry: WireEntry) => Promise<object>
+  readonly queues: () => readonly LocalQueue[]
 }
 
 export type ModelSqsOptions = {
@@ -127,6 +128,7 @@ export function createModelSqs(options: ModelSqsOptions): ModelSqs {
 
   return {
     create: (name, attributes) => registry.create(name, attributes),
+    queues: registry.all,
     onLost: (process, listener) => void losses.set(process, listener),
     put: async (name, entry) => {
       const queue = registry.find(name)
@@ -147,7 +149,7 @@ export function createModelSqs(options: ModelSqsOptions): ModelSqs {
           author = undefined
           return answer
         }
-        const request = { service: 'sqs', target, op, about: describe(op, input), apply } as const
+        const request = { service: 'sqs', target, op, input, about: describe(op, input), apply } as const
         const answer = abortable(() => wire.call(process, request), given)
         if (op !== 'ChangeMessageVisibilityBatch') return answer
         return answer.then((answered) => {

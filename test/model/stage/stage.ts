@@ -14,7 +14,7 @@ import { createWire, type Wire } from './wire.ts'
 
 export const REGION = 'eu-west-1'
 /** Soon after it, automatic numbers begin anew: at midnight, on which clocks do not agree. */
-const START = Date.UTC(2026, 5, 1, 23, 59)
+export const START = Date.UTC(2026, 5, 1, 23, 59)
 
 export const silent = { info: () => {}, warn: () => {}, error: () => {} }
 
@@ -45,6 +45,8 @@ export type Stage = {
   readonly ledger: Table
   readonly data: Table
   readonly spawn: (role: Role) => Process
+  /** The processes that have not died. `consume` and the search also remove those that have returned. */
+  readonly running: Set<Process>
   /** By process: told before it dies or stands still. */
   readonly onStop: (listener: (process: Process) => void) => void
   readonly luck: (...parts: readonly (string | number)[]) => number
@@ -89,11 +91,12 @@ export function openStage(options: StageOptions): Stage {
     breaches.push(text)
   }
   watchEdges(ledger, breach)
+  const running = new Set<Process>()
   const spawn = (role: Role): Process => {
     processes += 1
     const name = `${role} ${processes}`
     let draws = 0
-    return createProcess({
+    const spawned = createProcess({
       scheduler,
       role,
       name,
@@ -104,6 +107,9 @@ export function openStage(options: StageOptions): Stage {
         for (const stop of stops) stop(process)
       },
     })
+    running.add(spawned)
+    spawned.onEnd(() => running.delete(spawned))
+    return spawned
   }
   return {
     scheduler,
@@ -115,6 +121,7 @@ export function openStage(options: StageOptions): Stage {
     ledger,
     data,
     spawn,
+    running,
     onStop: (listener) => void stops.push(listener),
     luck,
     breaches,

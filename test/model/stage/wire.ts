@@ -11,6 +11,7 @@ export type Request<Answer> = {
   readonly target: string
   /** Name of the command. */
   readonly op: string
+  readonly input?: object
   /** What it is about, for the story; undefined: not worth a line unless something befalls it. */
   readonly about: (() => string) | undefined
   /** Carries it out. `partial`: luck by which parts of a batch fare differently. */
@@ -27,6 +28,8 @@ export type Wire = {
   /** Whether the last that a process heard of its tables was that they do not answer, throttle it or refuse it. */
   readonly isOutOfReach: (process: Process) => boolean
   readonly call: <Answer>(from: Process, request: Request<Answer>) => Promise<Answer>
+  /** From now on, this function carries all requests, and decides their faults. */
+  readonly takeOver: (call: Wire['call']) => void
 }
 
 export type WireOptions = {
@@ -39,7 +42,7 @@ export type WireOptions = {
   readonly story: Story
 }
 
-type Outcome<Answer> = { readonly answer: Answer } | { readonly error: unknown }
+export type Outcome<Answer> = { readonly answer: Answer } | { readonly error: unknown }
 
 type BatchAnswer = { readonly Successful?: readonly object[]; readonly Failed?: readonly { readonly Code?: string }[] }
 
@@ -82,7 +85,7 @@ export function createWire({ scheduler, seed, faults, outages, chapter, story }:
     return outages().find((one) => one.target === target && one.from <= second && second < one.from + one.seconds)
   }
 
-  const call: Wire['call'] = (from, request) =>
+  let call: Wire['call'] = (from, request) =>
     new Promise((resolve, reject) => {
       const { op, service, target } = request
       const { role } = from
@@ -164,7 +167,10 @@ export function createWire({ scheduler, seed, faults, outages, chapter, story }:
       })
     })
   return {
-    call,
+    call: (from, request) => call(from, request),
+    takeOver: (other) => {
+      call = other
+    },
     tried: (process) => tries.get(process) ?? { requests: 0, answered: false },
     met: (process) => met.get(process) ?? [],
     isOutOfReach: (process) => outOfReach.has(process),

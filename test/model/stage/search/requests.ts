@@ -1,0 +1,102 @@
+import { isDeepStrictEqual } from 'node:util'
+import type { BatchStatementRequest } from '@aws-sdk/client-dynamodb'
+import { createTableInput, LEDGER_TABLE } from '../../../../src/table/definition.ts'
+import { cancel } from '../../../../src/testing/dynamodb/dynamo-writes.ts'
+import { createFakeDynamo } from '../../../../src/testing/dynamodb/fake-dynamo.ts'
+import type { Item, ModelDynamo } from '../dynamo.ts'
+import { awsError } from '../faults.ts'
+import type { Process } from '../process.ts'
+import type { Request } from '../wire.ts'
+
+export type AnyRequest = Request<unknown>
+
+type Action = { readonly TableName?: string; readonly Key?: Item; readonly Item?: Item }
+type Input = Action & {
+  readonly TransactItems?: readonly Readonly<Record<string, Action>>[]
+  readonly Statements?: readonly BatchStatementRequest[]
+  readonly RequestItems?: Readonly<Record<string, { readonly Keys?: readonly Item[] }>>
+  readonly Entries?: readonly object[]
+  readonly ClientRequestToken?: string
+}
+
+/** An item. Without a key, it stands for a whole table or queue. */
+type Place = { readonly store: string; readonly pk?: string | undefined; readonly sk?: string | undefined }
+
+const inputOf = ({ input = {} }: AnyRequest): Input => input
+export const tokenOf = (request: AnyRequest): string | undefined => inputOf(request).ClientRequestToken
+
+export function placesOf(request: AnyRequest): Place[] {
+  if (request.service === 'sqs') return [{ store: request.target }]
+  const input = inputOf(request)
+  if (input.Statements) return input.Statements.map(placeOfStatement)
+  if (input.TransactItems) return input.TransactItems.flatMap((action) => Object.values(action).map(placeOfAction))
+  if (input.RequestItems === undefined) return [placeOfAction(input)]
+  return Object.entries(input.RequestItems).flatMap(([TableName, { Keys = [] }]) =>
+    Keys.map((Key) => placeOfAction({ TableName, Key })),
+  )
+}
+
+function placeOfAction({ TableName = '', Item, Key = Item }: Action): Place {
+  return { store: TableName, pk: Key?.pk?.S, sk: Key?.sk?.S }
+}
+
+function placeOfStatement({ Statement = '', Parameters = [] }: BatchStatementRequest): Place {
+  const first = Statement.slice(0, Statement.search(/["']pk["']/)).split('?').length - 1
+  return { store: Statement.split('"')[1] ?? '', pk: Parameters[first]?.S, sk: Parameters[first + 1]?.S }
+}
+
+/** Whether the order of two requests can matter, because they touch the same partition or queue. */
+export function overlap(one: AnyRequest, other: AnyRequest): boolean {
+  const others = placesOf(other)
+  return placesOf(one).some(({ store, pk }) =>
+    others.some((place) => place.store === store && (pk === undefined || place.pk === undefined || place.pk === pk)),
+  )
+}
+
+export const isWrite = ({ op }: AnyRequest): boolean =>
+  /^(TransactWriteItems|BatchExecuteStatement|(Put|Update|Delete)Item|SendMessage(Batch)?)$/.test(op)
+
+/** Manifests, heartbeats, routes and worker names only inform the CLI. Their writes get no faults. */
+export const isBookkeeping = (request: AnyRequest): boolean =>
+  isWrite(request) && placesOf(request).every(({ pk = '' }) => /^(H#sweeper|H#routes|manifests)/.test(pk))
+
+/**
+ * The faults that a request can meet. A crash or a freeze at a read is like one at the next write. The reads of commands
+ * are left to their own tests, which fail each request in turn.
+ */
+export function faultsOf(from: Process, request: AnyRequest): string[] {
+  const { op, service } = request
+  if (!from.isAlive() || from.isFrozen()) return isWrite(request) ? ['lost-request'] : []
+  if (from.role === 'operator' && !isWrite(request) && op !== 'DeleteMessageBatch') return []
+  if (op === 'BatchGetItem') return ['lost-request', 'failed-entry-0']
+  if (op === 'TransactGetItems') return ['lost-request', 'conflict']
+  if (/^(ChangeMessage|DeleteMessage)/.test(op)) return ['lost-request', 'lost-response', 'crash-after']
+  if (!isWrite(request)) return ['lost-request']
+  const { Statements, Entries } = inputOf(request)
+  const parts = (Statements ?? Entries)?.map((_, n) => `failed-entry-${n}`)
+  const rejections = parts ?? (service === 'dynamo' ? ['conflict'] : [])
+  return ['lost-request', 'lost-response', 'sdk-retry', ...rejections, 'crash-before', 'crash-after', 'freeze']
+}
+
+export function conflictOf(request: AnyRequest): Error {
+  const reasons = inputOf(request).TransactItems?.map((_, n) => ({ Code: n === 0 ? 'TransactionConflict' : 'None' }))
+  return reasons === undefined ? awsError('TransactionConflictException') : cancel(reasons)
+}
+
+const scratch = createFakeDynamo()
+scratch.createTable(createTableInput('data', LEDGER_TABLE))
+
+/** Tries a write on a copy of its items. A message always counts as a change. */
+export function wouldChange(dynamo: ModelDynamo, request: AnyRequest): boolean {
+  if (request.service === 'sqs') return true
+  const copies = placesOf(request).map(({ store, pk = '', sk }) => {
+    const item = dynamo.table(store).get(pk, sk)
+    const table = scratch.table(store)
+    if (item === undefined) table.delete(pk, sk)
+    else table.put(item)
+    return { item, read: () => table.get(pk, sk) }
+  })
+  // The fake writes before `execute` returns. A rejection is a failed condition.
+  scratch.execute(request.op, { ...request.input, ClientRequestToken: undefined }).catch(() => {})
+  return copies.some(({ item, read }) => !isDeepStrictEqual(item, read()))
+}

@@ -1,0 +1,90 @@
+import type { Stage } from '../stage.ts'
+import { direct } from './director.ts'
+import type { Act, Scenario } from './scenario.ts'
+import { type Branch, follow, type Schedule } from './schedule.ts'
+
+const STUCK_MS = 20 * 60_000
+const STUCK_STEPS = 20_000
+/** Long enough for indexes to catch up. */
+const REST_MS = 1000
+
+export type Run = Pick<Stage, 'breaches' | 'story'> & {
+  readonly schedule: Schedule
+  readonly branches: readonly Branch[]
+}
+
+/** Plays one schedule. The run ends early in a state that an earlier run has put into `known`. */
+export async function play(scenario: Scenario, schedule: Schedule, known = new Set<string>()): Promise<Run> {
+  const setting = scenario.open()
+  const { scheduler, breaches, breach, story, calm } = setting.stage
+  const course = follow(schedule)
+  const states: string[] = []
+  let isSearching = false
+  let isKnown = false
+  const director = direct(setting, {
+    course: () => (isSearching && !isKnown ? course : undefined),
+    onState: (fingerprint) => {
+      if (!isSearching || !course.isSpent() || isKnown) return
+      const state = fingerprint()
+      states.push(state)
+      isKnown = known.has(state)
+    },
+  })
+  const isOver = (): boolean => isKnown || breaches.length > 0
+  /** Takes a step in virtual time, and waits until the stage is at rest. */
+  const settle = async (step = (): void => {}): Promise<void> => {
+    const end = scheduler.now() + STUCK_MS
+    const isStuck = (): boolean => scheduler.now() >= end || scheduler.steps() > STUCK_STEPS
+    scheduler.in(0, step)
+    await scheduler.run(isOver, scheduler.now())
+    do {
+      await scheduler.run(() => isOver() || isStuck() || director.isAtRest(), end)
+      await scheduler.run(() => isOver() || isStuck(), scheduler.now() + REST_MS)
+      if (isStuck() && !isOver()) breach('stuck: the work does not end')
+    } while (!isOver() && !director.isAtRest())
+  }
+  const perform = async (acts: Iterable<Act> = []): Promise<void> => {
+    for (const act of acts) await settle(() => director.begin(act))
+  }
+
+  if (setting.given !== undefined) await settle()
+  await perform(setting.given)
+  isSearching = true
+  await settle()
+  while (isSearching && !isOver()) await settle(() => (isSearching = director.proceed()))
+  if (!isOver()) {
+    calm()
+    await perform(setting.repairs?.())
+  }
+  if (!isOver()) setting.checkEnd?.()
+  if (!course.isSpent() && !isOver()) breach('the schedule does not fit: the code or the scenario has changed')
+  for (const state of states) known.add(state)
+  return { schedule, breaches, story, branches: course.branches }
+}
+
+export type Result = {
+  /** How many schedules were played with no fault, with one, and so on. */
+  readonly counts: readonly number[]
+  readonly failure?: Run
+}
+
+/** Plays all schedules with no fault, then with one, and so on. So the first failure has the fewest faults. */
+export async function search(scenario: Scenario, maxFaults: number): Promise<Result> {
+  const known = new Set<string>()
+  const counts: number[] = []
+  let schedules: Schedule[] = [[]]
+  for (let faults = 0; faults <= maxFaults; faults++) {
+    const deeper: Schedule[] = []
+    for (const [n, schedule] of schedules.entries()) {
+      const run = await play(scenario, schedule, known)
+      if (run.breaches.length > 0) return { counts: [...counts, n + 1], failure: run }
+      for (const branch of run.branches) {
+        if (!branch.isFault) schedules.push([...schedule, branch])
+        else if (faults < maxFaults) deeper.push([...schedule, branch])
+      }
+    }
+    counts.push(schedules.length)
+    schedules = deeper
+  }
+  return { counts }
+}
