@@ -9,7 +9,7 @@ describe.each([
   ['16460469', 'main'],
   ['main', 'main'],
 ] as const)('with a consumer of version %s, `status` of version %s', (consumer, cli) => {
-  it.each([{}, { seconds: 20 }])(
+  it.each([{}, { seconds: 45 }])(
     'has no concern if each event under a rate limit succeeds at its third call, after retryLater(%j)',
     async (delay) => {
       const api = await load(consumer, 'src/index.ts', 'src/consumer/index.ts')
