@@ -6,7 +6,7 @@ import type { Committed } from '../../handler/task/local-report.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { isDeclined } from '../../ledger/format/state.ts'
 import type { HandlerState } from '../../ledger/store/ledger-entries.ts'
-import { failureBeforeTurn, headwayOf, nameOfRow, plannedWait } from '../../ops/planned-waits.ts'
+import { failureBeforeTurn, headwayOf, nameOfRow, nextRunOf, plannedWait } from '../../ops/planned-waits.ts'
 import { frameText } from '../../ops/show/frame-text.ts'
 import type { NameInHandler } from '../../ops/state-names.ts'
 import { count } from '../../ops/words.ts'
@@ -104,7 +104,7 @@ export function describeState(row: LedgerRow & Pick<HandlerState, 'pages'>, endi
       }
     case 'retrying': {
       const used = attempts === 0 ? 'no attempt used up' : `${count(attempts, 'attempt has', 'attempts have')} failed`
-      return { ...result(`, ${used}`), ...why, backoffMs: row.due - row.changed }
+      return { ...result(`, ${used}`), ...why, backoffMs: (nextRunOf(row) ?? row.changed) - row.changed }
     }
     case 'running':
     case 'not started':
@@ -153,7 +153,7 @@ export function failureOf(results: readonly HandlerResult[], stateName: string):
 }
 
 /** Matches the stack frame in which this package calls a handler. It does not match in bundled code. */
-const CALLS_HANDLER = /Object\.run \(.*(dynamodb-outbox.dist|src.handler.handler\.ts)/
+const CALLS_HANDLER = /Object\.run \(.*(dynamodb-outbox.dist|src.handler.define.handler\.ts)/
 
 /**
  * Formats an error's stack trace and causes as lines for display. Omits this package's frames below the handler, and

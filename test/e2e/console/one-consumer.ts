@@ -39,12 +39,12 @@ export const handler = createConsumer({
 
 const HASH = '9f86d081884c7d659a2feaa0c55ad015'.repeat(2)
 
-/** Checks that the banner's headline has the age of its oldest problem, also while no new status arrives. */
+/** Checks that the banner's headline has the age of its oldest problem, at three different moments. */
 async function compareAges(page: Page): Promise<void> {
   const seen = new Set<string>()
   while (seen.size < 3) {
-    const banner = await page.locator('.verdict').innerText()
-    const [, age = '', amount, unit] = banner.match(/, for ((\d+) (s|min).*)/) ?? []
+    const banner = (await page.textContent('.verdict')) ?? ''
+    const [, age = '', amount, unit] = banner.match(/, for ((\d+) (s|min).*?)checked/) ?? []
     if (age !== '0 s') assert.match(banner, new RegExp(`began ${amount} ${unit}`))
     seen.add(age)
     await page
@@ -56,11 +56,11 @@ async function compareAges(page: Page): Promise<void> {
 async function tryDev(page: Page, folder: string, { url, says }: Command): Promise<void> {
   await page.goto(url)
   assert.equal(new URL(page.url()).hash, '', 'the token stays in the address')
-  for (const item of ['coffee', 'tea'])
+  for (const item of [`coffee-${HASH}`, 'tea'])
     await send(page, {
       source: 'shop',
       type: 'order.placed',
-      key: `order-${item}-${HASH}`,
+      key: `order-${item}`,
       data: JSON.stringify({ item }),
     })
   for (const key of ['payment-1', 'payment-2'])
@@ -70,6 +70,7 @@ async function tryDev(page: Page, folder: string, { url, says }: Command): Promi
 
   await page.getByRole('row', { name: 'order-tea' }).getByRole('link').click()
   await shows(page, /retrying, 1 attempt has failed the next attempt runs in \d min/)
+  assert.match((await page.textContent('.timeline pre')) ?? '', /^at ship \(ship-order\.js:6:\d+\)$/)
   await examine(page, 'retrying')
   await shows(page, 'The truck is full')
   await page.getByText('Output').click()

@@ -79,7 +79,7 @@ function Found({ find }: { readonly find: string }) {
           Source: ({ source }) => source,
           Key: nameOf,
           State: ({ stateName }) => <State name={stateName} />,
-          Since: ({ created }) => <Time at={created} />,
+          [isDev ? 'Created' : 'Since']: ({ created }) => <Time at={created} />,
         }}
       />
       {isCut && <p class="note">There are more events than were searched. Enter a source and a whole key.</p>}
