@@ -1,5 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import { RETRYABLE } from '../../src/base/errors.ts'
 import { isGauge, METRICS, METRICS_NAMESPACE, type MetricKey, OUTBOX_SERVICE } from '../../src/base/telemetry.ts'
 import { encodeBody, RERUN_ATTRIBUTE } from '../../src/event/codec.ts'
@@ -115,7 +116,10 @@ function writeDeprecated(byEntry: ReadonlyMap<string, readonly Deprecated[]>, se
       const section = sections.find((one) => one.name === name)
       return section === undefined ? code : `[${code}](${urlOf(section)})`
     })
-  const tables = [...byEntry].flatMap(([entry, all]) => {
+  const tables = [...byEntry].flatMap(([entry, own], n) => {
+    // Several entries can export the same type.
+    const earlier = [...byEntry.values()].slice(0, n).flat()
+    const all = own.filter((one) => !earlier.some((other) => isDeepStrictEqual(one, other)))
     // Several types can have the same member.
     const rows = [...Map.groupBy(all, ({ name, advice }) => `${name} ${advice}`).values()].map((same) => {
       const owners = [...new Set(same.flatMap(({ of }) => of ?? []))].join(', ')
