@@ -189,7 +189,9 @@ export function createConsumer(given: ConsumerOptions): Consumer {
     const timeLeftMs = timeLeftIn(context)
     const begun = beginInvocation(clock, timeLeftMs ?? UNKNOWN_TIME_MS, leaseSeconds)
     const invocation = withEarlyTimeout(begun, fromMiddy, instruments)
-    const dependencies = { ...parts, ...instruments, report, exit, isMapped, lambdaContext: context }
+    // The ledger can be modified at any time, such as by a test's spy. The default outbox would bypass its committer.
+    const outbox = usesDefaultClient(ledger) ? parts.outbox : options.outbox
+    const dependencies = { ...parts, ...instruments, outbox, report, exit, isMapped, lambdaContext: context }
     const responseFor = beginResponse(dependencies, messages)
     const onTransact = report && ((transacts: readonly string[]) => report({ consumer: options.name, transacts }))
     const respond = async (): Promise<BatchResponse> => {
@@ -223,8 +225,7 @@ function connect(options: ConsumerOptions) {
   checkRegistry(options, ledger, outbox)
   const retention = options.retentionSeconds ?? optionalNumber(expandSettings(), VARIABLES.queueRetentionSeconds)
   const retentionSeconds = inRange('retentionSeconds', retention, RETENTION)
-  const complete = completeLedger(ledger)
-  const memory = memoryOf(complete, clock)
+  const memory = memoryOf(ledger, clock)
   const registry = { ...options, ...describeRunning(options) }
-  return { ledger: complete, memory, queue, clock, registry, outbox, retentionSeconds, logErrorMessages }
+  return { ledger: completeLedger(ledger), memory, queue, clock, registry, outbox, retentionSeconds, logErrorMessages }
 }

@@ -2,7 +2,7 @@ import { withHidden } from '../base/hidden-members.ts'
 import { watchProperties } from '../base/members.ts'
 
 /** A global symbol, because the CDK and the CLI may have loaded another copy of this package than the consumer. */
-const DEFAULT_CLIENT = Symbol.for('dynamodb-outbox.default-client')
+export const DEFAULT_CLIENT: symbol = Symbol.for('dynamodb-outbox.default-client')
 
 export function markDefaultClient(ledger: { readonly committer: object }): void {
   const checks = [ledger, ledger.committer].map(watchProperties)
@@ -15,5 +15,5 @@ export function markDefaultClient(ledger: { readonly committer: object }): void 
  * transactions with the default outbox: any other may use another account, Region or item format.
  */
 export function usesDefaultClient(ledger: unknown): boolean {
-  return Object.hasOwn(Object(ledger), DEFAULT_CLIENT) && Object(ledger)[DEFAULT_CLIENT](ledger)
+  return Object.getOwnPropertyDescriptor(Object(ledger), DEFAULT_CLIENT)?.value(ledger) === true
 }

@@ -172,7 +172,7 @@ export async function processOnce<Result>(
     }
   }
   const complete = completeLedger(currentLedger(ledger))
-  const memory = memoryOf(complete, clock)
+  const memory = memoryOf(ledger, clock)
   const dependencies = { ledger: complete, memory, ...safeInstruments(options), clock, outbox }
   const { signal = new AbortController().signal } = options
   const attempt = runAttempt(dependencies, {

@@ -166,7 +166,7 @@ export function openTable(options: TableOptions): WorkerTable {
 
   return {
     ledger: complete,
-    memory: memoryOf(complete, clock),
+    memory: memoryOf(ledger, clock),
     clock,
     logger,
     telemetry,

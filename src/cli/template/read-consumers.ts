@@ -12,6 +12,7 @@ import {
   longestTimeLimit,
   outlineOf,
 } from '../../deployment/declaration.ts'
+import { DEFAULT_CLIENT } from '../../deployment/default-ledger.ts'
 import { ownPartsOf } from '../../deployment/gaps.ts'
 import { CONSUMER_MARK, consumerEnvironment } from '../../deployment/settings.ts'
 import { REPORT } from '../../handler/task/local-report.ts'
@@ -35,6 +36,7 @@ const describe = (error, depth = 0) => {
   const causes = depth < 5 ? [error?.cause ?? [], error instanceof AggregateError ? error.errors : []].flat() : []
   return [own, ...causes.map((cause) => describe(cause, depth + 1))].join('\\nCaused by: ')
 }
+const usesDefaultClient = (ledger) => Object.getOwnPropertyDescriptor(Object(ledger), Symbol.for('${DEFAULT_CLIENT.description}'))?.value(ledger)
 const [, file, reportName] = process.argv
 import(file).then(async (module) => {
   // CommonJS has its exports in \`default\`.
@@ -54,7 +56,7 @@ import(file).then(async (module) => {
     options.push(said.outline)
   }
   answer({ functions, declarations: options.map(({ name, handlers, ignore, decodeFirst, ledger, outbox }) => ({
-    name, ignore, decodeFirst, ledger: ledger && {}, outbox: outbox && {},
+    name, ignore, decodeFirst, ledger: usesDefaultClient(ledger) ? undefined : ledger && {}, outbox: outbox && {},
     handlers: handlers.map(Object).map(({ name, types, timeoutSeconds, emits, rateLimit }) => ({ name, types, timeoutSeconds, emits, rateLimit })),
   })) })
 }).catch((error) => answer({ error: describe(error) }))

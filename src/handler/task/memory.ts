@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts'
 import type { Series } from '../../ledger/format/series.ts'
-import type { CompleteLedger } from '../define/complete-ledger.ts'
+import type { Ledger } from '../../ledger/ledger.ts'
 
 /** What a warm process remembers between attempts. Losing it never loses or repeats an event. */
 export type Memory = {
@@ -12,14 +12,14 @@ export type Memory = {
   readonly handlerCalls: { running: number; started: number }
 }
 
-const memories = new WeakMap<CompleteLedger | Clock, Memory>()
+const memories = new WeakMap<Ledger | Clock, Memory>()
 
 /** All users of a ledger share their memory. Handler calls are counted for the process, which the clock stands for. */
-export function memoryOf(ledger: CompleteLedger, clock: Clock): Memory {
+export function memoryOf(ledger: Ledger, clock: Clock): Memory {
   return { ...ownedBy(ledger), handlerCalls: ownedBy(clock).handlerCalls }
 }
 
-function ownedBy(owner: CompleteLedger | Clock): Memory {
+function ownedBy(owner: Ledger | Clock): Memory {
   const memory: Memory = memories.get(owner) ?? {
     failureStreaks: new Map(),
     loggedWarnings: new Set(),

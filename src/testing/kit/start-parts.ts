@@ -189,7 +189,7 @@ export function createStarters(
     if (deadLetterUrl === undefined) throw invalidSetting('queue', 'must be created with deadLetter: true')
     const own = ownPartsOf(options)
     // The consumer's ledger and outbox must both use a low-level client, or both use a DocumentClient.
-    const client = 'ledger' in options && options.outbox?.kind === 'client' ? { client: dynamo } : { documentClient }
+    const client = Object(options).ledger && options.outbox?.kind === 'client' ? { client: dynamo } : { documentClient }
     const consumer = createConsumer({
       logErrorMessages: true,
       outbox: createOutbox({ documentClient, tableName: outboxTable, clock }),

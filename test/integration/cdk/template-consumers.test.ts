@@ -391,3 +391,12 @@ it('`template --verify` adds a `verify` Lambda function with access to every led
   expect(without.err).toContain('lacks the verifier')
   expect(JSON.stringify(without.resources)).not.toMatch(/verif/i)
 })
+
+it('`template` warns of a missing outbox only if the ledger is not the default', async () => {
+  const mail = options('mail', [], { handlers: [{ name: 'send', types: ['a'], emits: ['a'] }] })
+  const code = `import { createLedger } from '${new URL('../../../src/consumer/index.ts', import.meta.url)}'
+    export const mail = { ...${mail}, ledger: createLedger() }
+    export const patched = { ...mail, name: 'patched', ledger: Object.assign(createLedger(), { claim() {} }) }`
+  const { err } = await write([await source('default-ledger.mts', code)])
+  expect(gapsIn([err])).toEqual([expect.stringContaining('The options of patched have a `ledger`')])
+})

@@ -142,3 +142,23 @@ it('the error for a missing variable says when the CDK constructs set it', async
   await expect(createOutbox().transact({ events: [EVENT] })).rejects.toThrow(/addConsumer only .*`emits`.*ctx\.commit/)
   await expect(createLedger().look([])).rejects.toThrow('In CDK, addConsumer sets that variable.')
 })
+
+it("a spy that is set on the ledger's committer after `createConsumer` sees each commit", async () => {
+  await using aws = await startLocalAws()
+  for (const [name, value] of Object.entries(aws.env)) vi.stubEnv(name, value)
+  const ledger = createLedger()
+  const handlers = [on('order.placed', 'place', (_, ctx) => ctx.commit([]))]
+  await aws.deliverTo(createConsumer({ name: 'shop', handlers, ledger }))
+  const commit = vi.spyOn(ledger.committer, 'commit')
+  await createOutbox().transact({ events: [EVENT] })
+  await aws.idle()
+  expect(commit).toHaveBeenCalledOnce()
+})
+
+it('the test kit rejects a low-level outbox beside `ledger: undefined`, as a deployed consumer does', async () => {
+  await using aws = await startLocalAws()
+  const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })
+  const options = { name: 'shop', handlers: [on('order.placed', 'place', () => {})], ledger: undefined, outbox }
+  expect(() => createConsumer(options as never)).toThrow('same kind of client')
+  await expect(aws.deliverTo(options as never)).rejects.toThrow('same kind of client')
+})
