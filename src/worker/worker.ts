@@ -1,6 +1,6 @@
 import { chunksOf } from '../base/chunks.ts'
 import { errorName } from '../base/errors.ts'
-import { checkOptions, inRange, invalidSetting } from '../base/options.ts'
+import { checkOptions, inRange, invalidSetting, omitUndefined } from '../base/options.ts'
 import { createPool } from '../base/pool.ts'
 import { readVariables } from '../deployment/first-use.ts'
 import { logPatterns, patternsInHandlers, patternsInRoutes } from '../deployment/patterns.ts'
@@ -122,16 +122,18 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
   }
   const busy = new Set<string>()
   const isWanted = (): boolean => busy.size > concurrency
-  const handlers = createHandlerDestination({
+  // A spread would miss the getters and methods of options that are a class instance.
+  const { name, handlers, ignore, around, maxDepth } = options
+  const destination = createHandlerDestination({
     ...table,
     isWanted,
     onTurn,
     outbox,
     logErrorMessages,
-    registry: { ...options, ...describeRunning(options) },
+    registry: { name, handlers, ...omitUndefined({ ignore, around, maxDepth }), ...describeRunning(options) },
     stop: signal,
   })
-  const run = await table.begin(handlers, () => signal.aborted)
+  const run = await table.begin(destination, () => signal.aborted)
   const pool = createPool(concurrency)
   const takeShare = createTimeSlices(isWanted)
 

@@ -6,6 +6,7 @@ import { type HandlerContext, on } from '../../../src/handler/define/handler.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { redrive } from '../../../src/ops/dead-letters/redrive.ts'
 import { rowKey, workerShard } from '../../../src/table/row.ts'
+import { runWorker } from '../../../src/worker/worker.ts'
 import { proves } from '../../support/cases.ts'
 import { withoutManifests } from '../../support/ledger-rows.ts'
 import { LEASE_MS, openWiredWorkers, type WiredWorkers } from '../../support/wired-workers.ts'
@@ -42,6 +43,20 @@ describe('a worker that polls the outbox table', () => {
     for (const group of ['a', 'b', 'c'])
       expect(handled.filter((name) => name.startsWith(`${group} `))).toEqual([1, 2, 3, 4].map((n) => `${group} ${n}`))
     expect(kit.counts.get('handled')).toBe(20)
+  })
+
+  it('uses inherited options, such as the method `around` of a class', async () => {
+    const kit = openWiredWorkers()
+    await kit.write({ key: 'k', data: 'k' })
+    const stop = new AbortController()
+    const around = vi.fn()
+    const handlers = [on('order.placed', 'note', () => {})]
+    const own = { ...kit.shared, name: 'shop', handlers, signal: stop.signal }
+    const ended = runWorker(Object.assign(Object.create({ around }), own))
+    await kit.until(() => around.mock.calls.length > 0 || waiting(kit) === 0)
+    stop.abort()
+    await kit.answered(ended)
+    expect(around).toHaveBeenCalledOnce()
   })
 
   it('uses the table in LEDGER_TABLE if no ledger is passed', async () => {
