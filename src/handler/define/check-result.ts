@@ -2,7 +2,7 @@ import { isOutboxError, OutboxError, propertyOf } from '../../base/errors.ts'
 import { isObject, isPlain } from '../../base/members.ts'
 import { isError } from '../../base/thrown.ts'
 import type { HandlerLogger } from './handler-logger.ts'
-import { isRetryLater } from './retry-later.ts'
+import { isRetryLater, retryLater } from './retry-later.ts'
 
 const LOOKS_FAILED =
   'the result looks like a failure, but the event counts as handled; throw to retry, or return nothing'
@@ -62,9 +62,8 @@ function isLazy(value: unknown): boolean {
  * `retryLater` function itself.
  */
 function isUnfinished(value: unknown): boolean {
-  // Detect `return retryLater` without parentheses. The function is recognized by a string literal in its source, which
-  // survives minification, and is the same in each copy of this package.
-  if (typeof value === 'function') return /["'`]retryLater["'`]/.test(String(value))
+  // The name identifies the function of another copy of this package, unless that copy is minified.
+  if (typeof value === 'function') return value === retryLater || value.name === 'retryLater'
   return isError(value) || /Promise|Generator/.test(Object.prototype.toString.call(value))
 }
 

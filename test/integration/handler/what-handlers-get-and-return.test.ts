@@ -67,6 +67,7 @@ describe.each(Object.entries(WAYS))('%s', (_, optionsOf) => {
     ['an array of unawaited promises', [Promise.resolve()]],
     ['a generator', (function* () {})()],
     ['the `retryLater` function without calling it', retryLater],
+    ['the `retryLater` function of another copy of the package', { retryLater() {} }.retryLater],
   ])('succeeds with a warning if it returns %s', async (_, result) => {
     const kit = await consume(optionsOf(() => result))
     expect([kit.row(EVENT, 'h')?.status, kit.lines]).toMatchObject(['done', [{ level: 'warn', message: WARNING }]])
