@@ -11,7 +11,7 @@ type Shared = {
   readonly table: ITable
   readonly topic: ITopic | undefined
   readonly key: IKey | undefined
-  /** The execution role of the Lambda function that checks for lost events, if there is one. */
+  /** The execution role of the verifier, if there is one. */
   readonly role: IRole | undefined
 }
 

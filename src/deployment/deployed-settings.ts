@@ -28,10 +28,7 @@ export const SWEEPER = {
 } as const
 
 export const VERIFIER = {
-  /**
-   * The timeout of the function that checks for lost events. It is shorter than the schedule interval, because
-   * overlapping runs would duplicate work, although they would be safe.
-   */
+  /** Shorter than the schedule interval, because overlapping runs would duplicate work, although they are safe. */
   timeoutSeconds: 600,
   memoryMb: 512,
   everyMinutes: 15,

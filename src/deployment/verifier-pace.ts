@@ -34,10 +34,7 @@ export function loadOf(table: Described): TableLoad {
 export const RESERVE_SECONDS = 60
 const WORKING_SECONDS_A_DAY = (86_400 * (VERIFIER.timeoutSeconds - RESERVE_SECONDS)) / (VERIFIER.everyMinutes * 60)
 
-/**
- * The fraction of a table's read capacity that the daily check for lost events uses. It uses more if a full scan would
- * otherwise take over a day.
- */
+/** The verifier's share of a table's read capacity. It uses more if a full scan would otherwise take over a day. */
 export const CAPACITY_SHARE = 0.25
 
 /**
@@ -52,7 +49,7 @@ const ROWS_A_SECOND = 2000
 export const mostRows = (): number => ROWS_A_SECOND * WORKING_SECONDS_A_DAY * VERIFIER.lateDays
 
 /**
- * Returns how many read units per second the check for lost events may consume on a table, or undefined for no limit.
+ * Returns how many read units per second the verifier may consume on a table, or undefined for no limit.
  * One full check scans the outbox table, and reads each ledger row at most once.
  */
 export function paceOf(kind: 'outbox' | 'ledger', { rows, bytes, readCapacity }: TableLoad): number | undefined {

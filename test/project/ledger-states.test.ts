@@ -8,7 +8,7 @@ const ROOT = join(import.meta.dirname, '../..')
 const FIELDS = 'status|due|closed|waits|position|again|finished'
 /** Matches imports of the modules that expose ledger rows. Only files with such an import are checked. */
 const HAS_ROWS =
-  /ledger\/[\w-]+\/(ledger-row|ledger-entries|state|list-open|open-lists|read-event|dynamo-[rt]|letter-parts|transitions)/
+  /ledger\/[\w-]+\/(ledger-row|ledger-entries|state|list-open|dynamo-[rt]|letter-parts|transitions)|\/(open-lists|read-event)\.ts/
 /**
  * Matches the variable names that the source uses for ledger rows. Outbox rows also have a `due` field, but can be told
  * apart by their `state` field.

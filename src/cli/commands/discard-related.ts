@@ -37,7 +37,11 @@ export async function discardRelatedReport(
   if (yes) announce(io, target)
   const progress = showProgress(io, 'effects read')
   const stopped = await stopFanOut(system, ref, {
-    ...{ ...search, by: operatorName(options.by, io), reason, dryRun: !yes, onProgress: progress.seen },
+    ...search,
+    by: operatorName(options.by, io),
+    reason,
+    dryRun: !yes,
+    onProgress: progress.seen,
     ...omitUndefined({ handler: valuesOf(options.handler)[0] }),
   })
     .finally(progress.end)

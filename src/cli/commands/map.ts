@@ -91,7 +91,8 @@ function withOwnLoop(file: string): MappedConsumer {
 async function readSystem(options: Options, io: Io): Promise<MapFacts> {
   const { system, entry } = await withDevNames(await findSystem(options, io, 'read'), io)
   const deployment = entry.relay === undefined ? undefined : () => readDeployment(system, entry)
-  const [takes, emits] = [declaredTypesOf(entry), declaredTypesOf(entry, 'emits')]
+  const takes = declaredTypesOf(entry)
+  const emits = declaredTypesOf(entry, 'emits')
   const facts = await readMapFacts(checkSystem('map', system), deployment, takes, emits)
   if (!io.env[DEV_VARIABLE]) return facts
   // Under `dev`, the relay's routes do not show which consumer gets which event: the local relay sends everything to

@@ -263,7 +263,11 @@ async function stop(
    */
   const discardLetters = async (ids: ReadonlySet<string>): Promise<void> => {
     const summary = await discardInTree(system, new Set([id, ...ids]), {
-      ...{ by, reason, retrying: true, parked: true, select: { cause: id, ...omitUndefined({ handler }) } },
+      by,
+      reason,
+      retrying: true,
+      parked: true,
+      select: { cause: id, ...omitUndefined({ handler }) },
       ...omitUndefined({ signal }),
       onOutcome: (one) => one.outcome === 'done' && note(one.handler, nameInListing(one), one.type),
     })

@@ -228,7 +228,8 @@ async function act(
     ? { ...options.select, tree }
     : await readPastedSelection(system, options.select, reading)
   const counts = { done: 0, kept: 0, planned: 0, left: 0 }
-  const [taken, spared] = [createCounts(), createCounts()]
+  const taken = createCounts()
+  const spared = createCounts()
   const missing = new Set(select.ids)
   const report: Pass['report'] = (items, { outcome, ...more }) => {
     counts[outcome === 'spared' ? 'left' : outcome] += 1

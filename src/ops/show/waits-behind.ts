@@ -67,7 +67,7 @@ async function inHolds({ id, ledgerEntries }: FoundEvent, unchecked: Unchecked):
  * Finds earlier events of the group that are being retried, and so block this event in a FIFO queue.
  *
  * A consumer is skipped if it has already started this event, which its ledger row shows. A row that was only claimed
- * for a first attempt is no proof. Consumers claim events ahead of time, and may crash before running them.
+ * for a first attempt is no proof, because that may be an early claim.
  */
 async function inQueues(
   system: CheckedSystem,

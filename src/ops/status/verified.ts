@@ -50,8 +50,8 @@ export async function readVerified(system: CheckedSystem, unchecked: Unchecked):
   if (stored === undefined) return undefined
   const { since, last, losses } = stored.state
   const late = isLate(stored.state, system.clock.now())
-  // If the daily check for lost events has not run lately, list that under `unchecked` and not as a problem. The check
-  // may have been turned off on purpose. If it is on, its own CloudWatch alarm is already firing.
+  // If the verifier has not run lately, list that under `unchecked` and not as a problem. It may have been turned off
+  // on purpose. If it is on, its own CloudWatch alarm is already firing.
   if (late)
     unchecked.add(
       `whether all events were handled: the verifier has not finished a check since ${time(last?.ended ?? since)}`,
