@@ -93,19 +93,22 @@ describe('ctx.commit', () => {
     },
   )
 
-  it('writes nothing if another process has taken over the event', proves('late-worker', 'commit-is-one'), async () => {
-    const event = newEvent()
-    const overtaken = { token: 'another', status: 'alone' }
-    const errors: unknown[] = []
-    const deliver = consumerOf(async ({ commit }) => {
-      await put({ ...(await entryOf(event)), ...overtaken })
-      await commit([count(event)]).catch((error) => errors.push(error))
-    })
-    expect(await deliver(event)).toMatchObject({ batchItemFailures: [{}] })
-    expect(errors).toMatchObject([{ code: 'CLAIM_LOST' }])
-    expect(await runsOf(event)).toBeUndefined()
-    expect(await entryOf(event)).toMatchObject({ ...overtaken, attempts: 0 })
-  })
+  it.each([{ token: 'another' }, { token: 'another', status: 'alone' }])(
+    'writes nothing if another process has taken over the event: %j',
+    proves('late-worker', 'commit-is-one'),
+    async (overtaken) => {
+      const event = newEvent()
+      const errors: unknown[] = []
+      const deliver = consumerOf(async ({ commit }) => {
+        await put({ ...(await entryOf(event)), ...overtaken })
+        await commit([count(event)]).catch((error) => errors.push(error))
+      })
+      expect(await deliver(event)).toMatchObject({ batchItemFailures: [{}] })
+      expect(errors).toMatchObject([{ code: 'CLAIM_LOST' }])
+      expect(await runsOf(event)).toBeUndefined()
+      expect(await entryOf(event)).toMatchObject({ ...overtaken, attempts: 0 })
+    },
+  )
 
   it('succeeds even if one of its follow-up events is already in the outbox', proves('follow-up-exists'), async () => {
     const [first, second] = [newEvent(), newEvent()]
