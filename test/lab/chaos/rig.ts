@@ -26,6 +26,11 @@ const LANES = 3
 const BACKLOG = 750
 /** Invocations of a consumer at once. */
 const CONCURRENCY: Readonly<Record<QueueName, number>> = { main: 5, side: 3, plain: 3 }
+/**
+ * The mapping of `plain` until a handler has blocked its neighbor. The window puts both into one batch. The usual timeout
+ * leaves less than a real second beside the block, so a busy machine would kill the process first.
+ */
+const ROOMY = { windowMs: 15_000, timeoutMs: 4 * FUNCTION_MS }
 
 export type RigOptions = {
   readonly spares: Spares
@@ -93,7 +98,7 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
     const line: JournalLine = { kind: 'death', ids, invocation: requestId }
     appendFileSync(journal, `${JSON.stringify(line)}\n`)
   }
-  const consumers = QUEUES.map((name) =>
+  const connectConsumer = (name: QueueName, mapping: Partial<typeof ROOMY> = {}) =>
     aws.connectQueue({
       name,
       queue: queues[name].queueUrl,
@@ -101,8 +106,13 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
       reportBatchItemFailures: true,
       timeoutMs: FUNCTION_MS,
       maxConcurrency: CONCURRENCY[name],
-    }),
-  )
+      ...mapping,
+    })
+  const consumers = {
+    main: connectConsumer('main'),
+    side: connectConsumer('side'),
+    plain: connectConsumer('plain', ROOMY),
+  }
 
   const count = (url: string): number => {
     const { visible, invisible, delayed } = aws.queue(url).depth()
@@ -140,7 +150,8 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
       consumers: QUEUES.map((name) => ({ name, ledgerTable, ...queues[name] })),
     },
     /** What the event sources still have to do. */
-    pending: (): readonly string[] => [stream, ...hinted, ...consumers].flatMap((source) => source.pending()),
+    pending: (): readonly string[] =>
+      [stream, ...hinted, ...Object.values(consumers)].flatMap((source) => source.pending()),
     /** Writes transactions until the signal aborts. */
     write: async (signal: AbortSignal): Promise<void> => {
       const isBehind = (): boolean => Object.values(left()).reduce((sum, messages) => sum + messages, 0) > BACKLOG
@@ -156,6 +167,11 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
     hold: async () => writers[0]?.('hold', undefined),
     /** Writes an event that blocks the event loop, and a neighbor for it. */
     block: async () => writers[1]?.('block', undefined),
+    /** Gives `plain` the same mapping as the other consumers. */
+    tighten: async (): Promise<void> => {
+      await consumers.plain.stop()
+      consumers.plain = connectConsumer('plain')
+    },
     /** Redrives a share of all dead letters. */
     redrive: (share: number) => operator('redrive', share),
     /** Forgets, discards or pauses, beside the operator who redrives. */

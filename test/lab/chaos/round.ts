@@ -22,9 +22,9 @@ const REPLAY_MS = 2500
  */
 const PATIENCE_MS = 20 * 60_000
 const TRIES = 10
-/** The faults begin when so many events are parked, one is worn out and one blocked, or after this time (ms of real time). */
+/** The faults begin when so many events are parked, one is worn out and one blocked, or after so many writes. */
 const PARKED_AT_FIRST = 3
-const HOLDING_MS = 240_000
+const MOST_WRITES = { hold: 240, block: 40 }
 const POLL_MS = 1000
 /** How many breaches are traced. */
 const TRACED = 5
@@ -43,6 +43,7 @@ export async function runRound(options: RigOptions, seconds: number): Promise<Ro
   const rig = await openRig(options)
   try {
     await Promise.all([holdGroups(rig), blockNeighbor(rig)])
+    await rig.tighten()
     await rage(rig, seconds)
     await rig.layer.quiet()
     await rig.crew.thawed()
@@ -91,8 +92,8 @@ async function insist(command: () => Promise<unknown>): Promise<void> {
  * may never run: an operator who is killed leaves it paused. It writes again and again, because stream records get lost.
  */
 async function holdGroups({ hold, journal }: Rig): Promise<void> {
-  const over = AbortSignal.timeout(HOLDING_MS)
-  for (let isHeld = false; !isHeld && !over.aborted; ) {
+  let isHeld = false
+  for (let writes = 0; !isHeld && writes < MOST_WRITES.hold; writes += 1) {
     await hold()
     await delay(POLL_MS)
     isHeld = (await countLines(journal, 'parked')) >= PARKED_AT_FIRST && (await countLines(journal, 'worn out')) > 0
@@ -101,11 +102,13 @@ async function holdGroups({ hold, journal }: Rig): Promise<void> {
 
 /** Blocks the event loop until a neighbor has reached its time limit for that. Under faults, two such events rarely meet. */
 async function blockNeighbor({ aws, block, journal }: Rig): Promise<void> {
-  const over = AbortSignal.timeout(HOLDING_MS)
-  for (let next = 0; !over.aborted && (await countLines(journal, 'blocked')) === 0; await delay(POLL_MS)) {
-    if (aws.clock.now() < next) continue
+  for (let writes = 0; writes < MOST_WRITES.block; writes += 1) {
     await block()
-    next = aws.clock.now() + BLOCK_EVERY_MS
+    const next = aws.clock.now() + BLOCK_EVERY_MS
+    while (aws.clock.now() < next) {
+      await delay(POLL_MS)
+      if ((await countLines(journal, 'blocked')) > 0) return
+    }
   }
 }
 
