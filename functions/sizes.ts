@@ -1,11 +1,11 @@
 /** The sizes of the bundles in the last release, in bytes. */
 const RELEASED = {
-  relay: 497_117,
-  sweeper: 500_228,
-  'event-bus-v2': 545_069,
-  verifier: 568_107,
-  relayAboveClients: 41_981,
-  consumerAboveClients: 162_827,
+  relay: 497_183,
+  sweeper: 500_294,
+  'event-bus-v2': 545_133,
+  verifier: 570_423,
+  relayAboveClients: 41_970,
+  consumerAboveClients: 169_465,
 }
 
 /** How many bytes this package may add to the relay's gzipped bundle, on top of the AWS SDK clients. */
