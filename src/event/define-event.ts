@@ -37,19 +37,21 @@ const ACCEPTS_ALL: StandardSchema = {
 type WithoutSchema = { readonly [name: `schema${string}`]: never }
 
 /**
- * Defines an event type without a schema. `defineEvent<Order>({ type })` types the data, and validates nothing. The data
- * travels as JSON, so a `Date` arrives as a string. For a handler of several types, keep the literal type with
- * `defineEvent<Order, 'order.placed'>({ type })`.
+ * Tells `defineEvent<Data, 'name'>` from `defineEvent<'name', Schema>`. With overloads, `list.map(defineEvent)` would
+ * lose its types. Unlike a conditional type, a lookup also works inside a generic function.
+ * @opaque
  */
-export function defineEvent<Data = unknown, const Type = string>(
-  definition: { readonly type: Type & string } & WithoutSchema,
-): EventDefinition<Data, Data, Type & string>
+type IfName<Name, Then, Else> = [Then, Else][Name extends string ? 0 : 1]
+
 /**
  * Defines an event type with a schema from Valibot, Zod, ArkType or another Standard Schema library. The data is
  * validated when you write the event, and again before your handler receives it.
  *
  * The outbox stores the data as you pass it, and warns about properties that the schema strips. The handler receives
  * the schema's output.
+ *
+ * Without a schema, `defineEvent<Order>({ type })` types the data, and validates nothing. The data travels as JSON, so a
+ * `Date` arrives as a string. To keep the literal type too, write `defineEvent<Order, 'order.placed'>({ type })`.
  *
  * @example
  * import { createOutbox, defineEvent } from 'dynamodb-outbox'
@@ -58,10 +60,16 @@ export function defineEvent<Data = unknown, const Type = string>(
  * const OrderPlaced = defineEvent({ type: 'order.placed', schema: z.object({ total: z.number() }) })
  * await createOutbox().transact({ events: [OrderPlaced.create({ source: 'shop', data: { total: 20 } })] })
  */
-export function defineEvent<const Type extends string, Schema extends StandardSchema>(definition: {
-  readonly type: Type
-  readonly schema: Schema
-}): EventDefinition<SchemaInput<Schema>, SchemaOutput<Schema>, Type>
+export function defineEvent<
+  Data = unknown,
+  Name = string,
+  const Type extends string = IfName<Name, Name & string, Data & string>,
+  Schema extends StandardSchema = IfName<Name, StandardSchema<Data, Data>, Name & StandardSchema>,
+>(
+  definition:
+    | { readonly type: Type; readonly schema: Schema }
+    | IfName<Name, { readonly type: Type } & WithoutSchema, never>,
+): EventDefinition<SchemaInput<Schema>, SchemaOutput<Schema>, Type>
 export function defineEvent(definition: { readonly type: string; readonly schema?: StandardSchema }): EventDefinition {
   checkOptions('defineEvent', definition, { type: true, schema: true } satisfies Record<keyof typeof definition, true>)
   const { type, schema } = definition

@@ -62,6 +62,22 @@ describe('defineEvent', () => {
   })
 })
 
+it('defineEvent keeps the types of a schema as a callback, with type arguments, and in utility types', () => {
+  const definition = { type: 't', schema: v.number() } as const
+  type Defined = EventDefinition<number, number, 't'>
+  const mapped = [definition].map(defineEvent)
+  expect(mapped).toMatchObject([definition])
+  expectTypeOf(mapped).toEqualTypeOf<Defined[]>()
+  const wrap = <Type extends string, Schema extends StandardSchema>(type: Type, schema: Schema) =>
+    defineEvent<Type, Schema>({ type, schema })
+  expectTypeOf(wrap('t', v.number())).toEqualTypeOf<Defined>()
+  expectTypeOf<ReturnType<typeof defineEvent<'t', typeof definition.schema>>>().toEqualTypeOf<Defined>()
+  expectTypeOf<ReturnType<typeof defineEvent>>().toEqualTypeOf<EventDefinition>()
+  expectTypeOf<Parameters<typeof defineEvent>>().toEqualTypeOf<
+    [{ readonly type: string; readonly schema: StandardSchema }]
+  >()
+})
+
 describe('defineEvent without a schema', () => {
   type Order = { readonly total: number }
 
