@@ -42,7 +42,8 @@ export type DocumentWrite = { [Name in keyof TransactWriteItem]: Native<Transact
 
 type Native<Action> = {
   [Part in keyof Action]: Part extends 'Item' | 'Key' | 'ExpressionAttributeValues'
-    ? Record<string, unknown> | Extract<Action[Part], undefined>
+    ? // biome-ignore lint/suspicious/noExplicitAny: only `any` admits an interface, and `unknown` keeps this apart from AttributeWrite
+      Record<string, unknown> | Record<string, any> | Extract<Action[Part], undefined>
     : Action[Part]
 }
 

@@ -11,7 +11,7 @@ import { number } from 'dynamodb-toolbox/schema/number'
 import { string } from 'dynamodb-toolbox/schema/string'
 import { Table as ToolboxTable } from 'dynamodb-toolbox/table'
 import { Entity as ElectroEntity } from 'electrodb'
-import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, expectTypeOf, it, vi } from 'vitest'
 import type { Commit } from '../../../src/handler/define/handler.ts'
 import type { ClientWrite, DocumentWrite } from '../../../src/outbox/item-forms.ts'
 import { createOutbox, type Outbox } from '../../../src/outbox/transact/create-outbox.ts'
@@ -127,6 +127,18 @@ it('ElectroDB params type-check as writes for `transact`, `collect` and `commit`
   // @ts-expect-error the table is missing
   await commits[0]?.([{ Put: { Item: {} } }])
   expect(seen).toHaveLength(23)
+})
+
+it('accepts an item whose type is an interface, as the document client does', async () => {
+  interface Order {
+    readonly pk: string
+    readonly sk: string
+  }
+  const order: Order = { pk: 'o-1', sk: 'order' }
+  await native().transact({ writes: [{ Put: { TableName: orders, Item: order } }] })
+  expect(await scan(orders)).toEqual([order])
+  expectTypeOf<{ Delete: { TableName: string; Key: Order } }>().toExtend<ClientWrite>()
+  expectTypeOf<DocumentWrite>().not.toExtend<TransactWriteItem>()
 })
 
 describe('`transact` with other DynamoDB libraries', () => {
