@@ -1,8 +1,19 @@
 import { join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
+import type { SqsEvent } from '../../../src/testing/index.ts'
 import { openPage, writePage } from './open-page.ts'
 
 const PAGE = 'docs/start/adopting.md'
+
+it('an existing consumer gets the old message body in a local test', async () => {
+  const { aws, open } = await openPage(PAGE, { orders: ['orderId'] })
+  const bodies: string[] = []
+  const consumer = async ({ Records }: SqsEvent) => void bodies.push(...Records.map(({ body }) => body))
+  await (await open('deliver-data.ts')).deliverData(aws, consumer)
+  await (await open('place-order.ts')).placeOrder({ orderId: 'o-1', customerId: 'c-1' })
+  await aws.idle()
+  expect(bodies).toEqual(['{"orderId":"o-1","customerId":"c-1"}'])
+})
 
 it('the sample consumer reserves stock once for a placed order', async () => {
   const { aws, open, read } = await openPage(PAGE, { orders: ['orderId'], reservations: ['orderId'] })
