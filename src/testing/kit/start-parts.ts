@@ -126,8 +126,8 @@ export type Starters = {
   /** Starts the sweeper, which runs every minute. Set `queue`, `routes` or `handler`. */
   readonly startSweeper: (options?: SweeperStart) => Schedule
   /**
-   * Starts a consumer on `queue`. Set `name` and `handlers`, or pass your own Lambda handler as `consumer`. The queue
-   * must have been created with `deadLetter: true`.
+   * Starts a consumer on `queue`. Set `name` and `handlers`, or pass your own Lambda handler as `consumer`. With
+   * `handlers`, the queue must have been created with `deadLetter: true`.
    */
   readonly startConsumer: (options: ConsumerStart) => QueueSource
 }
