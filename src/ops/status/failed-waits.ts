@@ -73,7 +73,7 @@ export function judgeFailedWaits(handler: LimitedHandler, now: number): FailedWa
   const main = kinds.sort((a, b) => b.length - a.length)[0]?.[0]
   if (main?.error === undefined) return undefined
   const rules = [mostAttemptsFail, mostCallsCrash]
-  if (!mayBePolling(handler)) rules.push(mostCallsAreDeferred, hasFailureStreak)
+  if (!mayBePolling(handler, now)) rules.push(mostCallsAreDeferred, hasFailureStreak)
   return {
     count: failed.length,
     ...omitUndefined({ putOff: failed.filter(({ row }) => wasPostponed(row, now)).length || undefined }),
@@ -136,12 +136,13 @@ function mostCallsCrash({ waits }: LimitedHandler, now: number): boolean {
 
 /**
  * Whether the handler may be using `retryLater` to poll for something, rather than to wait out an outage. In a backlog,
- * the two look alike until an event is deferred for the third time.
+ * the two look alike until an event is deferred for the third time. A few quick polls do not mean that most calls fail.
  */
-function mayBePolling(handler: LimitedHandler): boolean {
+function mayBePolling(handler: LimitedHandler, now: number): boolean {
   const deferrals = eventsOf(handler).flatMap(({ row }) => deferralOf(row) ?? [])
   const polls = deferrals.filter(({ isRequested }) => isRequested)
-  return polls.length > deferrals.length / 2 && polls.every(({ count }) => count < OVERDUE_ATTEMPTS)
+  const isOutage = polls.some(({ count, since }) => count >= OVERDUE_ATTEMPTS && now - since >= OUTAGE_MS)
+  return polls.length > deferrals.length / 2 && !isOutage
 }
 
 const eventsOf = ({ waits, retries }: LimitedHandler): readonly OpenEvent[] => [...waits, ...retries]

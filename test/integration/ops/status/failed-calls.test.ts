@@ -22,10 +22,9 @@ describe('when a rate-limited handler postpones events,', () => {
     shop.handle = down
     await shop.order(upTo(36))
     await shop.run(6.5 * MINUTE)
-    expect(await concernsOf(shop)).toEqual([
-      expect.stringMatching(/^c\/pay has 2 waiting events/),
-      expect.stringMatching(/^most calls of c\/pay fail.*HTTP 503/),
-    ])
+    expect(await concernsOf(shop)).toEqual([expect.stringMatching(/^c\/pay has 2 waiting events/)])
+    await shop.run(4 * MINUTE)
+    expect(await concernsOf(shop)).toContainEqual(expect.stringMatching(/^most calls of c\/pay fail.*HTTP 503/))
     const causes = findCauses(await readNotedStatus(shop.system))
     expect(causes.find(({ failure }) => failure)).toMatchObject({ mood: 'bad', failure: { text: 'HTTP 503' } })
     shop.fix()
@@ -42,8 +41,8 @@ describe('when a rate-limited handler postpones events,', () => {
     const verdicts: string[][] = []
     await simulateLimited({ limit: { runs, perSeconds: 1 } }, async ({ send, clock, operated, providerDownFor }) => {
       for (const _ of upTo(180 * runs)) send()
-      providerDownFor(9 * MINUTE)
-      for (const minutes of [6.5, 2.4]) {
+      providerDownFor(12 * MINUTE)
+      for (const minutes of [10.5, 1.4]) {
         await clock.sleep(minutes * MINUTE)
         verdicts.push(await concernsOf({ system: operated }))
       }
@@ -73,6 +72,21 @@ describe('when a rate-limited handler postpones events,', () => {
       expect(await concernsOf(shop)).toEqual([])
     }
     expect(shop.done).toHaveLength(events)
+  })
+
+  test.each([4, 6])('`status` reports no problem between the delays of %i quick polls', async (calls) => {
+    const shop = limited(1, 5)
+    let calledAt = 0
+    shop.handle = ({ event }) => {
+      calledAt = shop.clock.now()
+      if (shop.runs.filter((run) => run === `pay ${event.key}`).length < calls) throw retryLater({ seconds: 1 })
+    }
+    await shop.order(upTo(12))
+    while (shop.done.length < 12) {
+      while (shop.clock.now() < calledAt + 3000) await shop.run(500)
+      expect(await concernsOf(shop)).toEqual([])
+      await shop.run(20_000)
+    }
   })
 
   test('`status` reports a problem at once if the handler passes `all`', async () => {
