@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { permanentError, retryLater } from '../../src/consumer/index.ts'
 import { discard, discardRelated, forget, redrive } from '../../src/ops/index.ts'
 import { type OrderedGroup, openOrderedGroup } from '../support/ordered-group.ts'
-import { asks } from '../support/wire.ts'
+import { asks, refused } from '../support/wire.ts'
 import { ANN, fail, HOUR, type Run, WHY } from '../support/wired-shop.ts'
 
 /* Event 2 is forgotten, again and again. Each report is compared with what is really in the queue. */
@@ -89,4 +89,30 @@ it('a second `forget` names nothing if only a later event of the group is retryi
   await forget(shop.system, named(2), UNDELIVERED)
   await shop.run(HOUR)
   await expectVerdict(shop, [])
+})
+
+describe('if a discarded event from 15 places earlier blocks the group, a second `forget`', () => {
+  async function forgetFarBehind(): Promise<OrderedGroup> {
+    const shop = await openOrderedGroup(1, { handler: { maxAttempts: 100 } })
+    shop.handle = ({ event }) => event.key === '1' && Promise.reject(permanentError('refused'))
+    await shop.order([...'abcdefghijklmn'], 'g')
+    shop.handle = later(5)
+    await redrive(shop.system, { ...ANN, select: { all: true } })
+    await shop.order([2], 'g')
+    await discardRelated(shop.system, named(2), WHY)
+    await discardRelated(shop.system, named(1), WHY)
+    await forget(shop.system, named(2), UNDELIVERED)
+    await shop.run(HOUR)
+    return shop
+  }
+
+  it('names the queue', async () => {
+    await expectVerdict(await forgetFarBehind(), ['c.fifo'])
+  })
+
+  it('names the queue if it may not read that event', async () => {
+    const shop = await forgetFarBehind()
+    shop.operator.always(asks('BatchGetItem', shop.id(1)), refused('AccessDeniedException'))
+    await expectVerdict(shop, ['c.fifo'])
+  })
 })

@@ -1,4 +1,4 @@
-import { isFifo, omitUndefined } from '../../base/options.ts'
+import { isFifo } from '../../base/options.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { isActive, lastDue, messageDue, stateOf } from '../../ledger/format/state.ts'
 import { listOpenInGroup } from '../../ledger/operations/list-open.ts'
@@ -11,8 +11,10 @@ import { ifAllowed } from '../unchecked.ts'
 import { handlersOf } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 
-/** A blocked message that is in flight was received in one batch with the message that blocks it. */
-const FIFO_BATCH = 10
+/** How many of a group's newest events are searched for one that blocks it. */
+const MAX_EVENTS = 5000
+
+type Group = Parameters<typeof groupRows>[1]
 
 type Queue = {
   readonly consumer: WiredConsumer
@@ -20,37 +22,28 @@ type Queue = {
   readonly hasHandler: (name: string) => boolean
 }
 
-/**
- * Whether another event of the group keeps this event's message in a FIFO queue, even after it was due. `closed` is
- * one of the event's closed ledger rows.
- */
-export async function isBlockedInGroup(
-  system: CheckedSystem,
-  { consumer, visibilityMs, hasHandler }: Queue,
-  event: FoundEvent,
-  closed: LedgerRow,
-): Promise<boolean> {
-  const { ledger, queueUrl } = consumer
-  const { source, group, sequence = 0 } = event.names ?? closed.event ?? {}
-  if (source === undefined || group === undefined || !isFifo(queueUrl)) return false
-  const range = { list: 'retrying', group: { source, group }, from: 0, limit: FIFO_BATCH } as const
-  const retrying = (await ifListed(listOpenInGroup(ledger, range), ledger, new Set())) ?? []
-  const isAhead = (other = 0): boolean => other < sequence || mayBeRedriven(closed)
-  if (retrying.some((one) => one.id !== closed.id && hasHandler(one.name) && isAhead(one.event?.sequence))) return true
+/** The events of a group whose messages are still in the queue. `isWhole` is false if there may be more. */
+type Blockers = {
+  readonly events: readonly { readonly id: string; readonly sequence: number }[]
+  readonly isWhole: boolean
+}
 
-  // The GSI lacks an event that was closed while it waited for a retry, but its message blocks the group all the same.
-  const names = [...new Set([closed.name, ...handlersOf(consumer)])]
-  const readAhead = async (): Promise<readonly (LedgerRow | undefined)[]> => {
-    const ids = await idsAhead(system, { source, group }, event.row?.summary.sk, mayBeRedriven(closed))
-    return readRows(
-      ledger,
-      ids.flatMap((id) => names.map((name) => ({ id, name }))),
-    )
+/** `closed` is one of the event's closed ledger rows. */
+type BlockCheck = (event: FoundEvent, closed: LedgerRow) => Promise<'blocked' | 'unknown' | 'free'>
+
+/** Tells whether another event of the group keeps an event's message in a FIFO queue, even after it was due. */
+export function createBlockCheck(system: CheckedSystem, queue: Queue): BlockCheck {
+  const known = new Map<string, Blockers>()
+  return async (event, closed) => {
+    const { source, group, sequence = 0 } = event.names ?? closed.event ?? {}
+    if (source === undefined || group === undefined || !isFifo(queue.consumer.queueUrl)) return 'free'
+    const key = JSON.stringify([source, group, closed.name])
+    const blockers = known.get(key) ?? (await readBlockers(system, queue, { source, group }, closed.name))
+    known.set(key, blockers)
+    if (blockers.events.some((one) => one.id !== closed.id && (one.sequence < sequence || mayBeRedriven(closed))))
+      return 'blocked'
+    return blockers.isWhole ? 'free' : 'unknown'
   }
-  const ahead = (await ifAllowed(readAhead(), 'other events', new Set())) ?? []
-  const isQueued = (row: LedgerRow): boolean =>
-    isActive(row) ? stateOf(row) !== 'parked' : (messageDue(row) ?? 0) + visibilityMs > system.clock.now()
-  return ahead.some((row) => row !== undefined && isQueued(row))
 }
 
 /**
@@ -59,19 +52,38 @@ export async function isBlockedInGroup(
  */
 const mayBeRedriven = (row: LedgerRow): boolean => row.since !== undefined && lastDue(row) <= row.changed
 
-/** Returns the ids of the events before the row `own`. For a redriven event, returns the group's newest ones. */
-async function idsAhead(
+async function readBlockers(system: CheckedSystem, queue: Queue, group: Group, handler: string): Promise<Blockers> {
+  const { ledger } = queue.consumer
+  const range = { list: 'retrying', group, from: 0, limit: 10 } as const
+  const listed = (await ifListed(listOpenInGroup(ledger, range), ledger, new Set())) ?? []
+  const retrying = listed
+    .filter(({ name }) => queue.hasHandler(name))
+    .map(({ id, event }) => ({ id, sequence: event?.sequence ?? 0 }))
+  const found = await ifAllowed(searchGroup(system, queue, group, handler), 'other events', new Set())
+  return { events: [...retrying, ...(found?.events ?? [])], isWhole: found?.isWhole ?? false }
+}
+
+/**
+ * The GSI lacks an event that was closed while it waited for a retry, but its message blocks the group all the same.
+ * It can be anywhere in the group: it may have been redriven, and the events in between may go to other queues.
+ */
+async function searchGroup(
   system: CheckedSystem,
-  group: Parameters<typeof groupRows>[1],
-  own: string | undefined,
-  isRedriven: boolean,
-): Promise<readonly string[]> {
-  if (own === undefined && !isRedriven) return []
-  const ids: string[] = []
-  const end = omitUndefined({ to: isRedriven ? undefined : own })
-  for await (const { id, sk } of groupRows(system, group, { ...end, descending: true })) {
-    if (sk !== own) ids.push(id)
-    if (ids.length === FIFO_BATCH) break
+  { consumer, visibilityMs }: Queue,
+  group: Group,
+  handler: string,
+): Promise<Blockers> {
+  const sequences = new Map<string, number>()
+  for await (const { id, sk } of groupRows(system, group, { descending: true })) {
+    sequences.set(id, Number(sk))
+    if (sequences.size === MAX_EVENTS) break
   }
-  return ids
+  const names = [...new Set([handler, ...handlersOf(consumer)])]
+  const keys = [...sequences.keys()].flatMap((id) => names.map((name) => ({ id, name })))
+  const isQueued = (row: LedgerRow): boolean =>
+    isActive(row) ? stateOf(row) !== 'parked' : (messageDue(row) ?? 0) + visibilityMs > system.clock.now()
+  const events = (await readRows(consumer.ledger, keys)).flatMap((row) =>
+    row !== undefined && isQueued(row) ? { id: row.id, sequence: sequences.get(row.id) ?? 0 } : [],
+  )
+  return { events, isWhole: sequences.size < MAX_EVENTS }
 }

@@ -16,7 +16,7 @@ import { ifAllowed } from '../unchecked.ts'
 import { type HandlerClue, matchConsumer } from '../wiring/consumer-of.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import { count } from '../words.ts'
-import { isBlockedInGroup } from './blocked.ts'
+import { createBlockCheck } from './blocked.ts'
 import { type Deliveries, mayTake, readDeliveries, wasDropped, wasNotMeantFor, wentElsewhere } from './deliveries.ts'
 import { type Erased, idsOf, isOpen } from './erase.ts'
 
@@ -197,7 +197,11 @@ function lastSent({ row, ledgerEntries }: FoundEvent, keeps: readonly number[], 
   return Math.max(due - GRACE_MS, ...marked, ...closed)
 }
 
-const BLOCKED = 'its message waits behind another event of its group. It is deleted, without a run, after that event'
+const BLOCKED = {
+  blocked: 'its message waits behind another event of its group. It is deleted, without a run, after that event',
+  unknown:
+    'its message may wait behind another event of its group. The group is too long to check, or access was denied',
+}
 
 function uncountedText({ name }: ConsumerResources): string {
   return `it was just sent, and ${name} has not handled it. The queue seems empty, but SQS counts late. Run \`forget\` again in ${count(COUNT_LAG_MS / 60_000, 'minute')}`
@@ -233,7 +237,8 @@ async function inQueue(
     ({ name, end }) => end + AFTER_PAUSE_MS > now && ownerOf({ name, ledger }) === consumer,
   )
   const isFlowing = visible === 0 && unread === undefined && pauses.length === 0
-  const queue = { consumer, visibilityMs, hasHandler: (name: string) => ownerOf({ name, ledger }) === consumer }
+  const hasHandler = (name: string): boolean => ownerOf({ name, ledger }) === consumer
+  const checkBlock = createBlockCheck(system, { consumer, visibilityMs, hasHandler })
   const judge = async (event: FoundEvent): Promise<Remnant[]> => {
     const { id, row, ledgerEntries } = event
     const place = { where: 'queue', name: queueName(queueUrl), id } as const
@@ -251,8 +256,10 @@ async function inQueue(
         },
       ]
     const closed = rows.find((one) => messageDue(one) !== undefined && now < one.changed + retentionMs)
-    if (closed !== undefined && (await isBlockedInGroup(system, queue, event, closed)))
-      return [{ ...place, text: BLOCKED, until: closed.changed + retentionMs }]
+    if (closed !== undefined) {
+      const block = await checkBlock(event, closed)
+      if (block !== 'free') return [{ ...place, text: BLOCKED[block], until: closed.changed + retentionMs }]
+    }
     // Normally, any ledger row shows that the consumer has received the message. But the message can still be queued
     // for a handler that has no row yet: a paused handler, or the new handler after `redrive --as`. Collect those
     // handlers.
