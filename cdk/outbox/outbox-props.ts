@@ -45,7 +45,7 @@ export type TransactionalOutboxProps = FunctionOptions & {
   readonly deletionProtection?: boolean
   /**
    * How long an event stays in the outbox table after it was sent, 1 to 365 days. During this time, an event with the
-   * same idempotency key is not written again.
+   * same idempotency key is not written again. The key of an event with a group is always kept for 30 days.
    * @default - 7 days
    */
   readonly keepRelayed?: Duration

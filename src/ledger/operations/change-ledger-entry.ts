@@ -25,6 +25,8 @@ import { readHold, readPosition, readRows } from '../store/dynamo-reads.ts'
 import {
   changeHold,
   type ItemChange,
+  KEEP_SECONDS,
+  seconds,
   setPosition,
   tombstone,
   toUpdate,
@@ -62,16 +64,19 @@ async function changeLedgerEntry(
  * decides whether the row may be discarded, and is called again if the row changes concurrently.
  *
  * Returns `closed` on success, `refused` if `takes` returns false, and `handled` if the handler finished the event
- * first.
+ * first. `keepSeconds` is the ledger's retention, for an entry that has no row to tell it.
  */
 export async function discardLedgerEntry(
   ledgerEntry: LedgerEntry,
   act: HistoryEntry,
   takes: (found: LedgerEntry) => boolean = () => true,
+  keepSeconds = KEEP_SECONDS,
 ): Promise<'closed' | 'handled' | 'refused'> {
   const last = await changeLedgerEntry(ledgerEntry, (found) => {
     if (isDone(found.row)) return withoutLetter(found)
-    return takes(found) ? toDiscarded(found, act, found.ledger.clock.now()) : []
+    const now = found.ledger.clock.now()
+    const kept = found.row === undefined ? { expires: seconds(now) + Math.max(KEEP_SECONDS, keepSeconds) } : {}
+    return takes(found) ? toDiscarded(found, act, now, kept) : []
   })
   if (stateOf(last?.row) === 'handled') return 'handled'
   return last === undefined || isClosed(last.row) || takes(last) ? 'closed' : 'refused'

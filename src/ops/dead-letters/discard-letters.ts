@@ -1,6 +1,7 @@
 import { omitUndefined } from '../../base/options.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import { isDead } from '../../ledger/format/state.ts'
+import { readManifests } from '../../ledger/manifests/dynamo-manifests.ts'
 import { discardLedgerEntry } from '../../ledger/operations/change-ledger-entry.ts'
 import { emptyLedgerEntry, type LedgerEntry, readLedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import type { HistoryEntry } from '../../table/history.ts'
@@ -27,6 +28,16 @@ export function createDiscard(
   judge: Selector,
 ): Resolve {
   const samples = new Map<string, Promise<ReadonlySet<string>>>()
+  const retentions = new Map<string, Promise<number>>()
+
+  const close = async (
+    entry: LedgerEntry,
+    takes: (found: LedgerEntry) => boolean,
+  ): ReturnType<typeof discardLedgerEntry> => {
+    const { ledger, row } = entry
+    if (row === undefined && !retentions.has(ledger.tableName)) retentions.set(ledger.tableName, readRetention(ledger))
+    return discardLedgerEntry(entry, act, takes, await retentions.get(ledger.tableName))
+  }
 
   /**
    * Finds the consumer's name as given to `createConsumer`, by sampling its ledger. That name may differ from the one
@@ -52,7 +63,7 @@ export function createDiscard(
     for (const name of names.filter((wanted) => !ledgerEntries.some((one) => one.name === wanted))) {
       const none = { ...emptyLedgerEntry(letter.ledger, { id: letter.id, name }), ...omitUndefined({ event }) }
       await ifAllowed(
-        discardLedgerEntry(none, act, ({ row }) => row === undefined),
+        close(none, ({ row }) => row === undefined),
         DENIED,
         unchecked,
       )
@@ -67,7 +78,7 @@ export function createDiscard(
     const isForIt = (one: LedgerEntry): boolean =>
       one.name === letter.name || (!isDead(one.row) && consumerOf(system, one) === letter.consumer)
     for (const one of copy.ledgerEntries.filter((found) => found.parts === 0 && isForIt(found)))
-      if ((await discardLedgerEntry(one, act, takes)) === 'refused') return { outcome: 'left' }
+      if ((await close(one, takes)) === 'refused') return { outcome: 'left' }
     await closeUnstarted(letter, copy)
     return { outcome: 'done' }
   }
@@ -78,7 +89,7 @@ export function createDiscard(
     rememberBody(letter, found)
     const takes = (current: LedgerEntry): boolean => judge(storedLetter(system, current)) === 'chosen'
     return {
-      outcome: found !== undefined && (await discardLedgerEntry(found, act, takes)) === 'closed' ? 'done' : 'left',
+      outcome: found !== undefined && (await close(found, takes)) === 'closed' ? 'done' : 'left',
     }
   }
   return (targets) => Promise.all(targets.map(discardOne))
@@ -88,4 +99,10 @@ async function sampleConsumers(ledger: LedgerTable): Promise<ReadonlySet<string>
   const names = new Set<string>()
   await scanLedger(ledger, ({ name }) => names.add(name.replace(/\/.*/, '')))
   return names
+}
+
+/** Returns the longest retention of the ledger's consumers in seconds, or 0 if it is unknown. */
+async function readRetention(ledger: LedgerTable): Promise<number> {
+  const manifests = (await ifAllowed(readManifests(ledger), 'manifests', new Set())) ?? []
+  return Math.max(0, ...manifests.map(({ keepSeconds }) => keepSeconds))
 }

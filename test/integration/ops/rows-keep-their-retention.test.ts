@@ -1,5 +1,5 @@
 import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { permanentError } from '../../../src/consumer/index.ts'
 import { discard, discardRelated, forget, type OutboxSystem, showEvent } from '../../../src/ops/index.ts'
 import { HEARTBEAT_PK, heartbeatUpdate } from '../../../src/table/heartbeat.ts'
@@ -67,4 +67,29 @@ it('`discard` keeps the row for 7 days, and says so, if it may not read the rete
   shop.operator.always(asks('Query', HEARTBEAT_PK), refused('AccessDeniedException'))
   expect(await discardAll(shop.system)).toMatchObject({ done: 1, unchecked: [expect.stringContaining('keepRelayed')] })
   expect(await daysLeft(shop.direct)).toBe(7)
+})
+
+it.each([
+  ['a dead letter', (shop: WiredShop) => shop.run()],
+  [
+    'a message that SQS moved to the DLQ before any handler ran',
+    ({ queue, deadLetters }: WiredShop) => {
+      for (const { body, handle = '' } of queue.receive(1)) {
+        deadLetters.accept({ MessageBody: body })
+        queue.delete(handle)
+      }
+    },
+  ],
+])("`discard` of %s keeps its ledger row for the consumer's retention", async (_, giveUp) => {
+  vi.stubEnv('LEDGER_KEEP_DAYS', '90')
+  onTestFinished(() => void vi.unstubAllEnvs())
+  const shop = openWiredShop({ fifo: false })
+  shop.failOnly('pay k')
+  await shop.order([1])
+  const id = await shop.write({ key: 'k' })
+  await shop.relayPending()
+  await giveUp(shop)
+  await discardAll(shop.system)
+  const rows = shop.rows.items().filter(({ pk, closed }) => pk?.S === id && closed?.S === 'discarded')
+  expect(rows.map(({ expires }) => Math.round((Number(expires?.N) * 1000 - shop.clock.now()) / DAY))).toEqual([90])
 })
