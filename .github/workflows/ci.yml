@@ -91,5 +91,5 @@ jobs:
         with:
           name: package
           path: app
-      - name: Install the package in an empty project, and handle an event
+      - name: Install the package in an empty project, handle an event, and run README's dev line
         run: bash .github/try-package.sh app/dynamodb-outbox-*.tgz dynoxide
