@@ -105,8 +105,14 @@ export function handlers(handling: Handling): Setting {
       scheduler.in(3000, () => process.role === 'consumer' && process.isFrozen() && site.employ()),
     )
 
+  let isRedriven = false
   const operate = async (system: OutboxSystem, command: Command): Promise<unknown> => {
-    if (command === 'redrive') return redrive(system, { select: { all: true }, by })
+    if (command === 'redrive')
+      return redrive(system, {
+        select: { all: true },
+        by,
+        onOutcome: ({ outcome }) => (isRedriven ||= outcome === 'done'),
+      })
     if (command === 'redrive-in-sqs') return moveBack()
     const [verb, name = ''] = command.split(' ')
     const { id, names: ref, group } = written[events.indexOf(name)] as (typeof written)[number]
@@ -135,6 +141,7 @@ export function handlers(handling: Handling): Setting {
       const entry = { Id: '0', MessageBody: body, MessageAttributes: attributes, MessageGroupId: groupId }
       await sqs.put(queue.name, { ...entry, MessageDeduplicationId: messageId } as never)
       deadLetters.delete(handle)
+      isRedriven = true
     }
   }
   /** An operator repeats a command that has failed or crashed. */
@@ -155,8 +162,10 @@ export function handlers(handling: Handling): Setting {
     acts: (handling.commands ?? []).map(actOf),
     hasWork: () => (workers > 0 ? hasRows('w#') : Object.values(queue.depth()).some(Boolean)),
     isResident: ({ role }) => workers > 0 && role === 'consumer',
-    memory: () => [[...scripts], [...unfinished], rules.memory()],
+    memory: () => [[...scripts], [...unfinished], isRedriven, rules.memory()],
     *repairs() {
+      if (isRedriven && site.rows().some((row) => isGivenUp(row) && row.round === 0))
+        site.breach('lost: a redrive has had no effect')
       yield* [...unfinished].map(actOf)
       if (site.rows().some(isGivenUp) || hasRows('d#')) yield actOf('redrive')
     },

@@ -9,9 +9,10 @@ import { openStage, REGION, type Stage } from '../stage/stage.ts'
 
 export type Call = Partial<Pick<CommitRequest, 'writes' | 'events' | 'cancels' | 'onExisting'>>
 
-/** Calls of `transact` that race. */
-export function producers(calls: readonly Call[], given: readonly Call[] = []): Setting {
-  const stage = openStage({ seed: 0, faults: [], outages: [] })
+/** Calls of `transact` that race. The first caller's clock is ahead by `skewMs`. */
+export function producers(calls: readonly Call[], given: readonly Call[] = [], skewMs = 0): Setting {
+  const skewOf = (_: string, name: string): number => (name === `writer ${given.length + 1}` ? skewMs : 0)
+  const stage = openStage({ seed: 0, faults: [], outages: [], skewOf })
   const { transact, memory } = watchProducers(stage)
   return { stage, given: given.map(transact), acts: calls.map(transact), hasWork: () => false, memory }
 }

@@ -42,10 +42,13 @@ export const SCENARIOS: readonly Scenario[] = [
   scenario('groups/keyed', 1, () =>
     producers([write({ group: 'g', key: 'k' }), GROUPED, write({ group: 'g', key: 'k' })]),
   ),
+  scenario('groups/midnight', 1, () => producers([GROUPED, GROUPED], [GROUPED], 120_000)),
   scenario('groups/condition', 2, () => producers([LOCK, LOCK])),
   scenario('timers/cancel-first', 2, () => producers([CANCEL, SCHEDULE])),
   scenario('timers/cancel-twice', 2, () => producers([CANCEL, CANCEL], [SCHEDULE])),
   scenario('timers/cancel-around', 1, () => producers([CANCEL, SCHEDULE, CANCEL])),
+  scenario('timers/write-canceled', 1, () => producers([SCHEDULE, SCHEDULE], [CANCEL])),
+  scenario('timers/cancel-too-late', 1, () => producers([CANCEL, KEYED])),
   scenario('timers/set-twice', 2, () => producers([SET, SET])),
   scenario('timers/clear-and-set', 1, () => producers([CLEAR, SET], [SET])),
   scenario('timers/fire-or-cancel', 1, () => firing(write({ key: 'k', ...SOON }), ['wake-up', CANCEL])),
