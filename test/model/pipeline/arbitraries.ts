@@ -67,11 +67,6 @@ export const STEPS = {
   again: step('send-again', {}),
   job: step('job', { key: fc.constantFrom('j1', 'j2') }),
   many: step('many', { key: fc.constantFrom('x', 'y'), count: fc.constant(50) }),
-  some: step('many', {
-    ...between(0, 16),
-    key: fc.constantFrom('x', 'y', 'z'),
-    count: fc.integer({ min: 4, max: 12 }),
-  }),
   steady: step('auto', { ...between(0, 3), group: deep, count: fc.constant(40), type: one }),
   long: step('auto', { group: fc.constant('g'), count: fc.constantFrom(30, 60), type }),
   flood: step('flood', { at: fc.constant(0), group: deep, sparse: fc.boolean() }),

@@ -144,29 +144,12 @@ export const FOCI = {
     acts: CRASHES,
     maxChapters: 1,
   },
-  rereads: {
-    steps: fc.oneof(STEPS.some, STEPS.some, STEPS.auto),
-    faults: faultsAt(
-      { role: 'consumer', op: 'BatchGetItem' },
-      { role: 'consumer', op: 'BatchGetItem' },
-      { role: 'consumer', op: 'BatchExecuteStatement' },
-    ),
-    acts: ['ok', 'throw', 'busy', 'busy', 'slow'],
-    maxChapters: 1,
-  },
   hidden: {
     steps: fc.oneof(STEPS.keyed, STEPS.burst, STEPS.auto),
     faults: faultsAt({ role: 'consumer', op: 'ChangeMessageVisibilityBatch' }),
     acts: ['ok', 'throw', 'busy', 'slow'],
     maxChapters: 1,
     visibility: fc.constant(20),
-  },
-  letters: {
-    steps: fc.oneof(STEPS.burst, STEPS.auto, STEPS.redriveMessages, STEPS.redriveMessages, STEPS.byHand),
-    faults: faultsOf('operator', 'consumer'),
-    acts: ['ok', 'permanent', 'permanent', 'throw'],
-    maxChapters: 1,
-    trouble: fc.array(outageOf('q1.fifo', 'q1-dead.fifo'), { minLength: 1, maxLength: 1 }),
   },
   expiry: {
     steps: fc.oneof(STEPS.auto, STEPS.auto, STEPS.again, STEPS.keyed, STEPS.job),

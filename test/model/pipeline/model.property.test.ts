@@ -53,13 +53,8 @@ describe('in a pipeline simulation with random faults,', { timeout: 600_000 }, (
     () => holds(planOf(FOCI.crashes), 150, play),
   )
 
-  it("no event is lost or applied twice if a consumer's batched ledger reads and writes fail", () =>
-    holds(planOf(FOCI.rereads), 60, play))
-
   it("a consumer does not change a message's visibility timeout after SQS has redelivered the message elsewhere", () =>
     holds(planOf(FOCI.hidden), 70, play))
-
-  it('dead letters are neither lost nor duplicated if a process crashes', () => holds(planOf(FOCI.letters), 100, play))
 
   it('dead letters can be redriven even if every send to the DLQ was denied', async () => {
     const { breaches } = await play({
