@@ -78,7 +78,9 @@ function watchOutbox({ outbox, scheduler, breach }: Stage): void {
   outbox.onChange(({ before, after }) => {
     const pk = after?.pk?.S ?? ''
     if (before?.id !== undefined && before.id.S !== after?.id?.S) breach(`lost: the event in ${pk} was overwritten`)
-    if (before?.canceled !== undefined && stateOf(after) !== 'canceled')
+    // A cancellation that comes before its event stops only an event with `deliverAt`.
+    const isImmediate = before?.id === undefined && stateOf(after) === 'pending'
+    if (before?.canceled !== undefined && stateOf(after) !== 'canceled' && !isImmediate)
       breach(`stopped: ${pk} was canceled, and is back`)
     if (before?.id !== undefined && after?.canceled !== undefined && !['waiting', 'canceled'].includes(stateOf(before)))
       breach(`untrue: ${pk} has fired, and is canceled`)
