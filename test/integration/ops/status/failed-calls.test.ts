@@ -89,6 +89,16 @@ describe('when a rate-limited handler postpones events,', () => {
     }
   })
 
+  test('`status` reports a problem once a single delay has lasted ten minutes', async () => {
+    const shop = limited(1, 5)
+    shop.handle = () => Promise.reject(retryLater({ seconds: 3600 }))
+    await shop.order([1])
+    await shop.run(9 * MINUTE)
+    expect(await concernsOf(shop)).toEqual([])
+    await shop.run(2 * MINUTE)
+    expect(await concernsOf(shop)).toEqual([expect.stringMatching(/^c\/pay has 1 waiting event/)])
+  })
+
   test('`status` reports a problem at once if the handler passes `all`', async () => {
     const shop = limited(5, 1)
     shop.handle = () => Promise.reject(retryLater({ all: true, reason: 'HTTP 503' }))
