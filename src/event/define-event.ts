@@ -37,8 +37,10 @@ const ACCEPTS_ALL: StandardSchema = {
 type WithoutSchema = { readonly [name: `schema${string}`]: never }
 
 /**
- * Tells `defineEvent<Data, 'name'>` from `defineEvent<'name', Schema>`. With overloads, `list.map(defineEvent)` would
- * lose its types. Unlike a conditional type, a lookup also works inside a generic function.
+ * Tells `defineEvent<Data, 'name'>` from `defineEvent<'name', Schema>`.
+ *
+ * With overloads, `list.map(defineEvent)` would lose its types. Unlike a conditional type, a lookup also works
+ * inside a generic function.
  * @opaque
  */
 type IfName<Name, Then, Else> = [Then, Else][Name extends string ? 0 : 1]
@@ -46,12 +48,11 @@ type IfName<Name, Then, Else> = [Then, Else][Name extends string ? 0 : 1]
 /**
  * Defines an event type with a schema from Valibot, Zod, ArkType or another Standard Schema library. The data is
  * validated when you write the event, and again before your handler receives it.
+ * Without a schema, `defineEvent<Order>({ type })` types the data, and validates nothing. The data travels as JSON, so a
+ * `Date` arrives as a string. To keep the literal type too, write `defineEvent<Order, 'order.placed'>({ type })`.
  *
  * The outbox stores the data as you pass it, and warns about properties that the schema strips. The handler receives
  * the schema's output.
- *
- * Without a schema, `defineEvent<Order>({ type })` types the data, and validates nothing. The data travels as JSON, so a
- * `Date` arrives as a string. To keep the literal type too, write `defineEvent<Order, 'order.placed'>({ type })`.
  *
  * @example
  * import { createOutbox, defineEvent } from 'dynamodb-outbox'

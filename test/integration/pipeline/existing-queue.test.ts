@@ -41,6 +41,7 @@ it("with body: 'data', a plain consumer gets a group's data in order, and an imp
   )
   expect(rows).toHaveLength(impossible.length)
   expect(JSON.stringify(rows)).toContain('the data is an empty string')
+  expect(rows.filter((row) => JSON.stringify(row).includes('a character that SQS forbids'))).toHaveLength(3)
   expect(JSON.stringify(rows)).not.toContain('secret')
 })
 
