@@ -130,6 +130,7 @@ it('ElectroDB params type-check as writes for `transact`, `collect` and `commit`
 })
 
 it('accepts an item whose type is an interface, as the document client does', async () => {
+  // biome-ignore lint/style/useConsistentTypeDefinitions: a type alias would pass anyway
   interface Order {
     readonly pk: string
     readonly sk: string
