@@ -61,7 +61,7 @@ export function relays({ types, acts, hints = 'none', rejects }: Group): Setting
     acts: acts.map((act) =>
       typeof act === 'string'
         ? { sweep, redrive: redriveRows }[act]
-        : relay(() => act.flatMap((n) => rows[n - 1] ?? [])),
+        : relay(() => rows.filter((_, n) => act.includes(n + 1))),
     ),
     memory: () => [...books.displaced],
   }
