@@ -8,9 +8,12 @@ import type { CommitOutcome, CommitRequest } from '../commit.ts'
 
 type OnTransact = (types: readonly string[]) => void
 
+/** A retry can stamp its items with a new time, so the second hash leaves out the time of the call. */
+type Hashes = { readonly exact: string; readonly timeless: string }
+
 type TableWatch = {
-  /** By the id of an event with a key: a hash of the writes of the first call with that event. */
-  readonly writes: Map<string, string>
+  /** By the id of an event with a key: the writes of the first call with that event. */
+  readonly writes: Map<string, Hashes>
   hasWarned: boolean
 }
 
@@ -27,9 +30,14 @@ function watches(): Watches {
   return shared[WATCHES]
 }
 
-/** Runs `work`, and tells `onTransact` the event types of each `transact` that it calls, directly or indirectly. */
-export function watchCallsIn<Result>(work: () => Result, onTransact: OnTransact | undefined): Result {
-  return onTransact === undefined ? work() : watches().scope.run(onTransact, work)
+/** Tells `onTransact` the event types of each `transact` that `work` calls, directly or indirectly, until it ends. */
+export function watchCallsIn<Result>(work: () => Promise<Result>, onTransact: OnTransact | undefined): Promise<Result> {
+  if (onTransact === undefined) return work()
+  let listener: OnTransact | undefined = onTransact
+  const result = watches().scope.run((types) => listener?.(types), work)
+  return result.finally(() => {
+    listener = undefined
+  })
 }
 
 /** Watches the keys that this process writes to an outbox table, until the returned function is called. */
@@ -62,20 +70,35 @@ const WHOLE = {
   customInspect: false,
 } as const
 
+/** A time in ISO format, epoch milliseconds or epoch seconds. */
+const TIME = /\d{4}-\d\d-\d\dT[\d:.]+Z|\b\d{13}\b|\b\d{10}\b/g
+const CURRENT_WITHIN_MS = 30_000
+
+function isCurrent(time: string): boolean {
+  const ms = time.endsWith('Z') ? Date.parse(time) : Number(time.padEnd(13, '0'))
+  return Math.abs(Date.now() - ms) < CURRENT_WITHIN_MS
+}
+
+function hashesOf(writes: CommitRequest['writes']): Hashes {
+  const texts = writes.map((write) => inspect(write, WHOLE))
+  const timeless = texts.map((text) => text.replace(TIME, (time) => (isCurrent(time) ? 'now' : time)))
+  return { exact: sha256(texts.sort().join()), timeless: sha256(timeless.sort().join()) }
+}
+
 async function compareWrites(table: TableWatch, request: CommitRequest, commit: Commit): Promise<CommitOutcome> {
-  const texts = request.writes.map((write) => inspect(write, WHOLE))
-  const hash = sha256(texts.sort().join())
+  const hasWrites = request.writes.length > 0
+  const hashes = hashesOf(request.writes)
   const types = request.events.map((event) => (event?.key === undefined ? undefined : event.type))
   const outcome = await commit(request)
   if (outcome.status !== 'committed' && outcome.status !== 'duplicate') return outcome
-  const hasSkippedWrites = outcome.status === 'duplicate' && texts.length > 0
+  const hasSkippedWrites = outcome.status === 'duplicate' && hasWrites
   for (const [n, { id, inserted }] of outcome.events.entries()) {
     const type = types[n]
     // The inserting call compares too, because the response to a concurrent duplicate can arrive first.
     if (id === undefined || type === undefined || !(inserted || hasSkippedWrites)) continue
-    const earlier = table.writes.get(id) ?? hash
+    const earlier = table.writes.get(id) ?? hashes
     table.writes.set(id, earlier)
-    if (earlier === hash || table.hasWarned) continue
+    if (earlier.exact === hashes.exact || earlier.timeless === hashes.timeless || table.hasWarned) continue
     table.hasWarned = true
     console.warn(skippedWrites(type))
   }

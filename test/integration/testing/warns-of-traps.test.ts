@@ -35,6 +35,8 @@ describe('a wrapper around a consumer', () => {
     ['returns nothing', async (call) => void (await call())],
     ['returns an empty list of its own', (call) => call().then(() => ({ batchItemFailures: [] }))],
     ['does not await it', async (call) => void call()],
+    ['puts the response into an HTTP body', async (call) => ({ statusCode: 200, body: JSON.stringify(await call()) })],
+    ['nests a copy of the response', async (call) => ({ result: { ...(await call()) } })],
   ])('gets one warning, already for healthy batches, if it %s', async (_, wrapper) => {
     const { aws, publish, said } = await start()
     await aws.deliverTo(wrap(wrapper))
@@ -45,10 +47,11 @@ describe('a wrapper around a consumer', () => {
     expect(said()).toEqual(DROPPED)
   })
 
-  it('gets a warning if it puts a failure into an HTTP body, and the message is deleted as on Lambda', async () => {
+  it('gets a warning if it reads a failure and drops it, and the message is deleted as on Lambda', async () => {
     const { aws, publish, said } = await start()
-    await aws.deliverTo(wrap(async (call) => ({ statusCode: 200, body: JSON.stringify(await call()) })))
+    await aws.deliverTo(wrap(async (call) => ({ failed: (await call()).batchItemFailures.length })))
     await publish('good')
+    expect(said()).toEqual([])
     await publish('bad')
     expect(said()).toEqual(DROPPED)
   })
@@ -56,6 +59,11 @@ describe('a wrapper around a consumer', () => {
   it.each<[string, Wrapper]>([
     ['returns the response', (call) => call()],
     ['returns a copy', async (call) => ({ ...(await call()), statusCode: 200 })],
+    [
+      'also returns it as a body',
+      (call) => call().then((response) => ({ ...response, body: JSON.stringify(response) })),
+    ],
+    ['flushes telemetry before it returns', (call) => call().finally(() => new Promise((done) => setImmediate(done)))],
     ['throws if a message has failed', async (call) => void expect((await call()).batchItemFailures).toEqual([])],
   ])('gets no warning if it %s', async (_, wrapper) => {
     const { aws, publish, said } = await start()
@@ -91,7 +99,23 @@ describe('a handler that calls transact', () => {
   it('gets the warning from runHandler, and for collect', async () => {
     const { aws, said } = await start()
     await aws.runHandler(bill, { data: {} })
-    expect(said()).toEqual([expect.stringMatching(/^bill calls .*`emits: \['billed'\]`/)])
+    expect(said()).toEqual([
+      expect.stringMatching(/^bill calls .*or another of its handlers has .*`emits: \['billed'\]`/),
+    ])
+  })
+
+  it("gets no warning for a producer that a test's fake service calls back after the batch", async () => {
+    const { aws, publish, said } = await start()
+    const paid = Promise.withResolvers<void>()
+    let webhook: Promise<unknown> | undefined
+    const charge = on('placed', 'charge', () => {
+      webhook = paid.promise.then(() => createOutbox().transact({ events: [event('billed')] }))
+    })
+    await aws.deliverTo({ name: 'billing', handlers: [charge], ignore })
+    await publish('placed')
+    paid.resolve()
+    expect(await webhook).toMatchObject({ duplicate: false })
+    expect(said()).toEqual([])
   })
 
   it('gets no warning if another handler of its consumer has `emits`', async () => {
@@ -116,6 +140,23 @@ describe('calls with the same key and different writes', () => {
         })
     expect(said()).toEqual(SKIPPED)
     expect(said()[0]).not.toContain('secret')
+  })
+
+  it('get no warning if they differ only in the time of the call, as a retry does', async () => {
+    const { said } = await start()
+    const write = (ms: number) => {
+      const item = { id: `order#${new Date(ms).toISOString()}`, ms, seconds: Math.floor(ms / 1000) }
+      return createOutbox().transact({ writes: [put(item)], events: [event('changed', 'k')] })
+    }
+    const first = Date.now()
+    const now = vi.spyOn(Date, 'now').mockReturnValue(first)
+    await write(first)
+    now.mockReturnValue(first + 120_000)
+    expect([await write(Date.now()), await write(first)]).toMatchObject([{ duplicate: true }, { duplicate: true }])
+    expect(said()).toEqual([])
+    await write(first + 86_400_000)
+    now.mockRestore()
+    expect(said()).toEqual(SKIPPED)
   })
 
   it("get the warning without the kit's variables, if they run at once and differ in one late byte", async () => {
