@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { permanentError, retryLater } from '../../src/consumer/index.ts'
+import { formatSequence } from '../../src/event/event.ts'
 import { discard, discardRelated, forget, redrive } from '../../src/ops/index.ts'
 import { type OrderedGroup, openOrderedGroup } from '../support/ordered-group.ts'
 import { asks, refused } from '../support/wire.ts'
@@ -91,6 +92,24 @@ it('a second `forget` names nothing if only a later event of the group is retryi
   await expectVerdict(shop, [])
 })
 
+/** Adds so many events for other queues that `forget` searches only the last two of the group's earlier events. */
+function lengthenGroup(shop: OrderedGroup): void {
+  const row = shop.outboxRows.items().find((item) => item['id']?.S === shop.id(1) && item['body'] !== undefined)
+  for (let n = 0; n < 4998; n++)
+    shop.outboxRows.put({ ...row, id: { S: shop.clock.id() }, sk: { S: formatSequence(Number.MAX_SAFE_INTEGER - n) } })
+}
+
+it('a second `forget` names nothing in a very long group that has moved on', async () => {
+  const shop = await open()
+  shop.failOnly('pay 2', 'pay 9')
+  await shop.order([3], 'g')
+  await forget(shop.system, named(2), UNDELIVERED)
+  await shop.order([9], 'h')
+  await shop.run(HOUR)
+  lengthenGroup(shop)
+  await expectVerdict(shop, [])
+})
+
 describe('if a discarded event from 15 places earlier blocks the group, a second `forget`', () => {
   async function forgetFarBehind(): Promise<OrderedGroup> {
     const shop = await openOrderedGroup(1, { handler: { maxAttempts: 100 } })
@@ -108,6 +127,12 @@ describe('if a discarded event from 15 places earlier blocks the group, a second
 
   it('names the queue', async () => {
     await expectVerdict(await forgetFarBehind(), ['c.fifo'])
+  })
+
+  it('names the queue if the group is too long to find that event', async () => {
+    const shop = await forgetFarBehind()
+    lengthenGroup(shop)
+    await expectVerdict(shop, ['c.fifo'])
   })
 
   it('names the queue if it may not read that event', async () => {

@@ -26,6 +26,8 @@ type Queue = {
 type Blockers = {
   readonly events: readonly { readonly id: string; readonly sequence: number }[]
   readonly isWhole: boolean
+  /** The sequence number of the newest event that the consumer has handled, or 0. */
+  readonly lastHandled: number
 }
 
 /** `closed` is one of the event's closed ledger rows. */
@@ -42,7 +44,8 @@ export function createBlockCheck(system: CheckedSystem, queue: Queue): BlockChec
     known.set(key, blockers)
     if (blockers.events.some((one) => one.id !== closed.id && (one.sequence < sequence || mayBeRedriven(closed))))
       return 'blocked'
-    return blockers.isWhole ? 'free' : 'unknown'
+    const hasMovedOn = sequence > 0 && blockers.lastHandled > sequence && !mayBeRedriven(closed)
+    return blockers.isWhole || hasMovedOn ? 'free' : 'unknown'
   }
 }
 
@@ -60,7 +63,7 @@ async function readBlockers(system: CheckedSystem, queue: Queue, group: Group, h
     .filter(({ name }) => queue.hasHandler(name))
     .map(({ id, event }) => ({ id, sequence: event?.sequence ?? 0 }))
   const found = await ifAllowed(searchGroup(system, queue, group, handler), 'other events', new Set())
-  return { events: [...retrying, ...(found?.events ?? [])], isWhole: found?.isWhole ?? false }
+  return { isWhole: false, lastHandled: 0, ...found, events: [...retrying, ...(found?.events ?? [])] }
 }
 
 /**
@@ -82,8 +85,10 @@ async function searchGroup(
   const keys = [...sequences.keys()].flatMap((id) => names.map((name) => ({ id, name })))
   const isQueued = (row: LedgerRow): boolean =>
     isActive(row) ? stateOf(row) !== 'parked' : (messageDue(row) ?? 0) + visibilityMs > system.clock.now()
-  const events = (await readRows(consumer.ledger, keys)).flatMap((row) =>
-    row !== undefined && isQueued(row) ? { id: row.id, sequence: sequences.get(row.id) ?? 0 } : [],
-  )
-  return { events, isWhole: sequences.size < MAX_EVENTS }
+  const rows = (await readRows(consumer.ledger, keys)).filter((row) => row !== undefined)
+  const events = rows.filter(isQueued).map(({ id }) => ({ id, sequence: sequences.get(id) ?? 0 }))
+  const lastHandled = rows
+    .filter((row) => stateOf(row) === 'handled')
+    .reduce((last, { id }) => Math.max(last, sequences.get(id) ?? 0), 0)
+  return { events, isWhole: sequences.size < MAX_EVENTS, lastHandled }
 }
