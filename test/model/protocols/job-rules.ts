@@ -89,6 +89,10 @@ export function watchJobs(site: Site, { events, handlers, pages, options }: Jobs
     if (from === undefined) return
     if (isDone(from) && stateOf(to) !== stateOf(from)) wrong('doubled: a finished row has changed its state')
     if (to !== undefined && to.round < from.round) wrong('stale: the round goes back')
+    const actions = (item: typeof after): string => item?.history?.L?.map(({ M }) => M?.action?.S).join() ?? ''
+    // A command adds its action to the history, and takes it back if it fails.
+    const isContinued = actions(after).startsWith(actions(before)) || actions(before).startsWith(actions(after))
+    if (!isContinued && actions(after) !== 'forget') wrong('stale: a command has overwritten another')
     if (by?.role !== 'consumer') return
     if (isClaimed(from) && !by.owns(from.token) && from.lease > at)
       wrong('stale: the claim of another process is changed')
@@ -105,6 +109,13 @@ export function watchJobs(site: Site, { events, handlers, pages, options }: Jobs
     const spends = to.attempts > from.attempts || (isGivenUp(to) && !isGivenUp(from))
     if (spends && !maySpend && !told.abandoned.has(job.event.name))
       wrong('deadUnrun: an attempt is spent without a failed run')
+  })
+  ledger.onChange(({ before, after }) => {
+    if (['head', 'tail'].some((end) => Number(after?.[end]?.N) < Number(before?.[end]?.N)))
+      breach('stale: a hold goes back to an earlier position')
+    const isStored = before?.data === undefined && after?.data !== undefined
+    if (isStored && ledger.get(after.pk?.S ?? '', '! forgotten')?.forgotten !== undefined)
+      breach('reappeared: the message of a forgotten event is stored')
   })
 
   const checkEnd = (): void => {

@@ -92,6 +92,7 @@ export const SCENARIOS: readonly Scenario[] = [
   scenario('operator/discard-held', 1, () => handlers({ ...HELD, startsAtRest: true, commands: ['discard g1'] })),
   scenario('operator/stop', 1, () => handlers({ ...TWO, runs: { 'a g1': ['linger'] }, commands: ['stop g2'] })),
   scenario('operator/forget', 1, () => handlers({ ...ONE, ...DIES, commands: ['forget g1'] })),
+  scenario('operator/forget-parked', 1, () => handlers({ ...HELD, commands: ['forget g2'] })),
 
   scenario('pages/two', 2, () => handlers({ ...ONE, pages: 2 })),
   scenario('pages/dead-letter', 1, () =>

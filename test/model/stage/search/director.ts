@@ -117,6 +117,7 @@ export function direct(setting: Setting, { course, onState }: DirectorOptions): 
       const token = tokenOf(call.request)
       if (token !== undefined) late = late.filter(({ request }) => tokenOf(request) !== token)
     } catch (error) {
+      if (error instanceof TypeError) stage.breach(`a rule or a fake threw ${error}`)
       outcome = { error }
     }
     return outcome
