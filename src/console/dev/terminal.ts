@@ -2,7 +2,6 @@ import type { Clock } from '../../base/clock.ts'
 import type { Thrown } from '../../base/thrown.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
 import { escapeBidi, printable } from '../../ops/printable.ts'
-import { duration } from '../../ops/words.ts'
 import { type HandlerResult, stackOf } from '../views/describe-state.ts'
 import { createRepeats } from './repeats.ts'
 
@@ -47,17 +46,18 @@ export function createTerminal(clock: Clock, write: (text: string) => void, fold
   return {
     // Collapse only complete single lines, because a chunk of output may end mid-line.
     print: (text) => (folds && isOneLine(text) ? repeats.print(text.trimEnd(), text) : print(text)),
-    result: (eventId, ms, { name, text, textWithoutPages = text, failure, thrown, stateName, backoffMs }) => {
+    result: (eventId, ms, { name, text, textWithoutPages = text, failure, thrown, stateName, logText }) => {
       // Print the state `handled` as `done`, because users' scripts wait for `: done` in this output.
       const printed = (result: string): string =>
-        stateName === 'handled' ? `done${result.slice(stateName.length)}` : result
-      const next = backoffMs === undefined ? '' : `, next attempt in ${duration(Math.round(backoffMs / 1000) * 1000)}`
+        stateName === 'handled'
+          ? `done${result.slice(stateName.length)}`
+          : result.replace(textWithoutPages, (own) => logText ?? own)
       const why = failure === undefined ? '' : `: ${failure}`
       // Print the error's class on its own line if the failure message does not start with it. That happens with a
       // subclass of `Error` that sets no `name`.
       const { name: kind = 'Error' } = thrown ?? {}
       const thrownAs = /^(Outbox)?Error$/.test(kind) || failure?.startsWith(kind) ? '' : `  thrown as ${kind}\n`
-      const line = `${eventId.slice(0, 8)} ${name} (${ms} ms): ${printed(text)}${next}${why}\n${thrownAs}`
+      const line = `${eventId.slice(0, 8)} ${name} (${ms} ms): ${printed(text)}${why}\n${thrownAs}`
       const cause = failure === undefined ? '' : `: ${failureKind(failure.split('\n')[0] ?? '')}`
       const stack = stackOf(thrown).map((frame) => `  ${frame}\n`)
       const isPlanned = stateName === 'waiting' && failure === undefined

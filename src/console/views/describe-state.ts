@@ -6,7 +6,7 @@ import type { Committed } from '../../handler/task/local-report.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { isDeclined } from '../../ledger/format/state.ts'
 import type { HandlerState } from '../../ledger/store/ledger-entries.ts'
-import { failureBeforeTurn, headwayOf, nameOfRow, nextRunOf, plannedWait } from '../../ops/planned-waits.ts'
+import { failureBeforeTurn, headwayOf, nameOfRow, plannedWait } from '../../ops/planned-waits.ts'
 import { frameText } from '../../ops/show/frame-text.ts'
 import type { NameInHandler } from '../../ops/state-names.ts'
 import { count } from '../../ops/words.ts'
@@ -28,7 +28,8 @@ export type HandlerResult = Pick<LedgerRow, 'name' | 'token'> & {
   /** Why the handler failed or is waiting. Absent once it has succeeded, even if an earlier attempt failed. */
   readonly failure?: string
   readonly thrown?: Thrown
-  readonly backoffMs?: number
+  /** Replaces `textWithoutPages` in the log of `dev`, where users' scripts wait for these words. */
+  readonly logText?: string
   /** The previous attempt's error, if the retry is now waiting for a rate limit. */
   readonly failedBefore?: string
   /** The items and events that the handler committed. Available only under `dev`. */
@@ -104,12 +105,13 @@ export function describeState(row: LedgerRow & Pick<HandlerState, 'pages'>, endi
       }
     case 'retrying': {
       const used = attempts === 0 ? 'no attempt used up' : `${count(attempts, 'attempt has', 'attempts have')} failed`
-      return { ...result(`, ${used}`), ...why, backoffMs: (nextRunOf(row) ?? row.changed) - row.changed }
+      return { ...result(`, ${used}`), ...why, logText: 'retrying, the last attempt failed' }
     }
     case 'running':
     case 'not started':
       if (ending === undefined) return result('')
-      if (ending.timedOut) return result(', its run timed out', 'retrying')
+      if (ending.timedOut)
+        return { ...result(', its run timed out', 'retrying'), logText: 'retrying, the last run timed out' }
       return { ...result(' after a minute, its process crashed', 'retrying'), state: 'crashed' }
   }
 }
