@@ -1,17 +1,23 @@
 import { dirname, isAbsolute } from 'node:path'
 import type * as Esbuild from 'esbuild'
 import type { TsconfigResult } from 'get-tsconfig'
-import { nearestConfig, tsconfigOf } from './tsconfig-of.ts'
+import { PACKAGE_VERSION } from '../../base/version.ts'
+import type { Cache } from './cache.ts'
+import { nearestConfig, nearestOptions, tsconfigOf } from './tsconfig-of.ts'
 
 type Compiled = Pick<Esbuild.TransformResult, 'code' | 'map' | 'warnings'>
 /** Stands in for esbuild's `transformSync`, as tsx calls it. */
 export type Compile = (source: string, options: Esbuild.TransformOptions) => Compiled
 
 /** Compiles each file with its nearest tsconfig. Uses `fallback` for a file whose syntax that tsconfig does not enable. */
-export function withNearestTsconfig(esbuild: typeof Esbuild, fallback: Compile): Compile {
+export function withNearestTsconfig(esbuild: typeof Esbuild, cache: Cache, fallback: Compile): Compile {
   return (source, options) => {
+    const { sourcefile = '' } = options
+    const compilerOptions = nearestOptions(dirname(sourcefile))
+    const inputs = [PACKAGE_VERSION, esbuild.version, source, options, compilerOptions]
+    const compile = (): Compiled => build(esbuild, source, options)
     try {
-      const compiled = build(esbuild, source, options)
+      const compiled = compilerOptions === undefined ? compile() : cache(sourcefile, inputs, compile)
       return lacksJsxRuntime(esbuild, compiled.code) ? fallback(source, options) : compiled
     } catch {
       return fallback(source, options)

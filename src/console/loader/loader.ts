@@ -18,7 +18,7 @@ export function loadersOf(file: string): readonly [NodeArguments, ...NodeArgumen
   const tsx = findTsx(file)
   if (tsx === undefined) return [[]]
   const plainTsx = ['--import', tsx]
-  if (process.env['TSX_TSCONFIG_PATH']) return [plainTsx]
+  if (process.env['TSX_TSCONFIG_PATH'] || findPackage('esbuild', tsx) === undefined) return [plainTsx]
   const entry = realpathSync(file)
   const register = pathToFileURL(join(import.meta.dirname, `register-tsx${extname(import.meta.filename)}`))
   const using = (tsconfig: 'nearest' | 'shared'): NodeArguments => [
@@ -35,8 +35,12 @@ export function fallbackWarning(file: string): string {
 }
 
 function findTsx(file: string): string | undefined {
+  return findPackage('tsx', resolve(file))
+}
+
+function findPackage(name: string, importer: string): string | undefined {
   try {
-    return pathToFileURL(createRequire(resolve(file)).resolve('tsx')).href
+    return pathToFileURL(createRequire(importer).resolve(name)).href
   } catch {
     return undefined
   }

@@ -8,6 +8,7 @@
  */
 import module from 'node:module'
 import type * as Esbuild from 'esbuild'
+import { createCache } from './cache.ts'
 import { type Compile, withNearestTsconfig, withSharedTsconfig } from './compile.ts'
 import { createResolveHook } from './resolve.ts'
 
@@ -43,7 +44,7 @@ async function importTsx(): Promise<void> {
 }
 
 const shared = withSharedTsconfig(esbuild, file)
-replaceTransform(tsconfig === 'shared' ? shared : withNearestTsconfig(esbuild, shared))
+replaceTransform(tsconfig === 'shared' ? shared : withNearestTsconfig(esbuild, createCache(file), shared))
 if (thread !== 'hooks') {
   await importTsx()
   // `registerHooks` exists only in Node.js 22.15 and later.

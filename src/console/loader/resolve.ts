@@ -4,7 +4,7 @@ import { dirname, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import type * as Esbuild from 'esbuild'
 import { isFileIncluded } from 'get-tsconfig'
-import { isDependency, isTypeScript, tsconfigOf } from './tsconfig-of.ts'
+import { isDependency, isTypeScript, nearestOptions, tsconfigOf } from './tsconfig-of.ts'
 
 /** Relative paths and URLs, to which no tsconfig applies. */
 const NEVER_AN_ALIAS = /^(\.\.?([\\/]|$)|file:|data:)/
@@ -22,13 +22,16 @@ const EMPTY_LOADERS = Object.fromEntries(
  */
 export function createResolveHook(esbuild: typeof Esbuild): ResolveHookSync {
   const found = new Map<string, string | undefined>()
+  const rootMayHaveAliases = mayHaveAliases(process.cwd())
+  const find = (request: Request): string | undefined =>
+    rootMayHaveAliases || mayHaveAliases(request.folder) ? askEsbuild(esbuild, request) : undefined
   return (specifier, context, next) => {
     const importer = context.parentURL?.startsWith('file:') ? fileURLToPath(context.parentURL) : undefined
     if (importer === undefined || isDependency(importer) || isBuiltin(specifier) || NEVER_AN_ALIAS.test(specifier))
       return next(specifier, context)
     const request = { specifier, folder: dirname(importer), conditions: [...context.conditions] }
     const key = JSON.stringify(request)
-    if (!found.has(key)) found.set(key, askEsbuild(esbuild, request))
+    if (!found.has(key)) found.set(key, find(request))
     const path = found.get(key)
     if (path === undefined) return next(specifier, context)
 
@@ -42,6 +45,11 @@ export function createResolveHook(esbuild: typeof Esbuild): ResolveHookSync {
 }
 
 type Request = { readonly specifier: string; readonly folder: string; readonly conditions: string[] }
+
+function mayHaveAliases(folder: string): boolean {
+  const options = nearestOptions(folder)
+  return options === undefined || 'paths' in options || 'baseUrl' in options
+}
 
 function askEsbuild(esbuild: typeof Esbuild, { specifier, folder, conditions }: Request): string | undefined {
   const contents = `${conditions.includes('require') ? 'require' : 'import'}(${JSON.stringify(specifier)})`

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { getTsconfig, type TsconfigResult } from 'get-tsconfig'
 
 export function isTypeScript(file: string): boolean {
@@ -15,6 +15,14 @@ export function nearestConfig(folder: string): string | undefined {
   if (isDependency(folder)) return undefined
   const own = ['tsconfig.json', 'jsconfig.json'].map((name) => join(folder, name)).find(existsSync)
   return own ?? (dirname(folder) === folder ? undefined : nearestConfig(dirname(folder)))
+}
+
+/** Returns the options of a folder's nearest config, or undefined if only esbuild can read them. */
+export function nearestOptions(folder: string): object | undefined {
+  const path = nearestConfig(folder)
+  if (path === undefined) return {}
+  const tsconfig = basename(path) === 'tsconfig.json' ? tsconfigOf(dirname(path)) : undefined
+  return tsconfig && (tsconfig.config.compilerOptions ?? {})
 }
 
 /**

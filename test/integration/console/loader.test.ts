@@ -1,4 +1,4 @@
-import { symlinkSync } from 'node:fs'
+import { readdirSync, statSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { build } from 'esbuild'
@@ -187,4 +187,41 @@ describe.each(['module', 'commonjs'])('in a workspace of the type %s', (type) =>
     const workspace = open({ 'tsconfig.json': {}, 'name.ts': '\nexport const name = }', 'main.ts': PRINT })
     await expect(load(workspace, 'main.ts')).rejects.toThrow('name.ts:2:20: ERROR: Unexpected "}"')
   })
+})
+
+it('the cache serves a file until its text or an extended tsconfig changes, and survives a damaged entry', async () => {
+  const workspace = openWorkspace({
+    'base.json': {},
+    'app/tsconfig.json': { extends: '../base.json' },
+    'app/name.ts': SOURCES.field,
+    'app/main.ts': PRINT,
+  })
+  const cache = 'node_modules/.cache/dynamodb-outbox'
+  const entries = () => readdirSync(join(workspace.folder, cache)).map((name) => join(cache, name))
+  const written = () => entries().map((path) => statSync(join(workspace.folder, path)).mtimeMs)
+  await load(workspace, 'app/main.ts')
+  const before = written()
+  expect(await load(workspace, 'app/main.ts')).toBe('field')
+  expect(written()).toEqual(before)
+  workspace.write('base.json', tsconfig({ target: 'es2020' }))
+  expect(await load(workspace, 'app/main.ts')).toBe('none')
+  workspace.write('app/name.ts', "export const name = 'edited'")
+  expect(await load(workspace, 'app/main.ts')).toBe('edited')
+  for (const path of entries()) workspace.write(path, '{"check')
+  expect(await load(workspace, 'app/main.ts')).toBe('edited')
+})
+
+it('a file gets its own tsconfig although the cache cannot be written', async () => {
+  const workspace = openWorkspace({
+    'node_modules/.cache': 'not a folder',
+    'lib/tsconfig.json': tsconfig({ target: 'es2020' }),
+    'lib/name.ts': SOURCES.field,
+    'main.ts': "import { name } from './lib/name'; console.log(name)",
+  })
+  expect(await load(workspace, 'main.ts')).toBe('none')
+})
+
+it('a tsx that does not use esbuild is loaded as it is', async () => {
+  const workspace = openWorkspace({ 'app/node_modules/tsx/index.js': "console.log('other tsx')", 'app/main.js': '' })
+  expect(await load(workspace, 'app/main.js')).toBe('other tsx')
 })
