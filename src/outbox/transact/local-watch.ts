@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { inspect } from 'node:util'
+import { systemClock } from '../../base/clock.ts'
 import { isLocal } from '../../deployment/settings.ts'
 import { sha256 } from '../../event/event.ts'
 import type { CommitOutcome, CommitRequest } from '../commit.ts'
@@ -76,7 +77,7 @@ const CURRENT_WITHIN_MS = 30_000
 
 function isCurrent(time: string): boolean {
   const ms = time.endsWith('Z') ? Date.parse(time) : Number(time.padEnd(13, '0'))
-  return Math.abs(Date.now() - ms) < CURRENT_WITHIN_MS
+  return Math.abs(systemClock.now() - ms) < CURRENT_WITHIN_MS
 }
 
 function hashesOf(writes: CommitRequest['writes']): Hashes {
