@@ -1,3 +1,4 @@
+import type { CancelState } from '../cancel-row.ts'
 import type { CommitOutcome } from '../commit.ts'
 import type { Findings, WriteAttempt } from '../plan-attempt.ts'
 import { committed } from '../result.ts'
@@ -12,8 +13,20 @@ import { classifyError } from './classify-error.ts'
  *     another call:                                              schedules the event
  *     request 1:                                                           arrives, and commits
  */
-export function mayFitLater({ actions }: WriteAttempt, { cancels }: Findings): boolean {
-  return actions.some(({ key, expected }) => expected === 'waiting' && cancels.get(key.pk) === 'unknown')
+export function mayFitLater(attempt: WriteAttempt, findings: Findings): boolean {
+  return foundInsteadOfWaiting(attempt, findings, 'unknown')
+}
+
+/**
+ * Whether that may have happened already, between the rejection and the read that followed it. If another call has then
+ * canceled the event again, the row shows only that call.
+ */
+export function mayHaveFitted(attempt: WriteAttempt, findings: Findings): boolean {
+  return foundInsteadOfWaiting(attempt, findings, 'canceled')
+}
+
+function foundInsteadOfWaiting({ actions }: WriteAttempt, { cancels }: Findings, state: CancelState): boolean {
+  return actions.some(({ key, expected }) => expected === 'waiting' && cancels.get(key.pk) === state)
 }
 
 /**

@@ -1,16 +1,18 @@
 import { isDeepStrictEqual } from 'node:util'
+import { plainItem } from '../../aws/marshal.ts'
 import { jitter } from '../../base/backoff.ts'
 import type { Clock } from '../../base/clock.ts'
 import { isOutboxError, OutboxError } from '../../base/errors.ts'
 import { rowKey } from '../../table/row.ts'
 import { timerRowKey } from '../../table/timer-row.ts'
 import { type Call, type CommitDeps, groupOf, openCall } from '../call.ts'
+import { type CancelState, cancelStateOf } from '../cancel-row.ts'
 import { checkActionCount, checkTransaction } from '../check-transaction.ts'
 import type { CommitOutcome, CommitRequest, Session } from '../commit.ts'
 import { afterFailure, type Failed, giveUp, type Resend } from '../failures/after-failure.ts'
 import { classifyError } from '../failures/classify-error.ts'
 import { explainRefusal } from '../failures/explain-refusal.ts'
-import { allowForReplaced, mayFitLater, resendReplaced } from '../failures/replaced-requests.ts'
+import { allowForReplaced, mayFitLater, mayHaveFitted, resendReplaced } from '../failures/replaced-requests.ts'
 import { type AttributeWrite, type ClientWrite, type InternalWrite, marshalAction } from '../item-forms.ts'
 import { type Numbering, numberingAfter } from '../number-events.ts'
 import { type Findings, NOTHING_FOUND, planAttempt, type WriteAttempt } from '../plan-attempt.ts'
@@ -31,7 +33,7 @@ import { isOwnTimer, readTimers } from '../timers.ts'
  *
  * - The old request was sent only once, so no copy can be in flight.
  * - Another call's row occupies one of its keys, so any copy would fail.
- * - It expects another state of an event to cancel than the retry does, so only one of the two can commit.
+ * - It expects another state of an event to cancel than the retry does. See `replaced-requests.ts`.
  */
 export async function commitTransaction(deps: CommitDeps, request: CommitRequest): Promise<CommitOutcome> {
   const call = await openCall(deps, request)
@@ -84,7 +86,8 @@ async function sendCall(deps: CommitDeps, call: Call, rejoin?: () => Promise<voi
   const { request } = call
   const { send } = request
   const wait = createWait(clock, request.deadline)
-  const first = await plan(deps, call, NOTHING_FOUND, wait, request.token)
+  const known = request.token === undefined ? NOTHING_FOUND : await readCanceled(session, call)
+  const first = await plan(deps, call, known, wait, request.token)
   if ('status' in first) return first
   const writes = request.writes.map((write, n) => marshalWrite(session, write, n))
   let attempt = first
@@ -109,13 +112,15 @@ async function sendCall(deps: CommitDeps, call: Call, rejoin?: () => Promise<voi
       const failed = { call, attempt, maybeApplied, error }
       const next = await afterFailure(session, failed)
       const { kind, sentBefore } = classifyError(error, 0)
-      const earlier = kind === 'cancelled' && (await resendReplaced(replaced, sendAttempt, () => wait('unanswered')))
+      const inDoubt = { ...failed, maybeApplied: true }
+      const found = (sentBefore || attempt.token === tokenInDoubt) && 'findings' in next && next.findings
+      const toResend = found && mayHaveFitted(attempt, found) ? [...replaced, inDoubt] : replaced
+      const earlier = kind === 'cancelled' && (await resendReplaced(toResend, sendAttempt, () => wait('unanswered')))
       if (earlier) return earlier
       if ('status' in next) return allowForReplaced(next, replaced)
       maybeApplied = next.maybeApplied
       if (maybeApplied || sentBefore) tokenInDoubt = attempt.token
-      if (attempt.token === tokenInDoubt && next.findings !== undefined && mayFitLater(attempt, next.findings))
-        replaced.push({ ...failed, maybeApplied: true })
+      if (found && mayFitLater(attempt, found)) replaced.push(inDoubt)
       if (!(await wait(next.pace)))
         return allowForReplaced(await giveUp(session, { ...failed, maybeApplied }, next), replaced)
       if (kind === 'cancelled' && ownsToken && attempt.token !== tokenInDoubt)
@@ -175,6 +180,23 @@ async function plan(
     const advice = await explainRefusal(error, { session, tables: [call.tableName] })
     return { status: 'unavailable', reason, advice, cause: error }
   }
+}
+
+/**
+ * Finds the events in `cancels` that are canceled already. They would make the first request fail, and only that one has
+ * the caller's `token`, which keeps a repeated call from committing again. If the read fails, nothing is found.
+ */
+async function readCanceled(session: Session, call: Call): Promise<Findings> {
+  const named = call.cancels.flatMap((cancel) => ('timer' in cancel ? [] : rowKey(cancel)))
+  const keys = [...new Map(named.map((key) => [key.pk, key])).values()]
+  if (keys.length === 0) return NOTHING_FOUND
+  const items = await session.readRows(call.tableName, keys).catch(() => undefined)
+  const cancels = new Map<string, CancelState>()
+  for (const [n, { pk }] of keys.entries()) {
+    const item = items?.[n]
+    if (item !== undefined && cancelStateOf(plainItem(item)) === 'canceled') cancels.set(pk, 'canceled')
+  }
+  return { ...NOTHING_FOUND, cancels }
 }
 
 async function readNumberings(

@@ -1,3 +1,4 @@
+import { TransactWriteItemsCommand, type TransactWriteItemsInput } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { describeOnBoth } from '../../support/both-dynamos.ts'
@@ -6,8 +7,10 @@ import { awsError, networkError } from '../../support/faults.ts'
 import { through } from '../../support/through.ts'
 
 const ref = { source: 'shop', key: 'timeout/1' }
+const OPTIONS = ['no option', 'token', 'send'] as const
+type Option = (typeof OPTIONS)[number]
 
-describeOnBoth('a cancellation of an unwritten event whose first request arrives late', 'outboxTable', (open) => {
+describeOnBoth('a cancellation whose first request arrives late or twice', 'outboxTable', (open) => {
   const setup = async () => {
     const clock = testClock()
     const { client, tableName, get } = await open()
@@ -19,20 +22,31 @@ describeOnBoth('a cancellation of an unwritten event whose first request arrives
       UpdateExpression: 'ADD n :one',
       ExpressionAttributeValues: { ':one': { N: '1' } },
     }
+    const token = clock.id()
     const sends: (() => Promise<unknown>)[] = []
-    /** Request 1 times out, request 2 finds no event, and request 3 is the rebuilt one. */
-    const cancel = (before: (request: number) => unknown = () => {}) => {
+    const call = { writes: [{ Update }], cancels: [ref] }
+    /** Request 1 times out, request 2 finds no event, a read confirms that, and request 3 is the rebuilt one. */
+    const cancel = (before: (request: number | 'read') => unknown = () => {}, option: Option = 'no option') => {
       const delaying = through(client, async ({ name }, send) => {
+        if (name.startsWith('TransactGetItems') && sends.length === 2) await before('read')
         if (!name.startsWith('TransactWriteItems')) return send()
         if (sends.push(send) === 1) throw networkError()
         await before(sends.length)
         return send()
       })
-      return createOutbox({ ...options, client: delaying }).transact({ writes: [{ Update }], cancels: [ref] })
+      const send = (input: object) => delaying.send(new TransactWriteItemsCommand(input as TransactWriteItemsInput))
+      const more = { 'no option': {}, token: { token }, send: { send } }[option]
+      return createOutbox({ ...options, client: delaying }).transact({ ...call, ...more })
     }
     return {
       cancel,
       other,
+      cancelWithToken: (mayRead = true) => {
+        const limited = through(client, ({ name }, send) =>
+          mayRead || name.startsWith('TransactWriteItems') ? send() : Promise.reject(awsError('AccessDeniedException')),
+        )
+        return createOutbox({ ...options, client: limited }).transact({ ...call, token })
+      },
       schedule: () =>
         other.transact({ events: [{ ...ref, type: 'due', data: 1, deliverAt: clock.now() + 3_600_000 }] }),
       arrive: () => sends[0]?.(),
@@ -48,20 +62,51 @@ describeOnBoth('a cancellation of an unwritten event whose first request arrives
     expect(await applied()).toBe('1')
   })
 
-  it.for([0, 1])('is applied once if that request commits first, and %i other calls cancel too', async (others) => {
+  const races = OPTIONS.flatMap((option) =>
+    (['read', 3] as const).flatMap((moment) => [0, 1].map((others) => ({ option, moment, others }))),
+  )
+  it.for(races)('is applied once if that request commits first: %j', async ({ option, moment, others }) => {
     const { cancel, other, schedule, arrive, applied } = await setup()
     const result = await cancel(async (request) => {
-      if (request !== 3) return
+      if (request !== moment) return
       await schedule()
       await arrive()
       if (others > 0) await other.transact({ cancels: [ref] })
-    })
+    }, option)
     expect([result.cancels?.[0]?.status, await applied()]).toEqual(['canceled', '1'])
+  })
+
+  it('has an unknown outcome if it cannot find out who has canceled the event first', async () => {
+    const { cancel, other, schedule, arrive, applied } = await setup()
+    const canceling = cancel(async (request) => {
+      if (request === 2) return
+      if (request !== 'read') throw awsError('ThrottlingException')
+      await schedule()
+      await arrive()
+      await other.transact({ cancels: [ref] })
+    })
+    await expect(canceling).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
+    expect(await applied()).toBe('1')
+  })
+
+  it('is applied once if the caller repeats its token, and the event was canceled before', async () => {
+    const { cancelWithToken, other, schedule, applied } = await setup()
+    await schedule()
+    await other.transact({ cancels: [ref] })
+    expect(await cancelWithToken()).toMatchObject({ cancels: [{ status: 'canceled' }] })
+    await expect(cancelWithToken()).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
+    expect(await applied()).toBe('1')
+  })
+
+  it('needs no permission to read because of a token', async () => {
+    const { cancelWithToken, schedule } = await setup()
+    await schedule()
+    expect(await cancelWithToken(false)).toMatchObject({ cancels: [{ status: 'canceled' }] })
   })
 
   it.for(['ThrottlingException', 'AccessDeniedException'])('has an unknown outcome after %s', async (name) => {
     const { cancel, schedule, arrive, applied } = await setup()
-    const canceling = cancel((request) => request >= 3 && Promise.reject(awsError(name)))
+    const canceling = cancel((request) => request !== 'read' && request >= 3 && Promise.reject(awsError(name)))
     await expect(canceling).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
     await schedule()
     await arrive()
