@@ -6,17 +6,20 @@ import {
   retryLater,
 } from '../../../src/consumer/index.ts'
 import type { Event } from '../../../src/event/event.ts'
+import { createOutbox } from '../../../src/index.ts'
 import { isGivenUp } from '../../../src/ledger/format/state.ts'
 import { discard, discardRelated, type EventRef, forget, type OutboxSystem, redrive } from '../../../src/ops/index.ts'
 import { bodyFor } from '../../support/identity.ts'
 import type { Process } from '../stage/process.ts'
 import type { Act, Setting } from '../stage/search/scenario.ts'
-import { count, nameOf, openSite, type Site } from '../stage/site.ts'
+import { count, DAY, nameOf, openSite, type Site } from '../stage/site.ts'
+import { REGION, START } from '../stage/stage.ts'
 import { watchJobs } from './job-rules.ts'
 
 /** `conflict` commits under a condition that fails. `linger` commits, and returns a second later. */
 type Run = 'commit' | 'return' | 'throw' | 'permanent' | 'later' | 'conflict' | 'linger' | 'crash'
-type Command = 'redrive' | 'redrive-in-sqs' | `${'discard' | 'stop' | 'forget' | 'duplicate'} ${string}`
+/** `schedule` writes a timer, which each commit cancels. */
+type Command = 'schedule' | 'redrive' | 'redrive-in-sqs' | `${'discard' | 'stop' | 'forget' | 'duplicate'} ${string}`
 
 export type Handling = {
   /** `g1`, `g2` and so on are a group. `k1` and `k2` have none. */
@@ -40,6 +43,7 @@ export type Handling = {
 }
 
 const by = 'me'
+const TIMER = { source: 'mail', key: 'reminder' }
 const Key = { pk: { S: 'none' }, sk: { S: '-' } }
 const CONFLICT = { ConditionCheck: { TableName: 'data', Key, ConditionExpression: 'attribute_exists(pk)' } }
 
@@ -81,6 +85,7 @@ export function handlers(handling: Handling): Setting {
     await count(name, { key: `${nameOf(event)}.${page}` } as Event, context, {
       next: page < pages && page + 1,
       events: followUps,
+      ...(handling.commands?.includes('schedule') && { cancels: [TIMER] }),
     })
     return run === 'linger' ? process.clock.sleep(1000) : undefined
   }
@@ -144,6 +149,10 @@ export function handlers(handling: Handling): Setting {
       isRedriven = true
     }
   }
+  const schedule = (process: Process): Promise<unknown> => {
+    const table = { client: site.dynamo.clientFor(process), tableName: 'outbox', region: REGION, clock: process.clock }
+    return createOutbox(table).transact({ events: [{ ...TIMER, type: 'due', data: null, deliverAt: START + DAY }] })
+  }
   /** An operator repeats a command that has failed or crashed. */
   const unfinished = new Set<Command>()
   const actOf = (command: Command): Act => ({
@@ -151,7 +160,8 @@ export function handlers(handling: Handling): Setting {
     role: 'operator',
     run: async (process) => {
       unfinished.add(command)
-      await operate({ ...site.systemOf(process), ...(workers === 0 && { workerSources: [] }) }, command)
+      if (command === 'schedule') await schedule(process)
+      else await operate({ ...site.systemOf(process), ...(workers === 0 && { workerSources: [] }) }, command)
       unfinished.delete(command)
     },
   })

@@ -73,6 +73,7 @@ export const SCENARIOS: readonly Scenario[] = [
   scenario('consumer/two-handlers', 1, () => handlers({ ...TWO, handlers: ['a', 'b'], followsUp: true })),
   scenario('consumer/retries', 1, () => handlers({ ...TWO, ...RETRY, runs: { 'a g1': ['throw', 'later'] } })),
   scenario('consumer/withdrawal', 1, () => handlers({ ...TWO, ...RETRY, runs: { 'a g1': ['conflict'] } })),
+  scenario('consumer/cancel', 1, () => handlers({ ...ONE, commands: ['schedule'] })),
   scenario('consumer/poison', 1, () =>
     handlers({ events: ['k1', 'k2'], ...RETRY, runs: { 'a k1': ['crash', 'crash', 'crash'] } }),
   ),

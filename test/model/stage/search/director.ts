@@ -59,14 +59,20 @@ export function direct(setting: Setting, { course, onState }: DirectorOptions): 
   let late: Late[] = []
   let frozen: Frozen[] = []
   let inFlight = 0
-  /** A process that begins or thaws goes first: for this millisecond, it has no latency, and all others wait. */
-  let first: { readonly process: Process; readonly at: number } | undefined
-  const goesFirst = (): Process | undefined => (first?.at === scheduler.now() ? first.process : undefined)
+  /**
+   * A process that begins or thaws goes first: for this millisecond, it has no latency, and all others wait. With
+   * `isWhole`, they also wait during its backoffs, until it ends or meets a fault.
+   */
+  let first: { readonly process: Process; readonly at: number; readonly isWhole?: boolean } | undefined
+  const staysFirst = (): boolean =>
+    first?.isWhole === true && running.has(first.process) && !troubled.has(first.process)
+  const goesFirst = (): Process | undefined =>
+    first?.at === scheduler.now() || staysFirst() ? first?.process : undefined
   const wait = (ms: number): Promise<void> => new Promise((resolve) => void scheduler.in(ms, resolve))
 
-  const begin = ({ name, role, run }: Act): void => {
+  const begin = ({ name, role, run }: Act, isWhole = false): void => {
     const process = stage.spawn(role)
-    first = { process, at: scheduler.now() }
+    first = { process, at: scheduler.now(), isWhole }
     passedOver.clear()
     story.tell(process.name, `begins: ${name}`)
     run(process)
@@ -127,14 +133,35 @@ export function direct(setting: Setting, { course, onState }: DirectorOptions): 
     late = late.filter(({ until }) => until > scheduler.now())
     const held = (calls: readonly Late[]) => calls.map(({ from, request }) => [from.name, request.input])
     onState(() =>
-      state.fingerprint([position, goesFirst()?.name, acts.length, held(late), held(frozen), setting.memory()]),
+      state.fingerprint([
+        position,
+        goesFirst()?.name,
+        staysFirst(),
+        acts.length,
+        held(late),
+        held(frozen),
+        setting.memory(),
+      ]),
     )
   }
   /** Lets the schedule put one thing before this request, or before the end. Returns whether it did. */
   const interpose = (next?: Call): boolean => {
     const touches = ({ request }: Call): boolean => next === undefined || overlap(request, next.request)
+    // A read cannot freeze, so only `whole-act` puts a call with retries between a rejection and the read that follows.
+    const beginnings =
+      next?.from.role === 'writer' && !isWrite(next.request) && acts[0]?.role === 'writer'
+        ? ['act', 'whole-act']
+        : ['act']
     const moves = [
-      ...acts.slice(0, 1).map((act) => ({ name: 'act', subject: act, make: () => begin(acts.shift() as Act) })),
+      ...acts
+        .slice(0, 1)
+        .flatMap((act) =>
+          beginnings.map((name) => ({
+            name,
+            subject: act,
+            make: () => begin(acts.shift() as Act, name === 'whole-act'),
+          })),
+        ),
       ...frozen.filter(touches).map((one, n) => ({ name: `thaw-${n}`, subject: one, make: () => thaw(one) })),
       ...late.filter(touches).map((one, n) => ({ name: `land-${n}`, subject: one, make: () => land(one) })),
     ]
