@@ -153,15 +153,13 @@ export function direct(setting: Setting, { course, onState }: DirectorOptions): 
         ? ['act', 'whole-act']
         : ['act']
     const moves = [
-      ...acts
-        .slice(0, 1)
-        .flatMap((act) =>
-          beginnings.map((name) => ({
-            name,
-            subject: act,
-            make: () => begin(acts.shift() as Act, name === 'whole-act'),
-          })),
-        ),
+      ...acts.slice(0, 1).flatMap((act) =>
+        beginnings.map((name) => ({
+          name,
+          subject: act,
+          make: () => begin(acts.shift() as Act, name === 'whole-act'),
+        })),
+      ),
       ...frozen.filter(touches).map((one, n) => ({ name: `thaw-${n}`, subject: one, make: () => thaw(one) })),
       ...late.filter(touches).map((one, n) => ({ name: `land-${n}`, subject: one, make: () => land(one) })),
     ]
