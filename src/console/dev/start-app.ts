@@ -7,6 +7,8 @@ import type { Clock } from '../../base/clock.ts'
 const ENDING_MS = 2000
 /** Commands of cmd.exe that have no program file. */
 const BUILT_IN = /^(call|cd|copy|del|dir|echo|for|if|mkdir|pushd|set|start|type)$/i
+/** On Windows, the path of a program may leave out its extension. */
+const ENDINGS: readonly string[] = ['', '.exe', '.cmd', '.bat']
 
 /** Starts the user's app (the command after `dev … --`) as a child process. Returns a function that stops it. */
 export function startApp(
@@ -43,6 +45,7 @@ export function startApp(
 
 /** Whether the user typed a line for the shell, such as `-- "npm start"`, instead of a program and its arguments. */
 function isShellLine(file: string, args: readonly string[]): boolean {
-  const hasWords = /[\s"%&|]/.test(file) && !existsSync(file)
-  return process.platform === 'win32' ? hasWords || BUILT_IN.test(file) : hasWords && args.length === 0
+  const hasWords = /[\s"%&|]/.test(file) && !ENDINGS.some((ending) => existsSync(file + ending))
+  if (process.platform !== 'win32') return hasWords && args.length === 0
+  return hasWords || BUILT_IN.test(file) || args.some((arg) => arg === '&&' || arg === '||')
 }

@@ -20,6 +20,7 @@ it.each([
   ['linux', ['npm start']],
   ['win32', ['npm start']],
   ['win32', ['npm run', 'dev']],
+  ['win32', ['tsc', '&&', 'npm', 'start']],
   ['win32', ['start', 'app.cmd']],
 ] as const)('on %s, `dev` lets the shell run %j', (platform, command) => {
   expect(spawned(platform, command)).toEqual([{ command: [command.join(' ')], shell: true }])
