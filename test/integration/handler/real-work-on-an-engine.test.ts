@@ -1,7 +1,8 @@
 import { once } from 'node:events'
 import { DynamoDBClient, PutItemCommand, QueryCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { DynamoDBDocument, NumberValue } from '@aws-sdk/lib-dynamodb'
-import { afterAll, describe, expect, it } from 'vitest'
+import { afterAll, describe, expect, it, onTestFinished } from 'vitest'
+import { startFastForward } from '../../../src/cli/demo/fast-forward.ts'
 import { on, retryLater } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { createLimits, restartLine } from '../../../src/ledger/rate-limits/dynamo-limits.ts'
@@ -11,7 +12,6 @@ import { checkLimitsAndPages } from '../../e2e/deploy/assumptions.ts'
 
 const aws = await startLocalAws({
   tables: { people: ['list', 'n:N'] },
-  speed: 10,
   onFunctionError: (_, error) => errors.push(error),
 })
 const errors: unknown[] = []
@@ -156,11 +156,14 @@ it.each([
 )
 
 it('if a handler keeps running past its timeout, the event is retried in a new process', async () => {
+  const ended = new AbortController()
+  onTestFinished(() => ended.abort())
+  const { include } = startFastForward(aws, ended.signal)
   const queue = await aws.createQueue('ignoring.fifo', { deadLetter: true })
   const module = new URL('../testing/fixtures/ignoring-consumer.ts', import.meta.url)
   aws.startConsumer({
     queue,
-    consumer: processFunction({ module, env: { DEAD_LETTER_QUEUE_URL: queue.deadLetterUrl ?? '' } }),
+    consumer: include(processFunction({ module, env: { DEAD_LETTER_QUEUE_URL: queue.deadLetterUrl ?? '' } })),
   })
   await aws.startRelay({ queue })
   const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable, clock: aws.clock })

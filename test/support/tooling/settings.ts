@@ -12,7 +12,7 @@ export const SETTINGS = {
   experimental: { viteModuleRunner: false, nodeLoader: false },
   // Workers and the processes that tests start load the same code, so they share what Node has compiled.
   env: {
-    OUTBOX_WAIT_MS: String(HANG_MS / 2),
+    OUTBOX_WAIT_MS: String(HANG_MS * 0.9),
     NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'] ?? join(tmpdir(), 'node-compile-cache'),
   },
   // Most objects of a test die young. With more room for them, the garbage collector runs less often.
