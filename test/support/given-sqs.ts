@@ -1,7 +1,7 @@
 import { CreateQueueCommand, SQSClient } from '@aws-sdk/client-sqs'
 
-/** Another SQS for the contract tests. They use it if `SQS_ENDPOINT` is set. */
-export const SQS_ENDPOINT = process.env['SQS_ENDPOINT']
+/** Another SQS for the contract tests. They use it if `CONTRACT_SQS_URL` is set. */
+export const CONTRACT_SQS_URL = process.env['CONTRACT_SQS_URL']
 
 export type GivenSqs = {
   readonly client: SQSClient

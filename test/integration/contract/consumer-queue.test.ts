@@ -16,7 +16,7 @@ import { startLocalAws } from '../../../src/testing/kit/local-aws.ts'
 import { sqsRecord } from '../../../src/testing/lambda-events.ts'
 import { createFakeSqs } from '../../../src/testing/sqs/fake-sqs.ts'
 import { proves } from '../../support/cases.ts'
-import { connectGivenSqs, SQS_ENDPOINT } from '../../support/given-sqs.ts'
+import { CONTRACT_SQS_URL, connectGivenSqs } from '../../support/given-sqs.ts'
 
 type Subject = {
   readonly queue: ConsumerQueue
@@ -28,10 +28,10 @@ type Subject = {
 const ARN = 'arn:aws:sqs:us-east-1:000000000000:queue.fifo'
 
 const subjects: [string, () => Promise<Subject>][] = [['the in-memory fake of SQS', fake]]
-if (SQS_ENDPOINT !== undefined) {
-  const { client, createQueue } = connectGivenSqs(SQS_ENDPOINT)
+if (CONTRACT_SQS_URL !== undefined) {
+  const { client, createQueue } = connectGivenSqs(CONTRACT_SQS_URL)
   subjects.push([
-    'the server at SQS_ENDPOINT',
+    'the server at CONTRACT_SQS_URL',
     async () => subjectOf({ client, queueUrl: await createQueue(), deadLetterUrl: await createQueue() }),
   ])
 }

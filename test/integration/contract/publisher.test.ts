@@ -10,7 +10,7 @@ import { type LocalAws, startLocalAws } from '../../../src/testing/kit/local-aws
 import { createFakeSqs } from '../../../src/testing/sqs/fake-sqs.ts'
 import { proves } from '../../support/cases.ts'
 import { createFakeQueue } from '../../support/fake-queue.ts'
-import { connectGivenSqs, SQS_ENDPOINT } from '../../support/given-sqs.ts'
+import { CONTRACT_SQS_URL, connectGivenSqs } from '../../support/given-sqs.ts'
 
 /**
  * A publisher under test. The same contract is checked against the fake queue of the relay tests, fake and emulated
@@ -59,7 +59,7 @@ const subjects: [string, () => Promise<Subject>][] = [
       return sqs(aws.sqs, (await aws.createQueue(`publisher-${queues}`)).url)
     },
   ],
-  ...(SQS_ENDPOINT === undefined ? [] : [given(SQS_ENDPOINT)]),
+  ...(CONTRACT_SQS_URL === undefined ? [] : [given(CONTRACT_SQS_URL)]),
   [
     'EventBridge (in-memory fake)',
     async () => {
@@ -74,7 +74,7 @@ const subjects: [string, () => Promise<Subject>][] = [
 
 function given(endpoint: string): [string, () => Promise<Subject>] {
   const { client, createQueue } = connectGivenSqs(endpoint)
-  return ['the server at SQS_ENDPOINT', async () => sqs(client, await createQueue())]
+  return ['the server at CONTRACT_SQS_URL', async () => sqs(client, await createQueue())]
 }
 
 function sqs(client: LocalAws['sqs'], queueUrl: string): Subject {

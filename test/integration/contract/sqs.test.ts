@@ -11,10 +11,10 @@ import {
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type LocalAws, startLocalAws } from '../../../src/testing/kit/local-aws.ts'
 import { createFakeSqs } from '../../../src/testing/sqs/fake-sqs.ts'
-import { connectGivenSqs, SQS_ENDPOINT } from '../../support/given-sqs.ts'
+import { CONTRACT_SQS_URL, connectGivenSqs } from '../../support/given-sqs.ts'
 
 /**
- * An SQS implementation under test: the fake, the test kit's emulator, or the server at `SQS_ENDPOINT`. All must show
+ * An SQS implementation under test: the fake, the test kit's emulator, or the server at `CONTRACT_SQS_URL`. All must show
  * the behavior that the relay and the consumer rely on.
  */
 
@@ -24,7 +24,7 @@ let aws: LocalAws
 const subjects: [string, () => Subject][] = [
   ['the in-memory fake', fake],
   ["the test kit's SQS emulator", local],
-  ...(SQS_ENDPOINT === undefined ? [] : [given(SQS_ENDPOINT)]),
+  ...(CONTRACT_SQS_URL === undefined ? [] : [given(CONTRACT_SQS_URL)]),
 ]
 
 beforeAll(async () => {
@@ -45,7 +45,7 @@ function local(): Subject {
 
 function given(endpoint: string): [string, () => Subject] {
   const { client, createQueue } = connectGivenSqs(endpoint)
-  return ['the server at SQS_ENDPOINT', () => ({ client, newQueue: createQueue })]
+  return ['the server at CONTRACT_SQS_URL', () => ({ client, newQueue: createQueue })]
 }
 
 function entry(
