@@ -7,7 +7,7 @@ import { fastClient } from '../support/fast-client.ts'
 import { runs } from './runs.ts'
 import { chance } from './stage/chance.ts'
 
-/** The number of concurrent producers. The full run in CI uses 100. */
+/** The number of concurrent producers. */
 const WRITERS = 100
 const FOUR_MINUTES = 240_000
 const event = { source: 'shop', type: 'order.placed', group: 'customer-1', data: 1 }

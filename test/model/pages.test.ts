@@ -376,9 +376,6 @@ describe('a paginated fan-out handler on an SQS queue', () => {
     const pages = 60
     const site = open(undefined, { pages, options: { rateLimit: { runs: 6, perSeconds: 60 } } })
     for (let n = 1; n < 10; n += 1) site.write('g')
-    // A reduced run has fewer pages, so it raises the receive count first. That leaves the same number of receives per
-    // page as in the full run.
-    if (pages < 60) await site.useUpReceives(950 * (1 - pages / 60))
     await site.settle(110 * MINUTE)
     expect([site.effects.length, site.rows().map(stateOf)]).toEqual([10 * pages, Array(10).fill('handled')])
   })

@@ -1,5 +1,5 @@
 import { DeleteItemCommand, PutItemCommand } from '@aws-sdk/client-dynamodb'
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { on, permanentError, retryLater } from '../../../../src/consumer/index.ts'
 import { readDeliveries, wasNotMeantFor } from '../../../../src/ops/forget/deliveries.ts'
 import { forget, type OutboxSystem, pause, readStatus, redrive, replay } from '../../../../src/ops/index.ts'
@@ -25,14 +25,14 @@ const REPLAY = { ...ANN, source: 'shop', handlers: ['shop/pay'], perSecond: 1000
 const MISSING = { ...REPLAY, missing: true }
 
 /** Sets up a consumer whose handler `pay` throws a permanent error for the event with the key `dead`. */
-async function open(more: Partial<Service> = {}, others: Record<string, Service> = {}, { client } = engine) {
+async function open(more: Partial<Service> = {}, others: Record<string, Service> = {}) {
   const runs: string[] = []
   const handler = (name: string, type: string | string[] = 'order.placed') =>
     on(type, name, ({ key }) => {
       if (key === 'dead' && name === 'pay') throw permanentError('refused')
       runs.push(`${name} ${key}`)
     })
-  const world = await openCommanded(client, { shop: { handlers: [handler('pay')], ...more }, ...others })
+  const world = await openCommanded(engine.client, { shop: { handlers: [handler('pay')], ...more }, ...others })
   // Use a clock that really waits. With a clock that skips sleeps, a replay's requests would time out immediately.
   const system = { ...world.system, clock: world.clock }
   const changed = (change: object): OutboxSystem => ({
@@ -212,10 +212,7 @@ describe('`replay --missing`', () => {
     ['does not suspect a loss among expired events if the consumer kept up', 0],
     ['warns that expired events may be lost if the consumer was days behind', 6],
   ])('%s', async (_, days) => {
-    // Use a DynamoDB emulator, because the in-memory fake does not report a table's creation time.
-    const dynamo = await startDynamo()
-    onTestFinished(dynamo.stop)
-    const { order, write, relayPending, run, skip, system, clock } = await open({}, {}, dynamo)
+    const { order, write, relayPending, run, skip, system, clock } = await open()
     skip(10 * DAY)
     await (days === 0 ? order('1') : write({ key: '1' }).then(relayPending))
     skip(days * DAY)
