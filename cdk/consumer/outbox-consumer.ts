@@ -112,17 +112,18 @@ export type OutboxConsumerProps = {
   /**
    * A customer-managed KMS key for the queue, the dead-letter queue and the ledger table. The stack must have an
    * explicit Region.
-   * @default - the default encryption of SQS and DynamoDB
+   * @default - in `addConsumer`, the outbox's key if it has one. Otherwise the default encryption of SQS and DynamoDB
    */
   readonly encryptionKey?: IKey
   /**
    * What happens to the queue, the dead-letter queue and the ledger table when you remove them from the stack.
-   * @default - RETAIN: they are kept
+   * @default - in `addConsumer`, the outbox's setting. Otherwise RETAIN: they are kept
    */
   readonly removalPolicy?: RemovalPolicy
   /**
    * Protects the ledger against deletion. CloudFormation then cannot delete it, not even after a failed first deployment.
-   * @default - true, unless its removal policy is DESTROY or RETAIN_ON_UPDATE_OR_DELETE
+   * @default - in `addConsumer`, the outbox's setting. Otherwise true, unless its removal policy is DESTROY or
+   * RETAIN_ON_UPDATE_OR_DELETE
    */
   readonly deletionProtection?: boolean
   /**

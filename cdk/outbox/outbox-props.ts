@@ -27,7 +27,8 @@ export type TransactionalOutboxProps = FunctionOptions & {
    */
   readonly tableName?: string
   /**
-   * A customer-managed KMS key for the table and the logs. The stack must have an explicit Region.
+   * A customer-managed KMS key for the table, the relay's queues and the logs. Consumers that you add with
+   * `addConsumer` inherit it. The stack must have an explicit Region.
    * @default - the default encryption of DynamoDB and CloudWatch Logs
    */
   readonly encryptionKey?: IKey
