@@ -2,14 +2,13 @@ import { isOnLambda } from '../base/lambda-context.ts'
 import type { Logger } from '../base/telemetry.ts'
 import type { Reporter } from '../handler/task/local-report.ts'
 import type { Message } from './message.ts'
-import type { BatchResponse, ConsumerQueue, LambdaContext } from './queue.ts'
-import { failUnlessFinished } from './untrusted-mapping.ts'
+import type { BatchResponse, LambdaContext } from './queue.ts'
+import { mustStayError } from './untrusted-mapping.ts'
 
 const MISTAKE =
   "the consumer's response did not reach Lambda: your function does not return it, or it threw or timed out after the consumer had finished. Until a response is returned, each retry and wait fails this function, so that Lambda keeps the message. Write `return await consumer(event, context)`, and find lost events with `dynamodb-outbox verify`"
 
 type Call = {
-  readonly queue: ConsumerQueue
   readonly logger: Logger
   readonly report: Reporter | undefined
   readonly isMapped: boolean
@@ -17,7 +16,7 @@ type Call = {
 }
 
 /** Call it when a batch starts. The returned function builds the response, given the messages that must stay. */
-type Responder = (call: Call, messages: readonly Message[]) => (kept: readonly Message[]) => Promise<BatchResponse>
+type Responder = (call: Call, messages: readonly Message[]) => (kept: readonly Message[]) => BatchResponse
 
 /**
  * Builds a consumer's responses, and notices if the user's wrapper drops them. Lambda would then delete whole batches.
@@ -31,13 +30,13 @@ export function createResponder(consumer: string): Responder {
   let firstRequestId: unknown
   let hasLogged = false
 
-  return ({ queue, logger, report, isMapped, lambdaContext }, messages) => {
+  return ({ logger, report, isMapped, lambdaContext }, messages) => {
     report?.({ consumer, received: idsOf(messages) })
     const requestId: unknown = Object(lambdaContext).awsRequestId
     // Decided now, because a concurrent invocation that ends just before this one has had no time to read its response.
     const followsResponse = firstRequestId !== undefined && firstRequestId !== requestId
 
-    return async (kept) => {
+    return (kept) => {
       const response = { batchItemFailures: idsOf(kept).map((itemIdentifier) => ({ itemIdentifier })) }
       if (report !== undefined) {
         const deletable = idsOf(messages.filter((message) => !kept.includes(message)))
@@ -47,7 +46,8 @@ export function createResponder(consumer: string): Responder {
       if (followsResponse) {
         if (!hasLogged) logger.error(MISTAKE, {})
         hasLogged = true
-        await failUnlessFinished(queue, messages, kept, MISTAKE)
+        // Finished messages stay too, because this error skips the wrapper's later steps, which may need them.
+        if (kept.length > 0) throw mustStayError(messages, kept, MISTAKE)
       }
       firstRequestId ??= requestId
       return watchReads(response, () => {

@@ -22,24 +22,17 @@ export function createMappingGuard(): Guard {
     if (trustsMapping(process.env)) return
     if (!hasWarned) logger.warn(WARNING, {})
     hasWarned = true
-    await failUnlessFinished(queue, all, kept, WARNING)
+    if (kept.length === 0) return
+    // If a delete fails, SQS redelivers that message, and the consumer skips it as a duplicate.
+    await deleteMessages(
+      queue,
+      all.filter((message) => !kept.includes(message)),
+    )
+    throw mustStayError(all, kept, WARNING)
   }
 }
 
-/**
- * If any message must stay in the queue, deletes the finished ones and throws `INVALID_SETTING`. If a delete fails, SQS
- * redelivers that message, and the consumer skips it as a duplicate.
- */
-export async function failUnlessFinished(
-  queue: ConsumerQueue,
-  all: readonly Message[],
-  kept: readonly Message[],
-  reason: string,
-): Promise<void> {
-  if (kept.length === 0) return
-  await deleteMessages(
-    queue,
-    all.filter((message) => !kept.includes(message)),
-  )
-  throw new OutboxError('INVALID_SETTING', `${kept.length} of ${all.length} messages must stay: ${reason}.`)
+/** The error that fails an invocation, so that Lambda deletes none of its messages. */
+export function mustStayError(all: readonly Message[], kept: readonly Message[], reason: string): OutboxError {
+  return new OutboxError('INVALID_SETTING', `${kept.length} of ${all.length} messages must stay: ${reason}.`)
 }

@@ -43,7 +43,7 @@ it.each<[string, Wrapper]>([
   await invoke(wrapper, 2)
   expect(logged()).toHaveLength(1)
   await expect(invoke(wrapper, 3, 10, 4)).rejects.toThrow(/^2 of 3 messages must stay.*return await consumer/)
-  expect(kit.left()).toBe(2)
+  expect(kit.left()).toBe(3)
   await kit.clock.advance(120_000)
   await invoke(wrapper)
   expect([handled, kit.left(), logged().length]).toEqual([[1, 2, 3, 10, 4], 0, 1])
@@ -85,6 +85,27 @@ it('the first read ends the guard, if a wrapper has thrown after the consumer re
   await invoke(returns, 2)
   expect(logged()).toMatchObject([{ message: expect.stringMatching(/does not return it, or it threw or timed out/) }])
   expect((await invoke(expectsPlain, 10)).kept).toBe(1)
+})
+
+it("a wrapper's step after the consumer gets every message, although it threw in the first invocation", async () => {
+  const { kit, invoke, handled } = open()
+  const archived = new Set<number>()
+  const archive = vi.fn((numbers: number[]) => {
+    for (const n of numbers) archived.add(n)
+  })
+  archive.mockRejectedValueOnce(new Error('no archive'))
+  const archives: Wrapper = async (consumer, event, context) => {
+    const response = await consumer(event, context)
+    await archive(event.Records.map(({ body }) => JSON.parse(body).data.n))
+    return response
+  }
+  await expect(invoke(archives, 1)).rejects.toThrow('no archive')
+  await expect(invoke(archives, 2, 10)).rejects.toThrow('must stay')
+  await expect(invoke(archives, 3, 11)).rejects.toThrow('must stay')
+  await kit.clock.advance(900_000)
+  await invoke(archives)
+  expect([archived, handled, kit.left()]).toEqual([new Set([1, 2, 3, 10, 11]), [1, 2, 3, 10, 11], 0])
+  expect((await invoke(archives, 4, 12)).kept).toBe(1)
 })
 
 it('a watched response can be logged, compared and changed like a plain one', async () => {
