@@ -86,8 +86,11 @@ export function abortable<Answer>(
   if (signal === undefined) return send()
   if (signal.aborted) return Promise.reject(aborted())
   return new Promise((resolve, reject) => {
-    signal.addEventListener('abort', () => reject(aborted()), { once: true })
-    send().then(resolve, reject)
+    const abort = (): void => reject(aborted())
+    signal.addEventListener('abort', abort, { once: true })
+    void send()
+      .then(resolve, reject)
+      .finally(() => signal.removeEventListener('abort', abort))
   })
 }
 

@@ -1,4 +1,5 @@
 import { type ChildProcess, spawn } from 'node:child_process'
+import { setMaxListeners } from 'node:events'
 import { Socket } from 'node:net'
 import { pathToFileURL } from 'node:url'
 import { OutboxError } from '../../base/errors.ts'
@@ -72,6 +73,8 @@ type Sandbox = {
   readonly waiting: Map<string, (answer: Answer) => void>
   /** Resolves when the child process has ended, with a reason such as `SIGKILL` or `exit code 1`. */
   readonly gone: Promise<string>
+  /** Aborts at the same time, with the same reason. */
+  readonly exited: AbortSignal
 }
 
 /**
@@ -107,7 +110,7 @@ export function createProcessFunction(options: ProcessFunctionOptions, dev?: Dev
       const hasRoom = ({ child, taken }: Sandbox): boolean => !child.killed && taken < (dev?.perProcess ?? 1)
       const sandbox = [...alive].find(hasRoom) ?? start()
       sandbox.taken += 1
-      await Promise.race([sandbox.loaded, diedEarly(sandbox)])
+      await unlessGone(sandbox, sandbox.loaded)
       return sandbox
     }
 
@@ -165,7 +168,10 @@ function startSandbox(
     child.once('error', (error) => resolve(error.message))
   })
   const { promise: loaded, resolve: ready } = Promise.withResolvers<void>()
-  const sandbox: Sandbox = { child, gone, loaded, taken: 0, waiting: new Map() }
+  const exit = new AbortController()
+  setMaxListeners(0, exit.signal)
+  void gone.then((reason) => exit.abort(reason))
+  const sandbox: Sandbox = { child, gone, exited: exit.signal, loaded, taken: 0, waiting: new Map() }
   child.on('message', (message: Message) => {
     if (message.ready) ready()
     else if (message.file !== undefined) dev?.onLoad(message.file)
@@ -208,16 +214,21 @@ async function invokeIn<Event>(sandbox: Sandbox, invocation: Invocation<Event>, 
   const answered = new Promise<Answer>((resolve) =>
     waiting.set(requestId, (answer) => (answer.report === undefined ? resolve(answer) : report?.(answer.report))),
   )
-  const died = diedEarly(sandbox)
   child.send({ event, functionName, requestId, deadline, scale, reporting: report !== undefined }, () => {})
-  const { response, error } = await Promise.race([answered, died])
+  const { response, error } = await unlessGone(sandbox, answered)
   if (error !== undefined) throw Object.assign(new Error(error.message), { name: error.name })
   return response
 }
 
-async function diedEarly({ gone }: Sandbox): Promise<never> {
-  const reason = await gone
-  throw new OutboxError('UNAVAILABLE', `The function's process ended during the invocation: ${reason}.`, {
-    details: { reason },
-  })
+/** Rejects if the process ends before `work` does. A race against `gone` would keep every result until then. */
+function unlessGone<Result>({ exited }: Sandbox, work: Promise<Result>): Promise<Result> {
+  const { promise: died, reject } = Promise.withResolvers<never>()
+  const fail = (): void => {
+    const reason: string = exited.reason
+    const message = `The function's process ended during the invocation: ${reason}.`
+    reject(new OutboxError('UNAVAILABLE', message, { details: { reason } }))
+  }
+  if (exited.aborted) fail()
+  exited.addEventListener('abort', fail)
+  return Promise.race([work, died]).finally(() => exited.removeEventListener('abort', fail))
 }
