@@ -78,11 +78,12 @@ export function withEarlyTimeout(invocation: Invocation, extra: unknown, { logge
       {},
     )
     exitOnLambda({}, flush)?.()
+    invocation.abort(signal.reason)
   }
+  if (signal.aborted) invocation.abort(signal.reason)
   signal.addEventListener('abort', timeOut)
   return {
     ...invocation,
-    signal: AbortSignal.any([invocation.signal, signal]),
     hasTime: (...asked) => !signal.aborted && invocation.hasTime(...asked),
     end: () => {
       signal.removeEventListener('abort', timeOut)

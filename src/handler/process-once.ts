@@ -59,7 +59,10 @@ export type ProcessOnceOptions = {
   readonly alone?: boolean
   /** Writes the events that you pass to `ctx.commit`. Default: none. */
   readonly outbox?: Committer
-  /** Passed to your function as `ctx.signal`. Default: a signal that never aborts. */
+  /**
+   * Passed to your function as `ctx.signal`. If many calls share one signal, remove the listeners that you add to it.
+   * Default: a signal that never aborts.
+   */
   readonly signal?: AbortSignal
   /**
    * Receives the log entries. Event payloads, keys and groups are never passed to it. Default: JSON lines on the

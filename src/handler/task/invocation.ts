@@ -27,6 +27,8 @@ export type Invocation = {
    */
   readonly deadline: number
   readonly signal: AbortSignal
+  /** Aborts {@link signal} before the deadline. */
+  readonly abort: (reason: unknown) => void
   /** Calls `listener` at the deadline, just before the signal aborts. Returns a function that removes the listener. */
   readonly onDeadline: (listener: () => void) => () => void
   /** The longest that the process may sleep to satisfy a handler's rate limit, in ms. */
@@ -66,6 +68,7 @@ export function beginInvocation(clock: Clock, timeLeft: number, leaseSeconds = 0
     lease: begun + Math.max(whole + LEASE_MARGIN_MS, leaseSeconds * 1000),
     deadline,
     signal: abort.signal,
+    abort: (reason) => abort.abort(reason),
     onDeadline: (listener) => {
       listeners.add(listener)
       return () => void listeners.delete(listener)

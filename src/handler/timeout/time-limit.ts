@@ -2,6 +2,7 @@ import { type Clock, ENDED } from '../../base/clock.ts'
 import { TIMEOUT_SUFFIX } from '../../base/stored-texts.ts'
 import type { Task } from '../task/task.ts'
 import { watchEventLoop } from './event-loop-lag.ts'
+import { followSignal } from './follow-signal.ts'
 
 /**
  * How long a timed-out handler may keep running after `ctx.signal` has aborted, in ms. After that, it counts as
@@ -22,7 +23,7 @@ export type Timeout = {
  * comes first.
  */
 export type TimeLimit = {
-  /** Aborts when the handler times out. */
+  /** Aborts when the handler times out. It also aborts with the invocation's signal, even after `stop`. */
   readonly signal: AbortSignal
   /** When the timeout expires, in epoch milliseconds. */
   readonly end: number
@@ -46,6 +47,7 @@ export function startTimeLimit(clock: Clock, seconds: number, time: Task['time']
   const wholeEnd = begun + seconds * 1000
   const end = Math.min(wholeEnd, time.deadline)
   const abort = new AbortController()
+  followSignal(time.signal, abort)
   const timer = new AbortController()
   const wasBlocked = watchEventLoop(clock, seconds * 1000, timer.signal)
   let timeout: Timeout | undefined
@@ -72,7 +74,7 @@ export function startTimeLimit(clock: Clock, seconds: number, time: Task['time']
     return 'ignored'
   }
   return {
-    signal: AbortSignal.any([time.signal, abort.signal]),
+    signal: abort.signal,
     end,
     reached: () => (clock.now() > end || time.signal.aborted ? expire() : timeout),
     // `stop` cancels the timers, which makes this promise reject. The handler has finished in that case, so return a

@@ -1,0 +1,50 @@
+import { getEventListeners, once } from 'node:events'
+import { describe, expect, it, vi } from 'vitest'
+import { createConsumer, on } from '../../../src/consumer/index.ts'
+import { createConsumerKit } from '../../support/consumer-kit.ts'
+
+describe.each([{}, { timeoutSeconds: 5 }])('ctx.signal of a handler with %j that has returned', (options) => {
+  /** Starts an invocation in which two events are handled. If `hangs`, a third waits for its signal. */
+  async function start({ hangs }: { readonly hangs: boolean }) {
+    const reasons: unknown[] = []
+    const listen = vi.fn((signal: AbortSignal) => signal.addEventListener('abort', () => reasons.push(signal.reason)))
+    const hang = vi.fn(async (signal: AbortSignal) => void (await once(signal, 'abort')))
+    const handlers = [
+      on('order.placed', 'listen', (_, { signal }) => listen(signal), options),
+      on('order.paid', 'hang', (_, { signal }) => hang(signal)),
+    ]
+    const kit = createConsumerKit({ handlers })
+    await kit.send({ group: 'a', n: 1 }, { group: 'a', n: 2 })
+    if (hangs) await kit.send({ group: 'a', n: 3, type: 'order.paid' })
+    const middy = new AbortController()
+    const extra = [{ getRemainingTimeInMillis: () => 60_000 }, { signal: middy.signal }]
+    const invoked = kit.invoke(10, (event) => Reflect.apply(createConsumer(kit.options), undefined, [event, ...extra]))
+    while (hangs && hang.mock.calls.length === 0) await kit.clock.advance(0)
+    return { clock: kit.clock, reasons, middy, invoked }
+  }
+
+  it("aborts at the invocation's deadline, and not before", async () => {
+    const { clock, reasons, invoked } = await start({ hangs: true })
+    await clock.advance(58_000)
+    expect(reasons).toEqual([])
+    await clock.advance(1000)
+    await invoked
+    expect(reasons).toEqual(Array(2).fill(new Error('The invocation is about to end.')))
+  })
+
+  it("aborts with the reason of middy's signal", async () => {
+    const { reasons, middy, invoked } = await start({ hangs: true })
+    middy.abort('early')
+    await invoked
+    expect(reasons).toEqual(['early', 'early'])
+  })
+
+  it("is detached from middy's signal once the invocation has ended", async () => {
+    const { clock, reasons, middy, invoked } = await start({ hangs: false })
+    await invoked
+    expect(getEventListeners(middy.signal, 'abort')).toEqual([])
+    middy.abort()
+    await clock.advance(60_000)
+    expect(reasons).toEqual([])
+  })
+})
