@@ -26,6 +26,11 @@ export type Marker = {
    * writes are sent when there are 25, or on `flush`.
    */
   readonly mark: (row: PendingRow) => void
+  /**
+   * Like `mark`, for a long-running process. The write needs no `flush`, and its result is returned instead of being
+   * kept for `failed`. Never rejects.
+   */
+  readonly markSoon: (row: PendingRow) => Promise<MarkAnswer>
   /** Sends the queued writes, and waits for all outstanding writes to finish. Never rejects. */
   readonly flush: () => Promise<void>
   /**
@@ -41,8 +46,8 @@ export type Marker = {
    */
   readonly outlastThrottling: () => void
   /**
-   * Resolves once no write is being retried because of throttling. Await this before you read more rows to send. Never
-   * rejects.
+   * Resolves once no write is being retried because of throttling, and no full batch of `markSoon` is waiting to be
+   * sent. Await this before you read more rows to send. Never rejects.
    */
   readonly caughtUp: () => Promise<void>
 }
@@ -62,14 +67,11 @@ export type MarkerOptions = {
   readonly sentTo?: (row: PendingRow) => readonly string[]
   /** Called after each write attempt that DynamoDB throttled. */
   readonly onThrottled?: () => void
-  /**
-   * Whether to flush queued writes automatically, in the next iteration of the event loop. Long-running workers need
-   * this. A Lambda function calls `flush` before it returns instead.
-   */
-  readonly flushesItself?: boolean
+  /** Aborts when the process shuts down. If writes are failing then, the remaining rows are left pending. */
+  readonly stop?: AbortSignal | undefined
 }
 
-type RowToMark = ExpectedRow & { readonly to: readonly string[] }
+type RowToMark = ExpectedRow & { readonly to: readonly string[]; readonly answer?: PromiseWithResolvers<MarkAnswer> }
 
 export function createMarker(options: MarkerOptions): Marker {
   const { store, clock, budget, telemetry, logger, keepSeconds, sentTo = () => [] } = options
@@ -84,6 +86,8 @@ export function createMarker(options: MarkerOptions): Marker {
   /** The requests that are being retried because of throttling. */
   const throttled = new Set<Promise<void>>()
   let outlasts = false
+  let sendsByItself = false
+  let isFailing = false
 
   /**
    * Makes one attempt to mark the rows as relayed. The TTL (`expires`) is recalculated for each attempt, because the
@@ -92,7 +96,7 @@ export function createMarker(options: MarkerOptions): Marker {
   const write = async (rows: readonly RowToMark[], explain: Explain): Promise<readonly MarkAnswer[]> => {
     const at = clock.now()
     const expires = Math.floor(at / 1000) + keepSeconds
-    const marks = rows.map(({ to, ...row }) => ({ ...row, expires, sent: { at, to } }))
+    const marks = rows.map(({ to, answer: _, ...row }) => ({ ...row, expires, sent: { at, to } }))
     const reasons = new Map<number, string>()
     // DynamoDB can reject individual statements or the whole request. Treat a rejected request as if each of its
     // statements had been rejected.
@@ -124,11 +128,21 @@ export function createMarker(options: MarkerOptions): Marker {
     for (const [n, reason] of reasons) if (answers[n] !== 'written' && answers[n] !== 'stale') explain(n, reason)
     return answers
   }
+  const writeUnlessStopped: typeof write = async (rows, explain) => {
+    if (options.stop?.aborted && isFailing) return rows.map(() => 'failed')
+    let answers: readonly MarkAnswer[] = []
+    try {
+      answers = await write(rows, explain)
+      return answers
+    } finally {
+      isFailing = !answers.includes('written') && !answers.includes('stale')
+    }
+  }
   const send = async (marks: Map<string, RowToMark>, outlast: () => boolean): Promise<void> => {
     const answers = await writeBatch(
       clock,
       [...marks.values()],
-      write,
+      writeUnlessStopped,
       (reason, count) => logger.warn('rows could not be marked as relayed', { marks: count, reason }),
       outlast,
     )
@@ -139,43 +153,59 @@ export function createMarker(options: MarkerOptions): Marker {
       if (answer === 'written' || answer === 'stale') failed.delete(name)
       else {
         telemetry.count('markFailed')
-        failed.add(name)
+        if (mark.answer === undefined) failed.add(name)
       }
+      mark.answer?.resolve(answer ?? 'failed')
     }
     if (written > 0) telemetry.count('relayed', written)
   }
-  const flush = async (): Promise<void> => {
-    if (gathered.size > 0) {
-      const marks = gathered
-      gathered = new Map()
-      const outlast = (): boolean => {
-        options.onThrottled?.()
-        if (!outlasts || budget.over()) return false
-        throttled.add(request)
-        return true
-      }
-      const request: Promise<void> = pool.run(() => send(marks, outlast))
-      requests.add(request)
-      void request.finally(() => {
-        requests.delete(request)
-        throttled.delete(request)
-      })
+  const sendGathered = (): void => {
+    if (gathered.size === 0) return
+    const marks = gathered
+    gathered = new Map()
+    const outlast = (): boolean => {
+      options.onThrottled?.()
+      if (!outlasts || budget.over()) return false
+      throttled.add(request)
+      return true
     }
-    await Promise.all(requests)
+    const request: Promise<void> = pool.run(() => send(marks, outlast))
+    requests.add(request)
+    void request.finally(() => {
+      requests.delete(request)
+      throttled.delete(request)
+      if (sendsByItself) sendIfFree()
+    })
+  }
+  // While all requests are in use, rows keep gathering. So a slow table gets fuller batches instead of a longer queue.
+  const sendIfFree = (): void => {
+    if (requests.size < CONCURRENT_REQUESTS) sendGathered()
+  }
+  const gather = (row: PendingRow, extra?: Pick<RowToMark, 'answer'>): void => {
+    const name = keyText(row)
+    gathered.set(name, { ...gathered.get(name), ...expectedOf(row), to: sentTo(row), ...extra })
+    if (gathered.size >= ROWS_PER_WRITE) sendGathered()
   }
   return {
-    mark: (row) => {
-      if (options.flushesItself) void nextImmediate().then(flush)
-      gathered.set(keyText(row), { ...expectedOf(row), to: sentTo(row) })
-      if (gathered.size >= ROWS_PER_WRITE) void flush()
+    mark: (row) => gather(row),
+    markSoon: (row) => {
+      sendsByItself = true
+      const answer = gathered.get(keyText(row))?.answer ?? Promise.withResolvers<MarkAnswer>()
+      gather(row, { answer })
+      void nextImmediate().then(sendIfFree)
+      return answer.promise
     },
-    flush,
+    flush: async () => {
+      sendGathered()
+      await Promise.all(requests)
+    },
     failed: (key) => failed.has(keyText(key)),
     outlastThrottling: () => {
       outlasts = true
     },
     caughtUp: async () => {
       while (throttled.size > 0) await Promise.all(throttled)
+      while (sendsByItself && requests.size > CONCURRENT_REQUESTS) await Promise.race(requests)
     },
   }
 }

@@ -282,6 +282,7 @@ async function deadLetterInOrder(
   try {
     if ((await run.callStore((store, signal) => store.deadLetter(guard, change, signal))) === 'written') {
       run.telemetry.count('deadRows')
+      run.onDeadLetter?.()
       run.logger.error('event became a dead letter', {
         ...('id' in row ? { id: row.id } : {}),
         reason: logged ?? reason,

@@ -53,6 +53,8 @@ export type Run = {
   /** Returns true once no new work may start, for example because the Lambda timeout is near. */
   readonly over: () => boolean
   readonly marker: Marker
+  /** Called after a row has been marked as dead. */
+  readonly onDeadLetter?: () => void
   /**
    * Runs one request against the outbox table, with a concurrency limit and a timeout. Rejects if the request fails or
    * times out.

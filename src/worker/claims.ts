@@ -1,5 +1,4 @@
 import type { Backoff } from '../base/backoff.ts'
-import { nextImmediate } from '../base/clock.ts'
 import { failureReason } from '../base/errors.ts'
 import { checkBackoff, checkOptions, checkShortName, inRange, RANGES } from '../base/options.ts'
 import { readVariables, withVariable } from '../deployment/first-use.ts'
@@ -18,7 +17,8 @@ import type { IndexEntry } from '../table/queries.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { isOrderedKey } from '../table/row.ts'
 import { gaveUp } from './handle-row.ts'
-import { openTable, TABLE_OPTIONS, type TableOptions, type Work } from './table.ts'
+import type { Work } from './progress.ts'
+import { openTable, TABLE_OPTIONS, type TableOptions } from './table.ts'
 import { createTimeSlices } from './time-slices.ts'
 
 export type ClaimerOptions = TableOptions & {
@@ -107,7 +107,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
   const backoff = checkBackoff(options.backoff)
   const job = { kind: 'own-loop', name, maxAttempts, backoff } as const
   const table = openTable(options)
-  const { clock, ledger, leaseMs } = table
+  const { clock, ledger, leaseMs, progress } = table
   logPatterns(table.logger, patternsInRoutes([options]))
   /** Maps the token of each unfinished claim to its lease expiry. */
   const open = new Map<string, number>()
@@ -198,10 +198,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
         if ((await end({ status: 'succeeded' }))?.status !== 'handled') return false
         // Mark the outbox row as relayed. If the process crashes first, the next worker sees in the ledger that the
         // event is done, and marks the row.
-        run.marker.mark(row)
-        // Yield to the event loop, so that concurrent acknowledgments are batched into one write.
-        await nextImmediate()
-        await run.marker.flush()
+        await run.marker.markSoon(row)
         return true
       },
       fail: async (reason) => {
@@ -243,13 +240,22 @@ export function createClaimer(options: ClaimerOptions): Claimer {
       const run = await table.begin(destination, isFull)
       const due: readonly Work[] = suspect === undefined ? await table.look(run) : [[suspect]]
       suspect = undefined
+      progress.takeCounts()
       try {
-        for (const work of due) if (!isFull()) await claimWork(run, work)
+        for (const work of due) {
+          await run.marker.caughtUp()
+          if (isFull()) break
+          const visit = progress.visit(run, work)
+          await claimWork(visit.run, work)
+          void visit.end()
+        }
       } catch (error) {
         // If some events are already claimed, return them instead of throwing. Otherwise nobody would handle them,
         // their leases would expire, and the ledger would take that for a crash.
         if (found.length === 0) throw error
       }
+      // Without this wait, a loop of empty claims could queue marks faster than a throttled table takes them.
+      if (found.length === 0) await run.marker.flush()
       return found.map((one) => hand(run, one))
     },
   }

@@ -82,7 +82,7 @@ export function createHandlerDestination(worker: Worker): Destination {
         logger.warn('no handler takes this type; the event waits 10 minutes for a new version of the worker', {
           eventId: id,
         })
-        return postpone(worker, row, clock.now() + IGNORE_MS)
+        return stall(worker, row, clock.now() + IGNORE_MS)
       }
       // Read the ledger before claiming the event. If another worker is handling it, that saves a claim that would
       // fail.
@@ -93,7 +93,7 @@ export function createHandlerDestination(worker: Worker): Destination {
       const taskOf = (job: Job): Task => ({ job, arrival, time, alone: false })
       const requests = jobs.map((job) => claimRequest(taskOf(job)))
       const decisions = await withinTime(clock, LEDGER_MS, ledger.look(requests), () => NO_ANSWER)
-      if ('status' in decisions) return postpone(worker, row, dueAfterNoAnswer(worker, id, decisions))
+      if ('status' in decisions) return stall(worker, row, dueAfterNoAnswer(worker, id, decisions))
       const ends: Outcomes = new Map()
       for (const [n, job] of jobs.entries()) {
         const decision = decisions[n]
@@ -207,7 +207,9 @@ async function settle(worker: Worker, { row, id, life, jobs }: OpenEvent, ends: 
   )
   if (!isNoted || ends.size < jobs.length) dues.push(0)
   for (const end of ends.values()) if (end.status === 'retry' && end.because === 'turn') worker.onTurn(end.due)
-  if (dues.length > 0) return postpone(worker, row, Math.min(...dues))
+  const isUnanswered = [...ends.values()].some((end) => end.status === 'retry' && end.because === 'ledger')
+  const isPlanned = isNoted && ends.size >= jobs.length && !isUnanswered
+  if (dues.length > 0) return (isPlanned ? postpone : stall)(worker, row, Math.min(...dues))
   const refusals: DeliveryResult[] = []
   for (const [name, end] of ends) {
     if (end.status === 'dead') refusals.push(gaveUp(name))
@@ -216,7 +218,7 @@ async function settle(worker: Worker, { row, id, life, jobs }: OpenEvent, ends: 
     // that row is still pending, so a worker picks it up again.
     const marked = await withinTime(clock, LEDGER_MS, ledger.markDead(end.exhausted), () => NO_ANSWER)
     if (marked.status !== 'written')
-      return postpone(worker, row, marked.status === 'stale' ? 0 : dueAfterNoAnswer(worker, id, marked))
+      return stall(worker, row, marked.status === 'stale' ? 0 : dueAfterNoAnswer(worker, id, marked))
     telemetry.count('deadLettered')
     worker.logger.error(RESULT_LOGS.dead, {
       eventId: id,
@@ -240,7 +242,14 @@ export function gaveUp(handler: string, failure = 'gave up; `show` has the error
   return { status: 'refused', reason, logged: `${handler} gave up` }
 }
 
+/** Leaves a row pending for a planned wait, such as a retry's backoff. */
 async function postpone(worker: Worker, row: PendingRow, due: number): Promise<DeliveryResult> {
-  await worker.postpone(row, Math.max(due, worker.clock.now() + SOON_MS))
+  const isPostponed = await worker.postpone(row, Math.max(due, worker.clock.now() + SOON_MS))
+  return { status: isPostponed ? 'unsent' : 'failed' }
+}
+
+/** Leaves a row pending because this worker cannot finish it. If that happens again, the worker backs off. */
+async function stall(...wait: Parameters<typeof postpone>): Promise<DeliveryResult> {
+  await postpone(...wait)
   return { status: 'failed' }
 }

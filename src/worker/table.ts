@@ -22,7 +22,8 @@ import { chooseClient } from '../outbox/dynamo-session.ts'
 import type { ClientChoice } from '../outbox/item-forms.ts'
 import type { IndexEntry } from '../table/queries.ts'
 import { numberOf, type PendingRow, readRow } from '../table/read-row.ts'
-import { isDueAt, isOrderedKey, KEEP_RELAYED_SECONDS, keyText, type RowKey, workerShards } from '../table/row.ts'
+import { isDueAt, KEEP_RELAYED_SECONDS, type RowKey, workerShards } from '../table/row.ts'
+import { createProgress, type Progress, type Work, workName } from './progress.ts'
 
 /** Which events a worker gets, and from where. */
 export type TableOptions = ClientChoice & {
@@ -78,6 +79,7 @@ export const TABLE_OPTIONS = {
 /** A worker's access to the pending outbox rows of one event source. */
 export type WorkerTable = AttemptDependencies & {
   readonly leaseMs: number
+  readonly progress: Progress
   /**
    * Logs a warning if the last worker that started on this source had a different name. Users may expect each name to
    * get all of the source's events, but the workers compete for them. Never rejects.
@@ -89,7 +91,7 @@ export type WorkerTable = AttemptDependencies & {
    * Creates the context for passing outbox rows to `destination` with the relay's delivery code. No more rows are
    * started once `isOver` returns true.
    */
-  readonly begin: (destination: Destination, isOver: () => boolean) => Promise<Run>
+  readonly begin: (destination: Destination, isOver: () => boolean, stop?: AbortSignal) => Promise<Run>
   /**
    * Polls the GSI `pending` for groups and ungrouped rows that are ready to be handled. The result is shuffled, so that
    * workers rarely pick the same rows and a large backlog cannot starve other groups.
@@ -103,13 +105,10 @@ export type WorkerTable = AttemptDependencies & {
   readonly noteFinished: (row: PendingRow, names: readonly string[]) => Promise<boolean>
   /**
    * Postpones a row until `due`, in epoch milliseconds. A delay of up to 5 s is tracked only in memory. A longer one is
-   * written to the row, so that all workers respect it.
+   * written to the row, so that all workers respect it. Returns false if that write fails.
    */
-  readonly postpone: (row: PendingRow, due: number) => Promise<void>
+  readonly postpone: (row: PendingRow, due: number) => Promise<boolean>
 }
-
-/** One unit of work: the GSI entries of one group, or the entry of a single ungrouped row. */
-export type Work = readonly [IndexEntry, ...IndexEntry[]]
 
 /**
  * A row that was read more than this long ago is reread before use, because it may have been erased or handled since.
@@ -162,6 +161,7 @@ export function openTable(options: TableOptions): WorkerTable {
    */
   const held = new Map<string, number>()
   const isFree = (key: RowKey, now: number): boolean => (held.get(workName(key)) ?? 0) <= now
+  const progress = createProgress(clock)
   const complete = completeLedger(ledger)
 
   return {
@@ -171,6 +171,7 @@ export function openTable(options: TableOptions): WorkerTable {
     logger,
     telemetry,
     leaseMs,
+    progress,
     checkName: (worker) => {
       const check = async (): Promise<void> => {
         const otherWorker = (await complete.swapWorkerName(tableName, source, worker)) ?? worker
@@ -184,7 +185,7 @@ export function openTable(options: TableOptions): WorkerTable {
       if (numbers.gaveText) warnOfText(logger, options.logger, content)
       return withTime(content, created)
     },
-    begin: async (destination, isOver) => {
+    begin: async (destination, isOver, stop) => {
       const regions = new Set([region ?? (await client.config.region())])
       const read: Run['read'] = (image) => {
         const reading = readRow(image, regions, 'worker')
@@ -192,7 +193,7 @@ export function openTable(options: TableOptions): WorkerTable {
         return reading
       }
       const routing = { destinations: new Map([[HERE, destination]]), destinationsOf: () => [HERE] }
-      const marking = { keepSeconds: KEEP_RELAYED_SECONDS, flushesItself: true }
+      const marking = { keepSeconds: KEEP_RELAYED_SECONDS, stop }
       return openRun({ store, budget, clock, logger, telemetry, read, over: isOver, ...routing, ...marking })
     },
     look: async (run) => {
@@ -204,6 +205,7 @@ export function openTable(options: TableOptions): WorkerTable {
       for (const [name, until] of held) if (until <= now) held.delete(name)
       return [...Map.groupBy(entries, workName).values()]
         .filter((work): work is [IndexEntry] => work.some((entry) => isDueAt(entry.due, now) && isFree(entry, now)))
+        .filter((work) => !progress.isBackingOff(work))
         .map((work) => ({ work, place: clock.random() }))
         .sort((one, other) => one.place - other.place)
         .slice(0, MAX_WORK)
@@ -226,13 +228,15 @@ export function openTable(options: TableOptions): WorkerTable {
     postpone: async (row, due) => {
       const now = clock.now()
       held.set(workName(row), Math.min(due, now + SHORT_WAIT_MS))
-      if (due <= now + SHORT_WAIT_MS || due === row.due) return
+      if (due <= now + SHORT_WAIT_MS || due === row.due) return true
       try {
         await budget.call((signal) => store.schedule(row, Math.min(due, now + LONGEST_WAIT_MS), signal))
+        return true
       } catch (error) {
         // The row was not postponed, so workers will read it again too early. That only costs reads, because the ledger
         // still enforces the delay.
         logger.warn('event could not be postponed', { eventId: row.id, reason: errorName(error) })
+        return false
       }
     },
   }
@@ -243,11 +247,3 @@ export function openTable(options: TableOptions): WorkerTable {
  * name.
  */
 const HERE = 'worker'
-
-/**
- * Identifies a row's unit of work: its group, or the row itself if it is ungrouped. A worker never runs two tasks with
- * the same name concurrently.
- */
-export function workName(key: RowKey): string {
-  return isOrderedKey(key) ? key.pk : keyText(key)
-}

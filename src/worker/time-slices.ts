@@ -13,6 +13,8 @@ import { isOrderedKey, type RowKey } from '../table/row.ts'
 export const SLICE_MS = 1000
 /** How many of a group's events a worker handles in a row before it lets waiting events of other groups run. */
 const SLICE_EVENTS = 25
+/** `relayGroup` remembers each row that it finishes. So a group that never runs empty starts over after this many. */
+const EVENTS_PER_CALL = 250
 /** The maximum number of groups whose resume position is cached. */
 const MAX_GROUPS = 10_000
 
@@ -35,6 +37,8 @@ export function createTimeSlices(isWanted: () => boolean): RunTimeSlice {
     let events = 0
     let isOver = false
     let earlier: number | undefined
+    let restartAfter = EVENTS_PER_CALL
+    let restartAt: RowKey | undefined
     const hasHadShare = (): boolean => events >= SLICE_EVENTS || (events > 0 && run.clock.now() - begun >= SLICE_MS)
     const inShare = (destination: Destination): Destination => ({
       ...destination,
@@ -42,11 +46,15 @@ export function createTimeSlices(isWanted: () => boolean): RunTimeSlice {
         heads.set(pk, Number(row.sk))
         isOver ||= hasHadShare() && isWanted()
         if (isOver) return { status: 'unsent' }
+        if (events >= restartAfter) {
+          restartAt = row
+          return { status: 'unsent' }
+        }
         earlier = row.redrives > 0 ? await findEarlier(run, row) : undefined
         if (earlier !== undefined) return { status: 'unsent' }
         const answer = await destination.send(row, notAfter)
         events += 1
-        if (answer.status === 'accepted') heads.delete(pk)
+        if (answer.status === 'accepted' || answer.status === 'refused') heads.delete(pk)
         return answer
       },
     })
@@ -56,8 +64,19 @@ export function createTimeSlices(isWanted: () => boolean): RunTimeSlice {
     const sequences = entries.map(({ sk }) => Number(sk)).concat(heads.get(pk) ?? [])
     heads.delete(pk)
     if (heads.size > MAX_GROUPS) heads.clear()
-    await relayGroup(share, { pk, sequences: sequences.sort((a, b) => a - b), bounded: false })
-    if (earlier !== undefined) await relayGroup(share, { pk, sequences: [earlier], bounded: false })
+    const relayFrom = async (starts: readonly number[]): Promise<void> => {
+      await relayGroup(share, { pk, sequences: starts, bounded: false })
+      while (restartAt !== undefined) {
+        await run.marker.flush()
+        if (run.marker.failed(restartAt)) return
+        const next = Number(restartAt.sk)
+        restartAt = undefined
+        restartAfter = events + EVENTS_PER_CALL
+        await relayGroup(share, { pk, sequences: [next, ...starts.filter((start) => start > next)], bounded: false })
+      }
+    }
+    await relayFrom(sequences.sort((a, b) => a - b))
+    if (earlier !== undefined) await relayFrom([earlier])
   }
 }
 

@@ -5,13 +5,15 @@ import { createPool } from '../base/pool.ts'
 import { readVariables } from '../deployment/first-use.ts'
 import { logPatterns, patternsInHandlers, patternsInRoutes } from '../deployment/patterns.ts'
 import { openLane, relayRows } from '../dispatch/relay-rows.ts'
+import type { Run } from '../dispatch/run.ts'
 import type { Around, Handler } from '../handler/define/handler.ts'
 import { createManifestWriter, describeRunning } from '../handler/define/manifest.ts'
 import { checkRegistry } from '../handler/define/registry.ts'
 import type { Committer } from '../outbox/commit.ts'
 import { isOrderedKey } from '../table/row.ts'
 import { createHandlerDestination } from './handle-row.ts'
-import { openTable, TABLE_OPTIONS, type TableOptions, type Work, workName } from './table.ts'
+import { type Work, workName } from './progress.ts'
+import { openTable, TABLE_OPTIONS, type TableOptions } from './table.ts'
 import { createTimeSlices } from './time-slices.ts'
 
 export type WorkerOptions = TableOptions & {
@@ -74,7 +76,7 @@ const FIRST_PAUSE_MS = 250
  * allowed rate unused.
  */
 const TURN_PAUSE_MS = 1000
-/** If a poll finds at least this many groups or ungrouped events, the worker polls again immediately. */
+/** If at least this many groups or ungrouped events are making progress, the worker polls again immediately. */
 const MANY = 50
 /** Caps the exponent of the polling backoff. It is enough to reach the maximum `idleSeconds`. */
 const MAX_DOUBLINGS = 14
@@ -101,7 +103,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
   const idleMs = inRange('idleSeconds', options.idleSeconds, IDLE_SECONDS) * 1000
   const { outbox, logErrorMessages = false, signal = new AbortController().signal } = options
   const table = openTable(options)
-  const { clock, logger } = table
+  const { clock, logger, progress } = table
   checkRegistry(options, options.ledger ?? table.ledger, outbox)
   readVariables(table.ledger, outbox)
   logPatterns(logger, [...patternsInRoutes([options]), ...patternsInHandlers(options)])
@@ -120,8 +122,10 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
   const onTurn = (due: number): void => {
     lastTurn = Math.max(lastTurn, due)
   }
+  /** The work that is waiting for a slot, running, or waiting for its marks. */
   const busy = new Set<string>()
-  const isWanted = (): boolean => busy.size > concurrency
+  let slotsWanted = 0
+  const isWanted = (): boolean => slotsWanted > concurrency
   // A spread would miss the getters and methods of options that are a class instance.
   const { name, handlers, ignore, around, maxDepth } = options
   const destination = createHandlerDestination({
@@ -133,7 +137,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
     registry: { name, handlers, ...omitUndefined({ ignore, around, maxDepth }), ...describeRunning(options) },
     stop: signal,
   })
-  const run = await table.begin(destination, () => signal.aborted)
+  const run = await table.begin(destination, () => signal.aborted, signal)
   const pool = createPool(concurrency)
   const takeShare = createTimeSlices(isWanted)
 
@@ -142,15 +146,15 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
     return []
   }
   /** Runs a task in the concurrency pool. Resolves when the task starts, not when it finishes. */
-  const start = (work: string, task: () => Promise<unknown>): Promise<void> => {
-    busy.add(work)
+  const start = async (work: Work, task: (run: Run) => Promise<unknown>): Promise<void> => {
+    await run.marker.caughtUp()
+    busy.add(workName(work[0]))
+    slotsWanted += 1
     return pool.start(async () => {
-      try {
-        if (!signal.aborted) await task()
-      } catch (error) {
-        warn(error)
-      }
-      busy.delete(work)
+      const visit = progress.visit(run, work)
+      if (!signal.aborted) await task(visit.run).catch(warn)
+      slotsWanted -= 1
+      void visit.end().then(() => busy.delete(workName(work[0])))
     })
   }
   const startPage = async (page: readonly Work[]): Promise<void> => {
@@ -158,22 +162,24 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
     const readAt = clock.now()
     const images =
       keys.length === 0 ? [] : await run.callStore((store, abort) => store.readRows(keys, abort)).catch(warn)
-    for (const reading of images.map(run.read))
-      if (reading.kind !== 'unreadable')
-        await start(workName(reading.key), () => relayRows(run, openLane(), { readings: [reading], readAt }))
-    for (const work of page) {
-      const [key] = work
-      if (isOrderedKey(key)) await start(workName(key), () => takeShare(run, key.pk, work))
+    const rows = Map.groupBy(images.map(run.read), (reading) => reading.kind !== 'unreadable' && workName(reading.key))
+    for (const work of page.filter(([key]) => !isOrderedKey(key))) {
+      const readings = rows.get(workName(work[0])) ?? []
+      await start(work, (run) => relayRows(run, openLane(), { readings, readAt }))
     }
+    for (const work of page.filter(([key]) => isOrderedKey(key)))
+      await start(work, (run) => takeShare(run, work[0].pk, work))
   }
   /**
-   * Starts all events that are ready to be handled and not running yet. Returns how many groups and ungrouped rows it
-   * found.
+   * Starts all events that are ready to be handled and not running yet. Returns how many groups and ungrouped rows are
+   * making progress. New work counts when it starts, and is subtracted again if it stalls.
    */
   const startDue = async (): Promise<number> => {
     const due = (await table.look(run)).filter(([key]) => !busy.has(workName(key)))
+    const fresh = due.filter((work) => !progress.hasStalled(work)).length
     for (const page of chunksOf(due, PAGE_ROWS)) if (!signal.aborted) await startPage(page)
-    return due.length
+    const { newlyStalled, recovered } = progress.takeCounts()
+    return fresh - newlyStalled + recovered
   }
 
   const nameCheck = table.checkName(options.name)
@@ -183,9 +189,9 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
     // Store the list of this worker's handlers in the ledger, so that the `verify` command knows which handlers should
     // have received an event. Do not await the write, so that a hanging request cannot delay polling.
     noting ??= writeManifest(table).finally(() => (noting = undefined))
-    const found = await startDue()
-    quiet = found > 0 ? 0 : quiet + 1
-    if (found >= MANY) continue
+    const moving = await startDue()
+    quiet = moving > 0 ? 0 : quiet + 1
+    if (moving >= MANY) continue
     const longest = clock.now() < lastTurn + TURN_PAUSE_MS ? TURN_PAUSE_MS : idleMs
     const pause = Math.min(longest, FIRST_PAUSE_MS * 2 ** Math.min(Math.max(0, quiet - 1), MAX_DOUBLINGS))
     await clock.sleep(pause, signal).catch(() => {})

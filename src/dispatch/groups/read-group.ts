@@ -17,8 +17,8 @@ export const CHUNK_ROWS = 25
 /**
  * The maximum total length of the event bodies that are kept in memory for one group, in characters.
  *
- * A Query can return 1 MB. With 100 concurrent groups, full pages would not fit into the function's 256 MB, so a
- * backlog of large rows would crash it repeatedly.
+ * A Query can return 1 MB. With 100 concurrent groups, full pages and their parsed copies could exhaust the function's
+ * memory (512 MB by default), so a backlog of large rows would crash it repeatedly.
  */
 const CHUNK_LENGTH = 262_144
 
