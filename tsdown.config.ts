@@ -11,6 +11,7 @@ export default defineConfig([
       relay: 'src/relay/index.ts',
       'event-bridge': 'src/relay/publishers/event-bridge-publisher.ts',
       'event-bridge-v2': 'src/relay/publishers/event-bridge-v2-publisher.ts',
+      sns: 'src/relay/publishers/sns-publisher.ts',
       consumer: 'src/consumer/index.ts',
       worker: 'src/worker/index.ts',
       ops: 'src/ops/index.ts',

@@ -1,6 +1,7 @@
 import type { ITable } from 'aws-cdk-lib/aws-dynamodb'
 import { Grant, type IGrantable } from 'aws-cdk-lib/aws-iam'
 import type { IKey } from 'aws-cdk-lib/aws-kms'
+import type { ITopic } from 'aws-cdk-lib/aws-sns'
 import type { IQueue } from 'aws-cdk-lib/aws-sqs'
 import type { Construct } from 'constructs'
 import type { TableDefinition } from '../src/table/definition.ts'
@@ -74,6 +75,7 @@ export const ACTIONS = {
     'dynamodb:UpdateItem',
   ],
   send: ['sqs:SendMessage'],
+  publish: ['sns:Publish'],
   receive: ['sqs:ChangeMessageVisibility', 'sqs:DeleteMessage', 'sqs:GetQueueAttributes', 'sqs:ReceiveMessage'],
   hints: ['sqs:DeleteMessage', 'sqs:GetQueueAttributes', 'sqs:ReceiveMessage', 'sqs:SendMessage'],
   readKey: ['kms:Decrypt', 'kms:DescribeKey'],
@@ -139,6 +141,17 @@ export function grantSend(queue: IQueue, grantee: IGrantable): Grant {
     resource: queue,
   })
   return withKey(grant, grantee, { key: queue.encryptionMasterKey, actions: ACTIONS.sendKey })
+}
+
+/** Grants publishing to a topic. If the grantee is in another account, also changes the topic's policy. */
+export function grantPublish(topic: ITopic, grantee: IGrantable): Grant {
+  const grant = Grant.addToPrincipalOrResource({
+    grantee,
+    actions: [...ACTIONS.publish],
+    resourceArns: [topic.topicArn],
+    resource: topic,
+  })
+  return withKey(grant, grantee, { key: topic.masterKey, actions: ACTIONS.sendKey })
 }
 
 /**

@@ -13,7 +13,7 @@ import { describeSize, kilobytes, RELAY_BUDGET } from './sizes.ts'
  */
 
 const ROOT = join(import.meta.dirname, '..')
-const FUNCTIONS = ['relay', 'sweeper', 'event-bus-v2', 'verifier'] as const
+const FUNCTIONS = ['relay', 'sweeper', 'all-destinations', 'verifier'] as const
 
 /** Bundles the Lambda functions, and returns the paths of the source files that the bundles include. */
 export async function buildFunctions(values: { readonly out?: string; readonly quiet?: boolean }): Promise<string[]> {

@@ -15,9 +15,9 @@ export type { Destinations, Relay, Sweeper }
  * import { createFunctions } from 'dynamodb-outbox/functions'
  * import type { Publisher } from 'dynamodb-outbox/relay'
  *
- * // Receives the settings that your destination's bind() returns, with kind: 'sns'.
- * declare function createSnsPublisher(settings: { name: string; topicArn: string }): Publisher
- * export const { relay, sweeper } = createFunctions({ sns: createSnsPublisher })
+ * // Receives the settings that your destination's bind() returns, with kind: 'webhook'.
+ * declare function createWebhook(settings: { name: string; url: string }): Publisher
+ * export const { relay, sweeper } = createFunctions({ webhook: createWebhook })
  */
 export function createFunctions(destinations: Destinations): { readonly relay: Relay; readonly sweeper: Sweeper } {
   const { options, onMiddy } = relayFromEnvironment(destinations)

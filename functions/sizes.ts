@@ -2,7 +2,7 @@
 const RELEASED = {
   relay: 497_183,
   sweeper: 500_294,
-  'event-bus-v2': 545_133,
+  'all-destinations': 545_133,
   verifier: 570_423,
   relayAboveClients: 41_970,
   consumerAboveClients: 169_465,

@@ -58,13 +58,13 @@ export const ENTRY_PAGES: readonly EntryPage[] = [
       ['TransactionalOutbox', 'deploys the outbox. Then call `addProducer` and `addConsumer`', DEPLOY],
       ['AddConsumerProps', 'the options of `addConsumer`', DEPLOY],
       ['OutboxConsumer', 'deploys a consumer in another stack', '[Several stacks](../guides/several-stacks.md)'],
-      ['OutboxRoute', 'sends events to a queue or an event bus of your own', ROUTES],
+      ['OutboxRoute', 'sends events to a queue, a topic or an event bus of your own', ROUTES],
     ],
   },
   {
     file: 'relay.md',
     title: 'Relay and destinations',
-    entries: ['relay', 'event-bridge', 'event-bridge-v2', 'functions'],
+    entries: ['relay', 'event-bridge', 'event-bridge-v2', 'sns', 'functions'],
     first: [
       ['createRelay', 'sends new events, if you deploy without the constructs or the template', OWN],
       ['createSweeper', 'sends the events that this relay has missed', OWN],

@@ -94,8 +94,9 @@ export type OutboxConsumerProps = {
   /**
    * The queue's visibility timeout. The consumer normally sets the visibility of its messages itself, so that after a
    * crash they are redelivered a few seconds after the function's timeout. This prop applies only if the function fails
-   * before it can do so: on an init error, on an unhandled rejection from an earlier invocation, and possibly on Lambda
-   * throttling.
+   * before it can do so: on an init error, on an unhandled rejection from an earlier invocation, and when Lambda
+   * throttles it. A throttled batch is sometimes retried only after this timeout, which stalls its groups for that
+   * long. Set `maxConcurrency` to avoid throttling.
    *
    * With a lower value, those messages are redelivered sooner, but they also reach the `maxReceiveCount` of 1,000
    * sooner: after 17 hours if you set 1 minute. SQS then moves healthy events to the dead-letter queue, out of order.

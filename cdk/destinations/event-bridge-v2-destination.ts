@@ -5,10 +5,9 @@ import { readBusArn } from '../../src/aws/bus-arn.ts'
 import { checkOptions, invalidSetting } from '../../src/base/options.ts'
 import type { DestinationSetting } from '../../src/deployment/settings.ts'
 import { allow } from '../grants.ts'
-import { useBundle } from '../outbox/bundled-function.ts'
+import { useAllDestinations } from '../outbox/bundled-function.ts'
 import type { DestinationProps, OutboxDestination } from './routes.ts'
 
-const KIND = 'event-bus-v2'
 const OPTIONS = { name: true } satisfies Record<keyof DestinationProps, true>
 
 /**
@@ -52,7 +51,7 @@ export class EventBridgeV2Destination implements OutboxDestination {
    */
   bind(sender: IFunction): DestinationSetting {
     allow(sender, ['events:PutRawEvents'], this.busArn)
-    useBundle(sender, KIND)
-    return { kind: KIND, name: this.name, busArn: this.busArn }
+    useAllDestinations(sender)
+    return { kind: 'event-bus-v2', name: this.name, busArn: this.busArn }
   }
 }

@@ -27,7 +27,7 @@ export type DestinationProps = {
   /**
    * The name of this destination, 1–64 characters. Never change it, because each outbox row records by name which
    * destinations have received its event.
-   * @default - the construct id of the queue or bus
+   * @default - the construct id of the queue, topic or bus
    */
   readonly name?: string
 }

@@ -17,6 +17,10 @@ export type AlarmSpec = {
   readonly below?: boolean
   /** CloudWatch's "M out of N" setting, as `[datapointsToAlarm, evaluationPeriods]`. Default: `[1, 1]`. */
   readonly datapoints?: readonly [breaching: number, of: number]
+  /**
+   * With `BREACHING`, the alarm fires later than its periods suggest, because CloudWatch also looks at older datapoints.
+   * As an estimate, two periods of 5 minutes need 20 minutes of silence.
+   */
   readonly missing: TreatMissingData
   /** What the alarm means, in whole sentences. */
   readonly meaning: string

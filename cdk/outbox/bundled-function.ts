@@ -91,7 +91,7 @@ type BundledFunctionProps = {
 }
 
 /** Older versions of the CDK have no `Runtime.NODEJS_24_X`. */
-const NODE_24 = new Runtime('nodejs24.x', RuntimeFamily.NODEJS)
+const NODE_24 = new Runtime('nodejs24.x', RuntimeFamily.NODEJS, { supportsInlineCode: true })
 
 /**
  * Creates one of this package's Lambda functions: the relay, the sweeper, or the verifier. Also creates its log group
@@ -130,18 +130,18 @@ export function createBundledFunction(scope: Construct, id: string, props: Bundl
 
 /**
  * The Lambda functions that still run this package's default prebuilt bundle. Only these can be switched to another
- * bundle by `useBundle`.
+ * bundle by `useAllDestinations`.
  */
 const plainFunctions = new WeakMap<IFunction, BundledFunctionProps['code']>()
 
 /**
- * Switches the relay or sweeper function to the prebuilt bundle `name`, for a destination that the default bundle does
- * not include. Does nothing if the function uses a custom `entry` file.
+ * Switches the relay or sweeper function to the prebuilt bundle that also has the optional destinations.
+ * Does nothing if the function uses a custom `entry` file.
  */
-export function useBundle(sender: IFunction, name: string): void {
+export function useAllDestinations(sender: IFunction): void {
   const exported = plainFunctions.get(sender)
   if (!plainFunctions.delete(sender)) return
-  const asset = new Asset(sender, name, { path: bundleFolder(name), deployTime: true })
+  const asset = new Asset(sender, 'AllDestinations', { path: bundleFolder('all-destinations'), deployTime: true })
   const resource = sender.node.defaultChild as CfnFunction
   resource.code = { s3Bucket: asset.s3BucketName, s3Key: asset.s3ObjectKey }
   resource.handler = `index.${exported}`

@@ -27,6 +27,15 @@ const DESTINATIONS = {
 } satisfies Destinations
 
 /**
+ * Where to find the publishers of the optional destinations. This file must not import them, because every project that
+ * uses `createFunctions` would then need their clients.
+ */
+const OPTIONAL = new Map([
+  ['event-bus-v2', { factory: 'createEventBridgeV2Publisher', entry: 'event-bridge-v2', client: 'eventbridgev2' }],
+  ['sns-topic', { factory: 'createSnsPublisher', entry: 'sns', client: 'sns' }],
+])
+
+/**
  * Replaces each route's destination settings with publishers, the objects that send events. Routes with the same
  * destination share one publisher. `own` contains the factories for the user's custom destinations.
  */
@@ -35,15 +44,23 @@ export function connectRoutes(routes: readonly RouteSetting[], own: Destinations
   const known = new Map<string, Publisher>()
   const connect = ({ kind, ...setting }: DestinationSetting): Publisher => {
     const create = kinds[kind]
-    if (create === undefined)
-      throw invalidSetting(
-        `${VARIABLES.routes}: ${JSON.stringify(kind)}`,
-        'is not a kind of destination that this function knows; pass it to createFunctions, and that file to TransactionalOutbox as `entry`',
-      )
+    if (create === undefined) throw unknownKind(kind)
     const key = JSON.stringify([kind, setting])
     const publisher = known.get(key) ?? create(setting as never)
     known.set(key, publisher)
     return publisher
   }
   return routes.map(({ to, ...filter }) => ({ ...filter, to: to.map(connect) }))
+}
+
+function unknownKind(kind: string): Error {
+  const optional = OPTIONAL.get(kind)
+  const advice =
+    optional === undefined
+      ? 'pass it to createFunctions, and that file to TransactionalOutbox as `entry`'
+      : `install @aws-sdk/client-${optional.client}, import ${optional.factory} from dynamodb-outbox/${optional.entry} in your entry file, and pass { '${kind}': ${optional.factory} } to createFunctions`
+  return invalidSetting(
+    `${VARIABLES.routes}: ${JSON.stringify(kind)}`,
+    `is not a kind of destination that this function knows; ${advice}`,
+  )
 }

@@ -166,7 +166,7 @@ const NO_OUTCOME: PublishOutcome = { status: 'failed', reason: 'the entry is mis
 /** Throws `INVALID_SETTING` if a name does not have 1–64 characters. */
 export function checkDestinationName(path: string, name: unknown): void {
   if (typeof name === 'string' && name.length >= 1 && name.length <= 64) return
-  throw invalidSetting(path, 'must have 1 to 64 characters; set `name` if the queue or bus has a longer name')
+  throw invalidSetting(path, 'must have 1 to 64 characters; set `name` if the queue, topic or bus has a longer name')
 }
 
 /** Says which events go where. An event goes to the destinations of all routes that match it. */

@@ -7,7 +7,7 @@ import type { OutgoingMessage, Publisher, PublishOutcome } from './destinations.
 
 /**
  * The maximum number of concurrent requests to one destination. At up to 1 MiB each, plus the SDK's copies, they stay
- * far below the function's 256 MB of memory.
+ * far below the function's memory, which is 512 MB by default.
  */
 const CONCURRENT_REQUESTS = 10
 /** The maximum number of attempts to send a message. After that, its row stays pending. */

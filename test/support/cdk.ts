@@ -20,7 +20,9 @@ const FLAGS: Record<string, unknown> = JSON.parse(
  * in one step.
  */
 export function ensureBundles(): void {
-  if (['relay', 'sweeper', 'event-bus-v2', 'verifier'].every((name) => existsSync(`dist/functions/${name}/index.mjs`)))
+  if (
+    ['relay', 'sweeper', 'all-destinations', 'verifier'].every((name) => existsSync(`dist/functions/${name}/index.mjs`))
+  )
     return
   const { status, stderr } = spawnSync(process.execPath, ['functions/build.ts', '--quiet'], { encoding: 'utf8' })
   if (status !== 0) throw new Error(`functions/build.ts failed: ${stderr}`)

@@ -75,7 +75,7 @@ export function doctorCommand(io: Io): Command {
 /** Describes what `doctor` has checked, so that the operator knows what "No problems found" covers. */
 function describeScope({ outboxTable, consumers }: DeployedOutbox): string {
   const outbox = outboxTable === undefined ? 'no outbox' : `the outbox ${outboxTable}`
-  return `Looked at ${outbox} and ${count(consumers.length, 'consumer')}. \`doctor\` does not check IAM roles, key policies and event buses.`
+  return `Looked at ${outbox} and ${count(consumers.length, 'consumer')}. \`doctor\` does not check IAM roles, key policies, and the buses and topics that get events.`
 }
 
 function describeFinding(finding: Finding): Block {

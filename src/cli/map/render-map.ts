@@ -76,7 +76,7 @@ export function routingText(map: EventMap, { status, routes }: Receiver): string
   if (status === 'ignored' && routes.length === 0) return map.routes === undefined ? 'not known' : 'not sent'
   if (status === 'worker') return 'none: a worker'
   if (status === 'route-unknown') return 'not known'
-  return status === 'indirect' ? 'perhaps through a bus' : routeText(map, routes)
+  return status === 'indirect' ? 'perhaps through a bus or topic' : routeText(map, routes)
 }
 
 function routeText({ routes = [] }: EventMap, positions: readonly number[]): string {

@@ -257,7 +257,8 @@ function noteOn(
   const isSample = current === undefined && handlers === undefined && shown.length > 0
   const notes = [
     isSample ? 'These are the handlers in a sample of its ledger. It may have more.' : isOpen && `${unknown}: ${why}.`,
-    hasNoRoute && 'No route leads straight to its queue. Its events may come through a bus, or from another outbox.',
+    hasNoRoute &&
+      'No route leads straight to its queue. Its events may come through a bus or topic, or from another outbox.',
   ]
   return notes.filter(Boolean).join(' ') || undefined
 }

@@ -16,10 +16,10 @@ export type Receiver = {
    * - `ignored`: the consumer ignores the type.
    * - `no-handler`: a route sends the type to a consumer that has no handler for it.
    * - `unrouted`: handlers subscribe to the type, but no route sends it to them.
-   * - `indirect`: no route targets the consumer's queue, but the events may arrive through an event bus.
+   * - `indirect`: no route targets the consumer's queue, but the events may arrive through a bus or topic.
    * - `route-unknown`: handlers subscribe to the type, but the routes are unknown.
    * - `handlers-unknown`: a route sends the type to a consumer whose handlers or event types are unknown.
-   * - `destination`: the type goes to an event bus, or to a queue that belongs to no known consumer.
+   * - `destination`: the type goes to a bus or topic, or to a queue that belongs to no known consumer.
    */
   readonly status:
     | 'handled'

@@ -53,7 +53,8 @@ const ABOUT_CONSUMER = {
 }
 
 const ABOUT_EVENT = {
-  'foreign-destination': 'handlers behind a bus, or behind a queue of no known consumer, that have not started',
+  'foreign-destination':
+    'handlers behind a bus or topic, or behind a queue of no known consumer, that have not started',
   'destinations-not-stored':
     'handlers that have not started: the relay has not stored where it sent the event. It may have an older version of this package',
   'routes-not-stored':

@@ -103,7 +103,7 @@ function byQueue(all: readonly Recipient[], region: string | undefined): Readonl
 /**
  * Why `verify` cannot tell whether an event was handled.
  *
- * - `other-destination`: it went to an event bus, or to a queue of no known consumer.
+ * - `other-destination`: it went to a bus or topic, or to a queue of no known consumer.
  * - `not-recorded`: its outbox row does not record where it was sent.
  * - `except`: its consumer is listed in the option `except`.
  * - `denied`: IAM denies access to its consumer's ledger.

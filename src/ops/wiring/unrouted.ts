@@ -22,7 +22,7 @@ export function findUnrouted({ consumers, routes }: Wiring): readonly Unrouted[]
 }
 
 /**
- * Returns the routes to the consumer's queue. If there are none, returns the routes to event buses and custom
+ * Returns the routes to the consumer's queue. If there are none, returns the routes to buses, topics and custom
  * destinations, which may forward events to it.
  */
 export function routesInto(consumer: WiredConsumer, routes: readonly RouteOutline[]): readonly RouteOutline[] {

@@ -1,11 +1,12 @@
-import {
-  SendMessageBatchCommand,
-  type SendMessageBatchCommandOutput,
-  type SendMessageBatchRequestEntry,
-  type SQSClient,
-} from '@aws-sdk/client-sqs'
-import { errorName, propertyOf } from '../../base/errors.ts'
+import { SendMessageBatchCommand, type SendMessageBatchRequestEntry, type SQSClient } from '@aws-sdk/client-sqs'
+import { errorName } from '../../base/errors.ts'
 import { checkClient, checkOptions, checkQueueUrl, invalidSetting, isFifo, omitUndefined } from '../../base/options.ts'
+import {
+  type AttributeMapping,
+  EVENT_ATTRIBUTE,
+  type MappedAttribute,
+  readAttributeMapping,
+} from '../../event/attribute-mapping.ts'
 import { RERUN_ATTRIBUTE } from '../../event/codec.ts'
 import { sha256 } from '../../event/event.ts'
 import { isName } from '../../event/validate.ts'
@@ -14,19 +15,24 @@ import {
   type OutgoingMessage,
   type Publisher,
   type PublishOutcome,
-  sendTogether,
   sendUnlessFaulty,
 } from '../destinations.ts'
-import { dataBody, faultOfData } from './sqs-data-body.ts'
+import { entryOutcome, plainCode, requestOutcome } from './batch-outcomes.ts'
+import { dataBody, FORBIDDEN_CHARACTER } from './data-body.ts'
+import { createFieldReader, type MessageAttributes, mapAttributes, messageBytes } from './message-attributes.ts'
 
 /** The maximum total size of the messages in one `SendMessageBatch` request: 1 MiB, including attributes. */
 const MAX_REQUEST_BYTES = 1_048_576
 const MAX_REQUEST_ENTRIES = 10
 
-/** The message attribute that has the rest of the event, if the body has only its data. */
-const EVENT_ATTRIBUTE = 'outbox-event'
+type Ids = Pick<SendMessageBatchRequestEntry, 'MessageGroupId' | 'MessageDeduplicationId'>
 
-type Entry = Omit<SendMessageBatchRequestEntry, 'Id'>
+/** The body and the attributes of a message. If it has a `fault`, it must not be sent. */
+type Content = {
+  readonly MessageBody: string | undefined
+  readonly MessageAttributes?: MessageAttributes
+  readonly fault: string | undefined
+}
 
 export type SqsPublisherOptions = {
   /** An SQS client. */
@@ -45,9 +51,11 @@ export type SqsPublisherOptions = {
    * With `'data'`, the rest of the event is JSON text in the message attribute `outbox-event`.
    */
   readonly body?: 'event' | 'data'
+  /** Up to 8 message attributes, as a mapping or as its JSON text. Default: none. */
+  readonly attributes?: AttributeMapping | string
 }
 
-const OPTIONS = { client: true, queueUrl: true, name: true, body: true } satisfies Record<
+const OPTIONS = { client: true, queueUrl: true, name: true, body: true, attributes: true } satisfies Record<
   keyof SqsPublisherOptions,
   true
 >
@@ -71,42 +79,55 @@ export function createSqsPublisher(options: SqsPublisherOptions): Publisher {
   const { name = queueUrl.slice(queueUrl.lastIndexOf('/') + 1) } = options
   checkDestinationName('name', name)
   if (body !== 'event' && body !== 'data') throw invalidSetting('body', 'must be "event" or "data"')
+  const mapping = readAttributeMapping('attributes', 'SQS', options.attributes)
   return {
     name,
     queueUrl,
     maxEntries: MAX_REQUEST_ENTRIES,
     maxBytes: MAX_REQUEST_BYTES,
-    sizeOf: (message) => entryBytes(contentOf(message, body)),
+    sizeOf: (message) => {
+      const content = contentOf(message, body, mapping)
+      return messageBytes(content.MessageBody, content.MessageAttributes)
+    },
     publish: async (messages, abortSignal) => {
-      const send = async (some: readonly Entry[]): Promise<PublishOutcome[]> => {
+      const send = async (some: readonly (Content & Ids)[]): Promise<PublishOutcome[]> => {
         // Use the index as the batch entry id, because some event ids are not valid entry ids in SQS.
-        const Entries = some.map((entry, index) => ({ Id: String(index), ...entry }))
+        const Entries = some.map(({ fault: _, ...entry }, index) => ({ Id: String(index), ...entry }))
         const command = new SendMessageBatchCommand({ QueueUrl: queueUrl, Entries })
         const answer = await client.send(command, omitUndefined({ abortSignal }))
-        return some.map((_, index) => entryOutcome(answer, index))
+        return some.map((_, index) => entryOutcome(answer, index, classifyFailure))
       }
-      const entries = messages.map((message) => ({ ...contentOf(message, body), ...idsOf(message, isFifo(queueUrl)) }))
-      const requests = { send, isAboutOneEntry, judge: requestOutcome }
-      if (body === 'event') return sendTogether(entries, requests)
-      return sendUnlessFaulty(entries, ({ MessageBody }) => faultOfData(MessageBody), requests)
+      const judge = (error: unknown): PublishOutcome => requestOutcome(error, classifyFailure)
+      const entries = messages.map((one) => ({ ...contentOf(one, body, mapping), ...idsOf(one, isFifo(queueUrl)) }))
+      return sendUnlessFaulty(entries, ({ fault }) => fault, { send, isAboutOneEntry, judge })
     },
   }
 }
 
-/** The size of a message in bytes, as SQS counts it: its body, and the name, type and value of each attribute. */
-function entryBytes({ MessageBody = '', MessageAttributes = {} }: Entry): number {
-  const attributes = Object.entries(MessageAttributes).map(([name, value]) => name + value.DataType + value.StringValue)
-  return Buffer.byteLength(MessageBody) + Buffer.byteLength(attributes.join(''))
-}
-
-/** Returns the body and the attributes of a message. A row that is not a CloudEvent is sent unchanged. */
-function contentOf({ body, rerun }: OutgoingMessage, format: 'event' | 'data'): Entry {
+/** Returns the content of a message. The body of a row that is not a CloudEvent is sent unchanged. */
+function contentOf(message: OutgoingMessage, format: 'event' | 'data', mapping: readonly MappedAttribute[]): Content {
+  const { body, rerun } = message
   const parts = format === 'data' ? dataBody(body) : undefined
   const MessageBody = parts === undefined ? body : parts.data
-  if (parts === undefined && rerun === undefined) return { MessageBody }
-  const texts = Object.entries(omitUndefined({ [RERUN_ATTRIBUTE]: rerun, [EVENT_ATTRIBUTE]: parts?.attributes }))
-  const attributes = texts.map(([name, StringValue]) => [name, { DataType: 'String', StringValue }])
-  return { MessageBody, MessageAttributes: Object.fromEntries(attributes) }
+  const { attributes, fault } = mapAttributes(mapping, createFieldReader(message), 'SQS')
+  if (rerun !== undefined) attributes[RERUN_ATTRIBUTE] = { DataType: 'String', StringValue: rerun }
+  if (parts !== undefined) attributes[EVENT_ATTRIBUTE] = { DataType: 'String', StringValue: parts.attributes }
+  return {
+    MessageBody,
+    ...(Object.keys(attributes).length > 0 && { MessageAttributes: attributes }),
+    fault: fault ?? (format === 'data' ? faultOfData(MessageBody) : undefined),
+  }
+}
+
+/**
+ * Returns why SQS can never accept this body, if so. Its own error cannot be relied on: for an empty body, it looks
+ * like an outage, which would block the group.
+ */
+function faultOfData(body: string | undefined): string | undefined {
+  if (body === undefined) return 'the data is binary, but the body of an SQS message must be text'
+  if (body === '') return 'the data is an empty string, but the body of an SQS message cannot be empty'
+  if (!FORBIDDEN_CHARACTER.test(body)) return undefined
+  return 'the data is a string with a character that SQS forbids, such as a control character or a lone surrogate'
 }
 
 /**
@@ -114,7 +135,7 @@ function contentOf({ body, rerun }: OutgoingMessage, format: 'event' | 'data'): 
  * queue uses it only as the tenant id for fair queuing, where a separate tenant for each event would be useless. So on
  * a standard queue, an ungrouped event gets its source as `MessageGroupId`, instead of its id.
  */
-function idsOf(message: OutgoingMessage, isOrdered: boolean): Pick<Entry, 'MessageGroupId' | 'MessageDeduplicationId'> {
+function idsOf(message: OutgoingMessage, isOrdered: boolean): Ids {
   const { groupId, deduplicationId, source = '' } = message
   if (isOrdered) return { MessageGroupId: groupId, MessageDeduplicationId: deduplicationId }
   const group = deduplicationId.startsWith(groupId) ? source : groupId
@@ -122,24 +143,6 @@ function idsOf(message: OutgoingMessage, isOrdered: boolean): Pick<Entry, 'Messa
   // SQS rejects a `MessageGroupId` that has spaces or is too long, so hash it. Omit it if there is no valid source,
   // which can happen if another program wrote the row.
   return isName(group, 'source') ? { MessageGroupId: `h-${sha256(group)}` } : {}
-}
-
-/**
- * Returns one entry's outcome from a successful `SendMessageBatch` response. An entry that is in neither `Failed` nor
- * `Successful` counts as failed.
- */
-function entryOutcome(answer: SendMessageBatchCommandOutput, index: number): PublishOutcome {
-  const id = String(index)
-  const failed = answer.Failed?.find((entry) => entry.Id === id)
-  if (failed !== undefined) return classifyFailure(failed.Code ?? 'unknown', failed.Message ?? '')
-  const sent = answer.Successful?.some((entry) => entry.Id === id) ?? false
-  return sent ? { status: 'accepted' } : { status: 'failed', reason: 'the entry is missing in the answer' }
-}
-
-/** Returns the outcome of an entry whose whole request failed with this error. */
-function requestOutcome(error: unknown): PublishOutcome {
-  const message = propertyOf(error, 'message')
-  return classifyFailure(errorName(error), typeof message === 'string' ? message : '')
 }
 
 /** The error codes with which SQS may reject a whole `SendMessageBatch` request because of one bad entry. */
@@ -169,18 +172,9 @@ const TOO_LONG = /must be shorter than|cannot be longer than|too long/i
  * keys, throttling, and unknown codes. SQS's flag `SenderFault` is not used, because it is also true for fixable
  * problems such as a revoked permission or a disabled KMS key.
  */
-function classifyFailure(name: string, message: string): PublishOutcome {
-  const code = plainCode(name)
+function classifyFailure(code: string, message: string): PublishOutcome {
   const content = code === 'InvalidMessageContents' || code === 'BatchRequestTooLong'
   const tooLong = (code === 'InvalidParameterValue' || code === 'ValidationError') && TOO_LONG.test(message)
   if (content || tooLong) return { status: 'refused', reason: message === '' ? code : `${code}: ${message}` }
   return { status: 'failed', reason: code }
-}
-
-/**
- * Shortens the names of errors: `AWS.SimpleQueueService.BatchRequestTooLong` becomes `BatchRequestTooLong`, and
- * `InvalidParameterValueException` becomes `InvalidParameterValue`.
- */
-function plainCode(code: string): string {
-  return code.slice(Math.max(code.lastIndexOf('.'), code.lastIndexOf('#')) + 1).replace(/Exception$/, '')
 }

@@ -60,7 +60,7 @@ it('`map` lists the handlers that receive each event type in a deployed system',
   expect(rowsIn(out)).toEqual([
     'order.lost | no route | payment/refund',
     `order.lost | ${bus}`,
-    'order.paid | perhaps through a bus | shipping/ship',
+    'order.paid | perhaps through a bus or topic | shipping/ship',
     `order.paid | ${bus}`,
     'order.placed | from shop | payment/charge',
     `order.placed | ${bus}`,

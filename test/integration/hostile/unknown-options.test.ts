@@ -112,6 +112,7 @@ const ARGUMENTS: Record<string, unknown[][]> = {
     ],
   ],
   EventBridgeV2Destination: [['arn:aws:events:eu-west-1:123456789012:event-busv2/bus/1', odd]],
+  SnsDestination: [[stack, odd]],
   SqsDestination: [[stack, odd]],
   EventBridgeDestination: [[stack, odd]],
 }

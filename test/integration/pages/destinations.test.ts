@@ -94,17 +94,17 @@ it('an EventBridge v2 destination gives the relay the code and IAM permission fo
   onTestFinished(() => void vi.unstubAllEnvs())
   vi.stubEnv('OUTBOX_TABLE', 'outbox')
   vi.stubEnv('OUTBOX_ROUTES', environmentOf(template, 'OutboxRelay')['OUTBOX_ROUTES']?.replace('Bus.EventBusArn', ARN))
-  const code = await import('../../../functions/event-bus-v2.ts')
+  const code = await import('../../../functions/all-destinations.ts')
   for (const [id, name] of [
     ['OutboxRelay', 'relay'],
     ['OutboxSweeper', 'sweeper'],
   ] as const) {
     expect(resourceOf(template, 'AWS::Lambda::Function', id)).toMatchObject({
       Properties: { Handler: `index.${name}` },
-      Metadata: { 'aws:asset:path': resolve('dist/functions/event-bus-v2') },
+      Metadata: { 'aws:asset:path': resolve('dist/functions/all-destinations') },
     })
     expect(code[name]).toBeTypeOf('function')
   }
   const hasClient = (name: string) => readFileSync(`dist/functions/${name}/index.mjs`, 'utf8').includes('PutRawEvents')
-  expect(['relay', 'sweeper', 'event-bus-v2'].filter(hasClient)).toEqual(['event-bus-v2'])
+  expect(['relay', 'sweeper', 'all-destinations'].filter(hasClient)).toEqual(['all-destinations'])
 })

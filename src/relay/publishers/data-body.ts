@@ -16,15 +16,5 @@ export function dataBody(stored: string): EventParts | undefined {
   return { attributes, data: value instanceof Uint8Array ? data : data && escapeNoncharacters(data) }
 }
 
-const FORBIDDEN_CHARACTER = /[^\t\n\r -\uD7FF\uE000-\uFFFD\u{10000}-\u{10FFFF}]/u
-
-/**
- * Returns why SQS can never accept this body, if so. Its own error cannot be relied on: for an empty body, it looks
- * like an outage, which would block the group.
- */
-export function faultOfData(body: string | undefined): string | undefined {
-  if (body === undefined) return 'the data is binary, but the body of an SQS message must be text'
-  if (body === '') return 'the data is an empty string, but the body of an SQS message cannot be empty'
-  if (!FORBIDDEN_CHARACTER.test(body)) return undefined
-  return 'the data is a string with a character that SQS forbids, such as a control character or a lone surrogate'
-}
+/** Matches a character that SQS allows in neither a body nor an attribute. */
+export const FORBIDDEN_CHARACTER = /[^\t\n\r -\uD7FF\uE000-\uFFFD\u{10000}-\u{10FFFF}]/u

@@ -1,0 +1,12 @@
+import { createEventBridgeV2Publisher } from '../src/relay/publishers/event-bridge-v2-publisher.ts'
+import { createSnsPublisher } from '../src/relay/publishers/sns-publisher.ts'
+import { createFunctions } from './index.ts'
+
+/**
+ * The relay and sweeper handlers for an outbox with an optional destination. They are a separate bundle, so that other
+ * outboxes do not have to load these clients. A function has only one bundle, so this one has all of them.
+ */
+export const { relay, sweeper } = createFunctions({
+  'event-bus-v2': createEventBridgeV2Publisher,
+  'sns-topic': createSnsPublisher,
+})

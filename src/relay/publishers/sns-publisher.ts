@@ -1,0 +1,184 @@
+import { PublishBatchCommand, type PublishBatchRequestEntry, SNSClient } from '@aws-sdk/client-sns'
+import { clientSettings } from '../../aws/client-settings.ts'
+import { errorName } from '../../base/errors.ts'
+import { checkClient, checkOptions, invalidSetting, isFifo, omitUndefined } from '../../base/options.ts'
+import {
+  type AttributeMapping,
+  checkField,
+  type MappedAttribute,
+  readAttributeMapping,
+} from '../../event/attribute-mapping.ts'
+import {
+  checkDestinationName,
+  type OutgoingMessage,
+  type Publisher,
+  type PublishOutcome,
+  sendUnlessFaulty,
+} from '../destinations.ts'
+import { entryOutcome, plainCode, requestOutcome } from './batch-outcomes.ts'
+import { dataBody } from './data-body.ts'
+import { createFieldReader, mapAttributes, messageBytes, scalarText } from './message-attributes.ts'
+
+export type { OutgoingMessage, Publisher, PublishOutcome }
+
+/**
+ * A topic's default `MaximumMessageSize`, which also limits the sum of a batch. The sender gives a larger event a
+ * request of its own, so a topic with a higher limit accepts it.
+ */
+const MAX_REQUEST_BYTES = 262_144
+/** The highest `MaximumMessageSize` that a topic can have. */
+const MAX_MESSAGE_BYTES = 1_048_576
+const MAX_REQUEST_ENTRIES = 10
+const MAX_SUBJECT_LENGTH = 100
+
+const TOPIC_ARN = /^arn:aws[a-z0-9-]*:sns:([a-z0-9-]+):\d+:([\w-]+(?:\.fifo)?)$/
+
+export type SnsPublisherOptions = {
+  /** The ARN of the topic. The function needs `sns:Publish` on it. */
+  readonly topicArn: string
+  /** An SNS client for the Region of the topic. Default: a new one. */
+  readonly client?: SNSClient
+  /**
+   * The name of this destination, 1–64 characters. Never change it: it is stored with events. Default: the topic's
+   * name.
+   */
+  readonly name?: string
+  /**
+   * What the message contains. `'event'`: the whole event. `'data'`: only its data, as JSON, or unchanged if it is a
+   * string. Use that if no subscriber uses this package. Default: `'event'`.
+   */
+  readonly body?: 'event' | 'data'
+  /** The field of the event that becomes the `Subject`, such as `headers.title`. Default: no subject. */
+  readonly subject?: string
+  /** Up to 10 message attributes, as a mapping or as its JSON text. Default: none. */
+  readonly attributes?: AttributeMapping | string
+}
+
+const OPTIONS = {
+  topicArn: true,
+  client: true,
+  name: true,
+  body: true,
+  subject: true,
+  attributes: true,
+} satisfies Record<keyof SnsPublisherOptions, true>
+
+type Format = {
+  readonly body: 'event' | 'data'
+  readonly subject: string | undefined
+  readonly mapping: readonly MappedAttribute[]
+  readonly isOrdered: boolean
+}
+
+/** An entry of a request, with its size. If it has a `fault`, it must not be sent. */
+type Prepared = {
+  readonly entry: Omit<PublishBatchRequestEntry, 'Id'>
+  readonly bytes: number
+  readonly fault: string | undefined
+}
+
+/**
+ * Sends events to an SNS topic. A FIFO topic keeps each group in order, and a standard topic does not.
+ *
+ * @example
+ * import { createSnsPublisher } from 'dynamodb-outbox/sns'
+ *
+ * const topicArn = 'arn:aws:sns:us-east-1:111111111111:orders'
+ * export const route = { source: 'shop', to: createSnsPublisher({ topicArn, attributes: { event: 'type' } }) }
+ */
+export function createSnsPublisher(options: SnsPublisherOptions): Publisher {
+  checkOptions('createSnsPublisher', options, OPTIONS)
+  const { topicArn, body = 'event', subject } = options
+  const [, region, topicName] = (typeof topicArn === 'string' && TOPIC_ARN.exec(topicArn)) || []
+  if (region === undefined || topicName === undefined)
+    throw invalidSetting('topicArn', 'must be the ARN of a topic, such as arn:aws:sns:eu-west-1:123456789012:orders')
+  const { name = topicName, client = new SNSClient({ ...clientSettings(), region }) } = options
+  checkClient('client', client, 'SNS')
+  checkDestinationName('name', name)
+  if (body !== 'event' && body !== 'data') throw invalidSetting('body', 'must be "event" or "data"')
+  if (subject !== undefined) checkField('subject', subject)
+  const mapping = readAttributeMapping('attributes', 'SNS', options.attributes)
+  const format = { body, subject, mapping, isOrdered: isFifo(topicArn) }
+  return {
+    name,
+    maxEntries: MAX_REQUEST_ENTRIES,
+    maxBytes: MAX_REQUEST_BYTES,
+    sizeOf: (message) => prepare(message, format).bytes,
+    publish: async (messages, abortSignal) => {
+      const send = async (some: readonly Prepared[]): Promise<PublishOutcome[]> => {
+        const entries = some.map(({ entry }, index) => ({ Id: String(index), ...entry }))
+        const command = new PublishBatchCommand({ TopicArn: topicArn, PublishBatchRequestEntries: entries })
+        const answer = await client.send(command, omitUndefined({ abortSignal }))
+        return some.map((_, index) => entryOutcome(answer, index, classifyFailure))
+      }
+      const judge = (error: unknown): PublishOutcome => requestOutcome(error, classifyFailure)
+      const prepared = messages.map((message) => prepare(message, format))
+      return sendUnlessFaulty(prepared, ({ fault }) => fault, { send, isAboutOneEntry, judge })
+    },
+  }
+}
+
+/**
+ * Builds an entry with only what the user has mapped. `outbox` and `outbox-event` are left out, because JSON text in an
+ * attribute can hide a message from every filter. A standard topic gets no group id, which would turn on fair queuing
+ * in its subscribers' queues.
+ */
+function prepare(message: OutgoingMessage, format: Format): Prepared {
+  const parts = format.body === 'data' ? dataBody(message.body) : undefined
+  const body = parts === undefined ? message.body : parts.data
+  const read = createFieldReader(message)
+  const { attributes, fault } = mapAttributes(format.mapping, read, 'SNS')
+  const subject = format.subject === undefined ? undefined : read(format.subject)
+  const bytes = messageBytes(body, attributes)
+  return {
+    entry: {
+      Message: body,
+      ...(subject !== undefined && { Subject: scalarText(subject) }),
+      ...(Object.keys(attributes).length > 0 && { MessageAttributes: attributes }),
+      ...(format.isOrdered && { MessageGroupId: message.groupId, MessageDeduplicationId: message.deduplicationId }),
+    },
+    bytes,
+    fault: fault ?? faultOfSubject(subject, format) ?? faultOfBody(body, bytes),
+  }
+}
+
+function faultOfSubject(value: unknown, { subject: field }: Format): string | undefined {
+  if (value === undefined) return undefined
+  const text = scalarText(value)
+  if (text !== undefined && text.length <= MAX_SUBJECT_LENGTH && !/[\p{Cc}\p{Cs}]/u.test(text)) return undefined
+  return `subject: ${field} must be text of at most ${MAX_SUBJECT_LENGTH} characters, without line breaks or other control characters`
+}
+
+function faultOfBody(body: string | undefined, bytes: number): string | undefined {
+  if (body === undefined) return 'the data is binary, but an SNS message must be text'
+  if (body === '') return 'the data is an empty string, but an SNS message cannot be empty'
+  // The SDK throws when it encodes a lone surrogate, which would look like an outage.
+  if (!body.isWellFormed()) return 'the data is a string with a lone surrogate, but an SNS message must be UTF-8'
+  return bytes > MAX_MESSAGE_BYTES
+    ? `the event has ${bytes} bytes; SNS accepts at most ${MAX_MESSAGE_BYTES}`
+    : undefined
+}
+
+/** The error for an invalid attribute. SNS uses the first name, and the SDK the second. */
+const INVALID_VALUE: readonly string[] = ['ParameterValueInvalid', 'InvalidParameterValue']
+
+/** Whether a single bad entry could have caused this error. If so, the entries are resent one by one to isolate it. */
+function isAboutOneEntry(error: unknown): boolean {
+  return ['BatchRequestTooLong', 'InvalidParameter', ...INVALID_VALUE].includes(plainCode(errorName(error)))
+}
+
+/**
+ * Only the size and the content of a message are permanent errors. `InvalidParameter` can also mean a wrong topic, so
+ * its message decides. That message is never passed on, because it can quote a value.
+ */
+function classifyFailure(code: string, message: string): PublishOutcome {
+  const says = (pattern: RegExp): boolean => code === 'InvalidParameter' && pattern.test(message)
+  const refused = (why: string): PublishOutcome => ({ status: 'refused', reason: `${code}: ${why}` })
+  if (code === 'BatchRequestTooLong' || says(/message too long/i))
+    return refused("the event and its attributes exceed the topic's MaximumMessageSize, which is 256 KiB by default")
+  if (INVALID_VALUE.includes(code) || says(/message attribute|parameter: MessageAttributes\b/i))
+    return refused('SNS rejects a message attribute')
+  if (says(/parameter: Subject\b/i)) return refused('SNS rejects the subject')
+  if (says(/empty message|parameter: Message\b/i)) return refused('SNS rejects the message body')
+  return { status: 'failed', reason: code }
+}
