@@ -1,8 +1,9 @@
 import type { Command } from 'commander'
 import { omitUndefined } from '../../base/options.ts'
 import type { NamedEvent } from '../../ops/forget/describe.ts'
-import { type ForgetReport, forget, isGroup } from '../../ops/forget/forget.ts'
+import { type ForgetReport, forgetAndTrace, isGroup } from '../../ops/forget/forget.ts'
 import type { Remnant } from '../../ops/forget/remains.ts'
+import type { Unreachable } from '../../ops/forget/unreachable.ts'
 import { showEvent } from '../../ops/show/show-event.ts'
 import { createTally, type Tally } from '../../ops/tally.ts'
 import { count, shellWord, time } from '../../ops/words.ts'
@@ -11,7 +12,7 @@ import { addEventName, type NameFlags, notFound, readEventName, searchOptions } 
 import { type Io, showProgress, usageError } from '../io.ts'
 import { namesText } from '../render-chain.ts'
 import { describeEvent } from '../render-event.ts'
-import { type Block, exact, firstOf, notChecked } from '../report.ts'
+import { type Block, exact, firstOf, notChecked, printToStderr } from '../report.ts'
 import { announce, describeTarget, withTarget } from '../target.ts'
 
 type Options = NameFlags & ActFlags & { readonly undelivered?: boolean; readonly related?: boolean }
@@ -38,12 +39,16 @@ export function forgetCommand(io: Io): Command {
       by: operatorName(options.by, io),
       dryRun: !yes,
     }
-    const report = await forget(system, ref, { ...request, listEvents: true, onProgress: progress.seen }).finally(
-      progress.end,
-    )
+    const { report, unreachable } = await forgetAndTrace(system, ref, {
+      ...request,
+      listEvents: true,
+      onProgress: progress.seen,
+    }).finally(progress.end)
     const tally = tallyOf(report)
     const hasLedger = system.consumers.length + (system.ledgerTables?.length ?? 0) > 0
-    const queued = hasLedger ? describeQueued(report, options) : describeUnstoppable(report)
+    const outOfReach = describeUnreachable(unreachable)
+    if (options.json && outOfReach) printToStderr(io, outOfReach)
+    const queued = [hasLedger ? describeQueued(report, unreachable, options) : describeUnstoppable(report), outOfReach]
     if (yes) {
       // The CLI skips consumers that might belong to another outbox (`leftAlone`), and a skipped consumer may still
       // have the data. So report success only if no consumer was skipped, or if the operator chose the consumers with
@@ -104,7 +109,11 @@ const OPEN: readonly string[] = ['running', 'retrying', 'waiting', 'parked']
  * Warns that `forget` cannot change the messages that are already in an SQS queue, so handlers will still receive the
  * full data. There is no warning with --undelivered, which stops those handlers from running.
  */
-function describeQueued({ events = [] }: ForgetReport, { undelivered, yes }: Options): Block {
+function describeQueued(
+  { events = [] }: ForgetReport,
+  unreachable: readonly Unreachable[],
+  { undelivered, yes }: Options,
+): Block {
   if (undelivered) return false
   const cure = yes
     ? 'To prevent that, run this command again with --undelivered.'
@@ -113,10 +122,19 @@ function describeQueued({ events = [] }: ForgetReport, { undelivered, yes }: Opt
   const handlers = [...new Set(queued.flatMap(({ queuedFor = [] }) => queuedFor))].sort().join(', ')
   if (queued.length > 0)
     return `! ${count(queued.length, 'event is', 'events are')} sent, but not started. ${handlers} will still run, with the data in the queue. ${cure}`
-  const unseen = events.filter(({ queuedFor }) => queuedFor?.length === 0).length
+  const elsewhere = new Set(unreachable.flatMap(({ id, mayReachConsumer }) => (mayReachConsumer ? [] : id)))
+  const unseen = events.filter(({ id, queuedFor }) => queuedFor?.length === 0 && !elsewhere.has(id)).length
   return (
     unseen > 0 &&
-    `No known handler has started ${count(unseen, 'event')}. An event that is in a queue will still be handled. ${cure}`
+    `No known handler has started ${count(unseen, 'event')}. An event in the queue of a known consumer will still be handled. ${cure}`
+  )
+}
+
+function describeUnreachable(unreachable: readonly Unreachable[]): string | false {
+  const names = unreachable.flatMap(({ destinations }) => destinations.map((name) => name ?? 'an unknown destination'))
+  return (
+    unreachable.length > 0 &&
+    `! ${count(unreachable.length, 'event was', 'events were')} sent to ${[...new Set(names)].sort().join(', ')}, which \`forget\` cannot reach. Other programs that read from there have the data, or will still get it.`
   )
 }
 

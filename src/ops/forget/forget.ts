@@ -10,6 +10,7 @@ import { wakeHolds } from '../stored-messages/holds.ts'
 import { checkSwitches } from '../switches.ts'
 import { checkSystem, ledgers, type OutboxSystem } from '../system.ts'
 import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
+import { readRecipients } from '../wiring/recipients.ts'
 import { shellWord } from '../words.ts'
 import { describe, type NamedEvent } from './describe.ts'
 import { type Erased, erase, isUndelivered, undeliveredError } from './erase.ts'
@@ -17,6 +18,7 @@ import { reportOrphans } from './orphans.ts'
 import { findQueued } from './queued.ts'
 import { eraseCopies, inEffects, inQueues, inRelay, inTables, type Remnant, unreachableData } from './remains.ts'
 import { findNamed, findRelated, isGroup } from './select.ts'
+import { findUnreachable, type Unreachable } from './unreachable.ts'
 
 export { type GroupRef, isGroup }
 
@@ -94,7 +96,8 @@ const CONCURRENCY = 8
  *
  * Until the rows expire, they still contain the event's source, type, key or group, timestamps, and handler names.
  * Personal data in a key therefore stays until then. This function cannot delete stream records (kept for 24 hours),
- * backups, or data that your handlers have stored.
+ * backups, or data that your handlers have stored. Nor can it delete or stop a message that was sent to another
+ * program's queue, a bus, a topic or a custom destination. The report does not list these places.
  *
  * You can repeat the call if it fails. Unless `undelivered` is set, it throws `INVALID_USE` if an event is unsent, or a
  * handler has started but not finished it. It also throws `INVALID_SETTING`, `UNAVAILABLE`, and AWS SDK errors
@@ -105,6 +108,15 @@ export async function forget(
   ref: EventRef | GroupRef,
   options: ForgetOptions,
 ): Promise<ForgetReport> {
+  return (await forgetAndTrace(system, ref, options)).report
+}
+
+/** Like {@link forget}, but also finds the destinations that it cannot reach. */
+export async function forgetAndTrace(
+  system: OutboxSystem,
+  ref: EventRef | GroupRef,
+  options: ForgetOptions,
+): Promise<{ readonly report: ForgetReport; readonly unreachable: readonly Unreachable[] }> {
   checkOptions('forget', options, OPTIONS)
   checkSwitches(options, ['undelivered', 'related', 'dryRun', 'listEvents', 'scanLedgers'])
   checkRef('forget', isGroup(ref) ? { ...ref, sequence: 0 } : ref)
@@ -132,7 +144,8 @@ export async function forget(
   ]
   const open = undelivered || dryRun ? undefined : events.find(isUndelivered)
   if (open !== undefined) throw undeliveredError(events.length === 1 ? 'This event' : `Event ${shellWord(open.id)}`)
-  const queuedFor = await findQueued(checked, events)
+  const recipients = events.some(wasSent) ? await readRecipients(checked) : undefined
+  const queuedFor = findQueued(checked, recipients, events)
 
   // An unknown retention does not make the erasure incomplete.
   const retention = createRowRetention(checked, new Set())
@@ -163,14 +176,18 @@ export async function forget(
     dryRun ||
     events.length > 1 ||
     [...queuedFor.values()].flat().length > 0
-  return {
+  const report: ForgetReport = {
     row: (dryRun ? events : after).some(({ row }) => row !== undefined) ? 'forgotten' : 'not-found',
     entries: erased.reduce((sum, { entries }) => sum + entries, 0),
     messages: copies?.messages ?? 0,
     ...(isListed && { events: events.map((event) => describe(event, queuedFor.get(event.id))) }),
     ...omitUndefined({ related: ifAny(related), remains: ifAny(remains), unchecked: ifAny(search.unchecked) }),
   }
+  return { report, unreachable: recipients === undefined ? [] : findUnreachable(recipients, events) }
 }
+
+const wasSent = ({ row }: FoundEvent): boolean =>
+  row === undefined || row.summary.state === 'relayed' || row.summary.accepted.length > 0
 
 const exists = ({ row, names, ledgerEntries, copies = [], forgotten }: FoundEvent): boolean =>
   (row ?? names) !== undefined || ledgerEntries.length + copies.length > 0 || forgotten

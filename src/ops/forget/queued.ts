@@ -1,21 +1,23 @@
 import type { FoundEvent } from '../find/find-event.ts'
 import type { CheckedSystem } from '../system.ts'
-import { readProgress } from '../wiring/owed.ts'
+import { progressAmong } from '../wiring/owed.ts'
+import type { Recipients } from '../wiring/recipients.ts'
 
 /**
  * Maps each event id to the handlers that were sent the event but have not started it. Such handlers have no ledger row
  * yet that `forget` could mark as erased. An empty list means that no handler has started the event, and that it is
  * unknown which handlers will get it.
  */
-export async function findQueued(
+export function findQueued(
   system: CheckedSystem,
+  recipients: Recipients | undefined,
   events: readonly FoundEvent[],
-): Promise<ReadonlyMap<string, readonly string[]>> {
+): ReadonlyMap<string, readonly string[]> {
   const queued = new Map<string, readonly string[]>()
   const sent = events.filter(({ row }) => (row?.summary.state ?? 'relayed') === 'relayed')
-  if (sent.length === 0) return queued
+  if (recipients === undefined) return queued
   let isInDoubt = false
-  const findProgress = await readProgress(system, () => {
+  const findProgress = progressAmong(system, recipients, () => {
     isInDoubt = true
   })
   for (const event of sent) {
