@@ -10,6 +10,7 @@ import {
 } from '@aws-sdk/client-dynamodb'
 import { createDynamoClient } from '../aws/dynamo-client.ts'
 import { isAttributeItem, unmarshalNative } from '../aws/marshal.ts'
+import { regionOf } from '../aws/region.ts'
 import { withTimeLimit } from '../aws/time-limit.ts'
 import { OutboxError } from '../base/errors.ts'
 import { checkClient, invalidSetting } from '../base/options.ts'
@@ -75,7 +76,7 @@ export function createSession({ kind, client: chosen }: ChosenClient): Session {
  */
 function reads(client: DocumentClient): Pick<Session, 'region' | 'readRows' | 'probe' | 'highestSequence'> {
   return {
-    region: async () => client.config.region(),
+    region: () => regionOf(client),
     readRows: async (tableName, keys) => {
       const get = (key: RowKey) => ({ Get: { ...IDENTITY, TableName: tableName, Key: itemKey(key) } })
       const command = new TransactGetItemsCommand({ TransactItems: keys.map(get) })

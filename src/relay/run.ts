@@ -1,4 +1,5 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import { regionOf } from '../aws/region.ts'
 import { type Clock, systemClock } from '../base/clock.ts'
 import { checkClient, checkOptions, inRange, invalidSetting, isText } from '../base/options.ts'
 import { type Logger, type MetricKey, safeInstruments, type Telemetry } from '../base/telemetry.ts'
@@ -93,7 +94,7 @@ export function wireRelay(
   }
   logPatterns(wiring.logger, patternsInRoutes(routes))
   return async () => {
-    const { region = await client.config.region() } = options
+    const { region = await regionOf(client) } = options
     return { ...wiring, region, regions: new Set([region, ...takeOverRegions]) }
   }
 }

@@ -1,4 +1,5 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import { regionOf } from '../aws/region.ts'
 import { type Clock, systemClock } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
 import { inRange, invalidSetting, isText, RANGES } from '../base/options.ts'
@@ -186,7 +187,7 @@ export function openTable(options: TableOptions): WorkerTable {
       return withTime(content, created)
     },
     begin: async (destination, isOver, stop) => {
-      const regions = new Set([region ?? (await client.config.region())])
+      const regions = new Set([region ?? (await regionOf(client))])
       const read: Run['read'] = (image) => {
         const reading = readRow(image, regions, 'worker')
         if (reading.kind === 'pending') readAt.set(reading.row, clock.now())

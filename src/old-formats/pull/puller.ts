@@ -1,4 +1,5 @@
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
+import { regionOf } from '../../aws/region.ts'
 import type { Change } from '../../aws/update.ts'
 import { type Backoff, retryBackoff } from '../../base/backoff.ts'
 import { failureReason } from '../../base/errors.ts'
@@ -156,7 +157,7 @@ export function createPuller(table: PullTable, options: PullOptions): Puller {
       const limit = inRange('limit', claimOptions.limit, LIMIT)
       const claimed: PulledEvent[] = []
       try {
-        const region = table.region ?? (await table.client.config.region())
+        const region = table.region ?? (await regionOf(table.client))
         for await (const image of dueRows(table, source)) {
           const one = await take(image, region)
           if (one !== undefined) claimed.push(one)

@@ -1,6 +1,7 @@
 import { gunzipSync } from 'node:zlib'
 import { QueryCommand } from '@aws-sdk/client-dynamodb'
 import { batchRead } from '../../aws/batch-read.ts'
+import { regionOf } from '../../aws/region.ts'
 import { OutboxError } from '../../base/errors.ts'
 import { VERIFIER_PK } from '../../table/definition.ts'
 import { itemKey } from '../../table/row.ts'
@@ -37,7 +38,7 @@ export async function readVerifierItem<State>({
   }
   let page = await dynamo.send(new QueryCommand(query))
   while (page.Items?.length) {
-    const region = await dynamo.config.region()
+    const region = await regionOf(dynamo)
     const { state, revision, v } = page.Items.find(({ sk }) => sk?.S === region) ?? {}
     if (state?.B !== undefined && v?.N === VERIFIER_FORMAT)
       return { state: JSON.parse(gunzipSync(state.B).toString()), revision: Number(revision?.N) }

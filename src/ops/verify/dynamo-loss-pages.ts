@@ -1,4 +1,5 @@
 import { gzipSync } from 'node:zlib'
+import { regionOf } from '../../aws/region.ts'
 import { chunksOf } from '../../base/chunks.ts'
 import { sha256 } from '../../event/event.ts'
 import { VERIFIER_PK } from '../../table/definition.ts'
@@ -73,7 +74,7 @@ export function createPageWriter(
 ): (losses: KeptLosses) => Promise<KeptLosses> {
   const write = async (page: readonly KeptLoss[]): Promise<string> => {
     const text = JSON.stringify(page)
-    const name = `${PAGE_PREFIX}${await dynamo.config.region()} ${sha256(text).slice(0, 32)} `
+    const name = `${PAGE_PREFIX}${await regionOf(dynamo)} ${sha256(text).slice(0, 32)} `
     const known = before.find((key) => key.startsWith(name))
     if (known !== undefined) return known
     // The key is a hash of the content plus the state's revision. Without the revision, a new item could get the key of

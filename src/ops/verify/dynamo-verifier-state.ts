@@ -1,4 +1,5 @@
 import { gzipSync } from 'node:zlib'
+import { regionOf } from '../../aws/region.ts'
 import { VERIFIER_PK } from '../../table/definition.ts'
 import type { HistoryEntry } from '../../table/history.ts'
 import { numberValue, updateItem } from '../store/dynamo-update.ts'
@@ -92,7 +93,7 @@ export async function writeVerifierState(
   const packed = await mapLosses(state, createPageWriter(system, { revision, before, pages }))
   const other = await updateItem(dynamo, {
     tableName: outboxTable,
-    key: { pk: VERIFIER_PK, sk: await dynamo.config.region() },
+    key: { pk: VERIFIER_PK, sk: await regionOf(dynamo) },
     set: {
       v: { N: VERIFIER_FORMAT },
       revision: numberValue(revision + 1),
