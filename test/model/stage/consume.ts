@@ -21,6 +21,8 @@ export type Mapping = {
   readonly batch?: () => number
   /** The timeout of the function. Default 30 s. */
   readonly functionMs?: number | undefined
+  /** The longest wait after a poll that got no message. A longer one saves steps while a group is blocked for hours. */
+  readonly idlePollMs?: number
   /** False: the consumer cannot end its process, as in a server. */
   readonly canExit?: boolean | undefined
   /** Told of a batch before its process begins. */
@@ -50,11 +52,11 @@ export function consume(stage: Stage, mapping: Mapping): void {
     next = Number.POSITIVE_INFINITY
     const messages = running < atOnce() ? queue.receive(batch()) : []
     if (messages.length > 0) invoke(messages)
-    plan()
+    plan(messages.length === 0 ? mapping.idlePollMs : undefined)
   }
-  const plan = (): void => {
+  const plan = (withinMs = POLL_MS): void => {
     const shows = queue.depth().visible > 0 ? scheduler.now() : queue.nextVisibleAt(scheduler.now())
-    const at = (shows ?? Number.POSITIVE_INFINITY) + 1 + Math.floor(luck('poll', queue.name, ++polls) * POLL_MS)
+    const at = (shows ?? Number.POSITIVE_INFINITY) + 1 + Math.floor(luck('poll', queue.name, ++polls) * withinMs)
     if (at >= next) return
     next = at
     // One poll at a time: an earlier one takes the place of the one that was planned.
@@ -94,5 +96,5 @@ export function consume(stage: Stage, mapping: Mapping): void {
       (error) => breach(`the consumer threw ${String(error)}`),
     )
   }
-  queue.onChange(plan)
+  queue.onChange(() => plan())
 }

@@ -1,4 +1,4 @@
-import type { AttributeValue, DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import type { AttributeValue, CreateTableInput, DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { createTableInput, LEDGER_TABLE } from '../../../src/table/definition.ts'
 import { createFakeDynamo, type FakeDynamoOptions, type FakeTable } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { abortable } from '../../../src/testing/fake-client.ts'
@@ -23,6 +23,7 @@ export type Table = Omit<FakeTable, 'onChange'> & {
 
 export type ModelDynamo = {
   readonly table: (name: string) => Table
+  readonly createTable: (input: CreateTableInput) => void
   /** A client for one process: everything it sends goes over the wire. */
   readonly clientFor: (process: Process) => DynamoDBClient
 }
@@ -106,7 +107,7 @@ export function createModelDynamo(options: ModelDynamoOptions): ModelDynamo {
     }
     return { send, config: { region: async () => region, serviceId: 'DynamoDB' } } as unknown as DynamoDBClient
   }
-  return { table, clientFor }
+  return { table, createTable: fake.createTable, clientFor }
 }
 
 /** One part of a batch fares badly by itself: it is not carried out, or it is and the answer says otherwise. */

@@ -1,0 +1,77 @@
+import { readFile } from 'node:fs/promises'
+import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import { GetQueueAttributesCommand, SQSClient } from '@aws-sdk/client-sqs'
+import { SSMClient } from '@aws-sdk/client-ssm'
+import { expect } from 'vitest'
+import { systemClock } from '../../../../src/base/clock.ts'
+import { SYSTEMS_PATH } from '../../../../src/deployment/deployed-names.ts'
+import { type Ran, runCommand } from '../../../support/command-line.ts'
+import { anchorsOf, readCommands, withYes } from '../../../support/pages.ts'
+import type { Stage } from '../../stage/stage.ts'
+import type { Region } from './region.ts'
+
+/** `words`: all that the command printed, without frames and line breaks. */
+export type Typed = Ran & { readonly words: string }
+export type ExitCode = number | 'any'
+export type Type = (line: string, code?: ExitCode) => Promise<Typed>
+
+/**
+ * Runs the CLI in this process. Until it ends, its clients for DynamoDB, SQS and SSM reach the stage, and the system
+ * clock is virtual. `PROCEDURE_PRINT=1` shows each command with its output.
+ */
+export async function runLine(stage: Stage, region: Region, line: string): Promise<Typed> {
+  await region.catchUpSweeper()
+  const operator = stage.spawn('operator')
+  const sqs = stage.sqs.clientFor(operator)
+  const sendToSqs = async (command: unknown, options?: object): Promise<unknown> => {
+    if (!(command instanceof GetQueueAttributesCommand)) return sqs.send(command as never, options)
+    const queue = stage.sqs.queues().find(({ url }) => url === command.input.QueueUrl)
+    return { Attributes: { ...queue?.attributes(), ...(await sqs.send(command)).Attributes } }
+  }
+  const Parameters = Object.entries(region.parameters()).map(([path, value]) => ({
+    Name: SYSTEMS_PATH + path,
+    Value: JSON.stringify(value),
+  }))
+  const realClock = { ...systemClock }
+  Object.assign(systemClock, operator.clock)
+  Object.assign(DynamoDBClient.prototype, { send: stage.dynamo.clientFor(operator).send })
+  Object.assign(SQSClient.prototype, { send: sendToSqs })
+  Object.assign(SSMClient.prototype, { send: async () => ({ Parameters }) })
+  const restore = (): void => {
+    Object.assign(systemClock, realClock)
+    for (const { prototype } of [DynamoDBClient, SQSClient, SSMClient]) Reflect.deleteProperty(prototype, 'send')
+  }
+  operator.onEnd(restore)
+  const argv = Array.from(line.matchAll(/"([^"]*)"|'([^']*)'|\S+/g), ([word, a, b]) => a ?? b ?? word)
+  const ran = await runCommand([...argv, '--region', region.region], { DYNAMODB_OUTBOX_BY: 'operator' })
+  operator.kill('its command has ended')
+  if (process.env['PROCEDURE_PRINT']) process.stdout.write(`$ ${line}\n${ran.out}${ran.err}\n`)
+  return { ...ran, words: (ran.out + ran.err).replace(/[\s│]+/g, ' ') }
+}
+
+/** Opens a section such as `guides/changes.md#roll-back`. `names` replaces text in its commands. */
+export async function openSection(type: Type, section: string, names: Readonly<Record<string, string>> = {}) {
+  const [file, anchor] = section.split('#')
+  const page = await readFile(new URL(`../../../../docs/${file}`, import.meta.url), 'utf8')
+  const parts = page.split(/(?<=\n\n)(?=#+ )/).filter((part) => !anchor || anchorsOf(part).includes(anchor))
+  expect(parts, section).not.toEqual([])
+  const text = parts.join('').replace(/\s+/g, ' ')
+  const lines = (await readCommands(`docs/${section}`)).map((line) => line.replace(/^npx dynamodb-outbox /, ''))
+  const indexOf = (start: string): number => {
+    const at = lines.findIndex((line) => line.startsWith(start))
+    expect(at, `${section} continues with ${start}`).not.toBe(-1)
+    return at
+  }
+  const named = (line = ''): string => Object.entries(names).reduce((own, pair) => own.replaceAll(...pair), line)
+  return {
+    /** Types the next command that begins with `start`. Adds `--yes` to the dry run of a harmful command. */
+    next: (start: string, code?: ExitCode): Promise<Typed> => {
+      const line = named(lines.splice(0, indexOf(start) + 1).at(-1))
+      return type(withYes(line)[0] ?? line, code)
+    },
+    /** Types that command as it is printed, and stays before it. */
+    peek: (start: string, code?: ExitCode): Promise<Typed> => type(named(lines[indexOf(start)]), code),
+    /** Ties a step that has no command to the page. */
+    says: (words: string): void => expect(text, section).toContain(words),
+  }
+}
