@@ -1,5 +1,5 @@
 import { cursorOf, type State, stateOf, wasHandled } from '../../ledger/format/state.ts'
-import type { PendingRow } from '../../table/read-row.ts'
+import type { DeliveredRow } from '../store/row-event.ts'
 import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
 import { type HandlerRow, readHandlers, staysDiscarded } from './read-handlers.ts'
@@ -27,7 +27,7 @@ export type HandlerChoice = {
   readonly because?: 'dead' | 'discarded' | 'too-old' | 'other-type'
 }
 
-export type Choose = (row: PendingRow) => Promise<HandlerChoice>
+export type Choose = (row: DeliveredRow) => Promise<HandlerChoice>
 
 export const subscriberOf = ({ name, row }: HandlerRow): HandlerChoice['subscribers'][number] => ({
   name,

@@ -1,7 +1,7 @@
 import { OutboxError } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
 import { isDone, isGivenUp, placeInHold, redrivenAt, wasHandled } from '../../ledger/format/state.ts'
-import { firstDelivery, identityOf } from '../store/row-event.ts'
+import { identityOf } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
 import { typesOfHandler, WHY_UNKNOWN } from '../wiring/handler-names.ts'
@@ -63,7 +63,7 @@ export async function chooseMissing(
     if (subscribers.length === 0) return { subscribers: [], discarded: [], because: 'other-type' }
     const read = await readHandlers(consumer.ledger, [...subscribers, ...formers.map(({ former }) => former)], row)
     const rows = read.slice(0, subscribers.length)
-    const at = firstDelivery(row)
+    const at = row.first
     const choice = decideMissing(rows, isForgotten(at))
     const handledBy = formers.filter(
       ({ name }, n) =>

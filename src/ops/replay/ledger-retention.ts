@@ -1,5 +1,6 @@
 import { MANIFEST_EVERY_MS, type Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
 import { sampleRetention } from '../../ledger/store/dynamo-reads.ts'
+import { retentionSince } from '../wiring/version-history.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 
 /**
@@ -34,8 +35,7 @@ export async function readLedgerRetention(consumer: WiredConsumer): Promise<MayH
   if (current === undefined && ofRows === undefined) return undefined
   const since = knownSince(consumer)
   return (at) => {
-    const keeps = manifests.filter((one) => one === current || ranUntil(one) >= at).map((one) => one.keepSeconds * 1000)
-    if (at < since && ofRows !== undefined) keeps.push(ofRows)
-    return at < ledger.clock.now() - Math.min(...keeps)
+    const beforeManifests = at < since && ofRows !== undefined ? [ofRows] : []
+    return at < ledger.clock.now() - Math.min(retentionSince({ manifests, current }, at), ...beforeManifests)
   }
 }

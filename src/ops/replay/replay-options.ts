@@ -80,7 +80,7 @@ export type ReplayOptions = ProgressOptions &
      * you use `handle`.
      */
     readonly onSent?: (sent: ReplayedEvent) => void
-    /** Called for each warning that is known before the outbox table is read. To cancel the replay, abort `signal`. */
+    /** Called for each warning that is known before any event is sent. To cancel the replay, abort `signal`. */
     readonly onWarning?: (warning: string) => void
     /**
      * Called before anything is sent, with the number of events that handlers would process a second time (`repeated`

@@ -1,21 +1,24 @@
 import { OutboxError } from '../../base/errors.ts'
 import { withHidden } from '../../base/hidden-members.ts'
 import { omitUndefined } from '../../base/options.ts'
-import type { PendingRow } from '../../table/read-row.ts'
 import { createPace, PER_SECOND } from '../pace.ts'
 import { historyEntry } from '../row-summary.ts'
 import { readTableSize } from '../store/dynamo-outbox-rows.ts'
-import { firstDelivery, identityOf, type LeftReason } from '../store/row-event.ts'
+import { type DeliveredRow, identityOf, type LeftReason } from '../store/row-event.ts'
 import { estimateScan, type ScanEstimate } from '../store/scan.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
 import { ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
 import { checkReceiver, type MaybeWarned, typesOfHandler } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
+import { filterWarnings } from './bypassed-filters.ts'
 import { type Choose, chooseUndiscarded, type HandlerChoice } from './choose-handlers.ts'
 import { beginReplay, endReplay, findFormerReplay, noteProgress, type ReplayRecord } from './dynamo-replay-record.ts'
 import { findConsumer } from './find-consumer.ts'
 import { chooseMissing, renameWarnings } from './find-missing.ts'
 import { type MayHaveExpired, readLedgerRetention } from './ledger-retention.ts'
+import { watchRetention } from './lowered-retention.ts'
+import { otherRegionWarning, wasSentElsewhere } from './other-regions.ts'
+import { type Relays, readRelays } from './read-relays.ts'
 import { refuseHeld } from './refuse-held.ts'
 import { checkReplay, formerNameOf, nameOf, type ReplayedEvent, type ReplayOptions } from './replay-options.ts'
 import { callHandle, openQueue } from './replay-target.ts'
@@ -128,16 +131,18 @@ async function runReplay(system: OutboxSystem, options: ReplayOptions): Promise<
   const consumer = handle ? undefined : await findConsumer(checked, options, unchecked)
   const warnings = consumer ? [...new Set(handlers)].flatMap((name) => checkReceiver([consumer], name, unchecked)) : []
   if (consumer && missing) warnings.push(...renameWarnings(consumer, options))
+  const relays = await readRelays(checked)
+  if (consumer) warnings.push(...filterWarnings(consumer, relays, options))
   for (const warning of warnings) onWarning?.(warning)
   if (!(await mayRead(checked, options)))
     return { replayed: 0, left: 0, whole: false, ...omitUndefined({ warnings: ifAny(warnings) }) }
   if (consumer && !missing) await refuseHeld(checked, consumer, options)
   const repair = consumer && missing ? await chooseMissing(checked, consumer, options, unchecked) : undefined
   const choose = repair?.choose ?? (consumer && chooseUndiscarded(checked, consumer, options, unchecked))
-  const sending = { consumer, choose, unchecked }
+  const sending = { consumer, relays, choose, unchecked }
   const summary = await (options.dryRun ? sendAll : sendRecorded)(checked, options, sending)
   const doubts = repair?.doubts()
-  warnings.push(...(doubts?.warnings ?? []))
+  warnings.push(...(summary.warnings ?? []), ...(doubts?.warnings ?? []))
   return { ...summary, ...omitUndefined({ warnings: ifAny(warnings) }), ...(doubts?.mayBeLost && { mayBeLost: true }) }
 }
 
@@ -153,7 +158,8 @@ async function sendRecorded(system: CheckedSystem, options: ReplayOptions, sendi
   const start = record.position
   if (countsFirst(options)) {
     const dry = { ...options, dryRun: true, onSent: () => {} }
-    const { repeated = 0 } = await sendAll(system, dry, { ...sending, start })
+    const { repeated = 0, warnings = [] } = await sendAll(system, dry, { ...sending, start })
+    for (const warning of warnings) options.onWarning?.(warning)
     if (!options.signal?.aborted) options.onCounted?.(repeated)
   }
   const summary = await sendAll(system, options, { ...sending, record, start })
@@ -188,6 +194,7 @@ function estimateReplay(scan: ScanEstimate, options: ReplayOptions): ScanEstimat
 type Sending = {
   /** The consumer to replay into. Undefined if the events go to the `handle` callback. */
   readonly consumer: WiredConsumer | undefined
+  readonly relays: Relays
   readonly choose: Choose | undefined
   readonly unchecked: Unchecked
   /** The stored record of this replay, with its id (`round`) and checkpoint. Absent in a dry run. */
@@ -196,7 +203,7 @@ type Sending = {
 }
 
 async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: Sending): Promise<ReplaySummary> {
-  const { consumer, choose, unchecked, record, start } = sending
+  const { consumer, relays, choose, unchecked, record, start } = sending
   const { perSecond = PER_SECOND.default, missing, withEvents, onSent } = options
   const stop = new AbortController()
   const signal = AbortSignal.any([stop.signal, options.signal ?? stop.signal])
@@ -208,6 +215,8 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
   const otherTypes = new Set<string>()
   const discarded: Record<string, number> = {}
   const matches = watchMatches(options)
+  const retention = watchRetention()
+  let sentElsewhere = 0
 
   /**
    * Whether the handler may subscribe to this event type. If it does not, the consumer drops the replayed event. If the
@@ -220,7 +229,7 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
     counts.left += 1
     leftBecause[reason] = (leftBecause[reason] ?? 0) + 1
   }
-  const sendRow = async (row: PendingRow, subscribers: HandlerChoice['subscribers']): Promise<boolean> => {
+  const sendRow = async (row: DeliveredRow, subscribers: HandlerChoice['subscribers']): Promise<boolean> => {
     await pace()
     if (signal.aborted) return false
     if (
@@ -234,10 +243,12 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
       counts.replayed += 1
       const { id, type } = identityOf(row)
       const running = subscribers.filter(({ name }) => mayTake(name, type))
-      const isOld = isForgotten?.(firstDelivery(row)) === true
+      const isOld = isForgotten?.(row.first) === true
       const repeats = ({ state, hasFinished }: HandlerChoice['subscribers'][number]): boolean =>
         hasFinished || state === 'unknown' || (state === 'none' && isOld)
       if (running.length === 0 && subscribers.length > 0) counts.notTaken += 1
+      else retention.notice(row)
+      if (consumer && running.length > 0 && wasSentElsewhere(row, relays, consumer)) sentElsewhere += 1
       if (!missing && running.some(repeats)) counts.repeated += 1
       if (running.some(({ hasCursor }) => hasCursor)) counts.resumed += 1
       if (isOld && !withEvents && running.length > 0) counts.mayRepeatEvents += 1
@@ -245,7 +256,7 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
     }
     return true
   }
-  const visit = async (row: PendingRow): Promise<boolean> => {
+  const visit = async (row: DeliveredRow): Promise<boolean> => {
     if (choose === undefined) return sendRow(row, [])
     const choice = await choose(row)
     if (choice.subscribers.length > 0 && !(await sendRow(row, choice.subscribers))) return false
@@ -265,7 +276,12 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
     ...(record && { save: (position) => noteProgress(system, record, position) }),
   })
   const { replayed, left, tooOld, mayRepeatEvents, notTaken, repeated, resumed } = counts
+  const warnings = [
+    sentElsewhere > 0 ? otherRegionWarning(sentElsewhere) : undefined,
+    retention.warning(relays.all, system.clock.now()),
+  ]
   const details = omitUndefined({
+    warnings: ifAny(warnings.filter((text) => text !== undefined)),
     resumed: resumed || undefined,
     leftBecause: left > 0 ? leftBecause : undefined,
     discarded: Object.keys(discarded).length > 0 ? discarded : undefined,

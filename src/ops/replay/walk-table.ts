@@ -2,10 +2,10 @@ import { batchRead } from '../../aws/batch-read.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import { createDynamoRowStore } from '../../dispatch/dynamo-row-store.ts'
 import { formatSequence, SEQUENCE_DIGITS } from '../../event/event.ts'
-import { keyOf, numberOf, type PendingRow, type RowImage } from '../../table/read-row.ts'
+import { keyOf, numberOf, type RowImage } from '../../table/read-row.ts'
 import { groupKey, isOrderedKey, itemKey, keyText, type RowKey } from '../../table/row.ts'
 import { scanItems } from '../store/dynamo-outbox-rows.ts'
-import { deliveredRow, type LeftReason } from '../store/row-event.ts'
+import { type DeliveredRow, deliveredRow, type LeftReason } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
 import { groupsOf, type ReplayOptions } from './replay-options.ts'
 import { fitsReplay } from './select-row.ts'
@@ -30,7 +30,7 @@ export type Walk = {
   /** Aborted when the first error occurs. `visit` must check the signal after each `await`. */
   readonly stop: AbortController
   /** Processes one row. Returns false if the replay was stopped before the row was processed. */
-  readonly visit: (row: PendingRow) => Promise<boolean>
+  readonly visit: (row: DeliveredRow) => Promise<boolean>
   readonly leave?: (reason: LeftReason) => void
   /** Called for every row that matches the replay's filters, whatever its state. */
   readonly notice?: (image: RowImage) => void
@@ -105,7 +105,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
     return { ...page, images: page.images.filter((image) => isOrderedKey(keyIn(image))), readAt }
   }
 
-  const currentRow = async (read: RowImage, readAt: number): Promise<PendingRow | LeftReason> => {
+  const currentRow = async (read: RowImage, readAt: number): Promise<DeliveredRow | LeftReason> => {
     // If TTL has deleted the row in the meantime, fall back to the copy that was read earlier.
     const readAgain = async () => deliveredRow((await readOne(keyIn(read)))[0] ?? read, options)
     let row = !dryRun && clock.now() - readAt > FRESH_MS ? await readAgain() : deliveredRow(read, options)
@@ -141,7 +141,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
     let leading = key.leading === true && !missing
     for await (const [image, readAt] of rowsOf(key, scanned)) {
       notice?.(image)
-      let row: PendingRow | LeftReason = isBlocked ? 'pending' : await currentRow(image, readAt)
+      let row: DeliveredRow | LeftReason = isBlocked ? 'pending' : await currentRow(image, readAt)
       if (leading && typeof row !== 'string' && (await isStale(image))) row = 'expired'
       if (isStopped() || isBehind(image)) return false
       if (typeof row === 'string') leave?.(row)

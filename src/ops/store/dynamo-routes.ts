@@ -19,13 +19,13 @@ export async function readRoutes(system: CheckedSystem): Promise<readonly RouteO
     const beats = await readHeartbeats(system)
     const newest = Math.max(...beats.map(({ at }) => at))
     const hashes = new Set(beats.filter(({ at }) => at > newest - STOPPED_MS).map(({ routesHash }) => routesHash))
-    const all = await Promise.all(Array.from(hashes, (hash) => (hash ? readStored(system, hash) : undefined)))
+    const all = await Promise.all(Array.from(hashes, (hash) => (hash ? readStoredRoutes(system, hash) : undefined)))
     return all.length > 0 && all.every((routes) => routes !== undefined) ? all.flat() : undefined
   }
   return ifAllowed(read(), 'routes', new Set())
 }
 
-async function readStored(
+export async function readStoredRoutes(
   { dynamo, outboxTable }: CheckedSystem,
   hash: string,
 ): Promise<readonly RouteOutline[] | undefined> {

@@ -2,8 +2,9 @@ import { type AttributeItem, plainItem } from '../../aws/marshal.ts'
 import { readContent } from '../../consumer/message.ts'
 import { type Event, uniqueId } from '../../event/event.ts'
 import { readHistory } from '../../table/history.ts'
-import { keyOf, type PendingRow, type RowImage, readRow, textOf } from '../../table/read-row.ts'
+import { keyOf, numberOf, type PendingRow, type RowImage, readRow, textOf } from '../../table/read-row.ts'
 import { GRACE_MS, pendingShard, rowState } from '../../table/row.ts'
+import { readSent, type Sent } from '../../table/sent.ts'
 
 /**
  * Why a replay did not send a selected event.
@@ -15,6 +16,14 @@ import { GRACE_MS, pendingShard, rowState } from '../../table/row.ts'
  */
 export type LeftReason = 'pending' | 'waiting' | 'canceled' | 'dead' | 'discarded' | 'forgotten' | 'expired' | 'refused'
 
+/** A row that can be resent, with the record of its delivery. Times are in epoch milliseconds. */
+export type DeliveredRow = PendingRow & {
+  /** See {@link firstDelivery}. */
+  readonly first: number
+  readonly sent: Sent | undefined
+  readonly expiresAt: number | undefined
+}
+
 /**
  * Converts a delivered row back into a `PendingRow` so that it can be resent, or returns the reason for skipping it. A
  * row counts as delivered once any destination has accepted it, even if another is down or has rejected it.
@@ -22,7 +31,7 @@ export type LeftReason = 'pending' | 'waiting' | 'canceled' | 'dead' | 'discarde
 export function deliveredRow(
   image: RowImage,
   { withDiscarded }: { readonly withDiscarded?: boolean },
-): PendingRow | LeftReason {
+): DeliveredRow | LeftReason {
   const { shard, canceled, forgotten, accepted, origin, region } = image
   const state = rowState(textOf(shard), canceled)
   if (forgotten !== undefined) return 'forgotten'
@@ -32,7 +41,11 @@ export function deliveredRow(
   if (isDiscarded(image) && !withDiscarded) return 'discarded'
   const key = keyOf(image)
   const reading = key && readRow({ ...image, shard: { S: pendingShard(key) } }, new Set([textOf(region) ?? '']))
-  return reading?.kind === 'pending' ? reading.row : 'refused'
+  if (reading?.kind !== 'pending') return 'refused'
+  const sent = readSent(image)
+  const expires = numberOf(image['expires'])
+  const first = firstDelivery(reading.row, { isOfRelay: state !== 'relayed' || sent !== undefined })
+  return { ...reading.row, first, sent, expiresAt: expires && expires * 1000 }
 }
 
 export function isDiscarded({ history }: RowImage): boolean {
@@ -56,14 +69,15 @@ export function identityOf(row: PendingRow): { readonly id: string; readonly typ
  * The earliest time at which a handler can have received the event, in epoch milliseconds.
  *
  * A row's `due` is set when the event becomes ready to send: when it is written, when its timer fires, or when it is
- * redriven. It is at most `GRACE_MS` after that moment, so the result is normally `due` minus `GRACE_MS`. But the
- * destinations listed in `accepted` may have received the event before `due` last changed. If there are any, the result
- * is the creation time.
+ * redriven. It is at most `GRACE_MS` after that moment, so the result is normally `due` minus `GRACE_MS`.
+ *
+ * But those listed in `accepted` may have received the event before a redrive changed `due`, or before a worker
+ * postponed the row. The result is then the creation time. `isOfRelay` is false if a worker may have had the row.
  */
-export function firstDelivery({
-  created = 0,
-  due = 0,
-  accepted,
-}: Pick<PendingRow, 'created' | 'due' | 'accepted'>): number {
-  return accepted.size > 0 ? created : Math.max(created, due - GRACE_MS)
+export function firstDelivery(
+  { created = 0, due = 0, accepted, redrives }: Pick<PendingRow, 'created' | 'due' | 'accepted' | 'redrives'>,
+  { isOfRelay }: { readonly isOfRelay: boolean },
+): number {
+  const mayPrecedeDue = accepted.size > 0 && (redrives > 0 || !isOfRelay)
+  return mayPrecedeDue ? created : Math.max(created, due - GRACE_MS)
 }

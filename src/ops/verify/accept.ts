@@ -2,7 +2,8 @@ import { writeLossResolution } from '../../ledger/operations/dynamo-verify.ts'
 import type { HistoryEntry } from '../../table/history.ts'
 import { queueName } from '../store/sqs-queues.ts'
 import { classifyDelivery, openHandlers } from '../wiring/classify-delivery.ts'
-import { subscribedHandlers } from '../wiring/version-history.ts'
+import type { Recipient } from '../wiring/recipients.ts'
+import { retentionSince, subscribedHandlers } from '../wiring/version-history.ts'
 import type { Check, Loss } from './check.ts'
 import type { KeptEvent } from './deliveries.ts'
 import type { UnaccountedEvent } from './findings.ts'
@@ -30,7 +31,7 @@ export function acceptLoss(
  * and `life` (the creation time) tell them apart.
  */
 export type EarlierLoss = Omit<UnaccountedEvent, 'expired'> &
-  Partial<Pick<KeptEvent, 'source' | 'life'>> & {
+  Partial<Pick<KeptEvent, 'source' | 'life' | 'sentAt'>> & {
     /**
      * The event's type and earliest delivery time. They are stored only if no known handler subscribes to the type. A
      * later `verify` run may learn that the consumer ignores this type, in which case the event was not lost after all.
@@ -58,9 +59,24 @@ export async function stillLost({ recipients, times }: Check, lost: EarlierLoss)
   const took = recipient.manifests.filter(({ version }) => stored.includes(version))
   const type = traces.find(({ row }) => row?.event !== undefined)?.row?.event?.type
   const open = openHandlers(
-    took.length > 0 && type !== undefined ? subscribedHandlers(took, type) : lost.handlers,
+    took.length > 0 && type !== undefined
+      ? subscribedHandlers(took, type).filter((name) => mayOwe(name, lost, recipient, times().now))
+      : lost.handlers,
     traces,
   )
   if ((open.length === 0 && traces.length > 0) || isAccepted(account, lost, open)) return undefined
   return { ...lost, handlers: open.map(({ name }) => name).sort() }
+}
+
+/** Whether a missing ledger row means that the handler has not started a lost event. The row may also have expired. */
+function mayOwe(
+  name: string,
+  { handlers, source, sentAt = 0 }: EarlierLoss,
+  recipient: Recipient,
+  now: number,
+): boolean {
+  if (handlers.every((one) => one.endsWith('/-'))) return true
+  // A loss without a source is a stored message. It is sent only to its own handler, whose row does not expire.
+  if (source === undefined) return false
+  return handlers.includes(name) || now - sentAt <= retentionSince(recipient, sentAt)
 }

@@ -17,7 +17,7 @@ import {
 import { deniedText, type Recipient } from '../wiring/recipients.ts'
 import { type Check, handlerRecordsOf, type Loss } from './check.ts'
 import { type Delivery, deliveriesOf, type KeptEvent } from './deliveries.ts'
-import { addUnaccounted, addUnknown, type Tally } from './findings.ts'
+import { addNote, addUnaccounted, addUnknown, type Tally } from './findings.ts'
 import { createLookAhead } from './look-ahead.ts'
 import {
   batchReadRecords,
@@ -29,6 +29,7 @@ import {
   isOvertaken,
   type Reader,
 } from './look-up.ts'
+import { renameNote } from './words.ts'
 
 /**
  * What `verify` remembers about the earlier events of the FIFO group that it is scanning. It needs this because an
@@ -164,7 +165,13 @@ function count(counting: Counting, delivery: Delivery, looked: LookupResult | un
 
 function countSeen(counting: Counting, recipient: Recipient, event: KeptEvent, seen: Seen): Loss | undefined {
   const { check, tally, key } = counting
-  const { status, handlers, skipped = [], lacksManifest } = classifyInGroup(counting, recipient, event, seen)
+  const {
+    status,
+    handlers,
+    skipped = [],
+    renames = [],
+    lacksManifest,
+  } = classifyInGroup(counting, recipient, event, seen)
   for (const name of skipped) tally.skipped[name] = (tally.skipped[name] ?? 0) + 1
   const isOwed = status === 'waiting' || status === 'unaccounted'
   const isExcused = status === 'waiting' && !check.wasLost?.(recipient, event)
@@ -173,6 +180,7 @@ function countSeen(counting: Counting, recipient: Recipient, event: KeptEvent, s
     tally.accepted += 1
     return undefined
   }
+  for (const rename of renames) addNote(tally, renameNote(rename))
   if (lacksManifest) check.unchecked.add(withoutManifest(recipient))
   if (status === 'ignored') addUnknown(tally, 'ignored')
   if (isExcused) tally.waiting += 1

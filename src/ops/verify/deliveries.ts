@@ -3,7 +3,7 @@ import { type Event, uniqueId } from '../../event/event.ts'
 import { keyOf, numberOf, type RowImage, textOf, textsOf } from '../../table/read-row.ts'
 import { type RowKey, rowNames, rowState } from '../../table/row.ts'
 import { readSent } from '../../table/sent.ts'
-import { deliveredRow, eventIn, firstDelivery, isDiscarded } from '../store/row-event.ts'
+import { deliveredRow, eventIn, isDiscarded } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { Identity, SentEvent, Times } from '../wiring/classify-delivery.ts'
 import type { Recipient, Recipients } from '../wiring/recipients.ts'
@@ -99,10 +99,10 @@ export function keptEvent(image: RowImage): KeptEvent | undefined {
     key,
     source,
     type,
-    first: firstDelivery(row),
-    sentAt: readSent(image)?.at ?? 0,
+    first: row.first,
+    sentAt: row.sent?.at ?? 0,
     wasRedriven: (numberOf(image['redrives']) ?? 0) > 0,
-    expires: (numberOf(image['expires']) ?? Number.POSITIVE_INFINITY) * 1000,
+    expires: row.expiresAt ?? Number.POSITIVE_INFINITY,
     ...omitUndefined({ group, sequence, life }),
   }
 }

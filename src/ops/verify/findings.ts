@@ -83,7 +83,7 @@ export type Findings = MaybeUnchecked & {
   readonly unknown: number
   /**
    * For each current handler, the number of events that it missed while it was temporarily not deployed, for example
-   * during a rollback.
+   * during a rollback. Events that it seems to have received under another name are mentioned in `notes` instead.
    */
   readonly skipped: Readonly<Record<string, number>>
   /** The `unknown` count, broken down by reason. Absent if `unknown` is 0. */

@@ -14,7 +14,7 @@ import { CONCURRENT_READS } from './look-up.ts'
  * personal data for `forget` to erase.
  */
 export type KeptLoss = EarlierLoss &
-  Partial<Pick<KeptEvent, 'type' | 'sentAt'>> & {
+  Partial<Pick<KeptEvent, 'type'>> & {
     /** The consumer's ledger table, which distinguishes consumers with the same name. */
     readonly ledgerTable: string
     /**

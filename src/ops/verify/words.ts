@@ -2,6 +2,7 @@ import { commandLine } from '../command-line.ts'
 import type { Notice } from '../notice.ts'
 import { COUNT_NAMES } from '../state-names.ts'
 import type { UnknownReason } from '../wiring/recipients.ts'
+import type { Rename } from '../wiring/renames.ts'
 import { count, duration, groupText, shellWord, time } from '../words.ts'
 import type { Findings, OvertakenGroup, UnaccountedEvent } from './findings.ts'
 import type { RepairCounts, UnrepairedReason } from './repair.ts'
@@ -9,7 +10,7 @@ import type { RepairCounts, UnrepairedReason } from './repair.ts'
 /* Formats the results of `verify` for the CLI and the console. Also used in the browser. */
 
 const UNKNOWN = {
-  'other-destination': 'went to a bus, or to no known consumer',
+  'other-destination': 'went to a bus or topic, or to no known consumer',
   'not-recorded':
     'are not sent to all destinations yet, or the relay has not stored where they went: it is an older one, or its log says why',
   except: 'are for a consumer in --except',
@@ -67,6 +68,10 @@ export function countTexts(findings: Findings, afterSeconds: number): readonly s
         `${handler} did not get ${count(events, 'event')} that a version without it took. If it needs them, see "Events that verify cannot follow" in docs/operate/lost-events.md.`,
     ),
   ].filter((text) => text !== false)
+}
+
+export function renameNote({ name, other }: Rename): string {
+  return `${other} took some events in place of ${name}. If these are two names of one handler, do not replay or repair those events, because they would run twice. See "After a rename" in docs/operate/lost-events.md.`
 }
 
 export const LOST_TEXT =

@@ -1,9 +1,10 @@
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
-import { isActive, isBetweenPages, isDone, nextTry, stateOf, turnOf } from '../../ledger/format/state.ts'
+import { isActive, isBetweenPages, isDone, nextTry, stateOf, turnOf, wasHandled } from '../../ledger/format/state.ts'
 import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
 import type { PauseEnd } from '../../ledger/pauses/dynamo-pauses.ts'
 import { timeOutside } from '../../ledger/pauses/pause-spans.ts'
 import { covers } from '../system.ts'
+import { possibleRenames, type Rename, renamedAmong } from './renames.ts'
 import { historyOf, subscribedHandlers } from './version-history.ts'
 
 /*
@@ -81,6 +82,8 @@ export type Verdict = {
   readonly blocks?: boolean
   /** Current handlers that missed the event, because the consumer version that received it did not include them. */
   readonly skipped?: readonly string[]
+  /** The handlers without a result for the event that may have received it under another name. */
+  readonly renames?: readonly Rename[]
   /** True if the event reached a consumer version that has not recorded its handlers. */
   readonly lacksManifest?: boolean
 }
@@ -90,6 +93,8 @@ export type Verdict = {
  * row's expiry is reported as lost, which leaves an operator time to resend it.
  */
 const REPAIR_WINDOW_MS = 2 * 86_400_000
+
+const namesOf = (traces: readonly HandlerRecord[]): string[] => traces.map(({ name }) => name)
 
 export function classifyDelivery(
   event: SentEvent,
@@ -108,7 +113,12 @@ export function classifyDelivery(
   const owed = stored.size === 0 ? owedWithoutVersion(event, traces, versions) : subscribedHandlers(took, event.type)
   const lacksManifest = versions.current === undefined || [...stored].some((one) => !history.byVersion.has(one))
   const open = openHandlers(owed, traces)
-  const more = { lacksManifest, skipped: findSkipped(event, traces, took, versions) }
+  const absent = findAbsent(event, traces, took, versions)
+  const replaced = possibleRenames(versions, event.type, absent, owed)
+  const skipped = absent.filter((name) => !renamedAmong(replaced).includes(name))
+  const handled = traces.filter(({ row }) => wasHandled(row))
+  const takenOver = possibleRenames(versions, event.type, namesOf(open), namesOf(handled))
+  const more = { lacksManifest, skipped, renames: [...replaced, ...takenOver] }
   const standing = { ...times, since: Math.max(times.since ?? 0, lastChange(traces)) }
   // Check whether a pause keeps the message in the queue. A paused handler writes no ledger row, so any handler without
   // a row could be the cause, if it has ever subscribed to this event type.
@@ -161,7 +171,7 @@ export function classifyUnfinished(
   versions: Versions,
   times: Times & QueuePosition,
 ): Verdict {
-  const handlers = open.map(({ name }) => name).sort()
+  const handlers = namesOf(open).sort()
   if (times.isPassed) return { status: 'unaccounted', handlers, blocks: false }
   const onTime = open.filter((trace) => times.now < (expectedAt(trace) ?? 0) + times.afterMs)
   const isPaused = waitsForPause(handlers.length === 0 ? versions.names : handlers, open, versions, times)
@@ -258,7 +268,7 @@ function waitsForPause(
  * Finds current handlers that missed the event because they were temporarily not deployed, as during a rollback.
  * Handlers that were first added after the event do not count.
  */
-function findSkipped(
+function findAbsent(
   { type, first }: SentEvent,
   traces: readonly HandlerRecord[],
   took: readonly Manifest[],

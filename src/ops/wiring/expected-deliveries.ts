@@ -77,8 +77,11 @@ function canFollow({ subscriber, first }: ExpectedDelivery<Recipient>, { system,
 
 function deliveriesOfRow(row: RowSummary, facts: EventFacts): readonly ExpectedDelivery<Recipient>[] {
   const isSent = row.state === 'relayed'
+  const isOfRelay = !isSent || facts.sentTo !== undefined
   const first =
-    isSent || row.accepted.length > 0 ? firstDelivery({ ...row, accepted: new Set(row.accepted) }) : NOT_SENT
+    isSent || row.accepted.length > 0
+      ? firstDelivery({ ...row, accepted: new Set(row.accepted) }, { isOfRelay })
+      : NOT_SENT
   const addressed = isSent ? sentConsumers(facts) : routedConsumers(row, facts)
   const reached = facts.recipients.all.filter((one) => versionedRows(one, facts).length > 0)
   return Array.from(new Set([...addressed, ...reached]), (subscriber) => ({ subscriber, first }))

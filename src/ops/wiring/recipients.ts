@@ -4,7 +4,7 @@ import type { CheckedSystem } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
 import type { SentEvent, Versions } from './classify-delivery.ts'
 import { unroutedNotes } from './unrouted.ts'
-import { historyOf } from './version-history.ts'
+import { historyOf, retentionSince } from './version-history.ts'
 import { readWiring, type WiredConsumer, type Wiring } from './wiring.ts'
 
 /** A consumer, with the version history and pauses that `verify` needs to check its events. */
@@ -126,7 +126,7 @@ export function whyUnknown(
   recipient: Recipient,
   now: number,
 ): UnknownReason | undefined {
-  const { decodedUntil, shortestKeepSeconds } = historyOf(recipient)
+  const { decodedUntil } = historyOf(recipient)
   if (recipient.current?.decodeFirst || decodedUntil >= first) return 'decoded'
-  return now - first > shortestKeepSeconds * 1000 ? 'too-old' : undefined
+  return now - first > retentionSince(recipient, first) ? 'too-old' : undefined
 }

@@ -7,7 +7,13 @@ import { MANIFEST_EVERY_MS, type Manifest } from '../../ledger/manifests/dynamo-
  */
 
 /** The period in which a handler may have run, in epoch milliseconds. */
-type HandlerLifetime = { readonly name: string; readonly from: number; readonly until: number }
+type HandlerLifetime = {
+  readonly name: string
+  readonly from: number
+  readonly until: number
+  /** The handlers of all versions that have this one, including itself. */
+  readonly beside: ReadonlySet<string>
+}
 
 type TypeHistory = {
   /** Every handler that subscribes to the event type in any consumer version. */
@@ -23,7 +29,8 @@ export type VersionHistory = {
    * can change event ids and types. So `verify` cannot find events delivered up to that time in the ledger.
    */
   readonly decodedUntil: number
-  readonly shortestKeepSeconds: number
+  /** For each ledger retention in seconds, the latest time at which a version with it may have run. */
+  readonly retentions: ReadonlyMap<number, number>
   /** Returns the handler history for one event type, or for all types if none is given. */
   readonly ofType: (type?: string) => TypeHistory
 }
@@ -40,12 +47,27 @@ export function historyOf({ manifests }: { readonly manifests: readonly Manifest
   return history
 }
 
+/**
+ * The shortest ledger retention, in milliseconds, of the versions that can have received an event since `time`.
+ * Infinity if no version is known.
+ */
+export function retentionSince(
+  consumer: { readonly manifests: readonly Manifest[]; readonly current: Manifest | undefined },
+  time: number,
+): number {
+  const recent = [...historyOf(consumer).retentions].flatMap(([keepSeconds, until]) =>
+    until >= time ? keepSeconds : [],
+  )
+  return Math.min(consumer.current?.keepSeconds ?? Number.POSITIVE_INFINITY, ...recent) * 1000
+}
+
 function summarize(manifests: readonly Manifest[]): VersionHistory {
   const types = new Map<string | undefined, TypeHistory>()
+  const byRetention = Map.groupBy(manifests, ({ keepSeconds }) => keepSeconds)
   return {
     byVersion: Map.groupBy(manifests, ({ version }) => version),
     decodedUntil: ranUntil(manifests.filter(({ decodeFirst }) => decodeFirst)),
-    shortestKeepSeconds: Math.min(...manifests.map(({ keepSeconds }) => keepSeconds)),
+    retentions: new Map(Array.from(byRetention, ([keepSeconds, versions]) => [keepSeconds, ranUntil(versions)])),
     ofType: (type) => {
       const history = types.get(type) ?? summarizeType(manifests, type)
       types.set(type, history)
@@ -58,7 +80,8 @@ function summarizeType(manifests: readonly Manifest[], type: string | undefined)
   const uses = manifests.flatMap((manifest) => subscribedHandlers([manifest], type).map((name) => ({ name, manifest })))
   const handlers = [...Map.groupBy(uses, ({ name }) => name)].map(([name, own]): HandlerLifetime => {
     const versions = own.map(({ manifest }) => manifest)
-    return { name, from: Math.min(...versions.map(({ firstSeen }) => firstSeen)), until: ranUntil(versions) }
+    const from = Math.min(...versions.map(({ firstSeen }) => firstSeen))
+    return { name, from, until: ranUntil(versions), beside: new Set(subscribedHandlers(versions, type)) }
   })
   return { handlers, ignoredUntil: ranUntil(manifests.filter((one) => type !== undefined && ignores(one, type))) }
 }

@@ -51,14 +51,17 @@ describe('`verify`', () => {
     await world.deliver({ key: '4' })
     world.skip(LATER)
     const skipped = { 'shop/charge': 1, 'shop/index': 1 }
-    expect(await world.check()).toEqual({ ...CLEAN, checked: 4, skipped })
+    const notes = Object.keys(skipped).map((name) =>
+      expect.stringContaining(`shop/pay took some events in place of ${name}.`),
+    )
+    expect(await world.check()).toEqual({ ...CLEAN, checked: 4, skipped, notes })
 
     await replay(
       { ...world.system, clock: world.clock },
       { source: 'shop', handlers: ['shop/index'], by: 'ann', onEstimate: () => true },
     )
     await world.run(MINUTE)
-    expect(await world.check()).toEqual({ ...CLEAN, checked: 4, skipped: { 'shop/charge': 1 } })
+    expect(await world.check()).toEqual({ ...CLEAN, checked: 4, notes: notes.slice(0, 1) })
   })
 
   it('checks each event against the routes that applied when the event was sent', async () => {

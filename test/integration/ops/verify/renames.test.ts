@@ -1,0 +1,58 @@
+import { expect, it } from 'vitest'
+import { replay, showEvent, verify } from '../../../../src/ops/index.ts'
+import { ANN, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../../support/wired-shop.ts'
+
+const check = (shop: WiredShop) => verify(shop.system, { afterSeconds: 0, onEstimate: () => true })
+const note = (other: string, name: string): unknown =>
+  expect.stringMatching(`c/${other} took some events in place of c/${name}. .* do not replay or repair`)
+
+/** Each version, given by its handlers' names, handles one event. The event's key is the version's index. */
+async function runVersions(...versions: readonly string[]): Promise<WiredShop> {
+  const shop = openWiredShop()
+  shop.fix()
+  for (const [key, names] of versions.entries()) {
+    shop.deploy({ names: names.split(' ') })
+    await shop.order([key])
+    shop.skip(MINUTE)
+  }
+  return shop
+}
+
+it.each([
+  ['a canary', ['pay mail', 'charge mail', 'pay mail', 'charge mail']],
+  ['a rename that was rolled back', ['charge', 'charge', 'pay', 'charge']],
+  ['two renames at once', ['pay mail', 'charge send', 'pay mail', 'charge send']],
+])('`verify` and `show` report nothing as skipped after %s', async (_, versions) => {
+  const shop = await runVersions(...versions)
+  const { ok, skipped, notes } = await check(shop)
+  expect({ ok, skipped }).toEqual({ ok: true, skipped: {} })
+  expect(notes).toContainEqual(note('pay', 'charge'))
+  expect(await showEvent(shop.system, { source: 'shop', key: '2' })).not.toHaveProperty('skippedBy')
+})
+
+it('`verify` does not mistake two handlers that were once deployed together for a rename', async () => {
+  const result = await check(await runVersions('pay mail', 'pay', 'mail'))
+  expect(result.skipped).toEqual({ 'c/mail': 1 })
+  expect(result.notes).toBeUndefined()
+})
+
+it('`verify` and `replay` warn of a second run if either of two handlers may be the renamed one', async () => {
+  const shop = await runVersions('charge index', 'pay', 'charge index')
+  expect(await check(shop)).toMatchObject({
+    skipped: { 'c/charge': 1, 'c/index': 1 },
+    notes: [note('pay', 'charge'), note('pay', 'index')],
+  })
+  const missing = { source: 'shop', handlers: ['c/charge'], missing: true, dryRun: true, onEstimate: () => true }
+  const { warnings } = await replay(shop.system, { ...missing, ...ANN })
+  expect(warnings).toContain('c/pay has already handled 1 of these events.')
+})
+
+it('`verify` advises against a repair if an event failed under one name, and was handled under the other', async () => {
+  const shop = openWiredShop({ names: ['charge'], handler: { maxAttempts: 5 } })
+  await shop.order([1])
+  shop.fix()
+  shop.deploy({ names: ['pay'] })
+  await shop.run(HOUR)
+  expect(shop.done).toEqual(['pay 1'])
+  expect(await check(shop)).toMatchObject({ unaccounted: 1, notes: [note('pay', 'charge')] })
+})
