@@ -1,5 +1,6 @@
 import { handlerNames } from '../../deployment/declaration.ts'
 import { handlersOf, hasHandler, lastWith, typesIn, typesOfHandler } from '../wiring/handler-names.ts'
+import { historyOf } from '../wiring/version-history.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import { ranUntil } from './ledger-retention.ts'
 
@@ -19,12 +20,21 @@ export function formerNames(consumer: WiredConsumer, name: string): readonly For
   if (!present.includes(name)) return []
   const types = typesOfHandler(consumer, name)
   const beside = new Set([...present, ...manifests.filter((one) => hasHandler(one, name)).flatMap(handlerNames)])
-  return [...new Set(manifests.flatMap(handlerNames))].flatMap((former) => {
+  const removed = [...new Set(manifests.flatMap(handlerNames))].flatMap((former) => {
     const last = lastWith(consumer, former)
     if (last === undefined || beside.has(former)) return []
     const sharesType = typesIn(last, former)?.some((type) => types?.includes(type) ?? true) ?? true
     return sharesType ? [{ name, former, until: ranUntil(last) }] : []
   })
+  // Handlers of several types can share a name. If only one of them was renamed, that name still exists.
+  const remaining = (types ?? []).flatMap((type) => {
+    const { handlers } = historyOf({ manifests }).ofType(type)
+    const hasLeftType = (one: string): boolean =>
+      present.includes(one) && typesOfHandler(consumer, one)?.includes(type) === false
+    return handlers.filter((one) => hasLeftType(one.name) && !one.beside.has(name))
+  })
+  const lastRuns = new Map(remaining.sort((a, b) => a.until - b.until).map((one) => [one.name, one.until]))
+  return [...removed, ...Array.from(lastRuns, ([former, until]) => ({ name, former, until }))]
 }
 
 export function renameWarning({ name, former }: FormerName): string {

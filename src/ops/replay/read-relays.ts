@@ -1,3 +1,4 @@
+import { regionOf } from '../../aws/region.ts'
 import type { RouteOutline } from '../../table/stored-routes.ts'
 import { readHeartbeats } from '../store/dynamo-outbox-rows.ts'
 import { readStoredRoutes } from '../store/dynamo-routes.ts'
@@ -20,7 +21,7 @@ export async function readRelays(system: CheckedSystem): Promise<Relays> {
     const routes = routesHash === undefined ? undefined : await ifReadable(() => readStoredRoutes(system, routesHash))
     return { region, keepSeconds, routes }
   })
-  return { region: await ifReadable(() => system.dynamo.config.region()), all: await Promise.all(all) }
+  return { region: await ifReadable(() => regionOf(system.dynamo)), all: await Promise.all(all) }
 }
 
 async function ifReadable<Value>(read: () => Promise<Value>): Promise<Value | undefined> {

@@ -124,7 +124,7 @@ function removedHandlers({ found, isExcused, recipient, event }: Loss): readonly
     .filter((handler) => !handler.endsWith('/-') && deployed?.includes(handler) === false)
     .map(
       (handler) =>
-        `${handler} is not in the newest known version of ${name}. Deploy it again before you repair, or accept its events.`,
+        `${handler} is not in the newest known version of ${name}. Deploy it again before you repair, or accept its events. If it was renamed, and the new name has handled them, accept them: a repair would run them twice.`,
     )
 }
 

@@ -84,7 +84,7 @@ it("a replay of a redriven event throws if reading the outbox's retention period
   for (const row of shop.outboxRows.items().filter(({ body }) => body !== undefined))
     shop.outboxRows.put({ ...row, redrives: { N: '1' } })
   shop.skip(MINUTE)
-  shop.operator.once(asks('Query', ':heartbeats'), refused())
+  shop.operator.always(asks('Query', ':heartbeats'), refused())
   await expect(replay(shop.system, { ...ANN, source: 'shop', group: 'g', handlers: ['c/pay'] })).rejects.toThrow()
   expect(shop.queue.receive(1)).toEqual([])
 })

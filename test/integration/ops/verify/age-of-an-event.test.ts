@@ -101,18 +101,21 @@ describe('a handler whose ledger row has expired is not blamed', () => {
     expect(await invokeVerifier(shop)).toMatchObject({ unaccounted: 0 })
   })
 
-  it.each([redrive, discard])('by `show`, after a held group has continued: $name', async (resolve) => {
-    const { shop, ids } = await openOldLetter()
-    await resolve(shop.system, ALL)
-    await shop.run(HOUR)
-    expect(shop.done).toContain('pay parked')
-    for (const id of ids) expect(await owedBy(shop, { id })).toEqual([])
-  })
+  it.each(Object.entries({ redrive, discard }))(
+    'by `show`, after a held group has continued: %s',
+    async (_, resolve) => {
+      const { shop, ids } = await openOldLetter()
+      await resolve(shop.system, ALL)
+      await shop.run(HOUR)
+      expect(shop.done).toContain('pay parked')
+      for (const id of ids) expect(await owedBy(shop, { id })).toEqual([])
+    },
+  )
 
   it("for another handler's stored loss", async () => {
     const shop = openWiredShop({
       names: ['mail', 'pay'],
-      handler: { maxAttempts: 1000, backoff: { firstSeconds: 14_400 } },
+      handler: { maxAttempts: 100, backoff: { firstSeconds: 14_400 } },
     })
     shop.failOnly('pay 1')
     await shop.order([1])

@@ -1,6 +1,9 @@
 import { expect, it } from 'vitest'
+import { on } from '../../../../src/consumer/index.ts'
 import { replay, showEvent, verify } from '../../../../src/ops/index.ts'
 import { ANN, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../../support/wired-shop.ts'
+
+const MISSING = { source: 'shop', handlers: ['c/charge'], missing: true, dryRun: true, onEstimate: () => true, ...ANN }
 
 const check = (shop: WiredShop) => verify(shop.system, { afterSeconds: 0, onEstimate: () => true })
 const note = (other: string, name: string): unknown =>
@@ -42,8 +45,7 @@ it('`verify` and `replay` warn of a second run if either of two handlers may be 
     skipped: { 'c/charge': 1, 'c/index': 1 },
     notes: [note('pay', 'charge'), note('pay', 'index')],
   })
-  const missing = { source: 'shop', handlers: ['c/charge'], missing: true, dryRun: true, onEstimate: () => true }
-  const { warnings } = await replay(shop.system, { ...missing, ...ANN })
+  const { warnings } = await replay(shop.system, MISSING)
   expect(warnings).toContain('c/pay has already handled 1 of these events.')
 })
 
@@ -54,5 +56,19 @@ it('`verify` advises against a repair if an event failed under one name, and was
   shop.deploy({ names: ['pay'] })
   await shop.run(HOUR)
   expect(shop.done).toEqual(['pay 1'])
-  expect(await check(shop)).toMatchObject({ unaccounted: 1, notes: [note('pay', 'charge')] })
+  expect(await check(shop)).toMatchObject({
+    unaccounted: 1,
+    notes: [note('pay', 'charge'), expect.stringContaining('accept them: a repair would run them twice')],
+  })
+})
+
+it('`verify` and `replay` notice a rename although a handler of another type keeps the old name', async () => {
+  const shop = openWiredShop()
+  for (const name of ['charge', 'pay', 'charge']) {
+    shop.deploy({ handlers: [on('order.placed', name, () => {}), on('order.returned', 'pay', () => {})] })
+    await shop.write({})
+    await shop.run(MINUTE)
+  }
+  expect((await check(shop)).skipped).toEqual({})
+  expect((await replay(shop.system, MISSING)).warnings).toContain('c/pay has already handled 1 of these events.')
 })
