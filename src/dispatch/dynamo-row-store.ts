@@ -82,7 +82,7 @@ export function createDynamoRowStore({ client, tableName, clock }: DynamoRowStor
     markRelayed: (marks, signal, explain) => execute(markStatements(tableName, marks), signal, explain),
     addProgress: (guard, progress, signal) => update(guard, toProgress(progress), signal),
     deadLetter: (guard, change, signal) => update(guard, toDeadLetter(guard, change), signal),
-    schedule: (guard, due, signal) => update(guard, toSchedule(due), signal),
+    schedule: (guard, due, signal, ifDue) => update(guard, toSchedule(due, ifDue), signal),
     fire: (rows, at, signal, explain) => execute(fireStatements(tableName, rows, at), signal, explain),
     restore: (row, at, signal) => write(restoreUpdate(tableName, row, at), signal),
     readIndex: async (range, signal) => {

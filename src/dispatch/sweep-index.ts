@@ -7,7 +7,7 @@ import type { Run } from './run.ts'
  * The page size when querying one shard of the GSI `pending`. One page from each of the 64 shards totals at most 32,000
  * entries, or about 10 MB.
  */
-const ENTRIES_PER_QUERY = 500
+export const ENTRIES_PER_QUERY = 500
 /**
  * The page size of the extra query that finds rows from a producer whose clock was far ahead. The GSI `pending` is
  * sorted by time, so such rows come last in their shard, and the normal query may not reach them. The extra query reads
@@ -16,7 +16,7 @@ const ENTRIES_PER_QUERY = 500
 const FAR_ENTRIES = 25
 
 /** A shard of the GSI `pending`, and the index entry after which the next query of that shard starts. */
-export type ShardCursor = { readonly shard: string; readonly after?: IndexEntry }
+export type ShardCursor = { readonly shard: string; readonly after?: IndexEntry; readonly limit?: number }
 
 export const ALL_CURSORS: readonly ShardCursor[] = ALL_PENDING_SHARDS.map((shard) => ({ shard }))
 
@@ -24,9 +24,11 @@ export type IndexPage = {
   /** All index entries that were read, including those of rows that are too new for the sweeper to send. */
   readonly entries: readonly IndexEntry[]
   /** The cursors of the shards that may have more rows for the sweeper to send now. */
-  readonly next: readonly ShardCursor[]
+  readonly next: readonly { readonly shard: string; readonly after: IndexEntry }[]
   /** The number of shards that could not be read. */
   readonly unread: number
+  /** Why the first of those shards could not be read. */
+  readonly error?: unknown
 }
 
 /**
@@ -46,12 +48,17 @@ export async function queryShards(run: Run, cursors: readonly ShardCursor[]): Pr
     entries: looks.flatMap(({ entries }) => entries),
     next: looks.flatMap(({ next }) => next),
     unread,
+    error: looks.find((look) => look.unread > 0)?.error,
   }
 }
 
-async function queryShard(run: Run, { shard, after }: ShardCursor, reasons: Set<string>): Promise<IndexPage> {
+async function queryShard(
+  run: Run,
+  { shard, after, limit = ENTRIES_PER_QUERY }: ShardCursor,
+  reasons: Set<string>,
+): Promise<IndexPage> {
   try {
-    const range = { shard, limit: ENTRIES_PER_QUERY, ...(after === undefined ? {} : { after }) }
+    const range = { shard, limit, ...(after === undefined ? {} : { after }) }
     const { entries, more } = await run.callStore((store, signal) => store.readIndex(range, signal))
     const last = entries.at(-1)
     if (!more || last === undefined) return { entries, next: [], unread: 0 }
@@ -60,7 +67,7 @@ async function queryShard(run: Run, { shard, after }: ShardCursor, reasons: Set<
     return { entries: [...entries, ...far], next, unread: 0 }
   } catch (error) {
     reasons.add(errorName(error))
-    return { entries: [], next: [], unread: 1 }
+    return { entries: [], next: [], unread: 1, error }
   }
 }
 

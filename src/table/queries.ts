@@ -39,6 +39,7 @@ export type IndexRange = {
   readonly until?: number
   /** Return only entries whose `due` is after this time (epoch milliseconds), in descending order. */
   readonly latestBeyond?: number
+  readonly descending?: boolean
 }
 
 export type IndexEntry = RowKey & {
@@ -98,7 +99,7 @@ export function pairRead(tableName: string, { pk, before, sk }: PairKeys): Trans
 
 export function indexQuery(
   tableName: string,
-  { shard, limit, after, until, latestBeyond }: IndexRange,
+  { shard, limit, after, until, latestBeyond, descending }: IndexRange,
 ): QueryCommandInput {
   const bound = until ?? latestBeyond
   const bounds =
@@ -112,7 +113,7 @@ export function indexQuery(
   return {
     ...shardQuery(tableName, shard),
     ...bounds,
-    ScanIndexForward: latestBeyond === undefined,
+    ScanIndexForward: latestBeyond === undefined && !descending,
     Limit: limit,
     ...(after === undefined
       ? {}

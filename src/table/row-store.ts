@@ -45,8 +45,11 @@ export type RowStore = {
   readonly addProgress: (guard: ExpectedRow, progress: DestinationProgress, signal: AbortSignal) => Promise<WriteResult>
   /** Marks a pending row as a dead letter. */
   readonly deadLetter: (guard: ExpectedRow, change: DeadLetterChange, signal: AbortSignal) => Promise<WriteResult>
-  /** Sets a row's `due`: the time from which the sweeper or a worker may pick it up. */
-  readonly schedule: (guard: ExpectedRow, due: number, signal: AbortSignal) => Promise<WriteResult>
+  /**
+   * Sets a row's `due`: the time from which the sweeper or a worker may pick it up. With `ifDue`, the row must
+   * still have that `due`.
+   */
+  readonly schedule: (guard: ExpectedRow, due: number, signal: AbortSignal, ifDue?: number) => Promise<WriteResult>
   /**
    * Fires timers: changes up to 25 distinct rows from scheduled to pending, as of the time `at` (epoch milliseconds).
    * Returns one result for each row, in the same order.
@@ -62,7 +65,7 @@ export type RowStore = {
    */
   readonly restore: (row: ReplacedRow, at: number, signal: AbortSignal) => Promise<WriteResult>
   /**
-   * Queries one shard of the GSI `pending`, ordered by `due`: ascending, unless `range.latestBeyond` is set. The read
+   * Queries one shard of the GSI `pending`, ordered by `due`: ascending, unless `range` asks otherwise. The read
    * is eventually consistent.
    */
   readonly readIndex: (range: IndexRange, signal: AbortSignal) => Promise<IndexPage>

@@ -113,8 +113,12 @@ export function pendingFrom(key: RowKey, at: number): { readonly shard: Attribut
  * Builds the change that sets a row's `due`, the time from which the sweeper or a worker may pick it up. If the row was
  * concurrently marked as relayed, the write fails, because its condition expects the `shard` of a pending row.
  */
-export function toSchedule(due: number): Change {
-  return { set: { due: number(due) }, defaults: { created: number(due) } }
+export function toSchedule(due: number, ifDue?: number): Change {
+  return {
+    set: { due: number(due) },
+    defaults: { created: number(due) },
+    ...(ifDue !== undefined && { expect: { due: number(ifDue) } }),
+  }
 }
 
 /**

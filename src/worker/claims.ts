@@ -13,11 +13,10 @@ import { type AttemptResult, endAttempt } from '../handler/result/end-attempt.ts
 import { reportUnavailable } from '../handler/result/ledger-writes.ts'
 import type { Attempt, Retry, TaskOutcome } from '../handler/task/task.ts'
 import { roundFrom } from '../old-formats/hashed-id.ts'
-import type { IndexEntry } from '../table/queries.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { isOrderedKey } from '../table/row.ts'
 import { gaveUp } from './handle-row.ts'
-import type { Work } from './progress.ts'
+import { type Work, workName } from './progress.ts'
 import { openTable, TABLE_OPTIONS, type TableOptions } from './table.ts'
 import { createTimeSlices } from './time-slices.ts'
 
@@ -72,8 +71,8 @@ export type Claimer = {
    * If a process crashed while handling an event, that event may have caused the crash. So it is returned alone, once
    * you have finished all your other claimed events.
    *
-   * Returns no events while the handler is paused, or while its pause state cannot be read. Throws AWS SDK errors
-   * unchanged.
+   * An empty result means that a pass through the whole backlog found nothing to claim. You also get no events while the
+   * handler is paused, or while the ledger is unavailable. If the outbox table cannot be read, throws the AWS SDK's error.
    */
   readonly claim: (options?: { readonly limit?: number }) => Promise<readonly ClaimedEvent[]>
 }
@@ -107,7 +106,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
   const backoff = checkBackoff(options.backoff)
   const job = { kind: 'own-loop', name, maxAttempts, backoff } as const
   const table = openTable(options)
-  const { clock, ledger, leaseMs, progress } = table
+  const { clock, ledger, leaseMs, poller, progress, schedule } = table
   logPatterns(table.logger, patternsInRoutes([options]))
   /** Maps the token of each unfinished claim to its lease expiry. */
   const open = new Map<string, number>()
@@ -117,10 +116,10 @@ export function createClaimer(options: ClaimerOptions): Claimer {
    * An event that was running when a process crashed. It may have caused the crash, so it must run alone. While this is
    * set, `claim` returns no events until all unfinished claims have ended, and then returns this one.
    */
-  let suspect: IndexEntry | undefined
+  let suspect: { readonly row: PendingRow; reservedAt: number } | undefined
   let nameCheck: Promise<void> | undefined
 
-  const claimRow = async (row: PendingRow, found: ClaimedRow[]): Promise<DeliveryResult> => {
+  const claimRow = async (row: PendingRow, search: Search): Promise<DeliveryResult> => {
     const content = table.contentOf(row)
     if (!content.ok) return { status: 'refused', reason: content.reason }
     const { event } = content
@@ -133,12 +132,13 @@ export function createClaimer(options: ClaimerOptions): Claimer {
     // A deadline of 0 disables retrying ledger writes during an outage. The user's loop decides whether to retry.
     const time = { lease: clock.now() + leaseMs, deadline: 0, signal: NEVER_ABORTS }
     const attempt = await beginAttempt(table, { job, arrival, time, alone: open.size === 0 })
+    if (attempt.status === 'retry') search.isBlocked ||= attempt.because === 'ledger' || attempt.because === 'pause'
     if (attempt.status !== 'begun') return answer(row, attempt)
     if (attempt.job.kind === 'give-up') return answer(row, await giveUp(table, attempt))
     const { token, status } = attempt.claim
     open.set(token, time.lease)
     if (status === 'alone') single = token
-    found.push({ row, event, attempt })
+    search.found.push({ row, event, attempt })
     return { status: 'unsent' }
   }
 
@@ -158,21 +158,43 @@ export function createClaimer(options: ClaimerOptions): Claimer {
         await ledger.markDead(outcome.exhausted)
         return gaveUp(name, outcome.exhausted.failure)
       case 'suspect':
-        suspect = { pk: row.pk, sk: row.sk, due: 0 }
+        if (await schedule.reserve(row)) suspect = { row, reservedAt: clock.now() }
         return { status: 'unsent' }
       case 'retry':
-        if (outcome.because === 'row') await table.postpone(row, outcome.due)
+        if (outcome.because === 'row') await schedule.postpone(row, outcome.due)
         return { status: 'unsent' }
     }
   }
 
-  const takeShare = createTimeSlices(() => true)
+  // A group needs no time limit here, because its turn ends at the first event that is not finished yet.
+  const takeShare = createTimeSlices(() => false)
   const claimWork = async (run: Run, work: Work): Promise<unknown> => {
     const [key] = work
     if (isOrderedKey(key)) return takeShare(run, key.pk, work)
     const readAt = clock.now()
     const images = await run.callStore((store, signal) => store.readRows([key], signal))
     return relayRows(run, openLane(), { readings: images.map(run.read), readAt })
+  }
+
+  /** Yields the work of one poll. If none of it could be claimed, continues with the rest of the backlog. */
+  async function* findWork(run: Run, search: Search): AsyncGenerator<Work> {
+    const needsMore = (): boolean => search.found.length === 0 && !search.isBlocked && !run.over()
+    if (suspect !== undefined) {
+      const { pk, sk } = suspect.row
+      suspect = undefined
+      yield [{ pk, sk, due: 0 }]
+      if (!needsMore()) return
+    }
+    const { work, isWhole, failure } = await poller.poll(run, progress.takeCounts().stalled)
+    if (failure !== undefined) throw failure.error
+    yield* work
+    if (isWhole || !needsMore()) return
+    const tried = new Set(work.map(([key]) => workName(key)))
+    for await (const next of poller.wholePass(run)) {
+      if (!tried.has(workName(next[0]))) yield next
+      if (!needsMore()) return
+      tried.add(workName(next[0]))
+    }
   }
 
   const hand = (run: Run, { row, event, attempt }: ClaimedRow): ClaimedEvent => {
@@ -189,6 +211,9 @@ export function createClaimer(options: ClaimerOptions): Claimer {
       if (ended !== undefined) return ended.status === 'handled' ? ended : undefined
       const outcome = await endAttempt(table, attempt, result)
       if (outcome.status !== 'retry' || outcome.because !== 'ledger') ended = outcome
+      if (outcome.status === 'handled') schedule.resume(row)
+      else if (outcome.status === 'exhausted') await schedule.reschedule(row, clock.now())
+      else if (isStored(outcome)) await schedule.reschedule(row, outcome.due)
       return outcome
     }
     return {
@@ -203,9 +228,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
       },
       fail: async (reason) => {
         const outcome = await end({ status: 'failed', reason: failureReason(reason), isPermanent: false, fields: {} })
-        if (!isStored(outcome)) return outcome?.status === 'exhausted'
-        await table.postpone(row, outcome.due)
-        return true
+        return isStored(outcome) || outcome?.status === 'exhausted'
       },
       release: async () => isStored(await end({ status: 'waits', due: clock.now(), reason: 'released' })),
       renew: async () => {
@@ -235,14 +258,16 @@ export function createClaimer(options: ClaimerOptions): Claimer {
         reportUnavailable(table, failure, { handler: name })
         return []
       }
+      if (suspect !== undefined && clock.now() - suspect.reservedAt >= schedule.renewEveryMs) {
+        suspect.reservedAt = clock.now()
+        await schedule.renewReservation(suspect.row)
+      }
       if (isFull() || ledger.pauses.until(name) > 0) return []
-      const destination = { paused: () => false, send: (row: PendingRow) => claimRow(row, found) }
+      const search = { found, isBlocked: false }
+      const destination = { paused: () => false, send: (row: PendingRow) => claimRow(row, search) }
       const run = await table.begin(destination, isFull)
-      const due: readonly Work[] = suspect === undefined ? await table.look(run) : [[suspect]]
-      suspect = undefined
-      progress.takeCounts()
       try {
-        for (const work of due) {
+        for await (const work of findWork(run, search)) {
           await run.marker.caughtUp()
           if (isFull()) break
           const visit = progress.visit(run, work)
@@ -262,6 +287,9 @@ export function createClaimer(options: ClaimerOptions): Claimer {
 }
 
 type ClaimedRow = { readonly row: PendingRow; readonly event: Event; readonly attempt: Attempt }
+
+/** The state of one `claim` call. `isBlocked` means that the ledger is unavailable, or that the handler is paused. */
+type Search = { readonly found: ClaimedRow[]; isBlocked: boolean }
 
 const NEVER_ABORTS = new AbortController().signal
 

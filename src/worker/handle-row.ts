@@ -1,3 +1,4 @@
+import { ENDED } from '../base/clock.ts'
 import { reasonWithCause } from '../base/errors.ts'
 import { AFTER_HANDLER, CAUSED_BY } from '../base/stored-texts.ts'
 import { withinTime } from '../base/within-time.ts'
@@ -16,7 +17,7 @@ import { claimRequest, rateOf, type Task, type TaskOutcome } from '../handler/ta
 import type { Unavailable } from '../ledger/store/unavailable.ts'
 import { roundFrom } from '../old-formats/hashed-id.ts'
 import type { PendingRow } from '../table/read-row.ts'
-import { createLock } from './lock.ts'
+import { createLock, type Lock } from './lock.ts'
 import type { WorkerTable } from './table.ts'
 import { SLICE_MS } from './time-slices.ts'
 
@@ -82,7 +83,7 @@ export function createHandlerDestination(worker: Worker): Destination {
         logger.warn('no handler takes this type; the event waits 10 minutes for a new version of the worker', {
           eventId: id,
         })
-        return stall(worker, row, clock.now() + IGNORE_MS)
+        return leavePending(worker, row, { due: clock.now() + IGNORE_MS })
       }
       // Read the ledger before claiming the event. If another worker is handling it, that saves a claim that would
       // fail.
@@ -93,7 +94,7 @@ export function createHandlerDestination(worker: Worker): Destination {
       const taskOf = (job: Job): Task => ({ job, arrival, time, alone: false })
       const requests = jobs.map((job) => claimRequest(taskOf(job)))
       const decisions = await withinTime(clock, LEDGER_MS, ledger.look(requests), () => NO_ANSWER)
-      if ('status' in decisions) return stall(worker, row, dueAfterNoAnswer(worker, id, decisions))
+      if ('status' in decisions) return leavePending(worker, row, { due: dueAfterNoAnswer(worker, id, decisions) })
       const ends: Outcomes = new Map()
       for (const [n, job] of jobs.entries()) {
         const decision = decisions[n]
@@ -107,25 +108,57 @@ export function createHandlerDestination(worker: Worker): Destination {
       }
       let next: readonly Job[] = jobs.filter(({ name }) => !ends.has(name))
       let alone = decisions.some(({ status }) => status === 'suspect')
+      if (alone && !(await worker.schedule.reserve(row))) return { status: 'unsent' }
+      let isOwner = alone
       const runNext = async (): Promise<void> => {
         for (const { name } of next) ends.delete(name)
         for (const job of next) {
           // On shutdown, leave the remaining handlers to another worker. The stop signal is checked twice, because it
           // can abort while `isCurrent` rereads the outbox row.
           if (stop.aborted || !(await worker.isCurrent(row)) || stop.aborted) return
-          ends.set(job.name, await runJob(worker, open, job, alone))
+          const outcome = await runJob(worker, open, job, alone)
+          ends.set(job.name, outcome)
+          isOwner ||= mayHaveClaimed(outcome)
         }
       }
       const begun = clock.now()
       while (next.length > 0) {
-        await (alone ? lock.alone(runNext) : lock.beside(runNext))
+        await (alone ? runReserved(worker, lock, row, runNext) : lock.beside(runNext))
         if (clock.now() - begun >= SLICE_MS && worker.isWanted()) break
         next = dueBetweenPages(ends, clock.now(), () => plan(worker.contentOf(row)))
         alone = false
       }
-      return settle(worker, open, ends)
+      return settle(worker, open, ends, isOwner)
     },
   }
+}
+
+/** Runs a task alone, and keeps its row reserved while it waits for this worker's other handlers. */
+function runReserved(
+  { clock, schedule, stop }: Worker,
+  lock: Lock,
+  row: PendingRow,
+  task: () => Promise<void>,
+): Promise<void> {
+  const waiting = new AbortController()
+  const renew = async (): Promise<void> => {
+    while (!waiting.signal.aborted && !stop.aborted) {
+      await clock.sleep(schedule.renewEveryMs, waiting.signal)
+      await schedule.renewReservation(row)
+    }
+  }
+  const renewing = renew().catch(() => {})
+  return lock.alone(async () => {
+    waiting.abort(ENDED)
+    await renewing
+    return task()
+  })
+}
+
+/** Whether other workers may have seen a claim of this process that has now ended. */
+function mayHaveClaimed(outcome: TaskOutcome): boolean {
+  if (outcome.status !== 'retry') return outcome.status !== 'done' && outcome.status !== 'dead'
+  return outcome.because === 'stored' || outcome.because === 'turn' || outcome.because === 'page'
 }
 
 const NO_ANSWER = { status: 'unavailable', reason: 'TimeoutError' } as const
@@ -187,7 +220,12 @@ function withinLease({ clock, leaseMs }: Worker, job: Job): Job {
  * marked as relayed (`accepted`). If any handler needs a retry, the row is postponed. Otherwise a handler has given up,
  * and the row becomes a dead letter.
  */
-async function settle(worker: Worker, { row, id, life, jobs }: OpenEvent, ends: Outcomes): Promise<DeliveryResult> {
+async function settle(
+  worker: Worker,
+  { row, id, life, jobs }: OpenEvent,
+  ends: Outcomes,
+  isOwner: boolean,
+): Promise<DeliveryResult> {
   const { clock, ledger, telemetry } = worker
   const finished = [...ends].flatMap(([name, { status }]) => (status === 'handled' || status === 'done' ? [name] : []))
   if (finished.length === jobs.length) {
@@ -207,9 +245,11 @@ async function settle(worker: Worker, { row, id, life, jobs }: OpenEvent, ends: 
   )
   if (!isNoted || ends.size < jobs.length) dues.push(0)
   for (const end of ends.values()) if (end.status === 'retry' && end.because === 'turn') worker.onTurn(end.due)
-  const isUnanswered = [...ends.values()].some((end) => end.status === 'retry' && end.because === 'ledger')
-  const isPlanned = isNoted && ends.size >= jobs.length && !isUnanswered
-  if (dues.length > 0) return (isPlanned ? postpone : stall)(worker, row, Math.min(...dues))
+  const causes = [...ends.values()].flatMap((end) => (end.status === 'retry' ? [end.because] : []))
+  // Another worker's claim of one handler may have ended while this worker ran the next handler. So look again soon.
+  if (isOwner && causes.includes('row')) dues.push(0)
+  const isPlanned = isNoted && ends.size >= jobs.length && !causes.includes('ledger')
+  if (dues.length > 0) return leavePending(worker, row, { due: Math.min(...dues), isOwner, isPlanned })
   const refusals: DeliveryResult[] = []
   for (const [name, end] of ends) {
     if (end.status === 'dead') refusals.push(gaveUp(name))
@@ -218,7 +258,10 @@ async function settle(worker: Worker, { row, id, life, jobs }: OpenEvent, ends: 
     // that row is still pending, so a worker picks it up again.
     const marked = await withinTime(clock, LEDGER_MS, ledger.markDead(end.exhausted), () => NO_ANSWER)
     if (marked.status !== 'written')
-      return stall(worker, row, marked.status === 'stale' ? 0 : dueAfterNoAnswer(worker, id, marked))
+      return leavePending(worker, row, {
+        due: marked.status === 'stale' ? 0 : dueAfterNoAnswer(worker, id, marked),
+        isOwner,
+      })
     telemetry.count('deadLettered')
     worker.logger.error(RESULT_LOGS.dead, {
       eventId: id,
@@ -242,14 +285,16 @@ export function gaveUp(handler: string, failure = 'gave up; `show` has the error
   return { status: 'refused', reason, logged: `${handler} gave up` }
 }
 
-/** Leaves a row pending for a planned wait, such as a retry's backoff. */
-async function postpone(worker: Worker, row: PendingRow, due: number): Promise<DeliveryResult> {
-  const isPostponed = await worker.postpone(row, Math.max(due, worker.clock.now() + SOON_MS))
-  return { status: isPostponed ? 'unsent' : 'failed' }
+type Wait = {
+  readonly due: number
+  /** Whether this worker has claimed or reserved the event. */
+  readonly isOwner?: boolean
+  /** True for a normal wait, such as a retry's backoff. Otherwise the row has stalled, and the worker backs off. */
+  readonly isPlanned?: boolean
 }
 
-/** Leaves a row pending because this worker cannot finish it. If that happens again, the worker backs off. */
-async function stall(...wait: Parameters<typeof postpone>): Promise<DeliveryResult> {
-  await postpone(...wait)
-  return { status: 'failed' }
+async function leavePending({ clock, schedule }: Worker, row: PendingRow, wait: Wait): Promise<DeliveryResult> {
+  const due = Math.max(wait.due, clock.now() + SOON_MS)
+  const isStored = await (wait.isOwner ? schedule.reschedule(row, due) : schedule.postpone(row, due))
+  return { status: wait.isPlanned && isStored ? 'unsent' : 'failed' }
 }

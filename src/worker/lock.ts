@@ -1,5 +1,5 @@
 type Task<Result> = () => Promise<Result>
-type Lock = Readonly<Record<'beside' | 'alone', <Result>(task: Task<Result>) => Promise<Result>>>
+export type Lock = Readonly<Record<'beside' | 'alone', <Result>(task: Task<Result>) => Promise<Result>>>
 
 /**
  * A read-write lock: `beside` runs tasks concurrently, and `alone` runs a task exclusively. A worker uses `alone` to

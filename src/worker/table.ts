@@ -9,7 +9,6 @@ import { withinTime } from '../base/within-time.ts'
 import { fromEnvironment, VARIABLES } from '../deployment/settings.ts'
 import { createDynamoRowStore } from '../dispatch/dynamo-row-store.ts'
 import { type Destination, openRun, type Run } from '../dispatch/run.ts'
-import { queryShards, type ShardCursor } from '../dispatch/sweep-index.ts'
 import { type DecodedBody, readBody, withTime } from '../event/codec.ts'
 import { warnOfText, watchNumbers } from '../event/number-warning.ts'
 import { checkLargeNumbers, type LargeNumbers } from '../event/read-json.ts'
@@ -21,10 +20,11 @@ import { createLedger } from '../ledger/dynamo-ledger.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import { chooseClient } from '../outbox/dynamo-session.ts'
 import type { ClientChoice } from '../outbox/item-forms.ts'
-import type { IndexEntry } from '../table/queries.ts'
 import { numberOf, type PendingRow, readRow } from '../table/read-row.ts'
-import { isDueAt, KEEP_RELAYED_SECONDS, type RowKey, workerShards } from '../table/row.ts'
-import { createProgress, type Progress, type Work, workName } from './progress.ts'
+import { KEEP_RELAYED_SECONDS } from '../table/row.ts'
+import { createPoller, type Poller } from './poller.ts'
+import { createProgress, type Progress } from './progress.ts'
+import { createSchedule, type Schedule } from './schedule.ts'
 
 /** Which events a worker gets, and from where. */
 export type TableOptions = ClientChoice & {
@@ -80,7 +80,9 @@ export const TABLE_OPTIONS = {
 /** A worker's access to the pending outbox rows of one event source. */
 export type WorkerTable = AttemptDependencies & {
   readonly leaseMs: number
+  readonly poller: Poller
   readonly progress: Progress
+  readonly schedule: Schedule
   /**
    * Logs a warning if the last worker that started on this source had a different name. Users may expect each name to
    * get all of the source's events, but the workers compete for them. Never rejects.
@@ -94,40 +96,17 @@ export type WorkerTable = AttemptDependencies & {
    */
   readonly begin: (destination: Destination, isOver: () => boolean, stop?: AbortSignal) => Promise<Run>
   /**
-   * Polls the GSI `pending` for groups and ungrouped rows that are ready to be handled. The result is shuffled, so that
-   * workers rarely pick the same rows and a large backlog cannot starve other groups.
-   */
-  readonly look: (run: Run) => Promise<readonly Work[]>
-  /**
    * Whether a row is still pending and unchanged. Rereads it if the last read was more than a second ago. Never throws.
    */
   readonly isCurrent: (row: PendingRow) => Promise<boolean>
   /** Records on the outbox row that these handlers have finished its event. Returns false if the write fails. */
   readonly noteFinished: (row: PendingRow, names: readonly string[]) => Promise<boolean>
-  /**
-   * Postpones a row until `due`, in epoch milliseconds. A delay of up to 5 s is tracked only in memory. A longer one is
-   * written to the row, so that all workers respect it. Returns false if that write fails.
-   */
-  readonly postpone: (row: PendingRow, due: number) => Promise<boolean>
 }
 
 /**
  * A row that was read more than this long ago is reread before use, because it may have been erased or handled since.
  */
 const FRESH_MS = 1000
-/**
- * The maximum number of groups and ungrouped rows to take from one poll. A longer list would go stale, because other
- * workers process the same backlog.
- */
-const MAX_WORK = 100
-/** Delays up to this length are tracked in memory, because they are not worth a DynamoDB write. */
-const SHORT_WAIT_MS = 5000
-/**
- * The longest that a worker postpones an outbox row at a time, in milliseconds. If the event must wait longer, a worker
- * rechecks the ledger after this time and postpones the row again. The cap keeps a worker with a skewed clock from
- * postponing an event for too long.
- */
-const LONGEST_WAIT_MS = 300_000
 
 /** The timeout for the startup check of the worker's name. It is short, because the check only logs a warning. */
 const NAME_CHECK_MS = 1000
@@ -152,16 +131,9 @@ export function openTable(options: TableOptions): WorkerTable {
   const leaseMs = inRange('leaseSeconds', options.leaseSeconds, { ...RANGES.leaseSeconds, default: 60 }) * 1000
   const { logger, telemetry } = safeInstruments(options)
   const store = createDynamoRowStore({ client, tableName, clock })
-  const shards: readonly ShardCursor[] = workerShards(source).map((shard) => ({ shard }))
   const budget = createTimeBudget(clock, Number.POSITIVE_INFINITY)
   const readAt = new WeakMap<PendingRow, number>()
-  let cursors = shards
-  /**
-   * The groups and ungrouped rows that this process has postponed. Polls skip each one until the stored time, in epoch
-   * milliseconds.
-   */
-  const held = new Map<string, number>()
-  const isFree = (key: RowKey, now: number): boolean => (held.get(workName(key)) ?? 0) <= now
+  const schedule = createSchedule({ store, budget, clock, logger, leaseMs })
   const progress = createProgress(clock)
   const complete = completeLedger(ledger)
 
@@ -172,7 +144,9 @@ export function openTable(options: TableOptions): WorkerTable {
     logger,
     telemetry,
     leaseMs,
+    poller: createPoller({ source, clock, progress, isPostponed: ([key]) => schedule.isPostponed(key) }),
     progress,
+    schedule,
     checkName: (worker) => {
       const check = async (): Promise<void> => {
         const otherWorker = (await complete.swapWorkerName(tableName, source, worker)) ?? worker
@@ -197,21 +171,6 @@ export function openTable(options: TableOptions): WorkerTable {
       const marking = { keepSeconds: KEEP_RELAYED_SECONDS, stop }
       return openRun({ store, budget, clock, logger, telemetry, read, over: isOver, ...routing, ...marking })
     },
-    look: async (run) => {
-      const { entries, next } = await queryShards(run, cursors)
-      // If an index shard has more rows than one query returns, continue from there in the next poll. Otherwise a group
-      // with many blocked rows could fill the first page in every poll, and hide the rows after it.
-      cursors = shards.map((first) => next.find(({ shard }) => shard === first.shard) ?? first)
-      const now = clock.now()
-      for (const [name, until] of held) if (until <= now) held.delete(name)
-      return [...Map.groupBy(entries, workName).values()]
-        .filter((work): work is [IndexEntry] => work.some((entry) => isDueAt(entry.due, now) && isFree(entry, now)))
-        .filter((work) => !progress.isBackingOff(work))
-        .map((work) => ({ work, place: clock.random() }))
-        .sort((one, other) => one.place - other.place)
-        .slice(0, MAX_WORK)
-        .map(({ work }) => work)
-    },
     isCurrent: async (row) => {
       if (clock.now() - (readAt.get(row) ?? 0) <= FRESH_MS) return true
       const [image] = await budget.call((signal) => store.readRows([row], signal)).catch(() => [])
@@ -223,20 +182,6 @@ export function openTable(options: TableOptions): WorkerTable {
         return (await budget.call((signal) => store.addProgress(row, { accepted: names }, signal))) === 'written'
       } catch (error) {
         logger.warn('could not store which handlers have finished', { eventId: row.id, reason: errorName(error) })
-        return false
-      }
-    },
-    postpone: async (row, due) => {
-      const now = clock.now()
-      held.set(workName(row), Math.min(due, now + SHORT_WAIT_MS))
-      if (due <= now + SHORT_WAIT_MS || due === row.due) return true
-      try {
-        await budget.call((signal) => store.schedule(row, Math.min(due, now + LONGEST_WAIT_MS), signal))
-        return true
-      } catch (error) {
-        // The row was not postponed, so workers will read it again too early. That only costs reads, because the ledger
-        // still enforces the delay.
-        logger.warn('event could not be postponed', { eventId: row.id, reason: errorName(error) })
         return false
       }
     },

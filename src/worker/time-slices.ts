@@ -17,6 +17,7 @@ const SLICE_EVENTS = 25
 const EVENTS_PER_CALL = 250
 /** The maximum number of groups whose resume position is cached. */
 const MAX_GROUPS = 10_000
+const LONG_BACKLOG = 100
 
 /** Handles a group's pending rows in order, for one time slice. Throws if the outbox table is unavailable. */
 export type RunTimeSlice = (run: Run, pk: string, entries: readonly RowKey[]) => Promise<void>
@@ -64,6 +65,8 @@ export function createTimeSlices(isWanted: () => boolean): RunTimeSlice {
     const sequences = entries.map(({ sk }) => Number(sk)).concat(heads.get(pk) ?? [])
     heads.delete(pk)
     if (heads.size > MAX_GROUPS) heads.clear()
+    // Keep the start of a long backlog even if no event gets to run. Searching for it again would read the whole group.
+    if (entries.length >= LONG_BACKLOG) heads.set(pk, Math.min(...sequences))
     const relayFrom = async (starts: readonly number[]): Promise<void> => {
       await relayGroup(share, { pk, sequences: starts, bounded: false })
       while (restartAt !== undefined) {

@@ -171,26 +171,30 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
       await start(work, (run) => takeShare(run, work[0].pk, work))
   }
   /**
-   * Starts all events that are ready to be handled and not running yet. Returns how many groups and ungrouped rows are
-   * making progress. New work counts when it starts, and is subtracted again if it stalls.
+   * Starts all events that are ready to be handled and not running yet. Returns how many of their groups and
+   * ungrouped rows have not stalled before.
    */
-  const startDue = async (): Promise<number> => {
-    const due = (await table.look(run)).filter(([key]) => !busy.has(workName(key)))
+  const startDue = async (work: readonly Work[]): Promise<number> => {
+    const due = work.filter(([key]) => !busy.has(workName(key)))
     const fresh = due.filter((work) => !progress.hasStalled(work)).length
     for (const page of chunksOf(due, PAGE_ROWS)) if (!signal.aborted) await startPage(page)
-    const { newlyStalled, recovered } = progress.takeCounts()
-    return fresh - newlyStalled + recovered
+    return fresh
   }
 
   const nameCheck = table.checkName(options.name)
   const writeManifest = createManifestWriter(options)
   let noting: Promise<void> | undefined
+  let counts = progress.takeCounts()
   for (let quiet = 0; !signal.aborted; ) {
     // Store the list of this worker's handlers in the ledger, so that the `verify` command knows which handlers should
     // have received an event. Do not await the write, so that a hanging request cannot delay polling.
     noting ??= writeManifest(table).finally(() => (noting = undefined))
-    const moving = await startDue()
-    quiet = moving > 0 ? 0 : quiet + 1
+    const { work, isCatchingUp } = await table.poller.poll(run, counts.stalled)
+    const fresh = await startDue(work)
+    counts = progress.takeCounts()
+    // New work counts as progress when it starts, and is subtracted again if it stalls.
+    const moving = fresh - counts.newlyStalled + counts.recovered
+    quiet = moving > 0 || isCatchingUp ? 0 : quiet + 1
     if (moving >= MANY) continue
     const longest = clock.now() < lastTurn + TURN_PAUSE_MS ? TURN_PAUSE_MS : idleMs
     const pause = Math.min(longest, FIRST_PAUSE_MS * 2 ** Math.min(Math.max(0, quiet - 1), MAX_DOUBLINGS))

@@ -82,3 +82,15 @@ it('a worker handles a long group in order, without waiting for another poll', a
   await worker.stop()
   expect(kit.runs).toEqual(names.map((name) => `h ${name}`))
 })
+
+it('a worker that backs off from a large backlog still starts new events within a few polls', async () => {
+  const kit = await withBacklog(false, 1500)
+  rowsWith({ region: { S: 'eu-west-1' } })(kit)
+  const worker = kit.start([kit.handler('h')])
+  await kit.pass(20_000)
+  const keys = ['a', 'b', 'c', 'd', 'e']
+  await kit.write(...keys.map((key) => ({ key, data: key })))
+  await kit.pass(11_000)
+  await worker.stop()
+  expect(kit.runs).toHaveLength(keys.length)
+})

@@ -128,8 +128,9 @@ function* aboutOutbox(
   { outboxTable }: Pick<OutboxSystem, 'outboxTable'>,
   unrouted: readonly RowSummary[],
 ): Generator<NotedConcern> {
-  const { at, sweepers, pending, waiting, workers, dead } = facts
-  if (sweepers.length === 0 && outboxTable !== undefined)
+  const { at, sweepers, pending, waiting, workers, dead, consumers } = facts
+  const hasOnlyWorkers = workers.length > 0 && consumers.length + pending.count + waiting.count === 0
+  if (sweepers.length === 0 && outboxTable !== undefined && !hasOnlyWorkers)
     yield {
       kind: 'no-sweeper',
       text: 'the sweeper has never run, which is normal only in the first minutes of a deployment',

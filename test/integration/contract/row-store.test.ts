@@ -206,6 +206,15 @@ describeOnBoth("the relay's access layer for the outbox table", 'outboxTable', (
   })
 
   describe('scheduling a row', () => {
+    it('with `ifDue`, keeps a due time that another process has changed', async () => {
+      const image = unorderedRow('a', { due: 1 })
+      const row = { ...keyOfRow(image), shard: image['shard']?.S ?? '' }
+      await put(image)
+      expect(await store.schedule(row, 2, signal, 1)).toBe('written')
+      expect(await store.schedule(row, 3, signal, 1)).toBe('stale')
+      expect((await store.readIndex({ shard: row.shard, limit: 10 }, signal)).entries).toMatchObject([{ due: 2 }])
+    })
+
     it('sets its due time only while the row is pending', async () => {
       const image = unorderedRow('a', { extra: { due: undefined } })
       const row = { ...keyOfRow(image), shard: image['shard']?.S ?? '' }
@@ -272,6 +281,12 @@ describeOnBoth("the relay's access layer for the outbox table", 'outboxTable', (
       if (after === undefined) throw new Error('no entry')
       const second = await store.readIndex({ shard: 'p#09', limit: 3, after }, signal)
       expect(second).toMatchObject({ entries: [{ due: 4 }, { due: 5 }], more: false })
+    })
+
+    it('returns the newest rows up to a time with `until` and `descending`', async () => {
+      for (const n of [5, 3, 4, 1, 2]) await put(unorderedRow(`k${n}`, { due: n, shard: 'p#09' }))
+      const { entries } = await store.readIndex({ shard: 'p#09', limit: 2, until: 4, descending: true }, signal)
+      expect(entries.map(({ due }) => due)).toEqual([4, 3])
     })
 
     it('returns rows in descending order of due time with the `latestBeyond` option', async () => {

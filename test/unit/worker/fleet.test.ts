@@ -1,0 +1,168 @@
+import { describe, expect, it } from 'vitest'
+import { readStatus } from '../../../src/ops/index.ts'
+import { type ClaimedEvent, type ClaimerOptions, createClaimer } from '../../../src/worker/index.ts'
+import { asks, precededBy, readsIndex, refused } from '../../support/wire.ts'
+import { openWiredWorkers, type WiredWorkers } from '../../support/wired-workers.ts'
+
+const MINUTE = 60_000
+const LEASE = { leaseSeconds: 900 }
+const event = (key: string) => ({ key, data: key })
+const claimerOf = (kit: WiredWorkers, more: Pick<ClaimerOptions, 'tableName' | 'maxAttempts' | 'leaseSeconds'> = {}) =>
+  createClaimer({ ...kit.wired(), ...LEASE, consumer: 'shop', handler: 'h', ...more })
+const names = (claimed: readonly ClaimedEvent[]): unknown[] => claimed.map(({ event }) => event.data)
+
+describe('if another process has seen the claim,', () => {
+  it.each([
+    ['before', 0],
+    ['after', 1000],
+  ])('a worker retries on time, though the other postpones the row %s the failure', async (_, delayMs) => {
+    const kit = openWiredWorkers()
+    await kit.write(event('a'))
+    const handler = kit.handler('h', async (_, { attempt }) => {
+      await kit.clock.sleep(300)
+      if (attempt === 1) throw new Error('no')
+    })
+    const owner = kit.start([handler], LEASE)
+    await kit.until(() => kit.runs.length === 1)
+    kit.wire.once(
+      asks('UpdateItem', 'K#shop/a'),
+      precededBy(() => kit.clock.sleep(delayMs)),
+    )
+    const other = kit.start([handler], LEASE)
+    await kit.pass(2000)
+    await owner.stop()
+    await kit.drain(10_000)
+    await other.stop()
+    expect(kit.runs).toEqual(['h a', 'h a'])
+  })
+
+  it.each([
+    ['fail', 8, ['a']],
+    ['release', 8, ['a']],
+    ['fail', 1, []],
+  ] as const)("a claimer's `%s` takes effect on time with %i attempts", async (method, maxAttempts, next) => {
+    const kit = openWiredWorkers()
+    await kit.write(event('a'))
+    const [claimed] = await claimerOf(kit, { maxAttempts }).claim()
+    const other = claimerOf(kit, { maxAttempts })
+    expect(await other.claim()).toEqual([])
+    await claimed?.[method]('no')
+    await kit.pass(5000)
+    expect([names(await other.claim()), kit.isDead('a')]).toEqual([next, maxAttempts === 1])
+  })
+})
+
+describe('`claim` returns no empty result while an event is ready', () => {
+  it('in a group that fills more than a page of the GSI', async () => {
+    const kit = openWiredWorkers()
+    for (let n = 0; n < 504; n += 1) await kit.write({ group: 'g', data: n })
+    const claimer = claimerOf(kit)
+    for (let n = 0; n < 12; n += 1) {
+      const claimed = await claimer.claim()
+      expect(names(claimed)).toEqual([n])
+      await claimed[0]?.acknowledge()
+    }
+  })
+
+  it('among many rows of another Region', async () => {
+    const kit = openWiredWorkers()
+    for (let n = 0; n < 300; n += 1) await kit.write(event(`far${n}`))
+    for (const row of kit.rows.items()) kit.rows.put({ ...row, region: { S: 'eu-west-1' } })
+    for (const key of ['a', 'b', 'c']) {
+      await kit.write(event(key))
+      expect(names(await claimerOf(kit).claim())).toEqual([key])
+    }
+  })
+
+  it('in a group whose previous event was still claimed at the last call', async () => {
+    const kit = openWiredWorkers()
+    await kit.write({ group: 'g', data: 1 }, { group: 'g', data: 2 })
+    const claimer = claimerOf(kit)
+    const [first] = await claimer.claim()
+    expect(await claimer.claim()).toEqual([])
+    await first?.acknowledge()
+    expect(names(await claimer.claim())).toEqual([2])
+  })
+})
+
+it('`claim` throws if it can read no shard, but not if only one fails', async () => {
+  const kit = openWiredWorkers()
+  await expect(claimerOf(kit, { tableName: 'wrong' }).claim()).rejects.toMatchObject({
+    name: 'ResourceNotFoundException',
+  })
+  kit.wire.once(readsIndex, refused())
+  expect(await claimerOf(kit).claim()).toEqual([])
+})
+
+describe.each([
+  ['an ungrouped event', [event('crashed')]],
+  ['a group', ['crashed', 'next'].map((data) => ({ group: 'g', data }))],
+])('after a crash in %s,', (_, events) => {
+  async function afterCrash(): Promise<WiredWorkers> {
+    const kit = openWiredWorkers()
+    await kit.write(...events)
+    await claimerOf(kit, { leaseSeconds: 30 }).claim()
+    return kit
+  }
+
+  it('only one worker stops starting work', async () => {
+    const kit = await afterCrash()
+    const handler = kit.handler('h', ({ data }) => String(data).startsWith('long') && kit.clock.sleep(3 * MINUTE))
+    const workers = []
+    for (const key of ['long1', 'long2', 'long3']) {
+      await kit.write(event(key))
+      workers.push(kit.start([handler], LEASE))
+      await kit.until(() => kit.runs.includes(`h ${key}`))
+    }
+    await kit.pass(2.5 * MINUTE)
+    await kit.write(event('quick'))
+    await kit.pass(10_000)
+    expect(kit.runs.slice(3)).toEqual(['h quick'])
+    await kit.drain(MINUTE)
+    for (const worker of workers) await worker.stop()
+    expect(kit.runs.slice(4)).toEqual(events.map(({ data }) => `h ${data}`))
+  })
+
+  it('only one claimer stops, and another takes over if that one dies', async () => {
+    const kit = await afterCrash()
+    const [one, other] = [claimerOf(kit), claimerOf(kit)]
+    await kit.write(event('long1'), event('long2'))
+    await one.claim({ limit: 1 })
+    const open = [...(await other.claim({ limit: 1 }))]
+    for (let n = 0; n < 9; n += 1) {
+      await kit.pass(10_000)
+      expect([await one.claim(), await other.claim()]).toEqual([[], []])
+    }
+    await kit.write(event('quick'))
+    expect(await one.claim()).toEqual([])
+    open.push(...(await other.claim()))
+    expect(names(open)).toContain('quick')
+    for (const { acknowledge } of open) await acknowledge()
+    await kit.pass(30_000)
+    expect(names(await other.claim())).toEqual(['crashed'])
+  })
+})
+
+it.each([
+  ['w#shop#0', []],
+  ['p#00', ['no-sweeper']],
+  ['t#0', ['no-sweeper']],
+])('with workers and a row in the shard %s, `status` has the concerns %j', async (shard, kinds) => {
+  const kit = openWiredWorkers()
+  await kit.write(event('a'))
+  kit.rows.put({ ...kit.row('a'), shard: { S: shard } })
+  expect((await readStatus(kit.system)).concerns.map(({ kind }) => kind)).toEqual(kinds)
+})
+
+it('a worker that cannot reach DynamoDB logs that, and `status` reports its events as overdue', async () => {
+  const kit = openWiredWorkers()
+  await kit.write(event('a'))
+  kit.wire.always(asks(''), refused())
+  const worker = kit.start([kit.handler('h')])
+  await kit.pass(91_000)
+  await worker.stop()
+  expect(kit.logs.map(({ message }) => message)).toContain('the index could not be read')
+  expect((await readStatus(kit.system)).concerns).toMatchObject([
+    { text: expect.stringContaining('an event for the workers of shop is overdue') },
+  ])
+})
