@@ -218,10 +218,9 @@ export function createClaims(options: ClaimsOptions): Claims {
    *     B: reads (t0, failed) ── set t2 if t0, failed ─────────────────▶ rejected: the row has t1
    */
   const claim = async (request: ClaimRequest): Promise<ClaimOutcome> => {
-    const token = clock.id()
     let seen = request.parked
     for (let look = 0; look < MAX_CLAIM_TRIES; look++) {
-      const outcome = await claimRow(seen, request, token)
+      const outcome = await claimRow(seen, request)
       if (outcome.status !== 'stale') return outcome
       seen = outcome.entry
     }
@@ -229,7 +228,7 @@ export function createClaims(options: ClaimsOptions): Claims {
   }
 
   const claimNew: Claims['claimNew'] = async (request) => {
-    const outcome = await claimRow(undefined, request, clock.id())
+    const outcome = await claimRow(undefined, request)
     if (outcome.status !== 'stale') return outcome
     if (idAfterCollision(outcome.entry, request, clock.now()) !== undefined) return undefined
     const decision = decideClaim(outcome.entry, request, clock.now())
@@ -243,11 +242,7 @@ export function createClaims(options: ClaimsOptions): Claims {
     return mustStay ? write(toWaiting(claim, wait, times())) : outcome
   }
 
-  const claimRow = async (
-    seen: LedgerRow | undefined,
-    request: ClaimRequest,
-    token: string,
-  ): Promise<ClaimOutcome | Stale> => {
+  const claimRow = async (seen: LedgerRow | undefined, request: ClaimRequest): Promise<ClaimOutcome | Stale> => {
     const now = clock.now()
     const { id, name, lease, about } = request
     const beside = idAfterCollision(seen, request, now)
@@ -263,6 +258,9 @@ export function createClaims(options: ClaimsOptions): Claims {
     if (decision.status === 'exhausted' && seen?.status === 'alone') return fence(seen, decision.exhausted, about)
     if (decision.status !== 'free') return decision
     const { state, takenOver } = decision
+    // Each try has its own token. An earlier try may have been applied, and then taken over. If its token returned to
+    // the row, a late copy of that takeover would fit again.
+    const token = clock.id()
     const change = toClaimed(seen, request, { ...state, token }, { now, keepSeconds })
     const row = seen && parseLedgerRow({ ...rowKey(seen), ...seen, ...change.set })
     const claimed: Claim = {

@@ -65,6 +65,31 @@ describe('claiming an event in the ledger', () => {
     },
   )
 
+  it('keeps its claim if a takeover of its earlier try arrives a second time', async () => {
+    const { clock, rows, request } = setup()
+    const over = (write: LedgerStore['write']) =>
+      createClaims({ store: { ...rows, write }, clock, keepSeconds: 86_400 })
+    const sent: LedgerWrite[] = []
+    const other = over((change) => {
+      sent.push(change)
+      return rows.write(change)
+    })
+    // The first try is applied. Before the SDK repeats it, another process takes over, and releases the row.
+    const frozen = over(async (change) => {
+      if (change.expect !== undefined) return rows.write(change)
+      await rows.write(change)
+      clock.advance(61_000)
+      const { claim } = (await other.claim(request({ alone: true }))) as { claim: Claim }
+      await other.release(claim, WAIT)
+      return rows.write(change)
+    })
+    const { claim } = (await frozen.claim(request())) as { claim: Claim }
+
+    const takeover = sent.find(({ set }) => set.status === 'alone') as LedgerWrite
+    expect(await rows.write(takeover)).toMatchObject({ status: 'refused' })
+    expect(await frozen.complete(claim)).toEqual({ status: 'written' })
+  })
+
   it('backs off for a second after five conflicts with other processes', async () => {
     const { clock, rows, request, claims } = setup()
     await claims.claim(request())
