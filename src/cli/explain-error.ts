@@ -1,4 +1,5 @@
 import { isClockSkew } from '../aws/clock-skew.ts'
+import { explainUnknownOperation, UNKNOWN_OPERATION } from '../aws/unknown-operation.ts'
 import { errorName, isOutboxError } from '../base/errors.ts'
 
 /**
@@ -23,6 +24,7 @@ export function explainError(error: unknown): string {
     return `${name}: a table or queue does not exist. Check --system, the Region and the account (\`aws sts get-caller-identity\`).`
   if (name === 'ValidationException' && /index/i.test(text))
     return 'The table has no index `pending`, so it is not a complete outbox table. Check --outbox-table and --system, or run `doctor` with them.'
+  if (name === UNKNOWN_OPERATION) return `${name}. ${explainUnknownOperation('a request of this command')}`
   return explainConnection(error) ?? explainFile(error) ?? otherwise(name)
 }
 

@@ -1,8 +1,10 @@
 import { isClockSkew } from '../../aws/clock-skew.ts'
+import { explainUnknownOperation, UNKNOWN_OPERATION } from '../../aws/unknown-operation.ts'
 import { errorName, propertyOf } from '../../base/errors.ts'
 import { DEV_VARIABLE } from '../../deployment/settings.ts'
 import type { Call } from '../call.ts'
 import type { Session } from '../commit.ts'
+import { classifyError } from './classify-error.ts'
 
 type Around = {
   readonly session: Pick<Session, 'region' | 'probe'>
@@ -36,7 +38,9 @@ export async function explainRefusal(
   if (name === 'AccessDeniedException') return `AWS denied access to ${table}. ${explainDenial(error, checksNumber)}`
   const address = addressOf(error)
   if (address !== undefined) return noConnection(address)
-  return `DynamoDB refused a call to ${table} (${name}). For the reason, see error.cause.`
+  const refused = `DynamoDB refused a call to ${table} (${name}).`
+  if (classifyError(error, 0).name === UNKNOWN_OPERATION) return `${refused} ${explainUnknownOperation('transactions')}`
+  return `${refused} For the reason, see error.cause.`
 }
 
 /** The permission that AWS has denied, such as `dynamodb:PutItem`, if its error names one. */

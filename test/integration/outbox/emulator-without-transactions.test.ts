@@ -1,0 +1,34 @@
+import { expect, it } from 'vitest'
+import { explainError } from '../../../src/cli/explain-error.ts'
+import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
+import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
+import { awsError } from '../../support/faults.ts'
+import { through } from '../../support/through.ts'
+
+const reason = 'UnknownOperationException'
+const client = through(createFakeDynamo().client, ({ name }, send) =>
+  name.startsWith('Transact') ? Promise.reject(awsError(reason)) : send(),
+)
+const event = { source: 'shop', type: 'due', data: 1 }
+const EXPLAINED = {
+  name: 'OutboxError',
+  code: 'UNAVAILABLE',
+  details: { reason },
+  message: expect.stringMatching(/emulator that does not support transactions.* Use dynoxide/),
+}
+
+it.each([
+  ['its write', { events: [event] }],
+  ['its read of a timer', { cancels: [{ source: 'shop', timer: 't' }] }],
+  [
+    'a `send` that wraps errors',
+    { events: [event], send: () => Promise.reject(new Error('failed', { cause: awsError(reason) })) },
+  ],
+])('`transact` names the cause if the emulator rejects %s', async (_, call) => {
+  const outbox = createOutbox({ client, tableName: 'outbox', region: 'us-east-1' })
+  await expect(outbox.transact(call)).rejects.toMatchObject(EXPLAINED)
+})
+
+it('the CLI names the cause', () => {
+  expect(explainError(awsError(reason))).toMatch(/^UnknownOperationException\. .* emulator .* Use dynoxide/)
+})
