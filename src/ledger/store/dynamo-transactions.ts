@@ -91,7 +91,7 @@ export async function transact(
     } catch (error) {
       const { kind, reasons = [] } = classifyError(error, updates.length)
       if (reasons.some(({ code }) => code === 'ConditionalCheckFailed')) return false
-      if ((kind !== 'cancelled' && kind !== 'busy') || tries === MAX_TRIES) throw error
+      if ((kind !== 'aborted' && kind !== 'busy') || tries === MAX_TRIES) throw error
       await clock.sleep(jitter(tries, clock.random))
     }
   }

@@ -50,7 +50,7 @@ export async function afterFailure(session: Session, given: Failed): Promise<Com
   const { maybeApplied } = failed
   const { kind, name: reason } = failure
   switch (kind) {
-    case 'cancelled':
+    case 'aborted':
       return afterCancellation(session, failed, failure)
     case 'invalid':
       throw invalid(failed, reason)
@@ -140,7 +140,7 @@ async function afterCancellation(
       const { kind, name: reason } = classifyError(error, attempt.actions.length)
       // Our read of the outbox rows was throttled, or conflicted with another transaction on the same rows. That
       // transaction may be writing the same events, so the outcome cannot be decided yet. Retry our transaction.
-      if (kind === 'cancelled' || kind === 'busy') return { pace: 'busy', reason, maybeApplied }
+      if (kind === 'aborted' || kind === 'busy') return { pace: 'busy', reason, maybeApplied }
       if (maybeApplied) return unknown(failed)
       return explainUnavailable(session, { ...failed, error }, reason)
     }

@@ -9,7 +9,7 @@ type CancellationReason = { readonly code: string; readonly item?: Readonly<Reco
 /** The classification of an error from `TransactWriteItems`. */
 export type SendFailure = {
   /**
-   * - `cancelled`: not committed. `reasons` says why, if the cancellation reasons are available.
+   * - `aborted`: DynamoDB canceled the transaction. `reasons` says why, if the cancellation reasons are available.
    * - `in-progress`: a request with the same `ClientRequestToken` is still running.
    * - `mismatch`: the token was already used with different content.
    * - `busy`: not committed, because of a conflict or throttling.
@@ -18,15 +18,7 @@ export type SendFailure = {
    * - `refused`: could not connect to the endpoint.
    * - `unanswered`: it is unknown whether the transaction was committed.
    */
-  readonly kind:
-    | 'cancelled'
-    | 'in-progress'
-    | 'mismatch'
-    | 'busy'
-    | 'invalid'
-    | 'unavailable'
-    | 'refused'
-    | 'unanswered'
+  readonly kind: 'aborted' | 'in-progress' | 'mismatch' | 'busy' | 'invalid' | 'unavailable' | 'refused' | 'unanswered'
   readonly name: string
   readonly reasons?: readonly CancellationReason[]
   /** The SDK has sent the request more than once, so an earlier one may have been applied. */
@@ -35,7 +27,7 @@ export type SendFailure = {
 
 const KINDS: ReadonlyMap<string, SendFailure['kind']> = new Map(
   Object.entries({
-    TransactionCanceledException: 'cancelled',
+    TransactionCanceledException: 'aborted',
     TransactionInProgressException: 'in-progress',
     IdempotentParameterMismatchException: 'mismatch',
     IdempotentParameterMismatch: 'mismatch',
@@ -59,7 +51,7 @@ export function classifyError(error: unknown, count: number): SendFailure {
   const kind = kindOf(known, name)
   const attempts = propertyOf(propertyOf(known, '$metadata'), 'attempts')
   const sentBefore = typeof attempts === 'number' && attempts > 1
-  if (kind !== 'cancelled') return { kind, name, sentBefore }
+  if (kind !== 'aborted') return { kind, name, sentBefore }
   const reasons = readReasons(known, count)
   return { kind, name, sentBefore, ...omitUndefined({ reasons }) }
 }

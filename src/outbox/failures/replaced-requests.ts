@@ -1,8 +1,8 @@
 import type { CancelState } from '../cancel-row.ts'
 import type { CommitOutcome } from '../commit.ts'
-import type { Findings, WriteAttempt } from '../plan-attempt.ts'
+import type { WriteAttempt } from '../plan-attempt.ts'
 import { committed } from '../result.ts'
-import { type Failed, unknown } from './after-failure.ts'
+import { type Failed, type Resend, unknown } from './after-failure.ts'
 import { classifyError } from './classify-error.ts'
 
 /**
@@ -13,20 +13,20 @@ import { classifyError } from './classify-error.ts'
  *     another call:                                              schedules the event
  *     request 1:                                                           arrives, and commits
  */
-export function mayFitLater(attempt: WriteAttempt, findings: Findings): boolean {
-  return foundInsteadOfWaiting(attempt, findings, 'unknown')
+export function mayFitLater(attempt: WriteAttempt, retry: Resend): boolean {
+  return foundInsteadOfWaiting(attempt, retry, 'unknown')
 }
 
 /**
  * Whether that may have happened already, between the rejection and the read that followed it. If another call has then
  * canceled the event again, the row shows only that call.
  */
-export function mayHaveFitted(attempt: WriteAttempt, findings: Findings): boolean {
-  return foundInsteadOfWaiting(attempt, findings, 'canceled')
+export function mayHaveFitted(attempt: WriteAttempt, retry: Resend): boolean {
+  return foundInsteadOfWaiting(attempt, retry, 'canceled')
 }
 
-function foundInsteadOfWaiting({ actions }: WriteAttempt, { cancels }: Findings, state: CancelState): boolean {
-  return actions.some(({ key, expected }) => expected === 'waiting' && cancels.get(key.pk) === state)
+function foundInsteadOfWaiting({ actions }: WriteAttempt, { findings }: Resend, state: CancelState): boolean {
+  return actions.some(({ key, expected }) => expected === 'waiting' && findings?.cancels.get(key.pk) === state)
 }
 
 /**
@@ -47,14 +47,8 @@ export async function resendReplaced(
   } catch (error) {
     const size = call.request.writes.length + attempt.guards.length + attempt.actions.length
     const { kind, reasons } = classifyError(error, size)
-    const isRejected = reasons?.some(({ code }) => code === 'ConditionalCheckFailed') ?? kind === 'cancelled'
+    const isRejected = reasons?.some(({ code }) => code === 'ConditionalCheckFailed') ?? kind === 'aborted'
     if (isRejected) return resendReplaced(others, send, mayRetry)
     return (await mayRetry()) ? resendReplaced(replaced, send, mayRetry) : unknown({ ...first, error })
   }
-}
-
-/** A call that gives up must not report that nothing was written while such a request may still commit. */
-export function allowForReplaced(outcome: CommitOutcome, [first]: readonly Failed[]): CommitOutcome {
-  const hasGivenUp = outcome.status === 'busy' || outcome.status === 'unavailable'
-  return hasGivenUp && first !== undefined ? unknown({ ...first, error: outcome.cause }) : outcome
 }

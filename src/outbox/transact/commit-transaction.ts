@@ -11,30 +11,16 @@ import { checkActionCount, checkTransaction } from '../check-transaction.ts'
 import type { CommitOutcome, CommitRequest, Session } from '../commit.ts'
 import { afterFailure, type Failed, giveUp, type Resend } from '../failures/after-failure.ts'
 import { classifyError } from '../failures/classify-error.ts'
+import { createDoubt, type Doubt } from '../failures/doubt.ts'
 import { explainRefusal } from '../failures/explain-refusal.ts'
-import { allowForReplaced, mayFitLater, mayHaveFitted, resendReplaced } from '../failures/replaced-requests.ts'
+import { resendReplaced } from '../failures/replaced-requests.ts'
 import { type AttributeWrite, type ClientWrite, type InternalWrite, marshalAction } from '../item-forms.ts'
 import { type Numbering, numberingAfter } from '../number-events.ts'
 import { type Findings, NOTHING_FOUND, planAttempt, type WriteAttempt } from '../plan-attempt.ts'
 import { committed, duplicate } from '../result.ts'
 import { isOwnTimer, readTimers } from '../timers.ts'
 
-/**
- * Commits one transaction, and retries it after a conflict, throttling or a lost response.
- *
- * A retry of a canceled transaction normally gets a new `ClientRequestToken`. DynamoDB might cache the cancellation
- * under the old token (AWS does not say), and every retry would then fail too. The old token is kept if a request with
- * it may have been committed. It is also kept if the caller passed `token` or `send`, and so may rely on a stable
- * token.
- *
- * Some retries need different actions, for example to omit a duplicate or to use a new sequence number. That requires a
- * new token, so DynamoDB could commit both the retry and a delayed copy of the old request. To rule that out, the
- * actions change only after DynamoDB has canceled the old request, and one of these is true:
- *
- * - The old request was sent only once, so no copy can be in flight.
- * - Another call's row occupies one of its keys, so any copy would fail.
- * - It expects another state of an event to cancel than the retry does. See `replaced-requests.ts`.
- */
+/** Commits one transaction, and retries it after a conflict, throttling or a lost response. */
 export async function commitTransaction(deps: CommitDeps, request: CommitRequest): Promise<CommitOutcome> {
   const call = await openCall(deps, request)
   if (call === undefined)
@@ -78,61 +64,111 @@ function contendedBy(call: Call): readonly string[] {
   return names
 }
 
+/** Sends a call's transaction until it has an outcome. `nextAttempt` decides what follows each failure. */
+async function sendCall(deps: CommitDeps, call: Call, rejoin?: () => Promise<void>): Promise<CommitOutcome> {
+  const { request } = call
+  const wait = createWait(deps.clock, request.deadline)
+  const known = request.token === undefined ? NOTHING_FOUND : await readCanceled(deps.session, call)
+  const first = await plan(deps, call, known, wait, request.token)
+  if ('status' in first) return first
+  const send = prepareSend(deps.session, call, first)
+  let attempt = first
+  let doubt: Doubt | undefined
+  while (hasActions(call, attempt)) {
+    try {
+      await send(attempt)
+      return committed(call, attempt)
+    } catch (error) {
+      doubt ??= createDoubt()
+      const failed = { call, attempt, error, maybeApplied: doubt.maybeApplied() }
+      const next = await nextAttempt({ ...deps, send, wait, rejoin }, failed, doubt)
+      if ('status' in next) return doubt.finalOutcome(next)
+      attempt = next
+    }
+  }
+  return attempt.findings.stored.size === 0 ? committed(call, attempt) : duplicate(call, attempt)
+}
+
+type Send = (attempt: WriteAttempt) => Promise<unknown>
+
+type RetryDeps = CommitDeps & {
+  readonly send: Send
+  readonly wait: Wait
+  /** Waits for the in-process lock again. See `CallOrder`. */
+  readonly rejoin: (() => Promise<void>) | undefined
+}
+
 /** The failure reasons that mean that this call lost a race with a concurrent call. */
 const CONFLICTS: ReadonlySet<string> = new Set(['ConditionalCheckFailed', 'TransactionConflict'])
 
-async function sendCall(deps: CommitDeps, call: Call, rejoin?: () => Promise<void>): Promise<CommitOutcome> {
-  const { session, clock } = deps
+/**
+ * Returns the attempt to send after a failure, or the call's outcome. A retry repeats the failed request exactly, unless
+ * DynamoDB has canceled that request. Only then can the call send something else:
+ *
+ * 1. An earlier request in doubt, unchanged, to learn whether it has committed late.
+ * 2. The same actions with a new `ClientRequestToken`, if the failed request is not in doubt.
+ * 3. Other actions, if the rows are not as planned: for example without a duplicate, or with the next sequence number.
+ *
+ * Other actions need a new token, because a token stays bound to its content. DynamoDB could then commit both the retry
+ * and a late copy of the old request. So `afterFailure` returns `findings` to plan with only if one of these is true:
+ *
+ * - The old request was sent only once, so no copy can be in flight.
+ * - Another call's row occupies one of its keys, so any copy would fail.
+ * - It expects another state of an event to cancel than the retry does, so only one of them can commit. Step 1 finds
+ *   out which.
+ */
+async function nextAttempt(deps: RetryDeps, failed: Failed, doubt: Doubt): Promise<WriteAttempt | CommitOutcome> {
+  const { session, clock, send, wait, rejoin } = deps
+  const { call, attempt } = failed
+  const next = await afterFailure(session, failed)
+
+  // 1. Earlier requests
+  const lateOutcome = await resendReplaced(doubt.possibleLateCommits(failed, next), send, () => wait('unanswered'))
+  if (lateOutcome !== undefined) return lateOutcome
+  if ('status' in next) return next
+
+  doubt.record(failed, next)
+  if (!(await wait(next.pace))) return giveUp(session, { ...failed, maybeApplied: doubt.maybeApplied() }, next)
+
+  // 2. The same actions
+  const repeated = getsNewToken(failed, doubt) ? { ...attempt, token: clock.id() } : attempt
+  if (next.findings === undefined) return repeated
+
+  // 3. Other actions
+  if (CONFLICTS.has(next.reason)) await rejoin?.()
+  const planned = await plan(deps, call, next.findings, wait)
+  if ('status' in planned) return planned
+  return isDeepStrictEqual(planned.actions, attempt.actions) ? repeated : planned
+}
+
+/**
+ * Whether the same actions are repeated with a new token. DynamoDB does not require one: it runs a canceled transaction
+ * anew under its old token too. An emulator or a mock, however, may repeat its first response.
+ */
+function getsNewToken({ call: { request }, attempt, error }: Failed, doubt: Doubt): boolean {
+  // The caller may rely on a stable token.
+  if (request.token !== undefined || request.send !== undefined) return false
+  // Only the old token keeps DynamoDB from committing both the retry and a late copy.
+  if (doubt.coversToken(attempt.token)) return false
+  return classifyError(error, 0).kind === 'aborted'
+}
+
+function hasActions({ request }: Call, { guards, actions }: WriteAttempt): boolean {
+  return request.writes.length + guards.length + actions.length > 0
+}
+
+/** Marshals and checks the first attempt, and returns the function that sends any attempt of the call. */
+function prepareSend(session: Session, call: Call, first: WriteAttempt): Send {
   const { request } = call
   const { send } = request
-  const wait = createWait(clock, request.deadline)
-  const known = request.token === undefined ? NOTHING_FOUND : await readCanceled(session, call)
-  const first = await plan(deps, call, known, wait, request.token)
-  if ('status' in first) return first
   const writes = request.writes.map((write, n) => marshalWrite(session, write, n))
-  let attempt = first
-  let own = ownWrites(first).map(marshalAction)
-  checkAttempt(call, first, writes, own)
-  let maybeApplied = false
-  const ownsToken = request.token === undefined && send === undefined
-  /** The `ClientRequestToken` of a request whose outcome is unknown. Retries of the same actions must keep using it. */
-  let tokenInDoubt: string | undefined
-  const replaced: Failed[] = []
-  const sendAttempt = (one: WriteAttempt, marshalled = ownWrites(one).map(marshalAction)): Promise<unknown> =>
-    send === undefined
-      ? session.send({ TransactItems: [...writes, ...marshalled], ClientRequestToken: one.token })
-      : send({ TransactItems: inClientForm(session, request, one), ClientRequestToken: one.token })
-  for (;;) {
-    if (writes.length + own.length === 0)
-      return attempt.findings.stored.size === 0 ? committed(call, attempt) : duplicate(call, attempt)
-    try {
-      await sendAttempt(attempt, own)
-      return committed(call, attempt)
-    } catch (error) {
-      const failed = { call, attempt, maybeApplied, error }
-      const next = await afterFailure(session, failed)
-      const { kind, sentBefore } = classifyError(error, 0)
-      const inDoubt = { ...failed, maybeApplied: true }
-      const found = (sentBefore || attempt.token === tokenInDoubt) && 'findings' in next && next.findings
-      const toResend = found && mayHaveFitted(attempt, found) ? [...replaced, inDoubt] : replaced
-      const earlier = kind === 'cancelled' && (await resendReplaced(toResend, sendAttempt, () => wait('unanswered')))
-      if (earlier) return earlier
-      if ('status' in next) return allowForReplaced(next, replaced)
-      maybeApplied = next.maybeApplied
-      if (maybeApplied || sentBefore) tokenInDoubt = attempt.token
-      if (found && mayFitLater(attempt, found)) replaced.push(inDoubt)
-      if (!(await wait(next.pace)))
-        return allowForReplaced(await giveUp(session, { ...failed, maybeApplied }, next), replaced)
-      if (kind === 'cancelled' && ownsToken && attempt.token !== tokenInDoubt)
-        attempt = { ...attempt, token: clock.id() }
-      if (next.findings === undefined) continue
-      if (CONFLICTS.has(next.reason)) await rejoin?.()
-      const planned = await plan(deps, call, next.findings, wait)
-      if ('status' in planned) return allowForReplaced(planned, replaced)
-      if (isDeepStrictEqual(planned.actions, attempt.actions)) continue
-      attempt = planned
-      own = ownWrites(planned).map(marshalAction)
-    }
+  const firstOwn = ownWrites(first).map(marshalAction)
+  checkAttempt(call, first, writes, firstOwn)
+  return (attempt) => {
+    const ClientRequestToken = attempt.token
+    if (send !== undefined) return send({ TransactItems: inClientForm(session, request, attempt), ClientRequestToken })
+    const own = attempt.actions === first.actions ? firstOwn : ownWrites(attempt).map(marshalAction)
+    return session.send({ TransactItems: [...writes, ...own], ClientRequestToken })
   }
 }
 
@@ -173,8 +209,8 @@ async function plan(
     if (isOutboxError(error)) throw error
     const { kind, name: reason } = classifyError(error, 0)
     // The transactional read of a timer conflicted with another transaction's write, so back off and retry.
-    if (kind === 'cancelled' && (await wait('busy'))) return plan(deps, call, findings, wait, token)
-    if (kind === 'busy' || kind === 'cancelled') return { status: 'busy', reason, cause: error }
+    if (kind === 'aborted' && (await wait('busy'))) return plan(deps, call, findings, wait, token)
+    if (kind === 'busy' || kind === 'aborted') return { status: 'busy', reason, cause: error }
     // Retry after a `TimeoutError`, which the SDK also throws for a dropped connection.
     if (reason === 'TimeoutError' && (await wait('refused'))) return plan(deps, call, findings, wait, token)
     const advice = await explainRefusal(error, { session, tables: [call.tableName] })

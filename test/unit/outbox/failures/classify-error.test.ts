@@ -58,8 +58,8 @@ describe('classifyError', () => {
   it('finds a DynamoDB error within the first five levels of a `cause` chain', () => {
     const wrap = (depth: number, inner: unknown): unknown =>
       depth === 0 ? inner : Object.assign(new Error('', { cause: wrap(depth - 1, inner) }), { name: `Layer${depth}` })
-    const cancelled = { kind: 'cancelled', reasons: [{ code: 'None' }] }
-    expect(classifyError(wrap(4, transactionCanceled('None')), 1)).toMatchObject(cancelled)
+    const aborted = { kind: 'aborted', reasons: [{ code: 'None' }] }
+    expect(classifyError(wrap(4, transactionCanceled('None')), 1)).toMatchObject(aborted)
     expect(classifyError(wrap(5, transactionCanceled('None')), 1)).toMatchObject({ kind: 'unanswered', name: 'Layer5' })
     expect(classifyError(wrap(2, 'text'), 1)).toMatchObject({ kind: 'unanswered', name: 'Layer2' })
     const denied = { name: 'AccessDeniedException', $metadata: { httpStatusCode: 400 } }

@@ -1,0 +1,52 @@
+import type { CommitOutcome } from '../commit.ts'
+import { type Failed, type Resend, unknown } from './after-failure.ts'
+import { classifyError } from './classify-error.ts'
+import { mayFitLater, mayHaveFitted } from './replaced-requests.ts'
+
+/**
+ * What one call remembers about its requests in doubt. A request is in doubt if a copy of it got no response: that copy
+ * may have committed, or may still arrive.
+ */
+export type Doubt = {
+  /** Whether the current actions may have been committed already. */
+  readonly maybeApplied: () => boolean
+  /** Whether the request with this `ClientRequestToken` is in doubt. */
+  readonly coversToken: (token: string) => boolean
+  /** Returns the requests whose late commit could have caused this failure without leaving a trace in the rows. */
+  readonly possibleLateCommits: (failed: Failed, next: CommitOutcome | Resend) => readonly Failed[]
+  /** Records a failure that did not decide the call. */
+  readonly record: (failed: Failed, retry: Resend) => void
+  /** Turns `busy` and `unavailable`, which say that nothing was written, into `unknown` if a request may still commit. */
+  readonly finalOutcome: (outcome: CommitOutcome) => CommitOutcome
+}
+
+export function createDoubt(): Doubt {
+  let maybeApplied = false
+  let tokenInDoubt: string | undefined
+  /** The requests in doubt that the call has replaced with other actions, and that could still commit. */
+  const replaced: Failed[] = []
+
+  const isInDoubt = ({ attempt, error }: Failed): boolean =>
+    attempt.token === tokenInDoubt || classifyError(error, 0).sentBefore
+
+  return {
+    maybeApplied: () => maybeApplied,
+    coversToken: (token) => token === tokenInDoubt,
+    possibleLateCommits: (failed, next) => {
+      if (classifyError(failed.error, 0).kind !== 'aborted') return []
+      if ('status' in next || !isInDoubt(failed) || !mayHaveFitted(failed.attempt, next)) return replaced
+      return [...replaced, { ...failed, maybeApplied: true }]
+    },
+    record: (failed, retry) => {
+      maybeApplied = retry.maybeApplied
+      if (!maybeApplied && !isInDoubt(failed)) return
+      tokenInDoubt = failed.attempt.token
+      if (mayFitLater(failed.attempt, retry)) replaced.push({ ...failed, maybeApplied: true })
+    },
+    finalOutcome: (outcome) => {
+      const [first] = replaced
+      const hasGivenUp = outcome.status === 'busy' || outcome.status === 'unavailable'
+      return hasGivenUp && first !== undefined ? unknown({ ...first, error: outcome.cause }) : outcome
+    },
+  }
+}
