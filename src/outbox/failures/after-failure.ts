@@ -105,12 +105,18 @@ async function resolveUnknownOutcome(session: Session, failed: Failed): Promise<
     // this. A named timer's row or a canceled row proves nothing, because another call may have overwritten it after
     // our commit.
     const lasting = rows.filter(({ event, holds }) => event !== undefined || holds === 'number')
-    if (decideCancellation({ ...cancellation, rows: lasting }).kind === 'change')
+    const obstacles = lasting.filter((row) => !overwritesPlaceholder(failed.attempt, row))
+    if (decideCancellation({ ...cancellation, rows: obstacles }).kind === 'change')
       return { status: 'busy', reason: classifyError(cause, 0).name, cause }
   } catch {
     // The rows cannot be read, so the outcome stays unknown.
   }
   return unknown(failed)
+}
+
+/** Whether the row is the placeholder of an early cancellation, and the attempt expects it. A late copy still fits. */
+function overwritesPlaceholder({ findings }: WriteAttempt, { event, found }: SeenRow): boolean {
+  return found === 'canceled' && event !== undefined && findings.canceled.has(event)
 }
 
 export function unknown(failed: Failed): CommitOutcome {
