@@ -223,7 +223,11 @@ async function readStoredRows(session: Session, call: Call, rows: readonly SeenR
 function outcomeOf(decision: Decision, { call, attempt }: Failed, rows: readonly SeenRow[]) {
   const { kind } = decision
   if (kind === 'conflict') return { status: kind, reason: decision.reason } as const
-  if (kind === 'committed') return committed(call, attempt)
+  if (kind === 'committed') {
+    // An earlier request may have committed instead, and canceled an event that this attempt takes for missing.
+    const own = rows.filter(({ found }) => found === 'own')
+    return committed(call, { ...attempt, findings: addFindings(attempt.findings, own) })
+  }
   if (kind === 'duplicate') return duplicate(call, { ...attempt, findings: addFindings(attempt.findings, rows) })
   return undefined
 }

@@ -22,9 +22,10 @@ type Item = Readonly<Record<string, unknown>>
 export function classifyRow(call: Call, action: RowAction, item: Item | undefined): Seen {
   const { holds, expected } = action
   const row = item && plainItem(item)
-  if (row?.['canceled'] === call.id || row?.['call'] === call.id) return { found: 'own' }
-  const free = (isAsExpected: boolean): RowAtKey => (isAsExpected ? 'absent' : 'other')
   const cancel = cancelStateOf(row)
+  if (row?.['canceled'] === call.id) return { found: 'own', cancel }
+  if (row?.['call'] === call.id) return { found: 'own' }
+  const free = (isAsExpected: boolean): RowAtKey => (isAsExpected ? 'absent' : 'other')
   switch (holds) {
     case 'pointer':
       return { found: free(row?.['call'] === expected) }

@@ -37,3 +37,23 @@ describeOnBoth('a call that gets no response, and whose key was canceled in adva
     await expect(arrive()).rejects.toMatchObject({ name: 'TransactionCanceledException' })
   })
 })
+
+describeOnBoth('an early cancellation that gets no response', 'outboxTable', (open) => {
+  it('reports the event as canceled if its first request has arrived after the event', async () => {
+    const { client, tableName } = await open()
+    const options = { tableName, region: 'us-east-1', clock: testClock() }
+    const event = { ...ref, type: 'due', data: 1, deliverAt: options.clock.now() + 3_600_000 }
+    const sends: (() => Promise<unknown>)[] = []
+    // Only request 2 is answered, and finds no event. Request 3 is the rebuilt one.
+    const delaying = through(client, async ({ name }, send) => {
+      if (!name.startsWith('TransactWriteItems') || sends.push(send) === 2) return send()
+      if (sends.length === 3) {
+        await createOutbox({ ...options, client }).transact({ events: [event] })
+        await sends[0]?.()
+      }
+      throw networkError()
+    })
+    const { cancels } = await createOutbox({ ...options, client: delaying }).transact({ cancels: [ref] })
+    expect(cancels).toEqual([{ ...ref, status: 'canceled' }])
+  })
+})
