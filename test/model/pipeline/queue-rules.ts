@@ -51,7 +51,7 @@ export function watchQueues({ rows, books, nameOf }: QueueRules) {
       if (!isExempt && state === 'pending') books.breach(`${queue} got ${nameOf(later.id)} before ${nameOf(row.id)}`)
     }
   }
-  return { has, accepted }
+  return { has, hasAny, accepted }
 }
 
 /** A handler ends an event of a group only once all earlier ones that came by the same queue are handled or dead. */

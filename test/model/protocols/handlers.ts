@@ -14,6 +14,7 @@ import type { Process } from '../stage/process.ts'
 import type { Act, Setting } from '../stage/search/scenario.ts'
 import { count, DAY, nameOf, openSite, type Site } from '../stage/site.ts'
 import { REGION, START } from '../stage/stage.ts'
+import { watchCopies } from './copy-rules.ts'
 import { watchJobs } from './job-rules.ts'
 
 /** `conflict` commits under a condition that fails. `linger` commits, and returns a second later. */
@@ -96,12 +97,14 @@ export function handlers(handling: Handling): Setting {
     batch,
     isStandard,
     leaseSeconds: 5,
+    onAccept: (accepted) => copies?.accepted(accepted),
     handlers: (process) =>
       names.map((name) =>
         on('t', name, (event, context) => handle(process, name, event, context), { maxAttempts: 1, ...options }),
       ),
   })
   const { scheduler, queue, deadLetters, sqs, outbox } = site
+  const copies = workers === 0 ? watchCopies(site) : undefined
   const written = events.map((name) => site.write(name.startsWith('g') ? 'g' : undefined, { data: `secret-${name}` }))
   const rules = watchJobs(site, { events: written, handlers: names, pages, options })
   // Another worker takes the place of a frozen one. The site restarts those that crash.
@@ -174,6 +177,7 @@ export function handlers(handling: Handling): Setting {
     isResident: ({ role }) => workers > 0 && role === 'consumer',
     memory: () => [[...scripts], [...unfinished], isRedriven, rules.memory()],
     *repairs() {
+      copies?.checkAtRest()
       if (isRedriven && site.rows().some((row) => isGivenUp(row) && row.round === 0))
         site.breach('lost: a redrive has had no effect')
       yield* [...unfinished].map(actOf)
@@ -181,6 +185,7 @@ export function handlers(handling: Handling): Setting {
     },
     checkEnd: () => {
       rules.checkEnd()
+      if (hasRows('t#')) site.breach('stopped: a commit has canceled the timer, which is still scheduled')
       const { length } = outbox.items().filter(({ type }) => type?.S === 'follow-up')
       if (handling.followsUp && length !== site.effects.length) site.breach(`lost: the commits wrote ${length} events`)
     },

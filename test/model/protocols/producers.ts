@@ -1,3 +1,4 @@
+import type { Cancel, NewEvent } from '../../../src/event/event.ts'
 import { createOutbox, isOutboxError } from '../../../src/index.ts'
 import type { CommitRequest, CommitResult } from '../../../src/outbox/commit.ts'
 import { rowState } from '../../../src/table/row.ts'
@@ -27,28 +28,68 @@ export function watchProducers(stage: Stage): {
   const rejected = new Set<string | undefined>()
   /** What each call found in the rows that it canceled, as `process pk`. */
   const found = new Map<string, string>()
+  /** The id of the event that each named timer was last set to. */
+  const lastSet = new Map<string, string>()
+  /** That id as each call found it when it changed the timer, as `process pk`. */
+  const replaced = new Map<string, string | undefined>()
+  /** The content of the event that was written with each key. */
+  const contents = new Map<string, string>()
+  const calls = new Map<string | undefined, Call>()
   watchOutbox(stage)
   outbox.onChange(({ before, after, by }) => {
     if (after?.canceled !== undefined) found.set(`${by?.name} ${after.pk?.S}`, before?.id ? 'canceled' : 'unknown')
+    const pk = after?.pk?.S ?? ''
+    if (pk.startsWith('H#timer/')) replaced.set(`${by?.name} ${pk}`, lastSet.get(pk))
+    if (after?.eventId?.S !== undefined) lastSet.set(pk, after.eventId.S)
   })
   data.onChange(({ after }) => {
     if (Number(after?.n?.N) > 1) breach(`doubled: the writes of ${after?.pk?.S} were applied twice`)
     if (rejected.has(after?.pk?.S)) breach(`untrue: ${after?.pk?.S} heard that nothing was written, and is applied`)
+    const { events = [], onExisting } = calls.get(after?.pk?.S) ?? {}
+    for (const event of events) {
+      if (event.key === undefined) continue
+      if (!contents.has(event.key)) contents.set(event.key, contentOf(event))
+      else if (onExisting !== 'commit') breach(`doubled: two calls with the key ${event.key} were applied`)
+    }
   })
 
-  const checkCommitted = ({ name }: Process, { events, cancels = [] }: CommitResult): void => {
+  /** What has become of the event that a committed call wanted to stop, judged by the table. */
+  const statusOf = (name: string, cancel: Cancel): string => {
+    if (!('timer' in cancel)) {
+      const pk = `K#shop/${cancel.key}`
+      return found.get(`${name} ${pk}`) ?? fateOf(outbox.get(pk, '-'))
+    }
+    const change = `${name} H#timer/shop/${cancel.timer}`
+    if (!replaced.has(change)) return 'unchanged'
+    const id = replaced.get(change)
+    return id === undefined ? 'unknown' : fateOf(outbox.items().find((row) => row.id?.S === id))
+  }
+  const checkStatus = (name: string, cancel: Cancel, heard: string | undefined): void => {
+    const truth = statusOf(name, cancel)
+    if (heard !== truth) breach(`untrue: ${name} heard "${heard}" instead of "${truth}"`)
+  }
+  const checkCommitted = ({ name }: Process, result: CommitResult): void => {
+    const { events = [], cancels = [] } = calls.get(name) ?? {}
     if (data.get(name, '-') === undefined) breach(`lost: ${name} heard that it has committed`)
-    for (const { id, sequence } of events)
+    for (const [n, { source, timer }] of events.entries()) {
+      const { id = 'none', sequence, previous } = result.events[n] ?? {}
       if (!outbox.items().some((row) => row.id?.S === id && (sequence === undefined || Number(row.sk?.S) === sequence)))
         breach(`lost: ${name} heard of an event that is not stored`)
-    for (const cancel of cancels) {
-      const truth = 'key' in cancel ? (found.get(`${name} K#shop/${cancel.key}`) ?? 'too-late') : cancel.status
-      if (cancel.status !== truth) breach(`untrue: ${name} heard "${cancel.status}" instead of "${truth}"`)
+      if (timer !== undefined) checkStatus(name, { source, timer }, previous)
     }
+    for (const [n, cancel] of cancels.entries()) checkStatus(name, cancel, result.cancels?.[n]?.status)
+  }
+  const isJustified = ({ events = [], writes = [] }: Call, reason: string): boolean => {
+    const isTaken = ({ key = '' }: NewEvent): boolean => contents.has(key)
+    const isRepeated = (event: NewEvent): boolean => contents.get(event.key ?? '') === contentOf(event)
+    if (reason === 'duplicate') return events.length > 0 && events.every(isRepeated)
+    if (reason === 'EVENT_CONFLICT') return events.some((event) => isTaken(event) && !isRepeated(event))
+    return reason !== 'CONDITION_FAILED' || (writes.length > 0 && data.get('lock', '-') !== undefined)
   }
   const checkRejected = ({ name }: Process, reason: string): void => {
     story.tell(name, `hears ${reason}`)
     if (data.get(name, '-') !== undefined) breach(`untrue: ${name} heard ${reason}, but was applied`)
+    if (!isJustified(calls.get(name) ?? {}, reason)) breach(`untrue: ${name} heard ${reason} without a cause`)
     // Guarantees, "Atomic writes": a late request commits if the caller's condition becomes true again.
     if (reason !== 'CONDITION_FAILED') rejected.add(name)
   }
@@ -57,6 +98,7 @@ export function watchProducers(stage: Stage): {
     role: 'writer',
     run: async (process) => {
       const table = { client: dynamo.clientFor(process), tableName: 'outbox', region: REGION, clock: process.clock }
+      calls.set(process.name, call)
       try {
         const writes = [increment(process.name), ...(call.writes ?? [])]
         const result = await createOutbox(table).transact({ ...call, writes: writes as never })
@@ -69,10 +111,16 @@ export function watchProducers(stage: Stage): {
       }
     },
   })
-  return { transact, memory: () => [[...rejected], [...found]] }
+  return { transact, memory: () => [rejected, found, lastSet, replaced, contents].map((all) => [...all]) }
 }
 
+const contentOf = ({ type, group, data }: NewEvent): string => JSON.stringify([type, group, data])
 const stateOf = (row: Item | undefined): string => rowState(row?.shard?.S, row?.canceled)
+
+function fateOf(row: Item | undefined): string {
+  if (row?.id === undefined) return 'missing'
+  return ['waiting', 'canceled'].includes(stateOf(row)) ? stateOf(row) : 'too-late'
+}
 
 function watchOutbox({ outbox, scheduler, breach }: Stage): void {
   outbox.onChange(({ before, after }) => {
@@ -86,7 +134,7 @@ function watchOutbox({ outbox, scheduler, breach }: Stage): void {
       breach(`untrue: ${pk} has fired, and is canceled`)
     if (before === undefined && pk.startsWith('G#')) {
       const highest = Math.max(0, ...outbox.items().map((row) => (row.pk?.S === pk ? Number(row.sk?.S) : 0)))
-      if (Number(after?.sk?.S) < highest || Number(after?.prev?.N ?? highest) !== highest)
+      if (Number(after?.sk?.S) < highest || Number(after?.prev?.N) !== highest)
         breach(`reordered: a new event of ${pk} does not follow the newest one`)
     }
     // Wait for the rest of the transaction.

@@ -8,7 +8,7 @@ import { row } from '../../support/outbox-rows.ts'
 import { createBooks } from '../pipeline/books.ts'
 import { CONSUMERS, type EventType, ROUTES } from '../pipeline/plan.ts'
 import { watchQueues } from '../pipeline/queue-rules.ts'
-import { watchRows } from '../pipeline/row-rules.ts'
+import { destinationsOf, watchRows } from '../pipeline/row-rules.ts'
 import type { Item } from '../stage/dynamo.ts'
 import { HINT_QUEUES, type HintPlan, hintsOf, startHints } from '../stage/hints.ts'
 import type { Process } from '../stage/process.ts'
@@ -64,6 +64,13 @@ export function relays({ types, acts, hints = 'none', rejects }: Group): Setting
         : relay(() => rows.filter((_, n) => act.includes(n + 1))),
     ),
     memory: () => [...books.displaced],
+    checkEnd: () => {
+      setting.checkEnd()
+      // The row rules believe what a dead letter says in `accepted`.
+      for (const event of books.committed)
+        for (const queue of destinationsOf(event))
+          if (!queues.hasAny(queue, event.id)) breach(`lost: ${queue} never got ${story.nameOf(event.id)}`)
+    },
   }
 }
 

@@ -51,8 +51,11 @@ export const SCENARIOS: readonly Scenario[] = [
   scenario('timers/cancel-too-late', 1, () => producers([CANCEL, KEYED])),
   scenario('timers/set-twice', 2, () => producers([SET, SET])),
   scenario('timers/clear-and-set', 1, () => producers([CLEAR, SET], [SET])),
+  scenario('timers/clear-twice', 1, () => producers([CLEAR, CLEAR], [SET])),
+  scenario('timers/clear-first', 1, () => producers([CLEAR, SET])),
   scenario('timers/fire-or-cancel', 1, () => firing(write({ key: 'k', ...SOON }), ['wake-up', CANCEL])),
   scenario('timers/set-or-fire', 1, () => firing(write({ timer: 't', deliverAt: START + 1500 }), [SET, 'sweep'])),
+  scenario('timers/fire-or-clear', 1, () => firing(write({ timer: 't', ...SOON }), ['wake-up', CLEAR])),
 
   scenario('relay/one-event', 2, () => relays({ types: ['one'], acts: [[1], 'sweep'] })),
   scenario('relay/group', 1, () => relays({ types: ['both', 'one'], acts: [[1, 2], 'sweep'] })),

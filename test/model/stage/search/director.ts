@@ -1,4 +1,5 @@
-import { noAnswer } from '../faults.ts'
+import { isDeepStrictEqual } from 'node:util'
+import { awsError, noAnswer } from '../faults.ts'
 import type { Process } from '../process.ts'
 import type { Outcome } from '../wire.ts'
 import {
@@ -58,6 +59,10 @@ export function direct(setting: Setting, { course, onState }: DirectorOptions): 
   for (const table of [stage.outbox, stage.ledger]) table.onChange(() => passedOver.clear())
   let late: Late[] = []
   let frozen: Frozen[] = []
+  /** A request that fails whenever its process repeats it. It stands for many faults, so no other fault follows it. */
+  let failing: Call | undefined
+  const keepsFailing = ({ from, request }: Call): boolean =>
+    failing?.from === from && isDeepStrictEqual(failing.request.input, request.input)
   let inFlight = 0
   /**
    * A process that begins or thaws goes first: for this millisecond, it has no latency, and all others wait. With
@@ -140,6 +145,7 @@ export function direct(setting: Setting, { course, onState }: DirectorOptions): 
         acts.length,
         held(late),
         held(frozen),
+        failing?.from.name,
         setting.memory(),
       ]),
     )
@@ -180,18 +186,23 @@ export function direct(setting: Setting, { course, onState }: DirectorOptions): 
 
   const arrive = async (call: Call, tries = 1): Promise<Outcome<unknown>> => {
     const { from, request } = call
+    if (keepsFailing(call)) return { error: awsError('ServiceUnavailable') }
     do {
       while ((goesFirst() ?? from) !== from) await wait(1)
       if (isBookkeeping(request)) return carryOut(call)
       reportState([from.name, request.op, placesOf(request), tries])
     } while (interpose(call))
-    const fault = course()?.decide('fault', () => faultsOf(from, request))
+    const fault = course()?.decide('fault', () => (failing === undefined ? faultsOf(from, request) : []))
     if (fault === undefined) return carryOut(call)
     troubled.add(from)
     switch (fault) {
       case 'lost-request':
         lose(call, fault)
         return { error: noAnswer() }
+      case 'all-tries':
+        lose(call, fault)
+        failing = call
+        return { error: awsError('ServiceUnavailable') }
       case 'lost-response':
         await carryOut(call, fault)
         return { error: noAnswer() }

@@ -75,7 +75,18 @@ export function faultsOf(from: Process, request: AnyRequest): string[] {
   const { Statements, Entries } = inputOf(request)
   const parts = (Statements ?? Entries)?.map((_, n) => `failed-entry-${n}`)
   const rejections = parts ?? (service === 'dynamo' ? ['conflict'] : [])
-  return ['lost-request', 'lost-response', 'sdk-retry', ...rejections, 'crash-before', 'crash-after', 'freeze']
+  // Producers and senders retry more often than a schedule has faults. Only this fault makes them give up.
+  const lasting = from.role === 'writer' || (op === 'SendMessageBatch' && from.role !== 'operator') ? ['all-tries'] : []
+  return [
+    'lost-request',
+    'lost-response',
+    'sdk-retry',
+    ...rejections,
+    ...lasting,
+    'crash-before',
+    'crash-after',
+    'freeze',
+  ]
 }
 
 export function conflictOf(request: AnyRequest): Error {
