@@ -65,8 +65,9 @@ export function clientSettings<Handle>(service: string, handle: Handle) {
   }
 }
 
-/** A JSON reviver that decodes DynamoDB's binary attributes (`B`), which are Base64 strings on the wire. */
+/** A JSON reviver that decodes DynamoDB's binary attributes (`B` and `BS`), which are Base64 strings on the wire. */
 function toBytes(name: string, value: unknown): unknown {
+  if (name === 'BS' && Array.isArray(value)) return value.map((member) => toBytes('B', member))
   return name === 'B' && typeof value === 'string' ? Buffer.from(value, 'base64') : value
 }
 

@@ -1,19 +1,23 @@
 import type {
-  AttributeValue,
   BatchGetItemInput,
   GetItemInput,
   QueryInput,
   ScanInput,
   TransactGetItemsInput,
 } from '@aws-sdk/client-dynamodb'
-import { itemSize } from '../../outbox/check-transaction.ts'
-import { type Bindings, type Comparison, createExpressions, type Expressions } from './dynamo-expressions.ts'
+import { invalid } from './dynamo-errors.ts'
+import { type Bindings, createExpressions } from './dynamo-expressions.ts'
+import { readKeyCondition } from './dynamo-key-condition.ts'
+import { type Found, readPage } from './dynamo-page.ts'
+import type { Comparison } from './dynamo-parser.ts'
 import { compareItems, isIn, keyText, MAX_LAG_MS, type Slot, type Source, slotsOf } from './dynamo-table.ts'
-import { type DynamoItem, invalid, orderOf, valueText } from './dynamo-values.ts'
+import { compareTexts, type DynamoItem, only, orderOf, valueText } from './dynamo-values.ts'
 import { cancel, type DynamoState, type FailPart } from './dynamo-writes.ts'
 
-const MAX_PAGE_BYTES = 1_048_576
 const MAX_KEYS = 100
+
+/** An item, with the position of its partition in a Scan. */
+type Placed = { readonly item: DynamoItem; readonly place: string }
 
 /**
  * Implements the fake DynamoDB's read operations. A strongly consistent `GetItem` waits for an in-progress transaction
@@ -31,10 +35,8 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
 
   const get = async ({ TableName, Key = {}, ConsistentRead = false, ...rest }: GetItemInput): Promise<object> => {
     count += 1
-    const slot = tableOf(TableName).slotOf(Key)
-    const expressions = createExpressions(rest)
-    const project = expressions.projection(rest.ProjectionExpression)
-    expressions.end()
+    const slot = tableOf(TableName).slotAt(Key)
+    const project = projectionOf(rest)
     if (ConsistentRead) await slot.pending?.done
     const item = ConsistentRead ? slot.item : seen(slot, false)
     return item === undefined ? {} : { Item: project(item) }
@@ -48,11 +50,9 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
     if (all.length === 0 || all.length > MAX_KEYS) throw invalid(`1–${MAX_KEYS} keys are allowed, not ${all.length}`)
     for (const [name, asked] of Object.entries(RequestItems)) {
       const keys = asked.Keys ?? []
-      const slots = keys.map((key) => tableOf(name).slotOf(key))
+      const slots = keys.map((key) => tableOf(name).slotAt(key))
       if (new Set(slots).size < slots.length) throw invalid('Provided list of item keys contains duplicates')
-      const expressions = createExpressions(asked)
-      const project = expressions.projection(asked.ProjectionExpression)
-      expressions.end()
+      const project = projectionOf(asked)
       const isLeft = keys.map((_, n) => failPart(n) !== undefined)
       Responses[name] = slots.flatMap((slot, n) => {
         const item = isLeft[n] ? undefined : seen(slot, asked.ConsistentRead ?? false)
@@ -64,42 +64,6 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
     return { Responses, UnprocessedKeys }
   }
 
-  type Page = Pick<QueryInput, 'Limit' | 'ExclusiveStartKey' | 'Select' | 'FilterExpression' | 'ProjectionExpression'>
-  type Found = {
-    readonly items: Iterable<DynamoItem>
-    /** Whether an item comes after the last key of the previous page. */
-    readonly isAfter: (item: DynamoItem, start: DynamoItem) => boolean
-    /** The attributes of `LastEvaluatedKey`. */
-    readonly keyNames: readonly string[]
-    readonly shows?: ReadonlySet<string> | undefined
-  }
-
-  /**
-   * Builds one page of Query or Scan results. As in DynamoDB, `Limit` and the 1 MB cap apply before the filter
-   * expression.
-   */
-  const page = (input: Page & Bindings, expressions: Expressions, found: Found): object => {
-    const filter = expressions.condition(input.FilterExpression)
-    const project = expressions.projection(input.ProjectionExpression)
-    expressions.end()
-    const { ExclusiveStartKey: start, Limit, Select } = input
-    const { keyNames, shows } = found
-    const read: DynamoItem[] = []
-    let bytes = 0
-    for (const item of found.items) {
-      if (start !== undefined && !found.isAfter(item, start)) continue
-      const shown = shows === undefined ? item : only(item, shows)
-      read.push(shown)
-      bytes += itemSize(shown)
-      if (read.length === Limit || bytes >= MAX_PAGE_BYTES) break
-    }
-    const isWhole = read.length !== Limit && bytes < MAX_PAGE_BYTES
-    const LastEvaluatedKey = isWhole ? undefined : only(read.at(-1) ?? {}, new Set(keyNames))
-    const Items = read.filter(filter).map(project)
-    const counts = { Count: Items.length, ScannedCount: read.length }
-    return { ...(Select === 'COUNT' ? {} : { Items }), ...counts, ...(isWhole ? {} : { LastEvaluatedKey }) }
-  }
-
   const sourceOf = ({ TableName, IndexName, ConsistentRead }: QueryInput | ScanInput): Source => {
     const table = tableOf(TableName)
     const source = IndexName === undefined ? table.base : table.indexes.get(IndexName)
@@ -107,7 +71,8 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
     if (source === undefined || state === 'creating')
       throw invalid(`The table does not have the specified index: ${IndexName}`)
     if (state === 'backfilling') throw invalid(`Cannot read from backfilling global secondary index: ${IndexName}`)
-    if (source !== table.base && ConsistentRead) throw invalid('Consistent reads are not supported on indexes')
+    if (source.isGlobal && ConsistentRead)
+      throw invalid('Consistent reads are not supported on global secondary indexes')
     return source
   }
 
@@ -117,10 +82,10 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
     const table = tableOf(TableName)
     const source = sourceOf(input)
     const expressions = createExpressions(input)
-    const { partition, range, matches } = readKeyCondition(input.KeyConditionExpression, source, expressions)
+    const { partition, range, matches, endsAt } = readKeyCondition(input, table, source, expressions)
     const order = compareItems(source, table.keyNames)
     const all = slotsOf(table, source, valueText(partition))
-    const slots = source === table.base && range !== undefined ? within(all, range) : all
+    const slots = source === table.base && range?.operator === 'BETWEEN' ? within(all, range) : all
     const isAfter: Found['isAfter'] = (item, start) => (ScanIndexForward ? 1 : -1) * order(item, start) > 0
     const matching = function* (): Generator<DynamoItem> {
       for (let n = 0; n < slots.length; n += 1) {
@@ -129,12 +94,11 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
         if (item !== undefined && isIn(source, item) && matches(item)) yield item
       }
     }
-    const keyNames = [...table.keyNames, source.partition, source.sort ?? '']
-    if (source === table.base) return page(input, expressions, { items: matching(), isAfter, keyNames })
     // Sort index results after reading them, because the index may return a stale version of an item, with an older
     // sort key.
-    const items = [...matching()].sort(ScanIndexForward ? order : (one, other) => order(other, one))
-    return page(input, expressions, { items, isAfter, keyNames, shows: source.shows })
+    const inDirection: typeof order = ScanIndexForward ? order : (one, other) => order(other, one)
+    const items = source === table.base ? matching() : [...matching()].sort(inDirection)
+    return readPage(input, expressions, { table, source, items, isAfter, endsAt, queryKeys: source.keyNames })
   }
 
   /**
@@ -144,32 +108,41 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
   const scan = (input: ScanInput): object => {
     count += 1
     const { TableName, Segment = 0, TotalSegments = 1, ConsistentRead = false } = input
-    const { slots, keyNames, base } = tableOf(TableName)
+    if (
+      (input.Segment === undefined) !== (input.TotalSegments === undefined) ||
+      Segment < 0 ||
+      Segment >= TotalSegments
+    )
+      throw invalid('Segment and TotalSegments must be given together, and Segment must be from 0 to TotalSegments - 1')
+    const table = tableOf(TableName)
     const source = sourceOf(input)
-    const placeOf = (item: DynamoItem): string =>
-      `${hashOf(valueText(item[base.partition] ?? { NULL: true }))} ${keyText(item, keyNames)}`
-    const all = [...slots.values()].map((slot) => seen(slot, ConsistentRead)).filter((item) => item !== undefined)
+    const withinPartition = compareItems(source, table.keyNames)
+    const placed = (item: DynamoItem): Placed => {
+      const partition = keyText(item, [source.partition])
+      return { item, place: `${hashOf(partition)} ${partition}` }
+    }
+    const order = (one: Placed, other: Placed): number =>
+      compareTexts(one.place, other.place) || withinPartition(one.item, other.item)
+    const all = [...table.slots.values()].map((slot) => seen(slot, ConsistentRead)).filter((item) => item !== undefined)
     const mine = all
       .filter((item) => isIn(source, item))
-      .map((item) => ({ item, place: placeOf(item) }))
+      .map(placed)
       .filter(({ place }) => Number.parseInt(place, 16) % TotalSegments === Segment)
-      .sort((one, other) => (one.place < other.place ? -1 : 1))
-    const isAfter: Found['isAfter'] = (item, start) => placeOf(item) > placeOf(start)
+      .sort(order)
+    const isAfter: Found['isAfter'] = (item, start) => order(placed(item), placed(start)) > 0
     // DynamoDB may end a Scan page at any item. To simulate that, a test can pass a random number generator as the
     // option `luck`, and pages then have 1–6 items. The default `luck` always returns 0, which turns this off.
     const whim = luck('page', count)
     const Limit = whim === 0 ? input.Limit : Math.min(1 + Math.floor(whim * 6), input.Limit ?? 6)
-    const found = { items: mine.map(({ item }) => item), isAfter, keyNames, shows: source.shows }
-    return page({ ...input, Limit }, createExpressions(input), found)
+    const found = { table, source, items: mine.map(({ item }) => item), isAfter }
+    return readPage({ ...input, Limit }, createExpressions(input), found)
   }
 
   const transactGet = ({ TransactItems = [] }: TransactGetItemsInput): object => {
     if (TransactItems.length === 0 || TransactItems.length > MAX_KEYS) throw invalid(`1–${MAX_KEYS} items are allowed`)
     const reads = TransactItems.map(({ Get = { TableName: '', Key: {} } }) => {
-      const expressions = createExpressions(Get)
-      const project = expressions.projection(Get.ProjectionExpression)
-      expressions.end()
-      return { slot: tableOf(Get.TableName).slotOf(Get.Key ?? {}), project }
+      const project = projectionOf(Get)
+      return { slot: tableOf(Get.TableName).slotAt(Get.Key), project }
     })
     if (new Set(reads.map(({ slot }) => slot)).size < reads.length)
       throw invalid('Transaction request cannot include multiple operations on one item')
@@ -183,18 +156,11 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
   return { get, batchGet, query, scan, transactGet }
 }
 
-function readKeyCondition(text: string | undefined, source: Source, expressions: Expressions) {
-  if (text === undefined || /\b(OR|NOT|IN)\b|<>/i.test(text)) throw invalid(`Invalid KeyConditionExpression: ${text}`)
-  const parser = expressions.parse(text)
-  const matches = parser.condition()
-  parser.end()
-  const { comparisons } = parser
-  const partition = comparisons.find(({ name, operator }) => name === source.partition && operator === '=')
-  if (partition === undefined) throw invalid(`Query condition missed key: ${source.partition}`)
-  if (comparisons.some(({ name }) => name !== source.partition && name !== source.sort))
-    throw invalid('Query key condition not supported')
-  const range = comparisons.find(({ name, operator }) => name === source.sort && operator === 'BETWEEN')
-  return { partition: partition.value, range, matches }
+function projectionOf(input: Bindings & Pick<GetItemInput, 'ProjectionExpression'>): (item: DynamoItem) => DynamoItem {
+  const expressions = createExpressions(input)
+  const wanted = expressions.projection(input.ProjectionExpression)
+  expressions.end()
+  return (item) => only(item, wanted)
 }
 
 /**
@@ -216,12 +182,6 @@ function within(slots: readonly Slot[], { value, high }: Comparison): readonly S
   return slots.slice(
     placeOf(({ sort }) => orderOf(sort, value) < 0),
     placeOf(({ sort }) => orderOf(sort, high) <= 0),
-  )
-}
-
-function only(item: DynamoItem, names: ReadonlySet<string>): DynamoItem {
-  return Object.fromEntries(
-    Object.entries(item).filter((entry): entry is [string, AttributeValue] => names.has(entry[0])),
   )
 }
 

@@ -1,6 +1,7 @@
 import type { AttributeValue, CreateTableInput, KeySchemaElement, Projection } from '@aws-sdk/client-dynamodb'
 import { itemSize } from '../../outbox/check-transaction.ts'
-import { type DynamoItem, invalid, orderOf, refuseInvalidSets, valueText } from './dynamo-values.ts'
+import { invalid } from './dynamo-errors.ts'
+import { compareTexts, type DynamoItem, normalizeItem, orderOf, valueText } from './dynamo-values.ts'
 
 /**
  * The maximum simulated replication lag in milliseconds. For this long after a write, an eventually consistent read may
@@ -32,6 +33,10 @@ export type Slot = {
 export type Source = {
   readonly partition: string
   readonly sort: string | undefined
+  /** All key attributes, in the order of the key schema. A GSI can have more than two. */
+  readonly keyNames: readonly string[]
+  /** Whether this is a GSI, which has no consistent reads and cannot fetch attributes from the table. */
+  readonly isGlobal: boolean
   /**
    * The attributes that an index projects. Undefined for the base table, or for an index that projects all attributes.
    */
@@ -70,8 +75,14 @@ export type StoredTable = {
    * key is invalid.
    */
   readonly slotOf: (item: DynamoItem) => Slot
-  /** Throws a `ValidationException` if the item is over 400 KB, or has an invalid index key or set. */
-  readonly check: (item: DynamoItem) => void
+  /** Like `slotOf`, but also throws if `key` has other attributes than the primary key. */
+  readonly slotAt: (key: DynamoItem | undefined) => Slot
+  readonly keyType: (name: string) => string
+  /**
+   * Returns the item as it is stored. Throws a `ValidationException` if it is over 400 KB, or has an invalid index key
+   * or value.
+   */
+  readonly checked: (item: DynamoItem) => DynamoItem
   /**
    * The first step of a write: adds the new item to the indexes, and notifies the `onChange` listeners. The second
    * step, `store`, makes the item readable. In a slow transaction the two steps are apart, so a listener can learn of
@@ -89,12 +100,15 @@ export function createStoredTable(input: CreateTableInput, now: () => number): S
     input.AttributeDefinitions?.map(({ AttributeName, AttributeType }) => [AttributeName, AttributeType]),
   )
   const base = sourceOf(input.KeySchema)
-  const keyNames = namesOf(base)
+  const { keyNames } = base
+  const { GlobalSecondaryIndexes: globals = [], LocalSecondaryIndexes: locals = [] } = input
   const indexes = new Map(
-    [...(input.GlobalSecondaryIndexes ?? []), ...(input.LocalSecondaryIndexes ?? [])].map(
-      ({ IndexName = '', KeySchema, Projection }) => [IndexName, sourceOf(KeySchema, { keyNames, Projection })],
-    ),
+    [...globals, ...locals].map(({ IndexName = '', KeySchema, Projection }, n) => [
+      IndexName,
+      sourceOf(KeySchema, { tableKeys: keyNames, Projection, isGlobal: n < globals.length }),
+    ]),
   )
+  const keyType = (name: string): string => types.get(name) ?? 'S'
   const checkKey = (item: DynamoItem, { partition, sort }: Source): void => {
     for (const [name, most] of [
       [partition, MAX_KEY_BYTES.HASH],
@@ -102,7 +116,7 @@ export function createStoredTable(input: CreateTableInput, now: () => number): S
     ] as const) {
       const value = name === undefined ? undefined : item[name]
       if (name === undefined || value === undefined) continue
-      const type = types.get(name) ?? 'S'
+      const type = keyType(name)
       if (!(type in value))
         throw invalid(`Type mismatch for key ${name} expected: ${type} actual: ${Object.keys(value)}`)
       const size = value.S === undefined ? (value.B?.byteLength ?? 1) : Buffer.byteLength(value.S)
@@ -137,10 +151,17 @@ export function createStoredTable(input: CreateTableInput, now: () => number): S
     indexStates: new Map(),
     keyNames,
     slotOf,
-    check: (item) => {
+    slotAt: (key = {}) => {
+      if (Object.keys(key).length !== keyNames.length)
+        throw invalid('The provided key element does not match the schema')
+      return slotOf(key)
+    },
+    keyType,
+    checked: (item) => {
+      if ('' in item) throw invalid('Empty attribute name')
       for (const index of indexes.values()) checkKey(item, index)
       if (itemSize(item) > MAX_ITEM_BYTES) throw invalid('Item size has exceeded the maximum allowed size')
-      refuseInvalidSets(Object.values(item))
+      return normalizeItem(item)
     },
     announce: (slot, after) => {
       if (after !== undefined) for (const index of indexes.values()) place(index, slot, after)
@@ -155,19 +176,20 @@ export function createStoredTable(input: CreateTableInput, now: () => number): S
   }
 }
 
-type OfIndex = { readonly keyNames: readonly string[]; readonly Projection: Projection | undefined }
+type OfIndex = {
+  readonly tableKeys: readonly string[]
+  readonly Projection: Projection | undefined
+  readonly isGlobal: boolean
+}
 
 function sourceOf(schema: readonly KeySchemaElement[] = [], index?: OfIndex): Source {
   const nameOf = (type: string) => schema.find(({ KeyType }) => KeyType === type)?.AttributeName
   const keys = { partition: nameOf('HASH') ?? '', sort: nameOf('RANGE') }
-  const { keyNames = [], Projection } = index ?? {}
+  const keyNames = schema.map(({ AttributeName = '' }) => AttributeName)
+  const { tableKeys = [], Projection, isGlobal = false } = index ?? {}
   const isWhole = index === undefined || Projection?.ProjectionType === 'ALL'
-  const shows = new Set([...keyNames, ...namesOf(keys), ...(Projection?.NonKeyAttributes ?? [])])
-  return { ...keys, shows: isWhole ? undefined : shows, partitions: new Map(), sorted: new Map() }
-}
-
-function namesOf({ partition, sort }: Pick<Source, 'partition' | 'sort'>): string[] {
-  return sort === undefined ? [partition] : [partition, sort]
+  const shows = new Set([...tableKeys, ...keyNames, ...(Projection?.NonKeyAttributes ?? [])])
+  return { ...keys, keyNames, isGlobal, shows: isWhole ? undefined : shows, partitions: new Map(), sorted: new Map() }
 }
 
 /**
@@ -204,7 +226,7 @@ export function slotsOf({ base, now }: StoredTable, source: Source, partition: s
 }
 
 export function isIn(source: Source, item: DynamoItem): boolean {
-  return namesOf(source).every((name) => item[name] !== undefined)
+  return source.keyNames.every((name) => item[name] !== undefined)
 }
 
 export function keyText(item: DynamoItem, keyNames: readonly string[]): string {
@@ -212,15 +234,16 @@ export function keyText(item: DynamoItem, keyNames: readonly string[]): string {
 }
 
 /**
- * Returns a comparator for the items of a table or index. It compares by sort key, and breaks ties by the table's
+ * Returns a comparator for the items of one partition. It compares by sort key, and breaks ties by the table's
  * primary key, so that the order is deterministic.
  */
-export function compareItems({ sort = '' }: Source, keyNames: readonly string[]) {
+export function compareItems(source: Source, keyNames: readonly string[]) {
+  const names = source.keyNames.filter((name) => name !== source.partition)
   return (one: DynamoItem, other: DynamoItem): number => {
-    const order = orderOf(one[sort], other[sort])
-    if (order !== 0 && !Number.isNaN(order)) return order
-    const first = keyText(one, keyNames)
-    const second = keyText(other, keyNames)
-    return first < second ? -1 : first > second ? 1 : 0
+    for (const name of names) {
+      const order = orderOf(one[name], other[name])
+      if (order) return order
+    }
+    return compareTexts(keyText(one, keyNames), keyText(other, keyNames))
   }
 }

@@ -1,6 +1,5 @@
 import type {
   BatchExecuteStatementInput,
-  BatchStatementRequest,
   BatchWriteItemInput,
   DeleteItemInput,
   PutItemInput,
@@ -9,9 +8,11 @@ import type {
   UpdateItemInput,
 } from '@aws-sdk/client-dynamodb'
 import { itemSize } from '../../outbox/check-transaction.ts'
-import { type Condition, createExpressions, type Update } from './dynamo-expressions.ts'
+import { type Action, actionOf, type StatementAction, statementOf } from './dynamo-actions.ts'
+import { dynamoError, invalid } from './dynamo-errors.ts'
+import { normalizeNumber } from './dynamo-numbers.ts'
 import type { Slot, StoredTable } from './dynamo-table.ts'
-import { type DynamoItem, dynamoError, invalid } from './dynamo-values.ts'
+import { compareTexts, type DynamoItem, only } from './dynamo-values.ts'
 
 /** What the fake DynamoDB's read and write operations share: the clock, a random source (`luck`) and the tables. */
 export type DynamoState = {
@@ -30,59 +31,27 @@ export type DynamoState = {
 export type PartFault = { readonly code: string; readonly message?: string; readonly applied?: boolean }
 export type FailPart = (part: number) => PartFault | undefined
 
-/**
- * A parsed Put, Update, Delete or ConditionCheck. `holds` evaluates its condition. `showsItem` is true if a failed
- * condition returns the stored item (`ALL_OLD`).
- */
-type Action = {
-  readonly table: StoredTable
-  readonly slot: Slot
-  readonly holds: Condition
-  /** Returns the item as it will be after this action. Undefined means that there is no item, as after a Delete. */
-  readonly change: (item: DynamoItem | undefined) => DynamoItem | undefined
-  readonly showsItem: boolean
-}
-
+type Reason = { readonly Code: string; readonly Message?: string }
 type Token = { readonly content: string; until: number; state: 'running' | 'applied' | 'refused' }
 
 const TOKEN_MS = 600_000
 const MAX_ACTIONS = 100
 const MAX_TRANSACTION_BYTES = 4 * 1_048_576
 const MAX_BATCH = 25
+const MAX_TOKEN_LENGTH = 36
+const RETURN_VALUES = ['NONE', 'ALL_OLD']
+const UPDATE_RETURN_VALUES = [...RETURN_VALUES, 'ALL_NEW', 'UPDATED_OLD', 'UPDATED_NEW']
 
 export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
   const tokens = new Map<string, Token>()
   let count = 0
 
-  const actionOf = (given: TransactWriteItem): Action => {
-    const { Put, Update, Delete, ConditionCheck } = given
-    const one = Put ?? Update ?? Delete ?? ConditionCheck
-    if (one === undefined || Object.keys(given).length > 1) throw invalid('An item of a transaction must be one action')
-    const table = tableOf(one.TableName)
-    const key = Update?.Key ?? Delete?.Key ?? ConditionCheck?.Key
-    if (key !== undefined && Object.keys(key).length !== table.keyNames.length)
-      throw invalid('The provided key element does not match the schema')
-    const slot = table.slotOf(Put?.Item ?? key ?? {})
-    const expressions = createExpressions(one)
-    const update = Update?.UpdateExpression === undefined ? undefined : expressions.update(Update.UpdateExpression)
-    const holds = expressions.condition(one.ConditionExpression)
-    expressions.end()
-    return {
-      table,
-      slot,
-      holds,
-      change: (item) => {
-        if (ConditionCheck !== undefined || Delete !== undefined) return ConditionCheck && item
-        return Put === undefined ? updated(table, update, item ?? key ?? {}) : checked(table, Put.Item ?? {})
-      },
-      showsItem: one.ReturnValuesOnConditionCheckFailure === 'ALL_OLD',
-    }
-  }
-
   /** Executes a `PutItem`, `UpdateItem` or `DeleteItem` request. `returns` is its `ReturnValues`. */
   const write = (input: TransactWriteItem & { readonly returns?: string | undefined }): object => {
     const { returns = 'NONE', ...given } = input
-    const { table, slot, holds, change, showsItem } = actionOf(given)
+    const allowed = given.Update === undefined ? RETURN_VALUES : UPDATE_RETURN_VALUES
+    if (!allowed.includes(returns)) throw invalid(`ReturnValues must be one of ${allowed.join(', ')}`)
+    const { table, slot, holds, change, showsItem, updates } = actionOf(given, tableOf)
     if (slot.pending !== undefined) throw dynamoError('TransactionConflictException')
     if (!holds(slot.item)) {
       const message = 'The conditional request failed'
@@ -91,9 +60,10 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
     const old = slot.item
     const item = change(old)
     put(table, slot, item)
-    if (returns !== 'NONE' && !returns.startsWith('ALL_')) throw invalid(`This fake returns no ${returns}`)
-    const Attributes = returns === 'ALL_OLD' ? old : returns === 'ALL_NEW' ? item : undefined
-    return Attributes === undefined ? {} : { Attributes }
+    if (returns === 'NONE') return {}
+    const whole = (returns.endsWith('_OLD') ? old : item) ?? {}
+    const Attributes = returns.startsWith('UPDATED_') ? only(whole, new Set(updates)) : whole
+    return Object.keys(Attributes).length === 0 ? {} : { Attributes }
   }
 
   const batchWrite = ({ RequestItems = {} }: BatchWriteItemInput, failPart: FailPart): object => {
@@ -103,7 +73,7 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
         const action = PutRequest
           ? { Put: { TableName, Item: PutRequest.Item } }
           : { Delete: { TableName, Key: DeleteRequest?.Key } }
-        return { TableName, request, action: actionOf(action) }
+        return { TableName, request, action: actionOf(action, tableOf) }
       }),
     )
     if (all.length === 0 || all.length > MAX_BATCH) throw invalid(`1–${MAX_BATCH} requests are allowed`)
@@ -121,23 +91,26 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
    * other writes to its items conflict.
    *
    * Repeating a successful request with the same `ClientRequestToken` writes nothing. Reusing a token for different
-   * items is rejected, even if the first transaction was canceled.
+   * items is rejected, even if the first transaction was canceled. An invalid request does not use up its token.
    */
   const transact = async (input: TransactWriteItemsInput): Promise<object> => {
     const { TransactItems = [], ClientRequestToken: name } = input
+    if (name === '' || (name?.length ?? 0) > MAX_TOKEN_LENGTH)
+      throw invalid(`ClientRequestToken must have 1–${MAX_TOKEN_LENGTH} characters`)
+    const actions = actionsOf(TransactItems)
     const content = JSON.stringify(TransactItems)
     const known = name === undefined ? undefined : tokens.get(name)
     if (known !== undefined && known.until > now()) {
-      if (known.content !== content) throw dynamoError('IdempotentParameterMismatchException')
+      if (!isSameContent(known.content, content)) throw dynamoError('IdempotentParameterMismatchException')
       if (known.state === 'running') throw dynamoError('TransactionInProgressException')
       if (known.state === 'applied') return {}
     }
     const token: Token = { content, until: Number.POSITIVE_INFINITY, state: 'refused' }
     if (name !== undefined) tokens.set(name, token)
     try {
-      const actions = begin(TransactItems)
+      const results = begin(actions)
       token.state = 'running'
-      await carryOut(actions)
+      await carryOut(results)
       token.state = 'applied'
     } finally {
       token.until = now() + TOKEN_MS
@@ -147,10 +120,16 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
 
   type Result = { readonly table: StoredTable; readonly slot: Slot; readonly item: DynamoItem | undefined }
 
-  const begin = (items: readonly TransactWriteItem[]): Result[] => {
+  const actionsOf = (items: readonly TransactWriteItem[]): Action[] => {
     if (items.length === 0 || items.length > MAX_ACTIONS) throw invalid(`1–${MAX_ACTIONS} actions are allowed`)
-    const actions = items.map(actionOf)
+    if (items.some(({ Update }) => Update && Update.UpdateExpression === undefined))
+      throw invalid('An Update in a transaction needs an UpdateExpression')
+    const actions = items.map((item) => actionOf(item, tableOf))
     refuseTwice(actions)
+    return actions
+  }
+
+  const begin = (actions: readonly Action[]): Result[] => {
     if (actions.some(({ slot }) => slot.pending !== undefined))
       throw cancel(actions.map(({ slot }) => ({ Code: slot.pending === undefined ? 'None' : 'TransactionConflict' })))
     const failed = actions.filter(({ holds, slot }) => !holds(slot.item))
@@ -167,7 +146,8 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
       })
       throw cancel(reasons)
     }
-    const results = actions.map(({ table, slot, change }) => ({ table, slot, item: change(slot.item) }))
+    const results = actions.map((action) => ({ table: action.table, slot: action.slot, ...attempt(action) }))
+    if (results.some(({ reason }) => reason)) throw cancel(results.map(({ reason }) => reason ?? { Code: 'None' }))
     const bytes = results.reduce((sum, { item = {} }) => sum + itemSize(item), 0)
     if (bytes > MAX_TRANSACTION_BYTES) throw invalid('The items of a transaction must not exceed 4 MB together')
     return results
@@ -210,14 +190,8 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
     const answer = (action: StatementAction, fault: PartFault | undefined): object => {
       const failed = fault && { Error: { Code: fault.code, Message: fault.message } }
       if (failed !== undefined && !fault?.applied) return failed
-      const { table, slot, holds, change, showsItem, refused } = action
-      const isBusy = slot.pending !== undefined
-      const isRefused = !isBusy && !holds(slot.item)
-      const shown = isRefused && showsItem && slot.item !== undefined ? { Item: slot.item } : {}
-      if (!isBusy && !isRefused) put(table, slot, change(slot.item))
-      if (failed !== undefined) return failed
-      if (isBusy) return { Error: { Code: 'TransactionConflict' } }
-      return isRefused ? { Error: { Code: refused, ...shown } } : {}
+      const reason = runStatement(action)
+      return failed ?? (reason === undefined ? {} : { Error: reason })
     }
     return { Responses: actions.map((action, n) => answer(action, failPart(n))) }
   }
@@ -240,7 +214,7 @@ export function put(table: StoredTable, slot: Slot, item: DynamoItem | undefined
   table.store(slot, item)
 }
 
-export function cancel(reasons: readonly { readonly Code: string }[]): Error {
+export function cancel(reasons: readonly Reason[]): Error {
   const codes = reasons.map(({ Code }) => Code).join(', ')
   const message = `Transaction cancelled, please refer cancellation reasons for specific reasons [${codes}]`
   return dynamoError('TransactionCanceledException', message, { CancellationReasons: reasons })
@@ -251,56 +225,31 @@ function refuseTwice(actions: readonly Action[]): void {
     throw invalid('A request cannot include multiple operations on one item')
 }
 
-function checked(table: StoredTable, item: DynamoItem): DynamoItem {
-  table.check(item)
-  return item
+/** Applies a statement, or returns why it fails. */
+function runStatement(action: StatementAction): Reason | undefined {
+  const { table, slot, holds, showsItem, refused } = action
+  if (slot.pending !== undefined) return { Code: 'TransactionConflict' }
+  if (!holds(slot.item)) return { Code: refused, ...(showsItem && slot.item && { Item: slot.item }) }
+  const { item, reason } = attempt(action)
+  if (reason === undefined && item !== slot.item) put(table, slot, item)
+  return reason
 }
 
-function updated(table: StoredTable, update: Update | undefined, item: DynamoItem): DynamoItem {
-  const key = update?.names.find((name) => table.keyNames.includes(name))
-  if (key !== undefined) throw invalid(`Cannot update attribute ${key}. This attribute is part of the key`)
-  return checked(table, update === undefined ? item : update.apply(item))
+/** Returns an action's new item, or the reason why the action does not fit the stored item. */
+function attempt({ change, slot }: Action): { readonly item: DynamoItem | undefined; readonly reason?: Reason } {
+  try {
+    return { item: change(slot.item) }
+  } catch (error) {
+    return { item: undefined, reason: { Code: 'ValidationError', Message: (error as Error).message } }
+  }
 }
 
-type StatementAction = Action & { readonly refused: 'DuplicateItem' | 'ConditionalCheckFailed' }
-
-/** Parses a PartiQL statement that writes one item. */
-function statementOf(request: BatchStatementRequest, tableOf: DynamoState['tableOf']): StatementAction {
-  const { Statement = '', Parameters, ReturnValuesOnConditionCheckFailure: returns } = request
-  const parser = createExpressions({ Parameters }).parse(Statement)
-  if (parser.skip('INSERT')) {
-    parser.take('INTO')
-    const table = tableOf(parser.name())
-    parser.take('VALUE')
-    parser.take('{')
-    const fields = parser.list(() => {
-      const name = parser.take().slice(1, -1)
-      parser.take(':')
-      return [name, parser.operand().value] as const
-    })
-    parser.take('}')
-    parser.end()
-    const item = Object.fromEntries(fields.flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])))
-    const change = (): DynamoItem => checked(table, item)
-    // As on AWS, `DuplicateItem` never includes the stored item, even with `ALL_OLD`.
-    return { table, slot: table.slotOf(item), holds: (old) => !old, change, showsItem: false, refused: 'DuplicateItem' }
+/** Compares the JSON of two transactions. Like DynamoDB, it ignores the order of a map and the spelling of a number. */
+function isSameContent(one: string, other: string): boolean {
+  const normalize = (name: string, value: unknown): unknown => {
+    if (name === 'N' && typeof value === 'string') return normalizeNumber(value)
+    if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
+    return Object.fromEntries(Object.entries(value).sort(([first], [second]) => compareTexts(first, second)))
   }
-  const isDelete = parser.skip('DELETE')
-  parser.take(isDelete ? 'FROM' : 'UPDATE')
-  const table = tableOf(parser.name())
-  const update = isDelete ? undefined : parser.update()
-  parser.take('WHERE')
-  const condition = parser.condition()
-  parser.end()
-  const keys = parser.comparisons.filter(({ name, operator }) => operator === '=' && table.keyNames.includes(name))
-  return {
-    table,
-    slot: table.slotOf(Object.fromEntries(keys.map(({ name, value }) => [name, value]))),
-    // Unlike `UpdateItem`, a PartiQL UPDATE never creates an item. Here, both UPDATE and DELETE fail their condition if
-    // the item is missing.
-    holds: (item) => item !== undefined && condition(item),
-    change: (item = {}) => (isDelete ? undefined : updated(table, update, item)),
-    showsItem: returns === 'ALL_OLD',
-    refused: 'ConditionalCheckFailed',
-  }
+  return one === other || JSON.stringify(JSON.parse(one, normalize)) === JSON.stringify(JSON.parse(other, normalize))
 }

@@ -11,10 +11,12 @@ import { checkOptions, invalidSetting } from '../../base/options.ts'
 import { createTableInput, LEDGER_TABLE, OUTBOX_TABLE } from '../../table/definition.ts'
 import { createManualClock } from '../clocks.ts'
 import { inMemory, type ServiceFault } from '../fake-client.ts'
+import { dynamoError, invalid } from './dynamo-errors.ts'
 import { createReads } from './dynamo-reads.ts'
 import { createStoredTable, type IndexState, type ItemChange, type StoredTable } from './dynamo-table.ts'
-import { type DynamoItem, dynamoError, invalid } from './dynamo-values.ts'
+import type { DynamoItem } from './dynamo-values.ts'
 import { createWrites, type DynamoState, type FailPart, type PartFault, put } from './dynamo-writes.ts'
+import { createParameterWarnings } from './ignored-parameters.ts'
 
 export type FakeDynamoOptions = {
   /** The clock to use. Default: a clock that never advances. */
@@ -126,8 +128,10 @@ export function createFakeDynamo(options: FakeDynamoOptions = {}): FakeDynamo {
     if (run === undefined) throw invalid(`This fake does not support ${action}`)
     return run(input as never, fail)
   }
+  const warnOfIgnored = createParameterWarnings()
   const answer = async (action: string, input: object): Promise<ServiceFault | object> => {
     requests.push({ action, input })
+    warnOfIgnored(input)
     const failure = failRequest?.(action, input)
     if (failure !== undefined) return failure
     try {
@@ -146,8 +150,8 @@ export function createFakeDynamo(options: FakeDynamoOptions = {}): FakeDynamo {
     return {
       get: (partition, sort) => slotAt(partition, sort).item,
       items: () => [...stored.slots.values()].map(({ item }) => item).filter((item) => item !== undefined),
-      put: (item, transactionMs = 0) => {
-        stored.check(item)
+      put: (given, transactionMs = 0) => {
+        const item = stored.checked(given)
         const slot = stored.slotOf(item)
         if (transactionMs > 0) {
           void writes.putSlowly({ table: stored, slot, item }, { ms: transactionMs, visibleIn: transactionMs })
@@ -190,13 +194,19 @@ function createDefinitions(tables: Map<string, StoredTable>, { now, tableOf }: D
   const expiries = new Map<string, string | undefined>()
   const describe = ({ TableName: name }: Named): { readonly Table: TableDescription } => {
     const { input, slots, indexStates } = tableOf(name)
-    const { KeySchema, AttributeDefinitions, StreamSpecification } = input
+    const { KeySchema, AttributeDefinitions, LocalSecondaryIndexes, StreamSpecification } = input
     const GlobalSecondaryIndexes = input.GlobalSecondaryIndexes?.map((index) => ({
       ...index,
       ...INDEX_STATUS[indexStates.get(index.IndexName ?? '') ?? 'active'],
     }))
     const ItemCount = [...slots.values()].filter(({ item }) => item !== undefined).length
-    const described = { KeySchema, AttributeDefinitions, GlobalSecondaryIndexes, StreamSpecification }
+    const described = {
+      KeySchema,
+      AttributeDefinitions,
+      GlobalSecondaryIndexes,
+      LocalSecondaryIndexes,
+      StreamSpecification,
+    }
     return {
       Table: { TableName: name, TableStatus: 'ACTIVE', ItemCount, TableSizeBytes: 1000 * ItemCount, ...described },
     }
@@ -214,7 +224,8 @@ function createDefinitions(tables: Map<string, StoredTable>, { now, tableOf }: D
       return { TimeToLiveDescription: { TimeToLiveStatus: AttributeName ? 'ENABLED' : 'DISABLED', AttributeName } }
     },
     UpdateTimeToLive: ({ TableName = '', TimeToLiveSpecification }: UpdateTimeToLiveInput) => {
-      expiries.set(TableName, TimeToLiveSpecification?.AttributeName)
+      const { Enabled, AttributeName } = TimeToLiveSpecification ?? {}
+      expiries.set(tableOf(TableName).input.TableName ?? '', Enabled ? AttributeName : undefined)
       return { TimeToLiveSpecification }
     },
   }

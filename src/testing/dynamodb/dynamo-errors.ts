@@ -1,0 +1,17 @@
+/**
+ * Creates an error in the shape that the AWS SDK throws, with `name` and `$metadata`. `members` are extra properties,
+ * such as `CancellationReasons`.
+ */
+export function dynamoError(name: string, message = name, members: object = {}): Error {
+  const httpStatusCode = name === 'InternalServerError' ? 500 : 400
+  return Object.assign(new Error(message), { name, $metadata: { httpStatusCode, attempts: 1 }, ...members })
+}
+
+export function invalid(message: string): Error {
+  return dynamoError('ValidationException', message)
+}
+
+/** Throws for syntax that the fake does not understand, and that DynamoDB may accept. */
+export function unsupported(what: string): never {
+  throw invalid(`This fake cannot parse the expression: ${what}. It is invalid, or the fake does not support it`)
+}

@@ -1,0 +1,56 @@
+import type { AttributeValue, QueryInput } from '@aws-sdk/client-dynamodb'
+import { invalid } from './dynamo-errors.ts'
+import type { Expressions } from './dynamo-expressions.ts'
+import type { Comparison, Condition } from './dynamo-parser.ts'
+import type { Source, StoredTable } from './dynamo-table.ts'
+import { type DynamoItem, isEqual, typeOf, type Value } from './dynamo-values.ts'
+
+export type KeyCondition = {
+  readonly partition: AttributeValue
+  /** The condition on the sort key. */
+  readonly range: Comparison | undefined
+  readonly matches: Condition
+  /** Whether no later key can match. In an index, keys can repeat, so this is never true there. */
+  readonly endsAt: (item: DynamoItem) => boolean
+}
+
+const KEY_OPERATORS = ['=', '<', '<=', '>', '>=', 'BETWEEN', 'begins_with']
+
+/** Parses a Query's key condition. Throws if DynamoDB would reject it, or the start key that comes with it. */
+export function readKeyCondition(
+  input: QueryInput,
+  table: StoredTable,
+  source: Source,
+  expressions: Expressions,
+): KeyCondition {
+  const { KeyConditionExpression: text, ScanIndexForward = true, ExclusiveStartKey: start } = input
+  if (text === undefined) throw invalid('This fake supports no Query without a KeyConditionExpression')
+  const parser = expressions.parse(text)
+  const matches = parser.condition()
+  parser.end()
+  const { comparisons, operators } = parser
+  if (comparisons.length < operators.length || operators.some((operator) => !KEY_OPERATORS.includes(operator)))
+    throw invalid(`Invalid KeyConditionExpression: ${text}`)
+  const partition = comparisons.find(({ name, operator }) => name === source.partition && operator === '=')
+  if (partition === undefined) throw invalid(`Query condition missed key: ${source.partition}`)
+  if (comparisons.some(({ name }) => !source.keyNames.includes(name)))
+    throw invalid('Query key condition not supported')
+  if (parser.names.size < comparisons.length)
+    throw invalid('KeyConditionExpressions must only contain one condition per key')
+  if (comparisons.some(({ name, value }) => typeOf(value) !== table.keyType(name)))
+    throw invalid('Condition parameter type does not match schema type')
+  if ((partition.value.S ?? partition.value.B)?.length === 0) throw invalid(`The key ${partition.name} cannot be empty`)
+
+  const range = comparisons.find(({ name }) => name === source.sort)
+  const endsAt = (item: DynamoItem): boolean =>
+    source === table.base && range !== undefined && isEqual(item[range.name], lastValue(range, ScanIndexForward))
+  if (start !== undefined && (!matches(start) || endsAt(start)))
+    throw invalid('The provided starting key is outside query boundaries based on provided conditions')
+  return { partition: partition.value, range, matches, endsAt }
+}
+
+/** Returns the bound that a Query reaches last, if the range includes it. */
+function lastValue({ operator, value, high }: Comparison, isForward: boolean): Value {
+  if (operator === 'BETWEEN') return isForward ? high : value
+  return (isForward ? ['=', '<='] : ['=', '>=', 'begins_with']).includes(operator) ? value : undefined
+}

@@ -1,0 +1,83 @@
+import type { QueryInput } from '@aws-sdk/client-dynamodb'
+import { itemSize } from '../../outbox/check-transaction.ts'
+import { invalid } from './dynamo-errors.ts'
+import type { Expressions } from './dynamo-expressions.ts'
+import type { Source, StoredTable } from './dynamo-table.ts'
+import { type DynamoItem, only, typeOf } from './dynamo-values.ts'
+
+const MAX_PAGE_BYTES = 1_048_576
+const SELECTS = ['ALL_ATTRIBUTES', 'ALL_PROJECTED_ATTRIBUTES', 'SPECIFIC_ATTRIBUTES', 'COUNT']
+
+type PageInput = Pick<
+  QueryInput,
+  'Limit' | 'ExclusiveStartKey' | 'Select' | 'FilterExpression' | 'ProjectionExpression' | 'AttributesToGet'
+>
+
+/** The items that a Query or Scan has found, in their order. */
+export type Found = {
+  readonly table: StoredTable
+  readonly source: Source
+  readonly items: Iterable<DynamoItem>
+  /** Whether an item comes after the last key of the previous page. */
+  readonly isAfter: (item: DynamoItem, start: DynamoItem) => boolean
+  /** Whether a Query's range ends with this item. A page that ends there has no `LastEvaluatedKey`. */
+  readonly endsAt?: (item: DynamoItem) => boolean
+  readonly queryKeys?: readonly string[]
+}
+
+/**
+ * Builds one page of Query or Scan results. As in DynamoDB, `Limit` and the 1 MB cap apply before the filter
+ * expression.
+ */
+export function readPage(input: PageInput, expressions: Expressions, found: Found): object {
+  const { ExclusiveStartKey: start, Limit, Select } = input
+  const { table, source } = found
+  const filter = expressions.condition(input.FilterExpression, found.queryKeys)
+  const wanted = expressions.projection(input.ProjectionExpression)
+  expressions.end()
+  const keyNames = new Set([...table.keyNames, ...source.keyNames])
+  if (Limit !== undefined && Limit < 1) throw invalid('Limit must be greater than or equal to 1')
+  if (start !== undefined && !isKey(start, keyNames, table)) throw invalid('The provided starting key is invalid')
+  checkSelect(input, found)
+  // A local secondary index fetches the attributes that it lacks from the table.
+  const fetches = !source.isGlobal && (wanted !== undefined || Select === 'ALL_ATTRIBUTES')
+
+  const read: DynamoItem[] = []
+  let bytes = 0
+  let last: DynamoItem | undefined
+  for (const item of found.items) {
+    if (start !== undefined && !found.isAfter(item, start)) continue
+    const shown = fetches ? item : only(item, source.shows)
+    read.push(shown)
+    bytes += itemSize(shown)
+    if (read.length === Limit || bytes >= MAX_PAGE_BYTES) {
+      last = found.endsAt?.(item) ? undefined : item
+      break
+    }
+  }
+  const Items = read.filter(filter).map((item) => only(item, wanted))
+  return {
+    ...(Select === 'COUNT' ? {} : { Items }),
+    Count: Items.length,
+    ScannedCount: read.length,
+    ...(last && { LastEvaluatedKey: only(last, keyNames) }),
+  }
+}
+
+function isKey(key: DynamoItem, names: ReadonlySet<string>, { keyType }: StoredTable): boolean {
+  const given = Object.entries(key)
+  return (
+    given.length === names.size && given.every(([name, value]) => names.has(name) && typeOf(value) === keyType(name))
+  )
+}
+
+function checkSelect({ Select, ProjectionExpression, AttributesToGet }: PageInput, { table, source }: Found): void {
+  if (Select === undefined) return
+  if (!SELECTS.includes(Select)) throw invalid(`Select must be one of ${SELECTS.join(', ')}`)
+  const namesAttributes = ProjectionExpression !== undefined || AttributesToGet !== undefined
+  if (namesAttributes !== (Select === 'SPECIFIC_ATTRIBUTES'))
+    throw invalid('Select must be SPECIFIC_ATTRIBUTES with a ProjectionExpression, and only with one')
+  if (Select === 'ALL_PROJECTED_ATTRIBUTES' && source === table.base) throw invalid(`${Select} needs an IndexName`)
+  if (Select === 'ALL_ATTRIBUTES' && source.isGlobal && source.shows !== undefined)
+    throw invalid(`${Select} needs a global secondary index whose projection type is ALL`)
+}
