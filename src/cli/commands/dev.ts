@@ -98,6 +98,8 @@ export function splitArguments(
   const end = args.findIndex((word, n) => n > 0 && (n >= beforeDashes || isProgram(word)))
   const files = end < 0 ? args : args.slice(0, end)
   const missing = files.find((file) => !isFile(file))
+  if (beforeDashes === 0 && isProgram(args[0] ?? '') && missing !== undefined)
+    throw usageError("The consumer's file is missing. Name it before --, as in: dev ship-order.ts -- npm start")
   if (missing !== undefined) throw usageError(`There is no file ${missing}. Name the module that exports your handler.`)
   return { files: [...new Map(files.map((file) => [resolve(file), file])).values()], command: args.slice(files.length) }
 }

@@ -127,6 +127,7 @@ it("the console's API redrives dead letters selected by handler and error messag
 
 it.each([
   ['a call without a consumer file', [], "missing required argument 'file'"],
+  ['an app command without a consumer file', ['--', 'npx', 'tsx', 'app.ts'], "The consumer's file is missing"],
   ['a file that does not exist', ['gone.ts'], 'There is no file gone.ts'],
   ['a second file that does not exist', ['package.json', 'gone.ts'], 'There is no file gone.ts'],
   [
