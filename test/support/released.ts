@@ -16,6 +16,7 @@ const COMMITS = new Map([
   ['fdd27bdf', 'fdd27bdf0a0c8a55bd075c60a9c73f8192bcb241'],
   ['4c754112', '4c754112e1d154802f35bc50fca9c75e28d7a51d'],
   ['16460469', '164604695124e5081621c6c0c9a31af80c004bcf'],
+  ['8a120234', '8a120234446956cc48fa4c8fd75cfa23e9a4c043'],
 ] as const)
 export const RELEASES = [...COMMITS.keys()]
 export type Release = (typeof RELEASES)[number]
