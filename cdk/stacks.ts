@@ -13,6 +13,25 @@ export function noteUse(user: IConstruct, resource: IConstruct): void {
   if (from !== to) used.set(from, (used.get(from) ?? new Set<Stack>()).add(to))
 }
 
+/** The uses that are certain to become a reference. A consumer's stack may turn out to need none. */
+const referenced = new WeakMap<Stack, Set<Stack>>()
+
+/** Like {@link noteUse}, for a `user` that references an attribute of `resource`. */
+export function noteReference(user: IConstruct, resource: IConstruct): void {
+  noteUse(user, resource)
+  const from = deployedStack(Stack.of(user))
+  const to = deployedStack(Stack.of(resource))
+  // Between accounts or Regions, the CDK uses physical names instead.
+  if (from !== to && from.environment === to.environment)
+    referenced.set(from, (referenced.get(from) ?? new Set<Stack>()).add(to))
+}
+
+/** Whether `noteReference` has recorded a reference from the top-level stack of `user` to that of `resource`. */
+export function referencesStackOf(user: IConstruct, resource: IConstruct): boolean {
+  const [from, to] = sidesOf(user, resource)
+  return referenced.get(from)?.has(to) ?? false
+}
+
 /**
  * Returns true if `noteUse` has recorded that the stack containing `user` depends on the stack containing `resource`.
  * Returns false for two constructs in the same stack.

@@ -1,11 +1,12 @@
-import { type IResource, Names, Resource, Stack } from 'aws-cdk-lib'
+import { Aspects, type IResource, Names, Resource, Stack } from 'aws-cdk-lib'
 import { Policy, PolicyStatement } from 'aws-cdk-lib/aws-iam'
 import type { IKey } from 'aws-cdk-lib/aws-kms'
 import type { IFunction } from 'aws-cdk-lib/aws-lambda'
+import type { IConstruct } from 'constructs'
 import { propertyOf } from '../../src/base/errors.ts'
 import { invalidSetting } from '../../src/base/options.ts'
 import { ACTIONS } from '../grants.ts'
-import { isWithin, usesStackOf } from '../stacks.ts'
+import { isWithin, referencesStackOf, usesStackOf } from '../stacks.ts'
 
 /*
  * Connects a queue or topic whose stack already depends on the outbox's stack. A CloudFormation reference to it would
@@ -32,14 +33,40 @@ type Kind = keyof typeof KINDS
  * Throws `INVALID_SETTING` if it needs the name, but CloudFormation generates that.
  */
 export function nameToAvoidCycle(kind: Kind, resource: IResource, sender: IFunction): string | undefined {
-  if (!Resource.isOwnedResource(resource) || !usesStackOf(resource, sender)) return undefined
+  if (!Resource.isOwnedResource(resource)) return undefined
   const there = Stack.of(resource)
   const here = Stack.of(sender)
-  const name: unknown = there.resolve(propertyOf(resource.node.defaultChild, KINDS[kind].nameProp))
-  if (typeof name === 'string') return name
+  if (!usesStackOf(resource, sender)) {
+    if (there !== here) explainLaterCycle(kind, resource, sender)
+    return undefined
+  }
+  const name = fixedName(kind, resource)
+  if (name !== undefined) return name
   // A nested stack and its parent can reference each other through parameters and outputs.
   if (isWithin(there, here) || isWithin(here, there)) return undefined
   throw invalidSetting(resource.node.path, describeCycle(kind))
+}
+
+function fixedName(kind: Kind, resource: IResource): string | undefined {
+  const name: unknown = Stack.of(resource).resolve(propertyOf(resource.node.defaultChild, KINDS[kind].nameProp))
+  return typeof name === 'string' ? name : undefined
+}
+
+/**
+ * A producer that is added after the route can still close the cycle. The CDK's error for that names no cure, and comes
+ * before validations run. So this uses an aspect.
+ */
+function explainLaterCycle(kind: Kind, resource: IResource, sender: IFunction): void {
+  const visit = (node: IConstruct): void => {
+    if (node !== sender || !referencesStackOf(resource, sender)) return
+    throw invalidSetting(
+      resource.node.path,
+      fixedName(kind, resource) === undefined
+        ? describeCycle(kind)
+        : `is in a stack that uses the outbox too. Add its route after that stack's producers, so that the outbox can address the ${kind} by its name`,
+    )
+  }
+  Aspects.of(sender).add({ visit })
 }
 
 function describeCycle(kind: Kind): string {

@@ -13,7 +13,7 @@ import { ACTIONS, grantOnTable } from '../grants.ts'
 import { ownMetric } from '../monitoring/metrics.ts'
 import { grantDiscovery } from '../operator-grants.ts'
 import { withinPolicyLimits } from '../operator-policies.ts'
-import { noteUse } from '../stacks.ts'
+import { noteReference } from '../stacks.ts'
 
 /** A `TransactionalOutbox` in this app, or a deployed one from `fromOutboxAttributes`. @opaque */
 export type ITransactionalOutbox = Construct & {
@@ -58,7 +58,7 @@ export abstract class OutboxBase extends Construct implements ITransactionalOutb
   grantEnqueue(grantee: IGrantable): Grant {
     const role = grantee.grantPrincipal
     if (Construct.isConstruct(role) && Resource.isOwnedResource(role) && Resource.isOwnedResource(this.table))
-      noteUse(role, this.table)
+      noteReference(role, this.table)
     return grantOnTable(this.table, grantee, { actions: ACTIONS.enqueue, key: ACTIONS.writeKey })
   }
 
