@@ -2,7 +2,8 @@ import { type App, Stack } from 'aws-cdk-lib'
 import { Template } from 'aws-cdk-lib/assertions'
 import { EventBus, type IEventBus } from 'aws-cdk-lib/aws-events'
 import { User } from 'aws-cdk-lib/aws-iam'
-import { EventBridgeDestination, TransactionalOutbox } from '../../cdk/index.ts'
+import { Topic } from 'aws-cdk-lib/aws-sns'
+import { EventBridgeDestination, SnsDestination, TransactionalOutbox } from '../../cdk/index.ts'
 import { resourceOf, resourcesOf, someFunction, statementsIn, textOf } from './cdk.ts'
 
 /*
@@ -10,12 +11,13 @@ import { resourceOf, resourcesOf, someFunction, statementsIn, textOf } from './c
  * grants have no conditions, denials or wildcards in actions, so a request is allowed if its texts are among the granted.
  */
 
-/** An outbox with a consumer and a bus, and the users Writer, Reader and Operator. */
+/** An outbox with a consumer, a bus and a topic, and the users Writer, Reader and Operator. */
 export function synthesizeRoles(app: App): Template {
   const stack = new Stack(app, 'Stack')
   const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: { causes: true } })
   const consumer = outbox.addConsumer('Shop', { handler: someFunction(stack), consumerName: 'shop' })
   outbox.addRoute({ to: new EventBridgeDestination(new EventBus(stack, 'Bus') as IEventBus) })
+  outbox.addRoute({ to: new SnsDestination(new Topic(stack, 'News')) })
   outbox.grantEnqueue(new User(stack, 'Writer'))
   outbox.grantRead(new User(stack, 'Reader'))
   const operator = new User(stack, 'Operator')
@@ -59,6 +61,7 @@ export function neededFor(request: string, given: object, idOf: (name: string) =
   if (input.RequestItems) return Object.keys(input.RequestItems).map((table) => on(request, table))
   if (input.IndexName) return [`${on(request, input.TableName)}/index/${input.IndexName}`]
   if (request.startsWith('sqs:')) return [on(request.replace(/Batch$/, ''), input.QueueUrl ?? input.QueueName)]
+  if (request === 'sns:PublishBatch') return [on('sns:Publish', input.TopicArn.split(':').at(-1))]
   if (request === 'events:PutEvents')
     return (input.Entries as { EventBusName: string }[]).map(({ EventBusName }) => on(request, EventBusName))
   // AWS does not document whether the last slash counts, so both forms must be allowed.

@@ -21,6 +21,10 @@ export const PARTS = {
     about: 'a producer moves from SendMessage to transact, and its consumer stays',
     creates: [stacks('Migrated'), logGroups('Migrated', { generated: true })],
   },
+  topics: {
+    about: 'a producer moves from Publish to transact, and a consumer reads from a FIFO topic',
+    creates: [stacks('OutboxTopics')],
+  },
   stacks: {
     about: 'consumers in other stacks, and the role of an operator',
     creates: [stacks('BlueShop', 'BlueShipping'), stacks('GreenShipping', 'GreenShop')],

@@ -28,6 +28,7 @@ import { createSteps } from './steps.ts'
 import { deployTemplate } from './template.ts'
 import { removeAll } from './things.ts'
 import { deployWithOpenTofu, deployWithSam, mockPulumi } from './tools.ts'
+import { moveToTopics } from './topics.ts'
 import { deployTwoStacksTwice } from './two-stacks.ts'
 import { upgradeStack } from './upgrade.ts'
 
@@ -163,6 +164,7 @@ async function checkPermissions(log: string): Promise<string> {
 /** These have their own stacks, so they run while the sample waits for its sweeper. */
 async function deployOthers(): Promise<void> {
   await step(['migration'], 'an existing consumer gets the same bodies, in order', () => migrateProducer(folder))
+  await step(['topics'], 'filtered subscribers get the same messages', () => moveToTopics(folder))
   await step(['stacks'], 'two teams, each with a consumer in another stack', () => deployTwoStacksTwice(folder))
   await step(['deployments'], 'docs/guides/without-cdk.md, word by word', () =>
     deployTemplate(join(shop, 'without-cdk')),
@@ -182,7 +184,7 @@ async function runSteps(): Promise<void> {
     mockPulumi(join(shop, 'pulumi')),
   )
   await step(
-    [...SAMPLE, 'migration', 'stacks', 'retries'],
+    [...SAMPLE, 'migration', 'topics', 'stacks', 'retries'],
     'cdk bootstrap, as in CONTRIBUTING.md',
     async () => void (await typeForSample('npx cdk bootstrap')),
   )

@@ -1,5 +1,6 @@
 import { DescribeTableCommand, DynamoDBClient, UpdateTimeToLiveCommand } from '@aws-sdk/client-dynamodb'
 import { EventBridgeClient } from '@aws-sdk/client-eventbridge'
+import { SNSClient } from '@aws-sdk/client-sns'
 import { SetQueueAttributesCommand, SQSClient } from '@aws-sdk/client-sqs'
 import { expect, vi } from 'vitest'
 import { systemClock } from '../../../src/base/clock.ts'
@@ -8,6 +9,7 @@ import { VARIABLES } from '../../../src/deployment/settings.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { createRelay, createSqsHints, createSqsPublisher, createSweeper } from '../../../src/relay/index.ts'
 import { createEventBridgePublisher } from '../../../src/relay/publishers/event-bridge-publisher.ts'
+import { createSnsPublisher } from '../../../src/relay/publishers/sns-publisher.ts'
 import { createFakeEventBridge, type LocalAws } from '../../../src/testing/index.ts'
 import { connectHints, createHintQueues } from '../../../src/testing/kit/local-hints.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
@@ -68,6 +70,7 @@ async function createWorld(aws: LocalAws) {
     'ssm:GetParametersByPath': () => ({
       Parameters: parameters.map((one) => ({ Name: `/dynamodb-outbox/Stack/${one.kind}`, Value: JSON.stringify(one) })),
     }),
+    'sns:PublishBatch': ({ PublishBatchRequestEntries }) => ({ Successful: PublishBatchRequestEntries }),
     'lambda:GetFunctionConfiguration': () => ({ Environment: { Variables } }),
     'lambda:ListEventSourceMappings': ({ FunctionName = '' }) => ({
       EventSourceMappings: Object.entries(mappings[FunctionName] ?? {}).map(([UUID, EventSourceArn]) => ({
@@ -100,6 +103,7 @@ async function deliverEvents({ aws, queue, deadLetterQueueUrl, hints }: World): 
     const to = [
       createSqsPublisher({ client: sqs, queueUrl: queue.url }),
       createEventBridgePublisher({ client: asRole(role, new EventBridgeClient(bus.config)), busName: 'Bus' }),
+      createSnsPublisher({ client: asRole(role, new SNSClient()), topicArn: 'arn:aws:sns:r:1:News' }),
     ]
     const client = asRole(role, new DynamoDBClient())
     return { client, tableName, routes: [{ to }], hints: createSqsHints({ client: sqs, ...hints }) }

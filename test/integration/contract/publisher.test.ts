@@ -4,17 +4,19 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { systemClock } from '../../../src/base/clock.ts'
 import type { OutgoingMessage, Publisher } from '../../../src/relay/destinations.ts'
 import { createEventBridgePublisher } from '../../../src/relay/publishers/event-bridge-publisher.ts'
+import { createSnsPublisher } from '../../../src/relay/publishers/sns-publisher.ts'
 import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import { createFakeEventBridge } from '../../../src/testing/fake-event-bridge.ts'
 import { type LocalAws, startLocalAws } from '../../../src/testing/kit/local-aws.ts'
 import { createFakeSqs } from '../../../src/testing/sqs/fake-sqs.ts'
 import { proves } from '../../support/cases.ts'
 import { createFakeQueue } from '../../support/fake-queue.ts'
+import { createFakeTopic } from '../../support/fake-topic.ts'
 import { CONTRACT_SQS_URL, connectGivenSqs } from '../../support/given-sqs.ts'
 
 /**
  * A publisher under test. The same contract is checked against the fake queue of the relay tests, fake and emulated
- * SQS, and fake EventBridge.
+ * SQS, and fake EventBridge and SNS.
  */
 
 type Subject = {
@@ -70,7 +72,15 @@ const subjects: [string, () => Promise<Subject>][] = [
       return { publisher, arrived, bad: '{"bad":9223372036854775808}', deduplicates: false }
     },
   ],
+  ['a standard SNS topic (in-memory fake)', async () => sns('news')],
+  ['a FIFO SNS topic (in-memory fake)', async () => sns('news.fifo')],
 ]
+
+function sns(name: string): Subject {
+  const { client, topicArn, published } = createFakeTopic(name)
+  const arrived = async () => published.map(({ Message }) => Message ?? '')
+  return { publisher: createSnsPublisher({ client, topicArn }), arrived, bad: '', deduplicates: name.endsWith('.fifo') }
+}
 
 function given(endpoint: string): [string, () => Promise<Subject>] {
   const { client, createQueue } = connectGivenSqs(endpoint)
@@ -130,7 +140,7 @@ describe.each(subjects)("the relay's publisher for %s", (_, create) => {
 
   it('accepts a batch of exactly `maxBytes`, including multibyte characters', proves('request-limits'), async () => {
     const { publisher } = await create()
-    const half = message(1, { body: `{"t":"${'é'.repeat(262_000)}"}` })
+    const half = message(1, { body: `{"t":"${'é'.repeat(publisher.maxBytes / 4 - 144)}"}` })
     const room = publisher.maxBytes - 2 * publisher.sizeOf(half)
     const messages = [half, message(2, { body: half.body.replace('"}', `${'x'.repeat(room)}"}`) })]
     expect(messages.reduce((sum, one) => sum + publisher.sizeOf(one), 0)).toBe(publisher.maxBytes)

@@ -1,21 +1,22 @@
 import { once } from 'node:events'
 import { globSync, readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
+import { createRequire } from 'node:module'
 import type { AddressInfo } from 'node:net'
 import { join, resolve } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { Stack } from 'aws-cdk-lib'
 import { Template } from 'aws-cdk-lib/assertions'
 import { EventBus } from 'aws-cdk-lib/aws-events'
+import { Bucket } from 'aws-cdk-lib/aws-s3'
 import { Topic } from 'aws-cdk-lib/aws-sns'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { EventBridgeV2Destination, TransactionalOutbox } from '../../../cdk/index.ts'
-import { relayEnvironment } from '../../../src/deployment/settings.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { processFunction } from '../../../src/testing/lambda/process-function.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
-import { createApp, permissionsOf, resourceOf, someFunction, synthesise } from '../../support/cdk.ts'
+import { createApp, ensureBundles, permissionsOf, resourceOf, someFunction, synthesise } from '../../support/cdk.ts'
 import { environmentOf, relayMay } from '../cdk/kit.ts'
 import { openPage, writePage } from './open-page.ts'
 
@@ -36,75 +37,97 @@ it("the guide's sample routes send events to an EventBridge bus and to an SQS qu
   ])
 })
 
-/** Starts a fake SNS server that accepts every request and records it in `published`. Returns its endpoint URL. */
-async function startSns(published: Record<string, string>[]): Promise<string> {
+const QUIET = { POWERTOOLS_LOG_LEVEL: 'SILENT', POWERTOOLS_METRICS_DISABLED: 'true' }
+
+/** Starts a server that gives each request the same response, and records its path and its body. */
+async function startService(answer: string | Uint8Array, headers: Record<string, string> = {}) {
+  const requests: { readonly url: string | undefined; readonly body: string }[] = []
   const server = createServer(async (request, response) => {
-    published.push(Object.fromEntries(new URLSearchParams(await text(request))))
-    response.end('<PublishResponse><PublishResult/></PublishResponse>')
+    requests.push({ url: request.url, body: await text(request) })
+    response.writeHead(200, headers).end(answer)
   })
   onTestFinished(() => void server.close())
   await once(server.listen(0, '127.0.0.1'), 'listening')
-  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  return { requests, endpoint: `http://127.0.0.1:${(server.address() as AddressInfo).port}` }
 }
 
-it('the sample SNS destination publishes only events that fit the SNS size limit', async () => {
+it('the sample custom destination archives events in S3', async () => {
   const folder = await writePage(PAGE)
-  const { snsDestination } = await import(join(folder, 'sns-destination.ts'))
+  const { archiveDestination } = await import(join(folder, 'archive-destination.ts'))
   const app = createApp()
   const stack = new Stack(app, 'Stack')
-  const to = snsDestination(new Topic(stack, 'News', { fifo: true }))
+  const to = archiveDestination(Bucket.fromBucketName(stack, 'Archive', 'archive'))
   new TransactionalOutbox(stack, 'Outbox', { entry: join(folder, 'relay.ts'), routes: [{ to }] })
   const template = Template.fromStack(stack)
   for (const name of ['Relay', 'Sweeper'])
-    expect(permissionsOf(template, `Outbox${name}RoleDefaultPolicy`)).toContain('Allow sns:Publish on News')
+    expect(permissionsOf(template, `Outbox${name}RoleDefaultPolicy`).join()).toContain('s3:PutObject')
 
-  const { aws, read } = await openPage(PAGE)
-  const { outboxTable: tableName } = aws
-  const published: Record<string, string>[] = []
-  const topicArn = 'arn:aws:sns:eu-west-1:123456789012:news.fifo'
-  const env = {
-    ...relayEnvironment({ tableName, routes: [{ to: [{ kind: 'sns', name: 'News', topicArn }] }] }),
-    AWS_ENDPOINT_URL_SNS: await startSns(published),
-    POWERTOOLS_LOG_LEVEL: 'SILENT',
-    POWERTOOLS_METRICS_DISABLED: 'true',
-  }
+  const { aws } = await openPage(PAGE)
+  const s3 = await startService('')
+  const { OUTBOX_ROUTES = '' } = environmentOf(template, 'OutboxRelay')
+  const env = { ...QUIET, OUTBOX_TABLE: aws.outboxTable, OUTBOX_ROUTES, AWS_ENDPOINT_URL_S3: s3.endpoint }
   const [module = ''] = globSync(join(app.outdir, 'asset.*/index.mjs'))
   await aws.startRelay({ handler: processFunction({ module, export: 'relay', env }) })
-  const event = { source: 'shop', type: 'order.placed', data: 'x' }
-  await createOutbox().transact({ events: [event, { ...event, data: 'x'.repeat(262_144) }] })
-  const failures = async () => (await read(tableName)).flatMap(({ failure }) => failure ?? [])
-  await waitFor(async () => published.length > 0 && (await failures()).length > 0)
-  // A FIFO topic needs both ids.
-  const ids = { MessageGroupId: expect.any(String), MessageDeduplicationId: expect.any(String) }
-  const Message = expect.stringContaining('"data":"x"')
-  expect(published).toMatchObject([{ Action: 'Publish', TopicArn: topicArn, Message, ...ids }])
-  expect(await failures()).toEqual([expect.stringMatching(/^the event has \d+ bytes; News accepts at most 262144$/)])
+  await createOutbox().transact({ events: [{ source: 'shop', type: 'order.placed', data: 'x' }] })
+  const { url, body } = await waitFor(() => s3.requests[0])
+  expect(JSON.parse(body)).toMatchObject({ data: 'x' })
+  expect(url).toContain(`/archive/${JSON.parse(body).id}.json`)
 })
 
-const ARN = `arn:aws:events:eu-west-1:111111111111:event-busv2/shop/${'a'.repeat(25)}`
+const BUS_ARN = `arn:aws:events:eu-west-1:111111111111:event-busv2/shop/${'a'.repeat(25)}`
+const TOPIC_ARN = 'arn:aws:sns:eu-west-1:111111111111:tasks'
+const PUBLISHED = `<PublishBatchResponse><PublishBatchResult>
+  <Successful><member><Id>0</Id></member></Successful>
+</PublishBatchResult></PublishBatchResponse>`
+const { cbor } = createRequire(import.meta.resolve('@aws-sdk/client-eventbridgev2'))('@smithy/core/cbor')
 
-it('an EventBridge v2 destination gives the relay the code and IAM permission for PutRawEvents', async () => {
-  const { addBus } = await import(join(await writePage(PAGE), 'bus.ts'))
+it("one relay sends to the guide's topic and to its V2 bus", async () => {
+  const { aws, open, read } = await openPage(PAGE)
+  const { addBus } = await open('bus.ts')
+  const { addTopic } = await open('topic.ts')
   const template = synthesise((stack) => {
     stack.node.setContext('aws:cdk:enable-asset-metadata', true)
-    addBus(stack, new TransactionalOutbox(stack, 'Outbox'), someFunction(stack))
+    const outbox = new TransactionalOutbox(stack, 'Outbox')
+    addBus(stack, outbox, someFunction(stack))
+    addTopic(outbox, Topic.fromTopicArn(stack, 'Tasks', TOPIC_ARN))
     expect(() => new EventBridgeV2Destination(new EventBus(stack, 'Classic') as never)).toThrow(/For a classic bus/)
   })
   expect(relayMay(template)).toContain('Allow events:PutRawEvents on Bus.EventBusArn')
-  onTestFinished(() => void vi.unstubAllEnvs())
-  vi.stubEnv('OUTBOX_TABLE', 'outbox')
-  vi.stubEnv('OUTBOX_ROUTES', environmentOf(template, 'OutboxRelay')['OUTBOX_ROUTES']?.replace('Bus.EventBusArn', ARN))
-  const code = await import('../../../functions/all-destinations.ts')
-  for (const [id, name] of [
-    ['OutboxRelay', 'relay'],
-    ['OutboxSweeper', 'sweeper'],
-  ] as const) {
-    expect(resourceOf(template, 'AWS::Lambda::Function', id)).toMatchObject({
-      Properties: { Handler: `index.${name}` },
-      Metadata: { 'aws:asset:path': resolve('dist/functions/all-destinations') },
+  const bundle = resolve('dist/functions/all-destinations')
+  for (const name of ['Relay', 'Sweeper'])
+    expect(resourceOf(template, 'AWS::Lambda::Function', `Outbox${name}`)).toMatchObject({
+      Properties: { Handler: `index.${name.toLowerCase()}` },
+      Metadata: { 'aws:asset:path': bundle },
     })
-    expect(code[name]).toBeTypeOf('function')
+
+  const sns = await startService(PUBLISHED)
+  const bus = await startService(cbor.serialize({ Entries: [{ EventId: '1' }] }), { 'smithy-protocol': 'rpc-v2-cbor' })
+  const { OUTBOX_ROUTES: routes = '' } = environmentOf(template, 'OutboxRelay')
+  const env = {
+    ...QUIET,
+    OUTBOX_TABLE: aws.outboxTable,
+    OUTBOX_ROUTES: routes.replace('Bus.EventBusArn', BUS_ARN),
+    AWS_ENDPOINT_URL_SNS: sns.endpoint,
+    AWS_ENDPOINT_URL_EVENTBRIDGEV2: bus.endpoint,
   }
-  const hasClient = (name: string) => readFileSync(`dist/functions/${name}/index.mjs`, 'utf8').includes('PutRawEvents')
+  await aws.startRelay({ handler: processFunction({ module: join(bundle, 'index.mjs'), export: 'relay', env }) })
+  const task = { source: 'tasks', type: 'task.created', data: { tenant: { id: 'blue' } }, headers: { title: 'New' } }
+  await createOutbox().transact({ events: [task, { ...task, data: {} }, { ...task, source: 'shop' }] })
+  await waitFor(async () => (await read(aws.outboxTable)).every(({ sent, failure }) => sent ?? failure))
+
+  expect(bus.requests[0]?.body).toContain('"source":"shop"')
+  expect([...new URLSearchParams(sns.requests[0]?.body).values()]).toEqual(
+    expect.arrayContaining([TOPIC_ARN, '{"tenant":{"id":"blue"}}', 'New', 'task.created', 'tenant_id', 'blue']),
+  )
+  expect((await read(aws.outboxTable)).flatMap(({ failure }) => failure ?? [])).toEqual([
+    expect.stringContaining('message attribute tenant_id: data.tenant.id is missing'),
+  ])
+  for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value)
+  expect((await import('../../../functions/all-destinations.ts')).sweeper).toBeTypeOf('function')
+})
+
+it.each(['PutRawEvents', 'PublishBatch'])('the default relay and sweeper do not contain %s', (request) => {
+  ensureBundles()
+  const hasClient = (name: string) => readFileSync(`dist/functions/${name}/index.mjs`, 'utf8').includes(request)
   expect(['relay', 'sweeper', 'all-destinations'].filter(hasClient)).toEqual(['all-destinations'])
 })

@@ -1,6 +1,6 @@
 """Starts the pinned version of MiniStack with the corrections of examples/emulator.py, and fixes its IAM and TLS:
 
-- IAM knows no batch actions of SQS: `SendMessageBatch` needs `sqs:SendMessage`;
+- IAM knows no batch actions of SQS and SNS: `SendMessageBatch` needs `sqs:SendMessage`, and `PublishBatch` `sns:Publish`;
 - nor does it know `BatchExecuteStatement`: each statement needs its own action, as `dynamodb:PartiQLUpdate`;
 - what `DescribeEventBus` names is a bus, not a rule;
 - `GetParametersByPath` is authorized against its path, not against `*`;
@@ -54,7 +54,7 @@ def enforce(access_key, action, *request, **more):
 
 def iam_action(service, *request):
     action = as_it_was["action"](service, *request)
-    return action.removesuffix("Batch") if service == "sqs" and action else action
+    return action.removesuffix("Batch") if service in ("sqs", "sns") and action else action
 
 
 def iam_resource(service, method, path, headers, body, query, region, account):

@@ -1,0 +1,38 @@
+import { expect, it } from 'vitest'
+import build from '../../tsdown.config.ts'
+import { readImports } from '../support/tooling/imports.ts'
+
+const [{ entry }] = build as unknown as readonly [{ readonly entry: Readonly<Record<string, string>> }]
+const imports = Map.groupBy(await readImports(), ({ from }) => from)
+
+/** The packages that a file loads, directly or through other files of the project. */
+function packagesOf(file: string): readonly string[] {
+  const loaded = new Set([file])
+  for (const one of loaded) for (const { to, onlyTypes } of imports.get(one) ?? []) if (!onlyTypes) loaded.add(to)
+  const external = [...loaded].filter((name) => !/^node:|\.tsx?$/.test(name))
+  return [...new Set(external.map((name) => name.split('/', name.startsWith('@') ? 2 : 1).join('/')))].sort()
+}
+
+const DYNAMODB = '@aws-sdk/client-dynamodb'
+const EVENT_BRIDGE = '@aws-sdk/client-eventbridge'
+const SQS = '@aws-sdk/client-sqs'
+/** These are not peers, so the build copies them into the package. */
+const POWERTOOLS = ['@aws-lambda-powertools/logger', '@aws-lambda-powertools/metrics']
+
+// All peers are optional. So a new import in a released entry breaks each project that has not installed that package.
+it('each entry loads only the packages that it was released with', () => {
+  expect(Object.fromEntries(Object.entries(entry).map(([name, file]) => [name, packagesOf(file)]))).toEqual({
+    index: [DYNAMODB],
+    relay: [DYNAMODB, SQS],
+    'event-bridge': [EVENT_BRIDGE],
+    'event-bridge-v2': ['@aws-sdk/client-eventbridgev2'],
+    sns: ['@aws-sdk/client-sns'],
+    consumer: [DYNAMODB, SQS],
+    worker: [DYNAMODB],
+    ops: [DYNAMODB, SQS],
+    testing: [DYNAMODB, SQS],
+    functions: [...POWERTOOLS, DYNAMODB, EVENT_BRIDGE, SQS, '@middy/core'],
+    middy: POWERTOOLS,
+    cdk: ['aws-cdk-lib', 'constructs'],
+  })
+})
