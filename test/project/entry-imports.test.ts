@@ -9,7 +9,8 @@ const imports = Map.groupBy(await readImports(), ({ from }) => from)
 function packagesOf(file: string): readonly string[] {
   const loaded = new Set([file])
   for (const one of loaded) for (const { to, onlyTypes } of imports.get(one) ?? []) if (!onlyTypes) loaded.add(to)
-  const external = [...loaded].filter((name) => !/^node:|\.tsx?$/.test(name))
+  // The package's own name comes from the examples in comments.
+  const external = [...loaded].filter((name) => !/^node:|^dynamodb-outbox|\.tsx?$/.test(name))
   return [...new Set(external.map((name) => name.split('/', name.startsWith('@') ? 2 : 1).join('/')))].sort()
 }
 

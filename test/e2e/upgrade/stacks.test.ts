@@ -107,3 +107,11 @@ it.each(WATCHED_ALARMS)(
     }
   },
 )
+
+it('a relay that was rolled back refuses to start, rather than send without mapped attributes', async () => {
+  const queue = { kind: 'sqs', name: 'stock', queueUrl: 'http://127.0.0.1/1/stock' }
+  const routes = [{ to: [{ ...queue, attributes: '{"event":"type"}' }] }]
+  const old = await load('8a120234', 'functions/runtime/destinations.ts')
+  expect(() => old.connectRoutes(routes)).toThrow('"attributes" is not an option')
+  expect((await load('main', 'functions/runtime/destinations.ts')).connectRoutes(routes)).toHaveLength(1)
+})
