@@ -14,7 +14,10 @@ import { VARIABLES } from '../deployment/settings.ts'
 import type { ConsumerQueue, SqsAttribute, VisibilityOutcome } from './queue.ts'
 
 export type SqsQueueOptions = {
-  /** An SQS client. Default: a new one. */
+  /**
+   * An SQS client. Give it a request timeout, or an unanswered request blocks its batch. Default: a new client that has
+   * one.
+   */
   readonly client?: SQSClient
   /**
    * The URL of the dead-letter queue. It must be FIFO if the queue is. Default: the environment variable
