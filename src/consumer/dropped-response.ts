@@ -2,13 +2,18 @@ import { isOnLambda } from '../base/lambda-context.ts'
 import type { Logger } from '../base/telemetry.ts'
 import type { Reporter } from '../handler/task/local-report.ts'
 import type { Message } from './message.ts'
-import type { BatchResponse, LambdaContext } from './queue.ts'
+import type { BatchResponse, ConsumerQueue, LambdaContext } from './queue.ts'
 import { mustStayError } from './untrusted-mapping.ts'
+import { setVisibility } from './visibility.ts'
 
 const MISTAKE =
   "the consumer's response did not reach Lambda: your function does not return it, or it threw or timed out after the consumer had finished. Until a response is returned, each retry and wait fails this function, so that Lambda keeps the message. Write `return await consumer(event, context)`, and find lost events with `dynamodb-outbox verify`"
 
+/** When SQS redelivers a finished message. Left alone, it would block its group for the function's whole timeout. */
+const COME_BACK_MS = 1000
+
 type Call = {
+  readonly queue: ConsumerQueue
   readonly logger: Logger
   readonly report: Reporter | undefined
   readonly isMapped: boolean
@@ -16,7 +21,7 @@ type Call = {
 }
 
 /** Call it when a batch starts. The returned function builds the response, given the messages that must stay. */
-type Responder = (call: Call, messages: readonly Message[]) => (kept: readonly Message[]) => BatchResponse
+type Responder = (call: Call, messages: readonly Message[]) => (kept: readonly Message[]) => Promise<BatchResponse>
 
 /**
  * Builds a consumer's responses, and notices if the user's wrapper drops them. Lambda would then delete whole batches.
@@ -30,13 +35,13 @@ export function createResponder(consumer: string): Responder {
   let firstRequestId: unknown
   let hasLogged = false
 
-  return ({ logger, report, isMapped, lambdaContext }, messages) => {
+  return ({ queue, logger, report, isMapped, lambdaContext }, messages) => {
     report?.({ consumer, received: idsOf(messages) })
     const requestId: unknown = Object(lambdaContext).awsRequestId
     // Decided now, because a concurrent invocation that ends just before this one has had no time to read its response.
     const followsResponse = firstRequestId !== undefined && firstRequestId !== requestId
 
-    return (kept) => {
+    return async (kept) => {
       const response = { batchItemFailures: idsOf(kept).map((itemIdentifier) => ({ itemIdentifier })) }
       if (report !== undefined) {
         const deletable = idsOf(messages.filter((message) => !kept.includes(message)))
@@ -46,8 +51,7 @@ export function createResponder(consumer: string): Responder {
       if (followsResponse) {
         if (!hasLogged) logger.error(MISTAKE, {})
         hasLogged = true
-        // Finished messages stay too, because this error skips the wrapper's later steps, which may need them.
-        if (kept.length > 0) throw mustStayError(messages, kept, MISTAKE)
+        if (kept.length > 0) await failBatch(queue, messages, kept)
       }
       firstRequestId ??= requestId
       return watchReads(response, () => {
@@ -55,6 +59,13 @@ export function createResponder(consumer: string): Responder {
       })
     }
   }
+}
+
+/** Deletes no finished message, because the error skips the wrapper's later steps, which may need that message. */
+async function failBatch(queue: ConsumerQueue, all: readonly Message[], kept: readonly Message[]): Promise<never> {
+  const finished = all.filter((message) => !kept.includes(message)).map((message) => ({ message, due: COME_BACK_MS }))
+  await setVisibility(queue, finished, 0)
+  throw mustStayError(all, kept, MISTAKE)
 }
 
 const idsOf = (messages: readonly Message[]): string[] => messages.map(({ messageId }) => messageId)

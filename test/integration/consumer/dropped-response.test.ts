@@ -44,7 +44,8 @@ it.each<[string, Wrapper]>([
   expect(logged()).toHaveLength(1)
   await expect(invoke(wrapper, 3, 10, 4)).rejects.toThrow(/^2 of 3 messages must stay.*return await consumer/)
   expect(kit.left()).toBe(3)
-  await kit.clock.advance(120_000)
+  // The finished message does not delay its group's retry until the function's timeout.
+  await kit.clock.advance(10_000)
   await invoke(wrapper)
   expect([handled, kit.left(), logged().length]).toEqual([[1, 2, 3, 10, 4], 0, 1])
 })
