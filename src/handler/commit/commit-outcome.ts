@@ -1,3 +1,4 @@
+import { explainUnknownOperation, UNKNOWN_OPERATION } from '../../aws/unknown-operation.ts'
 import { type ErrorDetails, errorName, OutboxError, propertyOf } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
 import type { Logger } from '../../base/telemetry.ts'
@@ -82,7 +83,8 @@ export function commitError(outcome: CommitOutcome, items: readonly ClientWrite[
     case 'unavailable': {
       const { reason, cause } = outcome
       const code = outcome.status === 'busy' ? 'TRANSACTION_BUSY' : 'UNAVAILABLE'
-      const message = `DynamoDB refused the commit (${reason}). Nothing was written. The event is retried later.`
+      const advice = reason === UNKNOWN_OPERATION ? ` ${explainUnknownOperation('transactions')}` : ''
+      const message = `DynamoDB refused the commit (${reason}). Nothing was written. The event is retried later.${advice}`
       return new OutboxError(code, message, { details: errorDetailsOf(reason, cause, items), cause })
     }
     default: {

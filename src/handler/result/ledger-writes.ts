@@ -1,3 +1,4 @@
+import { explainUnknownOperation, UNKNOWN_OPERATION } from '../../aws/unknown-operation.ts'
 import { jitter, waitSeconds } from '../../base/backoff.ts'
 import { failureReason } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
@@ -114,6 +115,11 @@ export function waitForLedger(dependencies: AttemptDependencies, task: Task, fai
   return { status: 'retry', due: dueAfterOutage(dependencies, backoffStep(task)), because: 'ledger' }
 }
 
+const EMULATOR_HINTS: ReadonlyMap<string, string> = new Map([
+  ['SyntaxError', 'the answer is not JSON; moto, for example, lacks the PartiQL of the ledger'],
+  [UNKNOWN_OPERATION, explainUnknownOperation('PartiQL or transactions')],
+])
+
 /** Logs a failed ledger request, and increments the `ledgerUnavailable` metric. */
 export function reportUnavailable(
   { telemetry, logger, ledger }: AttemptDependencies,
@@ -121,14 +127,10 @@ export function reportUnavailable(
   about: { readonly eventId?: string; readonly handler?: string },
 ): void {
   telemetry.count('ledgerUnavailable')
-  const hint = reason === 'SyntaxError' && {
-    hint: 'the answer is not JSON; moto, for example, lacks the PartiQL of the ledger',
-  }
   logger.warn('ledger unavailable', {
     ...about,
     table: ledger.tableName,
     reason,
-    ...omitUndefined({ detail }),
-    ...hint,
+    ...omitUndefined({ detail, hint: EMULATOR_HINTS.get(reason) }),
   })
 }

@@ -1,5 +1,6 @@
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { explainError } from '../../../src/cli/explain-error.ts'
+import { createLedger, processOnce } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { awsError } from '../../support/faults.ts'
@@ -27,6 +28,24 @@ it.each([
 ])('`transact` names the cause if the emulator rejects %s', async (_, call) => {
   const outbox = createOutbox({ client, tableName: 'outbox', region: 'us-east-1' })
   await expect(outbox.transact(call)).rejects.toMatchObject(EXPLAINED)
+})
+
+const commitOn = async (emulator: typeof client) => {
+  const logger = { info: vi.fn(), warn: vi.fn(), error: vi.fn() }
+  const ledger = createLedger({ client: emulator, tableName: 'ledger' })
+  const Put = { TableName: 'outbox', Item: { pk: { S: 'a' }, sk: { S: '-' } } }
+  const options = { consumer: 'c', handler: 'h', eventId: 'e1', logger }
+  return { logger, outcome: await processOnce(ledger, options, (ctx) => ctx.commit([{ Put }])) }
+}
+
+it('`ctx.commit` names the cause', async () => {
+  expect((await commitOn(client)).outcome).toMatchObject({ status: 'later', error: EXPLAINED })
+})
+
+it('the log names the cause if the emulator rejects the claim', async () => {
+  const { logger } = await commitOn(through(client, () => Promise.reject(awsError(reason))))
+  const hint = expect.stringContaining('does not support PartiQL')
+  expect(logger.warn).toHaveBeenCalledWith('ledger unavailable', expect.objectContaining({ reason, hint }))
 })
 
 it('the CLI names the cause', () => {
