@@ -1,0 +1,132 @@
+import { describe, expect, it } from 'vitest'
+import { on, retryLater } from '../../../src/consumer/index.ts'
+import { expectOnlyLate, FEW_SEEDS, idOf, NAMES, placeInGroup } from './harness/incidents.ts'
+import { eventOf, HOUR, MINUTE, openShop } from './harness/shop.ts'
+import type { Order } from './harness/stack.ts'
+
+const RUNBOOK = 'operate/runbook.md'
+
+describe.each(FEW_SEEDS)('the pages for operators (seed %i)', (seed) => {
+  it('a redrive keeps the order only in a held group, and a discard drops only its own event', async () => {
+    const shop = openShop(seed)
+    await shop.start()
+    shop.app.refused.add('confirm first').add('charge poison')
+    await placeInGroup(shop, 'first', 'second', 'poison', 'parked')
+    const page = await shop.read('operate/dead-letters.md', { ...NAMES, '3fa9c1d2': idOf(shop, 'poison') })
+    await page.next('dead-letters', 1)
+    shop.fix()
+    expect((await page.next('redrive')).words).toContain('Later events')
+    await page.next('discard')
+    const group = await shop.read(`${RUNBOOK}#a-dead-letter-belongs-to-a-group`, { 'customer-9': 'held' })
+    await group.next('dead-letters', 1)
+    await group.next('redrive --group customer-9 --yes')
+    await shop.pass(2 * MINUTE)
+    await shop.type('dead-letters')
+    expect(await shop.finish()).toEqual({ late: ['confirm first'], never: ['charge poison', 'prepare-parcel poison'] })
+  })
+
+  it('a paused handler runs no event, and catches up in order', async () => {
+    const shop = openShop(seed)
+    await shop.start()
+    const page = await shop.read(`${RUNBOOK}#a-service-is-down`, NAMES)
+    const confirmed = () => shop.record.effects.filter(({ effect }) => effect === 'confirm').length
+    await page.next('status', 1)
+    await page.next('pause')
+    await shop.pass(11_000, 1)
+    const before = confirmed()
+    await shop.pass(20 * MINUTE)
+    expect(confirmed()).toBe(before)
+    await page.next('resume')
+    expect(await shop.finish()).toEqual({})
+  })
+
+  it('a discard and a replay resolve a redrive that waits behind a later event', async () => {
+    const shop = openShop(seed)
+    const { app, record } = shop
+    const ship = on('order.shipped', 'ship', async ({ data }, { commit }) => {
+      if (!record.effects.some(({ text }) => text === 'confirm first')) throw retryLater({ seconds: 60 })
+      await commit([record.write('ship', data as Order)])
+    })
+    const handlers = [app.charge(), app.confirm(), app.remind(), app.checkStock(), ship]
+    await shop.deploy({ consumers: { shop: { handlers } } }, { orders: 1 })
+    await shop.start()
+    app.refused.add('confirm first')
+    await shop.place('own', 'first')
+    shop.owes['order.shipped'] = ['ship']
+    await shop.perform(() => shop.publish(eventOf('order.shipped', { name: 'waiting', n: 1, group: 'own' })))
+    await shop.pass(MINUTE)
+    app.refused.delete('confirm first')
+    const waiting = idOf(shop, 'waiting')
+    expect((await shop.type('redrive --group own --yes')).words).toContain(waiting)
+    await shop.pass(5 * MINUTE)
+    expect(record.compare().never).toContain('confirm first')
+
+    const page = await shop.read(`${RUNBOOK}#a-redrive-waits-behind-a-later-event`)
+    page.says('`discard` the waiting event by its id, with `--handler` and `--retrying`')
+    await shop.type(`discard ${waiting} --handler shop/ship --retrying --reason deadlock --yes`)
+    page.says('with `--source`, `--group`, `--handler` and `--with-discarded`')
+    const replay = 'replay --source shop --group own --handler shop/ship --with-discarded --type order.shipped'
+    expect((await shop.type(replay)).words).toContain('1 event would be replayed')
+    await shop.type(`${replay} --yes`)
+    expect(await shop.finish()).toEqual({})
+  })
+
+  it('a handler that was taken out of a filling queue gets each event once, after newer ones', async () => {
+    const shop = openShop(seed)
+    const { app } = shop
+    const page = await shop.read(`${RUNBOOK}#queuefilling`)
+    const names = ['shop/confirm', 'shop/remind']
+    const others = [app.charge(), app.checkStock()]
+    await shop.start()
+    for (const name of names) await shop.type(`pause ${name} --reason down --yes`)
+    await shop.pass(MINUTE)
+    await placeInGroup(shop, 'missed', 'behind')
+    page.says('deploy the consumer without this handler, and add the types that only it handled to `ignore`')
+    await shop.deploy({ consumers: { shop: { handlers: others, ignore: ['order.reminder'] } } }, { orders: 2 })
+    await shop.pass(20 * MINUTE, 2)
+    expect(shop.record.compare().never).not.toContain('charge behind')
+
+    page.says('deploy the handler again, `resume` it, and [replay the missing events]')
+    const handlers = [...others, app.confirm(), app.remind()]
+    await shop.deploy({ consumers: { shop: { handlers, ignore: [] } } }, { orders: 2 })
+    const missed = shop.record.compare().never.filter((text) => text.startsWith('confirm'))
+    for (const name of names) await shop.type(`resume ${name} --yes`)
+    await placeInGroup(shop, 'newer')
+    const replay = await shop.read('operate/lost-events.md', { ...NAMES, 'shop/reserve-stock': 'shop/remind' })
+    await replay.next('replay --missing')
+    page.says('They arrive after newer events of their groups')
+    await expectOnlyLate(shop, missed, 'confirm missed')
+  })
+
+  it('an event without a route is redriven once its handler is deployed', async () => {
+    const shop = openShop(seed)
+    const { app } = shop
+    await shop.start()
+    app.failing.clear()
+    shop.owes['order.returned'] = ['refund']
+    await shop.perform(() => shop.publish(eventOf('order.returned', { name: 'returned', n: 1, group: 'own' })))
+    await shop.place('own', 'behind')
+    await shop.pass(HOUR + 5 * MINUTE)
+    const page = await shop.read(`${RUNBOOK}#newdeadrows-deadrows`, { 'must be shorter': 'route' })
+    await page.next('dead-letters', 1)
+    const handlers = [app.prepareParcel(), app.handler('order.returned', 'refund')]
+    await shop.deploy({ consumers: { shipping: { handlers } } }, { orders: 4 })
+    await page.next('redrive')
+    expect(await shop.finish()).toEqual({})
+  })
+
+  it('events wait while relay and sweeper are stopped, and arrive in order when each is started again', async () => {
+    const shop = openShop(seed)
+    await shop.start()
+    await shop.deploy({ hasRelay: false, hasSweeper: false }, { orders: 2 })
+    await shop.place('own', 'waiting')
+    await shop.pass(20 * MINUTE)
+    const page = await shop.read(`${RUNBOOK}#oldestpending`)
+    expect((await page.next('list')).words).toContain('own')
+    await shop.deploy({ hasSweeper: true }, { orders: 2 })
+    await shop.pass(3 * MINUTE, 2)
+    expect(shop.record.compare().never).not.toContain('charge waiting')
+    await shop.deploy({ hasRelay: true }, { orders: 2 })
+    expect(await shop.finish()).toEqual({})
+  })
+})
