@@ -16,6 +16,7 @@ const source = globSync('{src,functions,cdk}/**/*.{ts,tsx}', { cwd: ROOT })
  */
 const REFERENCED: readonly string[] = [
   'docs/deploy.md',
+  'docs/guides/changes.md#move-a-handler-to-another-consumer',
   'docs/guides/deploy.md#upgrades',
   'docs/guides/destinations.md#a-queue-or-topic-in-another-stack',
   'docs/guides/without-cdk.md#customize-the-template',

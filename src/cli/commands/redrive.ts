@@ -71,6 +71,8 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
       if (options.related) return discardRelatedReport({ system, target }, args, options, io)
       const { all, as, retrying, parked, reason, yes = false } = options
       const renamed = as === undefined ? undefined : lastOf(io, 'handler', valuesOf(options.handler))
+      if (as !== undefined && !(HANDLER.test(as) && HANDLER.test(renamed ?? '')))
+        throw usageError('--as needs both names in full: --handler <consumer>/<old name> --as <consumer>/<new name>.')
       const filter = filterOf({ ...options, ...omitUndefined({ handler: renamed }) })
       const isNarrowed = args.length + Object.keys(filter).length > 0 || options.cause !== undefined
       if (!isNarrowed && !all)

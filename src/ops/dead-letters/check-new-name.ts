@@ -1,12 +1,16 @@
+import { OutboxError } from '../../base/errors.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
 import { consumersNamed } from '../wiring/consumer-of.ts'
-import { checkReceiver } from '../wiring/handler-names.ts'
+import { areDeclared, checkReceiver, handlersOf, suggest } from '../wiring/handler-names.ts'
 import { readDeployed } from '../wiring/wiring.ts'
 
+const SAME_QUEUE =
+  'A redrive cannot move events to another consumer or a worker, because it returns them to the queue that they came from. See "Move a handler to another consumer" in docs/guides/changes.md.'
+
 /**
- * For `redrive --as`, checks that the consumer that will receive the messages has a handler with the new name. See
- * {@link checkReceiver}.
+ * For `redrive --as`, checks that the consumer that will receive the messages has a handler with the new name. Like
+ * {@link checkReceiver}, it throws `INVALID_SETTING` if that consumer's handlers are declared, and otherwise warns.
  */
 export async function checkNewName(
   system: CheckedSystem,
@@ -14,8 +18,19 @@ export async function checkNewName(
   unchecked: Unchecked,
 ): Promise<readonly string[]> {
   const { consumers } = await readDeployed({ ...system, ledgerTables: [] }, unchecked)
-  const owners = (name: string) => consumersNamed(consumers, name)
-  // Find the consumer by the old handler name, or else by the new one. If the consumer itself was renamed, its old name
-  // may no longer be recorded.
-  return checkReceiver(owners(from).length > 0 ? owners(from) : owners(as), as, unchecked)
+  const receivers = consumersNamed(consumers, from)
+  const named = consumersNamed(consumers, as)
+  // If the consumer itself was renamed, its old name may no longer be recorded.
+  if (receivers.length === 0) return checkReceiver(named, as, unchecked)
+  const known = receivers.flatMap(handlersOf)
+  const isElsewhere = named.some((one) => !receivers.includes(one))
+  if (known.includes(as) || (named.length > 0 && !isElsewhere)) return checkReceiver(receivers, as, unchecked)
+
+  const reason = `${as} is not a handler of the consumer that had ${from}. ${SAME_QUEUE}`
+  if (areDeclared(receivers))
+    throw new OutboxError('INVALID_SETTING', `${reason}${isElsewhere ? '' : suggest(as, known)} Nothing was sent.`)
+  const warnings = checkReceiver(receivers, as, unchecked)
+  return isElsewhere
+    ? [`${reason} Each event waits 10 minutes, holds up its group, and becomes a dead letter again.`]
+    : warnings
 }

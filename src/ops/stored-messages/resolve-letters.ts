@@ -57,7 +57,7 @@ type Plan = { readonly letter: DeadLetter; readonly plan: Prepared | Resolution 
 
 export const REFUSED: Resolution = {
   outcome: 'kept',
-  note: 'the queue did not accept it, or an earlier event of its group',
+  note: 'the queue did not accept it, or an earlier event of its group was kept',
 }
 
 /** Creates the function that redrives dead letters. `as` is the handler's new name, if it was renamed. */
