@@ -43,7 +43,7 @@ export async function followPagesForOperators(shop: string): Promise<void> {
     '--outbox-table outbox --relay outbox-relay': `--outbox-table ${table} --relay ${relay}`,
     'outbox-sweeper': await output('Sweeper'),
   })
-  await follow('docs/guides/changes.md', shop)
+  await follow('docs/guides/changes.md', shop, { 'mail/': 'shop/' })
   // An earlier replay has sent the mail again, and one of these commands has prepared the parcel again.
   await expectEffects({ 'ann-1': 'MAIL 2, ORDER, PARCEL 2, RESERVATION reserved' })
 }

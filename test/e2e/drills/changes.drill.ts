@@ -5,7 +5,7 @@ import { defineEvent } from '../../../src/index.ts'
 import { MINUTE } from '../../support/on-call.ts'
 import { openDrill } from './drill.ts'
 
-/* One drill for each section of docs/guides/changes.md. `runs` has `<handler> <key>` for each run that succeeded. */
+/* Drills for the commands of docs/guides/changes.md. `runs` has `<handler> <key>` for each run that succeeded. */
 
 const PAST_AN_HOUR = 70 * MINUTE
 const LONG_RETRY = { backoff: { firstSeconds: 600 } }
@@ -89,7 +89,7 @@ it('renaming a handler loses neither retrying events nor dead letters', async ()
   for (const key of ['done', 'dead', 'retrying']) await drill.write({ key })
   await drill.run(MINUTE)
   drill.release({ handlers: [handler('send-confirmation')] })
-  await drill.next('redrive')
+  await drill.next('redrive --handler shop/confirm --as')
   await drill.next('discard')
   await drill.run(20 * MINUTE)
   expect(runs).toEqual(['confirm done', 'send-confirmation dead', 'send-confirmation retrying'])

@@ -4,9 +4,11 @@ import { streamFilters } from '../../../../src/table/stream-filters.ts'
 import { matchesFilter } from '../../../../src/testing/lambda/event-filter.ts'
 import { streamRecord } from '../../../../src/testing/lambda-events.ts'
 import type { Process } from '../../stage/process.ts'
-import { DAY, MINUTE } from '../../stage/site.ts'
+import { MINUTE } from '../../stage/site.ts'
 import type { Stage } from '../../stage/stage.ts'
 import type { Stack } from './stack.ts'
+
+const MAX_RECORD_AGE_MS = 23 * 60 * MINUTE
 
 export type Senders = {
   readonly region: string
@@ -31,7 +33,7 @@ export function startStream(stage: Stage, tableName: string, { region, versionOf
   }
   const poll = async (): Promise<void> => {
     const stack = versionOf('relay')
-    waiting = waiting.filter(({ at }) => at > scheduler.now() - DAY)
+    waiting = waiting.filter(({ at }) => at > scheduler.now() - MAX_RECORD_AGE_MS)
     if (stack.hasRelay === false || stack.outboxTable !== tableName) return pollIn(MINUTE / 2)
     const regions = [region, ...(stack.takeOverRegions ?? [])]
     const filters = streamFilters({ regions, wakeUps: true, globalTable: true })

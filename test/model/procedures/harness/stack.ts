@@ -26,7 +26,7 @@ export type Stack = {
   /** The routes of `addRoute`. */
   readonly routes?: (process: Process) => RelayOptions['routes']
   readonly takeOverRegions?: readonly string[]
-  /** False: the relay does not run. Its stream keeps records for 24 hours. */
+  /** False: the relay does not run. Stream records wait for it for 23 hours. */
   readonly hasRelay?: boolean
   readonly hasSweeper?: boolean
   /** The producer's code, which the traffic calls for each order. Default: `shop.order`. */

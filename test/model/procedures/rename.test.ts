@@ -1,0 +1,121 @@
+import { describe, expect, it } from 'vitest'
+import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
+import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
+import { runWorker } from '../../../src/worker/index.ts'
+import { REGION, silent } from '../stage/stage.ts'
+import { kindsOf, waitForStatus } from './harness/check.ts'
+import { eventOf, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
+import type { Order } from './harness/stack.ts'
+
+const SECTION = 'guides/changes.md#rename-a-handler'
+
+/** Steps 3 and 4, as a canary deployment. */
+async function rename(shop: Shop, name: 'charge' | 'confirm'): Promise<void> {
+  const { handlers: old = [] } = shop.stack().consumers['shop'] ?? {}
+  const handlers = old.map((one) => (one.name === name ? shop.app[name]('send-confirmation') : one))
+  await shop.deploy({ consumers: { shop: { handlers } } }, { overlapMs: 10 * MINUTE, orders: 10 })
+  await shop.place('held')
+  shop.fix()
+  const page = await shop.read(SECTION, { 'shop/confirm': `shop/${name}` })
+  await page.next('redrive --handler shop/confirm --as')
+  await page.next('discard')
+}
+
+/** Renames `confirm` in a worker whose other handler has a dead letter. Workers poll, so this takes only seconds. */
+async function renameInWorker(seed: number, mistake?: 'late redrive' | 'overlap') {
+  const shop = openShop(seed, () => ({ produce }))
+  const { app, stage } = shop
+  const connect = (role: 'writer' | 'consumer') => {
+    const process = stage.spawn(role)
+    return { client: stage.dynamo.clientFor(process), clock: process.clock, tableName: 'outbox' }
+  }
+  async function produce(order: Order): Promise<void> {
+    const outbox = createOutbox({ ...connect('writer'), delivery: 'worker' })
+    await outbox.transact({ events: [eventOf('order.placed', order, { source: 'jobs' })] })
+    for (const effect of ['confirm', 'print']) shop.record.owed.add(`${effect} ${order.name}`)
+  }
+  const start = (name: string) => {
+    const stop = new AbortController()
+    const table = connect('consumer')
+    const ledger = createLedger({ ...table, tableName: 'ledger' })
+    const handlers = [app.confirm(name), app.handler('order.placed', 'print')]
+    const options = { name: 'jobs', source: 'jobs', region: REGION, logger: silent, signal: stop.signal }
+    const running = runWorker({ ...table, ...options, ledger, handlers })
+    return async () => {
+      stop.abort()
+      await running
+    }
+  }
+  const where = '--worker-source jobs --ledger-table ledger'
+  const redrive = async (): Promise<void> => {
+    const page = await shop.read(SECTION, { 'shop/confirm': 'worker' })
+    page.says('the dead letters of all handlers with `--handler worker`')
+    expect((await page.next('redrive')).words).toContain('1 dead letter redriven')
+    await shop.pass(15_000)
+  }
+  const stopOld = start('confirm')
+  app.refused.add('print refused')
+  await shop.place(undefined, 'refused')
+  await shop.pass(15_000)
+  shop.fix()
+  if (mistake !== 'late redrive') await redrive()
+  const page = await shop.read(SECTION, { 'shop/': 'jobs/', '--handler': `${where} --handler` })
+  page.says('Stop all old workers before you start a new one')
+  if (mistake !== 'overlap') await shop.perform(stopOld)
+  await shop.pass(3000)
+  const stopNew = start('send-confirmation')
+  await shop.pass(10_000, 12)
+  await shop.perform(stopOld)
+  if (mistake === 'late redrive') await redrive()
+  await page.next('redrive --handler shop/confirm --as')
+  await page.next('discard')
+  shop.traffic.isOn = false
+  await shop.pass(30_000)
+  await shop.type(`status ${where}`)
+  await shop.perform(stopNew)
+  return shop.audit()
+}
+
+describe.each(SEEDS)('seed %i', (seed) => {
+  it('a handler is renamed in a canary deployment, and takes its dead letter along', async () => {
+    const shop = openShop(seed)
+    const page = await shop.read(SECTION)
+    await shop.start()
+    page.says('no retrying or waiting events for **any** handler of the consumer')
+    shop.app.failing.clear()
+    await waitForStatus(shop, ({ retrying, waiting }) => retrying + waiting > 0)
+    await rename(shop, 'confirm')
+    expect(await shop.finish()).toEqual({})
+  })
+
+  it('a handler that holds its groups is renamed without losing their order', async () => {
+    const shop = openShop(seed)
+    await shop.start()
+    shop.fix()
+    await (await shop.read(SECTION, { confirm: 'charge' })).next('redrive --handler shop/confirm --yes')
+    await waitForStatus(shop, ({ retrying, waiting, parked }) => retrying + waiting + parked > 0)
+    await rename(shop, 'charge')
+    expect(await shop.finish()).toEqual({})
+  })
+
+  it("a worker's handler is renamed", async () => {
+    expect(await renameInWorker(seed)).toEqual({})
+  })
+})
+
+it('without the first two steps, a held group is overtaken, and a retry of another handler runs twice', async () => {
+  const shop = openShop(1)
+  await shop.start()
+  await rename(shop, 'charge')
+  const { late, twice } = await shop.finish()
+  expect(kindsOf(late)).toEqual(['charge', 'prepare-parcel'])
+  expect(twice).toEqual(['charge retrying', 'prepare-parcel retrying'])
+})
+
+it("in a worker, a later redrive of another handler's dead letter runs the renamed one again", async () => {
+  expect(await renameInWorker(1, 'late redrive')).toEqual({ twice: ['confirm refused'] })
+})
+
+it('old and new workers that overlap run events under both names', async () => {
+  expect(kindsOf((await renameInWorker(1, 'overlap')).twice)).toEqual(['confirm'])
+})
