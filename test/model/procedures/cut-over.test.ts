@@ -1,0 +1,110 @@
+import { describe, expect, it } from 'vitest'
+import type { Decode } from '../../../src/consumer/index.ts'
+import { MINUTE, SEEDS } from './harness/shop.ts'
+import { EXPORTED, openOldApp } from './old-app.ts'
+import { readSteps } from './steps.ts'
+
+const SECTION = 'start/adopting.md#cut-over-without-losing-or-duplicating-events'
+
+/** The producer uses the outbox from its first message on, with a route to the old queue. */
+async function openRouted(seed: number) {
+  const old = await openOldApp(seed)
+  old.state.isStopped = true
+  await old.shop.deploy({ ...old.route(), ...old.producing(old.transact) }, { orders: 1 })
+  old.state.isStopped = false
+  return old
+}
+
+describe.each([
+  ['sends directly, as to a Powertools function', openOldApp],
+  ["has moved to body: 'data'", openRouted],
+])('if the producer %s', (_, open) => {
+  async function cutOver(seed: number, stops: boolean) {
+    const { shop, state, ...old } = await open(seed)
+    const page = await readSteps(shop, SECTION)
+    await old.fallBehind()
+    page.says(stops ? '1. Stop the producers' : 'new events can then overtake old ones')
+    state.isStopped = stops
+    if (stops) await old.drain()
+    page.says('If the outbox has a route to the old queue, remove it in the same deployment')
+    await shop.deploy({ consumers: { exports: old.successor }, routes: () => [] })
+    if (open === openOldApp) await shop.deploy(old.producing(old.transact))
+    state.isStopped = false
+    await shop.place('a')
+    await old.drain()
+    state.isSubscribed = false
+    const audit = await shop.finish()
+    await page.type('verify --after-seconds 0')
+    return { audit, resent: shop.counts.get('markFailed') ?? 0 }
+  }
+
+  it.each(SEEDS)('each event is handled once, in order (seed %i)', async (seed) => {
+    expect((await cutOver(seed, true)).audit).toEqual({})
+  })
+
+  it('skipping the stop loses the order, but no event', async () => {
+    const { audit, resent } = await cutOver(5, false)
+    const { twice = [], ...rest } = audit
+    expect(rest).toEqual({ late: expect.arrayContaining(['export behind']) })
+    expect(twice.length).toBeLessThanOrEqual(open === openRouted ? resent : 0)
+  })
+})
+
+it("a disabled mapping keeps new events behind the old queue's backlog", async () => {
+  const { shop, ...old } = await openRouted(1)
+  const page = await shop.read(SECTION)
+  page.says('only events that are sent during a deployment can change their order')
+  // No transaction lasts, so the relay resends nothing.
+  shop.stage.calm()
+  await old.fallBehind()
+  await shop.deploy({ consumers: { exports: { ...old.successor, isEnabled: false } }, routes: () => [] }, { orders: 0 })
+  await shop.place('a')
+  await old.drain()
+  await shop.deploy({ consumers: { exports: { isEnabled: true } } })
+  expect(await shop.finish()).toEqual({})
+})
+
+describe('what the page warns of', () => {
+  it('both consumers handle each event if the old route stays', async () => {
+    const { shop, successor } = await openRouted(1)
+    await shop.deploy({ consumers: { exports: successor } })
+    await shop.place('a', 'next')
+    expect(await shop.finish()).toEqual({ twice: expect.arrayContaining(['export next']) })
+  })
+
+  it('without the stop, an event that the relay resends reaches both consumers', async () => {
+    const { shop, ...old } = await openRouted(1)
+    const losesResponses = old.route((process) => {
+      const publisher = old.publisher(process)
+      const lost = { status: 'failed', reason: 'TimeoutError' } as const
+      return { ...publisher, publish: async (messages) => (await publisher.publish(messages)).map(() => lost) }
+    })
+    await shop.deploy(losesResponses, { orders: 0 })
+    await shop.place(undefined, 'resent')
+    await shop.pass(5000, 0)
+    await shop.deploy({ consumers: { exports: old.successor }, routes: () => [] }, { orders: 0 })
+    expect(await shop.finish()).toEqual({ twice: ['export resent'] })
+  })
+
+  const decode: Decode = (body) => {
+    const data = JSON.parse(body)
+    return { source: 'old', id: data.name, type: EXPORTED, data }
+  }
+  const dead = {
+    never: expect.arrayContaining(['export plain']),
+    status: expect.arrayContaining([expect.stringContaining('dead letter')]),
+  }
+  it.each([
+    ['become dead letters', {}, dead],
+    ['are handled with `decode`', { decode }, {}],
+  ])('in a consumer on the queue of a Powertools function, plain messages %s', async (_, options, audit) => {
+    const { shop, state, successor } = await openOldApp(1)
+    const page = await shop.read('start/adopting.md#from-powertools-idempotency')
+    page.says('Do not deploy it on the old queue, whose plain messages would become dead letters')
+    await shop.deploy({ consumers: { old: { ...successor, ...options } } })
+    state.isSubscribed = false
+    await shop.place('a', 'plain')
+    await shop.pass(MINUTE)
+    expect(await shop.finish()).toEqual(audit)
+  })
+})

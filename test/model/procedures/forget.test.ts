@@ -1,0 +1,43 @@
+import { expect, it } from 'vitest'
+import { contains } from '../../support/wired-shop.ts'
+import { eventOf, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
+import { openOldApp } from './old-app.ts'
+
+const PAGE = 'operate/forget.md'
+
+const tablesWith = (shop: Shop, text: string): string[] =>
+  ['outbox', 'shop-ledger', 'shipping-ledger'].filter((name) => contains(shop.table(name).items(), text))
+
+it.each(SEEDS)("a customer's data is erased, and all other events are handled (seed %i)", async (seed) => {
+  const shop = openShop(seed)
+  const page = await shop.read(PAGE)
+  await shop.start()
+  shop.app.refused.add('confirm secret18')
+  for (const n of [17, 18]) {
+    const order = { name: `secret${n}`, n: n - 17, group: 'customer-9' }
+    await shop.perform(() => shop.publish(eventOf('order.placed', order, { key: `order/${n}` })))
+  }
+  await shop.pass(5 * MINUTE)
+  expect(tablesWith(shop, 'secret')).toEqual(['outbox', 'shop-ledger'])
+  expect((await page.next('forget shop order/17')).words).toContain('Add --related')
+  expect((await page.peek('forget shop --group')).words).toContain('1 event is a dead letter')
+  await page.next('forget shop --group')
+  expect(tablesWith(shop, 'secret')).toEqual([])
+  await shop.place('customer-9')
+  expect(await shop.finish()).toEqual({ never: ['confirm secret18'] })
+})
+
+it("--undelivered stops an event in a consumer's queue, but not in another program's", async () => {
+  const { shop, state, ...old } = await openOldApp(1)
+  const page = await shop.read(PAGE)
+  page.says('A message that waits there is still delivered with its data')
+  state.isStopped = true
+  await shop.deploy({ ...old.route(), ...old.producing(old.transact), consumers: { shop: { isEnabled: false } } })
+  state.isStopped = false
+  await old.fallBehind()
+  const { words } = await shop.type('forget exports behind --undelivered --yes')
+  expect(words).toContain('sent to old.fifo, which `forget` cannot reach')
+  await shop.type('forget shop behind --undelivered --yes', 1)
+  await shop.deploy({ consumers: { shop: { isEnabled: true } } })
+  expect(await shop.finish()).toEqual({ never: ['charge behind', 'confirm behind', 'prepare-parcel behind'] })
+})
