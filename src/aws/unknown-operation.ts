@@ -1,4 +1,4 @@
-/** The error of an emulator for an operation that it has not implemented. */
+/** The error of an emulator for an operation that it does not support. */
 export const UNKNOWN_OPERATION = 'UnknownOperationException'
 
 export function explainUnknownOperation(feature: string): string {
