@@ -7,6 +7,7 @@ It corrects where MiniStack differs from AWS in what this package needs:
 - `DescribeEventBus` also takes the ARN of a bus;
 - the PartiQL condition `pk = ? AND sk = ? AND (a IS MISSING OR a = ?)` names one item;
 - a new table gets its time to live, and an update of a `GlobalTable` keeps the table;
+- a topic with `FifoTopic` is a FIFO topic;
 - CloudFormation takes an alarm with metric math. The alarm is stored, and never evaluated.
 """
 
@@ -48,7 +49,7 @@ if __name__ == "__main__":
     )
 
 from ministack import app
-from ministack.services import dynamodb, eventbridge
+from ministack.services import dynamodb, eventbridge, sns
 from ministack.services.cloudformation import provisioners
 
 original = {
@@ -76,6 +77,14 @@ def create_table(logical_id, props, stack_name):
     return name, attributes
 
 
+def create_topic(logical_id, props, stack_name):
+    arn, attributes = provisioners._sns_create(logical_id, props, stack_name)
+    for name in ("FifoTopic", "ContentBasedDeduplication"):
+        if name in props:
+            sns._topics[arn]["attributes"][name] = str(props[name]).lower()
+    return arn, attributes
+
+
 def alarm_record(name, props):
     if not props.get("Metrics"):
         return original["alarm"](name, props)
@@ -90,6 +99,7 @@ provisioners._RESOURCE_HANDLERS["AWS::DynamoDB::GlobalTable"].update(
 )
 provisioners._ddb_create = create_table
 provisioners._RESOURCE_HANDLERS["AWS::DynamoDB::Table"]["create"] = create_table
+provisioners._RESOURCE_HANDLERS["AWS::SNS::Topic"]["create"] = create_topic
 provisioners._cw_metric_alarm_record = alarm_record
 
 
