@@ -93,12 +93,16 @@ export function splitArguments(
 ): Record<'files' | 'command', readonly string[]> {
   const dashes = typed.indexOf('--')
   const beforeDashes = dashes < 0 ? args.length : args.length - (typed.length - dashes - 1)
+  const isModule = (word: string): boolean => /\.[cm]?[jt]sx?$/.test(word)
   const isProgram = (word: string): boolean =>
-    !/\.[cm]?[jt]sx?$/.test(word) || (isFile(word) && readTextFile(word).text.startsWith('#!'))
+    !isModule(word) || (isFile(word) && readTextFile(word).text.startsWith('#!'))
   const end = args.findIndex((word, n) => n > 0 && (n >= beforeDashes || isProgram(word)))
   const files = end < 0 ? args : args.slice(0, end)
   const missing = files.find((file) => !isFile(file))
-  if (beforeDashes === 0 && isProgram(args[0] ?? '') && missing !== undefined)
+  const [first = ''] = args
+  // `npm run dev -- npx tsx app.ts` passes the command on without the dashes.
+  const isBareCommand = dashes < 0 && args.length > 1 && first === missing && /^\w+$/.test(first)
+  if (isBareCommand || (beforeDashes === 0 && first !== '' && !isModule(first)))
     throw usageError("The consumer's file is missing. Name it before --, as in: dev ship-order.ts -- npm start")
   if (missing !== undefined) throw usageError(`There is no file ${missing}. Name the module that exports your handler.`)
   return { files: [...new Map(files.map((file) => [resolve(file), file])).values()], command: args.slice(files.length) }

@@ -128,6 +128,12 @@ it("the console's API redrives dead letters selected by handler and error messag
 it.each([
   ['a call without a consumer file', [], "missing required argument 'file'"],
   ['an app command without a consumer file', ['--', 'npx', 'tsx', 'app.ts'], "The consumer's file is missing"],
+  ['an app command without a consumer file or dashes', ['npx', 'tsx', 'app.ts'], "The consumer's file is missing"],
+  [
+    'the path of a program without a consumer file',
+    ['--', process.execPath, 'app.ts'],
+    "The consumer's file is missing",
+  ],
   ['a file that does not exist', ['gone.ts'], 'There is no file gone.ts'],
   ['a second file that does not exist', ['package.json', 'gone.ts'], 'There is no file gone.ts'],
   [
