@@ -56,14 +56,13 @@ export function createExpressions(bindings: Bindings) {
   }
   return {
     parse,
-    /** `queryKeys` are the key attributes of a Query, which its filter must not name. */
-    condition: (text: string | undefined, queryKeys: readonly string[] = []): Condition => {
+    /** `checkName` is called with each attribute that the condition names. */
+    condition: (text: string | undefined, checkName?: (name: string) => void): Condition => {
       if (text === undefined) return () => true
       const parser = parse(text)
       const condition = parser.condition()
       parser.end()
-      const key = queryKeys.find((name) => parser.names.has(name))
-      if (key !== undefined) throw invalid(`Filter Expression can only contain non-primary key attributes: ${key}`)
+      for (const name of parser.names) checkName?.(name)
       return condition
     },
     update: (text: string): Update => {

@@ -31,8 +31,15 @@ export function readKeyCondition(
   const { comparisons, operators } = parser
   if (comparisons.length < operators.length || operators.some((operator) => !KEY_OPERATORS.includes(operator)))
     throw invalid(`Invalid KeyConditionExpression: ${text}`)
-  const partition = comparisons.find(({ name, operator }) => name === source.partition && operator === '=')
-  if (partition === undefined) throw invalid(`Query condition missed key: ${source.partition}`)
+  const equalityOf = (key: string): Comparison => {
+    const found = comparisons.find(({ name, operator }) => name === key && operator === '=')
+    if (found === undefined) throw invalid(`Query condition missed key: ${key}`)
+    return found
+  }
+  const partition = equalityOf(source.partition)
+  // In a key of several attributes, only the last named attribute of the sort key can have a range.
+  const last = source.keyNames.findLastIndex((name) => parser.names.has(name))
+  for (const name of source.keyNames.slice(1, Math.max(last, source.partitionNames.length))) equalityOf(name)
   if (comparisons.some(({ name }) => !source.keyNames.includes(name)))
     throw invalid('Query key condition not supported')
   if (parser.names.size < comparisons.length)

@@ -3,7 +3,7 @@ import { itemSize } from '../../outbox/check-transaction.ts'
 import { invalid } from './dynamo-errors.ts'
 import type { Expressions } from './dynamo-expressions.ts'
 import type { Source, StoredTable } from './dynamo-table.ts'
-import { type DynamoItem, only, typeOf } from './dynamo-values.ts'
+import { type DynamoItem, definedNames, only, typeOf } from './dynamo-values.ts'
 
 const MAX_PAGE_BYTES = 1_048_576
 const SELECTS = ['ALL_ATTRIBUTES', 'ALL_PROJECTED_ATTRIBUTES', 'SPECIFIC_ATTRIBUTES', 'COUNT']
@@ -22,7 +22,7 @@ export type Found = {
   readonly isAfter: (item: DynamoItem, start: DynamoItem) => boolean
   /** Whether a Query's range ends with this item. A page that ends there has no `LastEvaluatedKey`. */
   readonly endsAt?: (item: DynamoItem) => boolean
-  readonly queryKeys?: readonly string[]
+  readonly isQuery?: boolean
 }
 
 /**
@@ -32,13 +32,14 @@ export type Found = {
 export function readPage(input: PageInput, expressions: Expressions, found: Found): object {
   const { ExclusiveStartKey: start, Limit, Select } = input
   const { table, source } = found
-  const filter = expressions.condition(input.FilterExpression, found.queryKeys)
+  const filter = expressions.condition(input.FilterExpression, (name) => checkFiltered(name, found))
   const wanted = expressions.projection(input.ProjectionExpression)
   expressions.end()
   const keyNames = new Set([...table.keyNames, ...source.keyNames])
   if (Limit !== undefined && Limit < 1) throw invalid('Limit must be greater than or equal to 1')
   if (start !== undefined && !isKey(start, keyNames, table)) throw invalid('The provided starting key is invalid')
   checkSelect(input, found)
+  if (source.isGlobal) for (const name of wanted ?? []) checkProjected(name, source)
   // A local secondary index fetches the attributes that it lacks from the table.
   const fetches = !source.isGlobal && (wanted !== undefined || Select === 'ALL_ATTRIBUTES')
 
@@ -65,10 +66,20 @@ export function readPage(input: PageInput, expressions: Expressions, found: Foun
 }
 
 function isKey(key: DynamoItem, names: ReadonlySet<string>, { keyType }: StoredTable): boolean {
-  const given = Object.entries(key)
-  return (
-    given.length === names.size && given.every(([name, value]) => names.has(name) && typeOf(value) === keyType(name))
-  )
+  const fits = (name: string): boolean => key[name] !== undefined && typeOf(key[name]) === keyType(name)
+  return definedNames(key).length === names.size && [...names].every(fits)
+}
+
+/** Throws if a Query cannot filter by this attribute. A Scan can filter by any. */
+function checkFiltered(name: string, { source, isQuery }: Found): void {
+  if (!isQuery) return
+  if (source.keyNames.includes(name))
+    throw invalid(`Filter Expression can only contain non-primary key attributes: ${name}`)
+  checkProjected(name, source)
+}
+
+function checkProjected(name: string, { shows }: Source): void {
+  if (shows !== undefined && !shows.has(name)) throw invalid(`The secondary index does not project ${name}`)
 }
 
 function checkSelect({ Select, ProjectionExpression, AttributesToGet }: PageInput, { table, source }: Found): void {

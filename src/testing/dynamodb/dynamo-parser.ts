@@ -148,7 +148,7 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
   }
   const test = (known: Operators<boolean>, operator: string, operands: readonly Operand[]): Condition => {
     const [one, other, high] = operands
-    if (one?.name !== undefined && one.name === other?.name && operator !== 'BETWEEN')
+    if (!isStatement && one?.name !== undefined && one.name === other?.name && operator !== 'BETWEEN')
       throw invalid(`The first operand must be distinct from the remaining operands; operator: ${operator}`)
     const mirrored = MIRRORED[operator]
     if (one?.name && other?.value) comparisons.push({ name: one.name, operator, value: other.value, high: high?.value })

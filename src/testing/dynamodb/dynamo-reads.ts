@@ -98,7 +98,7 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
     // sort key.
     const inDirection: typeof order = ScanIndexForward ? order : (one, other) => order(other, one)
     const items = source === table.base ? matching() : [...matching()].sort(inDirection)
-    return readPage(input, expressions, { table, source, items, isAfter, endsAt, queryKeys: source.keyNames })
+    return readPage(input, expressions, { table, source, items, isAfter, endsAt, isQuery: true })
   }
 
   /**

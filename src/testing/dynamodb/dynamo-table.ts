@@ -1,7 +1,7 @@
 import type { AttributeValue, CreateTableInput, KeySchemaElement, Projection } from '@aws-sdk/client-dynamodb'
 import { itemSize } from '../../outbox/check-transaction.ts'
 import { invalid } from './dynamo-errors.ts'
-import { compareTexts, type DynamoItem, normalizeItem, orderOf, valueText } from './dynamo-values.ts'
+import { compareTexts, type DynamoItem, definedNames, normalizeItem, orderOf, valueText } from './dynamo-values.ts'
 
 /**
  * The maximum simulated replication lag in milliseconds. For this long after a write, an eventually consistent read may
@@ -33,7 +33,9 @@ export type Slot = {
 export type Source = {
   readonly partition: string
   readonly sort: string | undefined
-  /** All key attributes, in the order of the key schema. A GSI can have more than two. */
+  /** All attributes of the partition key. A GSI can have more than one. */
+  readonly partitionNames: readonly string[]
+  /** All attributes of the partition key, and then all of the sort key. */
   readonly keyNames: readonly string[]
   /** Whether this is a GSI, which has no consistent reads and cannot fetch attributes from the table. */
   readonly isGlobal: boolean
@@ -152,7 +154,7 @@ export function createStoredTable(input: CreateTableInput, now: () => number): S
     keyNames,
     slotOf,
     slotAt: (key = {}) => {
-      if (Object.keys(key).length !== keyNames.length)
+      if (definedNames(key).length !== keyNames.length)
         throw invalid('The provided key element does not match the schema')
       return slotOf(key)
     },
@@ -183,9 +185,11 @@ type OfIndex = {
 }
 
 function sourceOf(schema: readonly KeySchemaElement[] = [], index?: OfIndex): Source {
-  const nameOf = (type: string) => schema.find(({ KeyType }) => KeyType === type)?.AttributeName
-  const keys = { partition: nameOf('HASH') ?? '', sort: nameOf('RANGE') }
-  const keyNames = schema.map(({ AttributeName = '' }) => AttributeName)
+  const namesOf = (type: string): string[] =>
+    schema.filter(({ KeyType }) => KeyType === type).map(({ AttributeName = '' }) => AttributeName)
+  const partitionNames = namesOf('HASH')
+  const keys = { partition: partitionNames[0] ?? '', partitionNames, sort: namesOf('RANGE')[0] }
+  const keyNames = [...partitionNames, ...namesOf('RANGE')]
   const { tableKeys = [], Projection, isGlobal = false } = index ?? {}
   const isWhole = index === undefined || Projection?.ProjectionType === 'ALL'
   const shows = new Set([...tableKeys, ...keyNames, ...(Projection?.NonKeyAttributes ?? [])])
@@ -220,7 +224,9 @@ export function slotsOf({ base, now }: StoredTable, source: Source, partition: s
     }
     return [...slots]
   }
-  const sorted = source.sorted.get(partition) ?? [...slots].sort((one, other) => orderOf(one.sort, other.sort))
+  const sorted =
+    source.sorted.get(partition) ??
+    [...slots].sort((one, other) => orderOf(one.sort, other.sort) || compareTexts(one.key, other.key))
   source.sorted.set(partition, sorted)
   return sorted
 }

@@ -1,4 +1,5 @@
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
+import { omitUndefined } from '../../base/options.ts'
 import { invalid } from './dynamo-errors.ts'
 import { normalizeNumber } from './dynamo-numbers.ts'
 
@@ -19,7 +20,10 @@ export function normalizeItem(item: DynamoItem, depth = 1): DynamoItem {
 
 export function normalizeValue(value: AttributeValue, depth = 1): AttributeValue {
   if (depth > MAX_DEPTH) throw invalid('Nesting Levels have exceeded supported limits')
-  if (Object.keys(value).length !== 1) throw invalid('An AttributeValue must contain exactly one data type')
+  if (Object.keys(value).length !== 1) {
+    if (definedNames(value).length !== 1) throw invalid('An AttributeValue must contain exactly one data type')
+    return normalizeValue(omitUndefined(value) as AttributeValue, depth)
+  }
   if (value.S !== undefined) return value
   if (value.N !== undefined) {
     const N = normalizeNumber(value.N)
@@ -36,7 +40,12 @@ export function normalizeValue(value: AttributeValue, depth = 1): AttributeValue
 
 /** Returns DynamoDB's name of the value's type, such as `S`. */
 export function typeOf(value: AttributeValue): string {
-  return Object.keys(value)[0] ?? ''
+  return definedNames(value)[0] ?? ''
+}
+
+/** Returns the names of the members that the SDK would send. A test can bypass the SDK, and pass undefined ones. */
+export function definedNames(members: object): string[] {
+  return Object.keys(members).filter((name) => Reflect.get(members, name) !== undefined)
 }
 
 /** Returns the members of a set, or undefined for any other value. */

@@ -51,6 +51,11 @@ describe('reads', () => {
     ['pk = :pk', { ProjectionExpression: 'note, note' }],
     ['pk = :pk', { ProjectionExpression: 'note', Select: 'COUNT' }],
     ['pk = :pk', { IndexName: 'global', Select: 'ALL_ATTRIBUTES' }],
+    ['pk = :pk', { IndexName: 'global', ProjectionExpression: 'note' }],
+    ['pk = :pk', { IndexName: 'global', FilterExpression: 'note = :pk' }],
+    ['pk = :pk', { IndexName: 'local', FilterExpression: 'note = :pk' }],
+    ['pk = :pk AND price > :1', { IndexName: 'global' }],
+    ['pk = :pk AND stock < :1 AND price > :1', { IndexName: 'global' }],
     ['pk = :pk', { IndexName: 'local', ExclusiveStartKey: key(1) }],
     ['pk = :pk AND sk >= :2', { ExclusiveStartKey: key(1) }],
     ['pk = :pk AND sk <= :2', { ExclusiveStartKey: key(2) }],
@@ -78,6 +83,19 @@ describe('reads', () => {
     expect(page).toHaveProperty('Items', [{ note: { S: 'x' } }])
   })
 
+  it('filters an index by what it projects, and in a Scan by any attribute', async () => {
+    const more = { IndexName: 'global', FilterExpression: 'sk > :2', ProjectionExpression: 'price' }
+    expect(await query('pk = :pk AND stock < :1', more)).toHaveProperty('Items', [{ price: N(90) }])
+    expect(await send('Scan', { ...more, FilterExpression: 'attribute_exists(note)' })).toHaveProperty('Items', [])
+  })
+
+  it('pages through sort keys that only differ beyond the precision of JavaScript', async () => {
+    const keys = ['9007199254740992', '9007199254740993'].map((sk) => ({ pk, sk: N(sk) }))
+    for (const item of keys.toReversed()) fake.table(TableName).put(item)
+    for (const [n, ExclusiveStartKey] of [key(10), keys[0]].entries())
+      expect(await query('pk = :pk', { ExclusiveStartKey, Limit: 1 })).toHaveProperty('Items', [keys[n]])
+  })
+
   it('sorts by each attribute of a sort key', async () => {
     expect(await query('pk = :pk', { IndexName: 'global' })).toMatchObject({ Items: [10, 2, 1].map(key) })
   })
@@ -87,6 +105,28 @@ describe('reads', () => {
     const ExclusiveStartKey = { ...key(10), price: N(90) }
     expect(await send('Scan', { IndexName: 'local', Limit: 1 })).toHaveProperty('LastEvaluatedKey', ExclusiveStartKey)
     expect(await send('Scan', { IndexName: 'local', ExclusiveStartKey })).toMatchObject({ Items: [2, 1].map(key) })
+  })
+})
+
+describe('direct access', () => {
+  it('ignores undefined members, as the SDK does', async () => {
+    const sk = { S: undefined, N: '3' }
+    const Key = { pk, sk, other: undefined }
+    fake.table(TableName).put({ pk, sk, note: { M: undefined, L: [sk] } } as never)
+    expect(await send('GetItem', { Key })).toStrictEqual({ Item: { ...key(3), note: { L: [N(3)] } } })
+    const more = { ExclusiveStartKey: Key, ExpressionAttributeValues: { ':pk': pk, ':sk': sk } }
+    expect(await query('pk = :pk AND sk >= :sk', more)).toMatchObject({ Items: [key(10)] })
+    await expect(send('PutItem', { Item: { pk, sk, note: { ...pk, ...N(1) } } })).rejects.toMatchObject(INVALID)
+  })
+
+  it('finds an item if the key schema names the sort key first', () => {
+    const table = fake.createTable({
+      TableName: 'reversed',
+      KeySchema: schema('pk', 'sk').toReversed(),
+      AttributeDefinitions: [],
+    })
+    table.put({ pk, sk: { S: 'b' } })
+    expect(table.get('a', 'b')).toEqual({ pk, sk: { S: 'b' } })
   })
 })
 
