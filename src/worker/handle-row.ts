@@ -108,7 +108,10 @@ export function createHandlerDestination(worker: Worker): Destination {
       }
       let next: readonly Job[] = jobs.filter(({ name }) => !ends.has(name))
       let alone = decisions.some(({ status }) => status === 'suspect')
-      if (alone && !(await worker.schedule.reserve(row))) return { status: 'unsent' }
+      // Under a rate limit, leases also expire because many workers overload the ledger. It only recovers if they all
+      // pause, so no single worker is elected then.
+      const isLimited = next.some((job) => rateOf(job) !== undefined)
+      if (alone && !isLimited && !(await worker.schedule.reserve(row))) return { status: 'unsent' }
       let isOwner = alone
       const runNext = async (): Promise<void> => {
         for (const { name } of next) ends.delete(name)
@@ -249,7 +252,8 @@ async function settle(
   // Another worker's claim of one handler may have ended while this worker ran the next handler. So look again soon.
   if (isOwner && causes.includes('row')) dues.push(0)
   const isPlanned = isNoted && ends.size >= jobs.length && !causes.includes('ledger')
-  if (dues.length > 0) return leavePending(worker, row, { due: Math.min(...dues), isOwner, isPlanned })
+  const isHealthy = causes.length === dues.length && causes.every((cause) => cause === 'turn' || cause === 'page')
+  if (dues.length > 0) return leavePending(worker, row, { due: Math.min(...dues), isOwner, isPlanned, isHealthy })
   const refusals: DeliveryResult[] = []
   for (const [name, end] of ends) {
     if (end.status === 'dead') refusals.push(gaveUp(name))
@@ -291,10 +295,13 @@ type Wait = {
   readonly isOwner?: boolean
   /** True for a normal wait, such as a retry's backoff. Otherwise the row has stalled, and the worker backs off. */
   readonly isPlanned?: boolean
+  /** True if the event only waits for a rate limit, or for its next page. */
+  readonly isHealthy?: boolean
 }
 
 async function leavePending({ clock, schedule }: Worker, row: PendingRow, wait: Wait): Promise<DeliveryResult> {
   const due = Math.max(wait.due, clock.now() + SOON_MS)
-  const isStored = await (wait.isOwner ? schedule.reschedule(row, due) : schedule.postpone(row, due))
+  const correct = wait.isHealthy ? schedule.keep : schedule.reschedule
+  const isStored = await (wait.isOwner ? correct(row, due) : schedule.postpone(row, due))
   return { status: wait.isPlanned && isStored ? 'unsent' : 'failed' }
 }

@@ -5,6 +5,7 @@ import { ENTRIES_PER_QUERY, queryShards, type ShardCursor } from '../dispatch/sw
 import type { IndexEntry, IndexRange } from '../table/queries.ts'
 import { isDueAt, keyText, workerShards } from '../table/row.ts'
 import { type Progress, type Work, workName } from './progress.ts'
+import type { Schedule } from './schedule.ts'
 
 /**
  * The maximum number of groups and ungrouped rows to take from one poll. A longer list would go stale, because other
@@ -45,7 +46,7 @@ type PollerOptions = {
   readonly source: string
   readonly clock: Clock
   readonly progress: Progress
-  readonly isPostponed: (work: Work) => boolean
+  readonly schedule: Schedule
 }
 
 /**
@@ -53,7 +54,7 @@ type PollerOptions = {
  * shard, in which one group's backlog can hide other events behind hundreds of pages. So a poll that finds little work
  * also reads ahead: the entries of that shard that this process has never seen, and the newest ones.
  */
-export function createPoller({ source, clock, progress, isPostponed }: PollerOptions): Poller {
+export function createPoller({ source, clock, progress, schedule }: PollerOptions): Poller {
   const shards: readonly ShardCursor[] = workerShards(source).map((shard) => ({ shard }))
   let cursors = shards
   /** For each long shard, the entry up to which this process has read ahead. */
@@ -63,7 +64,7 @@ export function createPoller({ source, clock, progress, isPostponed }: PollerOpt
     const now = clock.now()
     return [...Map.groupBy(entries, workName).values()]
       .filter((work): work is [IndexEntry] => work.some(({ due }) => isDueAt(due, now)))
-      .filter((work) => !isPostponed(work) && !progress.isBackingOff(work))
+      .filter((work) => !schedule.isPostponed(work[0]) && !progress.isBackingOff(work))
       .map((work) => ({ work, place: clock.random() }))
       .sort((one, other) => one.place - other.place)
       .map(({ work }) => work)
@@ -99,7 +100,7 @@ export function createPoller({ source, clock, progress, isPostponed }: PollerOpt
     poll: async (run, stalled) => {
       const isFromStart = cursors.every(({ after }) => after === undefined)
       const page = await queryShards(run, cursors)
-      const entries = [...page.entries]
+      const entries = [...page.entries, ...schedule.keptEntries()]
       const isStuck = stalled >= MANY_STALLS
       const readsAhead = page.next.length > 0 && (isStuck || readyWork(entries).length < MAX_WORK)
       const limit = readsAhead ? REREAD_ENTRIES : ENTRIES_PER_QUERY

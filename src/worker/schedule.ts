@@ -1,7 +1,10 @@
 import type { Clock } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
+import { forEachConcurrently } from '../base/pool.ts'
 import type { Logger } from '../base/telemetry.ts'
 import type { TimeBudget } from '../base/time-budget.ts'
+import { type ExpectedRow, expectedOf } from '../table/guard.ts'
+import type { IndexEntry } from '../table/queries.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { isDueAt, type RowKey } from '../table/row.ts'
 import type { RowStore, WriteResult } from '../table/row-store.ts'
@@ -17,6 +20,10 @@ const SHORT_WAIT_MS = 5000
 const LONGEST_WAIT_MS = 300_000
 /** How long a reservation lasts unless it is renewed. A shorter lease shortens it too. */
 const RESERVATION_MS = 30_000
+const MAX_KEPT = 1000
+const CONCURRENT_WRITES = 25
+
+type ScheduledRow = ExpectedRow & { readonly id: string }
 
 /**
  * Decides when workers look at a row again, through the row's `due`. That only saves reads: the ledger decides whether a
@@ -37,6 +44,15 @@ export type Schedule = {
   /** Sets a row's `due` after a claim of this process has ended unfinished. Returns false if the write fails. */
   readonly reschedule: (row: PendingRow, due: number) => Promise<boolean>
   /**
+   * Like `reschedule`, for a healthy event that waits for its rate limit or its next page. A short wait costs no write:
+   * this process returns to the row by itself, even if another has postponed it.
+   */
+  readonly keep: (row: PendingRow, due: number) => Promise<boolean>
+  /** The kept rows, which polls add to the entries of the GSI. */
+  readonly keptEntries: () => readonly IndexEntry[]
+  /** Reschedules the kept rows for other workers, on shutdown. Gives up if a write fails. */
+  readonly handOver: () => Promise<void>
+  /**
    * Elects the one process that stops its other work to retry a crashed event alone. Returns false if another process
    * has reserved the row. Returns true if the write fails, because some process has to retry the event.
    */
@@ -46,7 +62,7 @@ export type Schedule = {
   readonly renewEveryMs: number
   /** Whether polls should skip this row and its group for now. */
   readonly isPostponed: (key: RowKey) => boolean
-  /** Lets polls find a finished row's group again. */
+  /** Forgets that this process has postponed or kept a row, or its group. */
   readonly resume: (key: RowKey) => void
 }
 
@@ -62,6 +78,7 @@ export function createSchedule({ store, budget, clock, logger, leaseMs }: Schedu
   const reservationMs = Math.min(leaseMs, RESERVATION_MS)
   /** Until when polls skip each group or ungrouped row, in the order in which they were postponed. */
   const skipped = new Map<string, number>()
+  const kept = new Map<string, ScheduledRow & IndexEntry>()
 
   const skip = (row: RowKey, due: number): void => {
     const now = clock.now()
@@ -72,7 +89,7 @@ export function createSchedule({ store, budget, clock, logger, leaseMs }: Schedu
     skipped.delete(workName(row))
     skipped.set(workName(row), Math.min(due, now + SHORT_WAIT_MS))
   }
-  const write = async (row: PendingRow, due: number, ifDue?: number): Promise<WriteResult | 'failed'> => {
+  const write = async (row: ScheduledRow, due: number, ifDue?: number): Promise<WriteResult | 'failed'> => {
     try {
       return await budget.call((signal) =>
         store.schedule(row, Math.min(due, clock.now() + LONGEST_WAIT_MS), signal, ifDue),
@@ -94,6 +111,17 @@ export function createSchedule({ store, budget, clock, logger, leaseMs }: Schedu
       skip(row, due)
       return (await write(row, due)) !== 'failed'
     },
+    keep: async (row, due) => {
+      skip(row, due)
+      if (due > clock.now() + SHORT_WAIT_MS || kept.size >= MAX_KEPT) return (await write(row, due)) !== 'failed'
+      kept.set(workName(row), { ...expectedOf(row), id: row.id, due })
+      return true
+    },
+    keptEntries: () => [...kept.values()],
+    handOver: () =>
+      forEachConcurrently(kept.values(), CONCURRENT_WRITES, async (row) => {
+        if ((await write(row, row.due)) === 'failed') kept.clear()
+      }),
     reserve: async (row) => {
       const until = clock.now() + reservationMs
       if (!isWaiting(row) && (await write(row, until, row.due)) !== 'stale') return true
@@ -103,6 +131,9 @@ export function createSchedule({ store, budget, clock, logger, leaseMs }: Schedu
     renewReservation: (row) => write(row, clock.now() + reservationMs),
     renewEveryMs: reservationMs / 3,
     isPostponed: (key) => (skipped.get(workName(key)) ?? 0) > clock.now(),
-    resume: (key) => void skipped.delete(workName(key)),
+    resume: (key) => {
+      skipped.delete(workName(key))
+      kept.delete(workName(key))
+    },
   }
 }

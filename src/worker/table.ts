@@ -144,7 +144,7 @@ export function openTable(options: TableOptions): WorkerTable {
     logger,
     telemetry,
     leaseMs,
-    poller: createPoller({ source, clock, progress, isPostponed: ([key]) => schedule.isPostponed(key) }),
+    poller: createPoller({ source, clock, progress, schedule }),
     progress,
     schedule,
     checkName: (worker) => {

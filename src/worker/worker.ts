@@ -103,7 +103,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
   const idleMs = inRange('idleSeconds', options.idleSeconds, IDLE_SECONDS) * 1000
   const { outbox, logErrorMessages = false, signal = new AbortController().signal } = options
   const table = openTable(options)
-  const { clock, logger, progress } = table
+  const { clock, logger, progress, schedule } = table
   checkRegistry(options, options.ledger ?? table.ledger, outbox)
   readVariables(table.ledger, outbox)
   logPatterns(logger, [...patternsInRoutes([options]), ...patternsInHandlers(options)])
@@ -152,7 +152,10 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
     slotsWanted += 1
     return pool.start(async () => {
       const visit = progress.visit(run, work)
-      if (!signal.aborted) await task(visit.run).catch(warn)
+      if (!signal.aborted) {
+        schedule.resume(work[0])
+        await task(visit.run).catch(warn)
+      }
       slotsWanted -= 1
       void visit.end().then(() => busy.delete(workName(work[0])))
     })
@@ -201,5 +204,5 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
     await clock.sleep(pause, signal).catch(() => {})
   }
   await pool.idle()
-  await Promise.all([run.marker.flush(), noting, nameCheck])
+  await Promise.all([run.marker.flush(), schedule.handOver(), noting, nameCheck])
 }

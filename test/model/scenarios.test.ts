@@ -152,7 +152,8 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       site.calm()
       const many = 100
       for (let n = 0; n < 3 * many; n += 1) site.write(`g${n % many}-`)
-      await site.pass(2 * MINUTE)
+      await site.pass(3 * MINUTE)
+      expect(await site.retrying()).toEqual([])
       await site.fixAndRedrive()
       const groups = Map.groupBy(site.mails(), (name) => name.slice(0, -1))
       expect([...groups.values()].map((names) => names.map((name) => name.at(-1)).join())).toEqual(

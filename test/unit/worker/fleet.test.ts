@@ -37,6 +37,27 @@ describe('if another process has seen the claim,', () => {
   })
 
   it.each([
+    ['keeps running', false],
+    ['stops', true],
+  ])('an event that waits for its rate limit starts on time if its worker %s', async (_, stops) => {
+    const kit = openWiredWorkers()
+    const handler = kit.handler('h', () => {}, { rateLimit: { runs: 1, perSeconds: 5 } })
+    await kit.write(event('first'))
+    const owner = kit.start([handler], LEASE)
+    await kit.drain()
+    await kit.write(event('a'))
+    await kit.until(() => kit.counts.has('deferred'), 2000)
+    expect(kit.wire.requests.filter(asks('UpdateItem', 'K#shop/a'))).toEqual([])
+    // This is the other worker's write.
+    kit.rows.put({ ...kit.row('a'), due: { N: String(kit.clock.now() + 5 * MINUTE) } })
+    if (stops) await owner.stop()
+    const other = kit.start([handler], LEASE)
+    await kit.drain(15_000)
+    for (const worker of [owner, other]) await worker.stop()
+    expect(kit.runs).toEqual(['h first', 'h a'])
+  })
+
+  it.each([
     ['fail', 8, ['a']],
     ['release', 8, ['a']],
     ['fail', 1, []],
