@@ -1,6 +1,10 @@
 import { getEventListeners, once } from 'node:events'
 import { describe, expect, it, vi } from 'vitest'
+import { safeInstruments } from '../../../src/base/telemetry.ts'
 import { createConsumer, on } from '../../../src/consumer/index.ts'
+import { withEarlyTimeout } from '../../../src/consumer/middy.ts'
+import { beginInvocation } from '../../../src/handler/task/invocation.ts'
+import { startTimeLimit } from '../../../src/handler/timeout/time-limit.ts'
 import { createConsumerKit } from '../../support/consumer-kit.ts'
 
 describe.each([{}, { timeoutSeconds: 5 }])('ctx.signal of a handler with %j that has returned', (options) => {
@@ -47,4 +51,13 @@ describe.each([{}, { timeoutSeconds: 5 }])('ctx.signal of a handler with %j that
     await clock.advance(60_000)
     expect(reasons).toEqual([])
   })
+})
+
+it("a handler's signal starts as aborted if middy's signal has aborted already", async () => {
+  const { clock } = createConsumerKit({ handlers: [on('order.placed', 'ship', () => {})] })
+  const middy = { signal: AbortSignal.abort('early') }
+  const invocation = withEarlyTimeout(beginInvocation(clock, 60_000), middy, safeInstruments({}))
+  const { signal } = startTimeLimit(clock, 5, invocation)
+  expect([invocation.signal.reason, signal.reason]).toEqual(['early', 'early'])
+  await clock.advance(60_000)
 })

@@ -39,6 +39,18 @@ describeOnBoth('a call that gets no response, and whose key was canceled in adva
 })
 
 describeOnBoth('an early cancellation that gets no response', 'outboxTable', (open) => {
+  it('reports the event as unknown if it has only written the placeholder', async () => {
+    const { client, tableName } = await open()
+    const losing = through(client, async ({ name }, send) => {
+      const response = await send()
+      if (name.startsWith('TransactWriteItems')) throw networkError()
+      return response
+    })
+    const outbox = createOutbox({ client: losing, tableName, region: 'us-east-1', clock: testClock() })
+    const { cancels } = await outbox.transact({ cancels: [ref] })
+    expect(cancels).toEqual([{ ...ref, status: 'unknown' }])
+  })
+
   it('reports the event as canceled if its first request has arrived after the event', async () => {
     const { client, tableName } = await open()
     const options = { tableName, region: 'us-east-1', clock: testClock() }
