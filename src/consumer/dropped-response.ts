@@ -1,3 +1,4 @@
+import { yieldSeconds } from '../base/backoff.ts'
 import { isOnLambda } from '../base/lambda-context.ts'
 import type { Logger } from '../base/telemetry.ts'
 import type { Reporter } from '../handler/task/local-report.ts'
@@ -10,7 +11,7 @@ const MISTAKE =
   "the consumer's response did not reach Lambda: your function does not return it, or it threw or timed out after the consumer had finished. Until a response is returned, each retry and wait fails this function, so that Lambda keeps the message. Write `return await consumer(event, context)`, and find lost events with `dynamodb-outbox verify`"
 
 /** When SQS redelivers a finished message. Left alone, it would block its group for the function's whole timeout. */
-const COME_BACK_MS = 1000
+const comeBackMs = ({ receiveCount }: Message): number => Math.max(1, yieldSeconds(receiveCount)) * 1000
 
 type Call = {
   readonly queue: ConsumerQueue
@@ -63,7 +64,9 @@ export function createResponder(consumer: string): Responder {
 
 /** Deletes no finished message, because the error skips the wrapper's later steps, which may need that message. */
 async function failBatch(queue: ConsumerQueue, all: readonly Message[], kept: readonly Message[]): Promise<never> {
-  const finished = all.filter((message) => !kept.includes(message)).map((message) => ({ message, due: COME_BACK_MS }))
+  const finished = all
+    .filter((message) => !kept.includes(message))
+    .map((message) => ({ message, due: comeBackMs(message) }))
   await setVisibility(queue, finished, 0)
   throw mustStayError(all, kept, MISTAKE)
 }

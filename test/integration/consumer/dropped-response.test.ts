@@ -109,6 +109,23 @@ it("a wrapper's step after the consumer gets every message, although it threw in
   expect((await invoke(archives, 4, 12)).kept).toBe(1)
 })
 
+it('a finished message that has come back many times is delayed, so that SQS does not move it to the DLQ', async () => {
+  const { kit, invoke, handled } = open()
+  const hundredthReceive: Wrapper = (consumer, { Records }, context) => {
+    Object.assign(Records[0]?.attributes ?? {}, { ApproximateReceiveCount: '100' })
+    return drops(consumer, { Records }, context)
+  }
+  await invoke(drops, 1)
+  await kit.send({ group: 'finished', n: 2 })
+  await expect(invoke(hundredthReceive, 10)).rejects.toThrow('1 of 2 messages must stay')
+  await kit.clock.advance(10_000)
+  await invoke(drops)
+  expect([handled, kit.left()]).toEqual([[1, 2, 10], 1])
+  await kit.clock.advance(300_000)
+  await invoke(drops)
+  expect([handled, kit.left()]).toEqual([[1, 2, 10], 0])
+})
+
 it('a watched response can be logged, compared and changed like a plain one', async () => {
   await open().invoke(async (...given) => {
     const response = await returns(...given)
