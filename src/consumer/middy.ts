@@ -87,7 +87,19 @@ export function withEarlyTimeout(invocation: Invocation, extra: unknown, { logge
     hasTime: (...asked) => !signal.aborted && invocation.hasTime(...asked),
     end: () => {
       signal.removeEventListener('abort', timeOut)
+      forwardLateAbort(signal, invocation.abort)
       invocation.end()
     },
   }
+}
+
+const lateAborts = new WeakMap<AbortSignal, Invocation['abort']>()
+
+/**
+ * Passes on a timeout that comes after the consumer has returned, while a wrapper still runs. middy 5 uses one signal
+ * for all invocations, so only the latest one is kept.
+ */
+function forwardLateAbort(signal: AbortSignal, abort: Invocation['abort']): void {
+  if (!lateAborts.has(signal)) signal.addEventListener('abort', () => lateAborts.get(signal)?.(signal.reason))
+  lateAborts.set(signal, abort)
 }

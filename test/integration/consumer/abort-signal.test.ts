@@ -43,14 +43,24 @@ describe.each([{}, { timeoutSeconds: 5 }])('ctx.signal of a handler with %j that
     expect(reasons).toEqual(['early', 'early'])
   })
 
-  it("is detached from middy's signal once the invocation has ended", async () => {
+  it('aborts if middy times out after the consumer has returned', async () => {
     const { clock, reasons, middy, invoked } = await start({ hangs: false })
     await invoked
-    expect(getEventListeners(middy.signal, 'abort')).toEqual([])
-    middy.abort()
     await clock.advance(60_000)
     expect(reasons).toEqual([])
+    middy.abort('late')
+    expect(reasons).toEqual(['late', 'late'])
   })
+})
+
+it('a signal that middy reuses keeps only the latest invocation', () => {
+  const { clock } = createConsumerKit({ handlers: [on('order.placed', 'ship', () => {})] })
+  const middy = new AbortController()
+  const invocations = [1, 2, 3].map(() => withEarlyTimeout(beginInvocation(clock, 60_000), middy, safeInstruments({})))
+  for (const { end } of invocations) end()
+  expect(getEventListeners(middy.signal, 'abort')).toHaveLength(1)
+  middy.abort()
+  expect(invocations.map(({ signal }) => signal.aborted)).toEqual([false, false, true])
 })
 
 it("a handler's signal starts as aborted if middy's signal has aborted already", async () => {
