@@ -1,9 +1,9 @@
 /** The sizes of the bundles in the last release, in bytes. */
 const RELEASED = {
-  relay: 497_183,
-  sweeper: 500_294,
-  'all-destinations': 545_133,
-  verifier: 570_423,
+  relay: 502_406,
+  sweeper: 501_293,
+  'all-destinations': 546_132,
+  verifier: 570_480,
   relayAboveClients: 41_970,
   consumerAboveClients: 169_465,
 }
