@@ -34,10 +34,15 @@ import {
 } from '../store/dynamo-transactions.ts'
 import { emptyLedgerEntry, type LedgerEntry, readEvent, readLedgerEntry } from '../store/ledger-entries.ts'
 import { changeRow, storeLetter } from '../store/letter-parts.ts'
+import { retryConflicts } from './retry-conflicts.ts'
 
 /* The ledger writes behind operator commands such as `redrive`, `discard` and `forget`. */
 
 const TRIES = 8
+
+function write(table: LedgerTable, changes: readonly ItemChange[], others: readonly Update[] = []): Promise<boolean> {
+  return retryConflicts(table.clock, changes.length + others.length, () => transact(table, changes, others))
+}
 
 /**
  * Updates a ledger entry (an event's ledger row for one handler, plus its saved SQS message) with optimistic locking.
@@ -51,7 +56,7 @@ async function changeLedgerEntry(
   let found: LedgerEntry | undefined = first
   for (let tries = 1; found !== undefined; tries += 1) {
     const changes = await plan(found)
-    if (changes.length === 0 || (await transact(found.ledger, changes))) break
+    if (changes.length === 0 || (await write(found.ledger, changes))) break
     if (tries === TRIES)
       throw new OutboxError('UNAVAILABLE', 'Other processes kept changing a ledger row. Wait a moment, then try again.')
     found = await readLedgerEntry(first.ledger, first)
@@ -98,7 +103,7 @@ export async function discardTogether(
     toDiscarded(found, act, found.ledger.clock.now()).map((change) => toUpdate(found.ledger.tableName, change)),
   )
   const [first] = ledgerEntries
-  return first !== undefined && updates.length < MAX_ACTIONS && transact(first.ledger, [], [...updates, update])
+  return first !== undefined && updates.length < MAX_ACTIONS && write(first.ledger, [], [...updates, update])
 }
 
 /**
@@ -178,7 +183,7 @@ export async function markRedriven(ledgerEntry: LedgerEntry, act: HistoryEntry):
   const undo = async (): Promise<void> => {
     if (last === undefined) return
     const changes = isSameDeath(last) ? toUnsent(last, now) : withoutOperatorAction(last, act)
-    if (changes.length > 0) await transact(last.ledger, changes)
+    if (changes.length > 0) await write(last.ledger, changes)
   }
   return { last, undo }
 }
@@ -275,7 +280,7 @@ function withoutOperatorAction({ row, storedHistory: history }: LedgerEntry, act
  * changed since it was read.
  */
 export function reopen(ledger: LedgerTable, row: LedgerRow): Promise<boolean> {
-  return transact(ledger, toReopened(row, ledger.clock.now()))
+  return write(ledger, toReopened(row, ledger.clock.now()))
 }
 
 /**
@@ -288,14 +293,14 @@ export async function addLetter(found: LedgerEntry, letter: Letter, names: Event
   const event = found.event ?? names
   const place = indexSortKey({ ...found, event, groupId: letter.groupId, sentAt: letter.sentAt })
   const set = { token: clock.id(), since: letter.sentAt, ...omitUndefined({ event }) }
-  await transact(found.ledger, storeLetter(found, letter, { place, set, now: clock.now() }))
+  await write(found.ledger, storeLetter(found, letter, { place, set, now: clock.now() }))
 }
 
 /** Makes a ledger row's next attempt due now. Returns false if the row is not waiting for a retry. */
 export async function makeDue(table: LedgerTable, key: LedgerKey): Promise<boolean> {
   const [row] = await readRows(table, [key])
   if (row === undefined || !isActive(row) || isClaimed(row)) return false
-  return transact(table, [changeRow({ ...key, row }, { due: Math.min(row.due, table.clock.now()) })])
+  return write(table, [changeRow({ ...key, row }, { due: Math.min(row.due, table.clock.now()) })])
 }
 
 /**
@@ -303,7 +308,7 @@ export async function makeDue(table: LedgerTable, key: LedgerKey): Promise<boole
  * event's message in the ledger again. With `undelivered`, they also do not run handlers for the event.
  */
 export async function writeTombstone(ledger: LedgerTable, id: string, at: number, undelivered: boolean): Promise<void> {
-  await transact(ledger, tombstone(id, at, undelivered))
+  await write(ledger, tombstone(id, at, undelivered))
 }
 
 /**
@@ -330,7 +335,7 @@ export async function trimHold(table: LedgerTable, id: string): Promise<void> {
   while (hold.head < hold.tail && (await readPosition(table, id, hold.head))?.letter === undefined) {
     const next = { ...hold, head: hold.head + 1, token: table.clock.id() }
     const now = table.clock.now()
-    if (!(await transact(table, [changeHold(hold, next, now), setPosition(hold, hold.head, undefined, now)]))) return
+    if (!(await write(table, [changeHold(hold, next, now), setPosition(hold, hold.head, undefined, now)]))) return
     hold = next
   }
 }

@@ -1,6 +1,7 @@
 import type { Update } from '@aws-sdk/client-dynamodb'
 import type { Change } from '../../aws/update.ts'
 import type { Event } from '../../event/event.ts'
+import { retryConflicts } from '../../ledger/operations/retry-conflicts.ts'
 import { guardedUpdate } from '../../table/guard.ts'
 import { withEntry } from '../../table/history.ts'
 import { identify, storedIdOf } from '../../table/read-row.ts'
@@ -9,7 +10,7 @@ import { type Act, TO_FORGET_KEY, toDiscard, toForget, toRedrive } from '../../t
 import type { HistoryEntry, RowSummary } from '../row-summary.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { FoundRow } from './dynamo-outbox-rows.ts'
-import { historyValue, sendUpdate } from './dynamo-update.ts'
+import { type Attributes, historyValue, sendUpdate } from './dynamo-update.ts'
 
 /**
  * The result of a conditional update. `changed` means that nothing was written, because the row had changed since it
@@ -62,13 +63,14 @@ export function forgetRow(
 }
 
 export async function forgetKey(
-  { dynamo, outboxTable }: CheckedSystem,
+  system: CheckedSystem,
   { source, key, id }: Pick<Event, 'source' | 'key' | 'id'>,
 ): Promise<void> {
+  const { outboxTable } = system
   if (key === undefined || outboxTable === undefined) return
   // Ignore a failed condition. It means that the row that reserves this idempotency key has expired, or belongs to a
   // newer event, so there is nothing to erase.
-  await sendUpdate(dynamo, guardedUpdate(outboxTable, { ...rowKey({ source, key }), storedId: id }, TO_FORGET_KEY))
+  await write(system, guardedUpdate(outboxTable, { ...rowKey({ source, key }), storedId: id }, TO_FORGET_KEY))
 }
 
 function actOn({ clock }: CheckedSystem, row: RowSummary, entry: HistoryEntry): Act {
@@ -76,12 +78,16 @@ function actOn({ clock }: CheckedSystem, row: RowSummary, entry: HistoryEntry): 
 }
 
 async function changeRow(system: CheckedSystem, row: RowSummary, change: Change): Promise<RowChange> {
-  const { dynamo, outboxTable = '' } = system
-  let found = await sendUpdate(dynamo, guardedUpdate(outboxTable, { ...row, storedId: row.id }, change))
+  const { outboxTable = '' } = system
+  let found = await write(system, guardedUpdate(outboxTable, { ...row, storedId: row.id }, change))
   // The update requires the stored `id` attribute to equal `row.id`. If another program wrote the row without a usable
   // id, `row.id` is a generated value, and the condition fails. In that case, retry with the stored `id`, which the
   // failed write has returned.
   if (found !== undefined && storedIdOf(found) !== row.id && identify(found, row).id === row.id)
-    found = await sendUpdate(dynamo, guardedUpdate(outboxTable, { ...row, storedId: storedIdOf(found) }, change))
+    found = await write(system, guardedUpdate(outboxTable, { ...row, storedId: storedIdOf(found) }, change))
   return found === undefined ? 'written' : 'changed'
+}
+
+function write({ dynamo, clock }: CheckedSystem, update: Update): Promise<Attributes | undefined> {
+  return retryConflicts(clock, 1, () => sendUpdate(dynamo, update))
 }

@@ -103,9 +103,7 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
     const page = await shop.read('operate/replay.md', { 'shipping/prepare-parcel': 'shop/charge' })
     expect((await page.peek('replay', 'any')).words).toContain('Redrive or discard its dead letter')
     shop.fix()
-    const redrive = 'redrive --handler shop/charge --yes'
-    // It can conflict with a transaction of the consumer that has just received the event.
-    if ((await shop.type(redrive, 'any')).words.includes('Repeat the command')) await shop.type(redrive)
+    await shop.type('redrive --handler shop/charge --yes')
     await shop.pass(6 * MINUTE)
     const charges = () => shop.record.effects.filter(({ effect }) => effect === 'charge')
     const before = charges().map(({ text }) => text)

@@ -11,8 +11,7 @@ async function beginUninstall(seed: number) {
   await shop.perform(() => shop.publish(last))
   await shop.deploy({ produce: async () => {} })
   shop.fix()
-  // After a conflict with the consumer's transaction, the command asks to be repeated.
-  if ((await shop.type('redrive --all --yes', 'any')).code !== 0) await shop.type('redrive --all --yes')
+  await shop.type('redrive --all --yes')
   shop.app.refused.add('remind last')
 
   expect((await page.type('list --state scheduled')).words).toContain('stock.check')

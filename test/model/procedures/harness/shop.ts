@@ -99,12 +99,7 @@ export function openShop(seed: number, first: (app: ReturnType<typeof createApp>
     const type: Type = async (line, code = 0) => {
       planOrders(1, 3000)
       await run(() => false, 2000)
-      let typed = await perform(() => runLine(stage, region, line))
-      // A slow transaction of the consumer can outlast a command's retries. The operator then does what the error says.
-      if (typed.words.includes('TransactionCanceledException. Repeat the command')) {
-        await run(() => false, 30_000)
-        typed = await perform(() => runLine(stage, region, line))
-      }
+      const typed = await perform(() => runLine(stage, region, line))
       if (code !== 'any') expect(typed.code, `${line}: ${typed.words}`).toBe(code)
       return typed
     }
