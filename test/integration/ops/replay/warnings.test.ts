@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { type ReplayOptions, replay } from '../../../../src/ops/index.ts'
 import { otherDestination, passDays, queueOf, sweep } from '../../../support/aging-shop.ts'
 import { REGION } from '../../../support/outbox-rows.ts'
+import { asks, refused } from '../../../support/wire.ts'
 import { ANN, DAY, openWiredShop, type WiredShop } from '../../../support/wired-shop.ts'
 
 const start = ({ system }: WiredShop, more: Partial<ReplayOptions> = {}) =>
@@ -106,6 +107,9 @@ describe('after `keepRelayed` was changed, `replay`', () => {
     const shop = await sendWith(await openShop(), 20, 30)
     await passDays(shop, 10)
     expect(await start(shop)).toEqual({ replayed: 2, repeated: 2, left: 0, whole: true })
+    // TTL is late, so the first row outlives its retention.
+    shop.skip(11 * DAY)
+    expect(await start(shop)).not.toHaveProperty('warnings')
   })
 })
 
@@ -119,4 +123,11 @@ it.each([
   await sweep(shop, { routes: [{ to: otherDestination(shop, { name: 'topic' }) }, ...direct] })
   const warnings = warns ? [expect.stringContaining('bypasses all rules and subscription filters')] : undefined
   for (const scans of [false, true]) expect((await start(shop, { onEstimate: () => scans })).warnings).toEqual(warnings)
+})
+
+it("`replay` continues if it cannot read the relays' settings", async () => {
+  const shop = await openShop()
+  await shop.order([1])
+  shop.operator.once(asks('Query', ':heartbeats'), refused('AccessDeniedException'))
+  expect(await start(shop, { dryRun: false })).toMatchObject({ replayed: 1, whole: true })
 })

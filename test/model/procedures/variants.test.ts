@@ -1,0 +1,101 @@
+import { expect, it } from 'vitest'
+import type { Handler } from '../../../src/consumer/index.ts'
+import { kindsOf, waitForStatus } from './harness/check.ts'
+import { idOf, untilSent } from './harness/incidents.ts'
+import { eventOf, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
+
+/* Variants of procedures that other files play with every seed. */
+
+const [SEED = 1] = SEEDS
+const PAGE = 'guides/changes.md'
+const BRIEFLY = { orders: 4 }
+
+const release = (shop: Shop, ...more: readonly Handler[]): Promise<void> =>
+  shop.deploy({ consumers: { shop: { handlers: [shop.app.charge(), shop.app.checkStock(), ...more] } } }, BRIEFLY)
+
+it('a deployed consumer gets the prop `consumer`', async () => {
+  const shop = openShop(SEED, () => ({ consumers: { shipping: { isDeclared: false, route: { source: 'billing' } } } }))
+  const page = await shop.read('reference/deployment.md#declared-consumers')
+  await shop.start()
+  page.says('You can add the prop `consumer` to a deployed stack')
+  await shop.deploy({ consumers: { shipping: { isDeclared: true, route: {} } } })
+  expect(await shop.finish()).toEqual({})
+})
+
+it.each([true, false])('a consumer is replaced by one with `fifo: %s`', async (fifo) => {
+  const shop = openShop(SEED, () => ({ consumers: { shipping: { fifo: !fifo } } }))
+  const page = await shop.read('reference/deployment.md#replace-a-consumer-or-its-queue')
+  await shop.start()
+  const successor = { ...shop.stack().consumers['shipping'], fifo, ledgerTable: 'shipping-ledger', isEnabled: false }
+  await shop.deploy({ consumers: { shipping: { isDeclared: false, route: { type: 'order.paid' } }, successor } })
+  await waitForStatus(shop, ({ name }) => name.startsWith('shipping/'))
+  page.says('Enable the new mapping, remove the old consumer, and deploy')
+  await shop.deploy({ consumers: { shipping: undefined, successor: { isEnabled: true } } })
+  await shop.pass(MINUTE, 1)
+  shop.queuesOf('shipping').queue.purge()
+  const { late, ...rest } = await shop.finish()
+  expect(rest).toEqual({})
+  // A standard queue keeps no order.
+  expect(kindsOf(late).filter((kind) => kind !== 'prepare-parcel')).toEqual([])
+})
+
+it('a new consumer is backfilled with events from before its route', async () => {
+  const shop = openShop(SEED)
+  const page = await shop.read(`${PAGE}#add-a-handler`, { 'shipping/prepare-parcel': 'search/index --missing' })
+  shop.owes['order.placed'] = ['charge', 'confirm', 'prepare-parcel', 'index']
+  await shop.start()
+  page.says('The same steps work for a new consumer')
+  await shop.deploy({ consumers: { search: { handlers: [shop.app.handler('order.placed', 'index')] } } }, BRIEFLY)
+  await shop.place('held')
+  await untilSent(shop)
+  await page.next('replay')
+  const { late, ...rest } = await shop.finish()
+  expect([kindsOf(late), rest]).toEqual([['index'], {}])
+})
+
+it('a handler is renamed, and one of another type keeps the old name and its dead letter', async () => {
+  const shop = openShop(SEED)
+  const { app } = shop
+  await shop.start()
+  app.failing.clear()
+  await release(shop, app.confirm(), app.remind('confirm'))
+  app.refused.add('remind namesake')
+  await shop.perform(() => shop.publish(eventOf('order.reminder', { name: 'namesake', n: 1 })))
+  await waitForStatus(shop, ({ retrying, waiting }) => retrying + waiting > 0)
+  await release(shop, app.confirm('send-confirmation'), app.remind('confirm'))
+  shop.fix()
+  const page = await shop.read(`${PAGE}#rename-a-handler`, { '--handler': `${idOf(shop, 'dead')} --handler` })
+  page.says('If another handler keeps the old name, [add event ids]')
+  await page.next('redrive --handler shop/confirm --as')
+  await page.next('discard', 'any')
+  expect((await shop.type('redrive --handler shop/confirm --yes')).words).toContain('1 dead letter redriven')
+  expect(await shop.finish()).toEqual({})
+})
+
+it('after a rollback, a handler gets the events of its added type, and a renamed one needs no replay', async () => {
+  const shop = openShop(SEED)
+  const { app } = shop
+  const older = [app.confirm(), app.remind()]
+  const newer = [app.confirm('mail'), app.remind(), app.handler('order.placed', 'remind', { effect: 'survey' })]
+  await shop.start()
+  shop.fix()
+  await shop.type('redrive --all --yes')
+  await waitForStatus(shop, () => true)
+  const names = {
+    'shop/send-confirmation': 'shop/remind --type order.placed',
+    '2h': new Date(shop.now()).toISOString(),
+  }
+  shop.owes['order.placed'] = ['charge', 'confirm', 'prepare-parcel', 'survey']
+  await release(shop, ...newer)
+  await release(shop, ...older)
+  await shop.place('a', 'missed')
+  await release(shop, ...newer)
+  await shop.place('a')
+  await shop.pass(3 * MINUTE, 1)
+  const page = await shop.read(`${PAGE}#roll-back`, names)
+  page.says('Leave out a handler that only had another name there')
+  page.says('run the replay once more with that handler and `--type`')
+  await page.next('replay')
+  const { late, ...rest } = await shop.finish()
+  expect([kindsOf(late), rest]).toEqual([['survey'], {}])
+})
