@@ -1,3 +1,4 @@
+import { KEEP_RELAYED_SECONDS } from '../../table/row.ts'
 import type { DeliveredRow } from '../store/row-event.ts'
 import { duration, time } from '../words.ts'
 import type { RelaySettings } from './read-relays.ts'
@@ -23,6 +24,8 @@ export function watchRetention(): {
     notice: ({ region, sent, expiresAt }) => {
       if (sent === undefined || expiresAt === undefined) return
       const keepMs = expiresAt - sent.at
+      // Workers ignore `keepRelayed`. Their rows have the default retention, and no destinations.
+      if (sent.to.length === 0 && keepMs === KEEP_RELAYED_SECONDS * 1000) return
       const name = `${region} ${keepMs}`
       const { from = sent.at, until = sent.at } = periods.get(name) ?? {}
       periods.set(name, { region, keepMs, from: Math.min(from, sent.at), until: Math.max(until, sent.at) })

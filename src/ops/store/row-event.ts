@@ -44,7 +44,7 @@ export function deliveredRow(
   if (reading?.kind !== 'pending') return 'refused'
   const sent = readSent(image)
   const expires = numberOf(image['expires'])
-  const first = firstDelivery(reading.row, { isOfRelay: state !== 'relayed' || sent !== undefined })
+  const first = firstDelivery(reading.row, { isOfRelay: state !== 'relayed' || Boolean(sent?.to.length) })
   return { ...reading.row, first, sent, expiresAt: expires && expires * 1000 }
 }
 
@@ -72,7 +72,8 @@ export function identityOf(row: PendingRow): { readonly id: string; readonly typ
  * redriven. It is at most `GRACE_MS` after that moment, so the result is normally `due` minus `GRACE_MS`.
  *
  * But those listed in `accepted` may have received the event before a redrive changed `due`, or before a worker
- * postponed the row. The result is then the creation time. `isOfRelay` is false if a worker may have had the row.
+ * postponed the row. The result is then the creation time. `isOfRelay` is false if a worker may have had the row: a
+ * worker marks its rows as relayed too, but without destinations.
  */
 export function firstDelivery(
   { created = 0, due = 0, accepted, redrives }: Pick<PendingRow, 'created' | 'due' | 'accepted' | 'redrives'>,

@@ -77,7 +77,7 @@ function canFollow({ subscriber, first }: ExpectedDelivery<Recipient>, { system,
 
 function deliveriesOfRow(row: RowSummary, facts: EventFacts): readonly ExpectedDelivery<Recipient>[] {
   const isSent = row.state === 'relayed'
-  const isOfRelay = !isSent || facts.sentTo !== undefined
+  const isOfRelay = !isSent || Boolean(facts.sentTo?.length)
   const first =
     isSent || row.accepted.length > 0
       ? firstDelivery({ ...row, accepted: new Set(row.accepted) }, { isOfRelay })

@@ -107,9 +107,16 @@ describe('after `keepRelayed` was changed, `replay`', () => {
     const shop = await sendWith(await openShop(), 20, 30)
     await passDays(shop, 10)
     expect(await start(shop)).toEqual({ replayed: 2, repeated: 2, left: 0, whole: true })
-    // TTL is late, so the first row outlives its retention.
-    shop.skip(11 * DAY)
-    expect(await start(shop)).not.toHaveProperty('warnings')
+  })
+
+  it('does not warn of a row from before a raise that TTL has not deleted yet', async () => {
+    const shop = await openShop()
+    for (const days of [7, 30]) {
+      await shop.write({ key: `${days}` })
+      await sweep(shop, { keepRelayedSeconds: days * 86_400 })
+    }
+    shop.skip(8 * DAY)
+    expect(await start(shop)).toEqual({ replayed: 2, left: 0, whole: true })
   })
 })
 
