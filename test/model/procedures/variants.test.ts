@@ -1,8 +1,10 @@
 import { expect, it } from 'vitest'
 import type { Handler } from '../../../src/consumer/index.ts'
+import { createSqsPublisher } from '../../../src/relay/index.ts'
 import { kindsOf, waitForStatus } from './harness/check.ts'
 import { idOf, untilSent } from './harness/incidents.ts'
 import { eventOf, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
+import { OLD_QUEUE, openOldApp } from './old-app.ts'
 
 /* Variants of procedures that other files play with every seed. */
 
@@ -98,4 +100,20 @@ it('after a rollback, a handler gets the events of its added type, and a renamed
   await page.next('replay')
   const { late, ...rest } = await shop.finish()
   expect([kindsOf(late), rest]).toEqual([['survey'], {}])
+})
+
+it('events that a wrong mapping of attributes has rejected are redriven with the corrected one', async () => {
+  const { shop, ...old } = await openOldApp(SEED)
+  const page = await shop.read('guides/destinations.md#message-attributes')
+  const wrong = { queueUrl: shop.queue(OLD_QUEUE).url, body: 'data', attributes: { event: 'data.absent' } } as const
+  const route = old.route((process) => createSqsPublisher({ client: shop.stage.sqs.clientFor(process), ...wrong }))
+  await shop.deploy({ ...route, ...old.producing(old.transact) }, BRIEFLY)
+  await shop.place('a', 'rejected')
+  await untilSent(shop)
+  page.says('After you have deployed a corrected mapping, [redrive]')
+  await shop.deploy(old.route(), BRIEFLY)
+  await shop.place('a')
+  await untilSent(shop)
+  await shop.type('redrive --handler relay --yes')
+  expect(await shop.finish()).toEqual({ late: expect.arrayContaining(['export rejected']) })
 })
