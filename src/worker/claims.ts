@@ -166,11 +166,11 @@ export function createClaimer(options: ClaimerOptions): Claimer {
     }
   }
 
-  // A group needs no time limit here, because its turn ends at the first event that is not finished yet.
-  const takeShare = createTimeSlices(() => false)
-  const claimWork = async (run: Run, work: Work): Promise<unknown> => {
+  const takeShare = createTimeSlices()
+  const claimWork = async (run: Run, work: Work, { found }: Search): Promise<unknown> => {
     const [key] = work
-    if (isOrderedKey(key)) return takeShare(run, key.pk, work)
+    // A group can start with many finished events. Skipping them must not use up the leases of the events found so far.
+    if (isOrderedKey(key)) return takeShare(run, key.pk, work, () => found.length > 0)
     const readAt = clock.now()
     const images = await run.callStore((store, signal) => store.readRows([key], signal))
     return relayRows(run, openLane(), { readings: images.map(run.read), readAt })
@@ -271,7 +271,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
           await run.marker.caughtUp()
           if (isFull()) break
           const visit = progress.visit(run, work)
-          await claimWork(visit.run, work)
+          await claimWork(visit.run, work, search)
           void visit.end()
         }
       } catch (error) {

@@ -110,9 +110,9 @@ export function createHandlerDestination(worker: Worker): Destination {
       let alone = decisions.some(({ status }) => status === 'suspect')
       // Under a rate limit, leases also expire because many workers overload the ledger. It only recovers if they all
       // pause, so no single worker is elected then.
-      const isLimited = next.some((job) => rateOf(job) !== undefined)
-      if (alone && !isLimited && !(await worker.schedule.reserve(row))) return { status: 'unsent' }
-      let isOwner = alone
+      const reserves = alone && next.every((job) => rateOf(job) === undefined)
+      if (reserves && !(await worker.schedule.reserve(row))) return { status: 'unsent' }
+      let isOwner = reserves
       const runNext = async (): Promise<void> => {
         for (const { name } of next) ends.delete(name)
         for (const job of next) {
@@ -126,7 +126,8 @@ export function createHandlerDestination(worker: Worker): Destination {
       }
       const begun = clock.now()
       while (next.length > 0) {
-        await (alone ? runReserved(worker, lock, row, runNext) : lock.beside(runNext))
+        if (alone) await (reserves ? runReserved(worker, lock, row, runNext) : lock.alone(runNext))
+        else await lock.beside(runNext)
         if (clock.now() - begun >= SLICE_MS && worker.isWanted()) break
         next = dueBetweenPages(ends, clock.now(), () => plan(worker.contentOf(row)))
         alone = false

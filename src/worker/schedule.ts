@@ -92,7 +92,7 @@ export function createSchedule({ store, budget, clock, logger, leaseMs }: Schedu
   const write = async (row: ScheduledRow, due: number, ifDue?: number): Promise<WriteResult | 'failed'> => {
     try {
       return await budget.call((signal) =>
-        store.schedule(row, Math.min(due, clock.now() + LONGEST_WAIT_MS), signal, ifDue),
+        store.schedule(row, Math.floor(Math.min(due, clock.now() + LONGEST_WAIT_MS)), signal, ifDue),
       )
     } catch (error) {
       logger.warn('event could not be postponed', { eventId: row.id, reason: errorName(error) })
@@ -105,7 +105,7 @@ export function createSchedule({ store, budget, clock, logger, leaseMs }: Schedu
     postpone: async (row, due) => {
       skip(row, due)
       if (due <= clock.now() + SHORT_WAIT_MS || (isWaiting(row) && (row.due ?? 0) <= due)) return true
-      return (await write(row, due, row.due)) !== 'failed'
+      return (await write(row, due, exactDue(row))) !== 'failed'
     },
     reschedule: async (row, due) => {
       skip(row, due)
@@ -124,7 +124,7 @@ export function createSchedule({ store, budget, clock, logger, leaseMs }: Schedu
       }),
     reserve: async (row) => {
       const until = clock.now() + reservationMs
-      if (!isWaiting(row) && (await write(row, until, row.due)) !== 'stale') return true
+      if (!isWaiting(row) && (await write(row, until, exactDue(row))) !== 'stale') return true
       skip(row, until)
       return false
     },
@@ -136,4 +136,12 @@ export function createSchedule({ store, budget, clock, logger, leaseMs }: Schedu
       kept.delete(workName(key))
     },
   }
+}
+
+/**
+ * The row's `due`, if a condition can compare it. A producer in another language can store more digits than a JavaScript
+ * number holds, and a condition on the rounded value would always fail.
+ */
+function exactDue({ due }: PendingRow): number | undefined {
+  return Number.isSafeInteger(due) ? due : undefined
 }

@@ -19,21 +19,20 @@ const EVENTS_PER_CALL = 250
 const MAX_GROUPS = 10_000
 const LONG_BACKLOG = 100
 
-/** Handles a group's pending rows in order, for one time slice. Throws if the outbox table is unavailable. */
-export type RunTimeSlice = (run: Run, pk: string, entries: readonly RowKey[]) => Promise<void>
-
 /**
- * Creates the function that handles a group's events for one time slice. When the slice is used up, the group stops
- * only if `isWanted` reports that another event is waiting to run.
+ * Handles a group's pending rows in order, for one time slice. When the slice is used up, the group stops only if
+ * `isWanted` reports that another event is waiting to run. Throws if the outbox table is unavailable.
  */
-export function createTimeSlices(isWanted: () => boolean): RunTimeSlice {
+export type RunTimeSlice = (run: Run, pk: string, entries: readonly RowKey[], isWanted: () => boolean) => Promise<void>
+
+export function createTimeSlices(): RunTimeSlice {
   /**
    * The sequence number at which each group's last time slice stopped. It is cached because the next GSI poll may
    * return only much later rows of the group.
    */
   const heads = new Map<string, number>()
 
-  return async (run, pk, entries) => {
+  return async (run, pk, entries, isWanted) => {
     const begun = run.clock.now()
     let events = 0
     let isOver = false

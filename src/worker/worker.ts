@@ -139,7 +139,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
   })
   const run = await table.begin(destination, () => signal.aborted, signal)
   const pool = createPool(concurrency)
-  const takeShare = createTimeSlices(isWanted)
+  const takeShare = createTimeSlices()
 
   const warn = (error: unknown): never[] => {
     logger.warn('events could not be read', { reason: errorName(error) })
@@ -171,7 +171,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
       await start(work, (run) => relayRows(run, openLane(), { readings, readAt }))
     }
     for (const work of page.filter(([key]) => isOrderedKey(key)))
-      await start(work, (run) => takeShare(run, work[0].pk, work))
+      await start(work, (run) => takeShare(run, work[0].pk, work, isWanted))
   }
   /**
    * Starts all events that are ready to be handled and not running yet. Returns how many of their groups and

@@ -106,6 +106,31 @@ describe('`claim` returns no empty result while an event is ready', () => {
   })
 })
 
+it('`claim` returns its events without first going through a long group that it cannot claim', async () => {
+  const kit = openWiredWorkers()
+  for (const group of ['g', 'h'])
+    for (let n = 0; n <= 40; n += 1) await kit.write({ group, data: n < 40 ? 'bad' : 'good' })
+  for (const row of kit.rows.items()) if (row['body']?.S?.includes('"bad"')) kit.rows.put({ ...row, body: { S: '{}' } })
+  const claimer = claimerOf(kit)
+  expect([names(await claimer.claim()), names(await claimer.claim())]).toEqual([['good'], ['good']])
+})
+
+it('a poll of a long shard sends no start key outside its key condition after the clock has stepped back', async () => {
+  const kit = openWiredWorkers()
+  for (let n = 0; n < 800; n += 1) {
+    if (n === 780) await kit.pass(MINUTE)
+    await kit.write({ group: 'g', data: n })
+  }
+  let stepMs = 0
+  const clock = { ...kit.clock, now: () => kit.clock.now() - stepMs }
+  const claimer = createClaimer({ ...kit.wired(), clock, consumer: 'shop', handler: 'h' })
+  await (await claimer.claim())[0]?.acknowledge()
+  stepMs = 1000
+  expect(names(await claimer.claim())).toEqual([1])
+  expect(kit.wire.requests.filter(asks('Query', '<= :bound', `":bound":{"N":"${clock.now()}"}`))).toHaveLength(1)
+  expect(kit.logs.map(({ message }) => message)).not.toContain('events could not be read')
+})
+
 it('`claim` throws if it can read no shard, but not if only one fails', async () => {
   const kit = openWiredWorkers()
   await expect(claimerOf(kit, { tableName: 'wrong' }).claim()).rejects.toMatchObject({
@@ -142,6 +167,38 @@ describe.each([
     await kit.drain(MINUTE)
     for (const worker of workers) await worker.stop()
     expect(kit.runs.slice(4)).toEqual(events.map(({ data }) => `h ${data}`))
+  })
+
+  it('a worker retries the event even if its `due` has more digits than a JavaScript number', async () => {
+    const kit = await afterCrash()
+    kit.rows.put({ ...kit.row('crashed'), due: { N: `${kit.clock.now()}.1234567890123` } })
+    await kit.pass(MINUTE)
+    const worker = kit.start([kit.handler('h')])
+    await kit.drain(MINUTE)
+    await worker.stop()
+    expect(kit.runs).toEqual(events.map(({ data }) => `h ${data}`))
+  })
+
+  it('a worker retries the event even if it cannot reserve the row', async () => {
+    const kit = await afterCrash()
+    kit.wire.always(asks('UpdateItem', '"outbox"', '"due"'), refused())
+    const worker = kit.start([kit.handler('h')])
+    await kit.drain(2 * MINUTE)
+    await worker.stop()
+    expect(kit.runs).toEqual(events.map(({ data }) => `h ${data}`))
+  })
+
+  it('a busy worker does not hide the event of a rate-limited handler from an idle one', async () => {
+    const kit = await afterCrash()
+    const rateLimit = { runs: 100, perSeconds: 1 }
+    const handler = kit.handler('h', ({ data }) => data === 'long' && kit.clock.sleep(3 * MINUTE), { rateLimit })
+    await kit.write(event('long'))
+    const busy = kit.start([handler], LEASE)
+    await kit.pass(MINUTE)
+    const idle = kit.start([handler], LEASE)
+    await kit.pass(15_000)
+    expect(kit.runs).toContain('h crashed')
+    for (const worker of [busy, idle]) await worker.stop()
   })
 
   it('only one claimer stops, and another takes over if that one dies', async () => {
