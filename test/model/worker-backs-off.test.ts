@@ -1,5 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { permanentError } from '../../src/base/errors.ts'
+import { seededRandom } from '../../src/cli/demo/chance.ts'
+import { createClaimer } from '../../src/worker/index.ts'
 import { asks, type Match, readsIndex, refused, type Trouble } from '../support/wire.ts'
 import { openWiredWorkers, type WiredWorkers } from '../support/wired-workers.ts'
 
@@ -65,12 +67,51 @@ describe.each([
 it('a worker whose marks get no response stops taking events, and does not retry the marks on shutdown', async () => {
   const kit = await withBacklog(false, 400)
   kit.wire.always(marks, hangs)
-  const worker = kit.start([kit.handler('h')])
+  // Without a shuffle, each poll would pick the same 100 rows, and that alone would stop the worker.
+  const worker = kit.start([kit.handler('h')], { clock: { ...kit.clock, random: seededRandom(1) } })
   await kit.pass(12_000)
   expect(kit.runs.length).toBeLessThan(300)
   const before = kit.wire.requests.filter(marks).length
   await worker.stop()
   expect(kit.wire.requests.filter(marks)).toHaveLength(before)
+})
+
+it('a worker whose marks fail does not keep going through a long group', async () => {
+  const kit = openWiredWorkers()
+  for (let n = 0; n < 260; n += 1) await kit.write({ group: 'g', data: n })
+  const end = failing(marks)(kit)
+  const worker = kit.start([kit.handler('h')])
+  await kit.pass(5000)
+  expect(kit.runs).toHaveLength(250)
+  expect(kit.counts.get('markFailed')).toBeLessThanOrEqual(3 * 250)
+  end()
+  await kit.drain(MINUTE)
+  await worker.stop()
+  expect(kit.runs).toHaveLength(260)
+})
+
+it('a worker marks a row as dead only after the earlier rows of its group are marked', async () => {
+  const kit = openWiredWorkers()
+  await kit.write({ group: 'g', data: 'good' }, { group: 'g', data: 'bad' })
+  const end = failing(marks)(kit)
+  const worker = kit.start([kit.handler('h', ({ data }) => data === 'bad' && Promise.reject(permanentError('no')))])
+  await kit.pass(10_000)
+  expect([kit.runs, kit.isDead('bad')]).toEqual([['h good', 'h bad'], false])
+  end()
+  await kit.drain(MINUTE)
+  await worker.stop()
+  expect(kit.isDead('bad')).toBe(true)
+})
+
+it('an empty `claim` waits for its marks, so that a loop cannot pile them up', async () => {
+  const kit = openWiredWorkers()
+  await kit.write({ key: 'a' })
+  const claimer = createClaimer({ ...kit.wired(), consumer: 'shop', handler: 'h' })
+  const end = failing(marks)(kit)
+  for (const { acknowledge } of await claimer.claim()) await kit.answered(acknowledge())
+  end()
+  kit.wire.once(marks, (send) => kit.clock.sleep(1000).then(send))
+  expect([await kit.answered(claimer.claim()), kit.waiting()]).toEqual([[], 0])
 })
 
 it('a worker handles a long group in order, without waiting for another poll', async () => {
