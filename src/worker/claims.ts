@@ -73,6 +73,7 @@ export type Claimer = {
    *
    * An empty result means that a pass through the whole backlog found nothing to claim. You also get no events while the
    * handler is paused, or while the ledger is unavailable. If the outbox table cannot be read, throws the AWS SDK's error.
+   * If only some shards of its index fail, logs an error and searches the others.
    */
   readonly claim: (options?: { readonly limit?: number }) => Promise<readonly ClaimedEvent[]>
 }

@@ -38,7 +38,7 @@ export type Poll = {
 export type Poller = {
   /** `stalled` is how much work has stalled since the last poll. Never rejects. */
   readonly poll: (run: Run, stalled: number) => Promise<Poll>
-  /** Yields the work of all shards, from their first page to their last. Throws if it can read no shard of a page. */
+  /** Yields the work of all shards, from their first page to their last. Logs and skips a shard that fails. */
   readonly wholePass: (run: Run) => AsyncGenerator<Work>
 }
 
@@ -124,8 +124,7 @@ export function createPoller({ source, clock, progress, schedule }: PollerOption
     },
     wholePass: async function* (run) {
       for (let open = shards; open.length > 0; ) {
-        const { entries, next, unread, error } = await queryShards(run, open)
-        if (unread === open.length) throw error
+        const { entries, next } = await queryShards(run, open)
         yield* readyWork(entries)
         open = next
       }

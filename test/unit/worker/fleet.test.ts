@@ -140,6 +140,15 @@ it('`claim` throws if it can read no shard, but not if only one fails', async ()
   expect(await claimerOf(kit).claim()).toEqual([])
 })
 
+it('`claim` only logs an error if a later page of a long shard fails', async () => {
+  const kit = openWiredWorkers()
+  for (let n = 0; n < 504; n += 1) await kit.write({ group: 'g', data: n })
+  await claimerOf(kit).claim()
+  kit.wire.always(asks('Query', 'IndexName', 'ExclusiveStartKey'), refused('ThrottlingException'))
+  expect(await claimerOf(kit).claim()).toEqual([])
+  expect(kit.logs.map(({ message }) => message)).toContain('the index could not be read')
+})
+
 describe.each([
   ['an ungrouped event', [event('crashed')]],
   ['a group', ['crashed', 'next'].map((data) => ({ group: 'g', data }))],
