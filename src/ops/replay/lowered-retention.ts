@@ -1,7 +1,7 @@
 import { KEEP_RELAYED_SECONDS } from '../../table/row.ts'
 import type { DeliveredRow } from '../store/row-event.ts'
 import { duration, time } from '../words.ts'
-import type { RelaySettings } from './read-relays.ts'
+import type { Relays } from './read-relays.ts'
 
 /** The replayed rows that got one value of `keepRelayed`, and when the first and the last of them were sent. */
 type Period = {
@@ -17,7 +17,7 @@ type Period = {
  */
 export function watchRetention(): {
   readonly notice: (row: DeliveredRow) => void
-  readonly warning: (relays: readonly RelaySettings[], now: number) => string | undefined
+  readonly warning: (readRelays: () => Promise<Relays>, now: number) => Promise<string | undefined>
 } {
   const periods = new Map<string, Period>()
   return {
@@ -30,7 +30,9 @@ export function watchRetention(): {
       const { from = sent.at, until = sent.at } = periods.get(name) ?? {}
       periods.set(name, { region, keepMs, from: Math.min(from, sent.at), until: Math.max(until, sent.at) })
     },
-    warning: (relays, now) => {
+    warning: async (readRelays, now) => {
+      if (periods.size === 0) return undefined
+      const { all: relays } = await readRelays()
       const seen = [...periods.values()]
       const current = relays.flatMap(({ region, keepSeconds }): Period[] =>
         keepSeconds === undefined ? [] : [{ region, keepMs: keepSeconds * 1000, from: now, until: now }],

@@ -5,7 +5,7 @@ import { readStoredRoutes } from '../store/dynamo-routes.ts'
 import type { CheckedSystem } from '../system.ts'
 
 /** The settings of one Region's relay, as its sweeper last stored them. */
-export type RelaySettings = {
+type RelaySettings = {
   readonly region: string
   readonly keepSeconds: number | undefined
   readonly routes: readonly RouteOutline[] | undefined

@@ -131,8 +131,8 @@ async function runReplay(system: OutboxSystem, options: ReplayOptions): Promise<
   const consumer = handle ? undefined : await findConsumer(checked, options, unchecked)
   const warnings = consumer ? [...new Set(handlers)].flatMap((name) => checkReceiver([consumer], name, unchecked)) : []
   if (consumer && missing) warnings.push(...renameWarnings(consumer, options))
-  const relays = await readRelays(checked)
-  if (consumer) warnings.push(...filterWarnings(consumer, relays, options))
+  const relays = consumer && (await readRelays(checked))
+  if (consumer && relays) warnings.push(...filterWarnings(consumer, relays, options))
   for (const warning of warnings) onWarning?.(warning)
   if (!(await mayRead(checked, options)))
     return { replayed: 0, left: 0, whole: false, ...omitUndefined({ warnings: ifAny(warnings) }) }
@@ -194,7 +194,8 @@ function estimateReplay(scan: ScanEstimate, options: ReplayOptions): ScanEstimat
 type Sending = {
   /** The consumer to replay into. Undefined if the events go to the `handle` callback. */
   readonly consumer: WiredConsumer | undefined
-  readonly relays: Relays
+  /** Undefined with `handle`, which needs them only after the last event. */
+  readonly relays: Relays | undefined
   readonly choose: Choose | undefined
   readonly unchecked: Unchecked
   /** The stored record of this replay, with its id (`round`) and checkpoint. Absent in a dry run. */
@@ -248,7 +249,7 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
         hasFinished || state === 'unknown' || (state === 'none' && isOld)
       if (running.length === 0 && subscribers.length > 0) counts.notTaken += 1
       else retention.notice(row)
-      if (consumer && running.length > 0 && wasSentElsewhere(row, relays, consumer)) sentElsewhere += 1
+      if (consumer && relays && running.length > 0 && wasSentElsewhere(row, relays, consumer)) sentElsewhere += 1
       if (!missing && running.some(repeats)) counts.repeated += 1
       if (running.some(({ hasCursor }) => hasCursor)) counts.resumed += 1
       if (isOld && !withEvents && running.length > 0) counts.mayRepeatEvents += 1
@@ -278,7 +279,7 @@ async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: S
   const { replayed, left, tooOld, mayRepeatEvents, notTaken, repeated, resumed } = counts
   const warnings = [
     sentElsewhere > 0 ? otherRegionWarning(sentElsewhere) : undefined,
-    retention.warning(relays.all, system.clock.now()),
+    await retention.warning(async () => relays ?? readRelays(system), system.clock.now()),
   ]
   const details = omitUndefined({
     warnings: ifAny(warnings.filter((text) => text !== undefined)),

@@ -169,10 +169,11 @@ function countSeen(counting: Counting, recipient: Recipient, event: KeptEvent, s
     status,
     handlers,
     skipped = [],
+    renamed = [],
     renames = [],
     lacksManifest,
   } = classifyInGroup(counting, recipient, event, seen)
-  for (const name of skipped) tally.skipped[name] = (tally.skipped[name] ?? 0) + 1
+  for (const name of skipped) if (!renamed.includes(name)) tally.skipped[name] = (tally.skipped[name] ?? 0) + 1
   const isOwed = status === 'waiting' || status === 'unaccounted'
   const isExcused = status === 'waiting' && !check.wasLost?.(recipient, event)
   const accepted = isOwed && isAccepted(seen, event, handlerRecordsOf(handlers, seen.traces))

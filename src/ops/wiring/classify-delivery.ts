@@ -82,6 +82,8 @@ export type Verdict = {
   readonly blocks?: boolean
   /** Current handlers that missed the event, because the consumer version that received it did not include them. */
   readonly skipped?: readonly string[]
+  /** Those of `skipped` that probably received the event under another name. */
+  readonly renamed?: readonly string[]
   /** The handlers without a result for the event that may have received it under another name. */
   readonly renames?: readonly Rename[]
   /** True if the event reached a consumer version that has not recorded its handlers. */
@@ -113,12 +115,11 @@ export function classifyDelivery(
   const owed = stored.size === 0 ? owedWithoutVersion(event, traces, versions) : subscribedHandlers(took, event.type)
   const lacksManifest = versions.current === undefined || [...stored].some((one) => !history.byVersion.has(one))
   const open = openHandlers(owed, traces)
-  const absent = findAbsent(event, traces, took, versions)
-  const replaced = possibleRenames(versions, event.type, absent, owed)
-  const skipped = absent.filter((name) => !renamedAmong(replaced).includes(name))
+  const skipped = findSkipped(event, traces, took, versions)
+  const replaced = possibleRenames(versions, event.type, skipped, owed)
   const handled = traces.filter(({ row }) => wasHandled(row))
   const takenOver = possibleRenames(versions, event.type, namesOf(open), namesOf(handled))
-  const more = { lacksManifest, skipped, renames: [...replaced, ...takenOver] }
+  const more = { lacksManifest, skipped, renamed: renamedAmong(replaced), renames: [...replaced, ...takenOver] }
   const standing = { ...times, since: Math.max(times.since ?? 0, lastChange(traces)) }
   // Check whether a pause keeps the message in the queue. A paused handler writes no ledger row, so any handler without
   // a row could be the cause, if it has ever subscribed to this event type.
@@ -268,7 +269,7 @@ function waitsForPause(
  * Finds current handlers that missed the event because they were temporarily not deployed, as during a rollback.
  * Handlers that were first added after the event do not count.
  */
-function findAbsent(
+function findSkipped(
   { type, first }: SentEvent,
   traces: readonly HandlerRecord[],
   took: readonly Manifest[],

@@ -19,6 +19,7 @@ import {
 } from './expected-deliveries.ts'
 import { consumerPart } from './handler-names.ts'
 import { type Recipients, readRecipients } from './recipients.ts'
+import type { Rename } from './renames.ts'
 
 /*
  * Determines which handlers have yet to handle an event. `expected-deliveries.ts` finds the event's consumers and
@@ -201,7 +202,9 @@ function missingHandlers({ subscriber, first }: ExpectedDelivery, facts: EventFa
         ...(isPaused(name) && { reason: PAUSED }),
       }),
     ),
-    ...skipped.map((name): HandlerProgress => ({ name, ledgerTable, state: 'skipped', reason: SKIPPED })),
+    ...skipped.map(
+      (name): HandlerProgress => ({ name, ledgerTable, state: 'skipped', reason: whySkipped(name, verdict.renames) }),
+    ),
   ]
 }
 
@@ -214,4 +217,10 @@ function doubtAbout(subscriber: Subscriber, verdict: Verdict, traces: readonly H
   // another with `decode`. We cannot tell, because the consumer has not recorded those settings in its ledger yet.
   if (current === undefined && traces.length + verdict.handlers.length === 0) return { kind: 'no-manifest', consumer }
   return undefined
+}
+
+function whySkipped(name: string, renames: readonly Rename[] = []): string {
+  const others = renames.filter((one) => one.name === name).map(({ other }) => other)
+  if (others.length === 0) return SKIPPED
+  return `${SKIPPED}. If ${others.join(' or ')} is another name of this handler, a replay would run the event twice`
 }

@@ -138,3 +138,10 @@ it("`replay` continues if it cannot read the relays' settings", async () => {
   shop.operator.once(asks('Query', ':heartbeats'), refused('AccessDeniedException'))
   expect(await start(shop, { dryRun: false })).toMatchObject({ replayed: 1, whole: true })
 })
+
+it("a replay with `handle` does not read the relays' settings if it is declined or finds no event", async () => {
+  const shop = await openShop()
+  for (const scans of [false, true])
+    await replay(shop.system, { source: 'shop', handle: () => {}, onEstimate: () => scans, ...ANN })
+  expect(shop.operator.requests.filter(asks('Query', ':heartbeats'))).toEqual([])
+})

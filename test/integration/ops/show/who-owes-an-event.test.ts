@@ -62,7 +62,7 @@ it('`show` lists retrying and paused handlers as unfinished', async () => {
 
 it('`show` does not list a handler as unfinished if it was not deployed when the event arrived', async () => {
   const shop = await openShop()
-  const newer = { handlers: [shop.mail, shop.handler('pay'), shop.handler('charge')] }
+  const newer = { handlers: [shop.mail, shop.handler('charge')] }
   shop.release(newer)
   await shop.deliver({ key: 'second' })
   expect(await shop.show('first')).toMatchObject({ owedBy: [] })

@@ -25,12 +25,16 @@ it.each([
   ['a canary', ['pay mail', 'charge mail', 'pay mail', 'charge mail']],
   ['a rename that was rolled back', ['charge', 'charge', 'pay', 'charge']],
   ['two renames at once', ['pay mail', 'charge send', 'pay mail', 'charge send']],
-])('`verify` and `show` report nothing as skipped after %s', async (_, versions) => {
+])('`verify` reports nothing as skipped, and `show` warns of a replay, after %s', async (_, versions) => {
   const shop = await runVersions(...versions)
   const { ok, skipped, notes } = await check(shop)
   expect({ ok, skipped }).toEqual({ ok: true, skipped: {} })
   expect(notes).toContainEqual(note('pay', 'charge'))
-  expect(await showEvent(shop.system, { source: 'shop', key: '2' })).not.toHaveProperty('skippedBy')
+  const shown = await showEvent(shop.system, { source: 'shop', key: '2' })
+  expect(shown?.skippedBy?.[0]).toMatchObject({
+    name: 'c/charge',
+    reason: expect.stringMatching(/c\/pay .* run the event twice/),
+  })
 })
 
 it('`verify` does not mistake two handlers that were once deployed together for a rename', async () => {
