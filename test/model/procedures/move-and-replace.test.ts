@@ -44,6 +44,7 @@ describe.each(SEEDS)('seed %i', (seed) => {
     await shop.pass(REMINDER_MS, 2)
     await shop.deploy({ consumers: { shop: { handlers: staying(app), ignore: ['order.reminder'] } } }, BRIEFLY)
     await (await shop.read('guides/changes.md#remove-a-handler', { confirm: NAME })).next('discard')
+    // The queue has no event from before T any more, so the test skips the 14 days.
     await shop.deploy({ consumers: { mail: { handlers: moving(app) } } }, BRIEFLY)
     expect(await shop.finish()).toEqual({})
   })
@@ -76,6 +77,32 @@ describe.each(SEEDS)('seed %i', (seed) => {
     await shop.type('redrive --handler shop --yes')
     expect(await shop.finish()).toEqual({})
   })
+})
+
+it.each([
+  ['repeats effects if it loses `when` at once', false],
+  ['repeats none if it keeps `when`', true],
+])('a moved handler %s', async (_, keeps) => {
+  const shop = await startMove(1)
+  const { app } = shop
+  const page = await shop.read('guides/changes.md#move-a-handler-to-another-consumer')
+  const T = shop.now() + 5 * MINUTE
+  const before = app.charge(NAME, { when: ({ time }) => Date.parse(time) < T })
+  const after = app.charge(NAME, { when: ({ time }) => Date.parse(time) >= T })
+  const others = [app.remind(NAME, { onDeadLetter: 'hold' }), ...staying(app)]
+  await shop.deploy({ consumers: { shop: { handlers: [before, ...others] }, mail: { handlers: [after] } } }, BRIEFLY)
+  await page.next('pause')
+  await shop.pass(5 * MINUTE)
+  shop.fix()
+  await page.next('redrive')
+  await waitForStatus(shop, ({ name, retrying }) => name === `shop/${NAME}` || retrying > 0)
+  await page.next('resume')
+  page.says('Keep `when` in the new handler')
+  const handlers = [keeps ? after : app.charge(NAME)]
+  await shop.deploy({ consumers: { shop: { handlers: others }, mail: { handlers } } }, BRIEFLY)
+  const found = await shop.finish()
+  if (keeps) expect(found).toEqual({})
+  else expect(kindsOf(found.twice)).toContain('charge')
 })
 
 it('a handler that moves in one deployment loses events, and `redrive --as` says why it cannot help', async () => {
