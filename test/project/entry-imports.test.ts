@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import build from '../../tsdown.config.ts'
 import { readImports } from '../support/tooling/imports.ts'
@@ -36,4 +37,9 @@ it('each entry loads only the packages that it was released with', () => {
     middy: POWERTOOLS,
     cdk: ['aws-cdk-lib', 'constructs'],
   })
+})
+
+// npm checks the range of an optional peer even in a project that never imports its entry.
+it('a project can keep any version 3 of the SNS client', () => {
+  expect(JSON.parse(readFileSync('package.json', 'utf8')).peerDependencies['@aws-sdk/client-sns']).toBe('^3.0.0')
 })
