@@ -13,23 +13,28 @@ export function noteUse(user: IConstruct, resource: IConstruct): void {
   if (from !== to) used.set(from, (used.get(from) ?? new Set<Stack>()).add(to))
 }
 
-/** The uses that are certain to become a reference. A consumer's stack may turn out to need none. */
-const referenced = new WeakMap<Stack, Set<Stack>>()
+/** Maps each top-level stack to the roles in other stacks that were granted access to one of its resources. */
+const grantees = new WeakMap<Stack, Set<IConstruct>>()
 
-/** Like {@link noteUse}, for a `user` that references an attribute of `resource`. */
-export function noteReference(user: IConstruct, resource: IConstruct): void {
-  noteUse(user, resource)
-  const from = deployedStack(Stack.of(user))
+/** Like {@link noteUse}, for a role whose default policy is to reference `resource`. */
+export function noteReference(role: IConstruct, resource: IConstruct): void {
+  noteUse(role, resource)
+  const from = deployedStack(Stack.of(role))
   const to = deployedStack(Stack.of(resource))
   // Between accounts or Regions, the CDK uses physical names instead.
   if (from !== to && from.environment === to.environment)
-    referenced.set(from, (referenced.get(from) ?? new Set<Stack>()).add(to))
+    grantees.set(to, (grantees.get(to) ?? new Set<IConstruct>()).add(role))
 }
 
-/** Whether `noteReference` has recorded a reference from the top-level stack of `user` to that of `resource`. */
+/**
+ * Whether a role from `noteReference` makes the top-level stack of `user` reference that of `resource`. A role has no
+ * default policy if it is immutable, or if the app has removed that policy.
+ */
 export function referencesStackOf(user: IConstruct, resource: IConstruct): boolean {
   const [from, to] = sidesOf(user, resource)
-  return referenced.get(from)?.has(to) ?? false
+  return [...(grantees.get(to) ?? [])].some(
+    (role) => deployedStack(Stack.of(role)) === from && role.node.tryFindChild('DefaultPolicy') !== undefined,
+  )
 }
 
 /**

@@ -1,13 +1,17 @@
 import { Stack } from 'aws-cdk-lib'
 import { Template } from 'aws-cdk-lib/assertions'
+import { AccountRootPrincipal, Role } from 'aws-cdk-lib/aws-iam'
 import { Key } from 'aws-cdk-lib/aws-kms'
 import { Topic } from 'aws-cdk-lib/aws-sns'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { describe, expect, it } from 'vitest'
 import { SnsDestination, SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
-import { createApp, permissionsOf, someFunction, synthesise } from '../../support/cdk.ts'
+import { referencesStackOf } from '../../../cdk/stacks.ts'
+import { createApp, permissionsOf, resourceOf, someFunction, synthesise } from '../../support/cdk.ts'
 import { upTo } from '../../support/up-to.ts'
 import { environmentOf, relayMay } from './kit.ts'
+
+const someRole = (stack: Stack, id: string): Role => new Role(stack, id, { assumedBy: new AccountRootPrincipal() })
 
 const destinationsIn = (template: Template): unknown =>
   JSON.parse(environmentOf(template, 'OutboxRelay')['OUTBOX_ROUTES'] ?? '')[0].to
@@ -25,6 +29,17 @@ it('the relay and the sweeper may only publish to a topic, and use its key', () 
   // A new policy would replace the default one, which other publishers may need.
   template.resourceCountIs('AWS::SNS::TopicPolicy', 0)
   expect(destinationsIn(template)).toEqual([{ kind: 'sns-topic', name: 'News', topicArn: 'News' }])
+})
+
+it('a topic alone gives the relay and the sweeper the bundle with its publisher', () => {
+  const template = synthesise((stack) => {
+    stack.node.setContext('aws:cdk:enable-asset-metadata', true)
+    new TransactionalOutbox(stack, 'Outbox', { routes: [{ to: new SnsDestination(new Topic(stack, 'News')) }] })
+  })
+  for (const name of ['Relay', 'Sweeper'])
+    expect(resourceOf(template, 'AWS::Lambda::Function', `Outbox${name}`)).toMatchObject({
+      Metadata: { 'aws:asset:path': expect.stringMatching(/all-destinations$/) },
+    })
 })
 
 it("a mapping is JSON text in the route, unless it is empty or a subclass's own prop", () => {
@@ -117,10 +132,22 @@ describe.each([
     expect(() => app.synth()).toThrow(cure)
   })
 
-  it('is referenced as usual if that stack has only a consumer', () => {
+  it('is referenced as usual if that stack has only a consumer, and roles that keep no grant', () => {
     const { app, shop, outbox } = open()
     outbox.addRoute({ to: create(shop) })
+    outbox.grantEnqueue(someRole(shop, 'Immutable').withoutPolicyUpdates())
+    const stripped = someRole(shop, 'Stripped')
+    outbox.grantEnqueue(stripped)
+    stripped.node.tryRemoveChild('DefaultPolicy')
     outbox.addConsumer('Shipping', { handler: someFunction(shop) })
     expect(() => app.synth()).not.toThrow()
   })
+})
+
+it('a grant to another account does not count as a reference between the stacks', () => {
+  const app = createApp()
+  const shop = new Stack(app, 'Shop', { env: { account: '111111111111' } })
+  const events = new Stack(app, 'Events', { env: { account: '222222222222' } })
+  new TransactionalOutbox(events, 'Outbox', { tableName: 'outbox' }).grantEnqueue(someRole(shop, 'Role'))
+  expect(referencesStackOf(shop, events)).toBe(false)
 })

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { PublishBatchCommand, SNSClient } from '@aws-sdk/client-sns'
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { createSnsPublisher, type SnsPublisherOptions } from '../../../../src/relay/publishers/sns-publisher.ts'
 import { planRequests } from '../../../../src/relay/sender.ts'
 import { clientSettings } from '../../../../src/testing/fake-client.ts'
@@ -121,6 +121,15 @@ it('data that cannot be an SNS message is refused without a request', async () =
   const outcomes = await publish([...messagesOf('', '\uD800'), { ...eventMessage({}), body }])
   expect(outcomes).toEqual([refused(/empty/), refused(/surrogate/), refused(/binary/)])
   expect(topic.requests).toEqual([])
+})
+
+it("the default client is in the topic's Region, and gets the abort signal", async () => {
+  const send = vi.spyOn(SNSClient.prototype, 'send').mockImplementation(async () => ({}))
+  onTestFinished(() => send.mockRestore())
+  const { signal } = new AbortController()
+  await createSnsPublisher({ topicArn: 'arn:aws:sns:ap-south-1:111111111111:news' }).publish(messagesOf('a'), signal)
+  expect(send).toHaveBeenCalledWith(expect.any(PublishBatchCommand), { abortSignal: signal })
+  expect(await (send.mock.contexts[0] as SNSClient).config.region()).toBe('ap-south-1')
 })
 
 it('invalid options are rejected', () => {
