@@ -35,10 +35,14 @@ function lostIn(route: RouteSetting, before: Resources, routes: readonly Selecti
     .map((one) => `the route that ignores ${one}`)
 }
 
-/** Whether the destination is a consumer of the template, and the route has only the types of its handlers. */
-function isDerived({ source, type = [] }: RouteSetting, { name }: DestinationSetting, before: Resources): boolean {
+/** Whether the route only sends a consumer of the template the types of its handlers, without mapped attributes. */
+function isDerived(
+  { source, type = [] }: RouteSetting,
+  { name, attributes }: DestinationSetting,
+  before: Resources,
+): boolean {
   const [, parameter] = Object.entries(before).find(([id]) => id.slice(0, -8) === `Outbox${name}Parameter`) ?? []
-  if (parameter === undefined || source !== undefined) return false
+  if (parameter === undefined || source !== undefined || attributes !== undefined) return false
   const { takes } = parseJoined<ConsumerParameter>(parameter.Properties['Value'])
   return takes === undefined || [type].flat().every((one) => Object.values(takes).flat().includes(one))
 }

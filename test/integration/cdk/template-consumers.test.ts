@@ -156,11 +156,15 @@ it.each<[string, (json: string) => string | Buffer, RegExp]>([
 })
 
 const withRoute = (route: object) => (json: string) =>
-  json.replaceAll(/(?<="OUTBOX_ROUTES":\{"Fn::Join":\["",\["\[)/g, `${JSON.stringify(route).replaceAll('"', '\\"')},`)
+  json.replaceAll(
+    /(?<="OUTBOX_ROUTES":\{"Fn::Join":\["",\["\[)/g,
+    `${JSON.stringify(JSON.stringify(route)).slice(1, -1)},`,
+  )
 
 it.each<[string, (json: string) => string]>([
   ['your route to stock', withRoute({ to: [{ kind: 'sqs', name: 'stock', queueUrl: 'https://q/1/s', body: 'data' }] })],
   ['your route to Mail', withRoute({ type: 'b', to: [{ kind: 'sqs', name: 'Mail' }] })],
+  ['your route to Mail', withRoute({ type: 'a', to: [{ kind: 'sqs', name: 'Mail', attributes: '{"event":"type"}' }] })],
   ['the route that ignores b', withRoute({ type: ['a', 'b'], to: [] })],
   ['your changes to the routes in OUTBOX_ROUTES', (json) => json.replace('ROUTES":{"Fn::Join', 'ROUTES":{"Fn::Sub')],
   ['your PermissionsBoundary', (json) => json.replace('"AssumeRolePolicyDocument"', '"PermissionsBoundary":"arn",$&')],
