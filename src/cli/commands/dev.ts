@@ -82,6 +82,7 @@ function parseQueues({ queue = [] }: DevFlags): readonly string[] {
 }
 
 const isFile = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isFile() === true
+const isExecutable = (path: string): boolean => (statSync(path).mode & 0o111) !== 0 || /\.(exe|cmd|bat)$/i.test(path)
 
 /**
  * Splits the arguments into consumer files and the command that starts the user's app. The command begins after `--`,
@@ -102,7 +103,8 @@ export function splitArguments(
   const [first = ''] = args
   // `npm run dev -- npx tsx app.ts` passes the command on without the dashes.
   const isBareCommand = dashes < 0 && args.length > 1 && first === missing && /^\w+$/.test(first)
-  if (isBareCommand || (beforeDashes === 0 && first !== '' && !isModule(first)))
+  const mayBeConsumer = isModule(first) || (isFile(first) && !isExecutable(first))
+  if (isBareCommand || (beforeDashes === 0 && first !== '' && !mayBeConsumer))
     throw usageError("The consumer's file is missing. Name it before --, as in: dev ship-order.ts -- npm start")
   if (missing !== undefined) throw usageError(`There is no file ${missing}. Name the module that exports your handler.`)
   return { files: [...new Map(files.map((file) => [resolve(file), file])).values()], command: args.slice(files.length) }

@@ -120,3 +120,9 @@ it.each([
 ])('`dev` %s', (_, line, files, command) => {
   expect(splitArguments(line.replace(' --', '').split(' '), ['dev', ...line.split(' ')])).toEqual({ files, command })
 })
+
+it('`dev` takes a consumer file without an extension after the dashes', () => {
+  const file = join(folder, 'handler')
+  writeFileSync(file, consumer(SAVE))
+  expect(splitArguments([file], ['--', file])).toEqual({ files: [file], command: [] })
+})
