@@ -34,9 +34,16 @@ const REFERENCED: readonly string[] = [
   'docs/reference/own-resources.md',
 ]
 
+/** Former headings that users' own runbooks and code may link to. */
+const RENAMED: readonly string[] = [
+  'docs/guides/destinations.md#custom-destinations-such-as-sns',
+  'docs/operate/restore.md#steps',
+  'docs/operate/restore.md#what-is-handled-again',
+]
+
 it('docs links printed by current and past releases still resolve', () => {
   const existing = [...pages].flatMap(([page, text]) => [page, ...anchorsOf(text).map((anchor) => `${page}#${anchor}`)])
-  expect(REFERENCED.filter((target) => !existing.includes(target))).toEqual([])
+  expect([...REFERENCED, ...RENAMED].filter((target) => !existing.includes(target))).toEqual([])
 })
 
 it('every docs section cited in a user-facing message is listed as a permanent link', () => {

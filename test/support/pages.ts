@@ -22,10 +22,11 @@ export async function readPages(): Promise<ReadonlyMap<string, string>> {
   return pages
 }
 
-/** The anchors that GitHub gives the headings of a page. */
+/** The anchors that GitHub gives the headings of a page, and those that the page keeps for former headings. */
 export function anchorsOf(text: string): readonly string[] {
   const headings = Array.from(text.matchAll(/^#+ (.+)$/gm), ([, heading = '']) => heading.toLowerCase())
-  return headings.map((heading) => heading.replace(/[^\p{L}\p{N}\s_-]/gu, '').replaceAll(' ', '-'))
+  const kept = Array.from(text.matchAll(/<a id="([\w-]+)">/g), ([, id = '']) => id)
+  return headings.map((heading) => heading.replace(/[^\p{L}\p{N}\s_-]/gu, '').replaceAll(' ', '-')).concat(kept)
 }
 
 /** One code block of a page. */
