@@ -74,5 +74,5 @@ it('the CI runner stops running jobs on Ctrl-C', async () => {
 
 it('`.ci/run --list` prints the job names in the first column', () => {
   const listed = execFileSync('bash', ['.ci/run', '--list'], { cwd: ROOT, encoding: 'utf8' })
-  expect(listed).toMatch(/^check +\S.*\ntests +\S.*\n([a-z]+ +\S.*\n)+$/)
+  expect(listed).toMatch(/^check +\S.*\ntests +\S.*\n([a-z-]+ +\S.*\n)+$/)
 })
