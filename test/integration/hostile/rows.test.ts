@@ -58,7 +58,7 @@ const MALFORMED: ReadonlyArray<[title: string, names: string, ...images: RowImag
   [
     'an invalid `redrives` count',
     '`redrives`',
-    ...[text('1'), number('-1'), number('1e300')].map((redrives) => odd({ redrives })),
+    ...[text('1'), number('-1'), number('1e125')].map((redrives) => odd({ redrives })),
   ],
   [
     'an invalid GSI partition key `shard`',
