@@ -53,7 +53,7 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
   /** The positions of the parentheses around the condition that was closed last. */
   let lastGroup = { open: -1, close: -1 }
   const skip = (word: string): boolean => {
-    const isNext = tokens[at]?.toUpperCase() === word
+    const isNext = tokens[at]?.length === word.length && tokens[at]?.toUpperCase() === word
     if (isNext) at += 1
     return isNext
   }

@@ -7,6 +7,7 @@ export type DynamoItem = Readonly<Record<string, AttributeValue>>
 export type Value = AttributeValue | undefined
 
 const MAX_DEPTH = 32
+const SURROGATE = /[\ud800-\udfff]/
 
 /** Returns an item as DynamoDB stores it. Throws a `ValidationException` if DynamoDB rejects one of its values. */
 export function normalizeItem(item: DynamoItem, depth = 1): DynamoItem {
@@ -56,10 +57,13 @@ export function membersOf(value: Value): AttributeValue[] | undefined {
 /** Returns the item's attributes that have these names, or without names all of them. */
 export function only(item: DynamoItem, names: ReadonlySet<string> | undefined): DynamoItem {
   if (names === undefined) return item
-  return Object.fromEntries(Object.entries(item).filter(([name]) => names.has(name)))
+  const kept: Record<string, AttributeValue> = {}
+  for (const name in item) if (names.has(name)) kept[name] = item[name] as AttributeValue
+  return kept
 }
 
 export function isEqual(one: Value, other: Value): boolean {
+  if (one?.S !== undefined) return one.S === other?.S
   return one !== undefined && other !== undefined && valueText(one) === valueText(other)
 }
 
@@ -86,9 +90,8 @@ export function orderOf(one: Value, other: Value): number {
   return one?.B !== undefined && other?.B !== undefined ? Buffer.compare(one.B, other.B) : Number.NaN
 }
 
-/** Compares by code points, which gives the order of the UTF-8 bytes. JavaScript's `<` sorts an emoji differently. */
+/** Compares the UTF-8 bytes, as DynamoDB does. JavaScript's `<` sorts an emoji differently. */
 export function compareTexts(one: string, other: string): number {
-  let at = 0
-  while (at < one.length && one.charCodeAt(at) === other.charCodeAt(at)) at += 1
-  return (one.codePointAt(at) ?? -1) - (other.codePointAt(at) ?? -1)
+  if (SURROGATE.test(one) || SURROGATE.test(other)) return Buffer.compare(Buffer.from(one), Buffer.from(other))
+  return one < other ? -1 : one > other ? 1 : 0
 }
