@@ -188,7 +188,7 @@ export function createConsumer(given: ConsumerOptions): Consumer {
     const endPolledBatch = isMapped ? undefined : checkPoller(instruments.logger, messages)
     const timeLeftMs = timeLeftIn(context)
     const begun = beginInvocation(clock, timeLeftMs ?? UNKNOWN_TIME_MS, leaseSeconds)
-    const invocation = withEarlyTimeout(begun, fromMiddy, instruments)
+    const invocation = withEarlyTimeout(begun, context, fromMiddy, instruments)
     // The ledger can be modified at any time, such as by a test's spy. The default outbox would bypass its committer.
     const outbox = usesDefaultClient(ledger) ? parts.outbox : options.outbox
     const dependencies = { ...parts, ...instruments, outbox, report, exit, isMapped, lambdaContext: context }

@@ -53,20 +53,44 @@ describe.each([{}, { timeoutSeconds: 5 }])('ctx.signal of a handler with %j that
   })
 })
 
-it('a signal that middy reuses keeps only the latest invocation', () => {
+const contextOf = (awsRequestId?: string) => ({ awsRequestId, getRemainingTimeInMillis: () => 60_000 })
+
+it('ctx.signal aborts in both consumers of an invocation if middy times out after they have returned', async () => {
+  const middy = new AbortController()
+  const signals: AbortSignal[] = []
+  for (const name of ['pay', 'ship']) {
+    const kit = createConsumerKit({
+      handlers: [on('order.placed', name, (_, { signal }) => void signals.push(signal))],
+    })
+    await kit.send({ group: 'a', n: 1 })
+    await kit.invoke(10, (event) =>
+      Reflect.apply(createConsumer(kit.options), undefined, [event, contextOf('a'), middy]),
+    )
+  }
+  middy.abort('late')
+  expect(signals.map(({ reason }) => reason)).toEqual(['late', 'late'])
+})
+
+it.each([
+  ['the latest invocation', ['a', 'b', 'c', 'c']],
+  ['the last 10 calls with one request id', Array(12).fill('a')],
+  ['the last 10 calls without a request id', Array(12).fill(undefined)],
+])('a signal that middy reuses keeps only %s', (_, requestIds) => {
   const { clock } = createConsumerKit({ handlers: [on('order.placed', 'ship', () => {})] })
   const middy = new AbortController()
-  const invocations = [1, 2, 3].map(() => withEarlyTimeout(beginInvocation(clock, 60_000), middy, safeInstruments({})))
-  for (const { end } of invocations) end()
+  const calls = requestIds.map((id) =>
+    withEarlyTimeout(beginInvocation(clock, 60_000), contextOf(id), middy, safeInstruments({})),
+  )
+  for (const { end } of calls) end()
   expect(getEventListeners(middy.signal, 'abort')).toHaveLength(1)
   middy.abort()
-  expect(invocations.map(({ signal }) => signal.aborted)).toEqual([false, false, true])
+  expect(calls.flatMap(({ signal }, n) => (signal.aborted ? [] : n))).toEqual([0, 1])
 })
 
 it("a handler's signal starts as aborted if middy's signal has aborted already", async () => {
   const { clock } = createConsumerKit({ handlers: [on('order.placed', 'ship', () => {})] })
   const middy = { signal: AbortSignal.abort('early') }
-  const invocation = withEarlyTimeout(beginInvocation(clock, 60_000), middy, safeInstruments({}))
+  const invocation = withEarlyTimeout(beginInvocation(clock, 60_000), contextOf(), middy, safeInstruments({}))
   const { signal } = startTimeLimit(clock, 5, invocation)
   expect([invocation.signal.reason, signal.reason]).toEqual(['early', 'early'])
   await clock.advance(60_000)
