@@ -1,5 +1,5 @@
-import { statSync } from 'node:fs'
-import { resolve } from 'node:path'
+import { readFileSync, statSync } from 'node:fs'
+import { basename, dirname, extname, resolve } from 'node:path'
 import type { Command } from 'commander'
 import { errorName } from '../../base/errors.ts'
 import { readTextFile } from '../../base/text-file.ts'
@@ -82,7 +82,19 @@ function parseQueues({ queue = [] }: DevFlags): readonly string[] {
 }
 
 const isFile = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isFile() === true
-const isExecutable = (path: string): boolean => (statSync(path).mode & 0o111) !== 0 || /\.(exe|cmd|bat)$/i.test(path)
+
+/**
+ * Whether a file without a module's extension is a command. Its mode alone cannot tell: Node also imports a file without
+ * an extension, and on some file systems every file is executable.
+ */
+function isCommandFile(path: string): boolean {
+  if (/\.(exe|cmd|bat)$/i.test(path) || basename(dirname(path)) === '.bin') return true
+  if ((statSync(path).mode & 0o111) === 0) return false
+  if (extname(path) !== '') return true
+  const start = readFileSync(path).toString('latin1', 0, 256)
+  const isBinary = start.includes('\0')
+  return start.startsWith('#!') ? !/^.*\b(node|nodejs|tsx|bun|deno)\b/.test(start) : isBinary
+}
 
 /**
  * Splits the arguments into consumer files and the command that starts the user's app. The command begins after `--`,
@@ -103,8 +115,8 @@ export function splitArguments(
   const [first = ''] = args
   // `npm run dev -- npx tsx app.ts` passes the command on without the dashes.
   const isBareCommand = dashes < 0 && args.length > 1 && first === missing && /^\w+$/.test(first)
-  const mayBeConsumer = isModule(first) || (isFile(first) && !isExecutable(first))
-  if (isBareCommand || (beforeDashes === 0 && first !== '' && !mayBeConsumer))
+  const mayBeConsumer = (): boolean => isModule(first) || (isFile(first) && !isCommandFile(first))
+  if (isBareCommand || (beforeDashes === 0 && first !== '' && !mayBeConsumer()))
     throw usageError("The consumer's file is missing. Name it before --, as in: dev ship-order.ts -- npm start")
   if (missing !== undefined) throw usageError(`There is no file ${missing}. Name the module that exports your handler.`)
   return { files: [...new Map(files.map((file) => [resolve(file), file])).values()], command: args.slice(files.length) }

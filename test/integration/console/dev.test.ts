@@ -1,6 +1,6 @@
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { afterAll, expect, it } from 'vitest'
 import { splitArguments } from '../../../src/cli/commands/dev.ts'
 import { startDev } from '../../../src/console/dev/start-dev.ts'
@@ -121,8 +121,24 @@ it.each([
   expect(splitArguments(line.replace(' --', '').split(' '), ['dev', ...line.split(' ')])).toEqual({ files, command })
 })
 
-it('`dev` takes a consumer file without an extension after the dashes', () => {
-  const file = join(folder, 'handler')
-  writeFileSync(file, consumer(SAVE))
+it.each([
+  ['plain', '', 0o644],
+  ['executable', '', 0o755],
+  ['script', '#!/usr/bin/env node\n', 0o755],
+])('`dev` takes a consumer file without an extension after the dashes: %s', (name, shebang, mode) => {
+  const file = join(folder, name)
+  writeFileSync(file, shebang + consumer(SAVE), { mode })
   expect(splitArguments([file], ['--', file])).toEqual({ files: [file], command: [] })
+})
+
+it.each([
+  ['start.sh', 'node app.js'],
+  ['start', '#!/bin/sh\nnode app.js'],
+  ['server', '\x7fELF\0'],
+  ['node_modules/.bin/tsx', '#!/usr/bin/env node\n'],
+])("`dev -- ./%s` says that the consumer's file is missing", (name, content) => {
+  const file = join(folder, name)
+  mkdirSync(dirname(file), { recursive: true })
+  writeFileSync(file, content, { mode: 0o755 })
+  expect(() => splitArguments([file], ['--', file])).toThrow("The consumer's file is missing")
 })
