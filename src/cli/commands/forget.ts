@@ -39,11 +39,12 @@ export function forgetCommand(io: Io): Command {
       by: operatorName(options.by, io),
       dryRun: !yes,
     }
-    const { report, unreachable } = await forgetAndTrace(system, ref, {
+    const { report, trace } = await forgetAndTrace(system, ref, {
       ...request,
       listEvents: true,
       onProgress: progress.seen,
     }).finally(progress.end)
+    const unreachable = await trace()
     const tally = tallyOf(report)
     const hasLedger = system.consumers.length + (system.ledgerTables?.length ?? 0) > 0
     const outOfReach = describeUnreachable(unreachable)

@@ -15,7 +15,7 @@ import { shellWord } from '../words.ts'
 import { describe, type NamedEvent } from './describe.ts'
 import { type Erased, erase, isUndelivered, undeliveredError } from './erase.ts'
 import { reportOrphans } from './orphans.ts'
-import { findQueued } from './queued.ts'
+import { findQueued, wasRelayed } from './queued.ts'
 import { eraseCopies, inEffects, inQueues, inRelay, inTables, type Remnant, unreachableData } from './remains.ts'
 import { findNamed, findRelated, isGroup } from './select.ts'
 import { findUnreachable, type Unreachable } from './unreachable.ts'
@@ -111,12 +111,12 @@ export async function forget(
   return (await forgetAndTrace(system, ref, options)).report
 }
 
-/** Like {@link forget}, but also finds the destinations that it cannot reach. */
+/** Like {@link forget}, but also returns `trace`, which finds the destinations that it cannot reach. */
 export async function forgetAndTrace(
   system: OutboxSystem,
   ref: EventRef | GroupRef,
   options: ForgetOptions,
-): Promise<{ readonly report: ForgetReport; readonly unreachable: readonly Unreachable[] }> {
+): Promise<{ readonly report: ForgetReport; readonly trace: () => Promise<readonly Unreachable[]> }> {
   checkOptions('forget', options, OPTIONS)
   checkSwitches(options, ['undelivered', 'related', 'dryRun', 'listEvents', 'scanLedgers'])
   checkRef('forget', isGroup(ref) ? { ...ref, sequence: 0 } : ref)
@@ -144,7 +144,7 @@ export async function forgetAndTrace(
   ]
   const open = undelivered || dryRun ? undefined : events.find(isUndelivered)
   if (open !== undefined) throw undeliveredError(events.length === 1 ? 'This event' : `Event ${shellWord(open.id)}`)
-  const recipients = events.some(wasSent) ? await readRecipients(checked) : undefined
+  const recipients = events.some(wasRelayed) ? await readRecipients(checked) : undefined
   const queuedFor = findQueued(checked, recipients, events)
 
   // An unknown retention does not make the erasure incomplete.
@@ -183,11 +183,15 @@ export async function forgetAndTrace(
     ...(isListed && { events: events.map((event) => describe(event, queuedFor.get(event.id))) }),
     ...omitUndefined({ related: ifAny(related), remains: ifAny(remains), unchecked: ifAny(search.unchecked) }),
   }
-  return { report, unreachable: recipients === undefined ? [] : findUnreachable(recipients, events) }
+  const trace = async (): Promise<readonly Unreachable[]> => {
+    if (recipients !== undefined) return findUnreachable(recipients, events)
+    if (!events.some(({ row }) => row?.summary.accepted.length)) return []
+    // This read serves only a warning, so its failure must not fail the erasure.
+    const read = await readRecipients(checked).catch(() => undefined)
+    return read === undefined ? [] : findUnreachable(read, events)
+  }
+  return { report, trace }
 }
-
-const wasSent = ({ row }: FoundEvent): boolean =>
-  row === undefined || row.summary.state === 'relayed' || row.summary.accepted.length > 0
 
 const exists = ({ row, names, ledgerEntries, copies = [], forgotten }: FoundEvent): boolean =>
   (row ?? names) !== undefined || ledgerEntries.length + copies.length > 0 || forgotten

@@ -3,6 +3,8 @@ import type { CheckedSystem } from '../system.ts'
 import { progressAmong } from '../wiring/owed.ts'
 import type { Recipients } from '../wiring/recipients.ts'
 
+export const wasRelayed = ({ row }: FoundEvent): boolean => (row?.summary.state ?? 'relayed') === 'relayed'
+
 /**
  * Maps each event id to the handlers that were sent the event but have not started it. Such handlers have no ledger row
  * yet that `forget` could mark as erased. An empty list means that no handler has started the event, and that it is
@@ -14,7 +16,7 @@ export function findQueued(
   events: readonly FoundEvent[],
 ): ReadonlyMap<string, readonly string[]> {
   const queued = new Map<string, readonly string[]>()
-  const sent = events.filter(({ row }) => (row?.summary.state ?? 'relayed') === 'relayed')
+  const sent = events.filter(wasRelayed)
   if (recipients === undefined) return queued
   let isInDoubt = false
   const findProgress = progressAmong(system, recipients, () => {

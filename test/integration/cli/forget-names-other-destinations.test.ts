@@ -3,6 +3,7 @@ import { CreateQueueCommand } from '@aws-sdk/client-sqs'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
+import { forgetAndTrace } from '../../../src/ops/forget/forget.ts'
 import { createPublisher, createSqsPublisher, createSweeper } from '../../../src/relay/index.ts'
 import { createEventBridgePublisher } from '../../../src/relay/publishers/event-bridge-publisher.ts'
 import { createFakeEventBridge } from '../../../src/testing/index.ts'
@@ -10,6 +11,7 @@ import { EXIT, runCommand } from '../../support/command-line.ts'
 import { openCommanded } from '../../support/commanded.ts'
 import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
 import { MINUTE } from '../../support/on-call.ts'
+import { asks, createWire, refused } from '../../support/wire.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {
@@ -38,6 +40,7 @@ async function openRouted() {
     await createSweeper({ client, tableName, routes, clock: world.clock })()
   }
   return {
+    system: world.system,
     sweep,
     send: async (type: string, ...names: Name[]): Promise<void> => {
       // The sweeper sends only events that are overdue.
@@ -96,4 +99,19 @@ it('does not warn about a destination that was added after the event was sent', 
   await send('order.placed', 'own')
   await sweep('own', 'legacy')
   expect((await forget()).out).not.toContain('cannot reach')
+})
+
+it.each([
+  ['is denied', refused('AccessDeniedException')],
+  ['fails', refused()],
+  ['returns nothing', async () => undefined],
+])('erases a partly sent event, although the read for the warning %s', async (_, trouble) => {
+  const { send, system } = await openRouted()
+  await send('order.placed', 'own', 'legacy', 'strict')
+  const wire = createWire()
+  const tapped = { ...system, dynamo: wire.tap(system.dynamo) }
+  const { report, trace } = await forgetAndTrace(tapped, { source: 'shop', key: 'k' }, { by: 'ann', undelivered: true })
+  expect(report.row).toBe('forgotten')
+  wire.always(asks('Query'), trouble)
+  expect(await trace()).toEqual([])
 })

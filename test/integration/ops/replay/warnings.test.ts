@@ -1,6 +1,7 @@
 import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { type ReplayOptions, replay } from '../../../../src/ops/index.ts'
+import { routesKey } from '../../../../src/table/stored-routes.ts'
 import { otherDestination, passDays, queueOf, sweep } from '../../../support/aging-shop.ts'
 import { REGION } from '../../../support/outbox-rows.ts'
 import { asks, refused } from '../../../support/wire.ts'
@@ -132,11 +133,21 @@ it.each([
   for (const scans of [false, true]) expect((await start(shop, { onEstimate: () => scans })).warnings).toEqual(warnings)
 })
 
-it("`replay` continues if it cannot read the relays' settings", async () => {
-  const shop = await openShop()
-  await shop.order([1])
-  shop.operator.once(asks('Query', ':heartbeats'), refused('AccessDeniedException'))
-  expect(await start(shop, { dryRun: false })).toMatchObject({ replayed: 1, whole: true })
+describe.each([
+  ['heartbeats', asks('Query', ':heartbeats')],
+  ['routes', asks('Query', routesKey('').pk, ':sk')],
+])("`replay` continues if the read of the relays' %s", (_, read) => {
+  it.each([
+    ['is denied', refused('AccessDeniedException')],
+    ['fails', refused()],
+    ['returns nothing', async () => undefined],
+  ])('%s', async (_, trouble) => {
+    const shop = await openShop()
+    await shop.order([1])
+    await sweep(shop, {})
+    shop.operator.always(read, trouble)
+    expect(await start(shop, { dryRun: false })).toMatchObject({ replayed: 1, whole: true })
+  })
 })
 
 it("a replay with `handle` does not read the relays' settings if it is declined or finds no event", async () => {
