@@ -21,6 +21,8 @@ export type Failed = {
    */
   readonly maybeApplied: boolean
   readonly error: unknown
+  /** An earlier attempt with other actions, which may have been committed instead of this one. */
+  readonly replaced: WriteAttempt | undefined
 }
 
 /** Describes how to retry a failed transaction. */
@@ -94,10 +96,10 @@ async function explainUnavailable(session: Session, failed: Failed, reason: stri
  * - If there is no row, or the read fails, the outcome stays unknown.
  */
 async function resolveUnknownOutcome(session: Session, failed: Failed): Promise<CommitOutcome> {
-  const { call, error: cause } = failed
+  const { error: cause } = failed
   try {
     const cancellation = describe(failed)
-    const rows = await readStoredRows(session, call, cancellation.rows)
+    const rows = await readStoredRows(session, failed, cancellation.rows)
     const decision = decideCancellation({ ...cancellation, rows })
     const outcome = outcomeOf(decision, failed, rows)
     if (outcome !== undefined) return outcome
@@ -105,8 +107,7 @@ async function resolveUnknownOutcome(session: Session, failed: Failed): Promise<
     // this. A named timer's row or a canceled row proves nothing, because another call may have overwritten it after
     // our commit.
     const lasting = rows.filter(({ event, holds }) => event !== undefined || holds === 'number')
-    const obstacles = lasting.filter((row) => !overwritesPlaceholder(failed.attempt, row))
-    if (decideCancellation({ ...cancellation, rows: obstacles }).kind === 'change')
+    if (decideCancellation({ ...cancellation, rows: lasting }).kind === 'change')
       return { status: 'busy', reason: classifyError(cause, 0).name, cause }
   } catch {
     // The rows cannot be read, so the outcome stays unknown.
@@ -141,7 +142,7 @@ async function afterCancellation(
   let decision = decideCancellation(cancellation)
   if (decision.kind === 'look') {
     try {
-      rows = await readStoredRows(session, call, rows)
+      rows = await readStoredRows(session, failed, rows)
     } catch (error) {
       const { kind, name: reason } = classifyError(error, attempt.actions.length)
       // Our read of the outbox rows was throttled, or conflicted with another transaction on the same rows. That
@@ -214,22 +215,33 @@ function describe({ call, attempt, maybeApplied }: Failed, failure?: SendFailure
 }
 
 /** Reads the items that the outbox actions target, in one snapshot, and classifies each. Rejects if the read fails. */
-async function readStoredRows(session: Session, call: Call, rows: readonly SeenRow[]): Promise<SeenRow[]> {
+async function readStoredRows(
+  session: Session,
+  { call, attempt }: Failed,
+  rows: readonly SeenRow[],
+): Promise<SeenRow[]> {
   const keys = rows.map(({ key }) => key)
   const items = keys.length === 0 ? [] : await session.readRows(call.tableName, keys)
-  return rows.map((row, n) => ({ ...row, ...classifyRow(call, row, items[n]) }))
+  const seen = rows.map((row, n) => ({ ...row, ...classifyRow(call, row, items[n]) }))
+  return seen.map((row) => (overwritesPlaceholder(attempt, row) ? { ...row, found: 'absent' } : row))
 }
 
-function outcomeOf(decision: Decision, { call, attempt }: Failed, rows: readonly SeenRow[]) {
+function outcomeOf(decision: Decision, { call, attempt, replaced }: Failed, rows: readonly SeenRow[]) {
   const { kind } = decision
   if (kind === 'conflict') return { status: kind, reason: decision.reason } as const
   if (kind === 'committed') {
     // An earlier request may have committed instead, and canceled an event that this attempt takes for missing.
     const own = rows.filter(({ found }) => found === 'own')
-    return committed(call, { ...attempt, findings: addFindings(attempt.findings, own) })
+    const applied = replaced !== undefined && rows.some(lacksNumberedEvent) ? replaced : attempt
+    return committed(call, { ...applied, findings: addFindings(applied.findings, own) })
   }
   if (kind === 'duplicate') return duplicate(call, { ...attempt, findings: addFindings(attempt.findings, rows) })
   return undefined
+}
+
+/** Whether an event is not stored under the sequence number that the attempt gave it. */
+function lacksNumberedEvent({ holds, event, found }: SeenRow): boolean {
+  return holds === 'number' && event !== undefined && (found === 'absent' || found === 'other')
 }
 
 /**

@@ -4,7 +4,7 @@ import type { RowAction } from '../row-action.ts'
 /**
  * What already exists in the outbox table at a key that this call writes to:
  *
- * - `absent`: nothing.
+ * - `absent`: nothing, or a `canceled` row that the action overwrites.
  * - `own`: a row that this call wrote, which proves that its transaction was committed.
  * - `equal`: another call's row, with the same key and content.
  * - `canceled`: a row without an event, which records that the event was canceled before it was written.

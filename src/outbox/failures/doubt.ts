@@ -1,4 +1,5 @@
 import type { CommitOutcome } from '../commit.ts'
+import type { WriteAttempt } from '../plan-attempt.ts'
 import { type Failed, type Resend, unknown } from './after-failure.ts'
 import { classifyError } from './classify-error.ts'
 import { mayFitLater, mayHaveFitted } from './replaced-requests.ts'
@@ -10,6 +11,8 @@ import { mayFitLater, mayHaveFitted } from './replaced-requests.ts'
 export type Doubt = {
   /** Whether the current actions may have been committed already. */
   readonly maybeApplied: () => boolean
+  /** Returns the attempt in doubt that the call has replaced with other actions, if it could still commit. */
+  readonly replaced: () => WriteAttempt | undefined
   /** Whether the request with this `ClientRequestToken` is in doubt. */
   readonly coversToken: (token: string) => boolean
   /** Returns the requests whose late commit could have caused this failure without leaving a trace in the rows. */
@@ -31,6 +34,7 @@ export function createDoubt(): Doubt {
 
   return {
     maybeApplied: () => maybeApplied,
+    replaced: () => replaced[0]?.attempt,
     coversToken: (token) => token === tokenInDoubt,
     possibleLateCommits: (failed, next) => {
       if (classifyError(failed.error, 0).kind !== 'aborted') return []

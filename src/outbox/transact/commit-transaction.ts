@@ -80,7 +80,7 @@ async function sendCall(deps: CommitDeps, call: Call, rejoin?: () => Promise<voi
       return committed(call, attempt)
     } catch (error) {
       doubt ??= createDoubt()
-      const failed = { call, attempt, error, maybeApplied: doubt.maybeApplied() }
+      const failed = { call, attempt, error, maybeApplied: doubt.maybeApplied(), replaced: doubt.replaced() }
       const next = await nextAttempt({ ...deps, send, wait, rejoin }, failed, doubt)
       if ('status' in next) return doubt.finalOutcome(next)
       attempt = next
