@@ -3,7 +3,7 @@ import { invalid, unsupported } from './dynamo-errors.ts'
 import { createExpressions } from './dynamo-expressions.ts'
 import type { Condition, Update } from './dynamo-parser.ts'
 import type { Slot, StoredTable } from './dynamo-table.ts'
-import type { DynamoItem } from './dynamo-values.ts'
+import { type DynamoItem, isEqual } from './dynamo-values.ts'
 
 type TableOf = (name: string | undefined) => StoredTable
 
@@ -64,7 +64,7 @@ export function statementOf(request: BatchStatementRequest, tableOf: TableOf): S
     parser.take('VALUE')
     parser.take('{')
     const fields = parser.list(() => {
-      const name = parser.take().slice(1, -1)
+      const name = parser.take().replace(/^['"]|['"]$/g, '')
       parser.take(':')
       return [name, parser.operand().value ?? unsupported(`${name} needs a ? in: ${Statement}`)] as const
     })
@@ -86,9 +86,12 @@ export function statementOf(request: BatchStatementRequest, tableOf: TableOf): S
   expressions.end()
   refuseKeyUpdate(table, update)
   const keys = parser.comparisons.filter(({ name, operator }) => operator === '=' && table.keyNames.includes(name))
+  const key = Object.fromEntries(keys.map(({ name, value }) => [name, value]))
+  if (parser.operators.includes('OR') && keys.some(({ name, value }) => !isEqual(value, key[name])))
+    throw invalid('The WHERE clause must name the key of only one item')
   return {
     table,
-    slot: table.slotOf(Object.fromEntries(keys.map(({ name, value }) => [name, value]))),
+    slot: table.slotOf(key),
     // Unlike `UpdateItem`, a PartiQL UPDATE never creates an item. A DELETE of a missing item succeeds.
     holds: (item) => (item === undefined ? isDelete : condition(item)),
     change: (item = {}) => (isDelete ? undefined : updated(table, update, item)),

@@ -11,7 +11,13 @@ export function invalid(message: string): Error {
   return dynamoError('ValidationException', message)
 }
 
+const CANNOT_PARSE = 'This fake cannot parse the expression'
+
 /** Throws for syntax that the fake does not understand, and that DynamoDB may accept. */
 export function unsupported(what: string): never {
-  throw invalid(`This fake cannot parse the expression: ${what}. It is invalid, or the fake does not support it`)
+  throw invalid(`${CANNOT_PARSE}: ${what}. It is invalid, or the fake does not support it`)
+}
+
+export function isUnsupported({ message }: Error): boolean {
+  return message.startsWith(CANNOT_PARSE)
 }

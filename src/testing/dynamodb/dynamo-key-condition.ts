@@ -40,13 +40,16 @@ export function readKeyCondition(
   // In a key of several attributes, only the last named attribute of the sort key can have a range.
   const last = source.keyNames.findLastIndex((name) => parser.names.has(name))
   for (const name of source.keyNames.slice(1, Math.max(last, source.partitionNames.length))) equalityOf(name)
-  if (comparisons.some(({ name }) => !source.keyNames.includes(name)))
+  if (
+    comparisons.some(({ name, operator, high }) => !source.keyNames.includes(name) || (operator === 'BETWEEN' && !high))
+  )
     throw invalid('Query key condition not supported')
   if (parser.names.size < comparisons.length)
     throw invalid('KeyConditionExpressions must only contain one condition per key')
   if (comparisons.some(({ name, value }) => typeOf(value) !== table.keyType(name)))
     throw invalid('Condition parameter type does not match schema type')
-  if ((partition.value.S ?? partition.value.B)?.length === 0) throw invalid(`The key ${partition.name} cannot be empty`)
+  const empty = comparisons.find(({ value }) => (value.S ?? value.B)?.length === 0)
+  if (empty !== undefined) throw invalid(`The key ${empty.name} cannot be compared with an empty value`)
 
   const range = comparisons.find(({ name }) => name === source.sort)
   const endsAt = (item: DynamoItem): boolean =>

@@ -1,6 +1,6 @@
 import type { QueryInput } from '@aws-sdk/client-dynamodb'
 import { itemSize } from '../../outbox/check-transaction.ts'
-import { invalid } from './dynamo-errors.ts'
+import { dynamoError, invalid } from './dynamo-errors.ts'
 import type { Expressions } from './dynamo-expressions.ts'
 import type { Source, StoredTable } from './dynamo-table.ts'
 import { type DynamoItem, definedNames, only, typeOf } from './dynamo-values.ts'
@@ -23,6 +23,8 @@ export type Found = {
   /** Whether a Query's range ends with this item. A page that ends there has no `LastEvaluatedKey`. */
   readonly endsAt?: (item: DynamoItem) => boolean
   readonly isQuery?: boolean
+  /** Ends the page after this many items, even if `Limit` allows more. */
+  readonly pageSize?: number | undefined
 }
 
 /**
@@ -30,13 +32,13 @@ export type Found = {
  * expression.
  */
 export function readPage(input: PageInput, expressions: Expressions, found: Found): object {
-  const { ExclusiveStartKey: start, Limit, Select } = input
+  const { ExclusiveStartKey: start, Select } = input
   const { table, source } = found
   const filter = expressions.condition(input.FilterExpression, (name) => checkFiltered(name, found))
   const wanted = expressions.projection(input.ProjectionExpression)
   expressions.end()
   const keyNames = new Set([...table.keyNames, ...source.keyNames])
-  if (Limit !== undefined && Limit < 1) throw invalid('Limit must be greater than or equal to 1')
+  const limit = Math.min(limitOf(input), found.pageSize ?? Number.POSITIVE_INFINITY)
   if (start !== undefined && !isKey(start, keyNames, table)) throw invalid('The provided starting key is invalid')
   checkSelect(input, found)
   if (source.isGlobal) for (const name of wanted ?? []) checkProjected(name, source)
@@ -51,7 +53,7 @@ export function readPage(input: PageInput, expressions: Expressions, found: Foun
     const shown = fetches ? item : only(item, source.shows)
     read.push(shown)
     bytes += itemSize(shown)
-    if (read.length === Limit || bytes >= MAX_PAGE_BYTES) {
+    if (read.length === limit || bytes >= MAX_PAGE_BYTES) {
       last = found.endsAt?.(item) ? undefined : item
       break
     }
@@ -63,6 +65,13 @@ export function readPage(input: PageInput, expressions: Expressions, found: Foun
     ScannedCount: read.length,
     ...(last && { LastEvaluatedKey: only(last, keyNames) }),
   }
+}
+
+/** Like DynamoDB, it drops a fraction, and rejects a string. The SDK sends `NaN` as a string. */
+function limitOf({ Limit = Number.POSITIVE_INFINITY }: PageInput): number {
+  if (typeof Limit !== 'number') throw dynamoError('SerializationException', 'Limit must be a number')
+  if (Limit < 1) throw invalid('Limit must be greater than or equal to 1')
+  return Math.floor(Limit)
 }
 
 function isKey(key: DynamoItem, names: ReadonlySet<string>, { keyType }: StoredTable): boolean {

@@ -133,9 +133,9 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
     // DynamoDB may end a Scan page at any item. To simulate that, a test can pass a random number generator as the
     // option `luck`, and pages then have 1–6 items. The default `luck` always returns 0, which turns this off.
     const whim = luck('page', count)
-    const Limit = whim === 0 ? input.Limit : Math.min(1 + Math.floor(whim * 6), input.Limit ?? 6)
-    const found = { table, source, items: mine.map(({ item }) => item), isAfter }
-    return readPage({ ...input, Limit }, createExpressions(input), found)
+    const pageSize = whim === 0 ? undefined : 1 + Math.floor(whim * 6)
+    const found = { table, source, items: mine.map(({ item }) => item), isAfter, pageSize }
+    return readPage(input, createExpressions(input), found)
   }
 
   const transactGet = ({ TransactItems = [] }: TransactGetItemsInput): object => {

@@ -111,13 +111,11 @@ export function createStoredTable(input: CreateTableInput, now: () => number): S
     ]),
   )
   const keyType = (name: string): string => types.get(name) ?? 'S'
-  const checkKey = (item: DynamoItem, { partition, sort }: Source): void => {
-    for (const [name, most] of [
-      [partition, MAX_KEY_BYTES.HASH],
-      [sort, MAX_KEY_BYTES.RANGE],
-    ] as const) {
-      const value = name === undefined ? undefined : item[name]
-      if (name === undefined || value === undefined) continue
+  const checkKey = (item: DynamoItem, source: Source): void => {
+    for (const name of source.keyNames) {
+      const value = item[name]
+      if (value === undefined) continue
+      const most = source.partitionNames.includes(name) ? MAX_KEY_BYTES.HASH : MAX_KEY_BYTES.RANGE
       const type = keyType(name)
       if (!(type in value))
         throw invalid(`Type mismatch for key ${name} expected: ${type} actual: ${Object.keys(value)}`)
@@ -128,10 +126,10 @@ export function createStoredTable(input: CreateTableInput, now: () => number): S
   const slotOf = (item: DynamoItem): Slot => {
     if (keyNames.some((name) => item[name] === undefined))
       throw invalid('One of the required keys was not given a value')
-    checkKey(item, base)
     const key = keyText(item, keyNames)
     const known = slots.get(key)
     if (known !== undefined) return known
+    checkKey(item, base)
     const slot = {
       key,
       sort: item[base.sort ?? ''],

@@ -10,28 +10,29 @@ const MAX_DEPTH = 32
 const SURROGATE = /[\ud800-\udfff]/
 
 /** Returns an item as DynamoDB stores it. Throws a `ValidationException` if DynamoDB rejects one of its values. */
-export function normalizeItem(item: DynamoItem, depth = 1): DynamoItem {
+export function normalizeItem(item: DynamoItem, levels = MAX_DEPTH): DynamoItem {
   let normal = item
   for (const name in item) {
-    const value = normalizeValue(item[name] as AttributeValue, depth)
+    const value = normalizeValue(item[name] as AttributeValue, levels)
     if (value !== item[name]) normal = { ...normal, [name]: value }
   }
   return normal
 }
 
-export function normalizeValue(value: AttributeValue, depth = 1): AttributeValue {
-  if (depth > MAX_DEPTH) throw invalid('Nesting Levels have exceeded supported limits')
+/** `levels` limits the nesting. By default there is no limit, because some Regions apply it only to stored values. */
+export function normalizeValue(value: AttributeValue, levels = Number.POSITIVE_INFINITY): AttributeValue {
+  if (levels === 0) throw invalid('Nesting Levels have exceeded supported limits')
   if (Object.keys(value).length !== 1) {
     if (definedNames(value).length !== 1) throw invalid('An AttributeValue must contain exactly one data type')
-    return normalizeValue(omitUndefined(value) as AttributeValue, depth)
+    return normalizeValue(omitUndefined(value) as AttributeValue, levels)
   }
   if (value.S !== undefined) return value
   if (value.N !== undefined) {
     const N = normalizeNumber(value.N)
     return N === value.N ? value : { N }
   }
-  if (value.L !== undefined) return { L: value.L.map((element) => normalizeValue(element, depth + 1)) }
-  if (value.M !== undefined) return { M: normalizeItem(value.M, depth + 1) }
+  if (value.L !== undefined) return { L: value.L.map((element) => normalizeValue(element, levels - 1)) }
+  if (value.M !== undefined) return { M: normalizeItem(value.M, levels - 1) }
   if (value.NULL === false) throw invalid('Null attribute value types must have the value of true')
   const members = membersOf(value)?.map(valueText)
   if (members?.length === 0) throw invalid('A set may not be empty')
@@ -72,12 +73,17 @@ export function valueText(value: AttributeValue): string {
   if (value.S !== undefined) return `S${value.S}`
   if (value.N !== undefined) return `N${normalizeNumber(value.N)}`
   if (value.B !== undefined) return `B${Buffer.from(value.B).toString('hex')}`
-  if (value.L !== undefined) return `L${JSON.stringify(value.L.map(valueText))}`
+  if (value.L !== undefined) return `L${joinTexts(value.L.map(valueText))}`
   if (value.M !== undefined) {
-    const entries = Object.entries(value.M).map(([name, member]) => JSON.stringify([name, valueText(member)]))
-    return `M${entries.sort()}`
+    const entries = Object.entries(value.M).map(([name, member]) => joinTexts([name, valueText(member)]))
+    return `M${joinTexts(entries.sort())}`
   }
   return JSON.stringify(membersOf(value)?.map(valueText).sort() ?? value)
+}
+
+/** Joins texts unambiguously. Quoting them instead would double the escapes with each level of nesting. */
+function joinTexts(texts: readonly string[]): string {
+  return texts.map((text) => `${text.length}:${text}`).join('')
 }
 
 /**

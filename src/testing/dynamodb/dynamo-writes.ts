@@ -1,5 +1,6 @@
 import type {
   BatchExecuteStatementInput,
+  BatchStatementRequest,
   BatchWriteItemInput,
   DeleteItemInput,
   PutItemInput,
@@ -9,7 +10,7 @@ import type {
 } from '@aws-sdk/client-dynamodb'
 import { itemSize } from '../../outbox/check-transaction.ts'
 import { type Action, actionOf, type StatementAction, statementOf } from './dynamo-actions.ts'
-import { dynamoError, invalid } from './dynamo-errors.ts'
+import { dynamoError, invalid, isUnsupported } from './dynamo-errors.ts'
 import { normalizeNumber } from './dynamo-numbers.ts'
 import type { Slot, StoredTable } from './dynamo-table.ts'
 import { compareTexts, type DynamoItem, only } from './dynamo-values.ts'
@@ -185,12 +186,12 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
 
   const statements = ({ Statements = [] }: BatchExecuteStatementInput, failPart: FailPart): object => {
     if (Statements.length === 0 || Statements.length > MAX_BATCH) throw invalid(`1–${MAX_BATCH} statements are allowed`)
-    const actions = Statements.map((statement) => statementOf(statement, tableOf))
-    refuseTwice(actions)
-    const answer = (action: StatementAction, fault: PartFault | undefined): object => {
+    const actions = Statements.map((statement) => parseStatement(statement, tableOf))
+    refuseTwice(actions.filter((action) => 'slot' in action))
+    const answer = (action: StatementAction | Reason, fault: PartFault | undefined): object => {
       const failed = fault && { Error: { Code: fault.code, Message: fault.message } }
       if (failed !== undefined && !fault?.applied) return failed
-      const reason = runStatement(action)
+      const reason = 'slot' in action ? runStatement(action) : action
       return failed ?? (reason === undefined ? {} : { Error: reason })
     }
     return { Responses: actions.map((action, n) => answer(action, failPart(n))) }
@@ -223,6 +224,21 @@ export function cancel(reasons: readonly Reason[]): Error {
 function refuseTwice(actions: readonly Action[]): void {
   if (new Set(actions.map(({ slot }) => slot)).size < actions.length)
     throw invalid('A request cannot include multiple operations on one item')
+}
+
+/**
+ * Parses a statement, or returns why DynamoDB fails it. Throws for syntax that the fake does not know: the statement
+ * may be valid, and a test could overlook an error inside the response.
+ */
+function parseStatement(request: BatchStatementRequest, tableOf: DynamoState['tableOf']): StatementAction | Reason {
+  try {
+    return statementOf(request, tableOf)
+  } catch (error) {
+    const { name, message: Message } = error as Error
+    if (name === 'ResourceNotFoundException') return { Code: 'ResourceNotFound', Message }
+    if (name === 'ValidationException' && !isUnsupported(error as Error)) return { Code: 'ValidationError', Message }
+    throw error
+  }
 }
 
 /** Applies a statement, or returns why it fails. */

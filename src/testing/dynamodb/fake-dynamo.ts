@@ -44,6 +44,9 @@ export type FakeDynamoOptions = {
   readonly failPart?: (action: string, part: number, statement?: BatchStatementRequest) => PartFault | undefined
 }
 
+/** What precedes the name in a table's ARN, which DynamoDB accepts as a `TableName`. */
+const ARN_PREFIX = /^arn:[\w-]+:dynamodb:[\w-]+:\d+:table\//
+
 const OPTIONS = { clock: true, luck: true, failRequest: true, failPart: true } satisfies Record<
   keyof FakeDynamoOptions,
   true
@@ -61,7 +64,7 @@ export type FakeTable = {
   readonly put: (item: DynamoItem, transactionMs?: number) => void
   /** Deletes an item, for example to simulate TTL expiry. */
   readonly delete: (partition: string, sort?: string) => void
-  /** Calls the listener for every change, in order, like a stream. */
+  /** Calls the listener for every write, in order. Unlike a stream, it also reports writes that change nothing. */
   readonly onChange: (listener: (change: ItemChange) => void) => void
   /**
    * Sets the state of a GSI, to simulate an index that was just added. Reads from the index are rejected until its
@@ -101,7 +104,7 @@ export function createFakeDynamo(options: FakeDynamoOptions = {}): FakeDynamo {
   const tables = new Map<string, StoredTable>()
   const requests: { action: string; input: object }[] = []
   const tableOf: DynamoState['tableOf'] = (name = '') => {
-    const table = tables.get(name)
+    const table = tables.get(name) ?? tables.get(name.replace(ARN_PREFIX, ''))
     if (table === undefined) throw dynamoError('ResourceNotFoundException', 'Requested resource not found')
     return table
   }
@@ -123,15 +126,15 @@ export function createFakeDynamo(options: FakeDynamoOptions = {}): FakeDynamo {
     BatchExecuteStatement: writes.statements,
     ...definitions,
   }
+  const warnOfIgnored = createParameterWarnings()
   const execute: FakeDynamo['execute'] = async (action, input, fail = () => undefined) => {
     const run = actions[action]
     if (run === undefined) throw invalid(`This fake does not support ${action}`)
+    warnOfIgnored(input)
     return run(input as never, fail)
   }
-  const warnOfIgnored = createParameterWarnings()
   const answer = async (action: string, input: object): Promise<ServiceFault | object> => {
     requests.push({ action, input })
-    warnOfIgnored(input)
     const failure = failRequest?.(action, input)
     if (failure !== undefined) return failure
     try {
@@ -208,7 +211,13 @@ function createDefinitions(tables: Map<string, StoredTable>, { now, tableOf }: D
       StreamSpecification,
     }
     return {
-      Table: { TableName: name, TableStatus: 'ACTIVE', ItemCount, TableSizeBytes: 1000 * ItemCount, ...described },
+      Table: {
+        TableName: input.TableName,
+        TableStatus: 'ACTIVE',
+        ItemCount,
+        TableSizeBytes: 1000 * ItemCount,
+        ...described,
+      },
     }
   }
   return {

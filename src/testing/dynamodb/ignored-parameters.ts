@@ -15,12 +15,15 @@ const IGNORED: Readonly<Record<string, string>> = {
  */
 export function createParameterWarnings(): (input: object) => void {
   const warned = new Set<string>()
-  return (input) => {
-    const { RequestItems = {} } = input as { readonly RequestItems?: Readonly<Record<string, object>> }
-    for (const [name, value] of [input, ...Object.values(RequestItems)].flatMap(Object.entries)) {
-      if (IGNORED[name] === undefined || value === 'NONE' || warned.has(name)) continue
+  const check = (input: object): void => {
+    for (const name in input) {
+      if (IGNORED[name] === undefined || (Reflect.get(input, name) ?? 'NONE') === 'NONE' || warned.has(name)) continue
       warned.add(name)
       process.emitWarning(`createFakeDynamo does not support ${name}, and ignores it. Use ${IGNORED[name]} instead.`)
     }
+  }
+  return (input: { readonly RequestItems?: Readonly<Record<string, object>> }) => {
+    check(input)
+    if (input.RequestItems) Object.values(input.RequestItems).forEach(check)
   }
 }

@@ -69,6 +69,30 @@ describe('reads', () => {
     await expect(send('Scan', { Segment: 2, TotalSegments: 2 })).rejects.toMatchObject(INVALID)
   })
 
+  it.each(['sk > :empty', 'begins_with(sk, :empty)', 'sk BETWEEN :empty AND :pk'])(
+    'rejects the range %s',
+    async (range) => {
+      const more = { TableName: fake.ledgerTable, ExpressionAttributeValues: { ':pk': pk, ':empty': { S: '' } } }
+      await expect(query(`pk = :pk AND ${range}`, more)).rejects.toThrow('empty value')
+    },
+  )
+
+  it('drops the fraction of a limit', async () => {
+    expect(await send('Scan', { Limit: 2.5 })).toHaveProperty('Count', 2)
+  })
+
+  it('finds a table by its ARN', async () => {
+    const arn = `arn:aws:dynamodb:eu-west-1:111111111111:table/${TableName}`
+    expect(await fake.execute('Scan', { TableName: arn })).toHaveProperty('Count', 3)
+    expect(await fake.execute('DescribeTable', { TableName: arn })).toHaveProperty('Table.TableName', TableName)
+  })
+
+  it('sorts strings by their UTF-8 bytes', async () => {
+    const items = ['Z', 'a', 'ab', '\uffff', '😀'].map((S) => ({ pk, sk: { S } }))
+    for (const item of items.toReversed()) fake.table(fake.ledgerTable).put(item)
+    expect(await query('pk = :pk', { TableName: fake.ledgerTable })).toHaveProperty('Items', items)
+  })
+
   it('takes a key condition whose value comes first, or is named like a keyword', async () => {
     expect(await query(':in = pk AND :1 < sk')).toMatchObject({ Items: [key(2), key(10)] })
   })
@@ -153,6 +177,43 @@ describe('writes', () => {
     )
   })
 
+  it('limits the nesting of a stored value, but not of one in a condition', async () => {
+    const nested = (levels: number): object => (levels === 1 ? pk : { L: [nested(levels - 1)] })
+    const update = (levels: number, more: object) =>
+      send('UpdateItem', { Key: key(1), ExpressionAttributeValues: { ':deep': nested(levels) }, ...more })
+    await update(32, { UpdateExpression: 'SET note = :deep' })
+    await expect(update(33, { UpdateExpression: 'SET note = :deep' })).rejects.toThrow('Nesting')
+    expect(await update(33, { UpdateExpression: 'REMOVE note', ConditionExpression: 'note <> :deep' })).toEqual({})
+  })
+
+  it('checks each attribute of an index key', () => {
+    const table = fake.createTable({
+      TableName: 'places',
+      KeySchema: schema('pk'),
+      AttributeDefinitions: ['pk', 'city', 'street'].map((AttributeName) => ({ AttributeName, AttributeType: 'S' })),
+      GlobalSecondaryIndexes: [
+        { IndexName: 'global', KeySchema: schema('pk', 'city', 'street'), Projection: { ProjectionType: 'ALL' } },
+      ],
+    })
+    for (const street of [N(1), { S: '' }]) expect(() => table.put({ pk, city: pk, street })).toThrow('key street')
+  })
+
+  it('reports a write that changes nothing, so that a test can count repeated writes', async () => {
+    const listener = vi.fn()
+    fake.table(TableName).onChange(listener)
+    for (const Item of [key(3), key(3)]) await send('PutItem', { Item })
+    expect(listener).toHaveBeenCalledTimes(2)
+  })
+
+  it('rejects a whole batch for a statement that it does not support', async () => {
+    const Statements = ['DELETE', 'SELECT *'].map((verb, n) => ({
+      Statement: `${verb} FROM things WHERE pk = ? AND sk = ?`,
+      Parameters: [pk, N(n + 1)],
+    }))
+    await expect(send('BatchExecuteStatement', { Statements })).rejects.toThrow('does not support')
+    expect(fake.table(TableName).items()).toHaveLength(3)
+  })
+
   it('compares maps and nested sets without regard to their order', async () => {
     await send('PutItem', { Item: { ...key(1), note: { M: { x: N(1), y: { NS: ['1', '2'] } } } } })
     const ExpressionAttributeValues = { ':map': { M: { y: { NS: ['2', '1'] }, x: N('1.0') } } }
@@ -204,5 +265,8 @@ describe('writes', () => {
     const more = { Expected: { pk: { Exists: false } }, ReturnConsumedCapacity: 'NONE' } as const
     for (const sk of [3, 4]) await fake.client.send(new PutItemCommand({ TableName, Item: key(sk), ...more }))
     expect(warn.mock.calls).toEqual([[expect.stringContaining('does not support Expected')]])
+    const RequestItems = { [TableName]: { Keys: [key(1)], AttributesToGet: ['note'] } }
+    await send('BatchGetItem', { RequestItems, ReturnConsumedCapacity: undefined })
+    expect(warn.mock.calls.slice(1)).toEqual([[expect.stringContaining('does not support AttributesToGet')]])
   })
 })
