@@ -8,7 +8,7 @@ trap 'rm -rf "$scratch"' EXIT
 
 setups=() all_jobs=()
 declare -A command_of=() needs_of=() about=() group_of=() result_of=() seconds_of=() running=()
-groups=0 pairing=
+groups=0 sharing=
 
 # setup <name> <command>: runs once before the jobs, if one of them needs it.
 setup() {
@@ -20,13 +20,13 @@ setup() {
 job() {
   all_jobs+=("$1")
   needs_of[$1]=$2 command_of[$1]=$3 about[$1]=$4
-  [ -n "$pairing" ] || groups=$((groups + 1))
+  [ -n "$sharing" ] || groups=$((groups + 1))
   group_of[$1]=$groups
 }
 
-# The jobs below begin when those above have ended. They run two at a time, or alone.
-in_pairs() { pairing=yes groups=$((groups + 1)); }
-one_by_one() { pairing=; }
+# The jobs below begin when those above have ended. They run three at a time, or alone.
+side_by_side() { sharing=yes groups=$((groups + 1)); }
+one_by_one() { sharing=; }
 
 # start <name> <where its output goes: screen or log>
 start() {
@@ -130,7 +130,7 @@ run_jobs() {
     for name in "${wanted[@]}"; do
       if ((${group_of[$name]} == group)) && is_ready "$name"; then ready+=("$name"); fi
     done
-    run_together 2 "${ready[@]}"
+    run_together 3 "${ready[@]}"
   done
   if ! changed_files | diff "$scratch/changed" -; then
     echo 'These tracked files have changed during the run. No job may do that.'

@@ -9,7 +9,7 @@ const JOBS = `
   setup tools 'echo installs tools'
   setup missing 'exit 1'
   job first tools 'false; echo goes on' 'fails alone'
-  in_pairs
+  side_by_side
   job waits tools "until [ -e $scratch/sign ]; do sleep 0.05; done" 'needs its neighbor'
   job second tools "touch $scratch/sign; echo the reason >&2; exit 3" 'fails beside another'
   one_by_one
