@@ -37,10 +37,18 @@ export async function startDynamo(): Promise<TestDynamo> {
   }
 }
 
+/** The engine needs a signature, but does not check it. A fixed one saves CPU time in each request. */
+const SIGNED = {
+  'x-amz-date': '20260101T000000Z',
+  authorization:
+    'AWS4-HMAC-SHA256 Credential=test/20260101/eu-central-1/dynamodb/aws4_request, SignedHeaders=host, Signature=0',
+}
+
 function createClient(endpoint: string): DynamoDBClient {
   return new DynamoDBClient({
     endpoint,
     region: 'eu-central-1',
     credentials: { accessKeyId: 'test', secretAccessKey: 'test' },
+    signer: { sign: async (request) => ({ ...request, headers: { ...request.headers, ...SIGNED } }) },
   })
 }

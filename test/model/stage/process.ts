@@ -61,11 +61,16 @@ export function createProcess({ scheduler, role, name, skew, random, tell, stops
   const sleep: Clock['sleep'] = (ms, signal) =>
     new Promise((resolve, reject) => {
       if (signal?.aborted) return reject(signal.reason)
-      const cancel = scheduler.in(Math.max(0, ms), () => wake(resolve))
-      signal?.addEventListener('abort', () => {
+      const abort = (): void => {
         cancel()
-        reject(signal.reason)
-      })
+        reject(signal?.reason)
+      }
+      const end = (): void => {
+        signal?.removeEventListener('abort', abort)
+        resolve()
+      }
+      const cancel = scheduler.in(Math.max(0, ms), () => wake(end))
+      signal?.addEventListener('abort', abort)
     })
   const own = Buffer.from(name).toString('hex').padStart(24, '0').slice(-24)
   const id = (): string => {
