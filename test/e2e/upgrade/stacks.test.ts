@@ -108,6 +108,20 @@ it.each(WATCHED_ALARMS)(
   },
 )
 
+it.each(since('8a120234'))("the relay reads the stored route of release %s with body: 'data'", async (release) => {
+  const queue = { kind: 'sqs', name: 'stock', queueUrl: 'http://127.0.0.1/1/stock' }
+  const event = { specversion: '1.0', id: 'a', source: 'shop', type: 'paid', data: 'text' }
+  const sizeIn = async (version: Release | 'main', more: object): Promise<number> => {
+    const [route] = (await load(version, 'functions/runtime/destinations.ts')).connectRoutes([
+      { to: [{ ...queue, ...more }] },
+    ])
+    return route.to[0].sizeOf({ body: JSON.stringify(event) })
+  }
+  const size = await sizeIn('main', { body: 'data' })
+  expect(size).toBe(await sizeIn(release, { body: 'data' }))
+  expect(size).not.toBe(await sizeIn('main', {}))
+})
+
 it('a relay that was rolled back refuses to start, rather than send without mapped attributes', async () => {
   const queue = { kind: 'sqs', name: 'stock', queueUrl: 'http://127.0.0.1/1/stock' }
   const routes = [{ to: [{ ...queue, attributes: '{"event":"type"}' }] }]
