@@ -4,8 +4,8 @@ const RELEASED = {
   sweeper: 501_293,
   'all-destinations': 546_132,
   verifier: 570_480,
-  relayAboveClients: 41_970,
-  consumerAboveClients: 169_465,
+  relayAboveClients: 44_135,
+  consumerAboveClients: 196_883,
 }
 
 /** How many bytes this package may add to the relay's gzipped bundle, on top of the AWS SDK clients. */

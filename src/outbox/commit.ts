@@ -61,8 +61,7 @@ export type EnqueuedEvent = {
   /** The event's sequence number within its group. */
   readonly sequence?: number
   /**
-   * The state of the stored event. Only `pending` and `waiting` (scheduled) events are still to be sent. Three values
-   * need explaining:
+   * The state of the stored event. Only `pending` and `waiting` (scheduled) events are still to be sent.
    *
    * - `stored`: the event belongs to a group and is a duplicate. The state of the original event was not read.
    * - `skipped`: the event was not written, because the call was a duplicate or a replay.
