@@ -83,6 +83,16 @@ is_ready() {
   for need in ${needs_of[$1]}; do [ "${result_of[$need]}" = passed ] || return 1; done
 }
 
+# Repeats how each failed job with a log ended, because the output of later jobs has buried it.
+repeat_failures() {
+  local name
+  for name; do
+    [[ ${result_of[$name]:-} = FAILED && -s $scratch/$name.log ]] || continue
+    printf '\n== %s ended with\n' "$name"
+    tail -n 80 "$scratch/$name.log"
+  done
+}
+
 # report <name…>: prints the table. Returns 1 unless all have passed.
 report() {
   local name failed=()
@@ -136,5 +146,6 @@ run_jobs() {
     echo 'These tracked files have changed during the run. No job may do that.'
     wanted+=(unchanged) result_of[unchanged]=FAILED
   fi
+  repeat_failures "${needed[@]}" "${wanted[@]}"
   report "${needed[@]}" "${wanted[@]}"
 }

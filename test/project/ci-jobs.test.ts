@@ -38,6 +38,12 @@ it('the CI runner runs the remaining jobs after one job fails', () => {
   expect(stdout.match(/installs tools/g)).toHaveLength(1)
 })
 
+it('the CI runner repeats the end of a failed log after the last job', () => {
+  const { stdout } = run([], JOBS.replace('echo the reason', 'seq 500; echo the reason'))
+  expect(stdout).toMatch(/is last.*== second ended with\n(\d+\n){79}the reason\n\njob +result/s)
+  expect(stdout.match(/ended with/g)).toHaveLength(1)
+})
+
 it('the CI runner runs only the requested jobs and their setup steps', () => {
   expect(run(['last'])).toMatchObject({ status: 0, table: ['tools passed', 'last passed'] })
   expect(run(['last', 'first'])).toMatchObject({ status: 1, table: ['tools passed', 'first FAILED', 'last passed'] })

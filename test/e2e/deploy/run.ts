@@ -251,9 +251,10 @@ async function test(): Promise<number> {
   }
   await writeFile(values.report, renderReport({ facts, statements, results, left }))
   print(`The report is in ${values.report}.`)
-  const failed = results.filter(({ status }) => status === 'failed').map(({ title }) => title)
+  const failed = results.filter(({ status }) => status === 'failed')
   const skipped = results.filter(({ status }) => status === 'skipped').length
-  if (failed.length > 0) print(`Failed: ${failed.join('; ')}. Skipped: ${skipped} steps.`)
+  for (const { title, seconds, text } of failed) print(`${text}\nFailed after ${seconds} s: ${title}`)
+  if (failed.length > 0) print(`Skipped: ${skipped} steps.`)
   if (stop.signal.aborted) return INTERRUPTED
   if (failed.length + left.length > 0) return 1
   print(
