@@ -68,7 +68,8 @@ export function readPage(input: PageInput, expressions: Expressions, found: Foun
 }
 
 /** Like DynamoDB, it drops a fraction, and rejects a string. The SDK sends `NaN` as a string. */
-function limitOf({ Limit = Number.POSITIVE_INFINITY }: PageInput): number {
+function limitOf({ Limit }: PageInput): number {
+  if (Limit === undefined || Limit === null) return Number.POSITIVE_INFINITY
   if (typeof Limit !== 'number') throw dynamoError('SerializationException', 'Limit must be a number')
   if (Limit < 1) throw invalid('Limit must be greater than or equal to 1')
   return Math.floor(Limit)

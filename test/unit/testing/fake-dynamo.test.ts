@@ -81,6 +81,10 @@ describe('reads', () => {
     expect(await send('Scan', { Limit: 2.5 })).toHaveProperty('Count', 2)
   })
 
+  it('ignores a `Limit` of null, as the SDK does', async () => {
+    expect(await fake.execute('Scan', { TableName, Limit: null })).toHaveProperty('Count', 3)
+  })
+
   it('finds a table by its ARN', async () => {
     const arn = `arn:aws:dynamodb:eu-west-1:111111111111:table/${TableName}`
     expect(await fake.execute('Scan', { TableName: arn })).toHaveProperty('Count', 3)
