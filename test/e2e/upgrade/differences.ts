@@ -7,6 +7,7 @@ import type { Release } from '../../support/released.ts'
 export const DIFFERENCES: Record<Release, string[]> = {
   '16460469': [],
   '8a120234': [],
+  b1071db1: [],
   '4c754112': [],
   fdd27bdf: [],
   '4fcef0a': [],
