@@ -1,5 +1,5 @@
 import type { Backoff } from '../base/backoff.ts'
-import { failureReason } from '../base/errors.ts'
+import { errorName, failureReason } from '../base/errors.ts'
 import { checkBackoff, checkOptions, checkShortName, inRange, RANGES } from '../base/options.ts'
 import { readVariables, withVariable } from '../deployment/first-use.ts'
 import { logPatterns, patternsInRoutes } from '../deployment/patterns.ts'
@@ -72,8 +72,8 @@ export type Claimer = {
    * you have finished all your other claimed events.
    *
    * An empty result means that a pass through the whole backlog found nothing to claim. You also get no events while the
-   * handler is paused, or while the ledger is unavailable. If the outbox table cannot be read, throws the AWS SDK's error.
-   * If only some shards of its index fail, logs an error and searches the others.
+   * handler is paused, or while either table is unavailable, which is logged. Throws the AWS SDK's error only if waiting
+   * cannot help, for example if the outbox table does not exist or IAM denies reading it.
    */
   readonly claim: (options?: { readonly limit?: number }) => Promise<readonly ClaimedEvent[]>
 }
@@ -81,6 +81,9 @@ export type Claimer = {
 const TABLE = { option: 'tableName', variable: VARIABLES.outboxTable, example: 'outbox-table' }
 const CLAIM_OPTIONS = { limit: true } as const
 const LIMIT = { min: 1, max: 100, default: 10, unit: 'events' }
+/** The errors that waiting cannot cure: a missing table or index, a denial, or wrong credentials. */
+const PERMANENT =
+  /^(?:ResourceNotFound|Validation|AccessDenied|UnrecognizedClient|InvalidSignature|IncompleteSignature|MissingAuthenticationToken)/
 
 /**
  * Creates a claimer, with which your own loop claims events from the outbox table and acknowledges them. Attempts,
@@ -278,7 +281,8 @@ export function createClaimer(options: ClaimerOptions): Claimer {
       } catch (error) {
         // If some events are already claimed, return them instead of throwing. Otherwise nobody would handle them,
         // their leases would expire, and the ledger would take that for a crash.
-        if (found.length === 0) throw error
+        if (found.length === 0 && PERMANENT.test(errorName(error))) throw error
+        table.logger.warn('events could not be read', { reason: errorName(error) })
       }
       // Without this wait, a loop of empty claims could queue marks faster than a throttled table takes them.
       if (found.length === 0) await run.marker.flush()

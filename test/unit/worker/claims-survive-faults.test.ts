@@ -4,7 +4,7 @@ import { writeTombstone } from '../../../src/ledger/operations/change-ledger-ent
 import { forget, pause, redrive } from '../../../src/ops/index.ts'
 import { type ClaimedEvent, type ClaimerOptions, createClaimer } from '../../../src/worker/index.ts'
 import { withoutManifests } from '../../support/ledger-rows.ts'
-import { asks, refused, unanswered } from '../../support/wire.ts'
+import { asks, readsIndex, refused, type Trouble, unanswered } from '../../support/wire.ts'
 import { LEASE_MS, openWiredWorkers } from '../../support/wired-workers.ts'
 
 const inGroup = (data: string, group = 'g') => ({ group, key: data, data })
@@ -172,7 +172,44 @@ describe('a custom polling loop with createClaimer', () => {
     let reads = 0
     kit.wire.always((request) => asks('BatchGetItem', 'K#shop/')(request) && reads++ > 0, refused())
     await kit.claimOne()
-    await expect(kit.claim()).rejects.toMatchObject({ name: 'InternalServerError' })
+    expect(await kit.claim()).toEqual([])
+  })
+
+  describe.each([
+    ['the index', readsIndex],
+    ['an ungrouped row', asks('BatchGetItem', 'K#shop/')],
+    ['a group', asks('Query', 'G#shop/')],
+  ])('that cannot read %s', (what, reads) => {
+    const event = what === 'a group' ? inGroup('a') : { data: 'a' }
+
+    it.each<[string, Trouble]>([
+      ['throttling', refused('ThrottlingException')],
+      ['a server error', refused()],
+      ['an expired token', refused('ExpiredTokenException')],
+      ['a dropped connection', unanswered],
+      ['a request that hangs', () => new Promise(() => {})],
+    ])('logs %s, and gets the event afterward', async (_, trouble) => {
+      const kit = openLoop()
+      await kit.write(event)
+      const end = kit.wire.always(reads, trouble)
+      expect([await kit.claim(), await kit.claim()]).toEqual([[], []])
+      expect(kit.logs.map(({ message }) => message)).toContain('events could not be read')
+      end()
+      await kit.pass(5000)
+      await kit.claimOne()
+    })
+
+    it.each([
+      'ResourceNotFoundException',
+      'AccessDeniedException',
+      'UnrecognizedClientException',
+      'ValidationException',
+    ])('throws %s', async (name) => {
+      const kit = openLoop()
+      await kit.write(event)
+      kit.wire.always(reads, refused(name))
+      await expect(kit.claim()).rejects.toMatchObject({ name })
+    })
   })
 
   it.each([

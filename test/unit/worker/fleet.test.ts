@@ -131,7 +131,7 @@ it('a poll of a long shard sends no start key outside its key condition after th
   expect(kit.logs.map(({ message }) => message)).not.toContain('events could not be read')
 })
 
-it('`claim` throws if it can read no shard, but not if only one fails', async () => {
+it('`claim` throws if the table does not exist, but not if one shard fails', async () => {
   const kit = openWiredWorkers()
   await expect(claimerOf(kit, { tableName: 'wrong' }).claim()).rejects.toMatchObject({
     name: 'ResourceNotFoundException',
