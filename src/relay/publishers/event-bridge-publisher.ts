@@ -3,13 +3,10 @@ import {
   type EventBridgeClient,
   PutEventsCommand,
   type PutEventsCommandOutput,
-  type PutEventsRequestEntry,
 } from '@aws-sdk/client-eventbridge'
 import { type Clock, systemClock } from '../../base/clock.ts'
 import { errorName, propertyOf } from '../../base/errors.ts'
 import { checkClient, checkOptions, invalidSetting, isText, omitUndefined } from '../../base/options.ts'
-import { decodeBody, escapeNoncharacters } from '../../event/codec.ts'
-import { withoutByteOrderMark } from '../../event/read-json.ts'
 import {
   checkDestinationName,
   type OutgoingMessage,
@@ -17,18 +14,11 @@ import {
   type PublishOutcome,
   sendUnlessFaulty,
 } from '../destinations.ts'
-import { splitEvent } from './split-event.ts'
+import { createBusEntryBuilder, type Entry, entrySize, faultOf, MAX_REQUEST_BYTES } from './event-bridge-entry.ts'
 
 export type { OutgoingMessage, Publisher, PublishOutcome }
 
-type Entry = Pick<PutEventsRequestEntry, 'Source' | 'DetailType' | 'Detail' | 'Resources'>
-
-/** The maximum total size of the entries in one `PutEvents` request: just under 1 MiB. */
-const MAX_REQUEST_BYTES = 1_048_575
 const MAX_REQUEST_ENTRIES = 10
-
-/** The maximum length of one string in `Resources`, in characters. */
-const MAX_RESOURCE_LENGTH = 2048
 
 export type EventBridgePublisherOptions = {
   /** An EventBridge client. */
@@ -78,10 +68,10 @@ const OPTIONS = {
  */
 export function createEventBridgePublisher(options: EventBridgePublisherOptions): Publisher {
   checkOptions('createEventBridgePublisher', options, OPTIONS)
-  const { client, busName, detail = 'event', clock = systemClock } = options
+  const { client, busName, clock = systemClock } = options
   checkClient('client', client, 'EventBridge')
   if (!isText(busName)) throw invalidSetting('busName', 'must be the name or the ARN of a bus')
-  if (detail !== 'event' && detail !== 'data') throw invalidSetting('detail', 'must be "event" or "data"')
+  const entryOf = createBusEntryBuilder(options)
   const { name = busName.slice(busName.lastIndexOf('/') + 1) } = options
   checkDestinationName('name', name)
   const lookAtBus = createBusCheck(client, busName, clock)
@@ -99,47 +89,14 @@ export function createEventBridgePublisher(options: EventBridgePublisherOptions)
     name,
     maxEntries: MAX_REQUEST_ENTRIES,
     maxBytes: MAX_REQUEST_BYTES,
-    sizeOf: (message) => entrySize(createEntry(message, detail)),
+    sizeOf: (message) => entrySize(entryOf(message)),
     publish: async (messages, signal) => {
       const missing = await lookAtBus()
       if (missing !== undefined) return messages.map(() => ({ status: 'failed', reason: missing }))
-      const entries = messages.map((message) => createEntry(message, detail))
+      const entries = messages.map(entryOf)
       return put(entries, signal)
     },
   }
-}
-
-/**
- * Builds the `PutEvents` entry for a message. If another program wrote the row, the source and type may have to be read
- * from the body.
- *
- * `Time` is omitted, so that EventBridge cannot reject the event because of its timestamp. EventBridge then uses the
- * time of the request. The event's own time is still in the body.
- */
-function createEntry({ source, type, body: stored }: OutgoingMessage, detail: 'event' | 'data'): Entry {
-  const body = withoutByteOrderMark(stored)
-  const decoded = source && type && detail === 'event' ? undefined : decodeBody(body)
-  if (!decoded?.ok) return { Source: source, DetailType: type, Detail: body }
-  const labels = { Source: source || decoded.event.source, DetailType: type || decoded.event.type }
-  if (detail === 'event') return { ...labels, Detail: body }
-  const { data, attributes } = splitEvent(body)
-  return { ...labels, Detail: escapeNoncharacters(data || 'null'), Resources: [attributes] }
-}
-
-/**
- * Checks that an entry has a source and a type, and that its `Resources` are not too long. Returns the problem, or
- * undefined if there is none. Without this check, EventBridge could reject the whole request because of one bad entry.
- */
-function faultOf({ Source, DetailType, Resources = [] }: Entry): string | undefined {
-  if (!Source || !DetailType)
-    return 'an event bus needs a source and a type; this row does not have both, and its body is not a CloudEvent'
-  if (Resources.every((text) => text.length <= MAX_RESOURCE_LENGTH)) return undefined
-  return `without its data, the event has more than ${MAX_RESOURCE_LENGTH} characters; use shorter headers, or set detail to "event"`
-}
-
-/** The size in bytes, as EventBridge counts it. The names of the fields and of the bus do not count. */
-function entrySize({ Source = '', DetailType = '', Detail = '', Resources = [] }: Entry): number {
-  return [Source, DetailType, Detail, ...Resources].reduce((sum, text) => sum + Buffer.byteLength(text), 0)
 }
 
 /**

@@ -1,13 +1,8 @@
-import { PublishBatchCommand, type PublishBatchRequestEntry, SNSClient } from '@aws-sdk/client-sns'
+import { PublishBatchCommand, SNSClient } from '@aws-sdk/client-sns'
 import { clientSettings } from '../../aws/client-settings.ts'
 import { errorName } from '../../base/errors.ts'
 import { checkClient, checkOptions, invalidSetting, isFifo, omitUndefined } from '../../base/options.ts'
-import {
-  type AttributeMapping,
-  checkField,
-  type MappedAttribute,
-  readAttributeMapping,
-} from '../../event/attribute-mapping.ts'
+import type { AttributeMapping } from '../../event/attribute-mapping.ts'
 import {
   checkDestinationName,
   type OutgoingMessage,
@@ -16,20 +11,11 @@ import {
   sendUnlessFaulty,
 } from '../destinations.ts'
 import { entryOutcome, plainCode, requestOutcome } from './batch-outcomes.ts'
-import { dataBody } from './data-body.ts'
-import { createFieldReader, mapAttributes, messageBytes, scalarText } from './message-attributes.ts'
+import { createSnsEntryBuilder, DEFAULT_TOPIC_BYTES, type SnsEntry } from './sns-entry.ts'
 
 export type { OutgoingMessage, Publisher, PublishOutcome }
 
-/**
- * A topic's default `MaximumMessageSize`, which also limits the sum of a batch. The sender gives a larger event a
- * request of its own, so a topic with a higher limit accepts it.
- */
-const MAX_REQUEST_BYTES = 262_144
-/** The highest `MaximumMessageSize` that a topic can have. */
-const MAX_MESSAGE_BYTES = 1_048_576
 const MAX_REQUEST_ENTRIES = 10
-const MAX_SUBJECT_LENGTH = 100
 
 const TOPIC_ARN = /^arn:aws[a-z0-9-]*:sns:([a-z0-9-]+):\d+:([\w-]+(?:\.fifo)?)$/
 
@@ -63,20 +49,6 @@ const OPTIONS = {
   attributes: true,
 } satisfies Record<keyof SnsPublisherOptions, true>
 
-type Format = {
-  readonly body: 'event' | 'data'
-  readonly subject: string | undefined
-  readonly mapping: readonly MappedAttribute[]
-  readonly isOrdered: boolean
-}
-
-/** An entry of a request, with its size. If it has a `fault`, it must not be sent. */
-type Prepared = {
-  readonly entry: Omit<PublishBatchRequestEntry, 'Id'>
-  readonly bytes: number
-  readonly fault: string | undefined
-}
-
 /**
  * Sends events to an SNS topic. A FIFO topic keeps each group in order, and a standard topic does not.
  *
@@ -88,75 +60,31 @@ type Prepared = {
  */
 export function createSnsPublisher(options: SnsPublisherOptions): Publisher {
   checkOptions('createSnsPublisher', options, OPTIONS)
-  const { topicArn, body = 'event', subject } = options
+  const { topicArn } = options
   const [, region, topicName] = (typeof topicArn === 'string' && TOPIC_ARN.exec(topicArn)) || []
   if (region === undefined || topicName === undefined)
     throw invalidSetting('topicArn', 'must be the ARN of a topic, such as arn:aws:sns:eu-west-1:123456789012:orders')
   const { name = topicName, client = new SNSClient({ ...clientSettings(), region }) } = options
   checkClient('client', client, 'SNS')
   checkDestinationName('name', name)
-  if (body !== 'event' && body !== 'data') throw invalidSetting('body', 'must be "event" or "data"')
-  if (subject !== undefined) checkField('subject', subject)
-  const mapping = readAttributeMapping('attributes', 'SNS', options.attributes)
-  const format = { body, subject, mapping, isOrdered: isFifo(topicArn) }
+  const prepare = createSnsEntryBuilder(options, isFifo(topicArn))
   return {
     name,
     maxEntries: MAX_REQUEST_ENTRIES,
-    maxBytes: MAX_REQUEST_BYTES,
-    sizeOf: (message) => prepare(message, format).bytes,
+    maxBytes: DEFAULT_TOPIC_BYTES,
+    sizeOf: (message) => prepare(message).bytes,
     publish: async (messages, abortSignal) => {
-      const send = async (some: readonly Prepared[]): Promise<PublishOutcome[]> => {
+      const send = async (some: readonly SnsEntry[]): Promise<PublishOutcome[]> => {
         const entries = some.map(({ entry }, index) => ({ Id: String(index), ...entry }))
         const command = new PublishBatchCommand({ TopicArn: topicArn, PublishBatchRequestEntries: entries })
         const answer = await client.send(command, omitUndefined({ abortSignal }))
         return some.map((_, index) => entryOutcome(answer, index, classifyFailure))
       }
       const judge = (error: unknown): PublishOutcome => requestOutcome(error, classifyFailure)
-      const prepared = messages.map((message) => prepare(message, format))
+      const prepared = messages.map(prepare)
       return sendUnlessFaulty(prepared, ({ fault }) => fault, { send, isAboutOneEntry, judge })
     },
   }
-}
-
-/**
- * Builds an entry with only what the user has mapped. `outbox` and `outbox-event` are left out, because JSON text in an
- * attribute can hide a message from every filter. A standard topic gets no group id, which would turn on fair queuing
- * in its subscribers' queues.
- */
-function prepare(message: OutgoingMessage, format: Format): Prepared {
-  const parts = format.body === 'data' ? dataBody(message.body) : undefined
-  const body = parts === undefined ? message.body : parts.data
-  const read = createFieldReader(message)
-  const { attributes, fault } = mapAttributes(format.mapping, read, 'SNS')
-  const subject = format.subject === undefined ? undefined : read(format.subject)
-  const bytes = messageBytes(body, attributes)
-  return {
-    entry: {
-      Message: body,
-      ...(subject !== undefined && { Subject: scalarText(subject) }),
-      ...(Object.keys(attributes).length > 0 && { MessageAttributes: attributes }),
-      ...(format.isOrdered && { MessageGroupId: message.groupId, MessageDeduplicationId: message.deduplicationId }),
-    },
-    bytes,
-    fault: fault ?? faultOfSubject(subject, format) ?? faultOfBody(body, bytes),
-  }
-}
-
-function faultOfSubject(value: unknown, { subject: field }: Format): string | undefined {
-  if (value === undefined) return undefined
-  const text = scalarText(value)
-  if (text !== undefined && text.length <= MAX_SUBJECT_LENGTH && !/[\p{Cc}\p{Cs}]/u.test(text)) return undefined
-  return `subject: ${field} must be text of at most ${MAX_SUBJECT_LENGTH} characters, without line breaks or other control characters`
-}
-
-function faultOfBody(body: string | undefined, bytes: number): string | undefined {
-  if (body === undefined) return 'the data is binary, but an SNS message must be text'
-  if (body === '') return 'the data is an empty string, but an SNS message cannot be empty'
-  // The SDK throws when it encodes a lone surrogate, which would look like an outage.
-  if (!body.isWellFormed()) return 'the data is a string with a lone surrogate, but an SNS message must be UTF-8'
-  return bytes > MAX_MESSAGE_BYTES
-    ? `the event has ${bytes} bytes; SNS accepts at most ${MAX_MESSAGE_BYTES}`
-    : undefined
 }
 
 /** The error for an invalid attribute. SNS uses the first name, and the SDK the second. */

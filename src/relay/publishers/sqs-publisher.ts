@@ -22,7 +22,7 @@ import { dataBody, FORBIDDEN_CHARACTER } from './data-body.ts'
 import { createFieldReader, type MessageAttributes, mapAttributes, messageBytes } from './message-attributes.ts'
 
 /** The maximum total size of the messages in one `SendMessageBatch` request: 1 MiB, including attributes. */
-const MAX_REQUEST_BYTES = 1_048_576
+export const MAX_REQUEST_BYTES = 1_048_576
 const MAX_REQUEST_ENTRIES = 10
 
 type Ids = Pick<SendMessageBatchRequestEntry, 'MessageGroupId' | 'MessageDeduplicationId'>
@@ -73,20 +73,19 @@ const OPTIONS = { client: true, queueUrl: true, name: true, body: true, attribut
  */
 export function createSqsPublisher(options: SqsPublisherOptions): Publisher {
   checkOptions('createSqsPublisher', options, OPTIONS)
-  const { client, queueUrl, body = 'event' } = options
+  const { client, queueUrl } = options
   checkClient('client', client, 'SQS')
   checkQueueUrl('queueUrl', queueUrl)
   const { name = queueUrl.slice(queueUrl.lastIndexOf('/') + 1) } = options
   checkDestinationName('name', name)
-  if (body !== 'event' && body !== 'data') throw invalidSetting('body', 'must be "event" or "data"')
-  const mapping = readAttributeMapping('attributes', 'SQS', options.attributes)
+  const entryOf = createSqsEntryBuilder(options, isFifo(queueUrl))
   return {
     name,
     queueUrl,
     maxEntries: MAX_REQUEST_ENTRIES,
     maxBytes: MAX_REQUEST_BYTES,
     sizeOf: (message) => {
-      const content = contentOf(message, body, mapping)
+      const content = entryOf(message)
       return messageBytes(content.MessageBody, content.MessageAttributes)
     },
     publish: async (messages, abortSignal) => {
@@ -98,10 +97,21 @@ export function createSqsPublisher(options: SqsPublisherOptions): Publisher {
         return some.map((_, index) => entryOutcome(answer, index, classifyFailure))
       }
       const judge = (error: unknown): PublishOutcome => requestOutcome(error, classifyFailure)
-      const entries = messages.map((one) => ({ ...contentOf(one, body, mapping), ...idsOf(one, isFifo(queueUrl)) }))
+      const entries = messages.map(entryOf)
       return sendUnlessFaulty(entries, ({ fault }) => fault, { send, isAboutOneEntry, judge })
     },
   }
+}
+
+/** Returns the function that builds a queue's entries. Throws `INVALID_SETTING` for an invalid option. */
+export function createSqsEntryBuilder(
+  options: Pick<SqsPublisherOptions, 'body' | 'attributes'>,
+  isOrdered: boolean,
+): (message: OutgoingMessage) => Content & Ids {
+  const { body = 'event' } = options
+  if (body !== 'event' && body !== 'data') throw invalidSetting('body', 'must be "event" or "data"')
+  const mapping = readAttributeMapping('attributes', 'SQS', options.attributes)
+  return (message) => ({ ...contentOf(message, body, mapping), ...idsOf(message, isOrdered) })
 }
 
 /** Returns the content of a message. The body of a row that is not a CloudEvent is sent unchanged. */
