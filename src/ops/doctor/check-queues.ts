@@ -70,10 +70,14 @@ function checkVisibility({ handler }: ConsumerFacts, { url, visibilitySeconds }:
   const needed = Math.max(6 * (handler?.timeoutSeconds ?? 0), SHORTEST_VISIBILITY_SECONDS)
   if (visibilitySeconds >= needed) return []
   const tooShort = visibilitySeconds < (handler?.timeoutSeconds ?? 0)
+  const but =
+    handler === undefined
+      ? `, which is less than the recommended ${needed} s`
+      : `, and the function may run for ${handler.timeoutSeconds} s`
   return [
     queueFinding(url, {
       severity: tooShort ? 'error' : 'warning',
-      wrong: `has a visibility timeout of ${visibilitySeconds} s, and the function may run for ${handler?.timeoutSeconds} s`,
+      wrong: `has a visibility timeout of ${visibilitySeconds} s${but}`,
       effect: tooShort
         ? 'Messages are delivered again while they are being handled.'
         : 'While the function cannot start, SQS moves its messages to the dead-letter queue too soon.',

@@ -289,6 +289,14 @@ describe('the `doctor` command', () => {
     expect(checkDeployment({ ...sound, ...generous })).toEqual([])
   })
 
+  it('names no function timeout if the function is unknown', () => {
+    const short = queue('shop.fifo', { redrive, visibilitySeconds: 30 })
+    const findings = checkDeployment({ ...sound, ...withShop({ handler: undefined, queue: short }) })
+    expect(findings.map(({ wrong }) => wrong)).toContain(
+      'has a visibility timeout of 30 s, which is less than the recommended 1800 s',
+    )
+  })
+
   it('puts errors before warnings', () => {
     const findings = checkDeployment({
       ...sound,
