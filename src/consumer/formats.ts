@@ -33,9 +33,11 @@ type Reader = {
 export function unwrapBody(body: string, reader: Reader = {}): Unwrapped {
   const json = readJson(body, reader.largeNumbers)
   if (!json.ok) return unwrapText(body, json, reader) ?? { content: json }
+  const own = unwrapSnsNotification(json.value, reader) ?? unwrapText(body, json, reader)
+  if (own?.content.ok) return own
   return (
-    unwrapSnsNotification(json.value, reader) ??
-    unwrapText(body, json, reader) ??
+    explainSnsConfirmation(json.value) ??
+    own ??
     unwrapBusSubscription(json.value, reader) ??
     unwrapPipedMessage(json.value, reader) ?? { content: readS3Notification(json.value) ?? decodeEvent(json.value) }
   )
@@ -98,6 +100,24 @@ function unwrapSnsNotification(value: unknown, reader: Reader): Unwrapped | unde
   // the event type.
   const data = json.ok ? json.value : withoutByteOrderMark(text)
   return { sns, content: eventOf({ id, source, type: source.slice(source.lastIndexOf(':') + 1), time, data }) }
+}
+
+const SNS_CONFIRMATIONS: ReadonlyMap<unknown, string> = new Map([
+  [
+    'SubscriptionConfirmation',
+    "the queue's subscription to an SNS topic is unconfirmed, so it gets no messages; open the SubscribeURL in this message to confirm it",
+  ],
+  ['UnsubscribeConfirmation', "the queue's subscription to an SNS topic was deleted, so it gets no more messages"],
+])
+
+/**
+ * Explains a message that SNS sends about the subscription itself. The reason is logged, so it quotes nothing: the
+ * message has a token. It also replaces an error of the user's `decode`, which did not expect this message.
+ */
+function explainSnsConfirmation(value: unknown): Unwrapped | undefined {
+  const { Type, TopicArn } = Object(value)
+  const reason = isText(TopicArn) ? SNS_CONFIRMATIONS.get(Type) : undefined
+  return reason === undefined ? undefined : { content: { ok: false, reason } }
 }
 
 /**

@@ -162,3 +162,34 @@ describe('a custom decode function', () => {
     expect(() => checkReading({ largeNumbers: 'number' as never })).toThrow('largeNumbers must be')
   })
 })
+
+describe("SNS's messages about the subscription", () => {
+  const confirmation = (Type: string) =>
+    JSON.stringify({
+      Type,
+      MessageId: 'n',
+      TopicArn: 'arn:aws:sns:r:1:news',
+      Token: 'the-token',
+      SubscribeURL: 'https://sns.invalid/?Token=the-token',
+      Message: 'You have chosen to subscribe',
+    })
+  const quoting = (body: string): never => {
+    throw new Error(`unexpected ${body}`)
+  }
+
+  it.each([
+    ['SubscriptionConfirmation', /subscription to an SNS topic is unconfirmed/],
+    ['UnsubscribeConfirmation', /subscription to an SNS topic was deleted/],
+  ])('explains %s, and quotes no token', (type, reason) => {
+    const body = confirmation(type)
+    for (const said of [dataOf(body), dataOf(fromPipe(body)), dataOf(body, { decode: quoting })]) {
+      expect(said).toMatch(reason)
+      expect(said).not.toContain('the-token')
+    }
+  })
+
+  it('lets `decode` take such a message', () => {
+    const decode = () => ({ source: 'sns', id: 'n', type: 'confirm', data: 1 })
+    expect(dataOf(confirmation('SubscriptionConfirmation'), { decode })).toBe(1)
+  })
+})
