@@ -46,7 +46,11 @@ export async function deadLetter(
       'the dead letter is only in the dead-letter queue; allow dynamodb:UpdateItem on the ledger to store it'
     logger.warn(warning, { eventId, handler, table: ledger.tableName })
   } else if (stored.status !== 'written') return notWritten(dependencies, task, exhausted, stored)
-  const sent = await queue.deadLetter(deadLetterCopy(letter, exhausted))
+  const copy = deadLetterCopy(letter, exhausted)
+  const dropped = droppedAttributes(letter, copy.attributes)
+  if (dropped.length > 0)
+    logger.warn('a redrive has no room for some message attributes', { eventId, handler, attributes: dropped })
+  const sent = await queue.deadLetter(copy)
   if (sent.status === 'failed') {
     const fields = { eventId, handler, reason: sent.reason }
     const givenUpAt = stored.status === 'written' ? stored.givenUpAt : undefined
@@ -154,6 +158,11 @@ export function rerunAttributes({ body, attributes }: Pick<Letter, 'body' | 'att
   const all = { ...Object.fromEntries(foreign.slice(0, MAX_FOREIGN_ATTRIBUTES)), ...ours }
   const room = MAX_BYTES - Buffer.byteLength(body)
   return [all, ours, attribute(shorter)].find((some) => attributeBytes(some) <= room) ?? {}
+}
+
+/** Returns the names of a message's own attributes that `sent` lacks, because `rerunAttributes` had no room for them. */
+export function droppedAttributes({ attributes }: Pick<Letter, 'attributes'>, sent: object = {}): readonly string[] {
+  return Object.keys(attributes).filter((name) => name !== RERUN_ATTRIBUTE && !Object.hasOwn(sent, name))
 }
 
 function attributeBytes(attributes: Attributes): number {

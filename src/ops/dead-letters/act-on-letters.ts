@@ -28,6 +28,7 @@ export type Pass = Choice & {
   readonly signal?: AbortSignal
   readonly pace: Pace
   readonly unchecked: Unchecked
+  readonly warnings: Set<string>
   /**
    * Checks whether a redriven event would be blocked in its FIFO queue by a waiting event of the same group. Returns
    * that waiting event.
@@ -75,7 +76,8 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
   const onlyQueued = await findOnlyQueued(pass, stored)
   const canStore = !dryRun && !stored.isExact && pass.unchecked.size === 0
   const judge = createSelector(pass, stored)
-  const resolve = pass.action === 'redrive' ? createRedrive(system, act, pass.as) : createDiscard(pass, act, judge)
+  const resolve =
+    pass.action === 'redrive' ? createRedrive(system, act, pass.as, pass.warnings) : createDiscard(pass, act, judge)
   const { chosen = [], spared = [], other = [] } = Object.groupBy(stored.letters, judge)
   for (const { item } of spared) report([item], SPARED)
   for (const { item } of other) report([item], LEFT)
@@ -215,13 +217,17 @@ const NOT_DELETED: Result = { outcome: 'kept', note: 'it could not be deleted fr
  * `discard` may have been interrupted before this step, so selected groups that it left waiting are resumed too.
  */
 function wakeSelected(
-  { system, select }: Pass,
+  { system, select, warnings }: Pass,
   { letters, named }: Stored,
   left: readonly DeadLetter[],
 ): Promise<number> {
-  if (select.ids === undefined) return wakeHolds(system, { left, stalled: stalledHolds(letters, select) })
+  if (select.ids === undefined) return wakeHolds(system, { left, warnings, stalled: stalledHolds(letters, select) })
   const scope = omitUndefined({ handler: select.handler })
-  return wakeHolds(system, { left, named: named.filter((one) => isSelected(scope, storedLetter(system, one).item)) })
+  return wakeHolds(system, {
+    left,
+    warnings,
+    named: named.filter((one) => isSelected(scope, storedLetter(system, one).item)),
+  })
 }
 
 function refusal({ action, select }: Pass, { item, consumer }: DeadLetter): Resolution | undefined {

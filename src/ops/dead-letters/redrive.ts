@@ -245,10 +245,10 @@ async function act(
   }
   const pace = createPace(system.clock, dryRun ? undefined : perSecond, signal)
   const checkWaits = createWaitCheck(system, select.ids !== undefined)
-  const pass: Pass = { ...options, select, system, action, pace, report, checkWaits, unchecked }
   const { as } = options
   const [from = ''] = valuesOf(select.handler)
-  const warnings = as === undefined ? [] : await checkNewName(system, { from, as }, pass.unchecked)
+  const warnings = new Set(as === undefined ? [] : await checkNewName(system, { from, as }, unchecked))
+  const pass: Pass = { ...options, select, system, action, pace, report, checkWaits, unchecked, warnings }
   // Skip the DLQs if only outbox rows are selected, because receiving messages makes them invisible to other readers.
   const {
     hidden,

@@ -9,7 +9,7 @@ import { isSelected, type Selection } from '../selection.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { queueName, send } from '../store/sqs-queues.ts'
 import type { CheckedSystem } from '../system.ts'
-import { messageFromLetter } from './send-again.ts'
+import { attributeWarnings, messageFromLetter } from './send-again.ts'
 import { byHold, type DeadLetter, headOf, storedLetter } from './stored-letters.ts'
 
 /*
@@ -54,6 +54,8 @@ export function holdsBehind(heads: readonly DeadLetter[], rows: readonly LedgerE
 }
 
 type Waking = {
+  /** Gets a warning if a message loses an attribute. */
+  readonly warnings?: Set<string>
   /**
    * The events that this command or an earlier one has discarded or erased. Each was a dead letter, or was waiting
    * behind one.
@@ -79,7 +81,10 @@ const CONCURRENCY = 8
  *
  * If a queue rejects a message, throws `UNAVAILABLE` after trying the other groups.
  */
-export async function wakeHolds(system: CheckedSystem, { left, named = [], stalled = [] }: Waking): Promise<number> {
+export async function wakeHolds(
+  system: CheckedSystem,
+  { left, named = [], stalled = [], warnings }: Waking,
+): Promise<number> {
   // Also resume groups whose dead letter an earlier command removed without resuming them. Skip those with an unknown
   // consumer, because they may belong to another system that shares the ledger.
   const others = [...stalled, ...(await findStalled(system, named))].filter(({ consumer }) => consumer !== undefined)
@@ -96,6 +101,7 @@ export async function wakeHolds(system: CheckedSystem, { left, named = [], stall
     const rerun = { round: row.round, handlers: [row.name], attempts: row.attempts, id: row.id }
     const { queueUrl = row.queue ?? '' } = consumer ?? {}
     const message = messageFromLetter(letter, rerun, queueUrl, system.clock.id())
+    for (const warning of attributeWarnings(letter, message)) warnings?.add(warning)
     if (consumer !== undefined && (await send({ ...consumer, client: system.sqs }, [message])).length > 0) woken += 1
     else unsent.push(`A group of ${name} can go on, but its next event was not sent to queue ${queueName(queueUrl)}.`)
   })

@@ -17,7 +17,7 @@ import type { CheckedSystem } from '../system.ts'
 import type { Copy } from './classify-copy.ts'
 import { rememberBody } from './each-copy.ts'
 import { hasCursor, whyCannotResumePages } from './paged-letters.ts'
-import { createOrderedSend, messageFromDlqCopy, messageFromLetter } from './send-again.ts'
+import { attributeWarnings, createOrderedSend, messageFromDlqCopy, messageFromLetter } from './send-again.ts'
 import { copyId, type DeadLetter } from './stored-letters.ts'
 
 /**
@@ -60,8 +60,16 @@ export const REFUSED: Resolution = {
   note: 'the queue did not accept it, or an earlier event of its group was kept',
 }
 
-/** Creates the function that redrives dead letters. `as` is the handler's new name, if it was renamed. */
-export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: string | undefined): Resolve {
+/**
+ * Creates the function that redrives dead letters. `as` is the handler's new name, if it was renamed. It adds to
+ * `warnings` if a message loses an attribute.
+ */
+export function createRedrive(
+  system: CheckedSystem,
+  act: HistoryEntry,
+  as: string | undefined,
+  warnings?: Set<string>,
+): Resolve {
   const sendInOrder = createOrderedSend()
   /** Groups in which an event could not be sent. Their later events must not overtake it. */
   const stuck = new Set<string>()
@@ -153,6 +161,7 @@ export function createRedrive(system: CheckedSystem, act: HistoryEntry, as: stri
     const isLikeCopy = row !== undefined && row.hold === undefined && as === undefined && !listed.item.redriven
     const deduplicationId = isLikeCopy ? copyId({ ...row, round: round - 1 }) : system.clock.id()
     const message = messageFromLetter(letter, rerun, consumer?.queueUrl ?? '', deduplicationId)
+    for (const warning of attributeWarnings(letter, message)) warnings?.add(warning)
     if (as !== undefined || !hasOwnId)
       return { ...(await moving(message, found, hasOwnId)), ...(to.mark && { unsent: to.mark.undo }) }
     if (hasEnded && message.MessageAttributes?.[RERUN_ATTRIBUTE] === undefined) {

@@ -1,11 +1,12 @@
 import type { Message } from '@aws-sdk/client-sqs'
 import { isFifo } from '../../base/options.ts'
-import { rerunAttributes } from '../../consumer/dead-letter.ts'
+import { droppedAttributes, rerunAttributes } from '../../consumer/dead-letter.ts'
 import { toAttributes } from '../../consumer/sqs-queue.ts'
 import { decodeRerun, encodeRerun, RERUN_ATTRIBUTE, type Rerun } from '../../event/codec.ts'
 import type { Letter } from '../../ledger/format/letter.ts'
 import { classifyError } from '../../outbox/failures/classify-error.ts'
 import { type DeadLetterQueue, send } from '../store/sqs-queues.ts'
+import { shellWord } from '../words.ts'
 import { planRedrive } from './plan-requests.ts'
 import { groupOf } from './read-copy.ts'
 
@@ -17,6 +18,14 @@ export function messageFromLetter(letter: Letter, rerun: Rerun, queueUrl: string
     MessageAttributes: toAttributes(rerunAttributes(letter, rerun)),
     Attributes: { ...(hasGroup && { MessageGroupId: letter.groupId }), MessageDeduplicationId: deduplicationId },
   }
+}
+
+/** Returns a warning for each attribute of a stored message that `messageFromLetter` has left out. */
+export function attributeWarnings(letter: Letter, { MessageAttributes }: Message): readonly string[] {
+  return droppedAttributes(letter, MessageAttributes).map(
+    (name) =>
+      `The message attribute ${shellWord(name)} was left out. SQS allows 10 attributes and 1 MiB for a message, and a redrive needs one attribute of its own.`,
+  )
 }
 
 /**
