@@ -15,3 +15,7 @@ export const SHORTENED = '…'
 export const AFTER_HANDLER = ': '
 /** The stored reason when a consumer takes over a claim whose lease has expired. */
 export const LEASE_ENDED = 'the process crashed or timed out while this handler was running'
+/** The stored reason of an outbox row that no route has matched for an hour. */
+export const NO_ROUTE = 'no route takes this source and type'
+/** The prefix of the stored reason of an outbox row that the relay cannot read. */
+export const MALFORMED = 'malformed: '

@@ -29,6 +29,7 @@ export function describeEvent(view: EventView): Block {
     ['sequence', sequence?.toString()],
     ['type', type || row?.type],
     ...(row === undefined ? [] : rowFields(row)),
+    ['not accepted by', view.notAcceptedBy?.join(', ')],
     ['sent', view.lost?.sentAt === undefined ? undefined : time(view.lost.sentAt)],
     ['not finished by', owedBy.map(({ name }) => name).join(', ') || undefined],
     ...waitsBehind.map((blocker): Field => ['waits behind', blockerText(blocker)]),

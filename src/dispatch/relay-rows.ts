@@ -1,4 +1,5 @@
 import { errorName, failureReason } from '../base/errors.ts'
+import { MALFORMED, NO_ROUTE } from '../base/stored-texts.ts'
 import { expectedOf } from '../table/guard.ts'
 import type { PendingRow, RowReading } from '../table/read-row.ts'
 import { DUE_HORIZON_MS, deadShard, keyText, type RowKey } from '../table/row.ts'
@@ -154,11 +155,11 @@ function openRow(run: Run, lane: Lane, reading: RowReading): readonly OpenRow[] 
       // deployed, and then dead-letter it. If clock skew has put `due` far in the future, dead-letter it now.
       const waited = run.clock.now() - (row.due ?? Number.POSITIVE_INFINITY)
       const isLate = waited > ROUTE_WAIT_MS || (row.due !== undefined && waited < -DUE_HORIZON_MS)
-      return [{ reading, row, answers, ...(isLate ? { deadLetterReason: 'no route takes this source and type' } : {}) }]
+      return [{ reading, row, answers, ...(isLate ? { deadLetterReason: NO_ROUTE } : {}) }]
     }
     case 'malformed':
       run.telemetry.count('malformedRows')
-      return [{ reading, answers, deadLetterReason: `malformed: ${reading.reason}` }]
+      return [{ reading, answers, deadLetterReason: MALFORMED + reading.reason }]
     default:
       if (reading.kind === 'newer') run.telemetry.count('newerRows')
       return [{ reading, answers }]
@@ -218,12 +219,13 @@ async function settleInOrder(run: Run, lane: Lane, open: readonly OpenRow[]): Pr
  * accepted it. It becomes a dead letter if it can never be sent, or if some destinations rejected it and all others
  * accepted it. Otherwise it stays pending.
  */
-function decideRowState({ row, destinations, deadLetterReason, answers }: OpenRow): 'relayed' | 'pending' | Refusal {
+function decideRowState(open: OpenRow): 'relayed' | 'pending' | Refusal {
+  const { destinations, deadLetterReason } = open
   if (deadLetterReason !== undefined) return { status: 'refused', reason: deadLetterReason }
   if (destinations === undefined) return 'pending'
   let refusal: Refusal | undefined
   for (const name of destinations) {
-    const answer = (row && storedAnswer(row, name)) ?? answers.get(name)
+    const answer = answerOf(open, name)
     if (answer?.status === 'refused') refusal ??= answer
     else if (answer?.status !== 'accepted') return 'pending'
   }
@@ -231,6 +233,10 @@ function decideRowState({ row, destinations, deadLetterReason, answers }: OpenRo
 }
 
 type Refusal = Extract<DeliveryResult, { status: 'refused' }>
+
+function answerOf({ row, answers }: OpenRow, name: string): DeliveryResult | undefined {
+  return (row && storedAnswer(row, name)) ?? answers.get(name)
+}
 
 /**
  * Returns whether the destination `name` accepted or rejected the event in an earlier attempt, as recorded on the
@@ -258,9 +264,10 @@ function namesWith(answers: ReadonlyMap<string, DeliveryResult>, wanted: Deliver
 async function deadLetterInOrder(
   run: Run,
   lane: Lane,
-  { reading, answers }: OpenRow,
+  open: OpenRow,
   { reason: cause, logged }: Refusal,
 ): Promise<boolean> {
+  const { reading, answers, destinations = [] } = open
   const row = reading.kind === 'pending' ? reading.row : reading.kind === 'malformed' ? reading : undefined
   if (row === undefined) return false
   if (lane.marked.length > 0) await run.marker.flush()
@@ -283,8 +290,10 @@ async function deadLetterInOrder(
     if ((await run.callStore((store, signal) => store.deadLetter(guard, change, signal))) === 'written') {
       run.telemetry.count('deadRows')
       run.onDeadLetter?.()
+      const rejecting = destinations.filter((name) => answerOf(open, name)?.status === 'refused')
       run.logger.error('event became a dead letter', {
         ...('id' in row ? { id: row.id } : {}),
+        ...(run.logsDestinations && rejecting.length > 0 && { destination: rejecting.join(', ') }),
         reason: logged ?? reason,
       })
     }

@@ -53,6 +53,8 @@ export type Run = {
   /** Returns true once no new work may start, for example because the Lambda timeout is near. */
   readonly over: () => boolean
   readonly marker: Marker
+  /** Whether the log names the destinations that have rejected an event. A worker's destination has no public name. */
+  readonly logsDestinations?: boolean
   /** Called after a row has been marked as dead. */
   readonly onDeadLetter?: () => void
   /**

@@ -167,6 +167,7 @@ export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
     destinations: new Map(destinations),
     destinationsOf: routing.destinationsOf,
     over: () => budget.over() || isSilent(),
+    logsDestinations: true,
     sentTo: createSentTo(routing),
     onThrottled: () => {
       hints.throttledAt = clock.now()

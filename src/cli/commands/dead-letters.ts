@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import { omitUndefined } from '../../base/options.ts'
 import { commandLine } from '../../ops/command-line.ts'
 import { type DeadLetters, listDeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
+import { failureKind } from '../../ops/failure-kind.ts'
 import type { Filter } from '../../ops/selection.ts'
 import { nameInListing } from '../../ops/state-names.ts'
 import { holdText } from '../../ops/status/concerns.ts'
@@ -59,10 +60,14 @@ export function deadLettersCommand(io: Io): Command {
     .option('--after <cursor>', 'show the next page')
 }
 
-function describeGroups({ groups }: DeadLetters): Block {
+function describeGroups({ groups, items }: DeadLetters): Block {
+  const rejected = Map.groupBy(
+    items.filter(({ notAcceptedBy }) => notAcceptedBy !== undefined),
+    ({ reason }) => failureKind(reason),
+  )
   const lines = groups.map(({ handler, failure, count: amount, firstSince, example }) => ({
     cells: [String(amount), handler, time(firstSince)],
-    text: failure,
+    text: failure + destinationsText(rejected.get(failure)?.filter((item) => item.handler === handler)),
     exact: `example: ${shellWord(example)}`,
   }))
   return entries(['count', 'handler', 'first seen'], lines)
@@ -73,10 +78,15 @@ function describeEach({ items }: DeadLetters): Block {
     .toSorted((a, b) => a.since - b.since)
     .map((item) => ({
       cells: [shellWord(item.id), time(item.since), nameInListing(item)],
-      text: `${item.handler}: ${item.reason}`,
+      text: `${item.handler}: ${item.reason}${destinationsText([item])}`,
       ...omitUndefined({ exact: item.body === undefined ? undefined : dataLine(item) }),
     }))
   return entries(['event', 'since', 'state'], lines)
+}
+
+function destinationsText(items: DeadLetters['items'] = []): string {
+  const names = new Set(items.flatMap(({ notAcceptedBy = [] }) => notAcceptedBy))
+  return names.size === 0 ? '' : ` (not accepted by ${[...names].join(', ')})`
 }
 
 /**

@@ -13,6 +13,7 @@ import type { RowSummary } from '../row-summary.ts'
 import { checkSelection, isSelected, type Selection, selectsRowsOnly } from '../selection.ts'
 import { handlerRanges } from '../several.ts'
 import { readRow } from '../store/dynamo-outbox-rows.ts'
+import { readRoutes } from '../store/dynamo-routes.ts'
 import { openEntries } from '../store/open-lists.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { eachCopy } from '../stored-messages/each-copy.ts'
@@ -26,6 +27,7 @@ import {
 import { checkSwitches } from '../switches.ts'
 import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../system.ts'
 import { ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
+import { isRejected, notAcceptedBy } from '../wiring/rejections.ts'
 import { deadRowsOf, eachDeadRow } from './dead-rows.ts'
 import { nameRow } from './name-row.ts'
 
@@ -113,7 +115,10 @@ export async function listDeadLetters(system: OutboxSystem, options: DeadLetterO
     onProgress?.(seen)
     return isSelected(select, item)
   }
+  let routes: ReturnType<typeof readRoutes> | undefined
   const listing: Listing = {
+    // The routes only add names to the list, so a failure to read them is ignored.
+    routes: () => (routes ??= readRoutes(checked).catch(() => undefined)),
     system: selectsRowsOnly(select) ? { ...checked, consumers: [], ledgerTables: [] } : checked,
     select,
     wants,
@@ -141,6 +146,8 @@ type Listing = {
   readonly wants: (item: DeadItem) => boolean
   readonly signal: AbortSignal | undefined
   readonly unchecked: Unchecked
+  /** Reads the routes when they are first needed. */
+  readonly routes: () => ReturnType<typeof readRoutes>
   /** Maps each listed item to a function that fetches its body. Undefined unless the caller set the `data` option. */
   readonly bodies: Map<DeadItem, () => Promise<string | undefined>> | undefined
 }
@@ -167,7 +174,9 @@ async function withBodies(
 }
 
 async function itemOfRow(listing: Listing, row: RowSummary): Promise<DeadItem> {
-  const { item } = await nameRow(listing, row)
+  const named = await nameRow(listing, row)
+  const routes = isRejected(row) ? await listing.routes() : undefined
+  const item = { ...named.item, ...omitUndefined({ notAcceptedBy: notAcceptedBy(row, routes) }) }
   listing.bodies?.set(item, async () => (await readRow(listing.system, row))?.body)
   return item
 }

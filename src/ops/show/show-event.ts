@@ -20,6 +20,7 @@ import { ifAllowed, ifAny, type MaybeUnchecked } from '../unchecked.ts'
 import { reportIn } from '../wiring/doubts.ts'
 import { type Owed, progressAmong } from '../wiring/owed.ts'
 import { type Recipients, readRecipients } from '../wiring/recipients.ts'
+import { notAcceptedBy } from '../wiring/rejections.ts'
 import { lacksRoute, noRouteText, routesOf } from '../wiring/unrouted.ts'
 import { NO_LEDGER } from './list-retries.ts'
 import { type EffectTotals, readTotals } from './totals.ts'
@@ -78,6 +79,11 @@ export type EventView = MaybeUnchecked &
      * matching routes have no destination, for example because a consumer lists its type in `ignore`.
      */
     readonly notSent?: 'unrouted' | 'ignored'
+    /**
+     * If a destination has rejected the event: its destinations that have not accepted it.
+     * @hidden
+     */
+    readonly notAcceptedBy?: readonly string[]
     readonly waitsBehind?: readonly Blocker[]
     /**
      * The active pauses of handlers that have not finished the event. A pause delays the event only if the handler
@@ -160,7 +166,10 @@ export async function showEvent(
       ...letters.map((one) => storedLetter(checked, one).item).filter(({ state }) => state !== 'done'),
       ...copies.flatMap(({ kind, items }) => (kind === 'only' ? items : [])),
     ],
-    ...omitUndefined({ notSent: whyNotSent(event, recipients) }),
+    ...omitUndefined({
+      notSent: whyNotSent(event, recipients),
+      notAcceptedBy: row && notAcceptedBy(row.summary, recipients.routes),
+    }),
     ...omitUndefined({ waitsBehind: ifAny(blockers), pauses: ifAny(pauses.filter(isWaitedFor)), chain, totals }),
     ...omitUndefined({ forgotten: forgotten || undefined, unchecked: ifAny(unchecked) }),
   }

@@ -47,6 +47,11 @@ export type DeadItem = Names & {
    * worker (a consumer that polls the outbox table).
    */
   readonly handlers?: readonly string[]
+  /**
+   * If a destination has rejected the event: its destinations that have not accepted it.
+   * @hidden
+   */
+  readonly notAcceptedBy?: readonly string[]
 }
 
 export function rowItem(row: RowSummary): DeadItem {

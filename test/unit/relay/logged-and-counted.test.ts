@@ -90,7 +90,9 @@ describe("the relay's metrics and logs", () => {
     const id = eventId({ source: 'shop', key: 'a' })
     expect(told(world)).toEqual({
       counts: { refused: 1, deadRows: 1 },
-      log: [line('error', 'event became a dead letter', { id, reason: 'InvalidMessageContents' })],
+      log: [
+        line('error', 'event became a dead letter', { id, destination: 'queue', reason: 'InvalidMessageContents' }),
+      ],
     })
   })
 

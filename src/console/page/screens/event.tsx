@@ -77,6 +77,7 @@ function EventOf() {
               </p>
             ))}
             {event.lost && <p class="failure">{LOST_TEXT}</p>}
+            {event.notAcceptedBy && <p class="failure">Not accepted by {event.notAcceptedBy.join(', ')}.</p>}
             {event.notes.map((note) => (
               <p key={note}>{note}.</p>
             ))}

@@ -1,0 +1,36 @@
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { on } from '../../../src/consumer/index.ts'
+import { createOutbox } from '../../../src/index.ts'
+import { createPublisher, createSweeper } from '../../../src/relay/index.ts'
+import { runCommand } from '../../support/command-line.ts'
+import { openCommanded } from '../../support/commanded.ts'
+import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
+import { MINUTE } from '../../support/on-call.ts'
+
+let engine: TestDynamo
+beforeAll(async () => {
+  engine = await startDynamo()
+})
+afterAll(() => engine.stop())
+
+it('`dead-letters` and `show` name the destination that rejected an event, and the reason keeps its text', async () => {
+  const world = await openCommanded(engine.client, { shop: { handlers: [on('order.placed', 'pay', () => {})] } })
+  const { dynamo: client, outboxTable: tableName } = world.system
+  const rejecting = (name: string) =>
+    createPublisher({ name, send: async () => ({ status: 'refused', reason: 'too large' }) })
+  const routes = [
+    { to: [createPublisher({ name: 'kafka', send: async () => ({ status: 'accepted' }) }), rejecting('strict')] },
+    { type: 'order.paid', to: rejecting('unasked') },
+  ]
+  // The sweeper sends only events that are overdue.
+  const clock = { ...world.clock, now: () => Date.now() - 3 * MINUTE }
+  const events = [{ source: 'shop', type: 'order.placed', key: 'k', data: {} }]
+  await createOutbox({ client, tableName, clock }).transact({ events })
+  await createSweeper({ client, tableName, routes, clock: world.clock })()
+
+  const run = async (...args: string[]) => (await runCommand([...args, ...world.where])).out.replace(/\s+/g, ' ')
+  expect(await run('dead-letters')).toContain('too large (not accepted by strict)')
+  expect(await run('dead-letters', '--each')).toContain('relay: too large (not accepted by strict)')
+  expect(await run('show', 'shop', 'k')).toMatch(/accepted by:? kafka failure:? too large not accepted by:? strict/)
+  expect(JSON.parse(await run('dead-letters', '--each', '--json')).items).toMatchObject([{ reason: 'too large' }])
+})
