@@ -8,6 +8,7 @@ import { typesOfHandler, WHY_UNKNOWN } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import { type Choose, type HandlerChoice, subscriberOf } from './choose-handlers.ts'
 import { readHorizon } from './dynamo-horizon.ts'
+import { watchLedgerAge } from './dynamo-ledger-age.ts'
 import { formerNames, renameWarning } from './former-names.ts'
 import { readLedgerRetention } from './ledger-retention.ts'
 import { collectLossWarnings, type LossWarnings } from './loss-warnings.ts'
@@ -55,6 +56,7 @@ export async function chooseMissing(
   }
   const formers = handlers.flatMap((name) => formerNames(consumer, name))
   const watch = collectLossWarnings(consumer, await readHorizon(system, consumer, options), unchecked)
+  const ledgerAge = watchLedgerAge(consumer)
   const choose: Choose = async (row) => {
     const { id, type } = identityOf(row)
     const subscribers = handlers.filter(
@@ -71,9 +73,14 @@ export async function chooseMissing(
     )
     const redriven = rows.flatMap(({ own, row }) => (row && !isDone(own) && redrivenAt(row) !== undefined ? row : []))
     watch.notice({ id, type, at, rows, redriven, handledBy })
+    if (choice.subscribers.length > 0) await ledgerAge.notice(at)
     return choice
   }
-  return { choose, doubts: watch.doubts }
+  const doubts = (): LossWarnings => {
+    const { warnings, mayBeLost } = watch.doubts()
+    return { warnings: [...ledgerAge.warnings(), ...warnings], mayBeLost }
+  }
+  return { choose, doubts }
 }
 
 function decideMissing(handlers: readonly HandlerRow[], isOld: boolean): HandlerChoice {
