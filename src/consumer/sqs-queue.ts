@@ -15,8 +15,8 @@ import type { ConsumerQueue, SqsAttribute, VisibilityOutcome } from './queue.ts'
 
 export type SqsQueueOptions = {
   /**
-   * An SQS client. Give it a request timeout, or an unanswered request blocks its batch. Default: a new client that has
-   * one.
+   * An SQS client. Give it a request timeout, or an unanswered request blocks its batch. Default: a new client with a
+   * request timeout.
    */
   readonly client?: SQSClient
   /**
