@@ -7,7 +7,7 @@ scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 
 setups=() all_jobs=()
-declare -A command_of=() needs_of=() about=() group_of=() result_of=() seconds_of=() running=()
+declare -A command_of=() needs_of=() about=() group_of=() result_of=() seconds_of=() running=() late=()
 groups=0 sharing=
 
 # setup <name> <command>: runs once before the jobs, if one of them needs it.
@@ -34,9 +34,18 @@ start() {
   seconds_of[$1]=$SECONDS
   (
     [ "$2" = screen ] || exec >"$scratch/$1.log" 2>&1
-    exec timeout --kill-after 60 "$limit_seconds" bash -euo pipefail -c "${command_of[$1]}"
+    # The limit is `wait_until`'s. After a signal, this passes it on to the job's process group, and kills that a minute later.
+    exec timeout --kill-after 60 0 bash -euo pipefail -c "${command_of[$1]}"
   ) </dev/null &
   running[$1]=$!
+}
+
+# Prints the processes of a job that has reached the limit, and stops it.
+stop_if_late() {
+  [[ -z ${late[$1]:-} ]] && ((SECONDS - ${seconds_of[$1]} > limit_seconds)) || return 0
+  late[$1]=$(ps -A -ww --forest -o pid,ppid,stat,etime,time,wchan,args |
+    awk -v root="${running[$1]}" 'NR == 1 || $1 == root || $2 in tree { tree[$1]; print substr($0, 1, 300) }') || late[$1]=unknown
+  kill "${running[$1]}" 2>/dev/null || true
 }
 
 # Waits until at most this many are running. Prints the output and the result of each that ends.
@@ -45,15 +54,19 @@ wait_until() {
   while ((${#running[@]} > $1)); do
     sleep 0.1
     for name in "${!running[@]}"; do
+      stop_if_late "$name"
       kill -0 "${running[$name]}" 2>/dev/null && continue
       code=0
       wait "${running[$name]}" || code=$?
       unset "running[$name]"
       seconds_of[$name]=$((SECONDS - ${seconds_of[$name]}))
       result_of[$name]=FAILED
-      ((code != 0)) || result_of[$name]=passed
+      [[ $code != 0 || -n ${late[$name]:-} ]] || result_of[$name]=passed
       if [ -s "$scratch/$name.log" ]; then printf '\n== %s printed\n' "$name" && cat "$scratch/$name.log"; fi
-      ((code == 0 || ${seconds_of[$name]} < limit_seconds)) || echo "$name was stopped, because it did not end in $limit_seconds s."
+      if [ -n "${late[$name]:-}" ]; then
+        printf '%s was stopped, because it did not end in %s s. Its processes were:\n%s\n' \
+          "$name" "$limit_seconds" "${late[$name]}" | tee -a "$scratch/$name.log"
+      fi
       printf -- '-- %s: %s, %s s\n' "$name" "${result_of[$name]}" "${seconds_of[$name]}"
     done
   done

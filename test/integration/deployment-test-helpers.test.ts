@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
@@ -6,7 +7,7 @@ import { join } from 'node:path'
 import { describe, expect, inject, it } from 'vitest'
 import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
 import { renderReport } from '../e2e/deploy/report.ts'
-import { AWS_PACE, eventually, run, type } from '../e2e/deploy/shell.ts'
+import { AWS_PACE, eventually, run, type, typeUntil, untilStopped } from '../e2e/deploy/shell.ts'
 import { createSteps } from '../e2e/deploy/steps.ts'
 import { removeAll, type Thing, untilTableRests } from '../e2e/deploy/things.ts'
 
@@ -125,4 +126,36 @@ it.each([
   const { code, out } = await run(process.execPath, args, { env })
   expect(out).toContain(said)
   expect([code, [...actions], existsSync(report)]).toEqual([2, ['DynamoDB_20120810.DescribeTable'], false])
+})
+
+describe('a program that hangs', () => {
+  const isAlive = (pid: string) =>
+    !/^(Z|$)/.test(spawnSync('ps', ['-o', 'stat=', '-p', pid], { encoding: 'utf8' }).stdout)
+  const failureOf = (script: string) =>
+    untilStopped(new AbortController().signal, () => run('bash', ['-c', script], { seconds: 2 })).then(
+      () => 'It has ended',
+      String,
+    )
+
+  it.concurrent.each([
+    ['ignores SIGTERM', `trap '' TERM; tail -f /dev/null & echo "child $!"; wait`, 'It was killed'],
+    ['has a child in another session', 'setsid tail -f /dev/null & echo "child $!"; wait', 'It was killed'],
+    ['leaves a child that holds its output', 'tail -f /dev/null & echo "child $!"', 'keeps its output open'],
+  ])('is reported with its output and processes, and killed, if it %s', async (_, script, problem) => {
+    const failure = await failureOf(script)
+    const [, pid = ''] = /Last output:\nchild (\d+)/.exec(failure) ?? []
+    expect(failure).toMatch(new RegExp(`timed out after 2 s.*${problem}.*Processes:.*\\n *${pid} [^\\n]*tail -f`, 's'))
+    await eventually('the child to end', async () => !isAlive(pid))
+  })
+})
+
+it('typeUntil presses Ctrl-C for all processes of the command', async () => {
+  await expect(typeUntil(`bash -c 'tail -f /dev/null | { echo ready; cat; }'`, /ready/, '.')).resolves.toBeUndefined()
+  await expect(typeUntil('echo other', /ready/, '.')).rejects.toThrow(/other/)
+})
+
+it('a page that installs the package by name gets the build of this checkout', async () => {
+  const env = { ...process.env, OUTBOX_PACKAGE: 'built.tgz' }
+  const printed = await type('npm() { echo "$@"; }\nnpm install dynamodb-outbox zod', '.', env)
+  expect(printed).toBe('install built.tgz zod\n')
 })

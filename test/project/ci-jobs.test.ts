@@ -66,9 +66,9 @@ it.each(['echo more >>plot', 'rm plot'])('the CI runner fails if a job changes a
 
 const HANGS = `job hangs '' 'echo has begun; tail -f /dev/null | cat' 'never ends'`
 
-it('the CI runner kills a hanging job at the timeout', () => {
+it('the CI runner kills a hanging job at the timeout, and prints its processes', () => {
   const { status, stdout } = run([], HANGS, { JOB_LIMIT_SECONDS: '1' })
-  expect([status, stdout]).toEqual([1, expect.stringContaining('hangs was stopped')])
+  expect([status, stdout]).toEqual([1, expect.stringMatching(/hangs was stopped.*_ tail -f \/dev\/null\n/s)])
 })
 
 it('the CI runner stops running jobs on Ctrl-C', async () => {

@@ -132,6 +132,12 @@ it('users are never told to install this unpublished package from the npm regist
   expect(await linesLike('{*.md,docs/**/*.md,examples/*/{README.md,package.json},src/**/*.ts}', byName)).toEqual([])
 })
 
+it('each SDK client of the deployment test has time limits', async () => {
+  const clients = await linesLike('test/e2e/deploy/*.ts', /new \w+Client\((?!.*TIME_LIMITS)/)
+  // The deployed functions end with Lambda's timeout.
+  expect(clients.filter((line) => !line.includes('-function.ts:'))).toEqual([])
+})
+
 it('no test sleeps for a hard-coded 100 ms or more', async () => {
   const fixedTime = /setTimeout\(\w+, *\d{3,}\)|(?<![.\w])(?:sleep|delay|setTimeout)\(\d{3,}\)/
   expect(await linesLike('test/**/*.ts', fixedTime)).toEqual([])

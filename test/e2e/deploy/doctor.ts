@@ -9,12 +9,13 @@ import {
 } from '@aws-sdk/client-lambda'
 import { GetQueueAttributesCommand, SetQueueAttributesCommand, SQSClient } from '@aws-sdk/client-sqs'
 import type { Finding } from '../../../src/ops/index.ts'
+import { TIME_LIMITS } from './clients.ts'
 import { outbox } from './outbox-command.ts'
 import { follow } from './pages.ts'
 import { lambda, output, resourceId } from './sample.ts'
 import { eventually, untilQueueHasChanged } from './shell.ts'
 
-const sqs = new SQSClient()
+const sqs = new SQSClient(TIME_LIMITS)
 
 async function doctor(...argv: readonly string[]) {
   const { code, json } = await outbox<{ readonly findings: readonly Finding[] }>('doctor', ...argv)
@@ -68,7 +69,7 @@ export async function fixDrifts(folder: string): Promise<string> {
 /** The last step before the stack is deleted: nobody repairs this. */
 export async function findWhatNeedsDeployment(): Promise<void> {
   const AlarmNames = [await resourceId('OldestPending')]
-  await new CloudWatchClient().send(new DeleteAlarmsCommand({ AlarmNames }))
+  await new CloudWatchClient(TIME_LIMITS).send(new DeleteAlarmsCommand({ AlarmNames }))
   const Environment = { Variables: { OUTBOX_TABLE: 'another' } }
   const FunctionName = await output('Relay')
   await lambda.send(new UpdateFunctionConfigurationCommand({ FunctionName, Environment }))

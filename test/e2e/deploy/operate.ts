@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { PurgeQueueCommand, SQSClient } from '@aws-sdk/client-sqs'
 import { SOURCE } from '../../../examples/shop/src/events.ts'
 import type { DeadGroup, OutboxStatus, RedriveSummary, ReplaySummary } from '../../../src/ops/index.ts'
+import { TIME_LIMITS } from './clients.ts'
 import { killRepeatedly, outbox } from './outbox-command.ts'
 import { follow } from './pages.ts'
 import {
@@ -58,7 +59,7 @@ async function purgeMails(order: string): Promise<void> {
     const { pending, consumers } = (await outbox<OutboxStatus>('status')).json
     return pending.count === 0 && consumers.some(({ queue }) => queue.visible === 3)
   })
-  await new SQSClient().send(new PurgeQueueCommand({ QueueUrl }))
+  await new SQSClient(TIME_LIMITS).send(new PurgeQueueCommand({ QueueUrl }))
   await untilQueueHasChanged()
   await enableMapping(UUID, true)
 }

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { SetQueueAttributesCommand, SQSClient } from '@aws-sdk/client-sqs'
 import { systemClock } from '../../../src/base/clock.ts'
 import type { EventView, OutboxStatus } from '../../../src/ops/index.ts'
+import { TIME_LIMITS } from './clients.ts'
 import { outbox } from './outbox-command.ts'
 import { follow } from './pages.ts'
 import { deleteShopItem, expectEffects, output, putShopItem, requestMails } from './sample.ts'
@@ -76,7 +77,9 @@ async function followAboutDeadLetters(shop: string): Promise<void> {
 async function followAboutDeadRows(shop: string): Promise<void> {
   const QueueUrl = await output('OrdersQueue')
   const limit = async (MaximumMessageSize: string) => {
-    await new SQSClient().send(new SetQueueAttributesCommand({ QueueUrl, Attributes: { MaximumMessageSize } }))
+    await new SQSClient(TIME_LIMITS).send(
+      new SetQueueAttributesCommand({ QueueUrl, Attributes: { MaximumMessageSize } }),
+    )
     await untilQueueHasChanged()
   }
   await limit('1024')

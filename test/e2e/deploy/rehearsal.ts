@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { existsSync, readFileSync } from 'node:fs'
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { CloudFormationClient, CreateStackCommand } from '@aws-sdk/client-cloudformation'
+import { TIME_LIMITS } from './clients.ts'
 import type { Emulator } from './emulator/start.ts'
 import { createdBy, type Part } from './parts.ts'
 import { run } from './shell.ts'
@@ -29,20 +28,20 @@ export async function rehearse(folder: string, emulator: Emulator): Promise<void
   assert.match(written, /arn:aws:dynamodb:[\w-]+:<account>:/)
   assert.deepEqual(await existing('assumptions'), [false, false])
 
-  const child = spawn(process.execPath, args('assumptions'), { stdio: ['ignore', 'pipe', 'inherit'] })
   let meanwhile = ''
-  const interrupt = (): void => {
+  const interruptIf = (printed: string): boolean => {
+    if (!printed.includes('✓')) return false
     meanwhile = readFileSync(report, 'utf8')
-    child.kill('SIGINT')
+    return true
   }
-  child.stdout.setEncoding('utf8').on('data', (text: string) => text.includes('✓') && !child.killed && interrupt())
-  assert.deepEqual(await once(child, 'exit'), [130, null])
+  const interrupted = await run(process.execPath, args('assumptions'), { interruptIf })
+  assert.deepEqual([interrupted.code, interrupted.signal], [130, null], interrupted.out + interrupted.err)
   assert.match(meanwhile, /table dynamodb-outbox-check: may be left/)
   assert.match(await readFile(report, 'utf8'), /: interrupted(.|\n)*## Not deleted\n\nNothing/)
   assert.deepEqual(await existing('assumptions'), [false, false])
 
   const TemplateBody = JSON.stringify({ Resources: { Queue: { Type: 'AWS::SQS::Queue' } } })
-  await new CloudFormationClient().send(new CreateStackCommand({ StackName: 'GreenShop', TemplateBody }))
+  await new CloudFormationClient(TIME_LIMITS).send(new CreateStackCommand({ StackName: 'GreenShop', TemplateBody }))
   await rm(report)
   const taken = await run(process.execPath, args('stacks'))
   assert(!existsSync(report), 'With a report, the workflow would delete the stack that the test has found')

@@ -10,6 +10,7 @@ import { paginateScan } from '@aws-sdk/lib-dynamodb'
 import { chunksOf } from '../../../src/base/chunks.ts'
 import { createOutbox, type NewEvent } from '../../../src/index.ts'
 import type { OutboxStatus } from '../../../src/ops/index.ts'
+import { TIME_LIMITS } from './clients.ts'
 import { outbox } from './outbox-command.ts'
 import { dynamo, enableMapping, lambda, resourceId } from './sample.ts'
 import { eventually, pace, type } from './shell.ts'
@@ -106,7 +107,7 @@ async function wasThrottled(functionName: string, StartTime: Date): Promise<bool
     MetricName: 'Throttles',
     Dimensions: [{ Name: 'FunctionName', Value: functionName }],
   }
-  const { Datapoints = [] } = await new CloudWatchClient().send(
+  const { Datapoints = [] } = await new CloudWatchClient(TIME_LIMITS).send(
     new GetMetricStatisticsCommand({ ...metric, StartTime, EndTime: new Date(), Period: 60, Statistics: ['Sum'] }),
   )
   return Datapoints.some(({ Sum = 0 }) => Sum > 0)

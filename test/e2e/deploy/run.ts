@@ -10,6 +10,7 @@ import { createTables } from '../../../src/index.ts'
 import { pinVersions } from '../../support/pinned.ts'
 import { hearAlarm } from './alarms.ts'
 import { checkLimitsAndPages, checkRepeatedTransaction, checkStatements } from './assumptions.ts'
+import { TIME_LIMITS } from './clients.ts'
 import { findNothing, findWhatNeedsDeployment, fixDrifts } from './doctor.ts'
 import { installEmulator, PYTHON, startEmulator } from './emulator/start.ts'
 import { migrateProducer } from './migration.ts'
@@ -133,7 +134,7 @@ const statements: string[] = []
 
 /** Prints one line for each shape of statement. */
 async function checkAssumptions(): Promise<string> {
-  const tables = { client: new DynamoDBClient(), ...CHECK_TABLES }
+  const tables = { client: new DynamoDBClient(TIME_LIMITS), ...CHECK_TABLES }
   await createTables(tables)
   const failed: string[] = []
   for await (const { name, shape = 'no statement', problem } of checkStatements(tables)) {
@@ -226,7 +227,7 @@ async function runSteps(): Promise<void> {
 
 /** Returns the exit code. */
 async function test(): Promise<number> {
-  const region = await new DynamoDBClient().config.region()
+  const region = await new DynamoDBClient(TIME_LIMITS).config.region()
   print(`In ${region} on ${onAws ? 'AWS' : 'the emulator'}, this test creates and then deletes:\n${names}`)
   if (wanted.some((part) => part !== 'assumptions' && part !== 'rehearsal'))
     print('It also runs cdk bootstrap. The stack CDKToolkit stays, with the code that was uploaded to its bucket.')

@@ -16,13 +16,14 @@ import type { Order } from '../../../examples/shop/src/place-order.ts'
 import { systemClock } from '../../../src/base/clock.ts'
 import { createOutbox } from '../../../src/index.ts'
 import type { OutboxStatus } from '../../../src/ops/index.ts'
+import { TIME_LIMITS } from './clients.ts'
 import { outbox } from './outbox-command.ts'
 import { typeDocumented } from './pages.ts'
 import { eventually, ROOT, type } from './shell.ts'
 
 const STACK = 'OutboxSample'
-export const dynamo = DynamoDBDocumentClient.from(new DynamoDBClient())
-export const lambda = new LambdaClient()
+export const dynamo = DynamoDBDocumentClient.from(new DynamoDBClient(TIME_LIMITS))
+export const lambda = new LambdaClient(TIME_LIMITS)
 
 /** Types the command of CONTRIBUTING.md that begins like this. */
 export const typeForSample = (start: string): Promise<string> =>
@@ -37,7 +38,7 @@ export async function output(name: string): Promise<string> {
 
 /** The physical ids of all resources, by their logical ids. */
 export async function resourceIds(stack = STACK): Promise<Readonly<Record<string, string>>> {
-  const pages = paginateListStackResources({ client: new CloudFormationClient() }, { StackName: stack })
+  const pages = paginateListStackResources({ client: new CloudFormationClient(TIME_LIMITS) }, { StackName: stack })
   const ids: Record<string, string> = {}
   for await (const { StackResourceSummaries = [] } of pages)
     for (const { LogicalResourceId = '', PhysicalResourceId = '' } of StackResourceSummaries)

@@ -4,6 +4,7 @@ import { spawn } from 'node:child_process'
 import { addAbortListener, once } from 'node:events'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import { killTree, signal } from './process-tree.ts'
 
 /** The repository. */
 export const ROOT = join(import.meta.dirname, '../../..')
@@ -30,48 +31,80 @@ export const untilStopped = <Result>(signal: AbortSignal, work: () => Result): R
 
 export const throwIfStopped = (): void => stopping.getStore()?.throwIfAborted()
 
-type Options = { readonly cwd?: string; readonly env?: NodeJS.ProcessEnv }
+type Options = {
+  readonly cwd?: string
+  readonly env?: NodeJS.ProcessEnv
+  /** Default: `pace.changeSeconds`. */
+  readonly seconds?: number
+  /** Gets all that the program has printed, whenever it prints. Return true to press Ctrl-C. */
+  readonly interruptIf?: (printed: string) => boolean
+}
 
-/** Runs a program, for `pace.changeSeconds` at most. */
-export async function run(program: string, args: readonly string[], { cwd = ROOT, env = process.env }: Options = {}) {
+type Ended = {
+  readonly code: number | null
+  readonly signal: NodeJS.Signals | null
+  readonly out: string
+  readonly err: string
+}
+
+/** How much of a program's output an error shows. */
+const LAST_CHARACTERS = 6000
+
+/** Runs a program. If it exceeds its time, this kills all that it has started, and throws its output and process tree. */
+export async function run(program: string, args: readonly string[], options: Options = {}): Promise<Ended> {
+  const { cwd = ROOT, env = process.env, seconds = pace.changeSeconds, interruptIf } = options
   throwIfStopped()
   const stop = stopping.getStore()
   // In a process group of its own, so that a `cdk deploy` below a shell can be ended too.
   const child = spawn(program, args, { cwd, env, stdio: ['ignore', 'pipe', 'pipe'], detached: stop !== undefined })
-  const kill = (): void => {
-    try {
-      if (child.pid !== undefined) process.kill(stop === undefined ? child.pid : -child.pid, 'SIGTERM')
-    } catch {
-      // It has ended in this moment.
-    }
+  const { pid } = child
+  if (pid === undefined) throw (await once(child, 'error'))[0]
+  using _listener = stop && addAbortListener(stop, () => signal(-pid, 'SIGTERM'))
+  const output = { out: '', err: '' }
+  const collect = (name: keyof typeof output) => (text: string) => {
+    output[name] += text
+    if (!child.killed && interruptIf?.(output.out + output.err)) child.kill('SIGINT')
   }
-  using _timer = setTimeout(kill, pace.changeSeconds * 1000)
-  using _listener = stop && addAbortListener(stop, kill)
-  const read = (output: typeof child.stdout) => output.setEncoding('utf8').toArray()
-  const [out, err, [code, signal]] = await Promise.all([read(child.stdout), read(child.stderr), once(child, 'exit')])
+  child.stdout.setEncoding('utf8').on('data', collect('out'))
+  child.stderr.setEncoding('utf8').on('data', collect('err'))
+
+  const timeout = Promise.withResolvers<'timeout'>()
+  using _timer = setTimeout(timeout.resolve, seconds * 1000, 'timeout')
+  const ended = await Promise.race([once(child, 'close'), timeout.promise])
+  if (ended === 'timeout') {
+    const hasExited = child.exitCode !== null || child.signalCode !== null
+    const tree = killTree(pid)
+    for (const stream of [child.stdout, child.stderr]) stream.destroy()
+    const problem = hasExited ? 'It has exited, but another process keeps its output open.' : 'It was killed.'
+    const last = (output.out + output.err).slice(-LAST_CHARACTERS)
+    const command = [program, ...args].join(' ')
+    throw new Error(`${command}\ntimed out after ${seconds} s. ${problem}\nLast output:\n${last}\nProcesses:\n${tree}`)
+  }
   throwIfStopped()
-  return { code: code as number | null, signal, out: out.join(''), err: err.join('') }
+  return { code: child.exitCode, signal: child.signalCode, ...output }
 }
+
+/** Once the package is published, the pages install it by name. A test must still get the build of this checkout. */
+const BY_NAME = /^((?:npm install|pnpm add) )dynamodb-outbox(?= |$)/gm
 
 /** Types commands into a shell, and returns what they printed. Throws the end of it if they fail. */
 export async function type(commands: string, cwd = ROOT, env = process.env): Promise<string> {
-  const { code, signal, out, err } = await run('bash', ['-c', commands], { cwd, env })
+  // biome-ignore lint/suspicious/noTemplateCurlyInString: the shell expands it
+  const typed = commands.replace(BY_NAME, '$1"${OUTBOX_PACKAGE:?}"')
+  const { code, signal, out, err } = await run('bash', ['-c', typed], { cwd, env })
   if (code === 0) return out + err
-  throw new Error(`${commands}\nended with ${signal ?? code}:\n${(out + err).slice(-6000)}`)
+  throw new Error(`${commands}\nended with ${signal ?? code}:\n${(out + err).slice(-LAST_CHARACTERS)}`)
 }
 
-/** Types a command that runs until Ctrl-C, and presses that when it has printed `wanted`, or after two minutes. */
+/** Types a command that runs until Ctrl-C, and presses that when it has printed `wanted`. */
 export async function typeUntil(command: string, wanted: RegExp, cwd: string): Promise<void> {
-  const line = `exec timeout --signal INT 120 ${command} 2>&1`
-  const child = spawn('bash', ['-c', line], { cwd, stdio: ['ignore', 'pipe', 'inherit'] })
-  const stop = stopping.getStore()
-  using _listener = stop && addAbortListener(stop, () => child.kill('SIGINT'))
-  let printed = ''
-  for await (const text of child.stdout.setEncoding('utf8')) {
-    printed += text
-    if (wanted.test(printed)) child.kill('SIGINT')
-  }
-  assert.match(printed, wanted)
+  // Like a terminal, `timeout` passes Ctrl-C on to the whole process group. With 0, it sets no limit of its own.
+  const { out } = await run('bash', ['-c', `exec timeout 0 ${command} 2>&1`], {
+    cwd,
+    seconds: pace.waitSeconds,
+    interruptIf: (printed) => wanted.test(printed),
+  })
+  assert.match(out, wanted)
 }
 
 /** Repeats `attempt` until it neither throws nor returns false. After the given time, throws its last error. */

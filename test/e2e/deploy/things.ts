@@ -8,6 +8,7 @@ import {
 import { DeleteTableCommand, DescribeTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { DeleteQueueCommand, GetQueueUrlCommand, SQSClient } from '@aws-sdk/client-sqs'
 import { errorName, thrownReason } from '../../../src/base/errors.ts'
+import { TIME_LIMITS } from './clients.ts'
 import { eventually, pace, run } from './shell.ts'
 
 /** Something that the test creates in the account. */
@@ -60,12 +61,12 @@ export function untilTableRests(client: DynamoDBClient, name: string): Promise<v
 }
 
 export function table(TableName: string): Thing {
-  const exists = async () => (await describeTable(new DynamoDBClient(), TableName)) !== undefined
+  const exists = async () => (await describeTable(new DynamoDBClient(TIME_LIMITS), TableName)) !== undefined
   return {
     name: `table ${TableName}`,
     exists,
     remove: async () => {
-      const client = new DynamoDBClient()
+      const client = new DynamoDBClient(TIME_LIMITS)
       await untilTableRests(client, TableName)
       await client.send(new DeleteTableCommand({ TableName })).catch(unlessMissing)
       await until(`table ${TableName} to go`, async () => !(await exists()))
@@ -75,13 +76,14 @@ export function table(TableName: string): Thing {
 
 export function queue(QueueName: string): Thing {
   const urlOf = async () =>
-    (await new SQSClient().send(new GetQueueUrlCommand({ QueueName })).catch(unlessMissing))?.QueueUrl
+    (await new SQSClient(TIME_LIMITS).send(new GetQueueUrlCommand({ QueueName })).catch(unlessMissing))?.QueueUrl
   return {
     name: `queue ${QueueName}`,
     exists: async () => (await urlOf()) !== undefined,
     remove: async () => {
       const QueueUrl = await urlOf()
-      if (QueueUrl !== undefined) await new SQSClient().send(new DeleteQueueCommand({ QueueUrl })).catch(unlessMissing)
+      if (QueueUrl !== undefined)
+        await new SQSClient(TIME_LIMITS).send(new DeleteQueueCommand({ QueueUrl })).catch(unlessMissing)
     },
   }
 }
@@ -99,7 +101,9 @@ export function stacks(...names: readonly string[]): Thing {
 }
 
 async function describeStack(StackName: string): Promise<Stack | undefined> {
-  const answer = await new CloudFormationClient().send(new DescribeStacksCommand({ StackName })).catch(unlessMissing)
+  const answer = await new CloudFormationClient(TIME_LIMITS)
+    .send(new DescribeStacksCommand({ StackName }))
+    .catch(unlessMissing)
   return answer?.Stacks?.find(({ StackStatus }) => StackStatus !== 'DELETE_COMPLETE')
 }
 
@@ -107,7 +111,7 @@ const DELETE_TRIES = 2
 
 /** An interrupted `cdk deploy` goes on in CloudFormation, which deletes no stack while it changes it. */
 export async function removeStack(StackName: string): Promise<void> {
-  const client = new CloudFormationClient()
+  const client = new CloudFormationClient(TIME_LIMITS)
   for (let tries = 0; ; tries++) {
     let stack: Stack | undefined
     await until(`stack ${StackName}`, async () => {
@@ -120,7 +124,7 @@ export async function removeStack(StackName: string): Promise<void> {
     const { StackResources = [] } = await client.send(new DescribeStackResourcesCommand({ StackName }))
     for (const { ResourceType, PhysicalResourceId } of StackResources)
       if (ResourceType?.startsWith('AWS::DynamoDB::') && PhysicalResourceId)
-        await untilTableRests(new DynamoDBClient(), PhysicalResourceId)
+        await untilTableRests(new DynamoDBClient(TIME_LIMITS), PhysicalResourceId)
     await client.send(new DeleteStackCommand({ StackName }))
   }
 }

@@ -6,6 +6,7 @@ import { DeleteMessageCommand, ReceiveMessageCommand, SQSClient } from '@aws-sdk
 import { GetCommand } from '@aws-sdk/lib-dynamodb'
 import { createOutbox } from '../../../src/index.ts'
 import { upTo } from '../../support/up-to.ts'
+import { TIME_LIMITS } from './clients.ts'
 import { dynamo } from './sample.ts'
 import { eventually, type } from './shell.ts'
 import { removeStack } from './things.ts'
@@ -47,7 +48,7 @@ export async function moveToTopics(folder: string): Promise<string> {
 }
 
 async function publishTasks(TopicArn: string | undefined): Promise<void> {
-  const sns = new SNSClient()
+  const sns = new SNSClient(TIME_LIMITS)
   for (const { data, headers } of TASKS) {
     const MessageAttributes = {
       event: { DataType: 'String', StringValue: 'task.changed' },
@@ -68,7 +69,7 @@ function readSubscribers(outputs: Outputs): Promise<readonly (readonly unknown[]
 
 /** Empties a queue, which must have exactly these tasks. Returns what its subscriber sees of each. */
 async function takeTasks(QueueUrl: string | undefined, isRaw: boolean, tasks: number[]): Promise<readonly unknown[]> {
-  const sqs = new SQSClient()
+  const sqs = new SQSClient(TIME_LIMITS)
   const taken = new Map<number, object>()
   await eventually(`the tasks in ${QueueUrl}`, async () => {
     const { Messages = [] } = await sqs.send(

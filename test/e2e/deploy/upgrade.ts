@@ -6,6 +6,7 @@ import { ScanCommand } from '@aws-sdk/lib-dynamodb'
 import type { OutboxStatus, RedriveSummary } from '../../../src/ops/index.ts'
 import { checkCycles } from '../../support/cycles.ts'
 import { folderOf, load } from '../../support/released.ts'
+import { TIME_LIMITS } from './clients.ts'
 import { outbox } from './outbox-command.ts'
 import { dynamo, enableMapping, resourceId, resourceIds } from './sample.ts'
 import { eventually, type } from './shell.ts'
@@ -40,7 +41,7 @@ export async function upgradeStack(folder: string): Promise<string> {
     await cdk(deploy, 'main')
     checkCycles(join(folder, 'main'))
     // CloudFormation may finish before the ledger's new index can be read.
-    await untilTableRests(new DynamoDBClient(), await resourceId('OutboxShopLedger', STACK))
+    await untilTableRests(new DynamoDBClient(TIME_LIMITS), await resourceId('OutboxShopLedger', STACK))
     assert.partialDeepStrictEqual(await resourceIds(STACK), before)
     for (const mapping of Object.values(mappings)) await enableMapping(mapping, true)
     const { code, json } = await outbox<RedriveSummary>('redrive', '--all', '--yes', ...SYSTEM)
