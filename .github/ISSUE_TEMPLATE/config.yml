@@ -1,4 +1,4 @@
-# The owner of the repository replaces OWNER once: "Before the first release" in CONTRIBUTING.md.
+# `npm run first-release` fills in these addresses.
 blank_issues_enabled: true
 contact_links:
   - name: Documentation

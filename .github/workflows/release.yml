@@ -1,7 +1,7 @@
 # Publishes a version: push the tag v1.2.3. "Release" in CONTRIBUTING.md says what to do before that.
 #
 # The owner of the repository sets this up once ("Before the first release" in CONTRIBUTING.md):
-# - `repository` in package.json
+# - `repository` in package.json, with `npm run first-release`
 # - on npmjs.com: this workflow, release.yml, as the trusted publisher of the package, with the environment `npm`
 # - on GitHub: the environment `npm`
 # No token and no secret is needed.

@@ -4,6 +4,7 @@ import { dirname, join, relative } from 'node:path'
 import { expect, it } from 'vitest'
 import build from '../../tsdown.config.ts'
 import { anchorsOf, FORWARDING, readPages } from '../support/pages.ts'
+import { IS_PUBLISHED } from '../support/tarball.ts'
 
 /** Checks the repository conventions that the linter cannot enforce. */
 
@@ -127,13 +128,18 @@ it('package-lock.json contains no registry URLs', async () => {
   expect(Array.from(places, ([, place]) => place)).toEqual(['test/support/sources', 'test/support/dynoxide'])
 })
 
-it('users are never told to install this unpublished package from the npm registry', async () => {
+it('users install the package by name if package.json has a repository, and never before', async () => {
   const byName = /\b(?:npm|pnpm) (?:install|i|add)(?: [@\w/.-]+)* dynamodb-outbox\b|"dynamodb-outbox": "(?!file:)/
-  expect(await linesLike('{*.md,docs/**/*.md,examples/*/{README.md,package.json},src/**/*.ts}', byName)).toEqual([])
+  const unpublished =
+    /OUTBOX_PACKAGE|"dynamodb-outbox": "file:|until published|not (?:in|published to) the npm registry/
+  const [wanted, wrong] = IS_PUBLISHED ? [byName, unpublished] : [unpublished, byName]
+  const files = '{*.md,docs/**/*.md,examples/README.md,examples/*/{README.md,package.json},src/**/*.ts}'
+  expect(await linesLike(files, wrong)).toEqual([])
+  expect(await read('README.md')).toMatch(wanted)
 })
 
 it('each SDK client of the deployment test has time limits', async () => {
-  const clients = await linesLike('test/e2e/deploy/*.ts', /new \w+Client\((?!.*TIME_LIMITS)/)
+  const clients = await linesLike('test/e2e/{deploy,fit}/*.ts', /new \w+Client\((?!.*TIME_LIMITS)/)
   // The deployed functions end with Lambda's timeout.
   expect(clients.filter((line) => !line.includes('-function.ts:'))).toEqual([])
 })

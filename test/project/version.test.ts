@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { build } from 'esbuild'
 import { expect, it } from 'vitest'
 import { PACKAGE_VERSION } from '../../src/base/version.ts'
+import { IS_PUBLISHED } from '../support/tarball.ts'
 
 const ROOT = join(import.meta.dirname, '../..')
 const readJson = async (path: string) => JSON.parse(await readFile(join(ROOT, path), 'utf8'))
@@ -13,12 +14,12 @@ it('src/base/version.ts, package.json and the lock file have the same version', 
   expect([PACKAGE_VERSION, lock.version, lock.packages[''].version]).toEqual([version, version, version])
 })
 
-it('each example installs the tarball of this version', async () => {
+it('each example installs this version', async () => {
   const files = globSync('examples/*/package.json', { cwd: ROOT })
   expect(files).not.toEqual([])
   for (const file of files)
     expect((await readJson(file)).dependencies['dynamodb-outbox'], file).toBe(
-      `file:../../dynamodb-outbox-${PACKAGE_VERSION}.tgz`,
+      IS_PUBLISHED ? `^${PACKAGE_VERSION}` : `file:../../dynamodb-outbox-${PACKAGE_VERSION}.tgz`,
     )
 })
 

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { DynamoDBClient, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { InvokeCommand, LambdaClient } from '@aws-sdk/client-lambda'
 import { startProvider } from '../../../examples/campaign/provider.ts'
+import { TIME_LIMITS } from '../deploy/clients.ts'
 import { eventually, typeUntil } from '../deploy/shell.ts'
 import { resourcesOf } from './resources-of.ts'
 
@@ -14,7 +15,7 @@ export async function tryCampaign(folder: string): Promise<void> {
   const nameOf = await resourcesOf('CampaignExample')
   const invoke = async (id: string, input: object): Promise<void> => {
     const Payload = JSON.stringify({ campaignId: 'spring', ...input })
-    const answer = await new LambdaClient().send(new InvokeCommand({ FunctionName: nameOf(id), Payload }))
+    const answer = await new LambdaClient(TIME_LIMITS).send(new InvokeCommand({ FunctionName: nameOf(id), Payload }))
     assert.equal(answer.FunctionError, undefined, answer.Payload?.transformToString())
   }
   const provider = await startProvider({
@@ -25,7 +26,9 @@ export async function tryCampaign(folder: string): Promise<void> {
     await invoke('AddRecipients', { count: COUNT })
     await invoke('StartCampaign', { subject: 'New teas' })
     await eventually('all mails to be sent', async () => {
-      const { Items = [] } = await new DynamoDBClient().send(new ScanCommand({ TableName: nameOf('Campaigns') }))
+      const { Items = [] } = await new DynamoDBClient(TIME_LIMITS).send(
+        new ScanCommand({ TableName: nameOf('Campaigns') }),
+      )
       assert.equal(Items.filter(({ state }) => state?.S === 'sent').length, COUNT)
     })
     const recipients = provider.recipients()

@@ -43,7 +43,10 @@ try {
   examples.sort((a, b) => Number(b.name === 'three-services') - Number(a.name === 'three-services'))
   await installOnce(examples.map(({ name }) => join(folder, name)))
   await forEachConcurrently(examples, 2, async ({ name }) => {
-    for (const line of await readCommands(`examples/${name}/README.md`))
+    for (const line of [
+      ...(await readCommands('examples/README.md')),
+      ...(await readCommands(`examples/${name}/README.md`)),
+    ])
       assert.deepEqual(gapsIn([await type(line, join(folder, name))]), [], `${name}: ${line}`)
     checkCycles(join(folder, name, 'cdk.out'))
     await type('npm run check', join(folder, name))

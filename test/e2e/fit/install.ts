@@ -7,6 +7,7 @@ import { parseArgs } from 'node:util'
 import { forEachConcurrently } from '../../../src/base/pool.ts'
 import { readCommands } from '../../support/pages.ts'
 import { pinVersions } from '../../support/pinned.ts'
+import { IS_PUBLISHED } from '../../support/tarball.ts'
 import { follow } from '../deploy/pages.ts'
 import { ROOT, type } from '../deploy/shell.ts'
 
@@ -25,6 +26,12 @@ const TRIALS = [
 ] as const
 type Trial = (typeof TRIALS)[number]
 
+/** Until the package is published, the pages print these two lines. Afterwards, the tarball stands in for the registry. */
+const CHOICES = [
+  'export OUTBOX_PACKAGE="$PWD/$(npm pack --silent)"',
+  'export OUTBOX_PACKAGE="git+file://$PWD#$(git rev-parse HEAD)"',
+]
+
 const titleOf = ({ manager, from }: Trial): string => `with ${manager} from a ${from}`
 const isChoice = (line: string): boolean => line.startsWith('export OUTBOX_PACKAGE=')
 
@@ -32,7 +39,7 @@ const { only } = parseArgs({ options: { only: { type: 'string', default: '' } } 
 pinVersions()
 const folder = await mkdtemp(join(tmpdir(), 'outbox-install-'))
 try {
-  const trials = TRIALS.filter((trial) => titleOf(trial).includes(only))
+  const trials = TRIALS.filter((trial) => titleOf(trial).includes(only) && (trial.from === 'tarball' || !IS_PUBLISHED))
   assert(trials.length > 0, `No title contains ${only}`)
   await useOldSystem()
   const packages = await choosePackages()
@@ -68,10 +75,10 @@ async function choosePackages(): Promise<Record<Trial['from'], string>> {
   await type('git init && git add . && git -c user.name=test -c user.email=test@example.com commit -m test', clone)
   // What `npm ci` would leave there.
   await type(`npm run prepare && cp -r dist ${clone} && ln -s "$PWD/node_modules" ${clone}`)
-  const choices = (await readCommands(PAGE)).filter(isChoice)
-  assert.deepEqual((await readCommands('README.md')).filter(isChoice), choices)
+  for (const page of [PAGE, 'README.md'])
+    assert.deepEqual((await readCommands(page)).filter(isChoice), IS_PUBLISHED ? [] : CHOICES)
   const [tarball = '', url = ''] = await Promise.all(
-    choices.map((line) => type(`${line}; printf %s "$OUTBOX_PACKAGE"`, clone)),
+    CHOICES.map((line) => type(`${line}; printf %s "$OUTBOX_PACKAGE"`, clone)),
   )
   assert.match(tarball, /^\S+\.tgz$/, 'packing prints the name alone, and does not build again')
   return { tarball, 'git URL': url }

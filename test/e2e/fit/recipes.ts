@@ -1,9 +1,10 @@
+import assert from 'node:assert/strict'
 import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { ROOT, type } from '../deploy/shell.ts'
 
-/** `npm run test:recipes` follows the recipes of CONTRIBUTING.md as they are printed, in a copy of this repository. */
+/** `npm run test:recipes` follows the recipes and release steps of CONTRIBUTING.md, in a copy of this repository. */
 
 const folder = await mkdtemp(join(tmpdir(), 'outbox-recipes-'))
 try {
@@ -13,6 +14,7 @@ try {
   const recipes = guide.split(/^## /m).filter((part) => part.startsWith('Add '))
   if (recipes.length === 0) throw new Error('CONTRIBUTING.md has no recipe. The title of each begins with "Add".')
   for (const recipe of recipes) await follow(recipe)
+  await prepareRelease(guide)
   // Only what a recipe can break. Its own `npm run fix` has run the linter.
   await type('npx tsc -p . && npm run check:project', folder)
 } finally {
@@ -28,6 +30,23 @@ async function follow(recipe: string): Promise<void> {
     else for (const part of text.split(/^(?= ?\/\/ \S+\.\w+$)/m)) await change(part, language === 'diff')
   }
   console.log(`${title}: works as printed, ${Math.round((performance.now() - start) / 1000)} s`)
+}
+
+/** Types the commands that change files before the first release. Then checks what would be published. */
+async function prepareRelease(guide: string): Promise<void> {
+  const [first] = /npm run first-release .*/.exec(guide) ?? []
+  const [version] = /npm version 1\.2\.3 [\w -]+/.exec(guide) ?? []
+  assert(first !== undefined && version !== undefined, 'CONTRIBUTING.md has both commands')
+  await assert.rejects(type(first, folder), /with your own account/)
+  await type(`${first.replace('OWNER', 'example')} && ${version}`, folder)
+  await type(`sed -i '0,/^## \\[.*/s//## [1.2.3] - 2027-01-31/' CHANGELOG.md`, folder)
+  await type('GITHUB_REPOSITORY=example/dynamodb-outbox node .github/release-notes.mjs v1.2.3', folder)
+  await type('npx biome check package.json examples src/base/version.ts', folder)
+
+  assert.match(await readFile(join(folder, 'README.md'), 'utf8'), /^npm install dynamodb-outbox /m)
+  assert.match(await readFile(join(folder, 'examples/minimal/package.json'), 'utf8'), /"dynamodb-outbox": "\^1\.2\.3"/)
+  assert.doesNotMatch(await readFile(join(folder, '.github/ISSUE_TEMPLATE/config.yml'), 'utf8'), /OWNER/)
+  console.log('The first release: works as printed')
 }
 
 async function change(part: string, isDiff: boolean): Promise<void> {

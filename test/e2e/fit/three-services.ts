@@ -6,6 +6,7 @@ import { CreateTableCommand, DynamoDBClient, ScanCommand } from '@aws-sdk/client
 import { InvokeCommand, LambdaClient } from '@aws-sdk/client-lambda'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { deployedRoutes } from '../../support/routed-functions.ts'
+import { TIME_LIMITS } from '../deploy/clients.ts'
 import { eventually, type } from '../deploy/shell.ts'
 import { resourcesOf } from './resources-of.ts'
 
@@ -31,7 +32,9 @@ app.synth()`
 export async function tryThreeServices(folder: string): Promise<void> {
   assert.doesNotMatch(await readFile(join(folder, 'app.ts'), 'utf8'), /order\.(placed|paid|shipped)|\btype: ['[]/)
   const cdk = await resourcesOf('ThreeServicesExample')
-  await new LambdaClient().send(new InvokeCommand({ FunctionName: cdk('PlaceOrder'), Payload: JSON.stringify(ORDER) }))
+  await new LambdaClient(TIME_LIMITS).send(
+    new InvokeCommand({ FunctionName: cdk('PlaceOrder'), Payload: JSON.stringify(ORDER) }),
+  )
   await expectItems(cdk('Shop'), [...EFFECTS, 'order/17'])
 
   const mail = join(folder, 'mail.ts')
@@ -59,7 +62,7 @@ async function deployTemplate(folder: string): Promise<string> {
     AttributeDefinitions: [{ ...pk, AttributeType: 'S' as const }],
     KeySchema: [{ ...pk, KeyType: 'HASH' as const }],
   }
-  await new DynamoDBClient().send(
+  await new DynamoDBClient(TIME_LIMITS).send(
     new CreateTableCommand({ TableName: 'three-services', BillingMode: 'PAY_PER_REQUEST', ...keys }),
   )
   await type(
@@ -76,7 +79,7 @@ async function deployTemplate(folder: string): Promise<string> {
       --capabilities CAPABILITY_IAM --parameter-overrides CodeBucket=three-services CodeFolder=code`,
     folder,
   )
-  const { Stacks = [] } = await new CloudFormationClient().send(
+  const { Stacks = [] } = await new CloudFormationClient(TIME_LIMITS).send(
     new DescribeStacksCommand({ StackName: 'from-template' }),
   )
   const outputs = new Map(Stacks[0]?.Outputs?.map(({ OutputKey, OutputValue }) => [OutputKey, OutputValue]))
@@ -97,7 +100,7 @@ async function write(tableName: string, name: string): Promise<void> {
 
 function expectItems(TableName: string, keys: readonly string[]): Promise<void> {
   return eventually(`the items of ${TableName}`, async () => {
-    const { Items = [] } = await new DynamoDBClient().send(new ScanCommand({ TableName }))
+    const { Items = [] } = await new DynamoDBClient(TIME_LIMITS).send(new ScanCommand({ TableName }))
     assert.deepEqual(Items.map(({ pk }) => pk?.S).sort(), keys.toSorted())
   })
 }

@@ -1,0 +1,4 @@
+import { copyVersion } from './files.ts'
+
+// `npm version` runs this after it has changed package.json.
+copyVersion()
