@@ -1,4 +1,5 @@
-# Tries the newest versions of the packages that users install beside this one. Pull requests use those of test/support/pinned.ts.
+# Each week, tries the newest versions of the packages that users install beside this one, and a new random seed.
+# Pull requests use the versions of test/support/pinned.ts, and the seed 1.
 name: Newest versions
 
 on:
@@ -26,6 +27,21 @@ jobs:
           persist-credentials: false
           fetch-depth: 0 # the tests of upgrades run released commits
       - run: bash .ci/run ${{ matrix.job }}
+
+  explore:
+    name: ${{ matrix.test }} with a new seed
+    strategy:
+      fail-fast: false
+      matrix:
+        test: [model, chaos]
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - run: npm ci
+      - run: bash .ci/explore.sh ${{ matrix.test }}
 
   # A user's own audit cannot see the packages that we bundle, which are development dependencies here.
   # This is not part of .ci/run, because a new advisory must not fail an unrelated pull request.

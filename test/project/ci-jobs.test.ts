@@ -82,3 +82,18 @@ it('`.ci/run --list` prints the job names in the first column', () => {
   const listed = execFileSync('bash', ['.ci/run', '--list'], { cwd: ROOT, encoding: 'utf8' })
   expect(listed).toMatch(/^check +\S.*\ntests +\S.*\n([a-z-]+ +\S.*\n)+$/)
 })
+
+it.each([
+  ['model', /^seed (\d+): run test:all -- test\/model$/m],
+  ['chaos', /^seed : run chaos -- --minutes 10 --seed (\d+)$/m],
+])('the weekly %s test gets a new seed, and a failure ends with the command that repeats it', (test, started) => {
+  const script = `npm() { echo "seed $MODEL_SEED: $*"; return 3; }; export -f npm; bash .ci/explore.sh ${test}`
+  const env = { ...process.env, MODEL_SEED: '', GITHUB_STEP_SUMMARY: '' }
+  const seeds = [1, 2].map(() => {
+    const { status, stdout } = spawnSync('bash', ['-c', script], { cwd: ROOT, encoding: 'utf8', env })
+    const [, seed] = started.exec(stdout) ?? []
+    expect([status, stdout]).toEqual([3, expect.stringMatching(`To repeat this run.*[= ]${seed}\\b.*\\n$`)])
+    return seed
+  })
+  expect(seeds[0]).not.toBe(seeds[1])
+})

@@ -1,0 +1,17 @@
+#!/usr/bin/env bash
+# explore.sh model|chaos: runs a random test with a new seed, and prints the command that repeats it.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+seed=$((RANDOM * 32768 + RANDOM + 2))
+case "$*" in
+model) command="MODEL_SEED=$seed npm run test:all -- test/model" ;;
+chaos) command="npm run chaos -- --minutes 10 --seed $seed" ;;
+*) echo 'Name the test: model or chaos.' >&2 && exit 2 ;;
+esac
+
+# Before the run, in case it is killed, and after it, where a reader looks first.
+repeat="To repeat this run on commit $(git rev-parse --short HEAD): $command"
+echo "$repeat" | tee -a "${GITHUB_STEP_SUMMARY:-/dev/null}"
+trap 'echo "$repeat"' EXIT
+bash -c "$command"
