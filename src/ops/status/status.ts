@@ -19,6 +19,7 @@ import { countResolvedCopies } from './resolved-copies.ts'
 import type { Pulse, RowCount, StatusFacts } from './status-facts.ts'
 import { findStuck } from './stuck.ts'
 import { readVerified } from './verified.ts'
+import { aboutWaitingGroups, earliestStart, type WaitingGroups } from './waiting-groups.ts'
 import { readWiringNotes } from './wiring-notes.ts'
 
 export type { Pulse, RowCount } from './status-facts.ts'
@@ -86,7 +87,7 @@ export async function readNotedStatus(system: OutboxSystem): Promise<NotedStatus
     pulse,
     { kinds: pendingKinds, ...pending },
     waiting,
-    workers,
+    { workers, waitingGroups },
     { overdueMs: _, ...dead },
     { explains, waitingOf, ...failures },
     pauses,
@@ -119,7 +120,7 @@ export async function readNotedStatus(system: OutboxSystem): Promise<NotedStatus
   const stuck = await findStuck(checked, unexplained, unchecked)
   return {
     ...facts,
-    concerns: [...verdict.concerns, ...stuck],
+    concerns: [...verdict.concerns, ...aboutWaitingGroups(waitingGroups, verdict.concerns, facts.at), ...stuck],
     notes: [...verdict.notes, ...wiringNotes],
     ...omitUndefined({ unchecked: ifAny(unchecked) }),
   }
@@ -153,18 +154,24 @@ async function countWorkers(
   system: CheckedSystem,
   explains: Explains,
   unchecked: Unchecked,
-): Promise<OutboxStatus['workers']> {
+): Promise<Pick<OutboxStatus, 'workers'> & { readonly waitingGroups: readonly WaitingGroups[] }> {
   const unknown = 'events for workers: if you have workers, name their sources with --worker-source'
   const found =
     system.workerSources === undefined ? await ifAllowed(findWorkerSources(system), unknown, unchecked) : undefined
   if (found?.whole === false) unchecked.add(unknown)
   const sources = system.workerSources ?? found?.sources ?? []
-  return Promise.all(
-    sources.map(async (source) => ({
-      source,
-      ...(await countShards(system, workerShards(source), { mayWait: (row) => explains(source, row) })),
-    })),
-  )
+  const waitingGroups: WaitingGroups[] = []
+  const count = async (source: string): Promise<OutboxStatus['workers'][number]> => {
+    const rows: IndexedRow[] = []
+    const mayWait = (row: IndexedRow): boolean => explains(source, row)
+    const hooks: RowHooks = { mayWait, onRow: (row) => mayWait(row) || rows.push(row) }
+    const { overdueMs: waitedMs, ...counted } = await countShards(system, workerShards(source), hooks)
+    const overdueMs = system.clock.now() - earliestStart(rows)
+    if (overdueMs > OVERDUE_MS) return { source, ...counted, overdueMs }
+    if (waitedMs !== undefined) waitingGroups.push({ source, waitedMs })
+    return { source, ...counted }
+  }
+  return { workers: await Promise.all(sources.map(count)), waitingGroups }
 }
 
 /**
