@@ -113,7 +113,7 @@ export function findGaps(facts: Facts): Gap[] {
 }
 
 const FAILS = 'Deployed, each attempt fails at the commit, and the event becomes a dead letter'
-const WAITS = 'Deployed, such an event stops its group for an hour, and then becomes a dead letter'
+export const WAITS = 'Deployed, such an event stops its group for an hour, and then becomes a dead letter'
 
 function deniedOutbox(consumer: KnownConsumer): Gap[] {
   const { name, deniedBy, ownOutbox } = consumer
@@ -153,7 +153,10 @@ function unroutedTypes(consumer: KnownConsumer, routes: readonly Selection[], to
     .filter((type) => !isTaken(type))
     .map((type) => {
       const unless = ownOutbox ? ', unless its own `outbox` writes for workers or to another table' : ''
-      const add = tool === 'cdk' ? 'Add a handler or a route for it' : 'Name the file of a consumer that handles it'
+      const add =
+        tool === 'cdk'
+          ? 'Add a handler or a route for it'
+          : 'Name the file of a consumer that handles it, give it a route with --routes'
       const text = `No route takes the type ${quote(type)}, which is in \`emits\` of ${writersOf(consumer, type)}. ${WAITS}${unless}. ${add}, or add ${ignoring(type)}.`
       return { id: 'unrouted-emit', level: ownOutbox ? 'info' : 'warning', text }
     })

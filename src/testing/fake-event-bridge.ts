@@ -121,7 +121,7 @@ function eventOf({ Source = '', DetailType = '', Detail = '', Resources = [] }: 
   }
 }
 
-function requestFault(entries: readonly Entry[]): ServiceFault | undefined {
+export function requestFault(entries: readonly Entry[]): ServiceFault | undefined {
   if (entries.length < 1 || entries.length > 10) {
     return {
       code: 'ValidationException',
@@ -140,7 +140,7 @@ function bytesOf({ Time, Source = '', DetailType = '', Detail = '', Resources = 
   return (Time === undefined ? 0 : 14) + Buffer.byteLength([Source, DetailType, Detail, ...Resources].join(''))
 }
 
-function entryFault(entry: Entry): ServiceFault | undefined {
+export function entryFault(entry: Entry): ServiceFault | undefined {
   for (const field of ['Source', 'DetailType', 'Detail'] as const) {
     if (entry[field]) continue
     const message = `Parameter ${field} is not valid. Reason: ${field} is a required argument.`

@@ -1,5 +1,6 @@
 import { createPool } from '../base/pool.ts'
 import { type ConsumerOutline, deriveRoutes, handledTypes } from '../deployment/declaration.ts'
+import { WAITS } from '../deployment/gaps.ts'
 import {
   compileRoutes,
   type Forwarder,
@@ -25,7 +26,7 @@ export type TypeRouter = {
   readonly add: (queue: Publisher) => (takes: Takes) => Promise<void>
   /** Returns the routes to give to the relay. Call it after adding all queues. */
   readonly routes: () => readonly Route[]
-  /** Returns the events that no consumer subscribes to, oldest first. */
+  /** Returns the events that neither a consumer nor one of the user's routes takes, oldest first. */
   readonly unhandled: () => readonly OutgoingMessage[]
 }
 
@@ -35,11 +36,15 @@ export type TypeRouter = {
  * The router buffers an event in memory if no consumer subscribes to its type, or if a consumer's types are not known
  * yet, for example because its code does not load. The event is then still delivered after the developer adds or fixes
  * a handler.
+ *
+ * `own` are the user's routes to other destinations. The relay serves these itself.
  */
 export function createTypeRouter(
   onUnhandled: (notice: string) => void,
   gaps: Pick<GapWatch, 'addUnhandled'>,
+  own: readonly Route[] = [],
 ): TypeRouter {
+  const ownRouting = own.length === 0 ? undefined : compileRoutes(own)
   const queues: Publisher[] = []
   const known = new Map<Publisher, { readonly takes: Takes; readonly routing: Routing }>()
   /**
@@ -63,9 +68,11 @@ export function createTypeRouter(
   const isFor = (queue: Publisher, message: OutgoingMessage): boolean => Boolean(destinationsOf(queue, message)?.length)
 
   const keep = (message: OutgoingMessage): void => {
-    const isTaken = queues.some((queue) => destinationsOf(queue, message) !== undefined)
+    const isTaken =
+      ownRouting?.destinationsOf(message) !== undefined ||
+      queues.some((queue) => destinationsOf(queue, message) !== undefined)
     const open = new Set(isTaken ? queues.filter((queue) => !known.has(queue)) : queues)
-    if (open.size === 0 || kept.has(message.deduplicationId)) return
+    if ((isTaken && open.size === 0) || kept.has(message.deduplicationId)) return
     kept.set(message.deduplicationId, { message, open })
     wasKept.add(message.deduplicationId)
   }
@@ -82,22 +89,20 @@ export function createTypeRouter(
   const report = (): void => {
     for (const message of unhandled().filter((one) => !reported.has(one))) {
       reported.add(message)
-      onUnhandled(
-        describeUnhandled(
-          message,
-          Array.from(known.values(), ({ takes }) => takes),
-        ),
-      )
-      gaps.addUnhandled(message.type ?? '')
+      const types = [...new Set([...known.values()].flatMap(({ takes }) => typesOf(takes)))].sort()
+      if (ownRouting === undefined) {
+        onUnhandled(`No handler takes the type ${message.type}. Your handlers take: ${types.join(', ')}.`)
+        gaps.addUnhandled(message.type ?? '')
+      } else onUnhandled(describeUnrouted(message, own, types))
     }
   }
 
   const publish: Publisher['publish'] = async (messages, signal) => {
     const outcomes = new Map<OutgoingMessage, PublishOutcome>()
     for (const queue of queues) {
-      const own = messages.filter((message) => isFor(queue, message))
-      const answers = own.length === 0 ? [] : await queue.publish(own, signal)
-      for (const [n, message] of own.entries()) {
+      const taken = messages.filter((message) => isFor(queue, message))
+      const answers = taken.length === 0 ? [] : await queue.publish(taken, signal)
+      for (const [n, message] of taken.entries()) {
         const answer = answers[n] ?? { status: 'failed', reason: 'NoAnswer' }
         const id = message.deduplicationId
         if (answer.status === 'accepted') sent.set(id, (sent.get(id) ?? new Set<Publisher>()).add(queue))
@@ -124,16 +129,18 @@ export function createTypeRouter(
   // Serializes sends and route updates, so that a new event cannot overtake a buffered event of the same group.
   const steps = createPool(1)
   /**
-   * Creates the local relay's only destination, which forwards each event to the consumers' queues. It has the same
-   * batch limits as the given SQS publisher.
+   * Creates the destination that gets every event, and forwards it to the consumers' queues. It has the same batch
+   * limits as the given publisher.
    *
    * The relay records where each event went (`forwardedTo`), so that `verify` knows which consumers should have handled
    * it. A buffered event may reach more queues later, so for such an event the list also names this forwarder.
    */
   const forwarderLike = ({ queueUrl: _, ...limits }: Publisher): Forwarder => {
+    let name = 'consumers'
+    while (ownRouting?.publishers.some((one) => one.name === name)) name += '_'
     const forwarder: Forwarder = {
       ...limits,
-      name: 'consumers',
+      name,
       publish: (...request) => steps.run(() => publish(...request)),
       forwardsTo: queues.flatMap(({ queueUrl }) => queueUrl ?? []),
       forwardedTo: ({ deduplicationId: id }) => [...(sent.get(id) ?? []), ...(wasKept.has(id) ? [forwarder] : [])],
@@ -145,7 +152,10 @@ export function createTypeRouter(
       queues.push(queue)
       return (takes) => steps.run(() => update(queue, takes))
     },
-    routes: () => queues.slice(0, 1).map((first) => ({ to: forwarderLike(first) })),
+    routes: () => {
+      const [first] = [...queues, ...(ownRouting?.publishers ?? [])]
+      return first === undefined ? [] : [{ to: forwarderLike(first) }, ...own]
+    },
     unhandled,
   }
 }
@@ -154,7 +164,15 @@ function typesOf(takes: Takes): readonly string[] {
   return takes === 'everything' ? [] : (handledTypes(takes) ?? [])
 }
 
-function describeUnhandled({ type }: OutgoingMessage, consumers: readonly Takes[]): string {
-  const types = [...new Set(consumers.flatMap(typesOf))].sort()
-  return `No handler takes the type ${type}. Your handlers take: ${types.join(', ')}.`
+function describeUnrouted(
+  { source, type }: OutgoingMessage,
+  routes: readonly Route[],
+  handled: readonly string[],
+): string {
+  const taken = routes.map((route) => {
+    const types = [route.type ?? 'all types'].flat().join(', ')
+    return route.source === undefined ? types : `${types} from ${[route.source].flat().join(' or ')}`
+  })
+  const handlers = handled.length === 0 ? '' : ` Your handlers take: ${handled.join(', ')}.`
+  return `No route takes the type ${type} from the source ${source}. Your routes take: ${taken.join('; ')}.${handlers} ${WAITS}.`
 }

@@ -21,6 +21,7 @@ import { createSqsPublisher } from '../../relay/publishers/sqs-publisher.ts'
 import { createRelay } from '../../relay/relay.ts'
 import { RELAY_OPTIONS, type RelayOptions } from '../../relay/run.ts'
 import { createSweeper } from '../../relay/sweep/sweeper.ts'
+import { readWrittenRoutes, type WrittenRoute } from '../../relay/written-routes.ts'
 import { OUTBOX_TABLE } from '../../table/definition.ts'
 import { streamFilters } from '../../table/stream-filters.ts'
 import type { GapWatch } from '../gap-watch.ts'
@@ -38,6 +39,7 @@ import { createQueue, type LocalQueueInfo } from '../sqs/local-queue.ts'
 import { createTypeRouter, type TypeRouter } from '../type-router.ts'
 import type { Source } from '../wait.ts'
 import { sendDueRows } from './due-rows.ts'
+import { createLocalDestinations, type SentMessage } from './local-destinations.ts'
 import { connectHints, createHintQueues, createRelayHints, createSweeperHints, type HintUrls } from './local-hints.ts'
 import { type RunHandlerOptions, runOneHandler, type TestEvent } from './run-handler.ts'
 
@@ -85,11 +87,34 @@ export type Starters = {
    * For each consumer, pass either the options for `createConsumer`, or the Lambda handler that `createConsumer`
    * returned. Such a Lambda handler already has its own clock, so the `speed` option of `startLocalAws` does not apply
    * to it.
+   *
+   * To send events to your own queues, topics or buses, also pass the list of routes that `template --routes` takes.
+   * `sent` then returns their messages.
    */
-  readonly deliverTo: (...consumers: readonly (FunctionCode<SqsEvent> | HandlersStart)[]) => Promise<void>
+  readonly deliverTo: (
+    ...targets: readonly (FunctionCode<SqsEvent> | HandlersStart | readonly WrittenRoute[])[]
+  ) => Promise<void>
   /**
-   * Returns the events that none of the consumers passed to `deliverTo` subscribes to, oldest first. Each such event is
-   * also reported on standard error.
+   * Returns what a destination in the routes of `deliverTo` has received, in order of arrival. Each message has the fields of
+   * `Publish`, `SendMessage` or an entry of `PutEvents`, without the address. Throws `INVALID_SETTING` for an unknown
+   * name.
+   *
+   * @example
+   * import { createOutbox } from 'dynamodb-outbox'
+   * import { startLocalAws } from 'dynamodb-outbox/testing'
+   *
+   * const aws = await startLocalAws()
+   * Object.assign(process.env, aws.env)
+   * await aws.deliverTo([{ type: 'order.placed', to: [{ kind: 'sns-topic', name: 'orders', body: 'data' }] }])
+   * await createOutbox().transact({ events: [{ source: 'shop', type: 'order.placed', data: { id: 'o-1' } }] })
+   * await aws.idle()
+   * console.log(aws.sent('orders')) // [{ Message: '{"id":"o-1"}' }]
+   * await aws.stop()
+   */
+  readonly sent: (name: string) => readonly SentMessage[]
+  /**
+   * Returns the events that no consumer or route of `deliverTo` takes, oldest first. Each such event is also reported
+   * on standard error.
    */
   readonly unhandled: () => readonly Event[]
   /**
@@ -136,6 +161,10 @@ const RELAY_TIMEOUT_MS = RELAY.timeoutSeconds * 1000
 const SWEEP_MS = 60_000
 const SWEEPER_TIMEOUT_MS = SWEEPER.timeoutSeconds * 1000
 const CONSUMER_TIMEOUT_MS = 60_000
+
+const NO_ROUTES = { routes: [], destinations: [] }
+const ONE_CALL =
+  'Pass your routes and consumers in one call, as in deliverTo(routes, shipping). A second call starts a second relay, and each event would reach only one of them.'
 
 /**
  * Returns the stream event filter that a deployed relay uses. It matches new pending outbox rows that were written in
@@ -209,6 +238,7 @@ export function createStarters(
   }
 
   let router: TypeRouter | undefined
+  let local = createLocalDestinations(NO_ROUTES, console.warn)
   /**
    * The URLs of the SQS queues through which the most recently started relay invokes itself. As on AWS, these queues
    * keep triggering the relay even if its stream event source mapping is stopped.
@@ -252,10 +282,19 @@ export function createStarters(
   }
 
   const starters: Starters = {
-    deliverTo: async (...consumers) => {
-      if (consumers.length === 0 || !consumers.every(isConsumer))
-        throw invalidSetting('consumers', 'must be handlers that createConsumer has made, or its options, at least one')
-      router = createTypeRouter(console.warn, gaps)
+    deliverTo: async (...targets) => {
+      const written = targets.filter(isRoutes).flat()
+      const consumers = targets.filter((target) => !isRoutes(target)) as (FunctionCode<SqsEvent> | HandlersStart)[]
+      if (targets.length === 0 || !consumers.every(isConsumer))
+        throw invalidSetting(
+          'consumers',
+          'must be handlers that createConsumer has made, or its options, at least one. Routes must be a list, and each needs `to`',
+        )
+      if (router !== undefined && written.length + local.routes.length > 0)
+        throw new OutboxError('INVALID_USE', ONE_CALL)
+      const checked = written.length === 0 ? NO_ROUTES : readWrittenRoutes('routes', written)
+      local = createLocalDestinations(checked, console.warn)
+      router = createTypeRouter(console.warn, gaps, local.routes)
       const outlines: ConsumerOutline[] = []
       for (const [n, given] of consumers.entries()) {
         const queue = await createQueue(sqs, `consumer-${n + 1}`)
@@ -277,6 +316,7 @@ export function createStarters(
       await starters.startRelay({ routes })
       keep(sendDueRows({ client: dynamo, tableName: outboxTable, routes, clock }))
     },
+    sent: (name) => local.sent(name),
     unhandled: () =>
       (router?.unhandled() ?? []).map(({ body }) => decodeBody(body)).flatMap((read) => (read.ok ? [read.event] : [])),
     runHandler: async (handler, event, options) => {
@@ -327,6 +367,9 @@ export function createStarters(
   }
   return starters
 }
+
+const isRoutes = (target: unknown): target is readonly WrittenRoute[] =>
+  Array.isArray(target) && target.some((route) => 'to' in Object(route))
 
 const isOptions = (consumer: FunctionCode<SqsEvent> | HandlersStart): consumer is HandlersStart =>
   typeof consumer === 'object' && 'handlers' in consumer

@@ -1,0 +1,147 @@
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { on } from '../../../src/consumer/index.ts'
+import { createOutbox, type NewEvent } from '../../../src/index.ts'
+import { startLocalAws } from '../../../src/testing/index.ts'
+
+async function start() {
+  const aws = await startLocalAws()
+  onTestFinished(aws.stop)
+  const printed: string[] = []
+  const warn = vi.spyOn(console, 'warn').mockImplementation((line) => void printed.push(line))
+  onTestFinished(() => warn.mockRestore())
+  const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })
+  const write = async (...changes: readonly Partial<NewEvent>[]) => {
+    for (const change of changes)
+      await outbox.transact({
+        events: [{ source: 'clinic', type: 'visit.booked', data: { country: 'PE' }, ...change }],
+      })
+    await aws.idle()
+  }
+  return { aws, write, printed }
+}
+
+const topic = { kind: 'sns-topic', name: 'visits', body: 'data', attributes: { country: 'data.country' } }
+const routes = [{ source: 'clinic', type: 'visit.booked', to: [topic] }]
+const COUNTRY = { country: { DataType: 'String', StringValue: 'PE' } }
+
+it('`sent` returns the fields of Publish, SendMessage and PutEvents', async () => {
+  const { aws, write, printed } = await start()
+  const to = [
+    { ...topic, subject: 'type' },
+    { ...topic, name: 'ordered.fifo' },
+    { ...topic, kind: 'sqs', name: 'jobs.fifo' },
+    { kind: 'event-bus', name: 'consumers', detail: 'data' },
+  ]
+  await aws.deliverTo([{ to }])
+  expect(aws.sent('visits')).toEqual([])
+  await write({ group: 'p-1' })
+
+  const [{ id } = { id: '' }] = await aws.events()
+  const body = '{"country":"PE"}'
+  const ids = { MessageGroupId: 'clinic/p-1', MessageDeduplicationId: id }
+  const rest = expect.stringContaining(id)
+  expect(aws.sent('visits')).toStrictEqual([{ Message: body, Subject: 'visit.booked', MessageAttributes: COUNTRY }])
+  expect(aws.sent('ordered.fifo')).toStrictEqual([{ Message: body, MessageAttributes: COUNTRY, ...ids }])
+  expect(aws.sent('jobs.fifo')).toStrictEqual([
+    {
+      MessageBody: body,
+      MessageAttributes: { ...COUNTRY, 'outbox-event': { DataType: 'String', StringValue: rest } },
+      ...ids,
+    },
+  ])
+  expect(aws.sent('consumers')).toStrictEqual([
+    { Source: 'clinic', DetailType: 'visit.booked', Detail: body, Resources: [rest] },
+  ])
+  expect([printed, aws.unhandled()]).toEqual([[], []])
+  expect(() => aws.sent('visit')).toThrow(/"visit" must be the name .*: visits, ordered.fifo, jobs.fifo, consumers/)
+})
+
+it('one relay serves the routes and the consumers, so each of them gets every event, in order', async () => {
+  const { aws, write, printed } = await start()
+  const handled: unknown[] = []
+  const remind = on(['visit.booked', 'visit.moved'], 'remind', ({ data }) => void handled.push(data))
+  const ignoring = [{ type: 'visit.viewed', to: [] }]
+  await aws.deliverTo(routes, { name: 'mail', handlers: [remind] }, ignoring, [{ type: 'visit.paid', to: topic }])
+  const data = ['PE', 'CL', 'AR'].map((country) => ({ country }))
+  await write(
+    ...data.map((one) => ({ group: 'p-1', data: one })),
+    ...['visit.moved', 'visit.viewed', 'visit.paid'].map((type) => ({ group: 'p-1', type, data: { country: type } })),
+  )
+
+  expect(aws.sent('visits').map(({ Message = '' }) => JSON.parse(Message))).toEqual([
+    ...data,
+    { country: 'visit.paid' },
+  ])
+  expect(handled).toEqual([...data, { country: 'visit.moved' }])
+  expect([printed, aws.unhandled()]).toEqual([[], []])
+})
+
+it('a second call of `deliverTo` is rejected if either call has routes', async () => {
+  const mail = { name: 'mail', handlers: [on('a', 'remind', () => {})] }
+  for (const [first, second] of [
+    [routes, mail],
+    [mail, routes],
+  ] as const) {
+    const { aws } = await start()
+    await aws.deliverTo(first)
+    await expect(aws.deliverTo(second)).rejects.toThrow('in one call')
+  }
+})
+
+it.each([
+  ['without', []],
+  ['with', [{ name: 'mail', handlers: [on('visit.moved', 'remind', () => {})] }]],
+])('a mistyped type or source is printed and listed, %s a consumer', async (_, consumers) => {
+  const { aws, write, printed } = await start()
+  await aws.deliverTo(routes, ...consumers)
+  await write({ type: 'visit.boked' })
+  await write({ source: 'clinik' }, {})
+
+  expect(aws.sent('visits')).toHaveLength(1)
+  expect(aws.unhandled()).toMatchObject([{ type: 'visit.boked' }, { source: 'clinik' }])
+  expect(printed).toEqual([
+    expect.stringMatching(/^No route takes the type visit.boked from .* take: visit.booked from clinic\..* Deployed, /),
+    expect.stringContaining('visit.booked from the source clinik'),
+  ])
+  expect(printed[0]?.includes('Your handlers take: visit.moved.')).toBe(consumers.length > 0)
+})
+
+it('an event that the publisher or the service would reject is printed, and is not in `sent`', async () => {
+  const { aws, write, printed } = await start()
+  await aws.deliverTo([
+    { type: 'field', to: [{ ...topic, attributes: { country: 'data.contry' } }] },
+    { type: 'empty', to: [{ kind: 'sqs', name: 'jobs', body: 'data' }] },
+    { type: 'text', to: [{ kind: 'event-bus', name: 'bus', detail: 'data' }] },
+    { type: 'large', to: [{ kind: 'sns-topic', name: 'files' }] },
+  ])
+  await write({ type: 'field' })
+  await write({ type: 'empty', data: '' })
+  await write({ type: 'text', data: 'hello' })
+  await write({ type: 'large', data: 'x'.repeat(262_144) })
+
+  expect(['visits', 'jobs', 'bus', 'files'].flatMap(aws.sent)).toEqual([])
+  expect(printed).toEqual([
+    expect.stringMatching(/^The destination visits rejects .* type field: .* data.contry is missing/),
+    expect.stringMatching(/^The destination jobs rejects .* empty string/),
+    expect.stringMatching(/^The destination bus rejects .* Detail is malformed/),
+    expect.stringMatching(/^The destination files rejects .* at most 262144/),
+  ])
+})
+
+it('a timer reaches its route', async () => {
+  const { aws, write } = await start()
+  await aws.deliverTo(routes)
+  await write({ deliverAt: aws.clock.now() + 86_400_000 })
+  expect(aws.sent('visits')).toEqual([])
+  await aws.skipToNextEvent()
+  expect(aws.sent('visits')).toHaveLength(1)
+})
+
+it('`deliverTo` checks the routes before it starts anything, and warns of a pattern', async () => {
+  const { aws, printed } = await start()
+  await expect(aws.deliverTo([{ to: [{ ...topic, body: 'payload' }] }])).rejects.toThrow('routes[0].to[0].body must be')
+  await expect(aws.deliverTo([{ type: 'a' }, ...routes] as never)).rejects.toThrow('routes[0].to must be')
+  expect(() => aws.sent('visits')).toThrow('pass them first')
+  await aws.deliverTo([{ type: 'visit.*', to: [topic] }])
+  expect(printed).toContainEqual(expect.stringContaining('looks like a pattern'))
+})
