@@ -52,6 +52,7 @@ export const ACTIONS = {
   operateQueue: ['sqs:GetQueueAttributes', 'sqs:GetQueueUrl', 'sqs:SetQueueAttributes'],
   readQueue: ['sqs:GetQueueAttributes'],
   operateFunction: ['lambda:GetFunctionConfiguration'],
+  concurrency: ['lambda:GetFunctionConcurrency'],
   operateMapping: ['lambda:GetEventSourceMapping', 'lambda:UpdateEventSourceMapping'],
   parameters: ['ssm:GetParametersByPath'],
   lists: [

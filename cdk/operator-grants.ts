@@ -18,10 +18,12 @@ export function grantParameters(scope: Construct, grantee: IGrantable): Grant {
 
 /**
  * Grants the read permissions that the CLI needs to discover deployed resources, and that its `doctor` command needs to
- * inspect event source mappings, alarms and SNS topics.
+ * inspect event source mappings, reserved concurrency, alarms and SNS topics.
  */
 export function grantDiscovery(scope: Construct, grantee: IGrantable): Grant {
   const stack = Stack.of(scope)
+  const arnFormat = ArnFormat.COLON_RESOURCE_NAME
+  const functions = stack.formatArn({ service: 'lambda', resource: 'function', resourceName: '*', arnFormat })
   return (
     grantParameters(scope, grantee)
       // These actions need the resource `*`: reading metrics and Lambda's account quotas, and listing event source
@@ -29,6 +31,8 @@ export function grantDiscovery(scope: Construct, grantee: IGrantable): Grant {
       .combine(allow(grantee, ACTIONS.lists, '*'))
       // Allow all topics in the account and Region, because an alarm's topic can be changed after deployment.
       .combine(allow(grantee, ACTIONS.topics, stack.formatArn({ service: 'sns', resource: '*' })))
+      // Allow all functions in the account and Region. An ARN for each would overflow the policies at 25 consumers.
+      .combine(allow(grantee, ACTIONS.concurrency, functions))
   )
 }
 

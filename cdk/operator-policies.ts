@@ -85,13 +85,13 @@ function createFiller(identity: IIdentity): IPrincipal['addToPrincipalPolicy'] {
   const kind: Kind = 'groupName' in identity ? 'group' : 'userName' in identity ? 'user' : 'role'
   const usage = usageOf(identity, kind)
   const granted = new Map<string, AddToPrincipalPolicyResult>()
-  let managed = 0
-  let policy: FilledPolicy = {
+  const inline: FilledPolicy = {
     room: INLINE_LIMITS[kind] * INLINE_SHARE,
     used: usage.inline,
     statements: new Map(),
     add: (statement) => identity.addToPrincipalPolicy(statement),
   }
+  const policies = [inline]
   // Whether policies can be attached to this identity, which is false for an immutable role. We only find out from the
   // result of adding the first statement.
   let takesPolicies = false
@@ -99,14 +99,16 @@ function createFiller(identity: IIdentity): IPrincipal['addToPrincipalPolicy'] {
   const grant = ({ actions, conditions }: PolicyStatement, arn: string): AddToPrincipalPolicyResult => {
     const resolved: unknown = Stack.of(identity).resolve(arn)
     const list = JSON.stringify([actions, conditions])
-    const cost = (): number =>
-      estimatedLength(resolved) + '"",'.length + (policy.statements.has(list) ? 0 : list.length + STATEMENT_CHARACTERS)
-    if (takesPolicies && policy.used.characters + cost() > policy.room) {
-      managed += 1
+    const costIn = ({ statements }: FilledPolicy): number =>
+      estimatedLength(resolved) + '"",'.length + (statements.has(list) ? 0 : list.length + STATEMENT_CHARACTERS)
+    // Take the first policy with room, because a short grant can still fit where a longer one did not.
+    let policy = policies.find((one) => !takesPolicies || one.used.characters + costIn(one) <= one.room)
+    if (policy === undefined) {
       usage.managed += 1
-      policy = createManagedPolicy(identity, kind, managed)
+      policy = createManagedPolicy(identity, kind, policies.length)
+      policies.push(policy)
     }
-    policy.used.characters += cost()
+    policy.used.characters += costIn(policy)
     if (takesPolicies) warnIfFull(identity, kind, usage)
     const earlier = policy.statements.get(list)
     earlier?.statement.addResources(arn)

@@ -45,7 +45,8 @@ export function consumerAlarms(watched: WatchedConsumer, options: ConsumerAlarmO
         failedDlqSendsOf(watched.ledgerTable.tableName),
       ]),
       there: deadLetterQueue.metricApproximateNumberOfMessagesVisible({ statistic: 'Maximum', period: QUARTER }),
-      meaning: 'Events are dead: a handler has given them up. Fix the cause, then redrive them within 14 days.',
+      meaning:
+        'Events are dead: a handler has given them up. Fix the cause, and read the dry run of redrive before you redrive them within 14 days. If an attempt timed out or crashed, its call may have succeeded, so check that first.',
       next: 'dynamodb-outbox dead-letters',
     }),
     {

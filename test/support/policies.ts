@@ -67,6 +67,6 @@ export function neededFor(request: string, given: object, idOf: (name: string) =
   // AWS does not document whether the last slash counts, so both forms must be allowed.
   if (request === 'ssm:GetParametersByPath')
     return [input.Path, input.Path.replace(/\/$/, '')].map((path) => `${request} on parameter${path}`)
-  if (/^(cloudwatch:|sns:|lambda:List)/.test(request)) return [`${request} on *`]
+  if (/^(cloudwatch:|sns:|lambda:List|lambda:GetFunctionConcurrency)/.test(request)) return [`${request} on *`]
   return [on(request, input.TableName ?? input.UUID ?? input.FunctionName ?? input.Name)]
 }

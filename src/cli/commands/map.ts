@@ -10,7 +10,7 @@ import { checkSystem } from '../../ops/system.ts'
 import { shellWord } from '../../ops/words.ts'
 import { addSystemOptions, createCommand } from '../command.ts'
 import { withDevNames } from '../dev-names.ts'
-import { readDeployment } from '../doctor/read-deployment.ts'
+import { readResources } from '../doctor/read-deployment.ts'
 import { declaredTypesOf, findSystem, type SystemOptions } from '../find-system.ts'
 import { collect, withoutLineEnd } from '../flags.ts'
 import { type Io, usageError } from '../io.ts'
@@ -90,7 +90,7 @@ function withOwnLoop(file: string): MappedConsumer {
 
 async function readSystem(options: Options, io: Io): Promise<MapFacts> {
   const { system, entry } = await withDevNames(await findSystem(options, io, 'read'), io)
-  const deployment = entry.relay === undefined ? undefined : () => readDeployment(system, entry)
+  const deployment = entry.relay === undefined ? undefined : () => readResources(system, entry)
   const takes = declaredTypesOf(entry)
   const emits = declaredTypesOf(entry, 'emits')
   const facts = await readMapFacts(checkSystem('map', system), deployment, takes, emits)

@@ -1,6 +1,7 @@
 import { DescribeTableCommand, DescribeTimeToLiveCommand, type DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import {
   type EventSourceMappingConfiguration,
+  GetFunctionConcurrencyCommand,
   GetFunctionConfigurationCommand,
   type LambdaClient,
   type ListEventSourceMappingsRequest,
@@ -10,9 +11,11 @@ import { GetQueueAttributesCommand, type SQSClient } from '@aws-sdk/client-sqs'
 import { chunksOf } from '../../base/chunks.ts'
 import { systemClock } from '../../base/clock.ts'
 import { errorName } from '../../base/errors.ts'
+import { omitUndefined } from '../../base/options.ts'
 import type { DeployedOutbox } from '../../deployment/deployed-names.ts'
 import { expandSettings, NO_METRICS_VARIABLE, VARIABLES } from '../../deployment/settings.ts'
 import { loadOf } from '../../deployment/verifier-pace.ts'
+import { withoutQualifier } from '../../ops/doctor/check-concurrency.ts'
 import { isEnabled } from '../../ops/doctor/check-mappings.ts'
 import type {
   ConsumerFacts,
@@ -37,6 +40,12 @@ import { readAlarms, readTopics } from './read-alarms.ts'
  * that does not exist is undefined in the result. Other AWS errors are thrown.
  */
 export async function readDeployment(system: OutboxSystem, names: DeployedOutbox): Promise<Deployment> {
+  const deployment = await readResources(system, names)
+  return { ...deployment, reservations: await readReservations(deployment) }
+}
+
+/** Like {@link readDeployment}, but without the reserved concurrency, which costs one more request per function. */
+export async function readResources(system: OutboxSystem, names: DeployedOutbox): Promise<Deployment> {
   const region = await system.dynamo.config.region()
   const lambda = createLambdaClient(region)
   const [outboxTable, relay, sweeper, relayMappings, consumers, alarms] = await Promise.all([
@@ -64,6 +73,20 @@ export async function readDeployment(system: OutboxSystem, names: DeployedOutbox
     topics: await readTopics(region, alarms),
     unchecked: [...unnamedParts(names, system), ...deniedFunctions(consumers)],
   }
+}
+
+/** Reads the reserved concurrency of the functions that exist. Never throws. */
+async function readReservations(deployment: Deployment): Promise<NonNullable<Deployment['reservations']>> {
+  const { region, relay, sweeper, consumers } = deployment
+  const lambda = createLambdaClient(region)
+  // A function whose configuration may not be read is known only from its mapping. `deniedFunctions` reports it.
+  const names = [relay, sweeper, ...consumers.map(({ handler }) => handler)].flatMap((facts) => facts?.name ?? [])
+  const read = (name: string) =>
+    lambda.send(new GetFunctionConcurrencyCommand({ FunctionName: withoutQualifier(name) })).then(
+      ({ ReservedConcurrentExecutions: reserved }) => ({ name, ...omitUndefined({ reserved }) }),
+      (error: unknown) => ({ name, error: errorName(error) }),
+    )
+  return Promise.all(Array.from(new Set(names), read))
 }
 
 /** The names of the outbox table and the queues, as they appear in CloudWatch metric dimensions. */

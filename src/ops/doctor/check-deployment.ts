@@ -1,5 +1,6 @@
 import { VARIABLES } from '../../deployment/settings.ts'
 import { checkAlarms } from './check-alarms.ts'
+import { checkConcurrency } from './check-concurrency.ts'
 import { checkConsumerFunction } from './check-consumer-function.ts'
 import { checkHints } from './check-hints.ts'
 import { checkQueueMappings, checkRelayMapping } from './check-mappings.ts'
@@ -29,6 +30,7 @@ export function checkDeployment(deployment: Deployment): readonly Finding[] {
     ...(names.outboxTable === undefined ? [] : checkOutboxTable(names.outboxTable, outboxTable)),
     ...checkRelayMapping(deployment),
     ...checkHints(deployment),
+    ...checkConcurrency(deployment),
     ...checkFunctions(deployment),
     ...consumers.flatMap((consumer) => [
       ...whereDeployed(consumer, checkProcess(consumer)),

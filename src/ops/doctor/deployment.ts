@@ -28,6 +28,8 @@ export type Deployment = {
    */
   readonly verifier?: { readonly passDays: number | undefined } | undefined
   readonly consumers: readonly ConsumerFacts[]
+  /** The reserved concurrency of each function, if it has one, or the name of the error if it could not be read. */
+  readonly reservations?: readonly { readonly name: string; readonly reserved?: number; readonly error?: string }[]
   readonly alarms: readonly AlarmFacts[]
   /** The SNS topics that the alarms notify. */
   readonly topics?: readonly TopicFacts[]

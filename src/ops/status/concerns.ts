@@ -116,8 +116,8 @@ export function judgeStatus(
         isGuess: ageMs <= OLD_MESSAGE_MS,
         text:
           `${name} has ${count(inFlight, 'message')} in flight, and no handler has reported a failure. If its function could ` +
-          `not start, as after a bad deployment, they and their groups wait for the queue's visibility timeout` +
-          `${visibilityMs === undefined ? '' : ` (${duration(visibilityMs)})`}, even after a rollback. If it cannot use its ledger, its log says "ledger unavailable".`,
+          `not start, because Lambda throttles it or after a bad deployment, they and their groups wait for the queue's visibility timeout` +
+          `${visibilityMs === undefined ? '' : ` (${duration(visibilityMs)})`}, even after a rollback. \`doctor\` reports a reserved concurrency of 0. If the function cannot use its ledger, its log says "ledger unavailable".`,
       })),
     ],
   }
@@ -199,7 +199,7 @@ function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts,
         command,
       }
     if (late === 0 || pauses.some((pause) => covers(pause.name, name))) continue
-    const text = `${name} has not tried ${count(late, 'event')} on time: its function is behind or does not start, or the messages are gone, as after a purge or a rollback (then use ${REPAIR}). If you have renamed or removed the handler for good, give its events up: \`discard\` with --retrying`
+    const text = `${name} has not tried ${count(late, 'event')} on time: its function is behind, is throttled or does not start, or the messages are gone, as after a purge or a rollback (then use ${REPAIR}). If you have renamed or removed the handler for good, give its events up: \`discard\` with --retrying`
     yield { kind: 'late', text, since: nextAt, command: 'doctor' }
   }
   const failed = handlers.filter(({ dead }) => dead > 0)

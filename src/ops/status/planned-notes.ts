@@ -113,7 +113,7 @@ function aboutLate({ name, limit, late, capped, nextAt, failed }: PlannedWaits, 
     limit === undefined
       ? `has not gone on with the pages of ${events}`
       : `has not run ${events} at their turn under the rate limit ${limit.name}`
-  const text = `${name} ${what}, for ${duration(now - nextAt)}: its function is behind or does not start, or the messages are gone, as after a purge (then use ${REPAIR})`
+  const text = `${name} ${what}, for ${duration(now - nextAt)}: its function is behind, is throttled or does not start, or the messages are gone, as after a purge (then use ${REPAIR})`
   const failure = failed === undefined ? '' : `. Earlier calls have failed: ${failed.failure}`
   return { kind: 'late', text: text + failure, since: nextAt, command: 'doctor' }
 }

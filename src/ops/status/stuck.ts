@@ -36,7 +36,7 @@ export async function findStuck(
       const counted = await createRowCheck(check)(page.slice(0, SAMPLE_ROWS))
       const lost = counted(emptyTally(), newLane('')).find(isUnfinished)
       if (lost === undefined || (await mayIgnore(lost))) continue
-      const text = `${name} has ${count(inFlight, 'message')} in flight, and has not finished ${shellWord(lost.found.id)} within 20 minutes. If it cannot use its ledger, its log says "ledger unavailable"`
+      const text = `${name} has ${count(inFlight, 'message')} in flight, and has not finished ${shellWord(lost.found.id)} within 20 minutes. Lambda may be throttling its function. If it cannot use its ledger, its log says "ledger unavailable"`
       concerns.push({ kind: 'stuck', text, consumer: name, command: 'doctor' })
     }
     return concerns

@@ -69,5 +69,5 @@ export function lacksRoute(row: RowSummary, routes: readonly RouteOutline[] | un
 
 /** Formats the warning for a pending row that matches no route. See {@link lacksRoute}. */
 export function noRouteText({ source = '', type = '' }: Pick<RowSummary, 'source' | 'type'>): string {
-  return `No route takes ${shellWord(type)} of ${shellWord(source)}. Such an event stops its group, and becomes a dead letter after an hour. Deploy a handler for the type, or list it in \`ignore\`.`
+  return `No route takes ${shellWord(type)} of ${shellWord(source)}. Such an event stops its group, and becomes a dead letter after an hour. Deploy a route or a handler for it, or list its type in \`ignore\`.`
 }

@@ -72,6 +72,7 @@ async function createWorld(aws: LocalAws) {
     }),
     'sns:PublishBatch': ({ PublishBatchRequestEntries }) => ({ Successful: PublishBatchRequestEntries }),
     'lambda:GetFunctionConfiguration': () => ({ Environment: { Variables } }),
+    'lambda:GetFunctionConcurrency': () => ({}),
     'lambda:ListEventSourceMappings': ({ FunctionName = '' }) => ({
       EventSourceMappings: Object.entries(mappings[FunctionName] ?? {}).map(([UUID, EventSourceArn]) => ({
         UUID,

@@ -48,6 +48,8 @@ async function serveLambda() {
     own: {},
     ownError: '',
     settings: {},
+    reserved: {} as Record<string, number>,
+    concurrencyError: '',
   }
   const EventSourceArn = world.aws.queue(world.queue.url).arn
   const FunctionResponseTypes: string[] = []
@@ -59,6 +61,8 @@ async function serveLambda() {
       const own = { UUID: 'of-own', EventSourceArn, FunctionArn, State: 'Enabled', FunctionResponseTypes }
       return { EventSourceMappings: [old, own] }
     }
+    if (pathname.endsWith('/concurrency'))
+      return { ReservedConcurrentExecutions: lambda.reserved[pathname.split('/').at(-2) ?? ''] }
     if (method === 'PUT' && UUID === 'of-own') FunctionResponseTypes.push('ReportBatchItemFailures')
     if (pathname.endsWith('/own/configuration'))
       return { Runtime: 'nodejs99.x', Environment: { Variables: lambda.own } }
@@ -85,6 +89,10 @@ async function serveLambda() {
       return
     }
     lambda.accepted.push(now)
+    if (lambda.concurrencyError && request.url?.endsWith('/concurrency')) {
+      response.writeHead(403, { 'x-amzn-errortype': lambda.concurrencyError }).end('{}')
+      return
+    }
     if (lambda.ownError && request.url?.includes('/own/')) {
       response.writeHead(403, { 'x-amzn-errortype': lambda.ownError }).end('{}')
       return
@@ -152,6 +160,45 @@ it('`doctor` fails on advisory findings only with --strict', async () => {
   expect(strict.code).toBe(EXIT.incomplete)
   expect(JSON.parse(strict.out).findings).toMatchObject([{ severity: 'warning', advice: true }])
 })
+
+it('`doctor` reports a reserved concurrency of 0 for relay, sweeper and consumers, and does not fix it', async () => {
+  const outbox = { kind: 'outbox', outboxTable: world.system.outboxTable, relay: 'relay', sweeper: 'sweeper' }
+  const aliased = { kind: 'consumer', ...world.system.consumers[0], name: 'aliased', handler: 'mail:live' }
+  const { lambda } = await deploy(2, { 'Shop/Outbox': outbox, 'Shop/Aliased': aliased })
+  lambda.reserved = { relay: 0, sweeper: 0, mail: 0, 'function-0': 0, 'function-1': 1 }
+  const { findings }: { findings: Record<string, string>[] } = JSON.parse((await doctor('--json')).out)
+  const stopped = findings.filter(({ wrong }) => wrong === 'has a reserved concurrency of 0')
+  expect(stopped.map(({ severity, resource, shell, fix }) => [severity, resource, shell, fix])).toEqual(
+    [
+      ['relay (relay)', 'relay'],
+      ['sweeper (sweeper)', 'sweeper'],
+      ['consumer c0 (function-0)', 'function-0'],
+      ['consumer aliased (mail:live)', 'mail'],
+    ].map(([resource, name]) => [
+      'error',
+      resource,
+      `aws lambda delete-function-concurrency --function-name ${name}`,
+      undefined,
+    ]),
+  )
+})
+
+it.each(['AccessDeniedException', 'InvalidParameterValueException'])(
+  '`doctor --strict` passes with one note if reading the reserved concurrency fails with %s',
+  async (error) => {
+    const { lambda } = await deploy(2)
+    const Dimensions = [{ Value: queueName(world.queue.deadLetterUrl ?? '') }]
+    const MetricName = 'ApproximateNumberOfMessagesVisible'
+    vi.spyOn(CloudWatchClient.prototype, 'send').mockImplementation(async () => ({
+      MetricAlarms: [{ AlarmName: 'Dead', MetricName, Dimensions, AlarmActions: ['page'] }, ...queueAlarms()],
+    }))
+    lambda.concurrencyError = error
+    const { code, out } = await doctor('--strict')
+    expect(code).toBe(EXIT.ok)
+    expect(out.replaceAll(/\s+/g, ' ')).toContain(`concurrency of 2 functions could not be checked (${error}) (note)`)
+    expect(out).toContain('lambda:GetFunctionConcurrency')
+  },
+)
 
 it.each([
   ['passes', 1, EXIT.ok],
@@ -364,14 +411,14 @@ it("`doctor` checks 25 consumers without exceeding the Lambda API's rate limit",
   const { lambda } = await deploy(25)
   lambda.disabled.add('function-24')
   const { code, out } = await doctor('--json')
-  expect([code, lambda.refused, lambda.accepted.length]).toEqual([EXIT.incomplete, 0, 50])
+  expect([code, lambda.refused, lambda.accepted.length]).toEqual([EXIT.incomplete, 0, 75])
   expect(JSON.parse(out).findings).toMatchObject([{ resource: expect.stringContaining('c24') }, { advice: true }])
 })
 
 it("two concurrent readDeployment calls together stay under the Lambda API's rate limit", async () => {
   const { lambda, consumers } = await deploy(5)
   await Promise.all([1, 2].map(() => readDeployment(world.system, { name: 'consumers', consumers })))
-  expect([lambda.refused, lambda.accepted.length]).toEqual([0, 20])
+  expect([lambda.refused, lambda.accepted.length]).toEqual([0, 30])
 })
 
 it('readDeployment returns the duration of the last scheduled `verify` scan, unless that scan is stale', async () => {

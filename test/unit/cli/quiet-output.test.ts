@@ -30,7 +30,7 @@ it.each([
 
 it('`status` suggests a bad deployment as a possible cause of old SQS messages', () => {
   expect(render(describeStatus(busy(600_000), undefined), LAYOUT)).toMatch(/! a message of shop.*bad\sdeployment/s)
-  expect(asResult(busy(undefined)).notes).toEqual([expect.stringContaining('bad deployment')])
+  expect(asResult(busy(undefined)).notes).toEqual([expect.stringMatching(/Lambda throttles it.*bad deployment/)])
 })
 
 it('the CLI merges similar "Not checked" notices about several consumers or tables into one line', () => {

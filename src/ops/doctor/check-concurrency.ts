@@ -1,0 +1,62 @@
+import { shellWord } from '../words.ts'
+import { type Deployment, type Finding, inShell, notChecked } from './deployment.ts'
+
+type Checked = {
+  readonly title: string
+  readonly name: string | undefined
+  readonly effect: string
+  readonly ownFunction?: true | undefined
+}
+
+/**
+ * Reports each function whose reserved concurrency is 0, so that Lambda throttles all its invocations. There is no
+ * automatic fix, because this setting is the usual way to stop a function on purpose.
+ */
+export function checkConcurrency(deployment: Deployment): readonly Finding[] {
+  const { names, consumers, reservations = [] } = deployment
+  const functions: readonly Checked[] = [
+    { title: 'relay', name: names.relay, effect: 'Only the sweeper delivers events, up to 3 minutes late.' },
+    { title: 'sweeper', name: names.sweeper, effect: 'Timers, and events that the relay misses, are not delivered.' },
+    ...consumers.map(({ name, handlerName, ownFunction }) => ({
+      title: `consumer ${name}`,
+      name: handlerName,
+      effect: 'No handler runs, and its events wait in the queue.',
+      ownFunction,
+    })),
+  ]
+  const stopped = functions.flatMap(({ title, name, effect, ownFunction }): Finding[] => {
+    if (name === undefined || !reservations.some((one) => one.name === name && one.reserved === 0)) return []
+    const shell = `aws lambda delete-function-concurrency --function-name ${shellWord(withoutQualifier(name))}`
+    return [
+      {
+        severity: 'error',
+        resource: `${title} (${name})`,
+        wrong: 'has a reserved concurrency of 0',
+        effect: `Lambda throttles every invocation. ${effect}`,
+        property: 'reservedConcurrentExecutions of the function',
+        ...inShell(
+          shell,
+          'unless it was stopped on purpose, restore the value that you deploy, or remove the reservation',
+        ),
+        ...(ownFunction && { ownFunction }),
+      },
+    ]
+  })
+  return [...stopped, ...unread(reservations)]
+}
+
+/** One note for each kind of error. A role from an earlier release lacks the permission, and must still pass. */
+function unread(reservations: NonNullable<Deployment['reservations']>): readonly Finding[] {
+  return [...Map.groupBy(reservations, ({ error }) => error)].flatMap(([reason, functions]): Finding[] => {
+    if (reason === undefined) return []
+    const resource = `reserved concurrency of ${functions.map(({ name }) => name).join(', ')}`
+    const finding = notChecked({ resource, reason, advice: 'allow lambda:GetFunctionConcurrency, or try again' })
+    const label = functions.length > 1 && { label: `reserved concurrency of ${functions.length} functions` }
+    return [{ ...finding, ...label, note: true, effect: 'If it is 0, Lambda throttles every invocation.' }]
+  })
+}
+
+/** Removes the version or alias from a function's name or ARN. A reservation belongs to the whole function. */
+export function withoutQualifier(name: string): string {
+  return /^(?:.*?:function:)?[^:]*/.exec(name)?.[0] ?? name
+}
