@@ -15,6 +15,12 @@ export const SHORTENED = '…'
 export const AFTER_HANDLER = ': '
 /** The stored reason when a consumer takes over a claim whose lease has expired. */
 export const LEASE_ENDED = 'the process crashed or timed out while this handler was running'
+/** The stored reason when the last attempt crashed in isolation. */
+export const CRASHED = 'the process ended while only this handler was running'
+/** Part of the stored reason when an attempt reached the Lambda timeout. */
+export const TIME_RAN_OUT = "the function's time ran out"
+/** The stored reason when the last attempt ran in isolation until Lambda ended it. */
+export const OUT_OF_TIME = `${TIME_RAN_OUT} while only this handler was running; give it \`timeoutSeconds\`, or raise the timeout`
 /** The stored reason of an outbox row that no route has matched for an hour. */
 export const NO_ROUTE = 'no route takes this source and type'
 /** The prefix of the stored reason of an outbox row that the relay cannot read. */

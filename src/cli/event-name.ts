@@ -5,6 +5,7 @@ import { oneId, resolveIds } from '../ops/find/resolve-ids.ts'
 import { isSmallTable, type SearchOptions } from '../ops/find/search.ts'
 import type { GroupRef } from '../ops/forget/forget.ts'
 import type { OutboxSystem } from '../ops/system.ts'
+import { NOT_IN_SOURCE } from '../ops/words.ts'
 import { ID_HELP, KEY_HELP } from './command.ts'
 import { wholeNumber, withoutLineEnd } from './flags.ts'
 import { type Io, usageError } from './io.ts'
@@ -28,12 +29,16 @@ const NOT_FOUND =
  * events.
  */
 export function notFound(args: readonly string[], { key = '', group = '' }: NameFlags): string {
+  const text =
+    args.length > 1 || key + group !== ''
+      ? `Event not found. ${NOT_IN_SOURCE} If only a scan finds it, add --scan.`
+      : NOT_FOUND
   const names = [...args, key, group]
-  if (names.some(isMisencoded)) return `${NOT_FOUND} The name ${MISENCODED}.`
+  if (names.some(isMisencoded)) return `${text} The name ${MISENCODED}.`
   const hasComma = names.some((name) => name.includes(','))
   const areIds = args.length > 1 && args.every((arg) => spellingsOf(arg).some(isOwnId))
-  if (!hasComma && !areIds) return NOT_FOUND
-  return `${NOT_FOUND}${hasComma ? ' A comma is part of a name.' : ''} For several, run the command once for each.`
+  if (!hasComma && !areIds) return text
+  return `${text}${hasComma ? ' A comma is part of a name.' : ''} For several, run the command once for each.`
 }
 
 type NameSettings = {

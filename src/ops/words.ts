@@ -70,3 +70,7 @@ export function countsText(counts: Readonly<Record<string, number>>): string {
     .map(([name, amount]) => `${amount.toLocaleString('en')} ${name}`)
     .join(', ')
 }
+
+/** Says why an event was not found under a source and a key or group. */
+export const NOT_IN_SOURCE =
+  'Its source may differ, because keys and groups belong to one source. Or it was never written, or it has expired.'

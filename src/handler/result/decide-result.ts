@@ -9,7 +9,7 @@ import {
   thrownReason,
 } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
-import { WAITS_BECAUSE } from '../../base/stored-texts.ts'
+import { TIME_RAN_OUT, WAITS_BECAUSE } from '../../base/stored-texts.ts'
 import { describeThrown, thrownFields } from '../../base/thrown.ts'
 import { deniedAction } from '../../outbox/failures/explain-refusal.ts'
 import type { CommitState } from '../commit/commit-context.ts'
@@ -82,7 +82,7 @@ export function decideResult(dependencies: AttemptDependencies, attempt: Attempt
  */
 function withDeadline(result: FailedResult, { isOutOfTime, timeout }: HandlerEnd): FailedResult {
   if (!isOutOfTime || timeout?.isCutShort === false) return result
-  return { ...result, reason: failureReason(`${result.reason.slice(0, 400)} (the function's time ran out)`) }
+  return { ...result, reason: failureReason(`${result.reason.slice(0, 400)} (${TIME_RAN_OUT})`) }
 }
 
 const BLOCKED =

@@ -1,4 +1,5 @@
 import { type Backoff, retryBackoff } from '../../base/backoff.ts'
+import { CRASHED, OUT_OF_TIME } from '../../base/stored-texts.ts'
 import type { Thrown } from '../../base/thrown.ts'
 import { sourcedId } from '../../event/event.ts'
 import { isExpired, type LedgerKey, type LedgerRow, NEVER, type Rate, type Turn } from '../format/ledger-row.ts'
@@ -150,9 +151,6 @@ export type ClaimDecision =
    */
   { readonly status: 'free'; readonly state: ClaimedState; readonly takenOver?: TakenOver } | Refusal
 
-const CRASHED = 'the process ended while only this handler was running'
-const OUT_OF_TIME =
-  "the function's time ran out while only this handler was running; give it `timeoutSeconds`, or raise the timeout"
 const UNKNOWN_FAILURE = 'no reason stored'
 
 /**
