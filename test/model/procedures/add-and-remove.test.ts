@@ -76,7 +76,7 @@ describe.each(SEEDS)('seed %i', (seed) => {
     await shop.deploy(adding(shop, handlerOf('order.rated')), { orders: 2 })
     await shop.pass(3 * MINUTE, 1)
     await shop.deploy({ produce: alsoPublishing('order.rated') }, { orders: 4 })
-    expect(await shop.finish()).toEqual({})
+    expect(await shop.redriveAndFinish()).toEqual({})
     const check = await shop.read(`${PAGE}#check-the-result`)
     await check.next('status')
     await check.next('verify')
@@ -93,7 +93,7 @@ describe.each(SEEDS)('seed %i', (seed) => {
       for (let tries = 0; tries < 5 && /\d pending/.test((await page.peek('replay', 'any')).words); tries++)
         await shop.pass(3 * MINUTE, 1)
     }
-    const { twice, late, ...rest } = await shop.finish()
+    const { twice, late, ...rest } = await shop.redriveAndFinish()
     expect([kindsOf(twice), kindsOf(late), rest]).toEqual([['index'], ['count', 'index'], {}])
     const indexed = shop.record.effects.filter(({ effect, group }) => effect === 'index' && group !== undefined)
     for (const effects of Map.groupBy(indexed, ({ group }) => group).values())
@@ -111,7 +111,7 @@ describe.each(SEEDS)('seed %i', (seed) => {
     const ids = outcomes.filter(({ type }) => type === 'order.reminder').map(({ id }) => id)
     expect(ids).toHaveLength(2)
     await (await read(`discard ${ids.join(' ')}`)).next('discard')
-    expect(await shop.finish()).toEqual({})
+    expect(await shop.redriveAndFinish()).toEqual({})
   })
 
   it('a schema gets a field, and then a new version whose old handler is removed', async () => {
@@ -145,14 +145,14 @@ describe.each(SEEDS)('seed %i', (seed) => {
     await release([v2], {}, ['mail'])
     await (await shop.read(`${PAGE}#remove-a-handler`, { confirm: 'send-confirmation' })).next('discard', 'any')
     await release([v2])
-    expect(await shop.finish()).toEqual({})
+    expect(await shop.redriveAndFinish()).toEqual({})
   })
 
   it('after a rollback, a handler gets all that was written since its first deployment', async () => {
     const { shop, page, oldTimers } = await rollBack(seed, 'deployedAt')
     page.says("Set `--from` to the handler's first deployment")
     page.says('`verify` still reports a missed timer that was set before `--from`')
-    const { late, ...rest } = await shop.finish()
+    const { late, ...rest } = await shop.redriveAndFinish()
     expect(rest).toEqual({ verify: [`shop/send-confirmation skipped ${oldTimers}`] })
     expect(late?.filter((text) => !text.startsWith('survey ')) ?? []).toEqual([])
   })
@@ -161,10 +161,10 @@ describe.each(SEEDS)('seed %i', (seed) => {
 it("without ids, `discard` also drops the events of a removed handler's namesake", async () => {
   const shop = await removeNamesake(1)
   await (await shop.read(`${PAGE}#remove-a-handler`)).next('discard', 'any')
-  expect(await shop.finish()).toEqual({ never: ['confirm retrying', 'confirm dead'] })
+  expect(await shop.redriveAndFinish()).toEqual({ never: ['confirm retrying', 'confirm dead'] })
 })
 
 it('a replay from the time of the rollback misses timers that were set before it', async () => {
   const { shop } = await rollBack(1, 'rolledBackAt')
-  expect(kindsOf((await shop.finish()).never)).toContain('nudge')
+  expect(kindsOf((await shop.redriveAndFinish()).never)).toContain('nudge')
 })

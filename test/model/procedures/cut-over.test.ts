@@ -33,7 +33,7 @@ describe.each([
     await shop.place('a')
     await old.drain()
     state.isSubscribed = false
-    const audit = await shop.finish()
+    const audit = await shop.redriveAndFinish()
     await page.type('verify --after-seconds 0')
     return { audit, resent: shop.counts.get('markFailed') ?? 0 }
   }
@@ -61,7 +61,7 @@ it("a disabled mapping keeps new events behind the old queue's backlog", async (
   await shop.place('a')
   await old.drain()
   await shop.deploy({ consumers: { exports: { isEnabled: true } } })
-  expect(await shop.finish()).toEqual({})
+  expect(await shop.redriveAndFinish()).toEqual({})
 })
 
 describe('what the page warns of', () => {
@@ -69,7 +69,7 @@ describe('what the page warns of', () => {
     const { shop, successor } = await openRouted(1)
     await shop.deploy({ consumers: { exports: successor } })
     await shop.place('a', 'next')
-    expect(await shop.finish()).toEqual({ twice: expect.arrayContaining(['export next']) })
+    expect(await shop.redriveAndFinish()).toEqual({ twice: expect.arrayContaining(['export next']) })
   })
 
   it('without the stop, an event that the relay resends reaches both consumers', async () => {
@@ -83,7 +83,7 @@ describe('what the page warns of', () => {
     await shop.place(undefined, 'resent')
     await shop.pass(5000, 0)
     await shop.deploy({ consumers: { exports: old.successor }, routes: () => [] }, { orders: 0 })
-    expect(await shop.finish()).toEqual({ twice: ['export resent'] })
+    expect(await shop.redriveAndFinish()).toEqual({ twice: ['export resent'] })
   })
 
   const decode: Decode = (body) => {
@@ -105,6 +105,6 @@ describe('what the page warns of', () => {
     state.isSubscribed = false
     await shop.place('a', 'plain')
     await shop.pass(MINUTE)
-    expect(await shop.finish()).toEqual(audit)
+    expect(await shop.redriveAndFinish()).toEqual(audit)
   })
 })

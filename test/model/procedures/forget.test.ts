@@ -24,7 +24,7 @@ it.each(SEEDS)("a customer's data is erased, and all other events are handled (s
   await page.next('forget shop --group')
   expect(tablesWith(shop, 'secret')).toEqual([])
   await shop.place('customer-9')
-  expect(await shop.finish()).toEqual({ never: ['confirm secret18'] })
+  expect(await shop.redriveAndFinish()).toEqual({ never: ['confirm secret18'] })
 })
 
 it("--undelivered stops an event in a consumer's queue, but not in another program's", async () => {
@@ -39,5 +39,5 @@ it("--undelivered stops an event in a consumer's queue, but not in another progr
   expect(words).toContain('sent to old.fifo, which `forget` cannot reach')
   await shop.type('forget shop behind --undelivered --yes', 1)
   await shop.deploy({ consumers: { shop: { isEnabled: true } } })
-  expect(await shop.finish()).toEqual({ never: ['charge behind', 'confirm behind', 'prepare-parcel behind'] })
+  expect(await shop.redriveAndFinish()).toEqual({ never: ['charge behind', 'confirm behind', 'prepare-parcel behind'] })
 })

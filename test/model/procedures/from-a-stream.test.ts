@@ -67,7 +67,7 @@ async function migrate(seed: number, dropsMarker: boolean) {
   state.hasFunction = false
   await deploy(writers(dropsMarker, 'create', 'copy', 'delete'))
   state.deletes = true
-  const audit = await shop.finish()
+  const audit = await shop.redriveAndFinish()
   await page.type('verify --after-seconds 0')
   return audit
 }

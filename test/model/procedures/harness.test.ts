@@ -11,8 +11,25 @@ it('a deployment that changes nothing leaves a clean audit', async () => {
     ]),
   )
   await shop.deploy({})
-  expect(await shop.finish()).toEqual({})
+  expect(await shop.redriveAndFinish()).toEqual({})
   expect(new Set(shop.record.effects.map(({ effect }) => effect)).size).toBe(5)
+})
+
+it('`finish` leaves dead letters as they are', async () => {
+  const shop = openShop(1)
+  await shop.start()
+  expect((await shop.finish()).never).toEqual(expect.arrayContaining(['charge held', 'confirm dead']))
+})
+
+it('a function gets only what the constructs give it', async () => {
+  const shop = openShop(1)
+  await shop.start()
+  await expect(shop.deploy({ consumers: { shop: { isDeclared: false } } })).rejects.toThrow('outbox')
+})
+
+it('a command cannot get a flag that its section lacks', async () => {
+  const page = await openShop(1).read('guides/changes.md#check-the-result', { verify: 'verify --repair' })
+  await expect(page.next('verify')).rejects.toThrow('lacks')
 })
 
 it('the audit finds effects that are lost, repeated or late, and events that are stuck', async () => {
@@ -27,7 +44,7 @@ it('the audit finds effects that are lost, repeated or late, and events that are
   await shop.pass(MINUTE)
   await shop.deploy({ consumers: { shipping: { isEnabled: false } } })
   await shop.place('own', 'lost')
-  expect(await shop.finish()).toMatchObject({
+  expect(await shop.redriveAndFinish()).toMatchObject({
     twice: ['prepare-parcel late', 'prepare-parcel next'],
     late: ['confirm late'],
     never: expect.arrayContaining(['prepare-parcel lost']),

@@ -35,7 +35,7 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
     await shop.pass(MINUTE)
     page.says('run the `replay` command that the repair printed')
     await shop.type(`${/replay .*--group own.*/.exec(out.replaceAll('\\\n', ''))?.[0]} --yes`)
-    expect(await shop.finish()).toEqual({
+    expect(await shop.redriveAndFinish()).toEqual({
       late: expect.arrayContaining(['prepare-parcel lost']),
       twice: ['prepare-parcel lost', 'prepare-parcel next'],
     })
@@ -51,7 +51,7 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
     const { unaccounted } = await shop.json('verify')
     await page.next(`verify ${flags}`, flags === '--accept' ? 0 : 1)
     if (flags !== '--accept') return expectOnlyLate(shop, outstanding, 'prepare-parcel lost')
-    const audit = await shop.finish()
+    const audit = await shop.redriveAndFinish()
     expect(audit).toEqual({ never: expect.arrayContaining(['prepare-parcel lost']) })
     expect(audit.never).toHaveLength(unaccounted)
   })
@@ -94,7 +94,7 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
     expect(words).toContain('shop/mail took some events in place of shop/confirm')
     page.says('`discard` it by its id, with `--handler` and `--retrying`')
     await shop.type(`discard ${idOf(shop, 'retrying')} --handler shop/confirm --retrying --reason renamed --yes`)
-    expect(await shop.finish()).toEqual({})
+    expect(await shop.redriveAndFinish()).toEqual({})
   })
 
   it('a replay repeats only the selected handler, writes no follow-up event, and ends with the newest event', async () => {
@@ -115,7 +115,7 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
       words = (await shop.type('replay --source shop --handler shop/charge --yes', 'any')).words
     }
 
-    const { twice = [], ...rest } = await shop.finish()
+    const { twice = [], ...rest } = await shop.redriveAndFinish()
     expect(rest).toEqual({})
     expect(twice).toEqual(expect.arrayContaining(before))
     expect(twice).toEqual([...new Set(twice)].filter((text) => text.startsWith('charge')))

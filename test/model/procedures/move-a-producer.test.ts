@@ -49,7 +49,7 @@ describe.each(SEEDS)('seed %i', (seed) => {
     await shop.pass(15 * MINUTE, 2)
     expect((await open()).words).not.toContain('order.exported')
     await shop.deploy({ routes: () => [] }, { orders: 2 })
-    expect(await shop.finish()).toEqual({})
+    expect(await shop.redriveAndFinish()).toEqual({})
     await forth.type('status')
   })
 
@@ -63,7 +63,7 @@ describe.each(SEEDS)('seed %i', (seed) => {
     await shop.deploy(old.producing(old.transact))
     state.isStopped = false
     await shop.place('a')
-    expect(await shop.finish()).toEqual({})
+    expect(await shop.redriveAndFinish()).toEqual({})
     await page.type('status')
   })
 })
@@ -76,14 +76,14 @@ describe('what the page warns of', () => {
     await shop.deploy(old.producing(old.transact))
     await shop.place('a')
     await shop.deploy(old.producing(old.direct))
-    expect(await shop.finish()).toEqual(OVERTAKEN)
+    expect(await shop.redriveAndFinish()).toEqual(OVERTAKEN)
   })
 
   it('new events overtake the rows of an own outbox that was not drained', async () => {
     const { shop, ...old } = await openOwnOutbox(1)
     await shop.deploy(old.producing(old.transact))
     await shop.place('a')
-    expect(await shop.finish()).toEqual(OVERTAKEN)
+    expect(await shop.redriveAndFinish()).toEqual(OVERTAKEN)
   })
 
   it.each([
@@ -101,7 +101,7 @@ describe('what the page warns of', () => {
     state.isStopped = false
     await old.fallBehind()
     await shop.place('a')
-    expect(await shop.finish()).toEqual(audit)
+    expect(await shop.redriveAndFinish()).toEqual(audit)
   })
 
   it.each(['SendMessage', 'Publish'] as const)('after %s, a filter drops unmapped messages unnoticed', async (call) => {
@@ -109,6 +109,6 @@ describe('what the page warns of', () => {
     await shop.deploy(old.route((process) => old.publisher(process, false)))
     await shop.deploy(old.producing(old.transact))
     await shop.place('a', 'unmapped')
-    expect(await shop.finish()).toEqual({ never: expect.arrayContaining(['export unmapped']) })
+    expect(await shop.redriveAndFinish()).toEqual({ never: expect.arrayContaining(['export unmapped']) })
   })
 })

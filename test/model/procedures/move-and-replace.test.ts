@@ -46,7 +46,7 @@ describe.each(SEEDS)('seed %i', (seed) => {
     await (await shop.read('guides/changes.md#remove-a-handler', { confirm: NAME })).next('discard')
     // The queue has no event from before T any more, so the test skips the 14 days.
     await shop.deploy({ consumers: { mail: { handlers: moving(app) } } }, BRIEFLY)
-    expect(await shop.finish()).toEqual({})
+    expect(await shop.redriveAndFinish(['dead'])).toEqual({})
   })
 
   it('a consumer is replaced, and its successor takes over what fails in the meantime', async () => {
@@ -58,7 +58,9 @@ describe.each(SEEDS)('seed %i', (seed) => {
     page.says("set `type` to its handlers' types")
     const route = { type: old?.handlers.flatMap(({ types }) => types) ?? [] }
     const successor = { ...old, ledgerTable: 'shop-ledger', isEnabled: false }
-    await shop.deploy({ consumers: { shop: { isDeclared: false, route }, successor } })
+    await shop.deploy({
+      consumers: { shop: { isDeclared: false, consumerName: 'old', emitsEvents: true, route }, successor },
+    })
     await shop.pass(3 * MINUTE, 2)
     shop.fix()
     await shop.type('redrive --handler shop --yes')
@@ -100,7 +102,7 @@ it.each([
   page.says('Keep `when` in the new handler')
   const handlers = [keeps ? after : app.charge(NAME)]
   await shop.deploy({ consumers: { shop: { handlers: others }, mail: { handlers } } }, BRIEFLY)
-  const found = await shop.finish()
+  const found = await shop.redriveAndFinish(['dead'])
   if (keeps) expect(found).toEqual({})
   else expect(kindsOf(found.twice)).toContain('charge')
 })
@@ -120,7 +122,12 @@ it('a handler that moves in one deployment loses events, and `redrive --as` says
 it('a second consumer with its own ledger repeats effects, and without `type` the old one never drains', async () => {
   const shop = openShop(1)
   await shop.start()
-  await shop.deploy({ consumers: { shop: { isDeclared: false }, successor: { ...shop.stack().consumers['shop'] } } })
+  await shop.deploy({
+    consumers: {
+      shop: { isDeclared: false, consumerName: 'old', emitsEvents: true },
+      successor: { ...shop.stack().consumers['shop'] },
+    },
+  })
   const { twice, status } = await shop.finish()
   expect(kindsOf(twice)).toEqual(expect.arrayContaining(['charge', 'confirm', 'prepare-parcel']))
   expect(status).toContain('shop/- has unfinished events')

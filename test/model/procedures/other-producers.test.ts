@@ -22,13 +22,13 @@ it.each(SEEDS)('a row from another language reaches a declared consumer (seed %i
   const shop = await addForeignProducer(seed, {}, { type: EXPORTED })
   const page = await readSteps(shop, 'start/adopting.md#producers-in-other-languages')
   page.says("| `type` | the event's type")
-  expect(await shop.finish()).toEqual({})
+  expect(await shop.redriveAndFinish()).toEqual({})
   await page.type('status')
 })
 
 it('a catch-all route for rows without a type makes dead letters of all other types', async () => {
   const shop = await addForeignProducer(1, { isDeclared: false }, {})
-  expect((await shop.finish()).status).toContainEqual(expect.stringContaining('dead letters'))
+  expect((await shop.redriveAndFinish()).status).toContainEqual(expect.stringContaining('dead letters'))
 })
 
 /** Replaces a topic's subscriber by a consumer. The topic delivers each message to the consumer twice. */
@@ -48,7 +48,7 @@ async function replaceSubscriber(seed: number, cutsOver: boolean) {
   await shop.deploy({ consumers: { exports: { handlers, fifo: false, route: false } }, ...old.producing(notify) })
   state.isStopped = false
   await shop.place('a', 'next')
-  return shop.finish()
+  return shop.redriveAndFinish()
 }
 
 it.each(SEEDS)(

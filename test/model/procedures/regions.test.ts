@@ -76,7 +76,7 @@ async function failOverAndBack(seed: number, hours: number) {
   back.says("Stop your producers until the surviving Region's queues are empty")
   await shop.pass(MINUTE, 0)
   shop.traffic.region = shop
-  const audit = await shop.finish()
+  const audit = await shop.redriveAndFinish()
   expect(await shop.audit(second)).toEqual(audit)
   const { late, twice = [], ...rest } = audit
   expect(sentButPending).toEqual(expect.arrayContaining(twice.map((text) => text.split(' ')[1])))
@@ -116,7 +116,7 @@ describe.each(SEEDS)('seed %i', (seed) => {
     page.says('Run it with `--scan`')
     expect((await shop.type(`${REPLAY} --group own --scan`)).words).not.toMatch(/other Region/)
     await shop.type(`${REPLAY} --group own --yes`)
-    expect(await shop.finish()).toEqual({})
+    expect(await shop.redriveAndFinish()).toEqual({})
   })
 })
 
@@ -129,7 +129,7 @@ it('a replay of all groups warns, and repeats what the other Region has handled'
   const shop = await loseInFirstRegion(1)
   expect((await shop.type(`${REPLAY} --scan`)).words).toMatch(/other Region/)
   await shop.type(`${REPLAY} --scan --yes`)
-  expect(await shop.finish()).toEqual({ twice: ['prepare-parcel foreign'] })
+  expect(await shop.redriveAndFinish()).toEqual({ twice: ['prepare-parcel foreign'] })
 })
 
 it('both Regions handle an event that was sent, but is still pending in the replica', async () => {

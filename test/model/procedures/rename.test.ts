@@ -85,7 +85,7 @@ describe.each(SEEDS)('seed %i', (seed) => {
     shop.app.failing.clear()
     await waitForStatus(shop, ({ retrying, waiting }) => retrying + waiting > 0)
     await rename(shop, 'confirm')
-    expect(await shop.finish()).toEqual({})
+    expect(await shop.redriveAndFinish(['held'])).toEqual({})
   })
 
   it('a handler that holds its groups is renamed without losing their order', async () => {
@@ -95,7 +95,7 @@ describe.each(SEEDS)('seed %i', (seed) => {
     await (await shop.read(SECTION, { confirm: 'charge' })).next('redrive --handler shop/confirm --yes')
     await waitForStatus(shop, ({ retrying, waiting, parked }) => retrying + waiting + parked > 0)
     await rename(shop, 'charge')
-    expect(await shop.finish()).toEqual({})
+    expect(await shop.redriveAndFinish(['dead'])).toEqual({})
   })
 
   it("a worker's handler is renamed", async () => {
@@ -107,7 +107,7 @@ it('without the first two steps, a held group is overtaken, and a retry of anoth
   const shop = openShop(1)
   await shop.start()
   await rename(shop, 'charge')
-  const { late, twice } = await shop.finish()
+  const { late, twice } = await shop.redriveAndFinish(['dead'])
   expect(kindsOf(late)).toEqual(['charge', 'prepare-parcel'])
   expect(twice).toEqual(['charge retrying', 'prepare-parcel retrying'])
 })

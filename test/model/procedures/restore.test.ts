@@ -50,13 +50,13 @@ describe.each(SEEDS)('restoring the outbox table (seed %i)', (seed) => {
     page.says('Write the lost ones again from your own data')
     const timers = lost.map(({ type, name, n, at }) => eventOf(type, { name, n }, { deliverAt: at + REMINDER_MS }))
     await shop.perform(() => shop.publish(...timers))
-    expect(await shop.finish()).toEqual({})
+    expect(await shop.redriveAndFinish()).toEqual({})
   })
 
   it('otherwise loses timers, and neither `status` nor `verify` notices', async () => {
     const { shop, page, lost } = await restore()
     page.says('Neither they nor `verify` know of events that the backup lacks')
-    expect(await shop.finish()).toEqual({
+    expect(await shop.redriveAndFinish()).toEqual({
       stuck: ['the recurring timer'],
       never: lost.map(({ name }) => `remind ${name}`),
     })
@@ -117,7 +117,7 @@ describe.each(SEEDS)('restoring a ledger (seed %i)', (seed) => {
     await shop.type('discard shop unwanted --related --handler shop/confirm --reason test --yes')
     traffic.isOn = true
     await shop.deploy({ consumers: { shop: { isEnabled: true } } }, { orders: 4 })
-    const audit = await shop.finish()
+    const audit = await shop.redriveAndFinish()
     expect(record.effects.map(({ text }) => text)).not.toContain('confirm unwanted')
     return { audit, charged }
   }

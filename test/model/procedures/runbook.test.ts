@@ -37,7 +37,7 @@ describe.each(FEW_SEEDS)('the pages for operators (seed %i)', (seed) => {
     await shop.pass(20 * MINUTE)
     expect(confirmed()).toBe(before)
     await page.next('resume')
-    expect(await shop.finish()).toEqual({})
+    expect(await shop.redriveAndFinish()).toEqual({})
   })
 
   it('a discard and a replay resolve a redrive that waits behind a later event', async () => {
@@ -68,7 +68,7 @@ describe.each(FEW_SEEDS)('the pages for operators (seed %i)', (seed) => {
     const replay = 'replay --source shop --group own --handler shop/ship --with-discarded --type order.shipped'
     expect((await shop.type(replay)).words).toContain('1 event would be replayed')
     await shop.type(`${replay} --yes`)
-    expect(await shop.finish()).toEqual({})
+    expect(await shop.redriveAndFinish()).toEqual({})
   })
 
   it('a handler that was taken out of a filling queue gets each event once, after newer ones', async () => {
@@ -112,7 +112,7 @@ describe.each(FEW_SEEDS)('the pages for operators (seed %i)', (seed) => {
     const handlers = [app.prepareParcel(), app.handler('order.returned', 'refund')]
     await shop.deploy({ consumers: { shipping: { handlers } } }, { orders: 4 })
     await page.next('redrive')
-    expect(await shop.finish()).toEqual({})
+    expect(await shop.redriveAndFinish()).toEqual({})
   })
 
   it('events wait while relay and sweeper are stopped, and arrive in order when each is started again', async () => {
@@ -127,6 +127,6 @@ describe.each(FEW_SEEDS)('the pages for operators (seed %i)', (seed) => {
     await shop.pass(3 * MINUTE, 2)
     expect(shop.record.compare().never).not.toContain('charge waiting')
     await shop.deploy({ hasRelay: true }, { orders: 2 })
-    expect(await shop.finish()).toEqual({})
+    expect(await shop.redriveAndFinish()).toEqual({})
   })
 })

@@ -21,7 +21,7 @@ it('a deployed consumer gets the prop `consumer`', async () => {
   await shop.start()
   page.says('You can add the prop `consumer` to a deployed stack')
   await shop.deploy({ consumers: { shipping: { isDeclared: true, route: {} } } })
-  expect(await shop.finish()).toEqual({})
+  expect(await shop.redriveAndFinish()).toEqual({})
 })
 
 it.each([true, false])('a consumer is replaced by one with `fifo: %s`', async (fifo) => {
@@ -29,13 +29,15 @@ it.each([true, false])('a consumer is replaced by one with `fifo: %s`', async (f
   const page = await shop.read('reference/deployment.md#replace-a-consumer-or-its-queue')
   await shop.start()
   const successor = { ...shop.stack().consumers['shipping'], fifo, ledgerTable: 'shipping-ledger', isEnabled: false }
-  await shop.deploy({ consumers: { shipping: { isDeclared: false, route: { type: 'order.paid' } }, successor } })
+  await shop.deploy({
+    consumers: { shipping: { isDeclared: false, consumerName: 'old', route: { type: 'order.paid' } }, successor },
+  })
   await waitForStatus(shop, ({ name }) => name.startsWith('shipping/'))
   page.says('Enable the new mapping, remove the old consumer, and deploy')
   await shop.deploy({ consumers: { shipping: undefined, successor: { isEnabled: true } } })
   await shop.pass(MINUTE, 1)
   shop.queuesOf('shipping').queue.purge()
-  const { late, ...rest } = await shop.finish()
+  const { late, ...rest } = await shop.redriveAndFinish()
   expect(rest).toEqual({})
   // A standard queue keeps no order.
   expect(kindsOf(late).filter((kind) => kind !== 'prepare-parcel')).toEqual([])
@@ -51,7 +53,7 @@ it('a new consumer is backfilled with events from before its route', async () =>
   await shop.place('held')
   await untilSent(shop)
   await page.next('replay')
-  const { late, ...rest } = await shop.finish()
+  const { late, ...rest } = await shop.redriveAndFinish()
   expect([kindsOf(late), rest]).toEqual([['index'], {}])
 })
 
@@ -71,7 +73,7 @@ it('a handler is renamed, and one of another type keeps the old name and its dea
   await page.next('redrive --handler shop/confirm --as')
   await page.next('discard', 'any')
   expect((await shop.type('redrive --handler shop/confirm --yes')).words).toContain('1 dead letter redriven')
-  expect(await shop.finish()).toEqual({})
+  expect(await shop.redriveAndFinish(['held'])).toEqual({})
 })
 
 it('after a rollback, a handler gets the events of its added type, and a renamed one needs no replay', async () => {
@@ -115,5 +117,5 @@ it('events that a wrong mapping of attributes has rejected are redriven with the
   await shop.place('a')
   await untilSent(shop)
   await shop.type('redrive --handler relay --yes')
-  expect(await shop.finish()).toEqual({ late: expect.arrayContaining(['export rejected']) })
+  expect(await shop.redriveAndFinish()).toEqual({ late: expect.arrayContaining(['export rejected']) })
 })

@@ -26,7 +26,7 @@ async function loseMessage(shop: Shop, routed: readonly string[]) {
   const { queue } = shop.queuesOf('shipping')
   queue.delete(queue.receive(1)[0]?.handle ?? '')
   await shop.deploy({ consumers: { shipping: { isEnabled: true } } }, { orders: 1 })
-  expect((await shop.finish()).never).toHaveLength(1)
+  expect((await shop.redriveAndFinish()).never).toHaveLength(1)
   const cancels = [{ source: 'shop', timer: 'stock' }]
   await shop.perform(() => shop.outboxFor(shop.stage.spawn('writer')).transact({ cancels }))
   shop.traffic.isOn = true

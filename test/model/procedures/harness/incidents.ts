@@ -30,7 +30,7 @@ export async function placeInGroup(shop: Shop, ...names: readonly string[]): Pro
 
 /** Finishes, and expects only one flaw: the `outstanding` effects may be out of order, and `example` is. */
 export async function expectOnlyLate(shop: Shop, outstanding: readonly string[], example: string): Promise<void> {
-  const { late = [], ...rest } = await shop.finish()
+  const { late = [], ...rest } = await shop.redriveAndFinish()
   expect(rest).toEqual({})
   expect(late).toContain(example)
   expect(outstanding).toEqual(expect.arrayContaining(late))

@@ -1,36 +1,55 @@
+import type { PublishBatchCommand } from '@aws-sdk/client-sns'
+import { omitUndefined } from '../../../../src/base/options.ts'
 import { createConsumer } from '../../../../src/consumer/consumer.ts'
 import { createSqsQueue } from '../../../../src/consumer/sqs-queue.ts'
-import { deriveRoutes, outlineOf } from '../../../../src/deployment/declaration.ts'
+import { type DestinationSetting, optionalNumber, required, VARIABLES } from '../../../../src/deployment/settings.ts'
 import { createLedger } from '../../../../src/ledger/dynamo-ledger.ts'
 import { createOutbox } from '../../../../src/outbox/transact/create-outbox.ts'
 import { createRelay, createSqsHints, createSqsPublisher, type RelayOptions } from '../../../../src/relay/index.ts'
+import { createSnsPublisher } from '../../../../src/relay/publishers/sns-publisher.ts'
 import { createTableInput, LEDGER_TABLE, OUTBOX_TABLE } from '../../../../src/table/definition.ts'
 import type { LocalQueue } from '../../../../src/testing/sqs/local-queue.ts'
 import { consume } from '../../stage/consume.ts'
 import type { Item, Table } from '../../stage/dynamo.ts'
 import type { Process } from '../../stage/process.ts'
 import { type Stage, silent } from '../../stage/stage.ts'
+import { type ConsumerResources, createProvisioner, type Provisioned } from './provision.ts'
 import { type Senders, startStream, startSweeper } from './relays.ts'
-import { applyChange, type Change, createRollout, type DeployedConsumer, declarationOf, type Stack } from './stack.ts'
+import {
+  applyChange,
+  type Change,
+  optionsOf as codeOf,
+  createRollout,
+  type DeployedConsumer,
+  type Stack,
+  typesOf,
+} from './stack.ts'
 
 const RETENTION_SECONDS = 1_209_600
 const IDLE_POLL_MS = 20_000
 
 export type Region = ReturnType<typeof openRegion>
 
-/** Runs a stack on a stage. Regions on one stage need different names for their tables and consumers' ids. */
+/**
+ * Runs a stack on a stage. Each function gets its settings from a synthesis of the real constructs. Regions on one stage
+ * need different names for their tables and consumers' ids.
+ */
 export function openRegion(stage: Stage, region: string, first: Stack) {
   const { dynamo, sqs } = stage
   const { stack, versionOf, begin } = createRollout(stage, first)
-  const tables = new Set(['outbox', 'ledger', 'data'])
+  /** When each table was created. */
+  const tables = new Map(['outbox', 'ledger', 'data'].map((name) => [name, stage.scheduler.now()]))
   const streams = new Set<string>()
-  const consumers = new Map<string, { readonly queue: LocalQueue; readonly deadLetters: LocalQueue }>()
+  const consumers = new Map<string, Pick<ConsumerResources, 'queue' | 'deadLetters'>>()
+  const versions = new Map<Stack, Provisioned>()
   const counts = new Map<string, number>()
   const telemetry = { count: (metric: string, n = 1) => void counts.set(metric, (counts.get(metric) ?? 0) + n) }
 
   const table = (name: string, kind: 'outbox' | 'ledger' = 'ledger', items: readonly Item[] = []): Table => {
-    if (!tables.has(name)) dynamo.createTable(createTableInput(name, kind === 'outbox' ? OUTBOX_TABLE : LEDGER_TABLE))
-    tables.add(name)
+    if (!tables.has(name)) {
+      dynamo.createTable(createTableInput(name, kind === 'outbox' ? OUTBOX_TABLE : LEDGER_TABLE))
+      tables.set(name, stage.scheduler.now())
+    }
     for (const item of items) dynamo.table(name).put(item)
     return dynamo.table(name)
   }
@@ -42,10 +61,8 @@ export function openRegion(stage: Stage, region: string, first: Stack) {
     if (found === undefined) throw new Error(`The consumer ${id} was never deployed`)
     return found
   }
-  const urlsOf = (id: string) => ({
-    queueUrl: queuesOf(id).queue.url,
-    deadLetterQueueUrl: queuesOf(id).deadLetters.url,
-  })
+  const provision = createProvisioner(region, { queue, table })
+  const provisioned = (version: Stack): Provisioned => versions.get(version) as Provisioned
   const tableFor = (process: Process, tableName: string) => ({
     client: dynamo.clientFor(process),
     clock: process.clock,
@@ -56,18 +73,43 @@ export function openRegion(stage: Stage, region: string, first: Stack) {
 
   const handOvers = queue(`hand-overs-${region}.fifo`)
   const wakeUps = queue(`wake-ups-${region}`)
+  const publishTo =
+    (topic: string) =>
+    async ({ input }: PublishBatchCommand) => {
+      const { PublishBatchRequestEntries: entries = [] } = input
+      for (const id of consumers.keys()) {
+        const version = versionOf(`subscription ${id}`)
+        const subscriber = version.consumers[id]
+        if (subscriber?.topic !== topic) continue
+        for (const { Message = '', MessageGroupId, MessageDeduplicationId } of entries)
+          if (typesOf(subscriber).includes(JSON.parse(Message).type))
+            provisioned(version).consumers[id]?.queue.accept({
+              MessageBody: Message,
+              MessageGroupId,
+              MessageDeduplicationId,
+            })
+      }
+      return { Successful: entries.map(({ Id }) => ({ Id })) }
+    }
   const optionsOf = (process: Process, version: Stack): RelayOptions => {
     const client = sqs.clientFor(process)
-    const derived = Object.entries(version.consumers).flatMap(([id, { route, ...consumer }]) => {
-      if (route === false) return []
-      const to = createSqsPublisher({ client, queueUrl: urlsOf(id).queueUrl })
-      return consumer.isDeclared === false ? [{ ...route, to: [to] }] : deriveRoutes(outlineOf(consumer), to, route)
-    })
+    const { routes, tableName, ...settings } = provisioned(version).relay
+    const connect = ({ name, queueUrl, topicArn = '' }: DestinationSetting) =>
+      queueUrl === undefined
+        ? createSnsPublisher({ client: { send: publishTo(name) } as never, name, topicArn })
+        : createSqsPublisher({ client, name, queueUrl })
+    // A destination that several routes name is one publisher.
+    const destinations = new Map(routes.flatMap(({ to }) => to).map((one) => [one.name, one]))
+    const publishers = Array.from(destinations.values(), connect)
+    const connected = routes.map(({ to, ...selection }) => ({
+      ...selection,
+      to: publishers.filter(({ name }) => to.some((one) => one.name === name)),
+    }))
     return {
-      ...tableFor(process, version.outboxTable),
-      routes: [...derived, ...(version.routes?.(process) ?? [])],
+      ...tableFor(process, tableName),
+      ...settings,
+      routes: [...connected, ...(version.routes?.(process) ?? [])],
       hints: createSqsHints({ client, handOverQueueUrl: handOvers.url, wakeUpQueueUrl: wakeUps.url }),
-      takeOverRegions: version.takeOverRegions ?? [],
       logger: silent,
       telemetry,
       region,
@@ -84,42 +126,51 @@ export function openRegion(stage: Stage, region: string, first: Stack) {
       consumerOf: (process) => createRelay(optionsOf(process, versionOf('relay'))),
     })
 
-  const startConsumer = (id: string, created: DeployedConsumer): void => {
-    const ending = created.fifo === false ? '' : '.fifo'
-    consumers.set(id, { queue: queue(`${id}${ending}`), deadLetters: queue(`${id}-dead${ending}`) })
+  const startConsumer = (id: string, source: LocalQueue, created: Stack): void => {
+    const mappedIn = (version: Stack): ConsumerResources | undefined => {
+      const resources = provisioned(version).consumers[id]
+      return resources?.queue === source ? resources : undefined
+    }
     let latest = created
     consume(stage, {
-      queue: queuesOf(id).queue,
+      queue: source,
       idlePollMs: IDLE_POLL_MS,
-      atOnce: () => {
-        const mapped = versionOf(`mapping ${id}`).consumers[id]
-        return mapped === undefined || mapped.isEnabled === false ? 0 : 3
-      },
+      atOnce: () => (mappedIn(versionOf(`mapping ${id}`))?.isEnabled ? 3 : 0),
       consumerOf: (process) => {
         const version = versionOf(`function ${id}`)
         // CloudFormation creates a function before its mapping, and deletes it afterwards.
-        latest = version.consumers[id] ?? latest
-        const { ledgerTable, fifo: _f, isEnabled: _e, isDeclared: _d, route: _r, ...options } = latest
+        if (mappedIn(version) !== undefined) latest = version
+        const { environment } = mappedIn(latest) as ConsumerResources
+        const keepDays = optionalNumber(environment, VARIABLES.ledgerKeepDays)
+        const outboxTable = environment[VARIABLES.outboxTable]
         return createConsumer({
           clock: process.clock,
           logger: silent,
           telemetry,
-          retentionSeconds: RETENTION_SECONDS,
-          ...options,
-          ledger: createLedger(tableFor(process, ledgerTable ?? `${id}-ledger`)),
-          outbox: outboxFor(process, version),
-          queue: createSqsQueue({ client: sqs.clientFor(process), ...urlsOf(id) }),
+          ...codeOf(latest.consumers[id] as DeployedConsumer),
+          ledger: createLedger({
+            ...tableFor(process, required(environment, VARIABLES.ledgerTable)),
+            ...omitUndefined({ keepDays }),
+          }),
+          ...(outboxTable && { outbox: createOutbox({ ...tableFor(process, outboxTable), region }) }),
+          queue: createSqsQueue({
+            client: sqs.clientFor(process),
+            queueUrl: required(environment, VARIABLES.queueUrl),
+            deadLetterQueueUrl: required(environment, VARIABLES.deadLetterQueueUrl),
+          }),
         })
       },
     })
   }
-  const createResources = ({ outboxTable, consumers: wanted }: Stack): void => {
+  const createResources = (version: Stack): void => {
+    const { outboxTable } = version
     table(outboxTable, 'outbox')
     if (!streams.has(outboxTable)) startStream(stage, outboxTable, senders)
     streams.add(outboxTable)
-    for (const [id, consumer] of Object.entries(wanted)) {
-      table(consumer.ledgerTable ?? `${id}-ledger`)
-      if (!consumers.has(id)) startConsumer(id, consumer)
+    versions.set(version, provision(version))
+    for (const [id, { queue: source, deadLetters }] of Object.entries(provisioned(version).consumers)) {
+      if (consumers.get(id)?.queue !== source) startConsumer(id, source, version)
+      consumers.set(id, { queue: source, deadLetters })
     }
   }
   createResources(first)
@@ -132,7 +183,10 @@ export function openRegion(stage: Stage, region: string, first: Stack) {
     table,
     /** Returns a queue, and creates it if necessary. */
     queue,
+    /** The newest queues of a consumer, also after it was removed. */
     queuesOf,
+    /** When a table was created, in epoch milliseconds. */
+    createdAt: (name: string): number | undefined => tables.get(name),
     outboxFor,
     /** The metrics of relay, sweeper and consumers. */
     counts,
@@ -143,21 +197,11 @@ export function openRegion(stage: Stage, region: string, first: Stack) {
       createResources(next)
       return begin(next, overlapMs)
     },
-    /** The SSM parameters, by their paths. */
-    parameters: (): Record<string, object> => {
-      const { outboxTable, consumers: deployed } = stack()
-      const entries = Object.entries(deployed)
-      const queues = entries.flatMap(([id, { route }]) => (route === false ? [] : [urlsOf(id).queueUrl]))
-      const described = entries.map(([id, one]) => {
-        const names = { handler: id, outboxTable, ledgerTable: one.ledgerTable ?? `${id}-ledger`, ...urlsOf(id) }
-        return [`Shop/${id}`, { kind: 'consumer', ...names, ...declarationOf(id, one) }]
-      })
-      const outbox = { kind: 'outbox', outboxTable, relay: 'relay', sweeper: 'sweeper', queues }
-      return { 'Shop/Outbox': outbox, ...Object.fromEntries(described) }
-    },
+    /** The SSM parameters of the last deployment. */
+    parameters: (): Provisioned['parameters'] => provisioned(stack()).parameters,
     /** Deletes the items whose TTL has passed. */
     expire: (): void => {
-      for (const one of Array.from(tables, dynamo.table))
+      for (const one of Array.from(tables.keys(), dynamo.table))
         for (const { pk, sk, expires } of one.items())
           if (Number(expires?.N) * 1000 <= stage.scheduler.now()) one.delete(pk?.S ?? '', sk?.S)
     },

@@ -1,14 +1,15 @@
 import { readFile } from 'node:fs/promises'
-import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import { DescribeTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { GetQueueAttributesCommand, SQSClient } from '@aws-sdk/client-sqs'
 import { SSMClient } from '@aws-sdk/client-ssm'
 import { expect } from 'vitest'
 import { systemClock } from '../../../../src/base/clock.ts'
-import { SYSTEMS_PATH } from '../../../../src/deployment/deployed-names.ts'
 import { type Ran, runCommand } from '../../../support/command-line.ts'
 import { anchorsOf, readCommands, withYes } from '../../../support/pages.ts'
 import type { Stage } from '../../stage/stage.ts'
 import type { Region } from './region.ts'
+
+const USAGE_ERROR = 2
 
 /** `words`: all that the command printed, without frames and line breaks. */
 export type Typed = Ran & { readonly words: string }
@@ -28,13 +29,16 @@ export async function runLine(stage: Stage, region: Region, line: string): Promi
     const queue = stage.sqs.queues().find(({ url }) => url === command.input.QueueUrl)
     return { Attributes: { ...queue?.attributes(), ...(await sqs.send(command)).Attributes } }
   }
-  const Parameters = Object.entries(region.parameters()).map(([path, value]) => ({
-    Name: SYSTEMS_PATH + path,
-    Value: JSON.stringify(value),
-  }))
+  const dynamo = stage.dynamo.clientFor(operator)
+  const sendToDynamo = async (command: unknown, options?: object): Promise<unknown> => {
+    if (!(command instanceof DescribeTableCommand)) return dynamo.send(command as never, options)
+    const CreationDateTime = new Date(region.createdAt(command.input.TableName ?? '') ?? 0)
+    return { Table: { ...(await dynamo.send(command)).Table, CreationDateTime } }
+  }
+  const Parameters = region.parameters()
   const realClock = { ...systemClock }
   Object.assign(systemClock, operator.clock)
-  Object.assign(DynamoDBClient.prototype, { send: stage.dynamo.clientFor(operator).send })
+  Object.assign(DynamoDBClient.prototype, { send: sendToDynamo })
   Object.assign(SQSClient.prototype, { send: sendToSqs })
   Object.assign(SSMClient.prototype, { send: async () => ({ Parameters }) })
   const restore = (): void => {
@@ -49,7 +53,7 @@ export async function runLine(stage: Stage, region: Region, line: string): Promi
   return { ...ran, words: (ran.out + ran.err).replace(/[\s│]+/g, ' ') }
 }
 
-/** Opens a section such as `guides/changes.md#roll-back`. `names` replaces text in its commands. */
+/** Opens a section such as `guides/changes.md#roll-back`. `names` replaces text in its commands, and may add only flags that the section mentions. */
 export async function openSection(type: Type, section: string, names: Readonly<Record<string, string>> = {}) {
   const [file, anchor] = section.split('#')
   const page = await readFile(new URL(`../../../../docs/${file}`, import.meta.url), 'utf8')
@@ -63,14 +67,24 @@ export async function openSection(type: Type, section: string, names: Readonly<R
     return at
   }
   const named = (line = ''): string => Object.entries(names).reduce((own, pair) => own.replaceAll(...pair), line)
+  const typeOwn: Type = (line, code) => {
+    const flags = line.match(/(?<= )--[a-z-]+/g) ?? []
+    const lacking = flags.filter((flag) => flag !== '--yes' && !new RegExp(`${flag}(?![a-z-])`).test(text))
+    expect(lacking, `flags that ${section} lacks`).toEqual([])
+    return type(line, code)
+  }
   return {
-    /** Types the next command that begins with `start`. Adds `--yes` to the dry run of a harmful command. */
-    next: (start: string, code?: ExitCode): Promise<Typed> => {
+    /** Types the next command that begins with `start`. If it is the dry run of a harmful one, repeats it with `--yes`. */
+    next: async (start: string, code?: ExitCode): Promise<Typed> => {
       const line = named(lines.splice(0, indexOf(start) + 1).at(-1))
-      return type(withYes(line)[0] ?? line, code)
+      const [confirmed] = withYes(line)
+      if (confirmed !== undefined) expect((await typeOwn(line, 'any')).code, line).not.toBe(USAGE_ERROR)
+      return typeOwn(confirmed ?? line, code)
     },
     /** Types that command as it is printed, and stays before it. */
-    peek: (start: string, code?: ExitCode): Promise<Typed> => type(named(lines[indexOf(start)]), code),
+    peek: (start: string, code?: ExitCode): Promise<Typed> => typeOwn(named(lines[indexOf(start)]), code),
+    /** Types a command that the section describes in words. The section must mention each of its flags. */
+    type: typeOwn,
     /** Ties a step that has no command to the page. */
     says: (words: string): void => expect(text, section).toContain(words),
   }

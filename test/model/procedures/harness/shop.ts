@@ -143,6 +143,17 @@ export function openShop(seed: number, first: (app: ReturnType<typeof createApp>
     }
     return Object.fromEntries(Object.entries(found).filter(([, list]) => list.length > 0))
   }
+  const finish = async (): Promise<Audit> => {
+    fix()
+    await pass(MINUTE)
+    traffic.isOn = false
+    await pass(Math.max(RECURRING_MS, lastTimerAt - now()) + 4 * MINUTE)
+    // The recurring timer must not be on its way during the audit.
+    const count = record.effects.length
+    if (traffic.hasRecurringTimer) await run(() => record.effects.length > count, RECURRING_MS)
+    await pass(10_000)
+    return audit()
+  }
 
   return {
     ...operator,
@@ -183,19 +194,17 @@ export function openShop(seed: number, first: (app: ReturnType<typeof createApp>
       await run(() => record.effects.some(({ text }) => text === 'charge retrying'), 5 * MINUTE)
       await pass(MINUTE)
     },
-    /** Fixes and redrives only the failures of `start`, ends the traffic, waits for the last timer, and audits. */
-    finish: async (on = operator): Promise<Audit> => {
+    /** Fixes the handlers, ends the traffic, waits for the last timer, and audits. It redrives nothing. */
+    finish,
+    /**
+     * First redrives the dead letters of these orders of `start`, by default all. Leave out those that the procedure
+     * itself must redrive.
+     */
+    redriveAndFinish: async (names: readonly ('held' | 'dead')[] = ['held', 'dead']): Promise<Audit> => {
       fix()
-      const planted = written.filter(({ name, type }) => type === 'order.placed' && /^(held|retrying|dead)$/.test(name))
-      if (planted.length > 0) await on.type(`redrive ${planted.map(({ id }) => id).join(' ')} --yes`, 'any')
-      await pass(MINUTE)
-      traffic.isOn = false
-      await pass(Math.max(RECURRING_MS, lastTimerAt - now()) + 4 * MINUTE)
-      // The recurring timer must not be on its way during the audit.
-      const count = record.effects.length
-      if (traffic.hasRecurringTimer) await run(() => record.effects.length > count, RECURRING_MS)
-      await pass(10_000)
-      return audit(on)
+      const planted = written.filter(({ name, type }) => type === 'order.placed' && names.includes(name as never))
+      if (planted.length > 0) await operator.type(`redrive ${planted.map(({ id }) => id).join(' ')} --yes`, 'any')
+      return finish()
     },
   }
 }

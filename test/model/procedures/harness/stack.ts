@@ -1,14 +1,21 @@
-import type { ConsumerOptions } from '../../../../src/consumer/consumer.ts'
-import { handlerNames, outlineOf, type Selection } from '../../../../src/deployment/declaration.ts'
-import { declaredEmits, declaredTypes } from '../../../../src/deployment/declared-types.ts'
+import { CONSUMER_OPTIONS, type ConsumerOptions } from '../../../../src/consumer/consumer.ts'
+import type { Selection } from '../../../../src/deployment/declaration.ts'
 import type { RelayOptions } from '../../../../src/relay/index.ts'
 import type { Process } from '../../stage/process.ts'
 import type { Stage } from '../../stage/stage.ts'
 
-/** What `addConsumer` deploys. Its key in `Stack.consumers` is the construct's id, and names its two queues. */
-export type DeployedConsumer = Omit<ConsumerOptions, 'queue' | 'ledger' | 'outbox'> & {
-  /** Default: `<id>-ledger`. */
+type Options = Omit<ConsumerOptions, 'queue' | 'ledger' | 'outbox'>
+
+/** What `addConsumer` deploys. Its key in `Stack.consumers` is the construct's id, and names its queues and its ledger. */
+export type DeployedConsumer = Options & {
+  /** A table that is imported by this name. Default: it creates `<id>-ledger`. */
   readonly ledgerTable?: string
+  /** The id of the consumer whose `ledgerTable` it gets, unless it imports one. */
+  readonly ledgerOf?: string
+  /** The prop `ledgerRetention`. */
+  readonly ledgerDays?: number
+  readonly consumerName?: string
+  readonly emitsEvents?: boolean
   /** False: standard queues. */
   readonly fifo?: boolean
   /** False: its event source mapping is disabled. */
@@ -17,6 +24,8 @@ export type DeployedConsumer = Omit<ConsumerOptions, 'queue' | 'ledger' | 'outbo
   readonly isDeclared?: boolean
   /** The props `source` and `type`. False: the relay has no route to it. */
   readonly route?: Selection | false
+  /** Instead of a route, it subscribes to this FIFO topic, with a filter on its types. The relay sends them there. */
+  readonly topic?: string
 }
 
 /** One version of everything that is deployed in a Region. */
@@ -26,6 +35,7 @@ export type Stack = {
   /** The routes of `addRoute`. */
   readonly routes?: (process: Process) => RelayOptions['routes']
   readonly takeOverRegions?: readonly string[]
+  readonly keepRelayedDays?: number
   /** False: the relay does not run. Stream records wait for it for 23 hours. */
   readonly hasRelay?: boolean
   readonly hasSweeper?: boolean
@@ -50,13 +60,14 @@ export function applyChange(stack: Stack, change: Change): Stack {
   return { ...stack, ...change, consumers }
 }
 
-/** The fields of a consumer's SSM parameter that come from the prop `consumer`. */
-export function declarationOf(id: string, consumer: DeployedConsumer): { readonly name: string } {
-  if (consumer.isDeclared === false) return { name: id }
-  const outline = outlineOf(consumer)
-  const types = { takes: declaredTypes(outline), emits: declaredEmits(outline), decodeFirst: outline.decodeFirst }
-  const declared = { name: consumer.name, handlers: handlerNames(outline), ...types }
-  return declared
+/** The options that a consumer's function passes to `createConsumer`. */
+export function optionsOf(consumer: DeployedConsumer): Options {
+  return Object.fromEntries(Object.entries(consumer).filter(([name]) => name in CONSUMER_OPTIONS)) as Options
+}
+
+/** The types that a consumer handles or ignores. */
+export function typesOf({ handlers, ignore = [] }: DeployedConsumer): string[] {
+  return [...new Set([...handlers.flatMap(({ types }) => types), ...ignore])]
 }
 
 const ROLLOUT_MS = 60_000
