@@ -21,10 +21,12 @@ it('`finish` leaves dead letters as they are', async () => {
   expect((await shop.finish()).never).toEqual(expect.arrayContaining(['charge held', 'confirm dead']))
 })
 
-it('a function gets only what the constructs give it', async () => {
+it('a handler cannot write follow-up events unless the constructs give it the outbox', async () => {
   const shop = openShop(1)
-  await shop.start()
-  await expect(shop.deploy({ consumers: { shop: { isDeclared: false } } })).rejects.toThrow('outbox')
+  await shop.deploy({ consumers: { shop: { isDeclared: false, route: { type: 'order.placed' } } } }, { orders: 0 })
+  await shop.place(undefined, 'next')
+  await shop.pass(MINUTE, 0)
+  expect(shop.record.compare().never).toEqual(['charge next', 'prepare-parcel next'])
 })
 
 it('a command cannot get a flag that its section lacks', async () => {
