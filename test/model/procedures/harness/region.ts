@@ -81,7 +81,7 @@ export function openRegion(stage: Stage, region: string, first: Stack) {
         const version = versionOf(`subscription ${id}`)
         const subscriber = version.consumers[id]
         if (subscriber?.topic !== topic) continue
-        for (const { Message = '', MessageGroupId, MessageDeduplicationId } of entries)
+        for (const { Message = '', MessageGroupId = '', MessageDeduplicationId = '' } of entries)
           if (typesOf(subscriber).includes(JSON.parse(Message).type))
             provisioned(version).consumers[id]?.queue.accept({
               MessageBody: Message,

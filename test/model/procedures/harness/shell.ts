@@ -10,6 +10,8 @@ import type { Stage } from '../../stage/stage.ts'
 import type { Region } from './region.ts'
 
 const USAGE_ERROR = 2
+/** The CLI itself asks for these flags, so a page need not mention them. */
+const ASKED_FOR = ['--yes', '--reason']
 
 /** `words`: all that the command printed, without frames and line breaks. */
 export type Typed = Ran & { readonly words: string }
@@ -69,7 +71,7 @@ export async function openSection(type: Type, section: string, names: Readonly<R
   const named = (line = ''): string => Object.entries(names).reduce((own, pair) => own.replaceAll(...pair), line)
   const typeOwn: Type = (line, code) => {
     const flags = line.match(/(?<= )--[a-z-]+/g) ?? []
-    const lacking = flags.filter((flag) => flag !== '--yes' && !new RegExp(`${flag}(?![a-z-])`).test(text))
+    const lacking = flags.filter((flag) => !ASKED_FOR.includes(flag) && !new RegExp(`${flag}(?![a-z-])`).test(text))
     expect(lacking, `flags that ${section} lacks`).toEqual([])
     return type(line, code)
   }

@@ -25,7 +25,7 @@ export type DeployedConsumer = Options & {
   /** The props `source` and `type`. False: the relay has no route to it. */
   readonly route?: Selection | false
   /** Instead of a route, it subscribes to this FIFO topic, with a filter on its types. The relay sends them there. */
-  readonly topic?: string
+  readonly topic?: string | undefined
 }
 
 /** One version of everything that is deployed in a Region. */
