@@ -1,6 +1,7 @@
 import { createInterface } from 'node:readline'
 import { setFlagsFromString } from 'node:v8'
 import { PACKAGE_VERSION } from '../base/version.ts'
+import { currentLimits } from './client-settings.ts'
 import { runCli } from './run-cli.ts'
 
 // Make V8 collect garbage sooner. With the default settings, a command that sends many requests grows its heap to
@@ -47,3 +48,11 @@ process.exitCode = await runCli(
   },
   PACKAGE_VERSION,
 )
+
+// Requests of a failed command may still be open, and would keep the process alive through all their retries. So exit
+// explicitly, but not before a slow pipe has taken the output. A signal ends that wait.
+currentLimits()?.close()
+for (const signal of SIGNALS) process.off(signal, interrupt)
+for (const stream of [process.stdout, process.stderr])
+  if (stream.writableLength > 0) await new Promise((resolve) => stream.write('', resolve))
+process.exit()

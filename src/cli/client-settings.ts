@@ -1,29 +1,41 @@
+import type { Agent } from 'node:http'
 import { clientSettings } from '../aws/client-settings.ts'
 import { omitUndefined } from '../base/options.ts'
-import { type ClockCheck, createClockCheck } from './clock-check.ts'
+import { createClockCheck } from './clock-check.ts'
 import { type Credentials, createCredentials } from './credentials.ts'
 import type { Io } from './io.ts'
 import { createProxyAgent } from './proxy.ts'
+import { createRequestLimits, type RequestLimits } from './request-limits.ts'
 
 const REQUEST_MS = 30_000
 
 type Access = { readonly profile?: string; readonly credentials?: Credentials }
+type Network = { readonly env: Io['env']; readonly watchers: readonly ((agent: Agent) => void)[] }
 type Connections = Pick<ReturnType<typeof clientSettings>, 'requestHandler'>
 
 /**
  * The environment and credentials that all AWS clients share. Module state is enough, because a process runs only one
  * command.
  */
-let command: { readonly env: Io['env']; readonly access: Access; readonly checkClock?: ClockCheck } = {
+let command: Network & { readonly access: Access; readonly limits?: RequestLimits } = {
   env: {},
   access: {},
+  watchers: [],
 }
 
-/** Sets the proxy and the credentials for the clients of a command. It makes no request. */
-export function beginCommand(io: Io, profile: string | undefined): void {
-  const checkClock = createClockCheck(io)
-  const credentials = createCredentials(io, profile, connections(io.env, checkClock))
-  command = { env: io.env, checkClock, access: { credentials, ...omitUndefined({ profile }) } }
+/** Sets the proxy, the credentials and the time limits for the clients of a command. It makes no request. */
+export function beginCommand(io: Io, profile: string | undefined): RequestLimits {
+  const limits = createRequestLimits(io.signal)
+  const network = { env: io.env, watchers: [createClockCheck(io), limits.watch] }
+  const load = createCredentials(io, profile, connections(network))
+  const credentials: Credentials = (caller) => limits.awaitCredentials(load(caller))
+  command = { ...network, limits, access: { credentials, ...omitUndefined({ profile }) } }
+  return limits
+}
+
+/** The time limits of the command, if one has begun. */
+export function currentLimits(): RequestLimits | undefined {
+  return command.limits
 }
 
 /**
@@ -34,15 +46,15 @@ export function beginCommand(io: Io, profile: string | undefined): void {
  * once the response headers arrive, and so misses a body that stalls.
  */
 export function withTimeout(): Access & Connections {
-  return { ...command.access, ...connections(command.env, command.checkClock) }
+  return { ...command.access, ...connections(command) }
 }
 
 /**
  * Creates the SDK's request handler. Only `https:` requests use the proxy. AWS endpoints use HTTPS, so an `http:`
  * endpoint is taken to be an emulator.
  */
-function connections(env: Io['env'], checkClock: ClockCheck | undefined): Connections {
+function connections({ env, watchers }: Network): Connections {
   const { requestHandler } = clientSettings(REQUEST_MS, (pool) => createProxyAgent(pool, env))
-  for (const agent of [requestHandler.httpAgent, requestHandler.httpsAgent]) checkClock?.(agent)
+  for (const agent of [requestHandler.httpAgent, requestHandler.httpsAgent]) for (const watch of watchers) watch(agent)
   return { requestHandler }
 }

@@ -6,7 +6,7 @@ import type { Io } from './io.ts'
 const MINUTE_MS = 60_000
 
 /** Adds the check to every request of an HTTP agent. */
-export type ClockCheck = (agent: Agent) => void
+type ClockCheck = (agent: Agent) => void
 
 /**
  * Warns once if the `Date` header of a response differs from this machine's clock by more than a minute. The SDK

@@ -29,12 +29,11 @@ export function createCommand<Options extends object>(
       .filter((arg): arg is string => typeof arg === 'string')
     const options = command.opts<Options & { readonly json?: boolean; readonly profile?: string }>()
     const work = async (): Promise<ExitCode> => {
-      beginCommand(io, options.profile)
       const { systemFlags = '', ...report } = await run(options, args)
       printReport(io, report, { ...options, systemFlags })
       return report.ok ? EXIT.ok : EXIT.incomplete
     }
-    io.finish(await guarded(io, work))
+    io.finish(await guarded(io, () => beginCommand(io, options.profile).run(work)))
   })
 }
 

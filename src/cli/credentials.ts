@@ -1,3 +1,5 @@
+import type { ChildProcess } from 'node:child_process'
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { fromIni } from '@aws-sdk/credential-provider-ini'
 import { defaultProvider } from '@aws-sdk/credential-provider-node'
 import { systemClock } from '../base/clock.ts'
@@ -26,7 +28,7 @@ export function createCredentials(io: Io, profile: string | undefined, clientCon
   const load: Credentials = async (caller) => {
     renewAt = Number.POSITIVE_INFINITY
     try {
-      const credentials = await provide(caller as never)
+      const credentials = await withoutOrphans(() => provide(caller as never))
       renewAt = (credentials.expiration?.getTime() ?? renewAt) - RENEW_MS
       return credentials
     } catch (error) {
@@ -46,6 +48,26 @@ export function createCredentials(io: Io, profile: string | undefined, clientCon
   return (caller) => {
     if (current === undefined || systemClock.now() >= renewAt) current = load(caller)
     return current
+  }
+}
+
+/**
+ * Stops a `credential_process` that still runs when the CLI exits. The SDK does not return the process that it starts,
+ * but Node announces each new one on a diagnostics channel.
+ */
+async function withoutOrphans<Value>(load: () => Promise<Value>): Promise<Value> {
+  const children: ChildProcess[] = []
+  const add = (message: unknown): void => void children.push((message as { readonly process: ChildProcess }).process)
+  const stop = (): void => {
+    for (const child of children) child.kill()
+  }
+  subscribe('child_process', add)
+  process.once('exit', stop)
+  try {
+    return await load()
+  } finally {
+    unsubscribe('child_process', add)
+    process.off('exit', stop)
   }
 }
 

@@ -1,5 +1,6 @@
 import { spawn } from 'node:child_process'
 import type { Command } from 'commander'
+import { currentLimits } from './client-settings.ts'
 import { type Io, usageError } from './io.ts'
 import { exact, printReport, type Report } from './report.ts'
 
@@ -29,6 +30,7 @@ type Running = { readonly url: (path?: string) => string; readonly stop: () => P
 type Shown = { readonly io: Io; readonly options: ServeFlags; readonly path: string }
 
 export async function untilInterrupted({ url, stop }: Running, { io, options, path }: Shown): Promise<Report> {
+  currentLimits()?.keepWaiting()
   const address = url(path)
   printReport(io, { json: { url: address }, text: exact(`${address}\nPress Ctrl-C to stop.`), ok: true }, options)
   if (options.open && io.isTerminal) openBrowser(address)

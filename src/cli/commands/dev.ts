@@ -43,6 +43,7 @@ export function devCommand(io: Io): Command {
       isTerminal: process.stdout.isTTY,
       page: PAGE,
       explain: explainError,
+      signal: io.signal,
     }
     // Load the env files before `startDev`, which replaces the AWS credentials, profile and endpoints with local ones.
     // That way, an env file cannot point the handlers at a real AWS account.

@@ -3,20 +3,24 @@ import { existsSync } from 'node:fs'
 import { spawn } from 'cross-spawn'
 import type { Clock } from '../../base/clock.ts'
 
-/** How long the app gets to exit after SIGTERM before it is sent SIGHUP, in ms. */
-const ENDING_MS = 2000
+/** The signals that stop the app, each with its time to exit in ms. An interactive shell ignores SIGTERM. */
+const ENDING = [
+  ['SIGTERM', 2000],
+  ['SIGHUP', 4000],
+  ['SIGKILL', 1000],
+] as const
 /** Commands of cmd.exe that have no program file. */
 const BUILT_IN = /^(call|cd|copy|del|dir|echo|for|if|mkdir|pushd|set|start|type)$/i
 /** On Windows, the path of a program may leave out its extension. */
 const ENDINGS: readonly string[] = ['', '.exe', '.cmd', '.bat']
 
-/** Starts the user's app (the command after `dev … --`) as a child process. Returns a function that stops it. */
+/** Starts the user's app (the command after `dev … --`) as a child process. Returns a function that stops it, and waits for its exit. */
 export function startApp(
   [file = '', ...args]: readonly string[],
   env: Record<string, string>,
   clock: Clock,
   print: (text: string) => void,
-): () => void {
+): () => Promise<void> {
   const ended = new AbortController()
   const end = (what: string): void => {
     ended.abort()
@@ -30,16 +34,15 @@ export function startApp(
       : spawn(file, args, options)
   } catch (error) {
     end(`did not start: ${(error as Error).message}`)
-    return () => {}
+    return async () => {}
   }
   app.on('error', ({ message }) => end(`did not start: ${message}`)).on('exit', () => end('has ended'))
-  return () => {
-    app.kill()
-    // Follow up with SIGHUP, because an interactive shell ignores SIGTERM.
-    void clock.sleep(ENDING_MS, ended.signal).then(
-      () => app.kill('SIGHUP'),
-      () => {},
-    )
+  return async () => {
+    for (const [signal, ms] of ENDING) {
+      if (ended.signal.aborted) return
+      app.kill(signal)
+      await clock.sleep(ms, ended.signal).catch(() => {})
+    }
   }
 }
 

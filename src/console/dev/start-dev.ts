@@ -35,6 +35,8 @@ type DevOptions = Pick<ConsoleOptions, 'explain' | 'page'> & {
   readonly print: (text: string) => void
   /** Whether the output goes to a terminal. If so, repeated lines are collapsed into a count. Default: false. */
   readonly isTerminal?: boolean
+  /** If it aborts while the consumers load, the app is not started. */
+  readonly signal?: AbortSignal
 }
 
 const LOAD_MS = 10_000
@@ -45,7 +47,7 @@ const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
  * consumers and the console. Throws `ENGINE_MISSING` if no DynamoDB emulator is installed.
  */
 export async function startDev(options: DevOptions): Promise<Pick<RunningConsole, 'url' | 'stop'>> {
-  const { files, tables, queues = [], port, command, explain, page } = options
+  const { files, tables, queues = [], port, command, explain, page, signal } = options
   const ending: (() => unknown)[] = []
   const terminal = createTerminal(systemClock, options.print, options.isTerminal === true)
   const { print } = terminal
@@ -111,8 +113,8 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
     const console = await serveConsole({ explain, page, about, ...consoleOf(aws, router, consumers) }, port)
     ending.push(console.stop)
     if (command.length > 0) {
-      await waitAtMost(loaded, aws.clock)
-      ending.push(startApp(command, appEnvironment(consumers), aws.clock, print))
+      await waitAtMost(loaded, aws.clock, signal)
+      if (!signal?.aborted) ending.push(startApp(command, appEnvironment(consumers), aws.clock, print))
     }
     return { url: console.url, stop }
   } catch (error) {
@@ -138,9 +140,12 @@ async function stopAws(aws: LocalAws, addedLedgers: readonly string[]): Promise<
  * Waits for the consumers to load, because the app's environment needs their names. Gives up after `LOAD_MS`, so that a
  * hanging module cannot block the app.
  */
-async function waitAtMost(loaded: Promise<unknown>, clock: LocalAws['clock']): Promise<void> {
+async function waitAtMost(loaded: Promise<unknown>, clock: LocalAws['clock'], signal?: AbortSignal): Promise<void> {
   const ended = new AbortController()
-  await Promise.race([loaded, clock.sleep(LOAD_MS, ended.signal).catch(() => {})])
+  await Promise.race([
+    loaded,
+    clock.sleep(LOAD_MS, AbortSignal.any([ended.signal, signal ?? ended.signal])).catch(() => {}),
+  ])
   ended.abort()
 }
 

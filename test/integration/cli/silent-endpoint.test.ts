@@ -5,15 +5,15 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { EXIT, type Ran, runCommand } from '../../support/command-line.ts'
 
-it.each<[string, (response: ServerResponse) => unknown]>([
-  ['does not respond', () => {}],
-  ['stalls in the middle of a response', (response) => response.writeHead(200).write('{')],
-])('the CLI fails after three 30-second attempts if AWS %s', async (_, answer) => {
+type Answer = (response: ServerResponse, tries: number) => unknown
+
+/** Runs `status` in simulated time. Its first request, to SSM, must succeed before it sends another. */
+async function runStatus(answer: Answer): Promise<{ readonly tries: number; readonly ms: number }> {
   let tries = 0
   const server = createServer((request, response) => {
     tries += 1
     request.resume()
-    answer(response)
+    answer(response, tries)
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')
   onTestFinished(() => {
@@ -42,6 +42,23 @@ it.each<[string, (response: ServerResponse) => unknown]>([
     await nextTurn()
   }
   expect(ran).toEqual({ code: EXIT.refused, out: '', err: expect.stringContaining('AWS does not answer') })
-  expect(tries).toBe(3)
+  return { tries, ms }
+}
+
+const SILENCES: [string, Answer][] = [
+  ['does not respond', () => {}],
+  ['stalls in the middle of a response', (response) => response.writeHead(200).write('{')],
+]
+
+it.each(SILENCES)('the CLI gives up within a minute if AWS %s from the start', async (_, answer) => {
+  const { tries, ms } = await runStatus(answer)
+  expect(tries).toBe(2)
+  expect(ms).toBeLessThan(60_000)
+})
+
+it.each(SILENCES)('after a first answer, the CLI makes three 30-second attempts if AWS %s', async (_, answer) => {
+  const firstPage = '{"Parameters":[],"NextToken":"more"}'
+  const { tries, ms } = await runStatus((response, n) => (n === 1 ? response.end(firstPage) : answer(response, n)))
+  expect(tries).toBe(1 + 3)
   expect(ms).toBeGreaterThanOrEqual(90_000)
 })

@@ -1,0 +1,100 @@
+import type { Agent, ClientRequest, IncomingMessage } from 'node:http'
+import { repeatInBackground } from '../base/clock.ts'
+
+const TICK_MS = 250
+/** If AWS has not answered any request for this long, all requests fail. The command then reports that in its own way. */
+const SILENCE_MS = 45_000
+/** After a signal, each request gets this long. That leaves time for a last write, such as a replay's checkpoint. */
+const LAST_REQUEST_MS = 3000
+/** How long a command gets to end by itself, after a signal or after `SILENCE_MS`. */
+const ENDING_MS = 9000
+
+/** Ends a command that AWS has never answered, or that got a signal. */
+export type RequestLimits = {
+  /** Applies the limits to every request of an HTTP agent. */
+  readonly watch: (agent: Agent) => void
+  /** Waits for credentials. A prompt or a `credential_process` can take any time, so that is not AWS's silence. */
+  readonly awaitCredentials: <Value>(loading: Promise<Value>) => Promise<Value>
+  /** Returns the result of a command's work. Rejects if the work has not ended by itself in time. */
+  readonly run: <Value>(work: () => Promise<Value>) => Promise<Value>
+  /** Lets a server outlast any silence. */
+  readonly keepWaiting: () => void
+  /** Fails all open and future requests. */
+  readonly close: () => void
+}
+
+type Wait = { readonly kind: 'request' | 'credentials'; readonly since: number; readonly fail: (error: Error) => void }
+
+/** The SDK retries a `TimeoutError`, but not an `AbortError`. */
+const failure = (name: 'TimeoutError' | 'AbortError'): Error =>
+  Object.assign(new Error('the command has stopped waiting for AWS'), { name })
+
+/** Creates the limits of one command. Time is counted in ticks, so a suspended process does not give up when it wakes. */
+export function createRequestLimits(signal: AbortSignal): RequestLimits {
+  const waits = new Set<Wait>()
+  let aws: 'not asked' | 'silent' | 'awaited' = 'not asked'
+  let silentMs = 0
+  let stoppingMs = 0
+  let isClosed = false
+
+  const close = (): void => {
+    isClosed = true
+    for (const { fail } of waits) fail(failure('TimeoutError'))
+  }
+  /** Returns whether the command is out of time. */
+  const tick = (): boolean => {
+    const isAtPrompt = waits.size > 0 && [...waits].every(({ kind }) => kind === 'credentials')
+    if (aws === 'silent' && !isAtPrompt) silentMs += TICK_MS
+    if (signal.aborted) stoppingMs += TICK_MS
+    for (const { since, fail } of waits) if (stoppingMs - since >= LAST_REQUEST_MS) fail(failure('AbortError'))
+    const isOver = stoppingMs >= ENDING_MS || silentMs >= SILENCE_MS + ENDING_MS
+    if (isOver || silentMs === SILENCE_MS) close()
+    return isOver
+  }
+  const keepWaiting = (): void => {
+    if (!isClosed) aws = 'awaited'
+  }
+  const begin = (kind: Wait['kind'], fail: Wait['fail']): (() => void) => {
+    const wait = { kind, since: stoppingMs, fail }
+    waits.add(wait)
+    return () => void waits.delete(wait)
+  }
+
+  return {
+    close,
+    keepWaiting,
+    watch: (agent) => {
+      const add = Reflect.get(agent, 'addRequest') as (...args: unknown[]) => void
+      const connect = agent.createConnection.bind(agent)
+      const addRequest = (request: ClientRequest, ...more: unknown[]): void => {
+        if (aws === 'not asked') aws = 'silent'
+        const end = begin('request', (error) => request.destroy(error))
+        // A response that stalls after its headers is not an answer.
+        request.once('close', end).once('response', (response: IncomingMessage) => response.once('end', keepWaiting))
+        if (isClosed) agent.destroy()
+        add.call(agent, request, ...more)
+      }
+      const createConnection: Agent['createConnection'] = (target, done) =>
+        isClosed ? void done?.(failure('TimeoutError'), undefined as never) : connect(target, done)
+      Object.assign(agent, { addRequest, createConnection })
+    },
+    awaitCredentials: (loading) =>
+      new Promise((resolve, reject) => void loading.then(resolve, reject).finally(begin('credentials', reject))),
+    run: (work) =>
+      new Promise((resolve, reject) => {
+        let hasEnded = false
+        repeatInBackground(TICK_MS, () => {
+          if (!hasEnded && tick()) {
+            hasEnded = true
+            reject(failure('TimeoutError'))
+          }
+          return !hasEnded
+        })
+        void work()
+          .then(resolve, reject)
+          .finally(() => {
+            hasEnded = true
+          })
+      }),
+  }
+}
