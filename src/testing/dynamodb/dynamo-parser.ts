@@ -50,7 +50,7 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
   const operators: string[] = []
   const names = new Set<string>()
   let at = 0
-  /** The positions of the parentheses around the condition that was closed last. */
+  /** The positions of the parentheses that were closed last. */
   let lastGroup = { open: -1, close: -1 }
   const skip = (word: string): boolean => {
     const isNext = tokens[at]?.length === word.length && tokens[at]?.toUpperCase() === word
@@ -69,9 +69,14 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
     return all
   }
   const inBrackets = <Part>(read: () => Part): Part => {
+    const open = at
     take('(')
     const part = read()
+    const close = at
     take(')')
+    if (!isStatement && lastGroup.open === open + 1 && lastGroup.close === close - 1)
+      throw invalid(`The expression has redundant parentheses: ${text}`)
+    lastGroup = { open, close }
     return part
   }
   const name = (): string => {
@@ -90,6 +95,7 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
     return inBrackets(() => list(() => operand(functions)))
   }
   const operand = (functions: Operators<Value> = CONDITION_FUNCTIONS): Operand => {
+    if (tokens[at] === '(') return inBrackets(functions === UPDATE_FUNCTIONS ? sum : operand)
     const called = nextFunction()
     if (called !== undefined) return { of: bind(functions, called, callOperands(functions)) }
     const value = boundTo(tokens[at] ?? '')
@@ -115,18 +121,18 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
       const inner = term()
       return (item) => !inner(item)
     }
-    if (tokens[at] === '(') return group()
+    if (tokens[at] === '(') return enclosesOperand() ? comparison() : inBrackets(condition)
     const called = nextFunction() ?? ''
     return Object.hasOwn(TESTS, called) ? test(TESTS, called, callOperands(CONDITION_FUNCTIONS)) : comparison()
   }
-  const group = (): Condition => {
-    const open = at
-    const inner = inBrackets(condition)
-    const close = at - 1
-    if (!isStatement && lastGroup.open === open + 1 && lastGroup.close === close - 1)
-      throw invalid(`The expression has redundant parentheses: ${text}`)
-    lastGroup = { open, close }
-    return inner
+  /** Whether the next parentheses contain the first operand of a comparison, as in `(a) > :b`, and not a condition. */
+  const enclosesOperand = (): boolean => {
+    let depth = 0
+    const close = tokens.findIndex((token, n) => {
+      if (n >= at) depth += Number(token === '(') - Number(token === ')')
+      return n >= at && depth === 0
+    })
+    return /^([<=>]+|BETWEEN|IN|IS)$/i.test(tokens[close + 1] ?? '')
   }
   const comparison = (): Condition => {
     const one = operand()
@@ -175,16 +181,19 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
     const target = name()
     if (clause === 'REMOVE') return { name: target, of: () => undefined }
     if (clause === 'SET') return { name: target, of: assigned() }
-    const given = operand()
-    if (isStatement || given.value === undefined) unsupported(`${clause} needs a :value in: ${text}`)
-    return { name: target, of: bind(UPDATE_OPERATORS, clause, [attribute(target), given]) }
+    if (isStatement || !tokens[at]?.startsWith(':')) unsupported(`${clause} needs a :value in: ${text}`)
+    return { name: target, of: bind(UPDATE_OPERATORS, clause, [attribute(target), operand()]) }
   }
   const assigned = (): Change['of'] => {
     take('=')
+    const { of } = sum()
+    return (item) => required(of(item))
+  }
+  /** Reads a value of an update: an operand, or the sum or difference of two. */
+  const sum = (): Operand => {
     const one = operand(UPDATE_FUNCTIONS)
     const sign = ['+', '-'].find(skip)
-    if (sign === undefined) return (item) => required(one.of(item))
-    return bind(UPDATE_OPERATORS, sign, [one, operand(UPDATE_FUNCTIONS)])
+    return sign === undefined ? one : { of: bind(UPDATE_OPERATORS, sign, [one, operand(UPDATE_FUNCTIONS)]) }
   }
   return {
     skip,

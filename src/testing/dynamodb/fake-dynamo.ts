@@ -1,4 +1,5 @@
 import {
+  type AttributeValue,
   type BatchExecuteStatementInput,
   type BatchStatementRequest,
   type CreateTableInput,
@@ -54,8 +55,14 @@ const OPTIONS = { clock: true, luck: true, failRequest: true, failPart: true } s
 
 /** Lets a test read and change a fake table directly, without going through the SDK client. */
 export type FakeTable = {
-  /** Returns the committed item with this key, or undefined if there is none. */
-  readonly get: (partition: string, sort?: string) => DynamoItem | undefined
+  /**
+   * Returns the committed item with this key, or undefined if there is none. Pass a numeric key as a number, a bigint or
+   * its text, and a binary key as bytes.
+   */
+  readonly get: (
+    partition: string | number | bigint | Uint8Array,
+    sort?: string | number | bigint | Uint8Array,
+  ) => DynamoItem | undefined
   readonly items: () => DynamoItem[]
   /**
    * Stores an item. With `transactionMs`, it simulates a transaction that takes this many milliseconds, and a Query
@@ -63,7 +70,10 @@ export type FakeTable = {
    */
   readonly put: (item: DynamoItem, transactionMs?: number) => void
   /** Deletes an item, for example to simulate TTL expiry. */
-  readonly delete: (partition: string, sort?: string) => void
+  readonly delete: (
+    partition: string | number | bigint | Uint8Array,
+    sort?: string | number | bigint | Uint8Array,
+  ) => void
   /** Calls the listener for every write, in order. Unlike a stream, it also reports writes that change nothing. */
   readonly onChange: (listener: (change: ItemChange) => void) => void
   /**
@@ -148,8 +158,10 @@ export function createFakeDynamo(options: FakeDynamoOptions = {}): FakeDynamo {
   const client = new DynamoDBClient(inMemory('dynamodb', answer))
   const table: FakeDynamo['table'] = (name) => {
     const stored = tableOf(name)
-    const slotAt = (...values: readonly (string | undefined)[]) =>
-      stored.slotOf(Object.fromEntries(stored.keyNames.map((key, n) => [key, { S: values[n] ?? '' }])))
+    const slotAt = (...values: Parameters<FakeTable['get']>) =>
+      stored.slotOf(
+        Object.fromEntries(stored.keyNames.map((key, n) => [key, keyValue(values[n] ?? '', stored.keyType(key))])),
+      )
     return {
       get: (partition, sort) => slotAt(partition, sort).item,
       items: () => [...stored.slots.values()].map(({ item }) => item).filter((item) => item !== undefined),
@@ -180,6 +192,12 @@ export function createFakeDynamo(options: FakeDynamoOptions = {}): FakeDynamo {
   createTable(createTableInput(outboxTable, OUTBOX_TABLE))
   createTable(createTableInput(ledgerTable, LEDGER_TABLE))
   return { client, outboxTable, ledgerTable, createTable, table, execute, requests }
+}
+
+/** Converts a plain key value. The table rejects the result if the key has another type. */
+function keyValue(value: Parameters<FakeTable['get']>[0], keyType: string): AttributeValue {
+  if (ArrayBuffer.isView(value)) return { B: value }
+  return typeof value === 'string' && (keyType !== 'N' || value === '') ? { S: value } : { N: String(value) }
 }
 
 const INDEX_STATUS = {

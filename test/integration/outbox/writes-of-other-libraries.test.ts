@@ -16,6 +16,7 @@ import type { Commit } from '../../../src/handler/define/handler.ts'
 import type { ClientWrite, DocumentWrite } from '../../../src/outbox/item-forms.ts'
 import { createOutbox, type Outbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { createTables } from '../../../src/table/dynamo-create-tables.ts'
+import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
 
 let dynamo: TestDynamo
@@ -89,6 +90,16 @@ it.each([
     }),
   )
   expect(await scan(orders)).toMatchObject([{ tags: new Set(['a', 'b', 'c']), box: { sizes: new Set([1, 2]) } }])
+})
+
+it("`createFakeDynamo` evaluates ElectroDB's `subtract`", async () => {
+  const fake = createFakeDynamo()
+  await createTables({ client: fake.client, ledgerTable: orders })
+  const outbox = createOutbox({ documentClient: DynamoDBDocumentClient.from(fake.client), tableName: fake.outboxTable })
+  const Order = electroOrder()
+  await outbox.transact({ writes: [{ Put: Order.create({ orderId: 'o-1', total: 5 }).params() }] })
+  await outbox.transact({ writes: [{ Update: Order.patch({ orderId: 'o-1' }).subtract({ total: 2 }).params() }] })
+  expect(fake.table(orders).items()).toMatchObject([{ total: { N: '3' } }])
 })
 
 it('`transact` does not mistake a class instance with a `values` property for an ElectroDB set', async () => {

@@ -274,3 +274,51 @@ describe('writes', () => {
     expect(warn.mock.calls.slice(1)).toEqual([[expect.stringContaining('does not support AttributesToGet')]])
   })
 })
+
+describe('parentheses around an operand', () => {
+  it.each(['(stock) < :1', 'stock < (:1)', '((stock) < :1 AND (size(note)) = :1)', '(stock) IN ((:1), stock)'])(
+    'are accepted in the condition %s',
+    async (ConditionExpression) => {
+      await send('DeleteItem', { Key: key(1), ConditionExpression })
+      expect(fake.table(TableName).get('a', 1)).toBeUndefined()
+    },
+  )
+
+  it.each([{ UpdateExpression: 'SET stock = ((stock - :1))' }, { ConditionExpression: 'stock < ((:1))' }])(
+    'are rejected if they are doubled: %j',
+    (input) => expect(send('UpdateItem', { Key: key(1), ...input })).rejects.toThrow('redundant parentheses'),
+  )
+})
+
+describe("a table's `get` and `delete`", () => {
+  it.each([10, 10n, '10', '1e1'])('find a numeric key that is given as %o', (sk) => {
+    const table = fake.table(TableName)
+    expect(table.get('a', sk)).toMatchObject({ price: N(90) })
+    table.delete('a', sk)
+    expect(table.get('a', sk)).toBeUndefined()
+    expect(table.items()).toHaveLength(2)
+  })
+
+  it('find a binary partition key with the sort key 0', () => {
+    const table = fake.createTable({
+      TableName: 'files',
+      KeySchema: schema('hash', 'part'),
+      AttributeDefinitions: [
+        { AttributeName: 'hash', AttributeType: 'B' },
+        { AttributeName: 'part', AttributeType: 'N' },
+      ],
+    })
+    const item = { hash: { B: new Uint8Array([1, 2]) }, part: N(0) }
+    table.put(item)
+    expect(table.get(Buffer.from([1, 2]), 0)).toEqual(item)
+    table.delete(new Uint8Array([1, 2]), 0)
+    expect(table.items()).toEqual([])
+  })
+
+  it('throw for a key that is missing, or has another type', () => {
+    const table = fake.table(TableName)
+    expect(() => table.get(1, 1)).toThrow('Type mismatch for key pk')
+    expect(() => table.get('a')).toThrow('key sk')
+    expect(() => table.delete('a', 'ten')).toThrow(expect.objectContaining(INVALID))
+  })
+})
