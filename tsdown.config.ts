@@ -3,6 +3,8 @@ import { defineConfig } from 'tsdown'
 import { lateCdkImports } from './.ci/build/late-cdk-imports.ts'
 import { withoutDocComments } from './.ci/build/without-doc-comments.ts'
 
+const BUILT_INS = join(import.meta.dirname, 'src/base/built-ins.ts')
+
 export default defineConfig([
   /** The library: each entry as an ES module and as CommonJS, with types for both. */
   {
@@ -26,6 +28,16 @@ export default defineConfig([
     // With tsconfig.json, the compiler would write declarations for all tests too.
     dts: { tsconfig: 'tsconfig.build.json' },
     plugins: [lateCdkImports, withoutDocComments],
+    // On an older Node.js, these say which version is needed, instead of "is not a function".
+    inputOptions: {
+      transform: {
+        inject: {
+          'Map.groupBy': [BUILT_INS, 'mapGroupBy'],
+          'Object.groupBy': [BUILT_INS, 'objectGroupBy'],
+          'Promise.withResolvers': [BUILT_INS, 'promiseWithResolvers'],
+        },
+      },
+    },
     clean: true,
     fixedExtension: false,
   },

@@ -11,6 +11,7 @@ import { OUTBOX_TABLE } from '../../src/table/definition.ts'
 import { setEnvironment } from '../consumer/consumer-function.ts'
 import { ACTIONS, grantOnTable } from '../grants.ts'
 import { ownMetric } from '../monitoring/metrics.ts'
+import { warnOfOldRuntime } from '../old-runtime.ts'
 import { grantDiscovery } from '../operator-grants.ts'
 import { withinPolicyLimits } from '../operator-policies.ts'
 import { noteReference } from '../stacks.ts'
@@ -56,6 +57,7 @@ export abstract class OutboxBase extends Construct implements ITransactionalOutb
 
   /** Lets the grantee write events. */
   grantEnqueue(grantee: IGrantable): Grant {
+    warnOfOldRuntime(grantee)
     const role = grantee.grantPrincipal
     if (Construct.isConstruct(role) && Resource.isOwnedResource(role) && Resource.isOwnedResource(this.table))
       noteReference(role, this.table)

@@ -1,4 +1,4 @@
-import { hash } from 'node:crypto'
+import { hash } from '../base/built-ins.ts'
 import { isText } from '../base/options.ts'
 import { type ConsumerOutline, handlerNames } from './declaration.ts'
 

@@ -1,3 +1,4 @@
+import { isWellFormed } from '../base/built-ins.ts'
 import { types } from 'node:util'
 import { OutboxError } from '../base/errors.ts'
 import { isObject } from '../base/members.ts'
@@ -126,7 +127,7 @@ const NOT_IN_ATTRIBUTES = '[\\p{Cc}\\p{Noncharacter_Code_Point}]'
  * and Unicode noncharacters (U+FDD0–U+FDEF, and all code points that end in FFFE or FFFF).
  */
 export function isAttributeText(value: string): boolean {
-  return /^[ -~]*$/.test(value) || (value.isWellFormed() && !new RegExp(NOT_IN_ATTRIBUTES, 'u').test(value))
+  return /^[ -~]*$/.test(value) || (isWellFormed(value) && !new RegExp(NOT_IN_ATTRIBUTES, 'u').test(value))
 }
 
 const RFC_3339 = /^\d{4}-\d{2}-\d{2}T\d{2}:\d{2}:\d{2}(\.\d{1,9})?(Z|[+-]\d{2}:\d{2})$/

@@ -1,4 +1,4 @@
-import { hash } from 'node:crypto'
+import { hash } from '../base/built-ins.ts'
 import type { Clock } from '../base/clock.ts'
 import { OutboxError } from '../base/errors.ts'
 import { invalidSetting, isText } from '../base/options.ts'

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { describe, inject, it, type TestContext } from 'vitest'
 import { EXIT } from '../../../src/cli/io.ts'
+import type { DynamoItem } from '../../../src/testing/dynamodb/dynamo-values.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { openOperated } from '../../support/operated.ts'
@@ -212,7 +213,7 @@ describe.concurrent('after SIGTERM', () => {
 
 it.concurrent('a slow pipe gets the whole output before the CLI exits', async (context) => {
   const fake = createFakeDynamo()
-  for (let n = 1; n <= 3000; n++) fake.table('outbox').put(orderedRow('g'.repeat(120), n))
+  for (let n = 1; n <= 3000; n++) fake.table('outbox').put(orderedRow('g'.repeat(120), n) as DynamoItem)
   const answer: Answer = async (request, response) =>
     response.end(JSON.stringify(await fake.execute(actionOf(request), JSON.parse(await text(request)))))
   const { child, numberIn } = await start(context, [...LIST, '--limit', '3000', '--json'], {

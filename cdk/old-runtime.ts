@@ -1,0 +1,28 @@
+import { Annotations } from 'aws-cdk-lib'
+import type { CfnFunction } from 'aws-cdk-lib/aws-lambda'
+import { Construct } from 'constructs'
+
+const OLDEST_NODE = 22
+
+/**
+ * Warns if a producer or consumer has a Node.js runtime that this package does not run on. Tests and synthesis use the
+ * local Node.js, so they would not notice. The check runs at synthesis, because an aspect may still change the runtime.
+ */
+export function warnOfOldRuntime(user: object): void {
+  // A version or alias stores its function in `lambda`, and a `SingletonFunction` in `lambdaFunction`.
+  const own: unknown = Reflect.get(user, 'lambda') ?? Reflect.get(user, 'lambdaFunction') ?? user
+  if (!Construct.isConstruct(own)) return
+  const resource = own.node.defaultChild as CfnFunction | undefined
+  if (resource?.cfnResourceType !== 'AWS::Lambda::Function') return
+  own.node.addValidation({
+    validate: () => {
+      const { runtime = '' } = resource
+      if (Number(/^nodejs(\d+)/.exec(runtime)?.[1]) < OLDEST_NODE)
+        Annotations.of(own).addWarningV2(
+          'dynamodb-outbox:old-runtime',
+          `The function has the runtime ${runtime}, but dynamodb-outbox needs Node.js ${OLDEST_NODE} or newer. Set its \`runtime\` to Runtime.NODEJS_22_X or newer. Your local Node.js does not change it.`,
+        )
+      return []
+    },
+  })
+}

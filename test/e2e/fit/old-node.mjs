@@ -1,0 +1,21 @@
+// Runs on Node.js 20, in a project that has the built package.
+import assert from 'node:assert/strict'
+import { createRequire } from 'node:module'
+
+const load = process.argv[2] === 'require' ? createRequire(import.meta.url) : (name) => import(name)
+const { createOutbox } = await load('dynamodb-outbox')
+const { readStatus } = await load('dynamodb-outbox/ops')
+const { createFakeDynamo, createFakeSqs } = await load('dynamodb-outbox/testing')
+
+const { client, table } = createFakeDynamo()
+const outbox = createOutbox({ client, tableName: 'outbox' })
+const write = (group) => outbox.transact({ events: [{ source: 'shop', type: 'order.placed', group, data: {} }] })
+const system = { dynamo: client, sqs: createFakeSqs().client, outboxTable: 'outbox', consumers: [] }
+for (const call of [() => write(), () => write('c-1'), () => readStatus(system)])
+  await assert.rejects(call, /needs Node\.js 22 or newer, but this is v20\./)
+
+// A program needs polyfills only for the built-ins that its calls use.
+Map.groupBy = (items, keyOf) =>
+  [...items].reduce((groups, item) => groups.set(keyOf(item), [...(groups.get(keyOf(item)) ?? []), item]), new Map())
+await write()
+assert.equal(table('outbox').items().length, 1)
