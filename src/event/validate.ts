@@ -1,5 +1,5 @@
-import { isWellFormed } from '../base/built-ins.ts'
 import { types } from 'node:util'
+import { isWellFormed } from '../base/built-ins.ts'
 import { OutboxError } from '../base/errors.ts'
 import { isObject } from '../base/members.ts'
 import { parseTime } from '../base/time.ts'

@@ -92,6 +92,10 @@ async function tryOut(trial: Trial, OUTBOX_PACKAGE: string): Promise<void> {
   for (const line of await readCommands(steps))
     if (!isChoice(line)) await type(line, project, { ...process.env, OUTBOX_PACKAGE })
   await assert.rejects(type('npx dynamodb-outbox --version', project), /needs Node\.js 22/)
+  await type(
+    `cp ${join(import.meta.dirname, 'old-node.mjs')} . && node old-node.mjs import && node old-node.mjs require`,
+    project,
+  )
   for (const line of await readCommands(`${PAGE}#if-your-nodejs-is-older-than-22`))
     if (line.startsWith(manager)) await type(line, project)
 
