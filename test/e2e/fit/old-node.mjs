@@ -17,5 +17,10 @@ for (const call of [() => write(), () => write('c-1'), () => readStatus(system)]
 // A program needs polyfills only for the built-ins that its calls use.
 Map.groupBy = (items, keyOf) =>
   [...items].reduce((groups, item) => groups.set(keyOf(item), [...(groups.get(keyOf(item)) ?? []), item]), new Map())
+Promise.withResolvers = () => {
+  const resolvers = {}
+  const promise = new Promise((resolve, reject) => Object.assign(resolvers, { resolve, reject }))
+  return { promise, ...resolvers }
+}
 await write()
 assert.equal(table('outbox').items().length, 1)
