@@ -145,26 +145,6 @@ export function warnOfUnrouted(consumer: RoutedConsumer, routes: readonly RouteS
     )
 }
 
-/**
- * Checks whether two consumers of one outbox have the same name, because the CLI could not tell them apart. The result
- * depends on where the name comes from:
- * - the `consumer` prop of either construct: returns a validation error
- * - otherwise, a `consumerName` prop: adds a warning
- * - only the construct ids: accepts the duplicate
- */
-export function findSameNames(consumers: readonly RoutedConsumer[]): string[] {
-  const byName = Map.groupBy(consumers, ({ consumerName, node }) => consumerName ?? node.id)
-  return [...byName].flatMap(([name, same]) => {
-    const [first, second] = same
-    if (first === undefined || second === undefined) return []
-    const paths = same.map(({ node }) => node.path).join(' and ')
-    const message = `${paths} have the same name, "${name}". The commands could not tell them apart. Give each consumer its own name.`
-    if (same.some(({ outline }) => outline !== undefined)) return [message]
-    if (same.some(({ consumerName }) => consumerName !== undefined)) warn(second, 'same-name', message)
-    return []
-  })
-}
-
-function warn(scope: Construct, id: string, message: string): void {
+export function warn(scope: Construct, id: string, message: string): void {
   Annotations.of(scope).addWarningV2(`dynamodb-outbox:${id}`, message)
 }

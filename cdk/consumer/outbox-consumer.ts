@@ -1,4 +1,4 @@
-import { Annotations, type Duration, RemovalPolicy, Stack } from 'aws-cdk-lib'
+import { Annotations, type Duration, Lazy, RemovalPolicy, Stack } from 'aws-cdk-lib'
 import type { Metric, MetricOptions } from 'aws-cdk-lib/aws-cloudwatch'
 import type { ITable } from 'aws-cdk-lib/aws-dynamodb'
 import type { Grant, IGrantable } from 'aws-cdk-lib/aws-iam'
@@ -36,6 +36,7 @@ import { createTable } from '../tables.ts'
 import { registerConsumer, setEnvironment, sharedProcess, timeoutOf, visibilityFor } from './consumer-function.ts'
 import { createQueues, LONGEST_RETENTION } from './consumer-queue.ts'
 import { readDeclaration } from './declared-consumer.ts'
+import { checkMove, listedName } from './namesakes.ts'
 import { reportConsumerGaps } from './report-gaps.ts'
 
 export type OutboxConsumerProps = {
@@ -77,6 +78,7 @@ export type OutboxConsumerProps = {
   readonly deadLetterQueue?: IQueue
   /**
    * An existing DynamoDB table to use as the ledger, with the key schema of `LEDGER_TABLE`, in this account and Region.
+   * Two consumers can have one name if they share it, so that handlers can move between them.
    *
    * If other code calls `TransactGetItems` on this table, the `NewDeadLetters` alarm fires. The consumer makes that
    * call only to signal a failed send to the dead-letter queue, and the alarm watches DynamoDB's metric for it.
@@ -227,7 +229,9 @@ export class OutboxConsumer extends Construct {
     outbox?.grantEnqueue(handler)
     writeSystemParameter(this, {
       kind: 'consumer',
-      name: this.consumerName ?? id,
+      name: this.outline
+        ? Lazy.uncachedString({ produce: () => listedName(this, consumersInApp(this)) })
+        : (this.consumerName ?? id),
       handler: handler.functionName,
       ledgerTable: this.ledgerTable.tableName,
       queueUrl: queue.queueUrl,
@@ -242,7 +246,9 @@ export class OutboxConsumer extends Construct {
       }),
     })
     const validate = (): string[] => {
-      reportConsumerGaps(this, consumersInApp(this))
+      const all = consumersInApp(this)
+      reportConsumerGaps(this, all)
+      checkMove(this, all)
       return [...sharedProcess(this, handler)]
     }
     this.node.addValidation({ validate })

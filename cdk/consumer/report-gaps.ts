@@ -2,23 +2,18 @@ import { Annotations, Stack, Stage, Token } from 'aws-cdk-lib'
 import type { ITable } from 'aws-cdk-lib/aws-dynamodb'
 import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { Construct } from 'constructs'
-import type { ConsumerOutline, Selection } from '../../src/deployment/declaration.ts'
+import type { Selection } from '../../src/deployment/declaration.ts'
 import { findGaps, type Gap, type KnownConsumer, type OwnParts } from '../../src/deployment/gaps.ts'
 import { deployedStack } from '../stacks.ts'
 import { lacksTimeout, outboxTableOf } from './consumer-function.ts'
+import { type Consumer as NamedConsumer, namesOfTable, withNamesakes } from './namesakes.ts'
 
 /*
  * Reports misconfigurations that would otherwise show only after deployment, using `findGaps`. This runs at synthesis,
  * after all routes and grants have been added.
  */
 
-type Consumer = Construct & {
-  readonly handler: IFunction
-  readonly ledgerTable: ITable
-  readonly consumerName: string | undefined
-  readonly outline: ConsumerOutline | undefined
-  readonly ownParts?: OwnParts
-}
+type Consumer = NamedConsumer & { readonly handler: IFunction; readonly ownParts?: OwnParts }
 
 const DENIED = 'dynamodb-outbox:emits-no-events'
 
@@ -41,7 +36,7 @@ export function reportConsumerGaps(consumer: Consumer, all: readonly Consumer[])
     deniedBy: isGranted ? undefined : isDenied ? 'emitsEvents' : 'outbox',
     lacksTimeout: lacksTimeout(consumer.handler),
   }
-  const tables = peers.map(({ ledgerTable }) => namesOf(ledgerTable))
+  const tables = peers.map((peer) => withNamesakes(peer, all).flatMap(({ ledgerTable }) => namesOfTable(ledgerTable)))
   const consumers = peers.map((peer, n) => ({
     ...toKnownConsumer(peer),
     ledger: String(tables.findIndex((names) => names.some((name) => tables[n]?.includes(name)))),
@@ -82,23 +77,16 @@ function toKnownConsumer({ consumerName, node, outline }: Consumer): KnownConsum
 
 /**
  * Returns the consumers that are deployed together with `consumer`: normally all consumers in its CDK stage. If a
- * consumer name occurs twice in the stage, we assume that each stack is its own environment, such as dev and prod, and
- * return only the consumers in the same stack.
+ * consumer name occurs twice in the stage, other than among namesakes, we assume that each stack is its own
+ * environment, such as dev and prod, and return only the consumers in the same stack.
  */
 function peersOf(consumer: Consumer, all: readonly Consumer[]): readonly Consumer[] {
   const inStage = all.filter((one) => Stage.of(one) === Stage.of(consumer))
-  const names = inStage.flatMap(({ outline }) => outline?.name ?? [])
+  const names = inStage
+    .filter((one) => withNamesakes(one, all)[0] === one)
+    .flatMap(({ outline }) => outline?.name ?? [])
   const stackOf = (one: Construct): Stack => deployedStack(Stack.of(one))
   return new Set(names).size === names.length ? inStage : inStage.filter((one) => stackOf(one) === stackOf(consumer))
-}
-
-/**
- * Returns the values that can identify a table: its ARN, the CDK token for its name, and its explicit name, if it has
- * one. Two constructs that share one of these values refer to the same table, for example if one imports it.
- */
-function namesOf(table: ITable): readonly string[] {
-  const fixed: unknown = Stack.of(table).resolve(Object(table.node.defaultChild).tableName)
-  return [table.tableArn, table.tableName, ...(typeof fixed === 'string' ? [fixed] : [])]
 }
 
 /**

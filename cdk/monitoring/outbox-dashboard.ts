@@ -1,10 +1,12 @@
+import { Lazy } from 'aws-cdk-lib'
 import { Column, Dashboard, GraphWidget, type IMetric, Row, Stats } from 'aws-cdk-lib/aws-cloudwatch'
 import type { IEventSourceMapping, IFunction } from 'aws-cdk-lib/aws-lambda'
 import { Construct } from 'constructs'
 import { checkOptionsLeniently } from '../../src/base/lenient-options.ts'
 import type { MetricKey } from '../../src/base/telemetry.ts'
 import { LEDGER_TABLE, OUTBOX_TABLE } from '../../src/table/definition.ts'
-import type { OutboxConsumer } from '../consumer/outbox-consumer.ts'
+import { withNamesakes } from '../consumer/namesakes.ts'
+import { consumersInApp, type OutboxConsumer } from '../consumer/outbox-consumer.ts'
 import type { OutboxBase } from '../outbox/outbox-base.ts'
 import { usesStackOf } from '../stacks.ts'
 import { hotKeyThrottlesOf, mappingMetric, throttlesOf } from './metrics.ts'
@@ -68,7 +70,7 @@ export class OutboxDashboard extends Construct {
     const handlers = [
       functionWidget(`${name}: function`, consumer),
       throttlesWidget(`${name}: ledger throttled`, consumer.ledgerTable.tableName, LEDGER_TABLE.index?.name),
-      ...(outcomes.length > 0 ? [graph(`${name}: outcomes`, outcomes)] : []),
+      ...(outcomes.length > 0 ? [graph(outcomesTitle(consumer), outcomes)] : []),
     ]
     if (usesStackOf(consumer, this)) {
       new Dashboard(consumer, 'Dashboard', { widgets: [queues, handlers] })
@@ -77,6 +79,17 @@ export class OutboxDashboard extends Construct {
     for (const widget of queues) this.queues.addWidget(widget)
     for (const widget of handlers) this.consumers.addWidget(widget)
   }
+}
+
+/** Consumers with one name and one ledger report the same metrics, so the graph names all of them. */
+function outcomesTitle(shown: ShownConsumer): string {
+  const produce = (): string => {
+    const all = consumersInApp(shown)
+    const consumer = all.find(({ node }) => node === shown.node)
+    const same = consumer === undefined ? [shown] : withNamesakes(consumer, all)
+    return `${same.map(({ node }) => node.id).join(' and ')}: outcomes`
+  }
+  return Lazy.uncachedString({ produce })
 }
 
 const CONSUMER_METRICS: readonly MetricKey[] = [

@@ -11,14 +11,8 @@ import { RELAY, SWEEPER } from '../../src/deployment/deployed-settings.ts'
 import { patternsInRoutes } from '../../src/deployment/patterns.ts'
 import { type RouteSetting, relayEnvironment, VARIABLES } from '../../src/deployment/settings.ts'
 import { OUTBOX_TABLE } from '../../src/table/definition.ts'
-import {
-  checkTypes,
-  findDataBodies,
-  findSameNames,
-  routesTo,
-  warnOfPatterns,
-  warnOfUnrouted,
-} from '../consumer/declared-consumer.ts'
+import { checkTypes, findDataBodies, routesTo, warnOfPatterns, warnOfUnrouted } from '../consumer/declared-consumer.ts'
+import { findSameNames, registerOutbox } from '../consumer/namesakes.ts'
 import { consumersInApp, OutboxConsumer, type OutboxConsumerProps } from '../consumer/outbox-consumer.ts'
 import { placeConsumer } from '../consumer/place-consumer.ts'
 import { noteDenied, reportRouteGaps } from '../consumer/report-gaps.ts'
@@ -148,6 +142,7 @@ export class TransactionalOutbox extends OutboxBase {
     verifier?.schedule.node.addDependency(parameter)
     const crowded = props.role ?? this.verifier?.role
     if (crowded !== undefined) this.node.addValidation({ validate: () => warnIfRoleIsFull(this, crowded) })
+    registerOutbox(this, (consumer) => routesTo(consumer, this, this.routes))
     for (const route of props.routes ?? []) this.addRoute(route)
     this.node.addValidation({ validate: () => this.brokenRules() })
   }

@@ -9,6 +9,7 @@ import { readVersions } from '../../ops/doctor/versions.ts'
 import { checkRoutes } from '../../ops/status/wiring-notes.ts'
 import { checkSystem } from '../../ops/system.ts'
 import { createTally } from '../../ops/tally.ts'
+import { splitLedgerNotes } from '../../ops/wiring/namesakes.ts'
 import { count } from '../../ops/words.ts'
 import { systemCommand } from '../command.ts'
 import { type AppliedFix, fixDeployment } from '../doctor/fix-deployment.ts'
@@ -43,7 +44,8 @@ export function doctorCommand(io: Io): Command {
       const fixes = options.fix && options.yes ? await fixDeployment(system, findings, check) : []
       const checked = checkSystem('doctor', system)
       const [routes, versions] = await Promise.all([checkRoutes(checked), readVersions(checked)])
-      const notes = [...routes.notes, ...mixNotes(versions)]
+      const tied = entry.consumers.filter(({ untied }) => untied === undefined)
+      const notes = [...routes.notes, ...splitLedgerNotes(tied), ...mixNotes(versions)]
       printToStderr(io, [describeScope(entry), routes.skipped])
       const result = {
         findings: shown,

@@ -45,8 +45,8 @@ type Entry = {
   readonly ledgerTable: string
   /** Extra environment variables for the consumer. */
   readonly variables: Readonly<Record<string, string>>
-  /** Whether another file has a consumer of this name. */
-  readonly isTaken: (name: string) => boolean
+  /** Returns the ledger table of another file's consumer that is listed under this name, if there is one. */
+  readonly ledgerOf: (name: string) => string | undefined
   /** Called with the path of each file that the consumer's code loads. */
   readonly onLoad: (file: string) => void
   readonly gaps: GapWatch
@@ -59,7 +59,7 @@ type Entry = {
 export async function startDevConsumer(
   aws: LocalAws,
   router: TypeRouter,
-  { file, name, ledgerTable, variables, isTaken, onLoad, gaps }: Entry,
+  { file, name, ledgerTable, variables, ledgerOf, onLoad, gaps }: Entry,
   terminal: Terminal,
 ): Promise<DevConsumer> {
   const { print } = terminal
@@ -87,6 +87,14 @@ export async function startDevConsumer(
     await aws.sqs.send(new ChangeMessageVisibilityCommand({ QueueUrl: queue.url, ReceiptHandle, VisibilityTimeout: 0 }))
   }
 
+  /** Consumers with one name share a ledger, as in a deployment. The code reads its name when it loads. */
+  const joinLedger = (tableName: string): Promise<void> => {
+    print(`${file}: another file also has a consumer named ${loaded?.name}, so they share a ledger.\n`)
+    resources.ledgerTable = ledger.tableName = tableName
+    Object.assign(env, environmentOf(aws, resources))
+    return load()
+  }
+
   let described: DevFile = { name, file }
   let loaded: ConsumerOutline | undefined
   let loads = 0
@@ -97,9 +105,9 @@ export async function startDevConsumer(
       if (own !== loads) return
       const outline = takes === 'everything' ? undefined : takes
       loaded = outline
-      const isDouble = outline !== undefined && isTaken(outline.name)
-      if (isDouble) print(`${file}: another file also has a consumer named ${outline.name}. Give each its own name.\n`)
-      resources.name = outline === undefined || isDouble ? name : outline.name
+      const shared = outline && ledgerOf(outline.name)
+      if (shared !== undefined && shared !== resources.ledgerTable) return await joinLedger(shared)
+      resources.name = outline === undefined || shared !== undefined ? name : outline.name
       described = { name: resources.name, file, ...(outline && !outline.decodeFirst && { outline }) }
       if (outline !== undefined) await storeManifest(ledger, outline, queue.url)
       if (own !== loads) return

@@ -85,21 +85,21 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
     })
     ending.push(watcher.stop)
     for (const [n, file] of files.entries()) {
-      // Each consumer has its own ledger, as in a deployment.
+      // Each consumer has its own ledger, as in a deployment, unless it turns out to share its name.
       const ledgerTable = n === 0 ? aws.ledgerTable : `${aws.ledgerTable}-${n + 1}`
       if (n > 0) {
         addedLedgers.push(ledgerTable)
         await createTables({ client: aws.dynamo, ledgerTable })
       }
-      const isTaken = (name: string): boolean =>
-        consumers.some(
+      const ledgerOf = (name: string): string | undefined =>
+        consumers.find(
           (other, at) => at !== n && other.describe().outline?.name === name && other.resources.name === name,
-        )
+        )?.resources.ledgerTable
       consumers.push(
         await startDevConsumer(
           aws,
           router,
-          { file, name: nameOf(file, files), ledgerTable, variables, isTaken, onLoad: watcher.add, gaps },
+          { file, name: nameOf(file, files), ledgerTable, variables, ledgerOf, onLoad: watcher.add, gaps },
           terminal,
         ),
       )

@@ -6,7 +6,7 @@ import { areDeclared, checkReceiver, handlersOf, suggest } from '../wiring/handl
 import { readDeployed } from '../wiring/wiring.ts'
 
 const SAME_QUEUE =
-  'A redrive cannot move events to another consumer or a worker, because it returns them to the queue that they came from. See "Move a handler to another consumer" in docs/guides/changes.md.'
+  'A redrive cannot move events to another consumer or a worker, unless the consumers share their name and their ledger. See "Move a handler to another consumer" in docs/guides/changes.md.'
 
 /**
  * For `redrive --as`, checks that the consumer that will receive the messages has a handler with the new name. Like

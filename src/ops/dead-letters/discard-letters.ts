@@ -13,6 +13,7 @@ import type { Resolution, Resolve, Target } from '../stored-messages/resolve-let
 import { type DeadLetter, storedLetter } from '../stored-messages/stored-letters.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
 import { consumerOf } from '../wiring/consumer-of.ts'
+import { namesakesOf, runsHandler } from '../wiring/namesakes.ts'
 import type { Choice, Selector } from './choose-letters.ts'
 
 const DENIED =
@@ -50,6 +51,14 @@ export function createDiscard(
     return own.length > 0 || consumer === undefined ? own : [consumer.name]
   }
 
+  /** `<consumer>/-` would also stand for the handlers of a namesake, so a consumer that has one lists its own. */
+  const allHandlers = async (letter: DeadLetter, type: string | undefined): Promise<readonly string[]> => {
+    const { consumer } = letter
+    if (consumer?.handlers !== undefined && namesakesOf(system.consumers, consumer).length > 0)
+      return consumer.handlers.filter((name) => runsHandler(consumer, name, type))
+    return (await consumerNames(letter)).map((name) => `${name}/-`)
+  }
+
   /**
    * Writes a `discarded` ledger row for each of the message's handlers that has no row yet. If the message names no
    * handlers, it writes one row under the name `<consumer>/-`, which stands for all handlers of the consumer.
@@ -59,7 +68,7 @@ export function createDiscard(
     // A `discarded` ledger row keeps a replay from running the event. A message that is not an event cannot be
     // replayed, so it needs no such row.
     if (event === undefined && !hasId) return
-    const names = handlers.length > 0 ? handlers : (await consumerNames(letter)).map((name) => `${name}/-`)
+    const names = handlers.length > 0 ? handlers : await allHandlers(letter, event?.type)
     for (const name of names.filter((wanted) => !ledgerEntries.some((one) => one.name === wanted))) {
       const none = { ...emptyLedgerEntry(letter.ledger, { id: letter.id, name }), ...omitUndefined({ event }) }
       await ifAllowed(

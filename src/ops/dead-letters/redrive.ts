@@ -60,8 +60,8 @@ type RenameOptions = {
   /**
    * If you have renamed the handler in `select.handler`, pass its new name as `consumer/handler`. The name is checked
    * against the consumer's `handlers` in the deployment's configuration, and the call fails if it is not there. If the
-   * configuration lists no handlers, an unknown name only causes a warning. The events return to the queue that they
-   * came from, so you cannot name a handler of another consumer.
+   * configuration lists no handlers, an unknown name only causes a warning. You cannot name a handler of
+   * another consumer, unless that has the same name and ledger.
    */
   readonly as?: string
 }

@@ -126,7 +126,9 @@ function keysOfNoHandler(recipients: Recipients, { id, names, row, ledgerEntries
   return (row?.sent?.to ?? [])
     .flatMap((hash) => recipients.of(hash, row?.summary.region))
     .flatMap(({ current, ledger, owns }) => {
-      const hasRow = ledgerEntries.some((one) => one.ledger.tableName === ledger.tableName && owns(one.name))
+      const hasRow = ledgerEntries.some(
+        (one) => one.ledger.tableName === ledger.tableName && owns(one.name, { type: names.type }),
+      )
       return current === undefined || hasRow || ignores(current, names.type)
         ? []
         : { id, name: `${current.name}/-`, ledger }

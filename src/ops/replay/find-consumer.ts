@@ -1,10 +1,12 @@
 import { OutboxError } from '../../base/errors.ts'
 import { invalidSetting } from '../../base/options.ts'
+import { valuesOf } from '../several.ts'
 import type { CheckedSystem, ConsumerResources } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
 import { matchConsumer } from '../wiring/consumer-of.ts'
 import { consumerPart, didYouMean, handlersOf } from '../wiring/handler-names.ts'
 import { readDeployed, type WiredConsumer } from '../wiring/wiring.ts'
+import { chooseNamesake } from './choose-namesake.ts'
 import type { ReplayOptions } from './replay-options.ts'
 
 /**
@@ -13,9 +15,10 @@ import type { ReplayOptions } from './replay-options.ts'
  */
 export async function findConsumer(
   system: CheckedSystem,
-  { consumer: into, handlers: [handler = ''] = [] }: ReplayOptions,
+  { consumer: into, handlers = [], type }: ReplayOptions,
   unchecked: Unchecked,
 ): Promise<WiredConsumer> {
+  const [handler = ''] = handlers
   const name = into ?? consumerPart(handler)
   const named = byName(system.consumers, name, into)
   // If the name already identifies the consumer, read only its ledger, because IAM may deny access to the other
@@ -23,12 +26,15 @@ export async function findConsumer(
   const consumers = system.consumers.filter(({ ledgerTable }) => ledgerTable === (named[0]?.ledgerTable ?? ledgerTable))
   const deployed = await readDeployed({ ...system, consumers, ledgerTables: [] }, unchecked)
   const fitting = deployed.consumers.filter((one) => one.name === (named[0]?.name ?? one.name))
-  const { status, consumers: same } = matchConsumer(fitting, { name: named[0]?.name ?? name })
-  if (status === 'ambiguous' || new Set(named.map(({ queueUrl }) => queueUrl)).size > 1) {
+  const { consumers: same } = matchConsumer(fitting, { name: named[0]?.name ?? name })
+  const [first] = same
+  const isApart = ({ queueUrl }: ConsumerResources): boolean =>
+    first !== undefined && ![first, ...(first.namesakes ?? [])].some((one) => one.queueUrl === queueUrl)
+  if ([...same, ...named].some(isApart)) {
     const choice = named.length > 0 ? '' : ` in their code. Choose with --into: ${namesOf(same)}`
     throw invalidSetting('consumer', `must name one consumer, but several are called ${name}${choice}`)
   }
-  if (same[0] !== undefined) return same[0]
+  if (first !== undefined) return chooseNamesake(first, handlers, valuesOf(type), into !== undefined)
   const hint =
     (into === undefined && didYouMean(handler, deployed.consumers.flatMap(handlersOf))) ||
     didYouMean(

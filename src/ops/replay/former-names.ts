@@ -15,11 +15,15 @@ export type FormerName = { readonly name: string; readonly former: string; reado
  * together with it. Renames are not recorded, so a replay uses this guess only for warnings.
  */
 export function formerNames(consumer: WiredConsumer, name: string): readonly FormerName[] {
-  const { manifests = [] } = consumer
+  const { manifests = [], namesakes = [] } = consumer
   const present = handlersOf(consumer)
   if (!present.includes(name)) return []
   const types = typesOfHandler(consumer, name)
-  const beside = new Set([...present, ...manifests.filter((one) => hasHandler(one, name)).flatMap(handlerNames)])
+  const beside = new Set([
+    ...present,
+    ...namesakes.flatMap(handlersOf),
+    ...manifests.filter((one) => hasHandler(one, name)).flatMap(handlerNames),
+  ])
   const removed = [...new Set(manifests.flatMap(handlerNames))].flatMap((former) => {
     const last = lastWith(consumer, former)
     if (last === undefined || beside.has(former)) return []

@@ -9,6 +9,7 @@ import { isSelected, type Selection } from '../selection.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { queueName, send } from '../store/sqs-queues.ts'
 import type { CheckedSystem } from '../system.ts'
+import { receiverOf } from '../wiring/namesakes.ts'
 import { attributeWarnings, messageFromLetter } from './send-again.ts'
 import { byHold, type DeadLetter, headOf, storedLetter } from './stored-letters.ts'
 
@@ -91,13 +92,14 @@ export async function wakeHolds(
   const holds = new Map([...others, ...left].map((letter) => [`${letter.ledger.tableName} ${letter.hold}`, letter]))
   const unsent: string[] = []
   let woken = 0
-  await forEachConcurrently(holds.values(), CONCURRENCY, async ({ hold, ledger, consumer, name }) => {
+  await forEachConcurrently(holds.values(), CONCURRENCY, async ({ hold, ledger, consumer: origin, name }) => {
     if (hold === undefined) return
     const { row, letter } = (await firstInHold(ledger, hold)) ?? {}
     // No event of this group is waiting anymore, so clean up the ledger's list of its waiting events. A consumer
     // normally does that, but never will if the handler was removed.
     if (letter === undefined) return trimHold(ledger, hold)
     if (row === undefined || isGivenUp(row)) return
+    const consumer = origin && receiverOf(system.consumers, origin, name, row.event?.type)
     const rerun = { round: row.round, handlers: [row.name], attempts: row.attempts, id: row.id }
     const { queueUrl = row.queue ?? '' } = consumer ?? {}
     const message = messageFromLetter(letter, rerun, queueUrl, system.clock.id())

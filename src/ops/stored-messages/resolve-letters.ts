@@ -13,7 +13,8 @@ import {
 } from '../../ledger/operations/change-ledger-entry.ts'
 import { type LedgerEntry, readEvent, readLedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import type { HistoryEntry } from '../row-summary.ts'
-import type { CheckedSystem } from '../system.ts'
+import type { CheckedSystem, ConsumerResources } from '../system.ts'
+import { receiverOf } from '../wiring/namesakes.ts'
 import type { Copy } from './classify-copy.ts'
 import { rememberBody } from './each-copy.ts'
 import { hasCursor, whyCannotResumePages } from './paged-letters.ts'
@@ -73,6 +74,8 @@ export function createRedrive(
   const sendInOrder = createOrderedSend()
   /** Groups in which an event could not be sent. Their later events must not overtake it. */
   const stuck = new Set<string>()
+  const receiverFor = ({ consumer, name, item }: DeadLetter): ConsumerResources | undefined =>
+    consumer && receiverOf(system.consumers, consumer, as ?? name, item.type)
 
   /**
    * Chooses the round for a message to the handler's new name. A higher round makes a handler run the event again. A
@@ -127,7 +130,7 @@ export function createRedrive(
   }
 
   const prepareStored = async (listed: DeadLetter): Promise<Prepared | Resolution> => {
-    const { id, name, ledger, consumer } = listed
+    const { id, name, ledger } = listed
     const { ledgerEntries, forgotten } = await readEvent(ledger, id)
     const found = ledgerEntries.find((one) => one.name === name)
     const row = found?.row
@@ -160,7 +163,7 @@ export function createRedrive(
     // message with the same id may have been sent without being run, and SQS would drop this one as its duplicate.
     const isLikeCopy = row !== undefined && row.hold === undefined && as === undefined && !listed.item.redriven
     const deduplicationId = isLikeCopy ? copyId({ ...row, round: round - 1 }) : system.clock.id()
-    const message = messageFromLetter(letter, rerun, consumer?.queueUrl ?? '', deduplicationId)
+    const message = messageFromLetter(letter, rerun, receiverFor(listed)?.queueUrl ?? '', deduplicationId)
     for (const warning of attributeWarnings(letter, message)) warnings?.add(warning)
     if (as !== undefined || !hasOwnId)
       return { ...(await moving(message, found, hasOwnId)), ...(to.mark && { unsent: to.mark.undo }) }
@@ -181,7 +184,7 @@ export function createRedrive(
     const ready = plans.flatMap(({ letter, plan }) => {
       const group = `${letter.name} ${letter.groupHash}`
       if ('outcome' in plan && plan.outcome === 'kept') stuck.add(group)
-      return 'message' in plan && !stuck.has(group) ? [{ ...plan, consumer: letter.consumer }] : []
+      return 'message' in plan && !stuck.has(group) ? [{ ...plan, consumer: receiverFor(letter) }] : []
     })
     const accepted: Message[] = []
     for (const [consumer, some] of Map.groupBy(ready, (one) => one.consumer)) {

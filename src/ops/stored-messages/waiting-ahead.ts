@@ -7,6 +7,7 @@ import { plannedWait } from '../planned-waits.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
 import { consumerOf } from '../wiring/consumer-of.ts'
+import { receiverOf } from '../wiring/namesakes.ts'
 import type { DeadItem } from './dead-item.ts'
 import type { DeadLetter } from './stored-letters.ts'
 
@@ -41,9 +42,10 @@ export function createWaitCheck(
       const only = byGroup ? names : undefined
       const key = `${ledger.tableName} ${only && hash}`
       if (!lists.has(key)) lists.set(key, read(ledger, only))
+      const receiver = letter?.consumer && receiverOf(system.consumers, letter.consumer, letter.name, item.type)
       const blocks = ({ id, name }: OpenEntry): boolean => {
         const queueUrl = consumerOf(system, { ledger, name })?.queueUrl
-        const isInQueue = queueUrl !== undefined && queueUrl === (letter?.consumer?.queueUrl ?? queueUrl)
+        const isInQueue = queueUrl !== undefined && queueUrl === (receiver?.queueUrl ?? queueUrl)
         return isInQueue && isFifo(queueUrl) && !(id === item.id && name === item.handler)
       }
       const found = (await lists.get(key))?.get(hash)?.find(blocks)

@@ -1,12 +1,12 @@
 import { batchRead } from '../../aws/batch-read.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
-import type { EventNames } from '../../ledger/format/ledger-row.ts'
 import { placeInHold } from '../../ledger/format/state.ts'
 import type { OpenEntry } from '../../ledger/operations/list-open.ts'
 import { itemKey, rowKey } from '../../table/row.ts'
 import { queueName } from '../store/sqs-queues.ts'
 import { ifAllowed } from '../unchecked.ts'
 import { classifyUnfinished, openHandlers } from '../wiring/classify-delivery.ts'
+import { receiverOf } from '../wiring/namesakes.ts'
 import { deniedText, type Recipient } from '../wiring/recipients.ts'
 import type { Check, Loss } from './check.ts'
 import { isSettled } from './check-rows.ts'
@@ -42,15 +42,18 @@ export function createLetterCheck(check: Check, ledger: LedgerTable): (entry: Op
 
     const account = (await last.reader.account({ id })) ?? { traces: [] }
     const { traces } = account
-    const open = openHandlers([], traces).filter(({ hasLetter }) => hasLetter)
+    const open = openHandlers([], traces).filter(
+      (one) => one.hasLetter && recipient.owns(one.name, { type: event?.type }),
+    )
     const { status, handlers } = classifyUnfinished(open, recipient, check.times())
     // The GSI has one item per event and handler. To count the event only once, count it only for its first unfinished
     // handler.
     if (handlers[0] !== name) return NOTHING
-    const scanned = await findScanned(check, recipient, id, event)
+    const scanned = await findScanned(check, recipient, entry)
     if (scanned?.status === 'young') return NOTHING
     const kept = scanned?.status === 'due' ? scanned.event : undefined
-    if (kept && !isSettled(recipient, kept, (await batchReadRecords(recipient, [kept])).get(kept), check.times()))
+    const checker = scanned?.recipient ?? recipient
+    if (kept && !isSettled(checker, kept, (await batchReadRecords(checker, [kept])).get(kept), check.times()))
       return NOTHING
 
     const isExcused =
@@ -68,9 +71,10 @@ export function createLetterCheck(check: Check, ledger: LedgerTable): (entry: Op
 
   return async (entry) => {
     const { name, state, queue } = entry
-    const recipient =
+    const origin =
       sharing.find(({ queueUrls }) => queueUrls.some((url) => queueName(url) === queue)) ??
       sharing.find(({ names }) => names.some((one) => name.startsWith(`${one}/`)))
+    const recipient = origin && receiverOf(sharing, origin, name, entry.event?.type)
     const isAtRest = state === 'done' || ((state === 'dead' || state === 'unknown') && entry.redrivenAt === undefined)
     if (recipient === undefined || recipient.unknown !== undefined || isAtRest) return NOTHING
     return (await ifAllowed(lookUp(entry, recipient), deniedText(recipient), check.unchecked)) ?? NOTHING
@@ -84,8 +88,7 @@ export function createLetterCheck(check: Check, ledger: LedgerTable): (entry: Op
 async function findScanned(
   check: Check,
   recipient: Recipient,
-  id: string,
-  names?: EventNames,
+  { id, name, event: names }: OpenEntry,
 ): Promise<Delivery | undefined> {
   const { dynamo: client, outboxTable: tableName, clock } = check.system
   if (tableName === undefined || names === undefined) return undefined
@@ -93,7 +96,11 @@ async function findScanned(
   const place = rowKey(group === undefined || sequence === undefined ? { source, key } : { source, group, sequence })
   const [image] = await batchRead({ client, tableName, clock }, [itemKey(place)])
   if (image === undefined || !id.startsWith(keptEvent(image)?.id ?? id)) return undefined
+  // An event from before a move was sent only to the handler's former consumer, so the scan checks it there.
+  const event = keptEvent(image)
+  const isFormer = (one?: Recipient): boolean =>
+    one?.ledgerTable === recipient.ledgerTable && one.share !== undefined && one.owns(name, event)
   return deliveriesOf(image, check, check.times()).find(
-    (one) => one.recipient === recipient && one.status !== 'unknown',
+    (one) => (one.recipient === recipient || isFormer(one.recipient)) && one.status !== 'unknown',
   )
 }

@@ -99,6 +99,8 @@ export function keptEvent(image: RowImage): KeptEvent | undefined {
     key,
     source,
     type,
+    sentTo: row.sent?.to,
+    region: textOf(image['region']),
     first: row.first,
     sentAt: row.sent?.at ?? 0,
     wasRedriven: (numberOf(image['redrives']) ?? 0) > 0,

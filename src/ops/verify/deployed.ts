@@ -23,13 +23,17 @@ export type Deployed = {
 export function deployedFor({ recipients }: Check, { found, recipient, names, traces }: Loss): Deployed {
   const taking =
     names === undefined ? recipient.handlers : declaredSubscribers(recipient, recipients.routes, names.type)
+  const hasMoved = (name: string): boolean => recipient.share?.isElsewhere(name, names?.type) === true
   // If no handler has seen the event, the repair message names no handlers. The consumer then runs whichever handlers
   // it has for the type, so a renamed handler gets the event too.
   if (traces.length === 0) {
-    const isSent = taking?.length !== 0 || (recipient.current?.ignore.includes(names?.type ?? '') ?? false)
+    const isTaken = taking?.length !== 0 || found.handlers.some(hasMoved)
+    const isSent = isTaken || (recipient.current?.ignore.includes(names?.type ?? '') ?? false)
     return { handlers: found.handlers, isSent, isWhole: isSent }
   }
-  const handlers = found.handlers.filter((name) => name.endsWith('/-') || (taking?.includes(name) ?? true))
+  const handlers = found.handlers.filter(
+    (name) => name.endsWith('/-') || hasMoved(name) || (taking?.includes(name) ?? true),
+  )
   return { handlers, isSent: handlers.length > 0, isWhole: handlers.length === found.handlers.length }
 }
 

@@ -38,7 +38,7 @@ export function createLookAhead({ system }: Check): LookAhead {
     let last: Handled | undefined
     for (let after: number | undefined = names.sequence; after !== undefined; ) {
       const images = await readGroupItems(system, names, { from: formatSequence(after + 1), limit: ROWS_IN_READ })
-      last = lastHandled(await batchReadRecords(recipient, eventsOf(images)), last)
+      last = lastHandled(recipient, await batchReadRecords(recipient, eventsOf(images)), last)
       after = images.length < ROWS_IN_READ ? undefined : Number(images.at(-1)?.['sk']?.S)
     }
     return last
@@ -55,7 +55,10 @@ export function createLookAhead({ system }: Check): LookAhead {
       rests.set(recipient, { pk: end.pk, last: await ifAllowed(readRest(recipient, end), '', new Set()) })
     const rest = rests.get(recipient)
     return new Map(
-      Array.from(partitions, (pk) => [pk, lastHandled(seen.get(pk) ?? [], rest?.pk === pk ? rest.last : undefined)]),
+      Array.from(partitions, (pk) => [
+        pk,
+        lastHandled(recipient, seen.get(pk) ?? [], rest?.pk === pk ? rest.last : undefined),
+      ]),
     )
   }
 }

@@ -19,10 +19,12 @@ import {
   type Identity,
   isSameEvent,
   lastChange,
+  ownRuns,
   type Times,
   takersSince,
 } from '../wiring/classify-delivery.ts'
 import type { Recipient } from '../wiring/recipients.ts'
+import type { Addressed } from '../wiring/shared-ledger.ts'
 import type { KeptEvent } from './deliveries.ts'
 
 /* The ledger lookups of the `verify` command. They reject with the AWS SDK's errors. */
@@ -40,7 +42,8 @@ export async function batchReadRecords(
   recipient: Recipient,
   events: readonly KeptEvent[],
 ): Promise<ReadonlyMap<KeptEvent, readonly HandlerRecord[]>> {
-  const namesOf = ({ first, type }: KeptEvent): readonly string[] => takersSince(recipient, first, type)
+  const namesOf = (event: KeptEvent): readonly string[] =>
+    takersSince(recipient, event.first, event.type).filter((name) => recipient.owns(name, event))
   const keys = events.flatMap((event) => namesOf(event).map((name) => ({ id: event.id, name })))
   const rows =
     recipient.current && (await ifAllowed(readRowsEventuallyConsistent(recipient.ledger, keys), '', new Set()))
@@ -62,11 +65,11 @@ export type EventRecords = {
 /** Reads from one consumer's ledger. Its cache is never refreshed, so create a new reader for each scan page. */
 export type Reader = {
   /** Reads all ledger records of an event. Returns undefined if the event was erased with `forget`. */
-  readonly account: (event: Identity) => Promise<EventRecords | undefined>
+  readonly account: (event: Identity & Addressed) => Promise<EventRecords | undefined>
   readonly head: (hold: string) => Promise<HoldHead | undefined>
 }
 
-export function createReader({ ledger, owns, queueUrls }: Recipient): Reader {
+export function createReader({ ledger, owns, share, queueUrls }: Recipient): Reader {
   const heads = new Map<string, Promise<HoldHead | undefined>>()
   const head: Reader['head'] = (hold) => {
     const reading = heads.get(hold) ?? readHoldHead(ledger, hold)
@@ -99,7 +102,9 @@ export function createReader({ ledger, owns, queueUrls }: Recipient): Reader {
     const { forgotten, forgottenAt = 0 } = beside ?? found
     if (forgotten && forgottenAt >= (event.life ?? 0)) return undefined
     const all = [...found.ledgerEntries, ...(beside?.ledgerEntries ?? [])]
-    const own = all.filter((one) => owns(one.name) && isSameEvent(event, one.row ?? one))
+    // Without its outbox row, an event may be from before a move, so the rows of moved handlers stay in.
+    const isOwn = (name: string): boolean => owns(name, event) || (!event.sentTo && share?.isElsewhere(name) === true)
+    const own = all.filter((one) => isOwn(one.name) && isSameEvent(event, one.row ?? one))
     return { traces: await Promise.all(own.map(traceOf)), accepted: found.accepted, repaired: found.repaired }
   }
   return { account, head }
@@ -130,13 +135,14 @@ export type Handled = Pick<KeptEvent, 'first'> & { readonly sequence: number; re
  * {@link batchReadRecords}.
  */
 export function lastHandled(
+  recipient: Recipient,
   seen: Iterable<readonly [KeptEvent, readonly HandlerRecord[]]>,
   before?: Handled,
 ): Handled | undefined {
   let last = before
   for (const [event, traces] of seen) {
     const { sequence = -1, first } = event
-    const handled = traces.filter(
+    const handled = ownRuns(recipient, traces).filter(
       ({ row }) => row !== undefined && stateOf(row) === 'handled' && isSameEvent(event, row),
     )
     if (handled.length > 0 && sequence > (last?.sequence ?? -1)) last = { sequence, first, at: lastChange(handled) }
@@ -183,8 +189,8 @@ export function createQueueCheck(timesNow: () => Times, unchecked: Unchecked): I
   const readWaiting = async (recipient: Recipient): Promise<ReadonlyMap<string, readonly Waiting[]>> => {
     const waiting: Waiting[] = []
     for await (const entry of openEntries(recipient.ledger, { list: 'retrying' }, unchecked)) {
-      const { name, row, event: { sequence } = {} } = entry
-      if (sequence === undefined || !recipient.owns(name) || !isActive(row)) continue
+      const { name, row, event: { sequence, type } = {} } = entry
+      if (sequence === undefined || !recipient.owns(name, { type }) || !isActive(row)) continue
       // After a crash, the ledger row stays claimed while its retry waits for a rate limit. The GSI item does not show
       // that wait, so the event looks overdue. Read the full row to tell the difference.
       const mayWait = isClaimed(row) && !classifyUnfinished([{ name, row }], recipient, timesNow()).blocks

@@ -7,6 +7,7 @@ import { groupKey, rowNames } from '../../table/row.ts'
 import { readSent } from '../../table/sent.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { currentOf } from '../wiring/classify-delivery.ts'
+import { receiverOf } from '../wiring/namesakes.ts'
 import type { Recipient } from '../wiring/recipients.ts'
 import { subscribedHandlers } from '../wiring/version-history.ts'
 import type { Check, Loss } from './check.ts'
@@ -58,6 +59,11 @@ export function createOrderWatch({ recipients }: Check): OrderWatch {
   const watched = new Map<string, Watched[]>()
 
   const noteLate: OrderWatch['noteLate'] = ({ recipient, names }, handlers) => {
+    const byReceiver = Map.groupBy(handlers, (name) => receiverOf(recipients.all, recipient, name, names?.type))
+    if (handlers.length === 0) noteLateIn(recipient, names, [])
+    for (const [receiver, own] of byReceiver) noteLateIn(receiver, names, own)
+  }
+  const noteLateIn = (recipient: Recipient, names: Loss['names'], handlers: readonly string[]): void => {
     const { source = '', type = '', group, sequence } = names ?? {}
     if (group === undefined || sequence === undefined || !isFifo(recipient.queueUrl)) return
     const pk = groupKey({ source, group })
@@ -78,7 +84,7 @@ export function createOrderWatch({ recipients }: Check): OrderWatch {
    * rows and rows from older relays lack it, so check whether the consumer subscribes to the type.
    */
   const goesTo = (recipient: Recipient, image: RowImage): boolean =>
-    readSent(image)?.to.some((hash) => recipients.of(hash, textOf(image['region'])).includes(recipient)) ??
+    readSent(image)?.to.some((hash) => recipients.of(hash, textOf(image['region'])).some(isSame(recipient))) ??
     (recipient.current === undefined || subscribedHandlers([recipient.current], textOf(image['type'])).length > 0)
 
   const noteRow = (one: Watched, image: RowImage, sequence: number): void => {
@@ -105,6 +111,11 @@ export function createOrderWatch({ recipients }: Check): OrderWatch {
       return named.map((one) => describe(one, blockers.get(one)))
     },
   }
+}
+
+/** A handler may have received a group's later events before it moved, so a namesake counts as the same consumer. */
+function isSame({ queueUrl, namesakes = [] }: Recipient): (other: Recipient) => boolean {
+  return (other) => other.queueUrl === queueUrl || namesakes.some((one) => one.queueUrl === other.queueUrl)
 }
 
 function describe(one: Watched, blockedBy: OvertakenGroup['blockedBy']): OvertakenGroup {

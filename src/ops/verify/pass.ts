@@ -122,6 +122,7 @@ function removedHandlers({ found, isExcused, recipient, event }: Loss): readonly
     ]
   return found.handlers
     .filter((handler) => !handler.endsWith('/-') && deployed?.includes(handler) === false)
+    .filter((handler) => !recipient.share?.isElsewhere(handler))
     .map(
       (handler) =>
         `${handler} is not in the newest known version of ${name}. Deploy it again before you repair, or accept its events. If it was renamed, and the new name has handled them, accept them: a repair would run them twice.`,

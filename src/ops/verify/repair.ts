@@ -17,6 +17,7 @@ import { createRedrive } from '../stored-messages/resolve-letters.ts'
 import { storedLetter } from '../stored-messages/stored-letters.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ifAllowed } from '../unchecked.ts'
+import { receiverOf } from '../wiring/namesakes.ts'
 import { type Check, handlerRecordsOf, type Loss } from './check.ts'
 import { deployedFor } from './deployed.ts'
 import { CONCURRENT_READS } from './look-up.ts'
@@ -116,11 +117,14 @@ export function createRepair(
     const [image] = event ? await batchRead({ client, tableName, clock }, [itemKey(event.key)], CONSISTENT) : []
     const row = image && deliveredRow(image, { withDiscarded: true })
     if (typeof row !== 'object' || identityOf(row).id !== event?.id) return 'gone'
-    for (const rerun of rerunsOf(loss, handlers)) {
-      const deduplicationId = sha256(`${run} ${row.id} ${rerun}`)
-      const message = { ...outgoingMessage(row), deduplicationId, ...(rerun !== undefined && { rerun }) }
-      if (!(await send(system, recipient.queueUrl, message))) return 'refused'
-    }
+    const queueOf = (name: string): string => receiverOf(check.recipients.all, recipient, name, event.type).queueUrl
+    const queues = handlers.length === 0 ? new Map([[recipient.queueUrl, []]]) : Map.groupBy(handlers, queueOf)
+    for (const [queueUrl, own] of queues)
+      for (const rerun of rerunsOf(loss, own)) {
+        const deduplicationId = sha256(`${run} ${row.id} ${rerun}`)
+        const message = { ...outgoingMessage(row), deduplicationId, ...(rerun !== undefined && { rerun }) }
+        if (!(await send(system, queueUrl, message))) return 'refused'
+      }
     // Record in the ledger that the event was resent. `verify` normally concludes that an event is lost if later events
     // of its group were handled. The resent message is queued behind those, so without this record the next run would
     // report it again.
@@ -135,7 +139,7 @@ export function createRepair(
     const { traces } = loss
     const { handlers: deployed, isSent, isWhole } = deployedFor(check, loss)
     if (!isSent) return 'removed'
-    if (traces.length === 0) return sendRow(loss, [])
+    if (traces.length === 0) return sendRow(loss, deployed)
     const { letters = [], rows = [] } = Object.groupBy(deployed, (name) =>
       handlerRecordsOf([name], traces)[0]?.hasLetter ? 'letters' : 'rows',
     )
@@ -175,7 +179,7 @@ async function send({ sqs }: CheckedSystem, queueUrl: string, message: OutgoingM
  * handlers for the type.
  */
 function rerunsOf({ traces }: Loss, handlers: readonly string[]): readonly (string | undefined)[] {
-  if (handlers.length === 0 || handlers.some((name) => name.endsWith('/-') && roundOf(name) === 0)) return [undefined]
+  if (traces.length === 0 || handlers.some((name) => name.endsWith('/-') && roundOf(name) === 0)) return [undefined]
   return [...Map.groupBy(handlers, roundOf)].map(([round, names]) => encodeRerun({ round, handlers: names }))
 
   /**

@@ -5,6 +5,7 @@ import type { PauseEnd } from '../../ledger/pauses/dynamo-pauses.ts'
 import { timeOutside } from '../../ledger/pauses/pause-spans.ts'
 import { covers } from '../system.ts'
 import { possibleRenames, type Rename, renamedAmong } from './renames.ts'
+import type { Addressed, Share } from './shared-ledger.ts'
 import { historyOf, subscribedHandlers } from './version-history.ts'
 
 /*
@@ -38,6 +39,7 @@ export type Versions = {
   /** The consumer names that appear in this consumer's ledger rows. */
   readonly names: readonly string[]
   readonly pauseEnds: readonly PauseEnd[]
+  readonly share?: Share
 }
 
 export type Times = { readonly now: number; readonly afterMs: number }
@@ -62,7 +64,7 @@ export type QueuePosition = {
 export const OVERDUE_MS = 21_600_000
 
 /** The facts about a sent event that are needed to decide whether it is lost. Times are in epoch milliseconds. */
-export type SentEvent = {
+export type SentEvent = Addressed & {
   readonly type: string
   /** The earliest time at which a handler can have received the event. */
   readonly first: number
@@ -106,16 +108,24 @@ export function classifyDelivery(
 ): Verdict {
   const history = historyOf(versions)
   const { handlers: everTook, ignoredUntil } = history.ofType(event.type)
-  if (traces.length === 0 && ignoredUntil >= event.first) {
-    const isHandled = takersSince(versions, event.first, event.type).length > 0
+  const { share } = versions
+  const isOwn = (name: string): boolean => !share?.isLeft(name, event)
+  const moved = share?.movedSince(event) ?? []
+  if (traces.length + moved.length === 0 && ignoredUntil >= event.first) {
+    const isHandled = takersSince(versions, event.first, event.type).some(isOwn)
     return { status: isHandled ? 'ignored' : 'finished', handlers: [] }
   }
-  const stored = new Set(traces.flatMap(({ row }) => row?.version ?? []))
+  const stored = new Set(ownRuns(versions, traces).flatMap(({ row }) => row?.version ?? []))
   const took = [...stored].flatMap((version) => history.byVersion.get(version) ?? [])
-  const owed = stored.size === 0 ? owedWithoutVersion(event, traces, versions) : subscribedHandlers(took, event.type)
+  const expected = [...subscribedHandlers(currentOf(versions), event.type), ...moved]
+  const current = [...new Set(expected)].filter(isOwn)
+  const owed =
+    stored.size === 0
+      ? owedWithoutVersion(event, traces, current, versions)
+      : subscribedHandlers(took, event.type).filter(isOwn)
   const lacksManifest = versions.current === undefined || [...stored].some((one) => !history.byVersion.has(one))
   const open = openHandlers(owed, traces)
-  const skipped = findSkipped(event, traces, took, versions)
+  const skipped = findSkipped(event, traces, took, current, versions)
   const replaced = possibleRenames(versions, event.type, skipped, owed)
   const handled = traces.filter(({ row }) => wasHandled(row))
   const takenOver = possibleRenames(versions, event.type, namesOf(open), namesOf(handled))
@@ -123,7 +133,9 @@ export function classifyDelivery(
   const standing = { ...times, since: Math.max(times.since ?? 0, lastChange(traces)) }
   // Check whether a pause keeps the message in the queue. A paused handler writes no ledger row, so any handler without
   // a row could be the cause, if it has ever subscribed to this event type.
-  const rowless = everTook.map(({ name }) => name).filter((name) => !traces.some((one) => one.name === name))
+  const rowless = everTook
+    .map(({ name }) => name)
+    .filter((name) => isOwn(name) && !traces.some((one) => one.name === name))
   const blocks = !times.isPassed && waitsForPause(rowless, open, versions, standing)
   if (open.length === 0 && traces.length > 0) return { status: 'finished', handlers: [], blocks, ...more }
 
@@ -139,20 +151,29 @@ export function classifyDelivery(
   return needsRow && times.now >= event.expires - REPAIR_WINDOW_MS ? { ...verdict, status: 'unaccounted' } : verdict
 }
 
+/** Leaves out the ledger rows that a namesake has created, because they say nothing about this consumer's queue. */
+export function ownRuns(
+  { share }: Pick<Versions, 'share'>,
+  traces: readonly HandlerRecord[],
+): readonly HandlerRecord[] {
+  return traces.filter(({ row }) => !share?.isForeign(row?.version))
+}
+
 /**
  * Returns the handlers that should run an event whose ledger rows do not say which consumer version received it.
  * Normally these are the handlers that currently subscribe to its type.
  *
  * The rows that `discard --related` writes name no version either. For such an event, exclude handlers that were added
  * or renamed after the discard. They have no `discarded` row, so the event would look lost, and a repair would run it.
+ * The same holds for an event that a namesake has run for this consumer during a move.
  */
 function owedWithoutVersion(
   { type, first }: SentEvent,
   traces: readonly HandlerRecord[],
+  current: readonly string[],
   versions: Versions,
 ): readonly string[] {
-  const current = subscribedHandlers(currentOf(versions), type)
-  const stopped = traces.filter(({ row }) => stateOf(row) === 'discarded')
+  const stopped = traces.filter(({ row }) => stateOf(row) === 'discarded' || versions.share?.isForeign(row?.version))
   if (stopped.length === 0) return current
   const { handlers } = historyOf(versions).ofType(type)
   const firstRun = (name: string): number => handlers.find((one) => one.name === name)?.from ?? 0
@@ -273,6 +294,7 @@ function findSkipped(
   { type, first }: SentEvent,
   traces: readonly HandlerRecord[],
   took: readonly Manifest[],
+  current: readonly string[],
   versions: Versions,
 ): readonly string[] {
   const rows = traces.flatMap(({ row }) => (row?.version === undefined ? [] : [row]))
@@ -283,11 +305,7 @@ function findSkipped(
   const wasKnown = (name: string): boolean => handlers.some((one) => one.name === name && one.from <= takenAt)
   const had = (name: string): boolean => traces.some((one) => one.name === name || one.name.endsWith('/-'))
   const owed = subscribedHandlers(took, type)
-  return took.length === 0
-    ? []
-    : subscribedHandlers(currentOf(versions), type).filter(
-        (name) => !owed.includes(name) && !had(name) && wasKnown(name),
-      )
+  return took.length === 0 ? [] : current.filter((name) => !owed.includes(name) && !had(name) && wasKnown(name))
 }
 
 /**

@@ -2,6 +2,7 @@ import type { LedgerTable } from '../../ledger/format/items.ts'
 import { queueName } from '../store/sqs-queues.ts'
 import { type ConsumerResources, covers, type OutboxSystem } from '../system.ts'
 import { consumerPart } from './handler-names.ts'
+import { namesakesOf, runsHandler } from './namesakes.ts'
 import type { WiredConsumer } from './wiring.ts'
 
 /** The information used to find a handler's consumer. `name` is `consumer/handler`, or just `consumer`. */
@@ -28,6 +29,8 @@ export type ConsumerMatch<Consumer> = {
  * 2. Its name is the `consumer/` prefix of the handler's name.
  * 3. It is the only consumer of the ledger, and the queue is unknown.
  * 4. One of its versions has used that prefix. This needs the versions to be loaded from the ledger.
+ *
+ * If a match of rules 2 to 4 has namesakes, those that have the handler now take its place.
  */
 export function matchConsumer<Consumer extends ConsumerResources | WiredConsumer>(
   all: readonly Consumer[],
@@ -40,7 +43,13 @@ export function matchConsumer<Consumer extends ConsumerResources | WiredConsumer
     () => ledger !== undefined && queue === undefined && sharing.length === 1,
     (one) => 'manifests' in one && hasOrHadName(one, name),
   ]
-  const consumers = sharing.filter(rules.find((rule) => sharing.some(rule)) ?? (() => false))
+  const rule = rules.find((one) => sharing.some(one))
+  const matches = sharing.filter(rule ?? (() => false))
+  const withHandler = (match: Consumer): readonly Consumer[] => {
+    const running = [match, ...namesakesOf(sharing, match)].filter((one) => runsHandler(one, name))
+    return running.length > 0 ? running : [match]
+  }
+  const consumers = rule === rules[0] ? matches : [...new Set(matches.flatMap(withHandler))]
   const queues = new Set(consumers.map(({ queueUrl }) => queueUrl)).size
   return { status: queues === 0 ? 'unknown' : queues === 1 ? 'found' : 'ambiguous', consumers }
 }

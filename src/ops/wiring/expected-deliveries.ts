@@ -7,6 +7,7 @@ import type { CheckedSystem } from '../system.ts'
 import type { Versions } from './classify-delivery.ts'
 import type { OnDoubt } from './doubts.ts'
 import { type Recipient, type Recipients, whyUnknown } from './recipients.ts'
+import type { Addressed } from './shared-ledger.ts'
 import { routesOf } from './unrouted.ts'
 import { subscribedHandlers } from './version-history.ts'
 
@@ -62,8 +63,13 @@ export function expectedDeliveries(facts: EventFacts): readonly ExpectedDelivery
 export function ownLedgerEntries(
   { ledgerTable, owns }: Subscriber,
   { ledgerEntries }: Pick<EventFacts, 'ledgerEntries'>,
+  event?: Addressed,
 ): readonly LedgerEntry[] {
-  return ledgerEntries.filter(({ ledger, name }) => ledger.tableName === ledgerTable && owns(name))
+  return ledgerEntries.filter(({ ledger, name }) => ledger.tableName === ledgerTable && owns(name, event))
+}
+
+export function addressOf({ type, sentTo, row }: EventFacts): Addressed {
+  return { type: type || undefined, sentTo, region: row?.region }
 }
 
 function canFollow({ subscriber, first }: ExpectedDelivery<Recipient>, { system, onDoubt }: EventFacts): boolean {
@@ -139,7 +145,9 @@ function deliveriesWithoutRow(facts: EventFacts): readonly ExpectedDelivery<Reci
  * `version`, and are excluded.
  */
 function versionedRows(subscriber: Subscriber, facts: EventFacts): readonly LedgerRow[] {
-  return ownLedgerEntries(subscriber, facts).flatMap(({ row }) => (row?.version === undefined ? [] : [row]))
+  return ownLedgerEntries(subscriber, facts, addressOf(facts)).flatMap(({ row }) =>
+    row?.version === undefined || subscriber.share?.isForeign(row.version) ? [] : [row],
+  )
 }
 
 function mayTake({ declared, current, hasUnknownTypes }: Subscriber, { type }: EventFacts): boolean {

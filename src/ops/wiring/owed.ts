@@ -10,6 +10,7 @@ import { ifAny } from '../unchecked.ts'
 import { classifyDelivery, type HandlerRecord, isSameEvent, openHandlers, type Verdict } from './classify-delivery.ts'
 import type { Doubt, OnDoubt } from './doubts.ts'
 import {
+  addressOf,
   type EventFacts,
   type ExpectedDelivery,
   expectedDeliveries,
@@ -175,14 +176,19 @@ function progressOf({ name, ledger, row, redrivenAt }: LedgerEntry): HandlerProg
 function missingHandlers({ subscriber, first }: ExpectedDelivery, facts: EventFacts): readonly HandlerProgress[] {
   const { system, type, row, onDoubt } = facts
   const now = system.clock.now()
-  const traces = ownLedgerEntries(subscriber, facts).map(handlerRecordOf)
+  const traces = ownLedgerEntries(subscriber, facts, addressOf(facts)).map(handlerRecordOf)
   // Prefer the handlers and event types in the deployment's configuration to those of the consumer's last run. The
   // deployed version will receive the next message, even if it has not run yet.
   const versions = { ...subscriber, current: subscriber.declared ?? subscriber.current }
-  const verdict = classifyDelivery({ type, first, expires: Number.POSITIVE_INFINITY }, traces, versions, {
-    now,
-    afterMs: 0,
-  })
+  const verdict = classifyDelivery(
+    { ...addressOf(facts), type, first, expires: Number.POSITIVE_INFINITY },
+    traces,
+    versions,
+    {
+      now,
+      afterMs: 0,
+    },
+  )
   const doubt = doubtAbout(subscriber, verdict, traces)
   if (doubt !== undefined) onDoubt(doubt)
   // A handler without a ledger row has normally not started. But a worker also lists its finished handlers in the

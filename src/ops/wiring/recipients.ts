@@ -3,6 +3,7 @@ import { queueHash } from '../../table/sent.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
 import type { SentEvent, Versions } from './classify-delivery.ts'
+import { type Addressed, shareOf } from './shared-ledger.ts'
 import { unroutedNotes } from './unrouted.ts'
 import { historyOf, retentionSince } from './version-history.ts'
 import { readWiring, type WiredConsumer, type Wiring } from './wiring.ts'
@@ -14,9 +15,9 @@ export type Recipient = Omit<WiredConsumer, 'manifests'> &
     readonly unknown: 'except' | 'denied' | undefined
     /**
      * Whether ledger rows with this handler name belong to this consumer. Several consumers and workers can share one
-     * ledger table.
+     * ledger table. Among namesakes, the answer can depend on the event.
      */
-    readonly owns: (handler: string) => boolean
+    readonly owns: (handler: string, event?: Addressed) => boolean
   }
 
 export type Recipients = Pick<Wiring, 'others' | 'routes'> & {
@@ -50,10 +51,13 @@ export async function readRecipients(system: CheckedSystem, except: readonly str
     // Ledger rows are named `consumer/handler`, using the name passed to `createConsumer`. That name is unknown until
     // the consumer has run and recorded it. Until then, assume that the consumer owns every row that belongs to no
     // other consumer or worker.
-    const owns = (handler: string): boolean =>
+    const isNamed = (handler: string): boolean =>
       names.includes(consumerIn(handler)) || (manifests?.length === 0 && !foreign.includes(consumerIn(handler)))
+    const share = shareOf(consumer)
+    const owns: Recipient['owns'] = (handler, event) => isNamed(handler) && !share?.isLeft(handler, event)
     const unknown = isExcepted ? 'except' : pauseEnds === undefined ? 'denied' : undefined
-    return { ...consumer, manifests: manifests ?? [], names, pauseEnds: pauseEnds ?? [], unknown, owns }
+    const shared = share && { share, current: consumer.current ?? beforeFirstRun(consumer) }
+    return { ...consumer, ...shared, manifests: manifests ?? [], names, pauseEnds: pauseEnds ?? [], unknown, owns }
   }
   const all = await Promise.all(consumers.map(read))
   const regions = new Map<string | undefined, ReadonlyMap<string, readonly Recipient[]>>()
@@ -67,6 +71,15 @@ export async function readRecipients(system: CheckedSystem, except: readonly str
       return regions.get(region)?.get(hash) ?? []
     },
   }
+}
+
+/**
+ * The version of a consumer that has not run yet, because its mapping is disabled during a move. Its deployment names
+ * the handlers, and a namesake the ledger's retention.
+ */
+function beforeFirstRun({ declared, namesakes = [] }: WiredConsumer): Recipient['current'] {
+  const keepSeconds = namesakes.find(({ current }) => current !== undefined)?.current?.keepSeconds
+  return declared === undefined || keepSeconds === undefined ? undefined : { ...declared, keepSeconds }
 }
 
 /** Returns the consumers whose ledger could not be read because IAM denied access. */

@@ -1,4 +1,5 @@
 import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
+import { consumerPart } from './handler-names.ts'
 import { historyOf } from './version-history.ts'
 
 /** Two names that may belong to one handler. `other` has received an event that `name` has not finished. */
@@ -6,7 +7,8 @@ export type Rename = { readonly name: string; readonly other: string }
 
 /**
  * Pairs each of `names` with those of `others` that may be the same handler. Renames are not recorded, so any two
- * handlers of an event type count if no consumer version has had both.
+ * handlers of an event type count if no consumer version has had both. But if the consumer itself was renamed, a handler
+ * that has kept its own name is paired only with itself.
  */
 export function possibleRenames(
   consumer: { readonly manifests: readonly Manifest[] },
@@ -14,11 +16,21 @@ export function possibleRenames(
   names: readonly string[],
   others: readonly string[],
 ): readonly Rename[] {
-  return historyOf(consumer)
-    .ofType(type)
-    .handlers.filter(({ name }) => names.includes(name))
+  const { handlers } = historyOf(consumer).ofType(type)
+  /** Whether the handler `one` also exists under the consumer name of `other`. */
+  const hasTwin = (one: string, other: string): boolean => {
+    const twin = `${consumerPart(other)}/${ownPart(one)}`
+    return twin !== one && handlers.some(({ name }) => name === twin)
+  }
+  const mayBeOne = ({ name, other }: Rename): boolean =>
+    ownPart(name) === ownPart(other) || !(hasTwin(name, other) || hasTwin(other, name))
+  return handlers
+    .filter(({ name }) => names.includes(name))
     .flatMap(({ name, beside }) => others.filter((other) => !beside.has(other)).map((other) => ({ name, other })))
+    .filter(mayBeOne)
 }
+
+const ownPart = (name: string): string => name.slice(name.indexOf('/') + 1)
 
 /**
  * Returns the names that count as renamed. If they outnumber the other names, at least one is a new handler. Nothing

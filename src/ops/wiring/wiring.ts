@@ -7,6 +7,7 @@ import type { RouteOutline } from '../../table/stored-routes.ts'
 import { readRoutes } from '../store/dynamo-routes.ts'
 import { type CheckedSystem, type ConsumerResources, covers, ledgerNamed, ledgers } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import { namesakesOf } from './namesakes.ts'
 
 /**
  * A consumer's AWS resources, plus its manifests. A manifest is a ledger row that lists the handlers of one version of
@@ -37,6 +38,8 @@ export type WiredConsumer = ConsumerResources & {
   readonly hasUnknownTypes: boolean
   /** The consumer's current and former queues. A deployment may have replaced a queue that still contained messages. */
   readonly queueUrls: readonly string[]
+  /** The other consumers with this name and ledger. Absent if there are none. */
+  readonly namesakes?: readonly WiredConsumer[]
 }
 
 export type Wiring = {
@@ -72,7 +75,7 @@ export async function readDeployed(system: CheckedSystem, unchecked: Unchecked):
     return [ledger.tableName, await ifAllowed(readManifests(ledger), what, unchecked)] as const
   }
   const stored = new Map(await Promise.all(ledgers(system).map(read)))
-  const consumers = system.consumers.map((consumer): WiredConsumer => {
+  const wired = system.consumers.map((consumer): WiredConsumer => {
     const all = stored.get(consumer.ledgerTable)
     const manifests = all && ownManifests(system, consumer, all)
     const queueUrls = [...new Set([consumer.queueUrl, ...(manifests ?? []).flatMap(({ queueUrl }) => queueUrl ?? [])])]
@@ -82,6 +85,10 @@ export async function readDeployed(system: CheckedSystem, unchecked: Unchecked):
     const hasUnknownTypes = consumer.handlers !== undefined && (declared ?? matching) === undefined
     const ledger = ledgerNamed(system, consumer.ledgerTable)
     return { ...consumer, ledger, manifests, current, declared, hasUnknownTypes, queueUrls }
+  })
+  const consumers = wired.map((consumer): WiredConsumer => {
+    const namesakes = namesakesOf(wired, consumer)
+    return namesakes.length === 0 ? consumer : { ...consumer, namesakes }
   })
   const owned = new Set(consumers.flatMap(({ manifests = [] }) => manifests))
   const others = [...stored].flatMap(([tableName, all = []]) =>

@@ -290,7 +290,7 @@ it.each<[string, string, string | Buffer | undefined, string, ...string[]]>([
     'two consumers have the same name',
     'one name twice',
     `export const a = ${options('a')}, b = ${options('a')}`,
-    'a and a would share their resources',
+    'Two consumers are named a, but a template cannot share a ledger',
   ],
   [
     'two consumer names differ only in punctuation',

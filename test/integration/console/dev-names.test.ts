@@ -6,15 +6,15 @@ import type { SystemMap } from '../../../src/console/views/api.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 
 const source = (path: string): string => join(import.meta.dirname, '../../../src', path)
-const CONSUMER = `import { createConsumer, on } from '${source('consumer/index.ts')}'
-  export const handler = createConsumer({ name: 'shipping', handlers: [on('order.placed', 'ship', () => {})] })`
+const consumerWith = (handler: string): string => `import { createConsumer, on } from '${source('consumer/index.ts')}'
+  export const handler = createConsumer({ name: 'shipping', handlers: [on('order.placed', '${handler}', () => {})] })`
 
-it('`dev` falls back to the file name when two consumers have the same name', async () => {
+it('`dev` gives two consumers with one name one ledger, and lists the second under its file name', async () => {
   const folder = await mkdtemp(join(inject('testFiles'), 'dev-'))
   const [files, log] = [['ship-order.mjs', 'copy.mjs'].map((name) => join(folder, name)), join(folder, 'log')]
-  for (const file of files) await writeFile(file, CONSUMER)
-  const replay = `"${process.execPath}" "${source('cli/bin.ts')}" replay --source shop --handler shipping/ship`
-  const script = `(${replay} && ${replay} --into ship-order) >/dev/null; echo "$? $DYNAMODB_OUTBOX_CONSUMERS" >"${log}"`
+  for (const [n, file] of files.entries()) await writeFile(file, consumerWith(n === 0 ? 'ship' : 'label'))
+  const replay = `"${process.execPath}" "${source('cli/bin.ts')}" replay --source shop --handler`
+  const script = `(${replay} shipping/label && ${replay} shipping/ship --into ship-order) >/dev/null; echo "$? $DYNAMODB_OUTBOX_CONSUMERS" >"${log}"`
   const printed: string[] = []
   const print = (text: string): void => void printed.push(text)
   const dev = await startDev({
@@ -29,11 +29,15 @@ it('`dev` falls back to the file name when two consumers have the same name', as
   onTestFinished(dev.stop)
 
   await waitFor(() => printed.join('').includes('sh has ended'))
-  expect(await readFile(log, 'utf8')).toMatch(/^0 (shipping=\S+ copy|ship-order=\S+ shipping)=/)
+  const logged = await readFile(log, 'utf8')
+  expect(logged).toMatch(/^0 (shipping=\S+ copy|ship-order=\S+ shipping)=/)
+  expect(new Set(logged.match(/=[^,]+/g)).size).toBe(1)
+  expect(printed.join('')).not.toContain('was not a handler')
   expect(printed.join('')).toContain('another file also has a consumer named shipping')
   const [address = '', token] = dev.url('/api/map').split('#')
   const map = (await (await fetch(address, { headers: { authorization: `Bearer ${token}` } })).json()) as SystemMap
-  expect(map.consumers).toContainEqual(
-    expect.objectContaining({ name: 'shipping', handlers: [expect.objectContaining({ name: 'shipping/ship' })] }),
-  )
+  expect(map.consumers.map(({ handlers }) => handlers.map(({ name }) => name))).toEqual([
+    ['shipping/ship'],
+    ['shipping/label'],
+  ])
 })

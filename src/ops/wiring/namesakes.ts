@@ -1,0 +1,64 @@
+import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
+import { type ConsumerResources, covers } from '../system.ts'
+import { subscribedHandlers } from './version-history.ts'
+
+/*
+ * Namesakes are consumers with one `name` in their code and one ledger, but with queues of their own. A handler keeps
+ * its history when it moves between them, so its ledger rows do not say which queue it reads today.
+ */
+
+type Known = ConsumerResources & { readonly current?: Manifest | undefined }
+
+/** Returns the consumer's handlers, or only those that may take `type`. */
+function handlersIn({ handlers, takes, decodeFirst, current }: Known, type?: string): readonly string[] {
+  const wanted = decodeFirst || current?.decodeFirst ? undefined : type
+  if (handlers === undefined) return current === undefined ? [] : subscribedHandlers([current], wanted)
+  return wanted === undefined ? handlers : handlers.filter((name) => takes?.[name]?.includes(wanted) ?? true)
+}
+
+function nameInCode(consumer: Known): string | undefined {
+  return handlersIn(consumer)[0]?.split('/')[0]
+}
+
+/** Returns the namesakes of `consumer` among `all`. A consumer whose handlers are unknown has none. */
+export function namesakesOf<Consumer extends Known>(all: readonly Consumer[], consumer: Known): readonly Consumer[] {
+  const name = nameInCode(consumer)
+  const isBeside = ({ ledgerTable, queueUrl }: Known): boolean =>
+    ledgerTable === consumer.ledgerTable && queueUrl !== consumer.queueUrl
+  return name === undefined ? [] : all.filter((one) => isBeside(one) && nameInCode(one) === name)
+}
+
+/**
+ * Whether the consumer has this handler now. `consumer` and `consumer/-` stand for any of its handlers. Handlers of
+ * several types can share a name, and move separately, so pass `type` if it is known.
+ */
+export function runsHandler(consumer: Known, name: string, type?: string): boolean {
+  const wanted = name.endsWith('/-') ? name.slice(0, -2) : name
+  return handlersIn(consumer, type).some((handler) => covers(wanted, handler))
+}
+
+/** Returns the consumer to send a handler's message to: `origin`, unless the handler has moved to a namesake. */
+export function receiverOf<Consumer extends Known>(
+  all: readonly Consumer[],
+  origin: Consumer,
+  name: string,
+  type?: string,
+): Consumer {
+  return [origin, ...namesakesOf(all, origin)].find((one) => runsHandler(one, name, type)) ?? origin
+}
+
+/** Returns `doctor`'s note for each handler that several consumers declare on different ledgers. */
+export function splitLedgerNotes(consumers: readonly ConsumerResources[]): readonly string[] {
+  const uses = consumers.flatMap(({ handlers = [], ledgerTable }) => handlers.map((name) => ({ name, ledgerTable })))
+  const split = [...Map.groupBy(uses, ({ name }) => name)].flatMap(([name, own]) => {
+    const tables = [...new Set(own.map(({ ledgerTable }) => ledgerTable))].sort()
+    return tables.length > 1 ? { name, tables: tables.join(' and ') } : []
+  })
+  return Array.from(
+    Map.groupBy(split, ({ tables }) => tables),
+    ([tables, own]) => {
+      const names = own.map(({ name }) => name).join(', ')
+      return `Consumers with different ledgers, ${tables}, declare ${names}. An event that reaches both takes effect twice. If you are moving a handler, give the new consumer the old \`ledgerTable\`.`
+    },
+  )
+}
