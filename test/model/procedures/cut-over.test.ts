@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Decode } from '../../../src/consumer/index.ts'
-import { MINUTE, SEEDS } from './harness/shop.ts'
+import { kindsOf } from './harness/check.ts'
+import { eventOf, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
 import { EXPORTED, openOldApp } from './old-app.ts'
 import { readSteps } from './steps.ts'
 
@@ -107,4 +108,26 @@ describe('what the page warns of', () => {
     await shop.pass(MINUTE)
     expect(await shop.redriveAndFinish()).toEqual(audit)
   })
+})
+
+it.each([
+  ['has each effect once if no timer fires during the deployment', 10 * MINUTE, []],
+  ['otherwise gives some timers to both consumers', 0, ['export']],
+])('a cut-over behind a topic %s', async (_, delayMs, repeated) => {
+  const subscriber = (app: Shop['app']) => ({ handlers: [app.handler(EXPORTED, 'export')], topic: 'exports' })
+  const shop = openShop(1, (app) => ({ consumers: { old: subscriber(app) } }))
+  const page = await shop.read(SECTION)
+  shop.traffic.isOn = false
+  shop.owes[EXPORTED] = ['export']
+  const timers = Array.from({ length: 30 }, (_, n) =>
+    eventOf(EXPORTED, { name: `t${n}`, n }, { deliverAt: shop.now() + delayMs + 2 * MINUTE + n * 4000 }),
+  )
+  await shop.perform(() => shop.publish(...timers))
+  await shop.pass(2 * MINUTE)
+  page.says('Choose a time at which no [timer](../guides/timers.md) fires')
+  const consumers = { old: { topic: undefined, route: false }, exports: subscriber(shop.app) } as const
+  await shop.deploy({ consumers }, { overlapMs: MINUTE })
+  const { twice, ...rest } = await shop.finish()
+  expect(kindsOf(twice)).toEqual(repeated)
+  if (delayMs > 0) expect(rest).toEqual({})
 })

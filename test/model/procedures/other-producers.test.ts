@@ -1,14 +1,21 @@
 import { marshall } from '@aws-sdk/util-dynamodb'
 import { expect, it } from 'vitest'
+import { on, permanentError } from '../../../src/consumer/index.ts'
 import { MINUTE, SEEDS } from './harness/shop.ts'
 import type { DeployedConsumer, Order } from './harness/stack.ts'
 import { EXPORTED, openOldApp } from './old-app.ts'
 import { readSteps } from './steps.ts'
 
-async function addForeignProducer(seed: number, consumer: Partial<DeployedConsumer>, attributes: object) {
+async function addForeignProducer(
+  seed: number,
+  consumer: Partial<DeployedConsumer>,
+  attributes: object,
+  hasTime = true,
+) {
   const { shop, ...old } = await openOldApp(seed, 'PutEvents')
   const putRow = (data: Order): void => {
-    const body = JSON.stringify({ specversion: '1.0', id: data.name, source: 'python', type: EXPORTED, data })
+    const time = hasTime ? new Date(shop.now()).toISOString() : undefined
+    const body = JSON.stringify({ specversion: '1.0', id: data.name, source: 'python', type: EXPORTED, time, data })
     const shard = `p#${String(data.n % 64).padStart(2, '0')}`
     const row = { pk: data.name, sk: '-', shard, region: shop.region, body, due: shop.now() + 2 * MINUTE }
     shop.table('outbox').put(marshall({ ...row, ...attributes }))
@@ -24,6 +31,24 @@ it.each(SEEDS)('a row from another language reaches a declared consumer (seed %i
   page.says("| `type` | the event's type")
   expect(await shop.redriveAndFinish()).toEqual({})
   await page.type('status')
+})
+
+it.each([
+  ['keeps its `time`', true, 1],
+  ['gets a new `time` if it has none', false, 2],
+])('a redriven event from another language %s', async (_, hasTime, different) => {
+  const times: string[] = []
+  const handler = on(EXPORTED, 'export', ({ id, time }) => {
+    if (id === 'redriven' && times.push(time) === 1) throw permanentError('refused')
+  })
+  const shop = await addForeignProducer(1, { handlers: [handler] }, { type: EXPORTED }, hasTime)
+  const page = await shop.read('start/adopting.md#producers-in-other-languages')
+  page.says('a unique `id`, and a `time`')
+  await shop.place(undefined, 'redriven')
+  await shop.pass(4 * MINUTE, 0)
+  await shop.type('redrive redriven --yes')
+  await shop.pass(MINUTE, 0)
+  expect([times.length, new Set(times).size]).toEqual([2, different])
 })
 
 it('a catch-all route for rows without a type makes dead letters of all other types', async () => {

@@ -1,7 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { type Item, keyOf } from '../stage/dynamo.ts'
+import { kindsOf } from './harness/check.ts'
+import { idOf } from './harness/incidents.ts'
 import { openRegion } from './harness/region.ts'
-import { HOUR, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
+import { type Audit, HOUR, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
 
 const PAGE = 'guides/several-stacks.md'
 const BRIEFLY = { orders: 2 }
@@ -33,7 +35,12 @@ function addReplica(shop: Shop) {
     isLinked = isUp
     flush()
   }
-  return { second, link }
+  /** The harness leaves out idle runs of a sweeper until a command is typed in its Region, so this audits both. */
+  const finish = async (): Promise<Audit> => {
+    await shop.finish()
+    return shop.audit(second)
+  }
+  return { second, link, finish }
 }
 
 /** The first Region fails with one event in each state that the page describes. It sends again `hours` after it has recovered. */
@@ -142,4 +149,58 @@ it('both Regions handle an event that was sent, but is still pending in the repl
   await second.deploy({ takeOverRegions: [shop.region] })
   await shop.pass(5 * MINUTE)
   expect(shop.record.compare().twice.sort()).toEqual(['charge sent', 'confirm sent', 'prepare-parcel sent'])
+})
+
+it.each([
+  ['keeps its order if it is redriven before the failback', true, []],
+  ['is overtaken otherwise', false, ['charge', 'prepare-parcel']],
+])('a group that the surviving Region holds %s', async (_, redrivesFirst, overtaken) => {
+  const shop = openShop(1)
+  const { second, finish } = addReplica(shop)
+  const page = await second.read(`${PAGE}#fail-back`)
+  const redrive = async (): Promise<void> => {
+    shop.fix()
+    await page.type(`redrive ${idOf(shop, 'holding')} --yes`)
+    await shop.pass(MINUTE)
+  }
+  shop.traffic.isOn = false
+  shop.traffic.region = second
+  shop.app.refused.add('charge holding')
+  for (const name of ['holding', 'parked']) await shop.place('own', name)
+  await shop.pass(3 * MINUTE)
+  page.says('redrive the dead letters that hold a group')
+  if (redrivesFirst) await redrive()
+  shop.traffic.region = shop
+  await shop.place('own', 'back')
+  await shop.pass(MINUTE)
+  if (!redrivesFirst) await redrive()
+  const { late, ...rest } = await finish()
+  expect([kindsOf(late), rest]).toEqual([overtaken, {}])
+})
+
+it.each([
+  ['repeats nothing from the failback on', true, {}],
+  ['otherwise repeats what was taken over, and cannot warn', false, { twice: ['confirm taken'] }],
+])('behind a topic, a replay after a failover %s', async (_, setsFrom, audit) => {
+  const shop = openShop(1, () => ({ consumers: { shop: { topic: 'orders' } } }))
+  const { second, finish } = addReplica(shop)
+  shop.traffic.isOn = false
+  await shop.place('own', 'before')
+  await shop.deploy({ hasRelay: false, hasSweeper: false })
+  await shop.place('own', 'taken')
+  await second.deploy({ takeOverRegions: [shop.region] })
+  await shop.pass(5 * MINUTE)
+  await second.deploy({ takeOverRegions: [] })
+  await shop.pass(3 * MINUTE)
+  await shop.deploy({ hasRelay: true, hasSweeper: true })
+  const from = setsFrom ? `--from ${new Date(shop.now()).toISOString()}` : ''
+  await shop.place('own', 'after')
+  await shop.pass(3 * MINUTE)
+
+  const page = await shop.read(`${PAGE}#replay-on-a-global-table`)
+  page.says('also set `--from` to a time after the failback')
+  const replay = `replay --missing --source shop --group own --handler shop/confirm ${from} --scan`
+  expect((await shop.type(replay)).words).not.toMatch(/other Region/)
+  await shop.type(`${replay} --yes`)
+  expect(await finish()).toEqual(audit)
 })

@@ -119,3 +119,56 @@ it("in a worker, a later redrive of another handler's dead letter runs the renam
 it('old and new workers that overlap run events under both names', async () => {
   expect(kindsOf((await renameInWorker(1, 'overlap')).twice)).toEqual(['confirm'])
 })
+
+describe.each([
+  ['is paused', {}],
+  ['has a backlog', { rateLimit: { runs: 1, perSeconds: 60 } }],
+])('if another handler %s', (_, options) => {
+  async function renameBeside(waits: boolean) {
+    const shop = openShop(1, (app) => ({
+      consumers: { shop: { handlers: [app.charge('charge', options), app.confirm(), app.remind()] } },
+    }))
+    const isPaused = !('rateLimit' in options)
+    const resume = async () => isPaused && (await shop.type('resume shop/charge --yes'))
+    shop.traffic.isOn = false
+    if (isPaused) await shop.type('pause shop/charge --reason down --yes')
+    for (let n = 0; n < 6; n++) await shop.place(undefined, `kept${n}`)
+    await shop.pass(MINUTE / 2)
+    const page = await shop.read(SECTION)
+    page.says('no pause, no backlog, and no retrying or waiting events for **any** handler of the consumer')
+    const { words } = await shop.type('status', 'any')
+    expect(words).toMatch(isPaused ? /paused/ : /backlog/i)
+    if (waits) {
+      await resume()
+      await waitForStatus(shop, () => true)
+      await shop.pass(6 * MINUTE)
+    }
+    const handlers = [shop.app.charge('charge', options), shop.app.confirm('send-confirmation'), shop.app.remind()]
+    await shop.deploy({ consumers: { shop: { handlers } } })
+    if (!waits) await resume()
+    return shop.finish()
+  }
+
+  it('a rename repeats the events that are still queued for it', async () => {
+    expect(kindsOf((await renameBeside(false)).twice)).toEqual(['confirm'])
+  })
+
+  it('a rename repeats nothing once that has ended', async () => {
+    expect(await renameBeside(true)).toEqual({})
+  })
+})
+
+it("after a consumer's rename, a replay to any of its handlers repeats effects", async () => {
+  const shop = openShop(1)
+  await shop.pass(3 * MINUTE)
+  await shop.place('a', 'before')
+  await shop.pass(3 * MINUTE, 0)
+  await shop.deploy({ consumers: { shop: { name: 'store' } } }, { overlapMs: 3 * MINUTE })
+  await shop.pass(3 * MINUTE)
+  const page = await shop.read('operate/lost-events.md', { 'shop/send-confirmation shop/reserve-stock': 'store/confirm' })
+  page.says('handlers from before and after you renamed their consumer | **Do not replay')
+  expect(await shop.finish()).toEqual({})
+  page.says('If you have renamed a handler or its consumer')
+  expect((await page.next('replay --missing')).words).toContain('has already handled')
+  expect((await shop.finish()).twice).toContain('confirm before')
+})

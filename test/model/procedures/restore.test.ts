@@ -1,6 +1,8 @@
 import { describe, expect, it } from 'vitest'
+import type { Handler } from '../../../src/consumer/index.ts'
+import { kindsOf } from './harness/check.ts'
 import { idOf, untilSent } from './harness/incidents.ts'
-import { eventOf, MINUTE, openShop, REMINDER_MS, SEEDS, type Shop } from './harness/shop.ts'
+import { DAY, eventOf, MINUTE, openShop, REMINDER_MS, SEEDS, type Shop } from './harness/shop.ts'
 import type { Order } from './harness/stack.ts'
 
 /** Takes a backup between transactions, because it would have only a part of one that is in progress. */
@@ -14,15 +16,23 @@ async function backUp(shop: Shop, table: string) {
   }
 }
 
-describe.each(SEEDS)('restoring the outbox table (seed %i)', (seed) => {
-  /** Plays the first three steps, with a backup that is 17 minutes old. Returns the timers that are lost. */
-  async function restore() {
-    const shop = openShop(seed)
+const [SEED = 1] = SEEDS
+const LEDGER = 'operate/restore.md#restore-a-ledger'
+const nothing = async (): Promise<void> => {}
+
+/** What a test does before the backup, between the backup and the restore, and in the restored table. */
+type Story = Partial<Record<'before' | 'meanwhile' | 'repeat', () => Promise<unknown>>>
+
+describe('restoring the outbox table', () => {
+  /** Plays the first four steps, with a backup that is 17 minutes old. Returns the timers that are lost. */
+  async function restore(shop: Shop, { before = nothing, meanwhile = nothing, repeat = nothing }: Story = {}) {
     const page = await shop.read('operate/restore.md#restore-the-outbox-table')
     const setMappings = (isEnabled: boolean) =>
       shop.deploy({ consumers: { shop: { isEnabled }, shipping: { isEnabled } } })
     await shop.start()
+    await before()
     const { items: backup } = await backUp(shop, 'outbox')
+    await meanwhile()
     await shop.pass(13 * MINUTE)
     await shop.pass(4 * MINUTE)
 
@@ -30,6 +40,7 @@ describe.each(SEEDS)('restoring the outbox table (seed %i)', (seed) => {
     shop.traffic.isOn = false
     await setMappings(false)
     shop.table('restored', 'outbox', backup)
+    await repeat()
     await shop.deploy({ outboxTable: 'restored' })
     const unfired = shop
       .table('outbox')
@@ -43,8 +54,8 @@ describe.each(SEEDS)('restoring the outbox table (seed %i)', (seed) => {
     return { shop, page, lost }
   }
 
-  it('has each effect once, if the timers are set again', async () => {
-    const { shop, page, lost } = await restore()
+  it.each(SEEDS)('has each effect once, if the timers are set again (seed %i)', async (seed) => {
+    const { shop, page, lost } = await restore(openShop(seed))
     page.says('Set each [recurring timer](../guides/timers.md#recurring-timers) again')
     await shop.perform(() => shop.publish(shop.app.stockCheck(100)))
     page.says('Write the lost ones again from your own data')
@@ -54,16 +65,40 @@ describe.each(SEEDS)('restoring the outbox table (seed %i)', (seed) => {
   })
 
   it('otherwise loses timers, and neither `status` nor `verify` notices', async () => {
-    const { shop, page, lost } = await restore()
+    const { shop, page, lost } = await restore(openShop(SEED))
     page.says('Neither they nor `verify` know of events that the backup lacks')
     expect(await shop.redriveAndFinish()).toEqual({
       stuck: ['the recurring timer'],
       never: lost.map(({ name }) => `remind ${name}`),
     })
   })
+
+  it.each([
+    ['fires no canceled or moved timer, if they are changed in the new table first', true, []],
+    ['otherwise fires both before they can be changed', false, ['remind canceled', 'remind moved']],
+  ])('%s', async (_, repeats, fired) => {
+    const shop = openShop(SEED)
+    const timer = (name: string, ms: number) =>
+      eventOf('order.reminder', { name, n: 0 }, { timer: name, deliverAt: shop.now() + ms })
+    const change = (outboxTable: string) => () =>
+      shop.perform(() =>
+        shop
+          .outboxFor(shop.stage.spawn('writer'), { ...shop.stack(), outboxTable })
+          .transact({ events: [timer('moved', DAY)], cancels: [{ source: 'shop', timer: 'canceled' }] }),
+      )
+    const { page } = await restore(shop, {
+      before: () => shop.perform(() => shop.publish(timer('canceled', 10 * MINUTE), timer('moved', 10 * MINUTE))),
+      meanwhile: change('outbox'),
+      repeat: repeats ? change('restored') : nothing,
+    })
+    page.says('In the new table, repeat the cancellations and moves of timers')
+    await shop.redriveAndFinish()
+    const texts = shop.record.effects.map(({ text }) => text)
+    expect(texts.filter((text) => /canceled|moved/.test(text)).sort()).toEqual(fired)
+  })
 })
 
-describe.each(SEEDS)('restoring a ledger (seed %i)', (seed) => {
+describe('restoring a ledger', () => {
   const paid = (order: Order, key?: string) => eventOf('order.paid', order, { source: 'billing', key })
   const handlersWith = (app: Shop['app'], followUps: (order: Order) => ReturnType<typeof paid>[]) => [
     app.charge('charge', { followUps }),
@@ -72,13 +107,29 @@ describe.each(SEEDS)('restoring a ledger (seed %i)', (seed) => {
     app.checkStock(),
   ]
 
+  const withKeys = (app: Shop['app']) => handlersWith(app, (order) => [paid(order, order.name)])
+  const openWithKeys = (seed: number, more: (app: Shop['app']) => Handler[] = () => []) =>
+    openShop(seed, (app) => ({ consumers: { shop: { handlers: [...withKeys(app), ...more(app)] } } }))
+
+  type Steps = Story & {
+    /** The handlers of step 3. `isDone` tells whether they have had an effect for this order before. */
+    readonly change?: (isDone: (effect: string, order: Order) => boolean) => readonly Handler[]
+    /** Runs before the dead-letter queue is purged. */
+    readonly rescue?: () => Promise<unknown>
+    /** The step or flag that is left out. */
+    readonly mistake?: 'queue' | 'dead-letter queue' | '--handler'
+  }
+
   /** Returns the audit, and the orders that were charged between the backup and the restore. */
-  async function restore(shop: Shop, { omitsFollowUps = false, purges = true }) {
+  async function restore(shop: Shop, steps: Steps = {}) {
+    const { before = nothing, meanwhile = nothing, rescue = nothing, repeat = nothing, change, mistake } = steps
     const { app, record, traffic } = shop
-    const page = await shop.read('operate/restore.md#restore-a-ledger')
+    const page = await shop.read(LEDGER)
     const repair = await shop.read('operate/lost-events.md#after-a-queue-was-purged')
     await shop.start()
+    await before()
     const backup = await backUp(shop, 'shop-ledger')
+    await meanwhile()
     await shop.place('own', 'redone')
     app.refused.add('confirm unwanted')
     await shop.place(undefined, 'unwanted')
@@ -98,23 +149,27 @@ describe.each(SEEDS)('restoring a ledger (seed %i)', (seed) => {
     const since = record.effects.splice(backup.effects)
     record.effects.push(...since.filter(({ effect }) => effect === 'prepare-parcel'))
     const charged = since.filter(({ effect }) => effect === 'charge').map(({ name }) => name)
-    page.says('leave them out for work that they have done before')
-    const handlers = handlersWith(app, (order) => (charged.includes(order.name) ? [] : [paid(order)]))
+    page.says('leave these out for work that they have done before')
+    const handlers = change?.((effect, { name }) => since.some(({ text }) => text === `${effect} ${name}`))
     await shop.deploy(
-      { consumers: { shop: { ledgerTable: 'restored', ...(omitsFollowUps && { handlers }) } } },
+      { consumers: { shop: { ledgerTable: 'restored', ...(handlers && { handlers }) } } },
       { orders: 4 },
     )
-    if (purges) {
+    if (mistake !== 'queue') {
       page.says("Purge the consumer's queue, and wait a minute")
       traffic.isOn = false
       await untilSent(shop)
       shop.queuesOf('shop').queue.purge()
       await shop.pass(MINUTE)
     }
+    await rescue()
+    page.says('Purge the dead-letter queue')
+    if (mistake !== 'dead-letter queue') shop.queuesOf('shop').deadLetters.purge()
     page.says('(lost-events.md#after-a-queue-was-purged)')
     await repair.next('verify --after-seconds 0 --repair --yes', 1)
-    page.says('needs [`discard --related`]')
-    await shop.type('discard shop unwanted --related --handler shop/confirm --reason test --yes')
+    const only = mistake === '--handler' ? '' : '--handler shop/confirm'
+    await page.type(`discard shop unwanted --related ${only} --reason test --yes`)
+    await repeat()
     traffic.isOn = true
     await shop.deploy({ consumers: { shop: { isEnabled: true } } }, { orders: 4 })
     const audit = await shop.redriveAndFinish()
@@ -122,22 +177,126 @@ describe.each(SEEDS)('restoring a ledger (seed %i)', (seed) => {
     return { audit, charged }
   }
 
-  it('has each effect once and in order, if follow-up events have keys', async () => {
-    const shop = openShop(seed, (app) => ({
-      consumers: { shop: { handlers: handlersWith(app, (order) => [paid(order, order.name)]) } },
-    }))
-    expect((await restore(shop, {})).audit).toEqual({})
-  })
+  describe.each(SEEDS)('seed %i', (seed) => {
+    it('has each effect once and in order, if follow-up events have keys', async () => {
+      expect((await restore(openWithKeys(seed))).audit).toEqual({})
+    })
 
-  it('has each effect once and in order, if the handler leaves out follow-up events without keys', async () => {
-    expect((await restore(openShop(seed), { omitsFollowUps: true })).audit).toEqual({})
+    it('has each effect once and in order, if the handler leaves out follow-up events without keys', async () => {
+      const shop = openShop(seed)
+      const { audit } = await restore(shop, {
+        change: (isDone) => handlersWith(shop.app, (order) => (isDone('charge', order) ? [] : [paid(order)])),
+      })
+      expect(audit).toEqual({})
+    })
   })
 
   it('otherwise repeats those events, and breaks the order unless the queue is purged', async () => {
-    const { audit, charged } = await restore(openShop(seed), { purges: false })
+    const { audit, charged } = await restore(openShop(SEED), { mistake: 'queue' })
     expect({ ...audit, twice: audit.twice?.toSorted() }).toEqual({
       twice: charged.map((name) => `prepare-parcel ${name}`).sort(),
       late: expect.arrayContaining(['charge redone', 'confirm redone']),
+    })
+  })
+
+  it('`discard --related` without `--handler` loses the effect of another handler', async () => {
+    const { audit } = await restore(openWithKeys(SEED), { mistake: '--handler' })
+    expect(audit).toEqual({ never: ['charge unwanted'] })
+  })
+
+  it.each([
+    ['a purge of the dead-letter queue lets it run once', {}, {}],
+    ['without that purge, a redrive repeats it', { mistake: 'dead-letter queue' }, { twice: ['confirm failed'] }],
+  ] as const)('if an event has failed since the restore point, %s', async (_, steps, expected) => {
+    const shop = openWithKeys(SEED)
+    shop.app.refused.add('confirm failed')
+    const repeat = async () => {
+      shop.fix()
+      await shop.type('redrive --handler shop/confirm --yes')
+    }
+    const { audit } = await restore(shop, { ...steps, meanwhile: () => shop.place(undefined, 'failed'), repeat })
+    expect(audit).toEqual(expected)
+  })
+
+  it('a dead letter from another source survives if it is redriven before that purge', async () => {
+    const shop = openWithKeys(SEED, (app) => [app.handler('order.imported', 'import')])
+    const page = await shop.read(LEDGER)
+    const event = {
+      specversion: '1.0',
+      id: 'foreign',
+      source: 'erp',
+      type: 'order.imported',
+      data: { name: 'foreign', n: 0 },
+    }
+    const message = { MessageBody: JSON.stringify(event), MessageGroupId: 'erp', MessageDeduplicationId: 'foreign' }
+    shop.app.refused.add('import foreign')
+    shop.record.owed.add('import foreign')
+    const { audit } = await restore(shop, {
+      meanwhile: async () => shop.queuesOf('shop').queue.accept(message),
+      rescue: async () => {
+        shop.app.refused.delete('import foreign')
+        page.says('first redrive those by their ids')
+        await page.type('redrive foreign --yes')
+      },
+    })
+    expect(audit).toEqual({})
+  })
+
+  it.each([
+    ['is done again with `--again`', '--again', []],
+    ['is lost without it', '', ['index old']],
+  ])('a backfill since the restore point %s', async (_, flag, lost) => {
+    const shop = openWithKeys(SEED)
+    const page = await shop.read(LEDGER)
+    page.says('A `replay` without `--missing` needs `--again`')
+    const backfill = 'replay --source shop --group past --handler shop/index --yes'
+    const { audit } = await restore(shop, {
+      before: async () => {
+        await shop.place('past', 'old')
+        await untilSent(shop)
+        const handlers = [...withKeys(shop.app), shop.app.handler('order.placed', 'index')]
+        await shop.deploy({ consumers: { shop: { handlers } } }, { orders: 1 })
+        shop.record.owed.add('index old')
+      },
+      meanwhile: () => shop.type(backfill),
+      repeat: () => shop.type(`${backfill} ${flag}`, 'any'),
+    })
+    expect([audit.never ?? [], audit.twice ?? []]).toEqual([lost, []])
+  })
+
+  describe.each([
+    ['leaves out', true],
+    ['repeats', false],
+  ])('a handler that %s its cancellations and follow-up events', (_, leavesOut) => {
+    it(leavesOut ? 'keeps a timer that was set again' : 'loses a timer that was set again', async () => {
+      const cancel = (app: Shop['app'], isDone = (_: Order) => false) =>
+        app.handler('order.closed', 'close', {
+          emits: ['order.reminder'],
+          cancels: (order) => (isDone(order) ? [] : ['live']),
+        })
+      const shop = openWithKeys(SEED, (app) => [cancel(app)])
+      const { audit } = await restore(shop, {
+        meanwhile: async () => {
+          await shop.perform(() => shop.publish(eventOf('order.closed', { name: 'closed', n: 0 })))
+          await shop.pass(MINUTE, 0)
+          const timer = { timer: 'live', deliverAt: shop.now() + 45 * MINUTE }
+          await shop.perform(() => shop.publish(eventOf('order.reminder', { name: 'live', n: 0 }, timer)))
+        },
+        change: (isDone) => [...withKeys(shop.app), cancel(shop.app, (order) => leavesOut && isDone('close', order))],
+      })
+      expect(audit).toEqual(leavesOut ? {} : { never: ['remind live'] })
+    })
+
+    it(leavesOut ? 'writes no event with a new timestamp' : 'fails on an event with a new timestamp', async () => {
+      const stamped = (order: Order) => [{ ...paid(order, order.name), data: { ...order, at: shop.now() } }]
+      const shop: Shop = openShop(SEED, (app) => ({ consumers: { shop: { handlers: handlersWith(app, stamped) } } }))
+      const { audit } = await restore(shop, {
+        change: (isDone) =>
+          handlersWith(shop.app, (order) => (leavesOut && isDone('charge', order) ? [] : stamped(order))),
+      })
+      if (leavesOut) return expect(audit).toEqual({})
+      expect(kindsOf(audit.never)).toContain('charge')
+      expect((await shop.type(`show ${idOf(shop, 'redone')}`, 'any')).words).toContain('EVENT_CONFLICT')
     })
   })
 })

@@ -10,6 +10,8 @@ type Options = HandlerOptions & {
   /** Its name in the record, which a renamed handler keeps. Default: the handler's name. */
   readonly effect?: string
   readonly followUps?: (order: Order) => readonly NewEvent[]
+  /** The names of the timers that it cancels. */
+  readonly cancels?: (order: Order) => readonly string[]
 }
 
 export const eventOf = (type: string, order: Order, more: Partial<NewEvent> = {}): NewEvent => ({
@@ -32,7 +34,7 @@ export function createApp(record: EffectRecord, now: () => number) {
   const refused = new Set<string>()
   const failing = new Set<string>()
   const handler = (type: Handled | readonly Handled[], name: string, given: Options = {}): Handler => {
-    const { effect = name, followUps, ...options } = given
+    const { effect = name, followUps, cancels, ...options } = given
     return on(
       type,
       name,
@@ -40,7 +42,8 @@ export function createApp(record: EffectRecord, now: () => number) {
         const order = data as Order
         if (refused.has(`${effect} ${order.name}`)) throw permanentError('refused')
         if (failing.has(`${effect} ${order.name}`)) throw new Error('down')
-        await commit([record.write(effect, order)], { events: followUps?.(order) ?? [] })
+        const timers = cancels?.(order).map((timer) => ({ source: 'shop', timer })) ?? []
+        await commit([record.write(effect, order)], { events: followUps?.(order) ?? [], cancels: timers })
       },
       { maxAttempts: 100, backoff: { firstSeconds: 120 }, ...options },
     )

@@ -1,0 +1,106 @@
+import { describe, expect, it } from 'vitest'
+import { createSqsPublisher } from '../../../src/relay/index.ts'
+import type { Process } from '../stage/process.ts'
+import { kindsOf } from './harness/check.ts'
+import { untilSent } from './harness/incidents.ts'
+import { DAY, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
+import type { DeployedConsumer } from './harness/stack.ts'
+
+const [SEED = 1] = SEEDS
+const BRIEFLY = { orders: 2 }
+const QUIETLY = { orders: 0 }
+
+/** Adds the consumer `mail`, rolls that back, and deploys it again after `meanwhile`. Stops before the replay. */
+async function rollBackConsumer(shop: Shop, again: Partial<DeployedConsumer>, meanwhile = () => shop.pass(MINUTE)) {
+  const mail = { handlers: [shop.app.handler('order.placed', 'send-confirmation', { effect: 'survey' })] }
+  await untilSent(shop)
+  const deployedAt = new Date(shop.now()).toISOString()
+  await shop.deploy({ consumers: { mail } }, QUIETLY)
+  shop.owes['order.placed'] = ['charge', 'confirm', 'prepare-parcel', 'survey']
+  await shop.place('a', 'handled')
+  await shop.pass(3 * MINUTE)
+  await shop.deploy({ consumers: { mail: undefined } }, BRIEFLY)
+  shop.queuesOf('mail').queue.purge()
+  await shop.place('a', 'missed')
+  await meanwhile()
+
+  await shop.deploy({ consumers: { mail: { ...mail, ...again } } }, BRIEFLY)
+  await shop.place('a')
+  const page = await shop.read('guides/changes.md#roll-back', { 'shop/send': 'mail/send', '2h': deployedAt })
+  await page.next('redrive --handler shop/-')
+  await page.next('redrive --handler relay')
+  await shop.pass(3 * MINUTE, 1)
+  return page
+}
+
+describe('a rollback has removed a consumer', () => {
+  const RETAINED = { ledgerTable: 'mail-ledger' }
+
+  it.each(SEEDS)('with its retained ledger, it gets each event once (seed %i)', async (seed) => {
+    const shop = openShop(seed)
+    await shop.start()
+    const page = await rollBackConsumer(shop, RETAINED)
+    page.says('pass its retained ledger as `ledgerTable`')
+    expect((await page.next('replay')).words).not.toContain('is younger than')
+    const { late, ...rest } = await shop.redriveAndFinish()
+    expect([kindsOf(late), rest]).toEqual([['survey'], {}])
+  })
+
+  it('with a new ledger, the dry run warns, and the replay repeats what it had handled', async () => {
+    const shop = openShop(SEED)
+    const page = await rollBackConsumer(shop, {})
+    expect((await page.peek('replay')).words).toMatch(/mail-v2-ledger was created .* is younger than \d+ events/)
+    await page.next('replay')
+    expect((await shop.finish()).twice).toContain('survey handled')
+  })
+
+  it.each([
+    [6, []],
+    [9, expect.arrayContaining(['survey missed'])],
+  ])('a recovery after %i days finds the missed events only within `keepRelayed`', async (days, lost) => {
+    const shop = openShop(SEED)
+    const page = await rollBackConsumer(shop, RETAINED, async () => {
+      await shop.pass(days * DAY, 0)
+      shop.expire()
+    })
+    page.says('within `keepRelayed` of the rollback')
+    await page.next('replay', 'any')
+    const { never = [], twice = [] } = await shop.finish()
+    expect({ never, twice }).toEqual({ never: lost, twice: [] })
+  })
+})
+
+describe('a rollback to a release without topics and attributes', () => {
+  const SECTION = 'operate/upgrading.md#roll-back'
+
+  it('loses the events of a topic unnoticed, if another route matches them', async () => {
+    const shop = openShop(SEED, (app) => ({
+      consumers: { mail: { handlers: [app.handler('order.placed', 'survey')], topic: 'orders' } },
+    }))
+    const page = await shop.read(SECTION)
+    page.says('Events that match another route count as sent, and the topic never gets them')
+    shop.owes['order.placed'] = ['charge', 'confirm', 'prepare-parcel', 'survey']
+    await shop.place('a', 'before')
+    await shop.deploy({ consumers: { mail: { topic: undefined, route: false } } }, QUIETLY)
+    shop.traffic.isOn = false
+    await shop.place('a', 'after')
+    expect(await shop.finish()).toEqual({ never: ['survey after'] })
+  })
+
+  it("loses nothing if only a consumer's queue had attributes", async () => {
+    const routeWith = (format: object) => (process: Process) => {
+      const queueUrl = shop.queuesOf('shipping').queue.url
+      const to = createSqsPublisher({ client: shop.stage.sqs.clientFor(process), queueUrl, ...format })
+      return [{ type: ['order.paid'], to }]
+    }
+    const shop: Shop = openShop(SEED, () => ({
+      routes: routeWith({ attributes: { event: 'type' } }),
+      consumers: { shipping: { route: false } },
+    }))
+    const page = await shop.read(SECTION)
+    page.says("If this package's consumer reads the queue, remove the option")
+    await shop.start()
+    await shop.deploy({ routes: routeWith({}) })
+    expect(await shop.redriveAndFinish()).toEqual({})
+  })
+})
