@@ -165,8 +165,10 @@ it("after a consumer's rename, a replay to any of its handlers repeats effects",
   await shop.pass(3 * MINUTE, 0)
   await shop.deploy({ consumers: { shop: { name: 'store' } } }, { overlapMs: 3 * MINUTE })
   await shop.pass(3 * MINUTE)
-  const page = await shop.read('operate/lost-events.md', { 'shop/send-confirmation shop/reserve-stock': 'store/confirm' })
-  page.says('handlers from before and after you renamed their consumer | **Do not replay')
+  const page = await shop.read('operate/lost-events.md', {
+    'shop/send-confirmation shop/reserve-stock': 'store/confirm',
+  })
+  page.says('as after you renamed it or its consumer | **Do not replay')
   expect(await shop.finish()).toEqual({})
   page.says('If you have renamed a handler or its consumer')
   expect((await page.next('replay --missing')).words).toContain('has already handled')

@@ -1,0 +1,72 @@
+import { expect, it } from 'vitest'
+import { type ReplayOptions, replay } from '../../../../src/ops/index.ts'
+import { passDays, sweep } from '../../../support/aging-shop.ts'
+import { asks, refused, type Trouble } from '../../../support/wire.ts'
+import { ANN, DAY, HOUR, openWiredShop } from '../../../support/wired-shop.ts'
+
+const describesLedger = asks('DescribeTable', 'ledger-c')
+
+/** Two events are missing. They were sent a day before the consumer's first run on its ledger. */
+async function openShop() {
+  const shop = openWiredShop()
+  shop.fix()
+  for (const key of ['a', 'b']) await shop.write({ key })
+  await sweep(shop, {})
+  shop.queue.purge()
+  const sentAt = shop.clock.now()
+  await passDays(shop, 1)
+  await shop.order(['handled'])
+  const start = (more: Partial<ReplayOptions> = {}) =>
+    replay(shop.system, {
+      source: 'shop',
+      handlers: ['c/pay'],
+      missing: true,
+      dryRun: true,
+      onEstimate: () => true,
+      ...ANN,
+      ...more,
+    })
+  const createdAfter =
+    (ms: number): Trouble =>
+    async () => ({ Table: { CreationDateTime: new Date(sentAt + ms) } })
+  return { shop, start, sentAt, createdAfter }
+}
+
+it.each([true, false])(
+  'warns of events that are older than the ledger, and still selects them: dryRun %s',
+  async (dryRun) => {
+    const { shop, start, createdAfter } = await openShop()
+    shop.operator.always(describesLedger, createdAfter(HOUR))
+    const warnings = [expect.stringMatching(/ledger-c was created .* is younger than 2 events/)]
+    expect(await start({ dryRun })).toMatchObject({ replayed: 2, warnings })
+    expect(shop.operator.requests.filter(describesLedger)).toHaveLength(1)
+  },
+)
+
+it.each([
+  ['is older than the events', -HOUR],
+  ['was restored from a backup', 2 * DAY],
+])('does not warn if the ledger %s', async (_, ms) => {
+  const { shop, start, createdAfter } = await openShop()
+  shop.operator.always(describesLedger, createdAfter(ms))
+  expect(await start()).not.toHaveProperty('warnings')
+})
+
+it.each([
+  ['is denied', refused('AccessDeniedException')],
+  ['fails', refused()],
+  ['returns nothing', async () => undefined],
+])("continues if the read of the ledger's age %s", async (_, trouble) => {
+  const { shop, start } = await openShop()
+  shop.operator.always(describesLedger, trouble)
+  expect(await start({ dryRun: false })).toMatchObject({ replayed: 2, whole: true })
+})
+
+it("does not read the ledger's age for events since the consumer's first run, or without `missing`", async () => {
+  const { shop, start, sentAt } = await openShop()
+  await shop.write({ key: 'lost' })
+  await sweep(shop, {})
+  expect(await start({ from: sentAt + HOUR })).toMatchObject({ replayed: 1 })
+  expect(await start({ missing: false })).toMatchObject({ replayed: 4 })
+  expect(shop.operator.requests.filter(describesLedger)).toEqual([])
+})
