@@ -2,7 +2,8 @@ import { isDeepStrictEqual } from 'node:util'
 import { isOutboxError, OutboxError } from '../base/errors.ts'
 import { isObject } from '../base/members.ts'
 import { checkOptions, invalidSetting, isText, omitUndefined } from '../base/options.ts'
-import type { DestinationSetting, RouteSetting } from '../deployment/settings.ts'
+import type { Selection } from '../deployment/declaration.ts'
+import type { DestinationSetting } from '../deployment/settings.ts'
 import { type MappedAttribute, readAttributeMapping } from '../event/attribute-mapping.ts'
 import { checkDestinationName } from './destinations.ts'
 import { createBusEntryBuilder } from './publishers/event-bridge-entry.ts'
@@ -62,9 +63,11 @@ export type NamedDestination = DestinationSetting & { readonly kind: Kind }
 
 export type CheckedRoutes = {
   /** All routes to one name share one object. The relay would take two spellings for two destinations. */
-  readonly routes: readonly (RouteSetting & { readonly to: readonly NamedDestination[] })[]
+  readonly routes: readonly (Selection & { readonly to: readonly NamedDestination[] })[]
   readonly destinations: readonly NamedDestination[]
 }
+
+export const NO_ROUTES: CheckedRoutes = { routes: [], destinations: [] }
 
 const ROUTE = { source: true, type: true, to: true } satisfies Record<keyof WrittenRoute, true>
 const EXAMPLE = '[{ "type": "order.placed", "to": [{ "kind": "sns-topic", "name": "orders" }] }]'

@@ -18,6 +18,11 @@ export function deployedText(value: unknown, named: (id: string) => string = (id
   if (typeof value === 'string') return value
   const { Ref, 'Fn::GetAtt': attribute, 'Fn::Join': join } = value as Record<string, [string, string & unknown[]]>
   if (join !== undefined) return join[1].map((part) => deployedText(part, named)).join(join[0])
+  const { 'Fn::Select': select } = value as Record<string, [number, { 'Fn::Split': [string, unknown] }]>
+  if (select !== undefined) {
+    const [separator, text] = select[1]['Fn::Split']
+    return String(deployedText(text, named).split(separator)[select[0]])
+  }
   if (attribute?.[1] === 'QueueName') return named(attribute[0]).replace(/.*\//, '')
   if (attribute !== undefined) return attribute.join('.')
   if (typeof Ref !== 'string') throw new Error(`Not known: ${JSON.stringify(value)}`)

@@ -7,18 +7,23 @@ import { zipSync } from 'fflate'
 import { formatTemplate, MAX_BODY_BYTES } from '../../../cdk/template/format-template.ts'
 import { deriveRoutes, describeShortTimeout, type Selection } from '../../deployment/declaration.ts'
 import { findGaps } from '../../deployment/gaps.ts'
-import { describePattern, patternsInHandlers } from '../../deployment/patterns.ts'
+import { describePattern, patternsInHandlers, patternsInRoutes } from '../../deployment/patterns.ts'
+import { type CheckedRoutes, NO_ROUTES, parameterOf } from '../../relay/written-routes.ts'
 import { createCommand, JSON_HELP } from '../command.ts'
+import { collect } from '../flags.ts'
 import { type Io, usageError } from '../io.ts'
 import { exact } from '../report.ts'
+import type { Template } from '../template/cloudformation.ts'
 import { describeLosses } from '../template/compare-templates.ts'
 import { type DeclaredConsumer, nameConsumers, outputKey, type TemplateConsumer } from '../template/consumer-part.ts'
 import { withoutFunction } from '../template/own-functions.ts'
 import { readConsumers } from '../template/read-consumers.ts'
-import { archiveOf, repeatConsumer, type Template } from '../template/repeat-consumer.ts'
+import { checkAgainstConsumers, readRoutes } from '../template/read-routes.ts'
+import { archiveOf, repeatConsumer } from '../template/repeat-consumer.ts'
 
 type Options = {
   readonly out: string
+  readonly routes?: readonly string[]
   readonly keep?: string
   readonly verify?: boolean
   readonly ownFunctions?: boolean
@@ -37,22 +42,27 @@ export function templateCommand(io: Io): Command {
     examples: [
       'template shipping.ts --own-functions --out infra/',
       'template payment.ts shipping.ts --out infra/',
+      'template --routes routes.json --out infra/',
       'template --out infra/',
     ],
   }
   return createCommand<Options>(
     about,
     io,
-    async ({ out, keep, verify = false, ownFunctions = false, yes, json }, sources) => {
+    async ({ out, routes: routesFiles, keep, verify = false, ownFunctions = false, yes, json }, sources) => {
       const path = join(out, 'template.json')
       if (existsSync(path) && !yes)
         throw usageError(`${path} exists. Add --yes to replace it. You lose your changes in this file.`)
+      const written = routesFiles === undefined ? NO_ROUTES : readRoutes(routesFiles, io)
       const consumers = nameConsumers(await readAll(sources, io), keep)
-      const contents = await render(consumers, { verify, ownFunctions })
+      checkAgainstConsumers(written, consumers)
+      const routes = routesOf(consumers, written)
+      const contents = await render(consumers, written, { verify, ownFunctions })
       const template = String(contents['template.json'])
       const warnings = [
-        ...(existsSync(path) ? describeLosses(path, JSON.parse(template), routesOf(consumers)) : []),
-        ...describe(consumers, template),
+        ...(existsSync(path) ? describeLosses(path, JSON.parse(template), routes) : []),
+        ...patternsInRoutes(written.routes).map(describePattern),
+        ...describe(consumers, routes, template),
       ]
       await mkdir(out, { recursive: true })
       for (const [name, content] of Object.entries(contents)) await writeFile(join(out, name), content)
@@ -63,19 +73,21 @@ export function templateCommand(io: Io): Command {
         name: one.outline.name,
         ...(ownFunctions ? { outputs: outputsOf(one) } : { code: join(out, one.archive) }),
       }))
-      const next = ownFunctions
-        ? consumers.map((one) => `Give the function of ${one.outline.name} these outputs: ${outputsOf(one).join(', ')}`)
-        : [`Add the code of your consumers: ${consumers.map(({ archive }) => join(out, archive)).join(', ')}`]
+      const next = [...describeCode(consumers, out, ownFunctions), ...describeParameters(written)]
       return {
         json: { files, hash: hashOf(contents), ...(needs.length > 0 && { consumers: needs }) },
         text: files.map(exact),
-        remarks: !json && needs.length > 0 && next.map(exact),
+        remarks: !json && next.length > 0 && next.map(exact),
         ok: true,
       }
     },
   )
-    .argument('[file...]', 'modules that export the options of createConsumer; default: one consumer for all events')
+    .argument(
+      '[file...]',
+      'modules that export the options of createConsumer; default: one consumer for all events, or none with --routes',
+    )
     .requiredOption('--out <folder>', 'the folder for template.json, relay.zip and sweeper.zip')
+    .option('--routes <file>', 'a JSON file with routes to your own queues, topics and event buses', collect)
     .option('--own-functions', 'leave out the functions of the consumers, because your own tool deploys them')
     .option('--keep <consumer>', 'the consumer that keeps the queue and ledger of a template without files')
     .option('--verify', 'add a function that runs verify once a day, and its alarms')
@@ -94,6 +106,18 @@ function outputsOf(consumer: TemplateConsumer): readonly string[] {
   return ['ConsumerQueueArn', 'ConsumerPolicy', 'ConsumerSettings'].map((key) => outputKey(consumer, key))
 }
 
+function describeCode(consumers: readonly TemplateConsumer[], out: string, ownFunctions: boolean): readonly string[] {
+  if (consumers.length === 0) return []
+  return ownFunctions
+    ? consumers.map((one) => `Give the function of ${one.outline.name} these outputs: ${outputsOf(one).join(', ')}`)
+    : [`Add the code of your consumers: ${consumers.map(({ archive }) => join(out, archive)).join(', ')}`]
+}
+
+function describeParameters({ destinations }: CheckedRoutes): readonly string[] {
+  if (destinations.length === 0) return []
+  return [`Give the stack the addresses of your destinations: ${destinations.map(parameterOf).join(', ')}`]
+}
+
 /** Returns a content hash of the files, which a deployment can use as their S3 prefix. */
 function hashOf(contents: Readonly<Record<string, string | Uint8Array>>): string {
   const hash = createHash('sha256')
@@ -104,6 +128,7 @@ function hashOf(contents: Readonly<Record<string, string | Uint8Array>>): string
 /** Builds `template.json` and the Lambda zip files, and returns their contents keyed by file name. */
 async function render(
   consumers: readonly TemplateConsumer[],
+  written: CheckedRoutes,
   { verify, ownFunctions }: Required<Pick<Options, 'verify' | 'ownFunctions'>>,
 ): Promise<Record<string, string | Uint8Array>> {
   const folder = builtFolder()
@@ -112,25 +137,30 @@ async function render(
   )
   const built = ownFunctions ? withoutFunction(whole) : whole
   const codeOf = async (name: string) => zip('index.mjs', await readFile(join(folder, name, 'index.mjs')))
+  const withAllPublishers = written.routes.length === 0 ? undefined : await codeOf('all-destinations')
   const code = {
-    'relay.zip': await codeOf('relay'),
-    'sweeper.zip': await codeOf('sweeper'),
+    'relay.zip': withAllPublishers ?? (await codeOf('relay')),
+    'sweeper.zip': withAllPublishers ?? (await codeOf('sweeper')),
     ...(verify && { 'verifier.zip': await codeOf('verifier') }),
   }
-  if (consumers.length === 0) return { 'template.json': formatTemplate(built), ...code }
-  const { template, routesFile } = repeatConsumer(built, consumers)
+  if (consumers.length + written.routes.length === 0) return { 'template.json': formatTemplate(built), ...code }
+  const { template, routesFile } = repeatConsumer(built, consumers, written)
   const layer = routesFile && { [archiveOf(routesFile)]: zip(routesFile.name, Buffer.from(routesFile.text)) }
   return { 'template.json': formatTemplate(template), ...code, ...layer }
 }
 
-/** Without files, the template has one route for all events. */
-function routesOf(consumers: readonly TemplateConsumer[]): readonly Selection[] {
-  return consumers.length === 0 ? [{}] : consumers.flatMap(({ outline }) => deriveRoutes(outline, outline.name))
+/** Without files and `--routes`, the template has one route for all events. */
+function routesOf(consumers: readonly TemplateConsumer[], written: CheckedRoutes): readonly Selection[] {
+  const routes = [...consumers.flatMap(({ outline }) => deriveRoutes(outline, outline.name)), ...written.routes]
+  return routes.length === 0 ? [{}] : routes
 }
 
-function describe(consumers: readonly TemplateConsumer[], template: string): readonly string[] {
+function describe(
+  consumers: readonly TemplateConsumer[],
+  routes: readonly Selection[],
+  template: string,
+): readonly string[] {
   const warnings = consumers.flatMap(({ outline }) => patternsInHandlers(outline).map(describePattern))
-  const routes = routesOf(consumers)
   const known = consumers.map((one) => ({ ...one, name: one.outline.name, ledger: one.id }))
   warnings.push(...findGaps({ tool: 'template', consumers: known, routes }).map(({ text }) => text))
   const { Resources, Outputs } = JSON.parse(template) as Template

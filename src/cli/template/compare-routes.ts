@@ -1,22 +1,27 @@
 import type { Selection } from '../../deployment/declaration.ts'
 import type { ConsumerParameter } from '../../deployment/deployed-names.ts'
 import { type DestinationSetting, type RouteSetting, VARIABLES } from '../../deployment/settings.ts'
+import type { Template } from './cloudformation.ts'
 import { parseJoined } from './joined-json.ts'
-import type { Template } from './repeat-consumer.ts'
 
 type Resources = Template['Resources']
 
 /**
  * Names the routes that someone has added to the previous template, or changed in it. A route that only follows from
- * the previous handlers is not a loss. `routes` are those of the new template.
+ * the previous handlers is not a loss. `routes` are those of the new template. `inFile` has the names of the
+ * destinations that `--routes` has given to either template.
  */
-export function findLostRoutes(before: Resources, routes: readonly Selection[]): readonly string[] {
+export function findLostRoutes(
+  before: Resources,
+  routes: readonly Selection[],
+  inFile: readonly string[],
+): readonly string[] {
   const lost = Object.values(before).flatMap((resource) => {
     const variable: unknown = Object(resource?.Properties?.['Environment']).Variables?.[VARIABLES.routes]
     if (variable === undefined) return []
     try {
       const previous = parseJoined<readonly RouteSetting[] | { readonly file: string }>(variable)
-      return 'file' in previous ? [] : previous.flatMap((route) => lostIn(route, before, routes))
+      return 'file' in previous ? [] : previous.flatMap((route) => lostIn(route, before, routes, inFile))
     } catch {
       // This command writes only an `Fn::Join`, so any other form was edited.
       return [`your changes to the routes in ${VARIABLES.routes}`]
@@ -25,9 +30,16 @@ export function findLostRoutes(before: Resources, routes: readonly Selection[]):
   return [...new Set(lost)]
 }
 
-function lostIn(route: RouteSetting, before: Resources, routes: readonly Selection[]): readonly string[] {
+function lostIn(
+  route: RouteSetting,
+  before: Resources,
+  routes: readonly Selection[],
+  inFile: readonly string[],
+): readonly string[] {
   if (route.to.length > 0)
-    return route.to.filter((to) => !isDerived(route, to, before)).map(({ name }) => `your route to ${name}`)
+    return route.to
+      .filter((to) => !inFile.includes(to.name) && !isDerived(route, to, before))
+      .map(({ name }) => `your route to ${name}`)
   // A template does not show whether such a route came from `ignore`. Without it, the events become dead letters.
   return [route.type ?? 'other types']
     .flat()

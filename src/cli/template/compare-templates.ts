@@ -1,8 +1,9 @@
 import { readTextFile } from '../../base/text-file.ts'
 import type { Selection } from '../../deployment/declaration.ts'
 import { VARIABLES } from '../../deployment/settings.ts'
+import type { Template } from './cloudformation.ts'
 import { findLostRoutes } from './compare-routes.ts'
-import type { Template } from './repeat-consumer.ts'
+import { destinationsIn } from './own-destinations.ts'
 
 type Resources = Template['Resources']
 
@@ -22,31 +23,52 @@ const KEEP_CHANGES =
  * formatting does not matter.
  */
 export function describeLosses(path: string, template: Template, routes: readonly Selection[]): readonly string[] {
-  const before = readResources(path)
-  if (before === undefined)
+  const previous = readTemplate(path)
+  if (!previous?.Resources)
     return [
       `The previous ${path} could not be read as a JSON template, so it was not compared with the new one. Before you deploy, check in a change set that no queue or table is removed.`,
     ]
+  const before = previous.Resources
   const after = template.Resources
+  const formerDestinations = destinationsIn(previous)
+  const destinations = destinationsIn(template)
+  const hasConsumers = Object.keys(after).some((id) => /Ledger[0-9A-F]{8}$/.test(id))
   const loses = (json: string): boolean =>
     JSON.stringify(before).includes(json) && !JSON.stringify(after).includes(json)
   const settings = ADDED_BY_HAND.filter((name) => loses(`"${name}":`))
-  const changes = [...findLostRoutes(before, routes), ...settings.map((name) => `your ${name}`)]
+  const inFile = [...formerDestinations.values(), ...destinations.values()]
+  const changes = [...findLostRoutes(before, routes, inFile), ...settings.map((name) => `your ${name}`)]
   return [
     ...describeLostStores(before, after),
+    ...describeLostDestinations(formerDestinations, destinations),
     ...(changes.length > 0 ? [`The new template lacks ${changes.join(', ')}. ${KEEP_CHANGES}`] : []),
     ...(loses('"verifier.zip"') ? [WITHOUT_VERIFIER] : []),
-    ...(loses(`"${VARIABLES.deadLetterQueueUrl}"`) ? [WITHOUT_FUNCTIONS] : []),
-    ...(loses('\\"ownFunction\\"') ? [WITH_FUNCTIONS] : []),
+    ...(hasConsumers && loses(`"${VARIABLES.deadLetterQueueUrl}"`) ? [WITHOUT_FUNCTIONS] : []),
+    ...(hasConsumers && loses('\\"ownFunction\\"') ? [WITH_FUNCTIONS] : []),
   ]
 }
 
-function readResources(path: string): Resources | undefined {
+function readTemplate(path: string): Partial<Template> | null | undefined {
   try {
-    return JSON.parse(readTextFile(path).text).Resources ?? undefined
+    return JSON.parse(readTextFile(path).text)
   } catch {
     return undefined
   }
+}
+
+/** Compares the parameters, because routes that are in a layer cannot be read from a template. */
+function describeLostDestinations(
+  before: ReadonlyMap<string, string>,
+  after: ReadonlyMap<string, string>,
+): readonly string[] {
+  const lost = [...before].filter(([parameter, name]) => after.get(parameter) !== name)
+  if (lost.length === 0) return []
+  const names = lost.map(([parameter, name]) => `the destination ${name} (${parameter})`)
+  const advice =
+    after.size === 0
+      ? 'Did you leave out --routes?'
+      : 'If you have renamed a destination, restore its name: under a new one, it can get pending events twice.'
+  return [`The new template lacks ${names.join(', ')}. If you deploy it, no more events are sent there. ${advice}`]
 }
 
 /**

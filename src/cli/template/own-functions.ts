@@ -1,8 +1,8 @@
 import { OWN_FUNCTION } from '../../deployment/deployed-names.ts'
 import { VARIABLES } from '../../deployment/settings.ts'
+import type { Resource, Template } from './cloudformation.ts'
 import { BUILT_ID } from './consumer-part.ts'
 import { joinText, parseJoined, placeholder } from './joined-json.ts'
-import type { Resource, Template } from './repeat-consumer.ts'
 import type { PolicyDocument } from './repeat-policies.ts'
 
 /**

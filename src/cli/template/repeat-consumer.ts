@@ -3,20 +3,13 @@ import { declaredDecodeFirst, declaredEmits, declaredHash, declaredTypes } from 
 import { describeLargeParameter, environmentBytes, MAX_ENVIRONMENT_BYTES } from '../../deployment/deployed-sizes.ts'
 import { type RoutesFile, splitRoutes } from '../../deployment/routes-file.ts'
 import { type RouteSetting, VARIABLES } from '../../deployment/settings.ts'
+import type { CheckedRoutes } from '../../relay/written-routes.ts'
 import { usageError } from '../io.ts'
+import type { Output, Resource, Template } from './cloudformation.ts'
 import { BUILT_ID, copyFor, isAboutConsumer, outputKey, repeatIn, type TemplateConsumer } from './consumer-part.ts'
 import { joinText, PLACEHOLDER, parseJoined, placeholder } from './joined-json.ts'
+import { connectDestinations, withAddresses } from './own-destinations.ts'
 import { type PolicyDocument, repeatInPolicy, splitPolicy } from './repeat-policies.ts'
-
-export type Resource = { Type: string; Properties: Record<string, unknown>; DependsOn?: readonly string[] }
-type Output = { readonly Description: string; readonly Value: unknown; readonly Export?: unknown }
-
-export type Template = {
-  Description: string
-  Parameters: Record<string, object>
-  Resources: Record<string, Resource>
-  Outputs: Record<string, Output>
-}
 
 type Consumers = readonly TemplateConsumer[]
 type Variables = { Variables: Record<string, unknown> }
@@ -24,12 +17,14 @@ type Variables = { Variables: Record<string, unknown> }
 const LAYER = 'OutboxRelayRoutesLayer'
 
 /**
- * Expands the prebuilt single-consumer template into a template for all `consumers`. `routesFile` is set if the routes
- * need a Lambda layer. Throws a usage error if the result exceeds an AWS limit.
+ * Expands the prebuilt single-consumer template into a template for all `consumers`, which may be none, and for the
+ * `written` routes. `routesFile` is set if the routes need a Lambda layer. Throws a usage error if the result exceeds an
+ * AWS limit.
  */
 export function repeatConsumer(
   built: Template,
   consumers: Consumers,
+  written: CheckedRoutes,
 ): { readonly template: Template; readonly routesFile: RoutesFile | undefined } {
   const template = structuredClone(built)
   const { Resources, Outputs } = template
@@ -37,12 +32,11 @@ export function repeatConsumer(
   const outputs = take(Outputs, (key) => key.startsWith(BUILT_ID))
   const shared = Object.entries(Resources).filter(([, resource]) => isAboutConsumer(resource))
   const senders = shared.filter(([, { Type }]) => Type === 'AWS::Lambda::Function')
-  for (const [id, resource] of shared) if (resource.Type !== 'AWS::Lambda::Function') extend(template, id, consumers)
-  const routesFile = setRoutes(
-    template,
-    senders.map(([, sender]) => sender),
-    consumers,
-  )
+  const ownRoutes = withAddresses(written)
+  for (const [id, { Type }] of shared) if (Type !== 'AWS::Lambda::Function') extend(template, id, consumers, ownRoutes)
+  const functions = senders.map(([, sender]) => sender)
+  const routesFile = setRoutes(template, functions, consumers, ownRoutes)
+  if (ownRoutes.length > 0) connectDestinations(template, functions, written.destinations)
   for (const consumer of consumers) {
     for (const [id, resource] of copyFor(consumer, own))
       Resources[id] = declare(
@@ -52,7 +46,7 @@ export function repeatConsumer(
       )
     for (const [key, output] of outputs) addOutput(template, key, outputKey(consumer, key), copyFor(consumer, output))
   }
-  template.Description = 'Transactional outbox with its consumers, made by dynamodb-outbox'
+  template.Description = `Transactional outbox${consumers.length === 0 ? '' : ' with its consumers'}, made by dynamodb-outbox`
   template.Parameters['CodeBucket'] = {
     ...template.Parameters['CodeBucket'],
     Description: 'S3 bucket with the zip files',
@@ -111,7 +105,7 @@ function parameterValue(kind: 'outbox' | 'consumer', content: object): unknown {
 }
 
 /** Updates a shared outbox resource to refer to all `consumers`, instead of the prebuilt template's single consumer. */
-function extend(template: Template, id: string, consumers: Consumers): void {
+function extend(template: Template, id: string, consumers: Consumers, ownRoutes: readonly RouteSetting[]): void {
   const { Type, Properties } = template.Resources[id] as Resource
   switch (Type) {
     case 'AWS::IAM::Policy':
@@ -122,7 +116,9 @@ function extend(template: Template, id: string, consumers: Consumers): void {
       return
     case 'AWS::SSM::Parameter': {
       const content = parseJoined<{ queues: string[] }>(Properties['Value'])
-      Properties['Value'] = parameterValue('outbox', { ...content, queues: repeatIn(content.queues, consumers) })
+      const ownQueues = new Set(ownRoutes.flatMap(({ to }) => to).flatMap(({ queueUrl }) => queueUrl ?? []))
+      const queues = [...repeatIn(content.queues, consumers), ...ownQueues]
+      Properties['Value'] = parameterValue('outbox', { ...content, queues })
       return
     }
     case 'AWS::CloudWatch::Dashboard': {
@@ -171,31 +167,36 @@ function setRoutes(
   { Resources }: Template,
   senders: readonly Resource[],
   consumers: Consumers,
+  ownRoutes: readonly RouteSetting[],
 ): RoutesFile | undefined {
   const environments = senders.map(({ Properties }) => (Properties['Environment'] as Variables).Variables)
   const [{ to } = { to: [] }] = parseJoined<RouteSetting[]>(environments[0]?.[VARIABLES.routes])
-  const routesWith = (queueUrl: (url: string) => string) =>
-    consumers.flatMap((consumer) => {
+  const routesWith = (queueUrl: (url: string) => string) => [
+    ...consumers.flatMap((consumer) => {
       const queue = copyFor(consumer, to[0])
       return deriveRoutes(consumer.outline, {
         ...queue,
         name: consumer.id,
         queueUrl: queueUrl(queue?.['queueUrl'] ?? ''),
       })
-    })
+    }),
+    ...ownRoutes,
+  ]
+  const bytes = (): number => Math.max(...environments.map(environmentBytes))
   const set = (text: string): void => {
     for (const variables of environments) variables[VARIABLES.routes] = joinText(text)
   }
   set(JSON.stringify(routesWith((url) => url)))
-  if (environments.every((variables) => environmentBytes(variables) <= MAX_ENVIRONMENT_BYTES)) return undefined
+  if (bytes() <= MAX_ENVIRONMENT_BYTES) return undefined
 
   // The routes are too large for the environment variable, so move them to a file in a Lambda layer. Only the queue
-  // names stay in the variable, because CloudFormation generates them at deployment.
-  //
-  // The variable needs no second size check. The outbox's SSM parameter lists the same queues, and with too many queues
-  // its size check fails first.
+  // names and the parameters stay in the variable, because they are only known at deployment.
   const file = splitRoutes(routesWith(byName), PLACEHOLDER)
   set(file.variable)
+  if (bytes() > MAX_ENVIRONMENT_BYTES)
+    throw usageError(
+      `The addresses of your destinations need about ${bytes()} bytes of environment variables, but Lambda allows ${MAX_ENVIRONMENT_BYTES}. Send the events to one topic or event bus and filter them there, or create a second outbox.`,
+    )
   const S3Key = { 'Fn::Join': ['/', [{ Ref: 'CodeFolder' }, archiveOf(file)]] }
   const Content = { S3Bucket: { Ref: 'CodeBucket' }, S3Key }
   Resources[LAYER] = {

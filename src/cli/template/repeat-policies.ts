@@ -12,12 +12,15 @@ const ARN_CHARACTERS = 130
 
 /**
  * Extends an IAM policy from the prebuilt template, which has one sample consumer. Each statement that covers a
- * resource of that consumer gets the matching resources of all `consumers` instead.
+ * resource of that consumer gets the matching resources of all `consumers` instead. A statement that has no resource
+ * left is dropped, because IAM would reject it.
  */
 export function repeatInPolicy(document: PolicyDocument, consumers: readonly TemplateConsumer[]): PolicyDocument {
-  const Statement = document.Statement.map((one) =>
-    isAboutConsumer(one) ? { ...one, Resource: repeatIn([one.Resource].flat(), consumers) } : one,
-  )
+  const Statement = document.Statement.flatMap((one) => {
+    if (!isAboutConsumer(one)) return [one]
+    const Resource = repeatIn([one.Resource].flat(), consumers)
+    return Resource.length === 0 ? [] : [{ ...one, Resource }]
+  })
   return { ...document, Statement }
 }
 

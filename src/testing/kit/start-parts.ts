@@ -21,7 +21,7 @@ import { createSqsPublisher } from '../../relay/publishers/sqs-publisher.ts'
 import { createRelay } from '../../relay/relay.ts'
 import { RELAY_OPTIONS, type RelayOptions } from '../../relay/run.ts'
 import { createSweeper } from '../../relay/sweep/sweeper.ts'
-import { readWrittenRoutes, type WrittenRoute } from '../../relay/written-routes.ts'
+import { NO_ROUTES, readWrittenRoutes, type WrittenRoute } from '../../relay/written-routes.ts'
 import { OUTBOX_TABLE } from '../../table/definition.ts'
 import { streamFilters } from '../../table/stream-filters.ts'
 import type { GapWatch } from '../gap-watch.ts'
@@ -162,7 +162,6 @@ const SWEEP_MS = 60_000
 const SWEEPER_TIMEOUT_MS = SWEEPER.timeoutSeconds * 1000
 const CONSUMER_TIMEOUT_MS = 60_000
 
-const NO_ROUTES = { routes: [], destinations: [] }
 const ONE_CALL =
   'Pass your routes and consumers in one call, as in deliverTo(routes, shipping). A second call starts a second relay, and each event would reach only one of them.'
 
