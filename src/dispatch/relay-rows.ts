@@ -4,7 +4,7 @@ import { expectedOf } from '../table/guard.ts'
 import type { PendingRow, RowReading } from '../table/read-row.ts'
 import { DUE_HORIZON_MS, deadShard, keyText, type RowKey } from '../table/row.ts'
 import type { DestinationProgress } from '../table/transitions.ts'
-import type { DeliveryResult, Destination, Run } from './run.ts'
+import type { DeliveryResult, Run } from './run.ts'
 
 /**
  * A row that was read more than this many milliseconds ago is not sent. Another process may have sent it in the
@@ -59,7 +59,8 @@ type OpenRow = {
 
 /**
  * Sends rows in order, and then marks them as relayed or dead. The destinations are served concurrently, but each
- * receives one row at a time. `readAt` is when the rows were read, in epoch milliseconds.
+ * receives one row at a time, and so do destinations that share their order. `readAt` is when the rows were read, in
+ * epoch milliseconds.
  *
  * Returns false if the caller should stop sending the group: all destinations have failed, the deadline has passed, or
  * a row blocks the group. A row blocks its group if it has no route, has a newer format, belongs to another Region, or
@@ -89,10 +90,19 @@ export async function relayRows(
 
 /**
  * Returns the destinations that may receive the group's next row. Leaves out any destination that still needs an
- * earlier row.
+ * earlier row, and those that share their order with it.
  */
-export function reachable(run: Run, { heldBack }: Lane): readonly string[] {
-  return [...run.destinations.keys()].filter((name) => !heldBack.has(name))
+export function reachable(run: Run, lane: Lane): readonly string[] {
+  return inOneOrder(run).flatMap((names) => (isHeldBack(lane, names) ? [] : names))
+}
+
+/** Returns each destination's name once, in a list with the names that share its order. */
+function inOneOrder({ destinations }: Run): readonly (readonly string[])[] {
+  return [...destinations].flatMap(([name, { sharesOrderWith: names = [name] }]) => (names[0] === name ? [names] : []))
+}
+
+function isHeldBack({ heldBack }: Lane, names: readonly string[]): boolean {
+  return names.some((name) => heldBack.has(name))
 }
 
 function upTo(rows: readonly OpenRow[], isInTheWay: (row: OpenRow) => boolean): readonly OpenRow[] {
@@ -129,7 +139,7 @@ async function sendAhead(run: Run, lane: Lane, open: readonly OpenRow[], notAfte
 }
 
 async function sendToAll(run: Run, lane: Lane, rows: readonly OpenRow[], notAfter: number): Promise<void> {
-  await Promise.all([...run.destinations].map(([name, { send }]) => sendInOrder(lane, name, { send, rows, notAfter })))
+  await Promise.all(inOneOrder(run).map((names) => sendInOrder(run, lane, names, { rows, notAfter })))
 }
 
 /**
@@ -166,22 +176,26 @@ function openRow(run: Run, lane: Lane, reading: RowReading): readonly OpenRow[] 
   }
 }
 
-/** Sends rows to one destination, one after the other. Stops at the first row that it does not accept. */
+/**
+ * Sends rows, one after the other, to the destinations that share one order. Stops after the first row that one of them
+ * does not accept.
+ */
 async function sendInOrder(
-  { heldBack }: Lane,
-  name: string,
-  {
-    send,
-    rows,
-    notAfter,
-  }: Pick<Destination, 'send'> & { readonly rows: readonly OpenRow[]; readonly notAfter: number },
+  run: Run,
+  lane: Lane,
+  names: readonly string[],
+  { rows, notAfter }: { readonly rows: readonly OpenRow[]; readonly notAfter: number },
 ): Promise<void> {
-  for (const { row, destinations, answers } of rows) {
-    if (heldBack.has(name)) return
-    if (row === undefined || !destinations?.includes(name) || storedAnswer(row, name) || answers.has(name)) continue
-    const answer = await send(row, notAfter)
-    answers.set(name, answer)
-    if (answer.status !== 'accepted') heldBack.add(name)
+  for (const open of rows) {
+    if (isHeldBack(lane, names)) return
+    const { row, destinations, answers } = open
+    for (const name of names) {
+      const destination = destinations?.includes(name) ? run.destinations.get(name) : undefined
+      if (row === undefined || destination === undefined || answerOf(open, name)) continue
+      const answer = await destination.send(row, notAfter)
+      answers.set(name, answer)
+      if (answer.status !== 'accepted') lane.heldBack.add(name)
+    }
   }
 }
 

@@ -16,10 +16,15 @@ export type Destination = {
    */
   readonly send: (row: PendingRow, notAfter: number) => Promise<DeliveryResult>
   /**
-   * True while the circuit breaker is open because the destination has stopped responding. Nothing is sent to it during
-   * that time.
+   * True while the circuit breaker is open because the destination has stopped responding. With `event`, true only if
+   * the breaker would stop such an event.
    */
-  readonly paused: () => boolean
+  readonly paused: (event?: Pick<PendingRow, 'source' | 'type' | 'due'>) => boolean
+  /**
+   * The names of all destinations that send to the same FIFO queue, topic or bus, including this one. They share the
+   * order of each group. Default: only this one.
+   */
+  readonly sharesOrderWith?: readonly string[]
 }
 
 /** The outcome of sending one row to one destination. */

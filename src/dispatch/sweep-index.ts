@@ -1,5 +1,6 @@
 import { errorName } from '../base/errors.ts'
 import type { IndexEntry } from '../table/queries.ts'
+import type { PendingRow } from '../table/read-row.ts'
 import { ALL_PENDING_SHARDS, DUE_HORIZON_MS, GRACE_MS, isDueAt, isOrderedKey, keyText, rowNames } from '../table/row.ts'
 import type { Run } from './run.ts'
 
@@ -92,13 +93,19 @@ export type SweepWork = {
 }
 
 /**
- * Whether every destination of this event has an open circuit breaker. If so, the event cannot be sent, and the sweeper
- * need not read its row.
+ * Whether every destination of this event has a circuit breaker that stops it. If so, the event cannot be sent, and the
+ * sweeper need not read its row.
  */
-export function areDestinationsPaused(run: Run, { type, ...key }: IndexEntry): boolean {
+export function areDestinationsPaused(run: Run, entry: IndexEntry): boolean {
+  const event = indexedEvent(entry)
+  const destinations = run.destinationsOf(event) ?? []
+  return destinations.length > 0 && destinations.every((name) => run.destinations.get(name)?.paused(event))
+}
+
+/** Returns what the index knows about an event. */
+export function indexedEvent({ type, due, ...key }: IndexEntry): Pick<PendingRow, 'source' | 'type' | 'due'> {
   const source = rowNames(key)?.source
-  const destinations = run.destinationsOf({ ...(source && { source }), ...(type && { type }) }) ?? []
-  return destinations.length > 0 && destinations.every((name) => run.destinations.get(name)?.paused())
+  return { ...(source && { source }), ...(type && { type }), due }
 }
 
 /**

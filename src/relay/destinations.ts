@@ -1,5 +1,5 @@
 import { checkOptionsLeniently } from '../base/lenient-options.ts'
-import { checkOptions, invalidSetting, isText, omitUndefined } from '../base/options.ts'
+import { checkOptions, invalidSetting, isFifo, isText, omitUndefined } from '../base/options.ts'
 import { sha256 } from '../event/event.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { destinationHash } from '../table/sent.ts'
@@ -30,6 +30,26 @@ export type Publisher = {
    * message is `failed`, or `refused` if the service will never accept the content.
    */
   readonly publish: (messages: readonly OutgoingMessage[], signal?: AbortSignal) => Promise<readonly PublishOutcome[]>
+}
+
+/**
+ * The property in which a publisher has the ARN of its FIFO topic or ordered bus. It is a global symbol, because the
+ * publishers are in different entry points.
+ */
+export const FIFO_RESOURCE: unique symbol = Symbol.for('dynamodb-outbox.fifo-resource')
+
+export type FifoPublisher = Publisher & { readonly [FIFO_RESOURCE]?: string }
+
+/** Returns the address of the FIFO queue, FIFO topic or ordered bus to which a publisher sends, if that is known. */
+function fifoResourceOf({ queueUrl, [FIFO_RESOURCE]: arn }: FifoPublisher): string | undefined {
+  return isText(queueUrl) && isFifo(queueUrl) ? queueUrl : arn
+}
+
+/** Returns the names of all destinations that send to this publisher's FIFO resource, including its own. */
+export function namesInOneOrder(publisher: Publisher, all: readonly Publisher[]): readonly string[] {
+  const resource = fifoResourceOf(publisher)
+  const sharing = resource === undefined ? [publisher] : all.filter((other) => fifoResourceOf(other) === resource)
+  return sharing.map(({ name }) => name)
 }
 
 /** A destination that forwards each message to other destinations. The `dev` command and the test kit use it. */

@@ -8,10 +8,12 @@ import { formatSequence } from '../event/event.ts'
 import type { RowReading } from '../table/read-row.ts'
 import { keyText } from '../table/row.ts'
 import { checkReadiness, type KnownRows, type Readiness } from './check-readiness.ts'
+import { isDeniedByBus, isLasting } from './failure-reasons.ts'
 import { handOver } from './hints/send-hints.ts'
 import { readImages } from './read-images.ts'
 import type { RelayRun } from './run.ts'
 import { type InsertedRow, readRecord, type StreamRecord } from './stream-record.ts'
+import { classOf, takeTurns } from './take-turns.ts'
 
 /**
  * How many groups are sent concurrently. Each group sends one event at a time, so this is enough to fill ten batch
@@ -35,7 +37,7 @@ type LeftRecord = { readonly insert: InsertedRow; readonly why: 'unread' | 'unse
  * must retry.
  *
  * The sweeper picks up rows that stay pending. So a record normally needs a retry only if its row could not be read, or
- * if no destination responded at all. The event source mapping limits these retries.
+ * if an outage kept every destination from responding. The event source mapping limits these retries.
  */
 export async function relayInserts(run: RelayRun, records: readonly StreamRecord[]): Promise<readonly string[]> {
   const readAt = run.clock.now()
@@ -109,7 +111,11 @@ async function relayGroups(run: RelayRun, inserts: readonly InsertedRow[], readA
     relayOrHandOver(run, plan, plan.start && readiness.get(plan.start)).catch((error: unknown) =>
       unread(run, plan.records, error),
     )
-  return (await Promise.all(groups.map((group) => pool.run(() => relay(group))))).flat()
+  const inTurns = takeTurns(groups, ({ records }) => {
+    const reading = records[0]?.reading
+    return classOf(reading?.kind === 'pending' ? reading.row : {}, readAt)
+  })
+  return (await Promise.all(inTurns.map((group) => pool.run(() => relay(group))))).flat()
 }
 
 /**
@@ -182,9 +188,8 @@ function unread(run: RelayRun, inserts: readonly InsertedRow[], error: unknown):
 
 async function report(run: RelayRun, left: readonly LeftRecord[]): Promise<readonly string[]> {
   if (left.length === 0) return []
-  const tried = run.senders.filter((sender) => sender.tried())
-  const nobodyAnswered = tried.length > 0 && !tried.some((sender) => sender.answered())
-  const again = left.filter(({ why }) => why === 'unread' || (why === 'unsent' && nobodyAnswered))
+  const retriesUnsent = isWorthRetrying(run)
+  const again = left.filter(({ why }) => why === 'unread' || (why === 'unsent' && retriesUnsent))
   const notListed = await addRowsToIndex(
     run,
     left.filter((record) => !again.includes(record)),
@@ -192,6 +197,18 @@ async function report(run: RelayRun, left: readonly LeftRecord[]): Promise<reado
   const failures = [...again, ...notListed]
   if (left.length > failures.length) run.telemetry.count('leftToSweeper', left.length - failures.length)
   return failures.map(({ insert }) => insert.number)
+}
+
+/**
+ * Whether Lambda should retry the records whose events no destination has accepted. After a short outage, that is much
+ * faster than the sweeper. But the retries hold up all later records of the shard, for over a minute if they keep
+ * failing. So a failure that lasts is left to the sweeper, unless the later records could only fail in the same way.
+ */
+function isWorthRetrying({ senders }: RelayRun): boolean {
+  const tried = senders.filter((sender) => sender.tried())
+  if (tried.some((sender) => sender.answered())) return false
+  const wouldDelayOthers = senders.length > 1 ? isLasting : isDeniedByBus
+  return tried.some(({ failures }) => ![...failures].every(wouldDelayOthers))
 }
 
 /**

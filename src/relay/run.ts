@@ -10,10 +10,18 @@ import { type Destination, openRun } from '../dispatch/run.ts'
 import { readRow } from '../table/read-row.ts'
 import { KEEP_RELAYED_SECONDS } from '../table/row.ts'
 import type { RowStore } from '../table/row-store.ts'
-import { compileRoutes, createSentTo, outgoingMessage, type Route, type Routing } from './destinations.ts'
+import {
+  compileRoutes,
+  createSentTo,
+  namesInOneOrder,
+  outgoingMessage,
+  type Route,
+  type Routing,
+} from './destinations.ts'
 import { type HintQueues, type Hints, openHints } from './hints/hint.ts'
 import type { HintingRun } from './hints/send-hints.ts'
 import { createPause, createSender, type DestinationPause, type Sender } from './sender.ts'
+import { classOf } from './take-turns.ts'
 
 /** Options of the relay and the sweeper. Give both the same routes. */
 export type RelayOptions = {
@@ -145,26 +153,30 @@ export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
   }
   const budget = createTimeBudget(clock, remainingMs)
   const shared = { clock, budget, telemetry, logger }
+  const destinations = new Map<string, Destination>()
   const senders = routing.publishers.map((publisher) => {
     const pause = pauses.get(publisher.name) ?? createPause(clock)
     pauses.set(publisher.name, pause)
-    return createSender({ ...shared, publisher, pause })
+    const sender = createSender({ ...shared, publisher, pause })
+    destinations.set(publisher.name, {
+      send: (row, notAfter) => sender.send(outgoingMessage(row), notAfter, classOf(row, clock.now())),
+      paused: (event) => pause.paused(event && classOf(event, clock.now())),
+      sharesOrderWith: namesInOneOrder(publisher, routing.publishers),
+    })
+    return sender
   })
-  const isSilent = (): boolean => senders.length > 0 && senders.every((sender) => sender.paused())
+  // A destination that has answered in this invocation may be failing only for some events, so the run continues.
+  const isSilent = (): boolean => senders.length > 0 && senders.every((sender) => sender.paused() && !sender.answered())
   // The circuit breakers exist to keep a failing destination from delaying healthy ones. If all are open, no healthy
   // destination is left to protect. So make them half-open, and probe the destinations in this invocation.
   if (isSilent()) for (const pause of pauses.values()) pause.lift()
   const hints = deps.hints ?? openHints()
-  const destinations = senders.map(({ name, send, paused }): [string, Destination] => [
-    name,
-    { paused, send: (row, notAfter) => send(outgoingMessage(row), notAfter) },
-  ])
   const run = openRun({
     ...shared,
     store,
     keepSeconds,
     read: (image) => readRow(image, regions),
-    destinations: new Map(destinations),
+    destinations,
     destinationsOf: routing.destinationsOf,
     over: () => budget.over() || isSilent(),
     logsDestinations: true,

@@ -24,10 +24,11 @@ export type Sender = {
   readonly name: string
   /**
    * Sends a message. Never throws. A message that is still queued after `notAfter` (epoch milliseconds) is not sent.
-   * Its outbox row was read too long ago, and another process may have sent it since.
+   * Its outbox row was read too long ago, and another process may have sent it since. `eventClass` comes from
+   * `classOf`, and tells the circuit breaker which messages are alike.
    */
-  readonly send: (message: OutgoingMessage, notAfter: number) => Promise<SendOutcome>
-  /** True while the destination's circuit breaker is open. The sender then makes no requests to it. */
+  readonly send: (message: OutgoingMessage, notAfter: number, eventClass?: string) => Promise<SendOutcome>
+  /** True while the destination's circuit breaker is open. */
   readonly paused: () => boolean
   /** Whether any request has been sent to the destination in this invocation. */
   readonly tried: () => boolean
@@ -36,6 +37,8 @@ export type Sender = {
    * reachable.
    */
   readonly answered: () => boolean
+  /** The reasons for which messages have failed in this invocation. */
+  readonly failures: ReadonlySet<string>
 }
 
 type SenderOptions = {
@@ -50,6 +53,7 @@ type SenderOptions = {
 type QueuedMessage = Packable & {
   readonly message: OutgoingMessage
   readonly notAfter: number
+  readonly eventClass: string
   readonly settle: (outcome: SendOutcome) => void
   /** The number of failed attempts to send this message. `reason` is the cause of the latest failure. */
   readonly failures: number
@@ -66,6 +70,7 @@ type QueuedMessage = Packable & {
 export function createSender({ publisher, pause, clock, budget, telemetry, logger }: SenderOptions): Sender {
   /** The groups that have a message in flight, or waiting for a retry. */
   const busy = new Set<string>()
+  const failures = new Set<string>()
   let ready: QueuedMessage[] = []
   let inFlight = 0
   let scheduled = false
@@ -79,12 +84,13 @@ export function createSender({ publisher, pause, clock, budget, telemetry, logge
   const flush = (): void => {
     scheduled = false
     const room = (pause.onTrial() ? 1 : CONCURRENT_REQUESTS) - inFlight
-    const end = pause.paused() ? 'paused' : budget.over() ? 'time' : undefined
+    const isOver = budget.over()
     // The maximum number of requests is already in flight. `flush` runs again when the next response arrives.
-    if (end === undefined && room <= 0) return
+    if (room <= 0 && !pause.paused() && !isOver) return
     const now = clock.now()
     const sendable: QueuedMessage[] = []
     for (const entry of ready) {
+      const end = pause.paused(entry.eventClass) ? 'paused' : isOver ? 'time' : undefined
       const reason = end ?? (now > entry.notAfter ? 'stale' : undefined)
       if (reason === undefined) sendable.push(entry)
       else entry.settle({ status: 'unsent', reason })
@@ -102,11 +108,13 @@ export function createSender({ publisher, pause, clock, budget, telemetry, logge
     const outcomes = await publishAll(publisher, budget, entries)
     inFlight -= 1
     const wasPaused = pause.paused()
-    pause.note({ ids: entries.map(({ message }) => message.deduplicationId), outcomes, begun })
+    const ids = entries.map(({ message }) => message.deduplicationId)
+    pause.note({ ids, classes: entries.map(({ eventClass }) => eventClass), outcomes, begun })
     const failed: QueuedMessage[] = []
     for (const [n, entry] of entries.entries()) {
       const outcome = outcomes[n] as PublishOutcome
       if (outcome.status === 'failed') {
+        failures.add(outcome.reason)
         failed.push({ ...entry, failures: entry.failures + 1, reason: outcome.reason })
         continue
       }
@@ -149,10 +157,11 @@ export function createSender({ publisher, pause, clock, budget, telemetry, logge
     paused: pause.paused,
     tried: () => tried,
     answered: () => answered,
-    send: (message, notAfter) =>
+    failures,
+    send: (message, notAfter, eventClass = '') =>
       new Promise((settle) => {
         const { groupId } = message
-        ready.push({ message, notAfter, settle, groupId, bytes: sizeOf(publisher, message), failures: 0 })
+        ready.push({ message, notAfter, eventClass, settle, groupId, bytes: sizeOf(publisher, message), failures: 0 })
         schedule()
       }),
   }
@@ -242,20 +251,27 @@ export function planRequests<Entry extends Packable>(
  */
 const PAUSE_AFTER = 3
 const PAUSE_MS = 30_000
+/** Once this many classes of events have failed, an open circuit breaker stops all others too. */
+const MAX_FAILING_CLASSES = 100
 
 /**
  * A circuit breaker for one destination. Its state persists across invocations, because otherwise every stream batch
  * would have to wait for its requests to an unresponsive destination to time out.
+ *
+ * A destination can fail for some events only, such as a type that a bus denies. So an open breaker stops only the
+ * classes of events that have failed in the last 30 seconds, and lets any other class probe. After a timeout, it stops
+ * all classes, because each probe would delay a batch.
  */
 export type DestinationPause = {
   /** Records the outcomes of one request. `begun` is when the request started, in epoch milliseconds. */
   readonly note: (request: {
     readonly ids: readonly string[]
+    readonly classes?: readonly string[]
     readonly outcomes: readonly PublishOutcome[]
     readonly begun: number
   }) => void
-  /** True while the circuit breaker is open, so that nothing is sent. */
-  readonly paused: () => boolean
+  /** True while the circuit breaker is open. With `eventClass`, true only if the breaker stops that class. */
+  readonly paused: (eventClass?: string) => boolean
   /**
    * True while the circuit breaker is open or half-open, that is, until the destination responds again. While it is
    * half-open, the sender makes only one request at a time.
@@ -275,24 +291,36 @@ export function createPause({ now }: Pick<Clock, 'now'>): DestinationPause {
   let lastAnswer = 0
   /** Until when the circuit breaker is open, in epoch milliseconds. 0 while the destination is healthy. */
   let until = 0
+  /** Until when an open breaker stops each class that has failed, and until when it stops all classes. */
+  const failing = new Map<string, number>()
+  let allFailUntil = 0
+  const stops = (eventClass: string): boolean => Math.max(allFailUntil, failing.get(eventClass) ?? 0) > now()
+  const noteFailing = (classes: readonly string[], timedOut: boolean): void => {
+    for (const [eventClass, end] of failing) if (end <= now()) failing.delete(eventClass)
+    if (timedOut || failing.size >= MAX_FAILING_CLASSES) allFailUntil = now() + PAUSE_MS
+    else for (const eventClass of classes) failing.set(eventClass, now() + PAUSE_MS)
+  }
   return {
-    paused: () => until > now(),
+    paused: (eventClass) => until > now() && (eventClass === undefined || stops(eventClass)),
     onTrial: () => until > 0,
     lift: () => {
       until = Math.min(until, now())
     },
-    note: ({ ids, outcomes, begun }) => {
+    note: ({ ids, classes = [], outcomes, begun }) => {
       if (outcomes.some(({ status }) => status !== 'failed')) {
         lastAnswer = now()
         until = 0
         silentRequests = 0
         silent.clear()
+        failing.clear()
+        allFailUntil = 0
         return
       }
       const timedOut = outcomes.every((outcome) => 'reason' in outcome && outcome.reason === TIMEOUT)
       // Do not count this error towards opening the circuit breaker if another request has succeeded meanwhile: the
       // destination is probably just throttling. A timeout always counts.
       if (!timedOut && lastAnswer > begun) return
+      noteFailing(classes, timedOut)
       silentRequests += 1
       for (const id of ids) if (silent.size < PAUSE_AFTER) silent.add(id)
       // A single timeout may just be a dropped connection. The destination counts as hanging if a timeout follows

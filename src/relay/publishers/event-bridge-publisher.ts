@@ -14,6 +14,7 @@ import {
   type PublishOutcome,
   sendUnlessFaulty,
 } from '../destinations.ts'
+import { isDeniedByBus } from '../failure-reasons.ts'
 import { createBusEntryBuilder, type Entry, entrySize, faultOf, MAX_REQUEST_BYTES } from './event-bridge-entry.ts'
 
 export type { OutgoingMessage, Publisher, PublishOutcome }
@@ -116,9 +117,12 @@ function requestOutcome(error: unknown): PublishOutcome {
   return classifyFailure(errorName(error), messageOf(error))
 }
 
-/** Whether a single bad entry could have caused this error. If so, the entries are resent one by one to isolate it. */
+/**
+ * Whether a single bad entry could have caused this error. If so, the entries are resent one by one to isolate it. If a
+ * policy denies one entry, EventBridge fails the whole request, and does not say which entry it was.
+ */
 function isAboutOneEntry(error: unknown): boolean {
-  return isTooLarge(error) || errorName(error) === 'ValidationException'
+  return isTooLarge(error) || errorName(error) === 'ValidationException' || isDeniedByBus(errorName(error))
 }
 
 /**

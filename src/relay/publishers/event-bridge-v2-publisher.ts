@@ -11,6 +11,8 @@ import { checkClient, checkOptions } from '../../base/options.ts'
 import { readJson, withoutByteOrderMark } from '../../event/read-json.ts'
 import {
   checkDestinationName,
+  FIFO_RESOURCE,
+  type FifoPublisher,
   type OutgoingMessage,
   type Publisher,
   type PublishOutcome,
@@ -71,8 +73,9 @@ export function createEventBridgeV2Publisher(options: EventBridgeV2PublisherOpti
       judge: (error) => ({ status: 'failed', reason: errorName(error) }),
     })
   }
-  return {
+  const publisher: FifoPublisher = {
     name,
+    [FIFO_RESOURCE]: busArn,
     maxEntries: MAX_REQUEST_ENTRIES,
     maxBytes: MAX_REQUEST_BYTES,
     sizeOf,
@@ -83,6 +86,7 @@ export function createEventBridgeV2Publisher(options: EventBridgeV2PublisherOpti
       return refusals.map((refusal) => refusal ?? outcomes.shift() ?? outcomeOf(undefined))
     },
   }
+  return publisher
 }
 
 function createEntry({ body, groupId, deduplicationId }: OutgoingMessage): PutRawEventsRequestEntry {

@@ -5,6 +5,7 @@ import { checkClient, checkOptions, invalidSetting, isFifo, omitUndefined } from
 import type { AttributeMapping } from '../../event/attribute-mapping.ts'
 import {
   checkDestinationName,
+  FIFO_RESOURCE,
   type OutgoingMessage,
   type Publisher,
   type PublishOutcome,
@@ -70,6 +71,7 @@ export function createSnsPublisher(options: SnsPublisherOptions): Publisher {
   const prepare = createSnsEntryBuilder(options, isFifo(topicArn))
   return {
     name,
+    ...(isFifo(topicArn) && { [FIFO_RESOURCE]: topicArn }),
     maxEntries: MAX_REQUEST_ENTRIES,
     maxBytes: DEFAULT_TOPIC_BYTES,
     sizeOf: (message) => prepare(message).bytes,

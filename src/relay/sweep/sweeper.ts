@@ -8,10 +8,10 @@ import {
   ALL_CURSORS,
   areDestinationsPaused,
   type IndexPage,
+  indexedEvent,
   oldestAge,
   planSweep,
   queryShards,
-  type ShardCursor,
   type SweepWork,
 } from '../../dispatch/sweep-index.ts'
 import type { IndexEntry } from '../../table/queries.ts'
@@ -20,6 +20,7 @@ import type { RowKey } from '../../table/row.ts'
 import { createRowPages } from '../row-pages.ts'
 import { beginRun, type RelayOptions, type RelayRun, wireRelay } from '../run.ts'
 import type { InvocationContext } from '../stream-record.ts'
+import { classOf, takeTurns } from '../take-turns.ts'
 import { createHeartbeatStore, type HeartbeatStore } from './dynamo-heartbeats.ts'
 import { sweepTimers } from './sweep-timers.ts'
 import { writeHeartbeat } from './write-heartbeat.ts'
@@ -116,7 +117,7 @@ export async function sweep(run: RelayRun, region: string, heartbeats: Heartbeat
   const sendingEnd = run.hints.handOver === undefined ? run.end : run.clock.now() + SENDING_MS
   run.marker.outlastThrottling()
   const sweptTimers = sweepTimers(run)
-  const first = await queryShards(run, rotated(run.clock.now()))
+  const first = await queryShards(run, ALL_CURSORS)
   const now = run.clock.now()
   const gauges = { pending: first.entries.length, oldestPendingMs: oldestAge(first.entries, now) }
   if (first.unread === 0) run.telemetry.count('pendingRows', gauges.pending)
@@ -145,13 +146,16 @@ export async function sweep(run: RelayRun, region: string, heartbeats: Heartbeat
   }
 }
 
+/** The multiples of this number spread evenly between whole numbers, however few of them you take. */
+const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2
+
 /**
- * Returns the shards of the GSI `pending` in an order that rotates every minute. Otherwise, repeatedly failing events
- * in the first shards could delay all other events in every sweep.
+ * Orders the work of a sweep, so that events that keep failing cannot delay the others. A sweep gives up on a failing
+ * destination after a few requests. So the classes of events take turns, and each begins at another place every minute.
  */
-function rotated(now: number): readonly ShardCursor[] {
-  const first = Math.floor(now / 60_000) % ALL_CURSORS.length
-  return [...ALL_CURSORS.slice(first), ...ALL_CURSORS.slice(0, first)]
+function inFairOrder<Work>(work: Iterable<Work>, entryOf: (one: Work) => IndexEntry, now: number): readonly Work[] {
+  const start = (Math.floor(now / 60_000) * GOLDEN_RATIO) % 1
+  return takeTurns(work, (one) => classOf(indexedEvent(entryOf(one)), now), start)
 }
 
 /**
@@ -183,7 +187,7 @@ async function drain(
   // healthy destination.
   const begun = new Set<string>()
   const startGroups = async (groups: SweepWork['groups']): Promise<void> => {
-    for (const [pk, entries] of groups) {
+    for (const [pk, entries] of inFairOrder(groups, ([, [oldest]]) => oldest as IndexEntry, run.clock.now())) {
       if (begun.has(pk) || entries.every((entry) => areDestinationsPaused(run, entry))) continue
       if (over()) return
       begun.add(pk)
@@ -196,7 +200,8 @@ async function drain(
   for (let look = first; ; look = await queryShards(run, look.next)) {
     if (look !== first) result.failed += look.unread
     const { unordered, groups } = planSweep(look.entries, run.clock.now(), seen)
-    await Promise.all([pages.add(sendable({ ...run, over }, unordered)), startGroups(groups)])
+    const singles = inFairOrder(unordered, (entry) => entry, run.clock.now())
+    await Promise.all([pages.add(sendable({ ...run, over }, singles)), startGroups(groups)])
     if (look.next.length === 0 || over()) break
   }
   await Promise.all([pages.idle(), lanes.idle()])

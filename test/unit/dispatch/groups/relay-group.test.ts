@@ -466,7 +466,7 @@ describe('with several destinations, the relay', () => {
 
   it('lets Lambda retry a stream batch only if every destination in the batch is down', async () => {
     const { world, two } = crossed()
-    two.outage = 'AccessDenied'
+    two.outage = 'ServiceUnavailable'
     expect(await world.relay([orderedRow('g', 1, { type: 'to.two' })])).toEqual([numbered(1)])
     expect(await world.relay([orderedRow('h', 1, { type: 'to.one' }), orderedRow('g', 2, { type: 'to.two' })])).toEqual(
       [],
