@@ -93,7 +93,7 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
     const { words } = await shop.type('verify --after-seconds 0', 1)
     expect(words).toContain('shop/mail took some events in place of shop/confirm')
     page.says('`discard` it by its id, with `--handler` and `--retrying`')
-    await shop.type(`discard ${idOf(shop, 'retrying')} --handler shop/confirm --retrying --reason renamed --yes`)
+    await page.type(`discard ${idOf(shop, 'retrying')} --handler shop/confirm --retrying --reason renamed --yes`)
     expect(await shop.redriveAndFinish()).toEqual({})
   })
 
