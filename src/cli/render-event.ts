@@ -4,8 +4,9 @@ import type { HandlerState } from '../ledger/store/ledger-entries.ts'
 import { hasUnprovenRun } from '../ops/lapsed-claim.ts'
 import { failureBeforeTurn, headwayText, nameOfRow, nextRunOf } from '../ops/planned-waits.ts'
 import type { HistoryEntry, RowSummary } from '../ops/row-summary.ts'
+import type { EventNote } from '../ops/show/event-notes.ts'
 import { frameText } from '../ops/show/frame-text.ts'
-import { type EventView, notSentText } from '../ops/show/show-event.ts'
+import { type EventView, type NotedEvent, notSentText } from '../ops/show/show-event.ts'
 import type { Blocker } from '../ops/show/waits-behind.ts'
 import { nameInCounts, nameInHandler, nameInOutbox } from '../ops/state-names.ts'
 import { pauseText } from '../ops/status/concerns.ts'
@@ -19,7 +20,7 @@ import { describeChain, namesText } from './render-chain.ts'
 import { describeTotals } from './render-totals.ts'
 import { type Block, exact, fields, notChecked } from './report.ts'
 
-export function describeEvent(view: EventView): Block {
+export function describeEvent(view: EventView | NotedEvent): Block {
   const { id, row, event, body, handlers, deadLetters, chain, totals, owedBy, waitsBehind = [], pauses = [] } = view
   const { source, key, group, sequence, type }: Names = event ?? { ...(row && rowNames(row)) }
   const head: readonly Field[] = [
@@ -49,6 +50,7 @@ export function describeEvent(view: EventView): Block {
     ].map(fields),
     view.lost && LOST_TEXT,
     notSentText(view) ?? (isUnseen && 'No known handler has started it.'),
+    view.notes?.map(describeNote),
     chain && describeChain(chain, id),
     totals && totals.effects > 1 && describeTotals(totals, id),
     view.unchecked?.length && notChecked(view),
@@ -57,7 +59,11 @@ export function describeEvent(view: EventView): Block {
   return parts.filter(Boolean).map((part, n) => [n > 0 && exact(''), part])
 }
 
-function stateText({ row, forgotten, lost }: EventView): string {
+function describeNote(note: string | EventNote): Block {
+  return typeof note === 'string' ? note : [note.text, note.shell !== undefined && exact(`  ${note.shell}`)]
+}
+
+function stateText({ row, forgotten, lost }: Omit<EventView, 'notes'>): string {
   if (lost !== undefined) return 'lost'
   if (row === undefined)
     return `no row found: it has expired, is in another outbox, or needs --scan${forgotten ? '. The event was forgotten' : ''}`

@@ -1,6 +1,7 @@
 import type { GroupEvent, GroupView } from '../ops/show/show-group.ts'
+import { addOne } from '../ops/tally.ts'
 import { progressText } from '../ops/wiring/owed.ts'
-import { count, groupText, shellWord, time } from '../ops/words.ts'
+import { count, countsText, groupText, shellWord, time } from '../ops/words.ts'
 import { type Field, renderEntries, renderFields } from './render.ts'
 import { type Block, exact, notChecked, toPaste } from './report.ts'
 
@@ -23,12 +24,11 @@ export function describeGroup(view: GroupView, { isFirst, isScanned, next }: Pag
       text: aboutText(event),
       exact: handlersText(event, width - FRAME),
     }))
-  const owed = events.filter(({ owedBy }) => owedBy.length > 0).length
   const where = isFirst && next === undefined ? '' : ' on this page'
   const summary =
     events.length === 0
       ? emptyText(view, isFirst)
-      : `${count(events.length, 'event')} of ${groupText(view)}${where}.${owed === 0 ? '' : ` ${count(owed, 'is', 'are')} not finished.`}`
+      : `${count(events.length, 'event')} of ${groupText(view)}${where}.${unfinishedText(events)}`
   return [
     ({ width }) => renderEntries(['sequence', 'event', 'state'], listed(width), width),
     events.map(({ sequence, body }) => body !== undefined && exact(`${sequence} ${body}`)),
@@ -37,6 +37,20 @@ export function describeGroup(view: GroupView, { isFirst, isScanned, next }: Pag
     notChecked(view),
     next !== undefined && ['There are more. Next page:', toPaste(next)],
   ]
+}
+
+/** Counts the unfinished events, and says how many of them are dead or parked. Each event counts once. */
+function unfinishedText(events: readonly GroupEvent[]): string {
+  const states = new Map<string, number>()
+  let unfinished = 0
+  for (const { state, handlers, owedBy } of events) {
+    const stopped = ['dead', 'parked'].find((name) => [{ state }, ...handlers].some((one) => one.state === name))
+    if (stopped !== undefined) addOne(states, stopped)
+    if (stopped !== undefined || owedBy.length > 0) unfinished += 1
+  }
+  if (unfinished === 0) return ''
+  const which = states.size === 0 ? '' : ` (${countsText(Object.fromEntries(states))})`
+  return ` ${count(unfinished, 'is', 'are')} not finished${which}.`
 }
 
 function emptyText(view: GroupView, isFirst: boolean): string {

@@ -12,9 +12,11 @@ import { checkDeployment } from '../ops/doctor/check-deployment.ts'
 import type { Deployment } from '../ops/doctor/deployment.ts'
 import { inRegion } from '../ops/doctor/deployment.ts'
 import { readMap } from '../ops/map/read-map.ts'
+import type { FindFunction } from '../ops/show/event-notes.ts'
 import { listRetries } from '../ops/show/list-retries.ts'
 import { readPulse } from '../ops/status/status.ts'
 import { checkSystem, type OutboxSystem } from '../ops/system.ts'
+import { NOT_IN_SOURCE } from '../ops/words.ts'
 import { MAX_BODY_BYTES } from '../table/row.ts'
 import type { About, Answers, DevTools } from './views/api.ts'
 import { readDevMap } from './views/dev-map.ts'
@@ -43,6 +45,8 @@ export type ConsoleOptions = {
    * finds.
    */
   readonly profile?: string | undefined
+  /** Finds a consumer's Lambda function, for the command that prints its logs. */
+  readonly findFunction?: FindFunction
   /** The event types that each deployed handler subscribes to, for the system map. */
   readonly declared?: DeclaredTypes
   /** The event types that each deployed handler declares in `emits`. */
@@ -112,15 +116,19 @@ function isSame(given: string, expected: string): boolean {
   return timingSafeEqual(Buffer.from(sha256(given)), Buffer.from(sha256(expected)))
 }
 
+function notFound({ req }: Context): string {
+  return req.query('source') === undefined ? 'Event not found.' : `Event not found. ${NOT_IN_SOURCE}`
+}
+
 function addReads(
   app: Hono,
-  { system, about, deployment, profile, declared, emits, dev }: ConsoleOptions,
+  { system, about, deployment, profile, findFunction, declared, emits, dev }: ConsoleOptions,
   runs: VerifyRuns,
 ): void {
   const answer = <Name extends keyof Answers>(name: Name, read: (c: Context) => Promise<Answers[Name] | undefined>) =>
     app.get(`/api/${name}`, async (c) => {
       const found = await read(c)
-      return found === undefined ? c.json({ error: 'Event not found.' }, 404) : c.json(found as object)
+      return found === undefined ? c.json({ error: notFound(c) }, 404) : c.json(found as object)
     })
   answer('about', async () => about)
   answer('pulse', () => readPulse(system))
@@ -140,7 +148,7 @@ function addReads(
     })
   })
   answer('events', (c) => findEvents(checked, c.req.query('find') ?? '', dev))
-  answer('event', (c) => readEventDetails(checked, c.req.query(), dev))
+  answer('event', (c) => readEventDetails(checked, c.req.query(), dev, findFunction))
   answer('totals', (c) => readEffectTotals(checked, c.req.query('id') ?? '', c.req.raw.signal))
   answer('group', (c) => readGroup(checked, c.req.query()))
   answer('groups', (c) => findGroups(checked, c.req.query('find') ?? ''))

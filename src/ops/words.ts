@@ -74,3 +74,22 @@ export function countsText(counts: Readonly<Record<string, number>>): string {
 /** Says why an event was not found under a source and a key or group. */
 export const NOT_IN_SOURCE =
   'Its source may differ, because keys and groups belong to one source. Or it was never written, or it has expired.'
+
+/**
+ * Formats what a redrive or discard takes, for example `1 dead letter and 3 parked events`. `total` includes the
+ * events in `counts` that are not dead letters.
+ */
+export function lettersText(
+  total: number,
+  counts: Readonly<Record<string, Readonly<Record<string, number | undefined>>>> = {},
+): string {
+  const others = (['parked', 'retrying', 'waiting', 'running'] as const)
+    .map((state) => ({ state, events: Object.values(counts).reduce((sum, one) => sum + (one[state] ?? 0), 0) }))
+    .filter(({ events }) => events > 0)
+  const dead = others.reduce((rest, { events }) => rest - events, total)
+  const parts = [
+    ...(dead > 0 || others.length === 0 ? [count(dead, 'dead letter')] : []),
+    ...others.map(({ state, events }) => count(events, `${state} event`)),
+  ]
+  return [parts.slice(0, -1).join(', '), parts.at(-1)].filter(Boolean).join(' and ')
+}

@@ -4,6 +4,7 @@ import { readDeployment } from '../doctor/read-deployment.ts'
 import { addEventName, type NameFlags, parseEventName } from '../event-name.ts'
 import { explainError } from '../explain-error.ts'
 import { declaredTypesOf } from '../find-system.ts'
+import { functionsOf } from '../function-address.ts'
 import type { Io } from '../io.ts'
 import { addServeOptions, PAGE, portOf, refusePort, type ServeFlags, untilInterrupted } from '../serve-page.ts'
 
@@ -16,7 +17,8 @@ export function consoleCommand(io: Io): Command {
       examples: ['console', 'console 3fa9c1d2', 'console shop order/17', 'console shop --group customer-9'],
     },
     io,
-    async ({ system, entry, profile, wholeSystemFlags, options, args }) => {
+    async (found) => {
+      const { system, entry, profile, wholeSystemFlags, options, args } = found
       const { serveConsole } = await import('../../console/serve.ts')
       const shown = {
         system,
@@ -29,6 +31,7 @@ export function consoleCommand(io: Io): Command {
         explain: explainError,
         deployment: () => readDeployment(system, entry),
         profile,
+        findFunction: functionsOf(found),
         declared: declaredTypesOf(entry),
         emits: declaredTypesOf(entry, 'emits'),
       } as const

@@ -10,7 +10,7 @@ import { type HandlerCounts, itemState } from '../../ops/stored-messages/dead-it
 import { checkSystem, covers, type OutboxSystem } from '../../ops/system.ts'
 import { addOne, createTally, type Tally } from '../../ops/tally.ts'
 import { matchConsumer } from '../../ops/wiring/consumer-of.ts'
-import { count, countsText, groupText, shellWord } from '../../ops/words.ts'
+import { count, countsText, groupText, lettersText, shellWord } from '../../ops/words.ts'
 import { type ActFlags, addActOptions, operatorName, systemCommand } from '../command.ts'
 import { SCAN_HELP, searchOptions } from '../event-name.ts'
 import { explainError } from '../explain-error.ts'
@@ -109,6 +109,7 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
       const counts = { ...summary, left: ids === undefined ? summary.left - totalOf(summary.spared) : 0 }
       const advice = [
         ...(summary.warnings ?? []).map((warning) => `! ${warning}`),
+        summary.notes,
         outcomes.length === 0 && counts.left > 0 && `Nothing matches. ${SEE_ALL}`,
         name === 'discard' &&
           !retrying &&
@@ -173,9 +174,10 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
  * number. Otherwise rethrows, so that the CLI exits with code 2 ("nothing was changed").
  */
 function reportPart(io: Io, error: unknown, outcomes: readonly RedriveOutcome[], done: string): undefined {
-  const { length } = outcomes.filter(({ outcome }) => outcome === 'done')
-  if (length === 0) throw error
-  io.err(`error: ${explainError(error)} Before that: ${count(length, 'dead letter')} ${done}.\n`)
+  const finished = outcomes.filter(({ outcome }) => outcome === 'done')
+  if (finished.length === 0) throw error
+  const letters = lettersText(finished.length, tallyOf(finished).counts())
+  io.err(`error: ${explainError(error)} Before that: ${letters} ${done}.\n`)
 }
 
 function tallyOf(outcomes: readonly RedriveOutcome[]): Tally {
@@ -214,10 +216,13 @@ function sparedNotes(spared: HandlerCounts = {}, byId: boolean): readonly string
 }
 
 function describeOutcomes(outcomes: readonly RedriveOutcome[], done: string): Block {
-  const lines = outcomes.map(({ id, handler, reason, outcome, note, pages }) => ({
-    cells: [shellWord(id), handler, outcome === 'done' ? done : outcome],
-    text: note ?? (pages === undefined ? reason : `goes on with page ${pages + 1}, after: ${reason}`),
-  }))
+  const lines = outcomes.map(({ id, handler, reason, outcome, note, pages }) => {
+    const failure = pages === undefined ? reason : `goes on with page ${pages + 1}, after: ${reason}`
+    return {
+      cells: [shellWord(id), handler, outcome === 'done' ? done : outcome],
+      text: note === undefined ? failure : outcome === 'kept' ? note : `${note}. Last failure: ${failure}`,
+    }
+  })
   return entries(['event', 'handler', 'outcome'], lines)
 }
 
@@ -270,10 +275,10 @@ function describeOvertaken(outcomes: readonly RedriveOutcome[], repair: Repair):
   if (replayable.length === 0) return [outcomes.map(warning), `${advice}, or write that state again afterwards.`]
   const replays = replayable.flatMap((one) => replayOf(one, repair) ?? [])
   const sentences = [
-    `${advice}, or replay the group afterwards. A replay runs finished events again, so a handler that adds would count twice.`,
+    `${advice}. Do not replay for a handler that charges, sends or adds: a replay runs finished events again, so it would do that twice.`,
     replayable.length < outcomes.length &&
       'For a worker, and for events that only may have been handled, do not replay: write that state again.',
-    replays.length > 0 && (replays.length === 1 ? 'Its dry run:' : 'The dry runs:'),
+    `Only for a handler that keeps the latest state, you can also redrive and then replay the group${replays.length > 0 ? ':' : '.'}`,
   ]
   return [outcomes.map(warning), sentences.filter(Boolean).join(' '), replays.map((replay) => toPaste(replay))]
 }
@@ -293,12 +298,12 @@ function replayOf(outcome: RedriveOutcome, { as, consumers }: Repair): string | 
 }
 
 function sentence(
-  { done, planned, kept, left, cleared, aborted }: RedriveSummary,
+  { done, planned, counts, kept, left, cleared, aborted }: RedriveSummary,
   word: string,
   leftWord: string,
 ): string {
   const parts = [
-    `${count(done + planned, 'dead letter')} ${word}`,
+    `${lettersText(done + planned, counts)} ${word}`,
     kept > 0 && `${kept} kept`,
     left > 0 && `${left} ${leftWord}`,
     cleared !== undefined && `${count(cleared, 'copy', 'copies')} of resolved ones deleted`,

@@ -3,12 +3,13 @@ import { omitUndefined } from '../../base/options.ts'
 import { commandLine } from '../../ops/command-line.ts'
 import { findTimer } from '../../ops/find/dynamo-timer.ts'
 import { type GroupRef, isGroup } from '../../ops/forget/forget.ts'
-import { showEvent } from '../../ops/show/show-event.ts'
+import { asEventView, showNotedEvent } from '../../ops/show/show-event.ts'
 import { showGroup } from '../../ops/show/show-group.ts'
 import type { OutboxSystem } from '../../ops/system.ts'
 import { systemCommand } from '../command.ts'
 import { addEventName, type NameFlags, notFound, readEventName, searchOptions } from '../event-name.ts'
 import { wholeNumber, withoutLineEnd } from '../flags.ts'
+import { functionsOf } from '../function-address.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
 import { describeEvent } from '../render-event.ts'
 import { describeGroup } from '../render-group.ts'
@@ -36,7 +37,8 @@ export function showCommand(io: Io): Command {
       'show shop --group customer-9 --sequence 42 --data',
     ],
   }
-  const command = systemCommand<Options>(about, io, async ({ system, options, args }) => {
+  const command = systemCommand<Options>(about, io, async (found) => {
+    const { system, options, args } = found
     const paging = {
       page: wholeNumber('--page', options.page, 1),
       pageSize: wholeNumber('--limit', options.limit, 1, 1000),
@@ -62,9 +64,9 @@ export function showCommand(io: Io): Command {
       ...omitUndefined({ data: options.data }),
       onProgress: progress.seen,
     }
-    const view = await showEvent(system, ref, request).finally(progress.end)
+    const view = await showNotedEvent(system, ref, request, functionsOf(found)).finally(progress.end)
     if (view === undefined) throw usageError(timer === undefined ? notFound(args, options) : TIMER_ENDED)
-    return { json: view, text: describeEvent(view), ok: true }
+    return { json: asEventView(view), text: describeEvent(view), ok: true }
   })
   return addEventName(command, { onlyReads: true })
     .option('--timer <name>', 'after a source: the last event of this timer', withoutLineEnd)

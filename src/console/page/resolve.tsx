@@ -3,7 +3,7 @@ import { useEffect, useRef } from 'preact/hooks'
 import { commandLine } from '../../ops/command-line.ts'
 import type { RedriveSummary } from '../../ops/dead-letters/redrive.ts'
 import type { Selection } from '../../ops/selection.ts'
-import { count } from '../../ops/words.ts'
+import { lettersText } from '../../ops/words.ts'
 import { ActionButton, Command, useAbout } from './parts.tsx'
 import { act } from './server.ts'
 
@@ -14,7 +14,7 @@ type Action = 'redrive' | 'discard'
  */
 type Also = { readonly retrying?: boolean; readonly parked?: boolean }
 type Chosen = Pick<Selection, 'ids'> & { readonly handler?: string; readonly failure?: string }
-type Plan = Pick<RedriveSummary, 'planned' | 'counts' | 'spared'> & {
+type Plan = Pick<RedriveSummary, 'planned' | 'counts' | 'spared' | 'warnings' | 'notes'> & {
   readonly action: Action
   readonly also: Also
   readonly overtaken?: number
@@ -63,21 +63,20 @@ function statesOf(counts: RedriveSummary['counts'] = {}): readonly (readonly [st
 }
 
 function Confirm({ plan, select, close, dryRun }: ConfirmProps) {
-  const { action, also, planned, counts, spared, overtaken = 0, queuedBehind = 0 } = plan
+  const { action, also, planned, counts, spared, warnings = [], notes = [], overtaken = 0, queuedBehind = 0 } = plan
   const dialog = useRef<HTMLDialogElement>(null)
   const reason = useRef<HTMLInputElement>(null)
   useEffect(() => dialog.current?.showModal(), [])
+  const letters = lettersText(planned, counts)
   const confirm = async (): Promise<void> => {
     const { done, kept } = await act<RedriveSummary>(action, {
       select,
       ...also,
       reason: reason.current?.value || undefined,
     })
-    if (kept > 0 || done === 0)
-      throw new Error(`Only ${done} of ${count(planned, 'dead letter')} moved. Close this, and look again.`)
+    if (kept > 0 || done === 0) throw new Error(`Only ${done} of ${letters} moved. Close this, and look again.`)
     close()
   }
-  const letters = count(planned, 'dead letter')
   return (
     <dialog ref={dialog} aria-labelledby="question" onClose={close}>
       <h2 id="question">{action === 'redrive' ? `Send ${letters} again?` : `Give up ${letters}?`}</h2>
@@ -92,6 +91,14 @@ function Confirm({ plan, select, close, dryRun }: ConfirmProps) {
           <ActionButton run={() => dryRun(action, { ...also, [state === 'parked' ? 'parked' : 'retrying']: true })}>
             Include
           </ActionButton>
+        </p>
+      ))}
+      {notes.map((note) => (
+        <p key={note}>{note}</p>
+      ))}
+      {warnings.map((warning) => (
+        <p key={warning} class="failure">
+          {warning}
         </p>
       ))}
       {queuedBehind > 0 && (

@@ -177,7 +177,7 @@ export type EventStory = EventLine & {
   readonly handlers: readonly HandlerStory[]
 }
 
-export type EventDetails = EventView & {
+export type EventDetails = Omit<EventView, 'notes'> & {
   readonly runs: readonly HandlerRun[]
   /**
    * The events that the timeline shows in detail:
@@ -192,8 +192,10 @@ export type EventDetails = EventView & {
    * loads their progress from `/api/totals`.
    */
   readonly isFanOut: boolean
-  /** Messages that explain why the event has not been sent, and which pauses may delay it. */
+  /** Sentences about the event, such as why it has not been sent, and which pauses may delay it. */
   readonly notes: readonly string[]
+  /** The commands of the AWS CLI that print the logs of the crashes in `notes`. */
+  readonly logCommands: readonly string[]
 }
 
 export type { MapConsumer, MapHandler, SystemMap }

@@ -2,7 +2,8 @@ import { omitUndefined } from '../../base/options.ts'
 import { type EventRef, readKnown } from '../../ops/find/find-event.ts'
 import { oneId, resolveIds } from '../../ops/find/resolve-ids.ts'
 import { isSmallTable, type SearchOptions } from '../../ops/find/search.ts'
-import { NO_TOTALS, notSentText, showEvent } from '../../ops/show/show-event.ts'
+import type { FindFunction } from '../../ops/show/event-notes.ts'
+import { NO_TOTALS, notSentText, showEvent, showNotedEvent } from '../../ops/show/show-event.ts'
 import { readTotals } from '../../ops/show/totals.ts'
 import { pauseText } from '../../ops/status/concerns.ts'
 import { namesOf } from '../../ops/stored-messages/dead-item.ts'
@@ -25,6 +26,7 @@ export async function readEventDetails(
   system: CheckedSystem,
   query: Query,
   dev: DevTools | undefined,
+  findFunction?: FindFunction,
 ): Promise<EventDetails | undefined> {
   const search =
     query['scan'] === undefined ? { onEstimate: isSmallTable } : { onEstimate: () => true, scanLedgers: true }
@@ -33,9 +35,11 @@ export async function readEventDetails(
     data: query['data'] === 'yes',
     ...(isFolded ? { pageSize: 1 } : { page: Number(query['page'] ?? 1) }),
   }
-  const view = await showEvent(system, await refOf(system, query, search), { ...search, ...shown })
+  const view = await showNotedEvent(system, await refOf(system, query, search), { ...search, ...shown }, findFunction)
   if (view === undefined) return undefined
-  const { chain, ...facts } = view
+  const { chain, notes: all = [], ...facts } = view
+  // `dev` shows the output of a crashed run in the timeline, and has no logs on AWS.
+  const notes = all.filter(({ shell }) => dev === undefined || shell === undefined)
   const { id, event, row, handlers, pauses = [] } = facts
   const whole = chain && isFolded ? await readWholeChain(system, await readKnown(system, id, event), dev) : undefined
   const alone = {
@@ -48,7 +52,7 @@ export async function readEventDetails(
     ...omitUndefined({ state: row?.state, created: row?.created }),
   }
   const timeline = ((whole ?? chain)?.events ?? [alone]).map((one) =>
-    one.id === id ? storyOf({ ...one, handlers }, ownSteps(view), dev) : storyOf(one, [], dev),
+    one.id === id ? storyOf({ ...one, handlers }, ownSteps(facts), dev) : storyOf(one, [], dev),
   )
   const isLong = whole === undefined ? chain?.more === true : whole.summary.kinds.length > 0
   return {
@@ -57,7 +61,8 @@ export async function readEventDetails(
     runs: dev?.runs(id) ?? [],
     timeline,
     isFanOut: handlers.some((one) => one.paged !== undefined || (isLong && (one.wrote?.length ?? 0) > 0)),
-    notes: [notSentText(view) ?? [], pauses.map(pauseText)].flat(),
+    notes: [notSentText(view) ?? [], pauses.map((one) => `${pauseText(one)}.`), notes.map(({ text }) => text)].flat(),
+    logCommands: notes.flatMap(({ shell }) => shell ?? []),
     ...(dev && { unchecked: view.unchecked ?? [] }),
   }
 }

@@ -40,7 +40,7 @@ export async function readHealth(
     ([type, { length }]) => `No handler takes the type ${type} (${count(length, 'event')}). Add one, and it gets them.`,
   )
   const planned = status.notes
-    .filter(({ kind }) => ['planned', 'put-off', 'different-limits'].includes(kind))
+    .filter(({ kind }) => ['planned', 'put-off', 'different-limits', 'shared-limit'].includes(kind))
     .map((note) => noticeText(note, systemFlags))
   // Under `dev`, do not warn about a missing sweeper heartbeat. `dev` always runs a sweeper itself.
   const concerns = status.concerns.filter(({ kind }) => kind !== 'no-sweeper')

@@ -20,6 +20,7 @@ import type { Unchecked } from '../unchecked.ts'
 import { type Choice, createSelector } from './choose-letters.ts'
 import { createDiscard } from './discard-letters.ts'
 import { createRedriveTracker } from './redrive-tracker.ts'
+import type { CallCheck } from './uncertain-calls.ts'
 
 /** One run of `redrive` or `discard`. */
 export type Pass = Choice & {
@@ -34,6 +35,8 @@ export type Pass = Choice & {
    * that waiting event.
    */
   readonly checkWaits: ReturnType<typeof createWaitCheck>
+  /** Finds attempts whose external call may have succeeded. Only the dry run of a redrive has it. */
+  readonly calls: CallCheck | undefined
   /**
    * Reports the result for one outbox row or message, whether or not the operator selected it. One message can be a
    * dead letter for several handlers. If the operator selected some of those handlers, `items` has entries only for
@@ -125,12 +128,14 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
       const warnings = pass.action === 'redrive' ? await Promise.all(page.map(warningsOf)) : []
       const ahead = await readPagesAhead(pass.action === 'redrive' ? page : [], pass.as)
       const free = page.filter(({ letter }) => refusal(pass, letter) === undefined)
+      const doubts = (await pass.calls?.ofLetters(free)) ?? []
       const resolutions = dryRun ? [] : await resolve(free)
       for (const [n, target] of page.entries()) {
         const { letter, copy } = target
         const { pages, note } = ahead.get(target) ?? {}
         const resolution = refusal(pass, letter) ?? resolutions[free.indexOf(target)] ?? foresee(letter, note)
-        const result: Result = { ...resolution, ...warnings[n], ...omitUndefined({ pages }) }
+        const doubt = omitUndefined({ note: doubts[free.indexOf(target)] })
+        const result: Result = { ...doubt, ...resolution, ...warnings[n], ...omitUndefined({ pages }) }
         if (result.outcome === 'done') resolved.set(letter.tag, letter)
         if (copy === undefined) report([letter.item], result)
         else ofCopies.set(copy, result)

@@ -29,6 +29,8 @@ import { checkNewName } from './check-new-name.ts'
 import { eachDeadRow } from './dead-rows.ts'
 import { discardRow } from './discard-row.ts'
 import { nameRow } from './name-row.ts'
+import { createFollowers } from './parked-followers.ts'
+import { createCallCheck } from './uncertain-calls.ts'
 
 export type RedriveOptions = ProgressOptions & {
   /** Selects the dead letters. */
@@ -76,7 +78,10 @@ type DiscardOptions = {
 export type RedriveOutcome = DeadItem & {
   /** `done`: redriven or discarded. `planned`: selected in a dry run. `kept`: selected, but could not be processed. */
   readonly outcome: 'done' | 'kept' | 'planned'
-  /** The reason, if `outcome` is `kept`. */
+  /**
+   * The reason, if `outcome` is `kept`. In the dry run of a redrive, it is also set if an attempt timed out or crashed,
+   * so that its external call may have succeeded.
+   */
   readonly note?: string
   /**
    * `yes` if later events of the group were already handled or are on their way, so that the redriven event may
@@ -138,6 +143,8 @@ export type RedriveSummary = MaybeUnchecked &
     readonly cleared?: number
     /** The ids in `select` that matched no dead letter. */
     readonly missing?: readonly string[]
+    /** Remarks that need no action, such as how many parked events follow a redriven dead letter. */
+    readonly notes?: readonly string[]
     /** Set if `signal` aborted the call before it finished. */
     readonly aborted?: true
   }
@@ -232,9 +239,12 @@ async function act(
   const taken = createCounts()
   const spared = createCounts()
   const missing = new Set(select.ids)
+  const followers = action === 'redrive' ? createFollowers() : undefined
+  const calls = action === 'redrive' && dryRun ? createCallCheck(system, unchecked) : undefined
   const report: Pass['report'] = (items, { outcome, ...more }) => {
     counts[outcome === 'spared' ? 'left' : outcome] += 1
     for (const item of items) {
+      followers?.add(item, outcome === 'done' || outcome === 'planned')
       if (outcome === 'spared') spared.add(item)
       if (outcome === 'left' || outcome === 'spared') continue
       if (outcome !== 'kept') taken.add(item)
@@ -248,7 +258,7 @@ async function act(
   const { as } = options
   const [from = ''] = valuesOf(select.handler)
   const warnings = new Set(as === undefined ? [] : await checkNewName(system, { from, as }, unchecked))
-  const pass: Pass = { ...options, select, system, action, pace, report, checkWaits, unchecked, warnings }
+  const pass: Pass = { ...options, select, system, action, pace, report, checkWaits, calls, unchecked, warnings }
   // Skip the DLQs if only outbox rows are selected, because receiving messages makes them invisible to other readers.
   const {
     hidden,
@@ -266,7 +276,8 @@ async function act(
       counts: taken.read(),
       spared: spared.read(),
       woken,
-      warnings: ifAny(warnings),
+      warnings: ifAny([...warnings, ...(calls?.warnings() ?? [])]),
+      notes: ifAny(followers?.notes() ?? []),
       onlyQueued: ifAny(onlyQueued),
     }),
     ...omitUndefined({
@@ -287,7 +298,7 @@ const SHARED: Result = {
 const CHANGED: Result = { outcome: 'kept', note: 'another process has changed the dead letter meanwhile' }
 
 async function actOnRows(
-  { system, action, select, dryRun, signal, pace, report, unchecked, checkWaits }: Pass,
+  { system, action, select, dryRun, signal, pace, report, unchecked, checkWaits, calls }: Pass,
   entry: HistoryEntry,
 ): Promise<void> {
   const retention = createRowRetention(system, unchecked)
@@ -300,9 +311,10 @@ async function actOnRows(
     if (action === 'discard' && isShared) return report([item], SHARED)
     const warning =
       action === 'redrive' && omitUndefined({ overtaken: await checkOrder(item), queuedBehind: await checkWaits(item) })
+    const doubt = omitUndefined({ note: await calls?.ofRow(item) })
     await pace()
     if (signal?.aborted) return
-    if (dryRun) return report([item], { outcome: 'planned', ...warning })
+    if (dryRun) return report([item], { outcome: 'planned', ...warning, ...doubt })
     report([item], (await change(row)) === 'written' ? { outcome: 'done', ...warning } : CHANGED)
   }
   const doGroup = async (rows: readonly RowSummary[]): Promise<void> => {

@@ -22,6 +22,7 @@ import { type Owed, progressAmong } from '../wiring/owed.ts'
 import { type Recipients, readRecipients } from '../wiring/recipients.ts'
 import { notAcceptedBy } from '../wiring/rejections.ts'
 import { lacksRoute, noRouteText, routesOf } from '../wiring/unrouted.ts'
+import { type EventNote, eventNotes, type FindFunction, noteText } from './event-notes.ts'
 import { NO_LEDGER } from './list-retries.ts'
 import { type EffectTotals, readTotals } from './totals.ts'
 import { type Blocker, findBlockers } from './waits-behind.ts'
@@ -94,6 +95,11 @@ export type EventView = MaybeUnchecked &
     readonly chain?: Chain
     /** The progress of all follow-up events. Present only if you set `totals` and there are any. */
     readonly totals?: EffectTotals
+    /**
+     * Remarks for people: which handlers of this type the event was not sent to, which handlers with `emits` wrote no
+     * follow-up event, and when a process crashed. Absent if there are none.
+     */
+    readonly notes?: readonly string[]
     readonly forgotten?: true
     /**
      * Set if the daily verifier reported the event as lost, and no other record of it remains. `sentAt` is when the
@@ -123,6 +129,24 @@ export async function showEvent(
   ref: EventRef,
   options: ShowOptions = {},
 ): Promise<EventView | undefined> {
+  const view = await showNotedEvent(system, ref, options)
+  return view && asEventView(view)
+}
+
+/** An event whose notes are still structured, so that their commands can be printed on lines of their own. */
+export type NotedEvent = Omit<EventView, 'notes'> & { readonly notes?: readonly EventNote[] }
+
+export function asEventView({ notes, ...view }: NotedEvent): EventView {
+  return { ...view, ...omitUndefined({ notes: notes?.map(noteText) }) }
+}
+
+/** Like {@link showEvent}. Only the CLI knows the consumers' functions, so the library prints a placeholder. */
+export async function showNotedEvent(
+  system: OutboxSystem,
+  ref: EventRef,
+  options: ShowOptions,
+  findFunction: FindFunction = () => ({}),
+): Promise<NotedEvent | undefined> {
   checkOptions('showEvent', options, OPTIONS)
   checkSwitches(options, ['data', 'scanLedgers', 'totals'])
   checkRef('showEvent', ref)
@@ -152,13 +176,16 @@ export async function showEvent(
     const paused = ledgerEntries.filter((one) => covers(name, one.name))
     return paused.length === 0 || paused.some((one) => !isDone(one.row))
   }
+  const progress = findProgress(event)
+  const listed = progress.handlers.map(({ name }) => name)
+  const notes = eventNotes(event, { system: checked, recipients, listed, findFunction })
   return {
     id,
     ...omitUndefined({ event: names, row: row?.summary }),
     ...omitUndefined({
       body: options.data ? (row?.body ?? letters[0]?.letter()?.body ?? copies[0]?.message.Body) : undefined,
     }),
-    ...findProgress(event),
+    ...progress,
     handlers: ledgerEntries.flatMap((one) =>
       one.row === undefined ? [] : [{ ...shownRow(one.row, options.data), ledgerTable: one.ledger.tableName }],
     ),
@@ -171,7 +198,7 @@ export async function showEvent(
       notAcceptedBy: row && notAcceptedBy(row.summary, recipients.routes),
     }),
     ...omitUndefined({ waitsBehind: ifAny(blockers), pauses: ifAny(pauses.filter(isWaitedFor)), chain, totals }),
-    ...omitUndefined({ forgotten: forgotten || undefined, unchecked: ifAny(unchecked) }),
+    ...omitUndefined({ notes: ifAny(notes), forgotten: forgotten || undefined, unchecked: ifAny(unchecked) }),
   }
 }
 
@@ -190,12 +217,12 @@ function whyNotSent({ row, ledgerEntries }: FoundEvent, { routes, all }: Recipie
   return isIgnored ? 'ignored' : undefined
 }
 
-export function notSentText({ notSent, row }: EventView): string | undefined {
+export function notSentText({ notSent, row }: Pick<EventView, 'notSent' | 'row'>): string | undefined {
   if (notSent === 'ignored') return 'It was sent nowhere, because its type was ignored.'
   return notSent && noRouteText(row ?? {})
 }
 
-async function showLost(system: CheckedSystem, id: string): Promise<EventView | undefined> {
+async function showLost(system: CheckedSystem, id: string): Promise<NotedEvent | undefined> {
   const losses = (await ifAllowed(findStoredLosses(system, id), '', new Set())) ?? []
   const [first] = losses
   if (first === undefined) return undefined

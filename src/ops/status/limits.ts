@@ -1,23 +1,16 @@
-import { isFifo, omitUndefined } from '../../base/options.ts'
-import { forEachConcurrently } from '../../base/pool.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { WAITING_PART } from '../../consumer/retention.ts'
-import type { LedgerTable } from '../../ledger/format/items.ts'
 import type { Rate } from '../../ledger/format/ledger-row.ts'
 import { lastDue } from '../../ledger/format/state.ts'
-import type { DeclaredLimit, Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
 import { intervalOf } from '../../ledger/rate-limits/dynamo-limits.ts'
-import { rowKey } from '../../table/row.ts'
 import type { Backlog } from '../limit-words.ts'
-import { groupRows } from '../store/dynamo-outbox-rows.ts'
-import type { QueueDepth, QueueTimes } from '../store/sqs-queues.ts'
+import type { Notice } from '../notice.ts'
 import { type CheckedSystem, covers } from '../system.ts'
-import { ifAllowed } from '../unchecked.ts'
-import type { Wiring } from '../wiring/wiring.ts'
-import type { Failures, WaitingOf } from './failures.ts'
+import { findLines, type Known, type Line, sharesTurns } from './limit-lines.ts'
 import { readStarvedSince } from './missed-turns.ts'
 import type { OpenEvent } from './open-events.ts'
 import type { PendingKind } from './pending-kinds.ts'
-import type { PlannedWaits } from './planned.ts'
+import { type CountedLine, countQueued, queuedTurns, readFollowers } from './queued-events.ts'
 
 /** A handler with a rate limit, and its backlog. */
 export type LimitStatus = Backlog & {
@@ -45,42 +38,27 @@ export type LimitStatus = Backlog & {
   readonly starvedSince?: number
 }
 
-type Queue = QueueDepth & Partial<QueueTimes> & { readonly planned?: readonly PlannedWaits[] }
-
-type Known = {
-  readonly facts: Failures & {
-    readonly at: number
-    readonly pending: { readonly capped: boolean }
-    readonly pauses: readonly { readonly name: string }[]
-    readonly workers: readonly { readonly source: string; readonly count: number }[]
-  }
-  readonly wiring: Wiring
-  /** The queues that are not empty. */
-  readonly queues: readonly Queue[]
-  readonly waitingOf: WaitingOf
-  readonly pendingKinds: readonly PendingKind[]
-}
-
-/**
- * One handler's rate limit and backlog, from up to two sources. `waits` summarizes the ledger rows of its waiting
- * events. `declared` is the rate limit setting that its consumer has recorded in the ledger.
- */
-type Line = Pick<LimitStatus, 'name' | 'limit'> & {
-  readonly waits?: PlannedWaits
-  readonly declared?: DeclaredLimit
-  readonly types?: readonly string[]
-  readonly manifest?: Manifest
-  readonly ledger?: LedgerTable
-  readonly queue: Queue | undefined
-}
-
 /**
  * For each rate limit, reports the size of its backlog, when it will be drained, and how many events will wait too long
  * and become dead letters.
  */
-export function readLimits(system: CheckedSystem, known: Known): Promise<readonly LimitStatus[]> {
-  const lines = findLines(known)
-  return Promise.all(lines.map((line) => readLine(system, line, findFaster(line, lines), known)))
+export async function readLimits(
+  system: CheckedSystem,
+  known: Known,
+): Promise<{ readonly limits: readonly LimitStatus[]; readonly notes: readonly Notice[] }> {
+  const lines = await countQueued(system, findLines(known), known)
+  const limits = await Promise.all(lines.map((line) => readLine(system, line, lines, known)))
+  return { limits, notes: aboutSharing(lines) }
+}
+
+/** Names the handlers of each shared limit under which events wait. Different rates have a note of their own. */
+function aboutSharing(lines: readonly Line[]): readonly Notice[] {
+  const texts = lines.flatMap((line) => {
+    const names = [...new Set(lines.filter((other) => sharesTurns(line, other)).map(({ name }) => name))]
+    if (line.waiting.length + line.stale.length === 0 || names.length < 2) return []
+    return `The rate limit ${line.limit.name} is shared by ${names.join(', ')}, so their events wait for each other. To let one handler go first, deploy a limit with another name for it, and divide the rate.`
+  })
+  return Array.from(new Set(texts), (text) => ({ kind: 'shared-limit', text }))
 }
 
 /**
@@ -96,64 +74,28 @@ function findFaster({ ledger, limit }: Line, lines: readonly Line[]): LimitStatu
   return faster && { name: faster.name, limit: faster.limit }
 }
 
-function findLines({ facts: { planned = [] }, wiring, queues }: Known): readonly Line[] {
-  const workers = wiring.others.filter(({ queueUrl }) => queueUrl === undefined)
-  const running = [
-    ...wiring.consumers,
-    ...Array.from(Map.groupBy(workers, ({ name }) => name).values(), ([current]) => ({
-      current,
-      ledger: current?.ledger,
-      queueUrl: undefined,
-    })),
-  ]
-  const lines = new Map<string, Line>()
-  const keyOf = (name: string, limit: Rate): string => `${name} ${limit.name} ${limit.runs} ${limit.perSeconds}`
-  for (const { current: manifest, ledger, queueUrl } of running)
-    for (const declared of manifest?.limits ?? []) {
-      const { handler: name, limit } = declared
-      const queue = queues.find((one) => one.queueUrl === queueUrl)
-      // Merge the event types, because several handlers can share one name and subscribe to different types.
-      const types = [...(lines.get(keyOf(name, limit))?.types ?? []), ...declared.types]
-      lines.set(keyOf(name, limit), { name, limit, declared, types, queue, ...omitUndefined({ manifest, ledger }) })
-    }
-  for (const waits of planned) {
-    const { name, limit } = waits
-    const queue = queues.find((one) => one.planned?.includes(waits))
-    if (limit !== undefined)
-      lines.set(keyOf(name, limit), { ...lines.get(keyOf(name, limit)), name, limit, waits, queue })
-  }
-  return [...lines.values()].sort((a, b) => a.name.localeCompare(b.name))
-}
-
 async function readLine(
   system: CheckedSystem,
-  line: Line,
-  faster: LimitStatus['faster'],
-  { facts, waitingOf, pendingKinds }: Known,
+  line: CountedLine,
+  lines: readonly CountedLine[],
+  { facts, pendingKinds }: Known,
 ): Promise<LimitStatus> {
-  const { name, limit, waits, queue, ledger } = line
-  const waiting = waits === undefined ? [] : waitingOf(waits)
-  const queued = countQueued(line, waiting, facts)
+  const { name, limit, waits, waiting, stale, queued, queue, ledger } = line
+  const faster = findFaster(line, lines)
   const pending = countPending(line, pendingKinds)
-  const backlog = waiting.length + queued + pending
+  const backlog = waiting.length + stale.length + queued + pending
   if (backlog === 0) return { name, limit, backlog, ...omitUndefined({ faster }) }
 
   const starvedSince = faster && ledger && (await readStarvedSince(ledger, limit, waiting))
   const isPaused = facts.pauses.some((pause) => covers(pause.name, name))
   const stopped: Backlog['stopped'] = isPaused ? 'paused' : waits?.late || starvedSince ? 'late' : undefined
-  const lastAt = Math.max(facts.at, waits?.lastAt ?? 0)
-  // Estimate when the backlog ends. Normally, the events without a reserved time (`queued`) run after the last reserved
-  // time (`lastAt`). If only a sample of the waiting events was read (`capped`), `queued` also includes events with a
-  // reserved time. Adding those after `lastAt` would count them twice, so estimate the whole backlog from now instead.
-  const endAt = Math.max(
-    lastAt,
-    waits?.capped ? facts.at + (waiting.length + queued) * intervalOf(limit) : lastAt + queued * intervalOf(limit),
-  )
+  const sharing = lines.filter((other) => sharesTurns(line, other))
+  const endAt = estimateEnd(line, sharing, facts.at)
   const givenUpAfterMs = queue?.retentionMs === undefined ? undefined : queue.retentionMs * WAITING_PART
   const tooLate =
-    givenUpAfterMs === undefined || waits === undefined
+    givenUpAfterMs === undefined || waiting.length === 0
       ? 0
-      : await countTooLate(system, line, { waiting, queued, lastAt, endAt, givenUpAfterMs })
+      : await countTooLate(system, line, givenUpAfterMs, facts.at)
   const bound = boundOf(line, queued, pending, facts)
   const end: Pick<Backlog, 'endAt' | 'stopped'> =
     stopped === undefined ? { endAt: Math.round(endAt + pending * intervalOf(limit)) } : { stopped }
@@ -173,6 +115,35 @@ async function readLine(
   }
 }
 
+/** How long a waiting event takes at most to pick up a changed rate limit. */
+const PICK_UP_MS = 360_000
+
+/** The last start time that is reserved under the current limit of these lines, or else `now`. */
+function lastTurn(lines: readonly Line[], now: number): number {
+  return lines.flatMap(({ waiting }) => waiting).reduce((last, { row }) => Math.max(last, lastDue(row)), now)
+}
+
+/**
+ * Estimates when a handler's last event starts. An event without a reserved time runs after all reserved times, also
+ * after those of the other handlers in `sharing`, which includes the line itself.
+ */
+function estimateEnd(line: CountedLine, sharing: readonly CountedLine[], now: number): number {
+  const { limit, waits, queued, stale } = line
+  if (queued + stale.length === 0 && !waits?.capped) return lastTurn([line], now)
+  const sum = (of: (one: CountedLine) => number): number => sharing.reduce((all, one) => all + of(one), 0)
+  const [reserved, returning] = [sum(({ waiting }) => waiting.length), sum((one) => one.stale.length)]
+  const lastAt = lastTurn(sharing, now)
+  // If only a sample of the waiting events was read (`capped`), the queued events include some with a reserved time.
+  // Adding those after `lastAt` would count them twice, so estimate the whole backlog from now instead.
+  if (sharing.some((one) => one.waits?.capped))
+    return Math.max(lastAt, now + (reserved + returning + queuedTurns(sharing)) * intervalOf(limit))
+  // Groups take turns. Between two events of this handler, each waiting group of the others runs at most one event.
+  const others = reserved + returning - line.waiting.length - stale.length
+  const turns = returning + Math.min(queuedTurns(sharing), queued * (1 + others))
+  const pickedUp = stale.reduce((last, { row }) => Math.max(last, Math.min(lastDue(row), now + PICK_UP_MS)), now)
+  return Math.max(lastAt + turns * intervalOf(limit), pickedUp)
+}
+
 function boundOf(line: Line, queued: number, pending: number, facts: Known['facts']): Backlog['bound'] {
   if ((pending > 0 && facts.pending.capped) || (queued === 0 && line.waits?.capped)) return 'at least'
   // The count may be too high. Pending outbox events may already be in the queue or be routed elsewhere, and queued
@@ -190,18 +161,6 @@ function countPending({ manifest, types, queue }: Line, kinds: readonly PendingK
   return kinds.reduce((sum, { type, count }) => sum + (mayTake(type) ? count : 0), 0)
 }
 
-/**
- * Counts the events for which the rate limiter has not reserved a time yet. They are behind another event of their
- * group, or have not been received. They have no ledger rows, so the count comes from the queue depth. For a worker,
- * which has no queue, it comes from the outbox table.
- */
-function countQueued({ queue, waits }: Line, waiting: readonly OpenEvent[], { workers }: Known['facts']): number {
-  const sources = new Set(waiting.map(({ entry }) => entry.event?.source))
-  const rows = workers.reduce((sum, { source, count }) => sum + (sources.has(source) ? count : 0), 0)
-  const all = queue === undefined ? rows : queue.visible + queue.inFlight
-  return Math.max(0, all - (waits?.count ?? 0))
-}
-
 /** Whether every message in the consumer's queue has to wait for this same rate limit. */
 function needAllTurns({ declared, manifest, queue }: Line): boolean {
   if (!declared?.isForAll || manifest === undefined || queue === undefined) return false
@@ -211,32 +170,28 @@ function needAllTurns({ declared, manifest, queue }: Line): boolean {
   )
 }
 
-type Plan = {
-  readonly waiting: readonly OpenEvent[]
-  readonly queued: number
-  /**
-   * The last start time that the rate limiter has reserved for a waiting event. `endAt` is later: it is when the
-   * backlog ends if all `queued` events must also pass this rate limit.
-   */
-  readonly lastAt: number
-  readonly endAt: number
-  readonly givenUpAfterMs: number
-}
-
 /**
  * Counts the events that cannot run under the rate limit before SQS would delete their messages, and will therefore
  * become dead letters. Uncertain cases are not counted, because a nonzero result changes the CLI's exit code.
  */
-async function countTooLate(system: CheckedSystem, line: Line, plan: Plan): Promise<number> {
-  const { waiting, queued, lastAt, endAt, givenUpAfterMs } = plan
+async function countTooLate(
+  system: CheckedSystem,
+  line: CountedLine,
+  givenUpAfterMs: number,
+  at: number,
+): Promise<number> {
+  const { waiting, queued } = line
+  // The best case is that no other handler uses the limit.
+  const [lastAt, endAt] = [lastTurn([line], at), estimateEnd(line, [line], at)]
   const withTurn = waiting.filter((one) => lastDue(one.row) > sentAt(one) + givenUpAfterMs).length
   const now = system.clock.now()
   // Checking the events that are still queued is costly, so skip it if the backlog ends soon: within 5% of the time
   // that an event may wait. Only messages that are already old could expire by then, and `status` reports old messages
   // separately.
   if (queued === 0 || !line.declared?.isForAll || endAt - now < givenUpAfterMs / 20) return withTurn
-  const heads = isFifo(line.queue?.queueUrl ?? '') ? waiting : []
-  const found = (await ifAllowed(readFollowers(system, line.declared, heads), '', new Set())) ?? []
+  const { types } = line.declared
+  const followers = await readFollowers(system, line.queue, waiting)
+  const found = followers.flatMap(({ type = '', created }) => (types.includes(type) ? (created ?? []) : []))
   const others = needAllTurns(line) && !line.waits?.capped ? Math.max(0, queued - found.length) : 0
   // The result must be a lower bound, so assume the best case: the events closest to expiry, the oldest, run first.
   const sent = [...found.sort((a, b) => a - b).slice(-queued), ...Array<number>(others).fill(now)]
@@ -251,34 +206,4 @@ async function countTooLate(system: CheckedSystem, line: Line, plan: Plan): Prom
  */
 function sentAt({ entry, row }: OpenEvent): number {
   return row.round === 0 ? Math.min(entry.since, entry.sentAt ?? entry.since) : row.changed
-}
-
-const MAX_GROUPS = 100
-const MAX_FOLLOWERS = 5000
-const CONCURRENT_GROUPS = 8
-
-/**
- * Reads the creation times of the events that are queued behind the `waiting` events in their FIFO groups. Only event
- * types that the handler subscribes to are included.
- */
-async function readFollowers(
-  system: CheckedSystem,
-  { types }: DeclaredLimit,
-  waiting: readonly OpenEvent[],
-): Promise<number[]> {
-  const heads = waiting.flatMap(({ entry: { event }, row }) =>
-    event?.group === undefined || event.sequence === undefined || row.round > 0
-      ? []
-      : { source: event.source, group: event.group, sequence: event.sequence },
-  )
-  const times = new Map<string, number>()
-  const ids = new Set(waiting.map(({ entry }) => entry.id))
-  let read = 0
-  await forEachConcurrently(heads.slice(0, MAX_GROUPS), CONCURRENT_GROUPS, async (head) => {
-    for await (const { id, state, type = '', created } of groupRows(system, head, { from: rowKey(head).sk })) {
-      if (++read > MAX_FOLLOWERS) return
-      if (state === 'relayed' && created !== undefined && types.includes(type) && !ids.has(id)) times.set(id, created)
-    }
-  })
-  return [...times.values()]
 }

@@ -4,6 +4,7 @@ import { rateText } from '../limit-words.ts'
 import type { NotedConcern, Notice } from '../notice.ts'
 import { covers } from '../system.ts'
 import { count, duration, time } from '../words.ts'
+import { joinWaits, lineOf } from './limit-lines.ts'
 import type { LimitStatus } from './limits.ts'
 import type { PlannedWaits } from './planned.ts'
 import type { StatusFacts } from './status-facts.ts'
@@ -26,12 +27,11 @@ export function judgePlanned({ at, pauses, planned = [], limits = [] }: StatusFa
 } {
   const concerns: NotedConcern[] = []
   const notes: Notice[] = []
+  const isPaused = ({ name }: PlannedWaits): boolean => pauses.some((pause) => covers(pause.name, name))
   for (const waits of planned) {
-    const line = limits.find(({ limit }) => limit === waits.limit)
-    const isPaused = pauses.some((pause) => covers(pause.name, waits.name))
     const { failed, putOff } = waits
     const command = commandLine('list', [], { state: 'retrying', handler: waits.name })
-    if (failed?.isMost && !isPaused) {
+    if (failed?.isMost && !isPaused(waits)) {
       const text = `most calls of ${waits.name} fail. ${failedText(waits)}`
       concerns.push({ kind: 'retrying', text, since: failed.since, command })
     } else if (failed !== undefined && failed.count !== failed.putOff)
@@ -41,7 +41,13 @@ export function judgePlanned({ at, pauses, planned = [], limits = [] }: StatusFa
       const text = `${waits.name} has put off ${count(putOff, 'event')} without using up an attempt, as after retryLater. Each needs a new turn.${reason}`
       notes.push({ kind: 'put-off', text })
     }
-    if (isPaused) notes.push({ kind: 'planned', text: `${waitText(waits)}. Nothing runs until its pause ends.` })
+  }
+  // While a limit changes, a handler's events wait under the old and the new one. Report them together.
+  for (const [first, ...others] of Map.groupBy(planned, (one) => lineOf(limits, one) ?? one).values()) {
+    if (first === undefined) continue
+    const line = lineOf(limits, first)
+    const waits = line === undefined ? first : joinWaits(first, others, line.limit)
+    if (isPaused(waits)) notes.push({ kind: 'planned', text: `${waitText(waits)}. Nothing runs until its pause ends.` })
     else if (line?.starvedSince !== undefined) concerns.push(aboutStarved(line, at))
     else if (waits.late > 0) concerns.push(aboutLate(waits, at))
     else if (line?.tooLate !== undefined) concerns.push(aboutTooLate(waits, line, at))
@@ -95,7 +101,7 @@ function endOf(
   const all =
     givenUpAfterMs === undefined || pending !== undefined
       ? `In all, ${count(backlog, 'event')} wait`
-      : `Its queue has ${count(backlog, 'message')}`
+      : `Its queue has ${count(backlog, 'message')}${bound === 'at most' ? ' that may be for it' : ''}`
   if (bound === undefined) return `${all}, so the backlog ends ${end}`
   const risk = endAt - now > (givenUpAfterMs ?? endAt) ? ' The last ones would then become dead letters.' : ''
   return `${all}. If all of them need a turn with the same key, the backlog ends ${end}${risk}`

@@ -48,7 +48,7 @@ const CONCURRENT_SHARDS = 16
  *
  * It costs one query for each of 80 shards, 8 more per worker source, 18 per ledger, and about three requests per
  * consumer. For a handler with waiting events, it reads up to 1,500 ledger rows. If a backlog may take too long to
- * drain, it reads up to 100 of its groups. While a standard queue has messages in flight, it also checks one scan page
+ * drain, or shares its queue with other handlers, it reads up to 100 of its groups. While a standard queue has messages in flight, it also checks one scan page
  * of the outbox table. Throws `INVALID_SETTING`, and passes DynamoDB errors through. A queue that cannot be read is
  * reported in the result, and does not fail the call.
  *
@@ -113,7 +113,13 @@ export async function readNotedStatus(system: OutboxSystem): Promise<NotedStatus
     readWiringNotes(checked, wiring, unchecked),
     readUnrouted(checked, pendingKinds, wiring.routes),
   ])
-  const limits = await readLimits(checked, { facts: counted, wiring, queues: backlogs, waitingOf, pendingKinds })
+  const { limits, notes: shared } = await readLimits(checked, {
+    facts: counted,
+    wiring,
+    queues: backlogs,
+    waitingOf,
+    pendingKinds,
+  })
   const facts = { ...counted, ...omitUndefined({ limits: ifAny(limits) }) }
   const verdict = judgeStatus(facts, backlogs, checked, leftover, unrouted)
   const unexplained = backlogs.filter(({ inFlight, isExplained }) => inFlight > 0 && !isExplained)
@@ -121,7 +127,7 @@ export async function readNotedStatus(system: OutboxSystem): Promise<NotedStatus
   return {
     ...facts,
     concerns: [...verdict.concerns, ...aboutWaitingGroups(waitingGroups, verdict.concerns, facts.at), ...stuck],
-    notes: [...verdict.notes, ...wiringNotes],
+    notes: [...verdict.notes, ...shared, ...wiringNotes],
     ...omitUndefined({ unchecked: ifAny(unchecked) }),
   }
 }

@@ -79,7 +79,12 @@ function EventOf() {
             {event.lost && <p class="failure">{LOST_TEXT}</p>}
             {event.notAcceptedBy && <p class="failure">Not accepted by {event.notAcceptedBy.join(', ')}.</p>}
             {event.notes.map((note) => (
-              <p key={note}>{note}.</p>
+              <p key={note}>{note}</p>
+            ))}
+            {event.logCommands.map((shell) => (
+              <p key={shell}>
+                <code>{shell}</code>
+              </p>
             ))}
             {earlier && (
               <p>

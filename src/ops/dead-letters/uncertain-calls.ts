@@ -1,0 +1,130 @@
+import { TIME_RAN_OUT } from '../../base/stored-texts.ts'
+import type { FailedAttempt, LedgerRow } from '../../ledger/format/ledger-row.ts'
+import { isGivenUp, wasHandledBefore } from '../../ledger/format/state.ts'
+import { readRows } from '../../ledger/store/dynamo-reads.ts'
+import { isCrashReason } from '../crashes.ts'
+import { readEverywhere } from '../store/read-event.ts'
+import type { DeadItem } from '../stored-messages/dead-item.ts'
+import type { Target } from '../stored-messages/resolve-letters.ts'
+import type { CheckedSystem } from '../system.ts'
+import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import { count, duration, time } from '../words.ts'
+
+/*
+ * An attempt that timed out or crashed has not seen the response to its external call, so that call may have
+ * succeeded. A redrive repeats it, perhaps after the called service has forgotten the idempotency key. The dry run of
+ * `redrive` warns about such attempts.
+ */
+
+/** A run without a known outcome. `at` is in epoch milliseconds, and is absent if it is not stored. */
+type UncertainRun = {
+  readonly how: 'timed out' | 'lost its connection' | 'crashed' | 'crashed or was postponed'
+  readonly at?: number
+}
+
+/** These match the errors of HTTP clients and SDKs too, because most timeouts are their own and not the handler's. */
+const TIMED_OUT = /timed?out|timed out|time-out|AbortError|DEADLINE_EXCEEDED|\b504\b/i
+const DISCONNECTED = /ECONNRESET|EPIPE|UND_ERR_SOCKET|socket hang up/
+
+function howOf(text: string): UncertainRun['how'] | undefined {
+  if (TIMED_OUT.test(text) || text.includes(TIME_RAN_OUT)) return 'timed out'
+  return DISCONNECTED.test(text) ? 'lost its connection' : undefined
+}
+
+const textOf = (error: FailedAttempt): string =>
+  [error, ...error.causes].map(({ name, code = '', message }) => `${name} ${code} ${message}`).join(' ')
+
+/** Judges a dead letter by its reason alone. */
+function fromReason(reason: string, at?: number): UncertainRun | undefined {
+  const how = isCrashReason(reason) && !reason.includes(TIME_RAN_OUT) ? 'crashed' : howOf(reason)
+  return how && { how, ...(at !== undefined && { at }) }
+}
+
+/**
+ * Returns the row's earliest run without a known outcome. The earliest one matters, because the called service counts
+ * the age of an idempotency key from its first use. Returns `unknown` if the stored errors show no such run, but
+ * earlier errors were dropped.
+ */
+export function firstUncertainRun(row: LedgerRow): UncertainRun | 'unknown' | undefined {
+  const { errors = [], failure = '', attempts, runs, round, paged, changed, since = changed } = row
+  const thrown = errors.flatMap((error) => {
+    const how = howOf(textOf(error))
+    return how === undefined ? [] : [{ how, at: error.at }]
+  })
+  const [first] = errors
+  // With pages, `since` is when the first page ended, and says nothing about the failed one.
+  const begun = paged === undefined ? since : (first?.at ?? changed)
+  const last = fromReason(failure, isCrashReason(failure) ? begun : changed)
+  if (isCrashReason(failure) || first === undefined) return thrown[0] && thrown[0].at <= begun ? thrown[0] : last
+  // A crash stores no error, and a later failure overwrites its reason. It is then visible only as a run that no error
+  // accounts for, and `retryLater` leaves the same trace. Runs of earlier rounds can be counted only if their errors
+  // are all there.
+  const isCut = first.attempt > 1
+  const canCount = attempts > 0 && (round === 0 || !(isCut || wasHandledBefore(row)))
+  const unexplained = canCount && runs - (paged?.runs ?? 0) > errors.length + first.attempt - 1
+  const postponed: UncertainRun | undefined = unexplained ? { how: 'crashed or was postponed', at: begun } : undefined
+  return thrown[0] ?? last ?? postponed ?? (isCut ? 'unknown' : undefined)
+}
+
+export type CallCheck = {
+  /** Reads the ledger rows of these dead letters. Returns a note for each whose call may have succeeded. */
+  readonly ofLetters: (targets: readonly Target[]) => Promise<readonly (string | undefined)[]>
+  /** The same for a dead outbox row. Only those of workers have run a handler. */
+  readonly ofRow: (item: DeadItem) => Promise<string | undefined>
+  /** Returns one warning for each handler that has such dead letters. */
+  readonly warnings: () => readonly string[]
+}
+
+const DENIED = 'whether earlier attempts timed out or crashed: that needs dynamodb:BatchGetItem and Query on the ledger'
+
+export function createCallCheck(system: CheckedSystem, unchecked: Unchecked): CallCheck {
+  const found = new Map<string, UncertainRun[]>()
+  const ago = (at: number): string => `${duration(system.clock.now() - at)} ago`
+  const judge = (item: DeadItem, rows: readonly (LedgerRow | undefined)[]): string | undefined => {
+    const all = rows.flatMap((row) => (row && firstUncertainRun(row)) ?? [])
+    const run =
+      earliest(all.filter((one) => one !== 'unknown')) ??
+      // A dead outbox row does not store when it failed.
+      fromReason(item.reason, item.where === 'row' ? undefined : item.since)
+    if (run === undefined) {
+      if (all.length > 0)
+        unchecked.add(`whether the first attempts of ${item.handler} timed out: the ledger keeps only the last errors`)
+      return undefined
+    }
+    const runs = found.get(item.handler) ?? []
+    runs.push(run)
+    found.set(item.handler, runs)
+    return `An attempt ${run.how}${run.at === undefined ? '' : ` ${ago(run.at)}`}, so its call may have succeeded`
+  }
+  const warning = ([handler, runs]: readonly [string, readonly UncertainRun[]]): string => {
+    const hows = [...new Set(runs.map(({ how }) => how))].join(', or ')
+    const { at } = earliest(runs) ?? {}
+    const when = at === undefined ? '' : ` The first was ${ago(at)}, at ${time(at)}.`
+    return `In ${handler}, ${count(runs.length, 'event has', 'events have')} an attempt that ${hows}.${when} Its call may have succeeded, and a redrive repeats it. Before you redrive, check with the called service which calls took effect, and whether it still keeps their idempotency keys. See "A call may have succeeded" in the runbook.`
+  }
+  return {
+    ofLetters: async (targets) => {
+      const rows = new Map<Target, LedgerRow | undefined>()
+      const stored = targets.filter(({ copy }) => copy === undefined)
+      for (const some of Map.groupBy(stored, ({ letter }) => letter.ledger.tableName).values()) {
+        const letters = some.map(({ letter }) => letter)
+        const read = letters[0] && (await ifAllowed(readRows(letters[0].ledger, letters), DENIED, unchecked))
+        for (const [n, target] of some.entries()) rows.set(target, read?.[n])
+      }
+      return targets.map((target) =>
+        judge(target.letter.item, target.copy?.ledgerEntries.map(({ row }) => row) ?? [rows.get(target)]),
+      )
+    },
+    ofRow: async (item) => {
+      if (item.handler !== 'worker') return undefined
+      const { ledgerEntries = [] } = (await ifAllowed(readEverywhere(system, item.id), DENIED, unchecked)) ?? {}
+      return judge(item, ledgerEntries.map(({ row }) => row).filter(isGivenUp))
+    },
+    warnings: () => Array.from(found, warning),
+  }
+}
+
+function earliest(runs: readonly UncertainRun[]): UncertainRun | undefined {
+  const timeOf = ({ at = Number.MAX_SAFE_INTEGER }: UncertainRun): number => at
+  return runs.toSorted((a, b) => timeOf(a) - timeOf(b))[0]
+}

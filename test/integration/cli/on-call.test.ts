@@ -1,0 +1,90 @@
+import { afterAll, expect, it } from 'vitest'
+import { permanentError } from '../../../src/base/errors.ts'
+import { on } from '../../../src/consumer/index.ts'
+import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
+import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
+import { runCommand } from '../../support/command-line.ts'
+import { openCommanded } from '../../support/commanded.ts'
+import { startDynamo } from '../../support/dynamo.ts'
+import { createFakeQueue } from '../../support/fake-queue.ts'
+import { MINUTE, type Service } from '../../support/on-call.ts'
+import { silent } from '../../support/pipeline.ts'
+
+const dynamo = await startDynamo()
+afterAll(dynamo.stop)
+
+async function open(services: Record<string, Service>) {
+  const world = await openCommanded(dynamo.client, services)
+  const type = async (line: string): Promise<string> => {
+    const { code, out, err } = await runCommand([...line.split(' '), ...world.where])
+    return `${out} ${err} exit ${code}`.replace(/[│\s]+/g, ' ')
+  }
+  return { ...world, type }
+}
+
+it('the dry run of a timed-out charge says what to check, and offers a replay only with its condition', async () => {
+  const timeout = Object.assign(new Error('no answer'), { name: 'TimeoutError' })
+  const charge = on('order.placed', 'charge', ({ key }) => key === '1' && Promise.reject(timeout), { maxAttempts: 1 })
+  const { write, run, type } = await open({ billing: { handlers: [charge] } })
+  for (const key of ['1', '2']) await write({ key, group: 'g' })
+  await run()
+  const plan = await type('redrive --all')
+  expect(plan).toMatch(/An attempt timed out .* ago, so its call may have succeeded\. Last failure: TimeoutError/)
+  expect(plan).toMatch(/! In billing\/charge, 1 event has an attempt that timed out.* idempotency keys.* exit 0$/)
+  expect(plan).toMatch(/Only for a handler that keeps the latest state, [^.]*: dynamodb-outbox replay/)
+})
+
+it('`show`, `dead-letters` and `redrive` agree on a group with one dead and three parked events', async () => {
+  const fail = () => Promise.reject(permanentError('refused'))
+  const { write, run, type } = await open({
+    c: { handlers: [on('order.placed', 'pay', fail, { onDeadLetter: 'hold' })] },
+  })
+  const id = await write({ group: 'g' })
+  for (const key of ['2', '3', '4']) await write({ key, group: 'g' })
+  await run()
+  expect(await type('show shop --group g')).toContain('4 are not finished (1 dead, 3 parked).')
+  expect(await type('dead-letters')).toContain('1 dead letter with 1 kind of failure, and 3 parked events.')
+  const follow = '3 parked events follow in order'
+  expect(await type(`redrive ${id}`)).toMatch(new RegExp(`1 dead letter would be redriven.* ${follow}`))
+  expect(await type('redrive --failure other')).not.toContain('follow in order')
+  expect(await type('discard --all --parked --reason test')).toContain('and 3 parked events would be discarded')
+  expect(await type('redrive --group g')).toMatch(new RegExp(`1 dead letter and 3 parked events would be.* ${follow}`))
+  expect(await type('redrive --group g --yes')).toContain('1 dead letter and 3 parked events redriven')
+})
+
+it('`show` says that an event of a new source was not sent to a handler, while other commands stay calm', async () => {
+  const handlers = [on('order.placed', 'run', () => {})]
+  const { system, clock, write, run, skip, type } = await open({ mail: { handlers }, billing: { handlers } })
+  await write({ key: 'old' })
+  await run()
+  const queueOf = (n: number) =>
+    createSqsPublisher({ client: system.sqs, queueUrl: system.consumers[n]?.queueUrl ?? '' })
+  const options = { client: system.dynamo, tableName: system.outboxTable, clock, logger: silent }
+  const sweep = (billed: string[]) =>
+    createSweeper({
+      ...options,
+      routes: [
+        { to: queueOf(0) },
+        { source: billed, type: 'order.placed', to: queueOf(1) },
+        { source: 'app', to: createFakeQueue('bus', clock) },
+      ],
+    })()
+  await sweep(['shop'])
+  for (const source of ['web', 'app']) await write({ source, key: 'new' })
+  expect(await type('show web new')).toContain('It will not be sent to billing/run.')
+  skip(3 * MINUTE)
+  await sweep(['shop'])
+  await run()
+
+  expect(await type('show web new')).toContain(
+    'It was not sent to billing/run. The routes to billing take order.placed only from the source shop, and not from web.',
+  )
+  expect(await type('show app new')).toMatch(
+    /not sent directly to billing\/run\..* It went to bus, which may forward it/,
+  )
+  expect(await type('show shop old')).not.toContain('not sent')
+  expect(await type('show shop new')).toMatch(/Event not found\. Its source may differ.* exit 2$/)
+  expect(await type('status')).toMatch(/^(?!.*source).* exit 0$/)
+  await sweep(['shop', 'web'])
+  expect(await type('show web new')).toContain('The routes to billing take this source now, but did not then.')
+})

@@ -1,0 +1,79 @@
+import { expect, it } from 'vitest'
+import { retryLater } from '../../../../src/consumer/index.ts'
+import { type RedriveOutcome, redrive } from '../../../../src/ops/index.ts'
+import { ANN, MINUTE, openWiredShop, type WiredShop } from '../../../support/wired-shop.ts'
+
+const named = (name: string, more = {}) => Object.assign(new Error('it failed', more), { name })
+const refuse = (): never => {
+  throw new Error('the provider answered 503')
+}
+
+/** Lets the first run of the event `a` end like this, and all other runs with an ordinary error. */
+async function openFailed(first: (shop: WiredShop) => unknown, options: Parameters<typeof openWiredShop>[0] = {}) {
+  const shop = openWiredShop({ handler: { maxAttempts: 3 }, ...options })
+  shop.handle = ({ event }) =>
+    event.key === 'a' && shop.runs.filter((run) => run === 'pay a').length === 1 ? first(shop) : refuse()
+  await shop.order(['a'])
+  await shop.run(50 * MINUTE)
+  await shop.order(['b'])
+  await shop.run(50 * MINUTE)
+  return shop
+}
+
+async function dryRun({ direct }: WiredShop, more = {}) {
+  const outcomes: RedriveOutcome[] = []
+  const onOutcome = (outcome: RedriveOutcome) => outcomes.push(outcome)
+  const summary = await redrive(direct, { ...ANN, select: { all: true }, dryRun: true, onOutcome, ...more })
+  return { ...summary, notes: Object.fromEntries(outcomes.map(({ key, note }) => [key, note])) }
+}
+
+it.each([
+  ['timed out', named('TimeoutError')],
+  ['timed out', named('AbortError')],
+  ['timed out', new Error('timeout of 5000ms exceeded')],
+  ['timed out', named('TypeError', { cause: Object.assign(new Error('x'), { code: 'UND_ERR_HEADERS_TIMEOUT' }) })],
+  ['lost its connection', Object.assign(new Error('x'), { code: 'ECONNRESET' })],
+])('the dry run warns that an earlier attempt %s, and says how long ago (%s)', async (how, error) => {
+  const { planned, warnings, notes } = await dryRun(await openFailed(() => Promise.reject(error)))
+  expect(planned).toBe(2)
+  expect(notes).toEqual({ a: `An attempt ${how} 1 h 40 min ago, so its call may have succeeded`, b: undefined })
+  expect(warnings).toEqual([
+    expect.stringMatching(/^In c\/pay, 1 event has .* 1 h 40 min ago.* may have succeeded.* idempotency keys/),
+  ])
+})
+
+it('the dry run warns of a crash that later errors have overwritten', async () => {
+  const { notes } = await dryRun(await openFailed((shop) => shop.crash()))
+  expect(notes).toEqual({ a: expect.stringMatching(/crashed or was postponed 1 h 3\d min ago/), b: undefined })
+})
+
+it.each([false, true])('the dry run warns if every attempt crashed (only in the DLQ: %s)', async (withoutLetters) => {
+  const shop = openWiredShop({ handler: { maxAttempts: 2 }, withoutLetters })
+  shop.handle = shop.crash
+  await shop.order(['a'])
+  await shop.run(100 * MINUTE)
+  expect((await dryRun(shop)).notes).toEqual({ a: expect.stringMatching(/^An attempt crashed 1 h 3\d min ago/) })
+})
+
+it('the dry run still warns after a redrive has failed in another way', async () => {
+  const shop = await openFailed(() => Promise.reject(named('TimeoutError')))
+  expect((await dryRun(shop, { dryRun: false })).warnings).toBeUndefined()
+  await shop.run(20 * MINUTE)
+  expect((await dryRun(shop)).notes).toEqual({ a: expect.stringContaining('timed out 2 h ago'), b: undefined })
+})
+
+it('the dry run does not warn of ordinary errors, and says if the first errors are no longer stored', async () => {
+  const ordinary = await dryRun(await openFailed(refuse))
+  expect([ordinary.planned, ordinary.warnings, ordinary.unchecked]).toEqual([2, undefined, undefined])
+  const shop = openWiredShop({ handler: { maxAttempts: 12 } })
+  shop.handle = () => Promise.reject(new Error('long '.repeat(100)))
+  await shop.order(['a'])
+  await shop.run(100 * MINUTE)
+  const { warnings, unchecked } = await dryRun(shop)
+  expect([warnings, unchecked]).toEqual([undefined, [expect.stringContaining('first attempts of c/pay timed out')]])
+})
+
+it('the dry run does not claim a crash for a run that may have been postponed', async () => {
+  const { notes } = await dryRun(await openFailed(() => Promise.reject(retryLater({ seconds: 5 }))))
+  expect(notes['a']).toContain('or was postponed')
+})

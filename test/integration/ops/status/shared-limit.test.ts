@@ -1,0 +1,63 @@
+import { expect, it } from 'vitest'
+import { on } from '../../../../src/consumer/index.ts'
+import { readStatus } from '../../../../src/ops/index.ts'
+import { upTo } from '../../../support/up-to.ts'
+import { MINUTE, openWiredShop } from '../../../support/wired-shop.ts'
+
+const SES = { name: 'ses', runs: 1, perSeconds: 15 }
+type Groups = { readonly news?: string; readonly confirm?: string }
+
+/** 10 confirmations wait behind 60 newsletters, under one limit and in one queue. */
+async function openShop(groups: Groups = {}, fifo = true) {
+  const lastRun: Record<string, number> = {}
+  const handlers = (limits = { news: SES, confirm: SES }) =>
+    Object.entries(limits).map(([name, rateLimit]) =>
+      on(name, name, () => void Object.assign(lastRun, { [`c/${name}`]: shop.clock.now() }), { rateLimit }),
+    )
+  const shop = openWiredShop({ handlers: handlers(), fifo })
+  for (const [type, events] of [['news', 61] as const, ['confirm', 10] as const]) {
+    for (const _ of upTo(events)) await shop.write({ type, group: groups[type] })
+    await shop.run()
+  }
+  const status = async () => {
+    const { limits = [], notes, concerns } = await readStatus(shop.direct)
+    expect(concerns.filter(({ kind }) => kind !== 'no-sweeper')).toEqual([])
+    return { limits, notes, lines: limits.map(({ name, backlog }) => `${name} ${backlog}`) }
+  }
+  /** Drains the backlog, and returns by how many minutes each estimate was too late. */
+  const errorsOf = async ({ limits }: Awaited<ReturnType<typeof status>>): Promise<number[]> => {
+    await shop.run(60 * MINUTE)
+    return limits.map(({ name, endAt = 0 }) => Math.abs(endAt - (lastRun[name] ?? 0)) / MINUTE)
+  }
+  return { shop, handlers, status, errorsOf }
+}
+
+it.each([
+  ['ungrouped events', {}, true],
+  ['a standard queue', {}, false],
+  ['newsletters in one group', { news: 'list' }, true],
+  ['confirmations in one group', { confirm: 'ann' }, true],
+  ['one group for each', { news: 'list', confirm: 'ann' }, true],
+])('`status` gives each handler of a shared limit its own backlog and a true end, for %s', async (_, groups, fifo) => {
+  const { status, errorsOf } = await openShop(groups, fifo)
+  const before = await status()
+  expect(before.lines).toEqual(['c/confirm 10', 'c/news 60'])
+  expect(before.notes.filter((note) => note.includes('ses is shared by c/confirm, c/news'))).toHaveLength(1)
+  expect(Math.max(...(await errorsOf(before)))).toBeLessThan(3)
+  expect((await status()).notes).toEqual([])
+})
+
+it.each([
+  ['raised', { news: { ...SES, perSeconds: 10 }, confirm: { ...SES, perSeconds: 10 } }],
+  ['split', { news: { ...SES, perSeconds: 20 }, confirm: { ...SES, name: 'urgent' } }],
+])('`status` has one line and one note for each handler while their limit is %s', async (how, limits) => {
+  const { shop, handlers, status, errorsOf } = await openShop()
+  shop.deploy({ handlers: handlers(limits) })
+  await shop.run(MINUTE)
+  const during = await status()
+  expect(during.limits.map(({ limit }) => limit)).toEqual([limits.confirm, limits.news])
+  expect(during.lines[0]).toBe('c/confirm 10')
+  expect(during.notes.filter((note) => note.includes('waiting for a turn'))).toHaveLength(2)
+  expect(during.notes.some((note) => note.includes('is shared'))).toBe(how === 'raised')
+  expect(Math.max(...(await errorsOf(during)))).toBeLessThan(6)
+})
