@@ -26,6 +26,7 @@ const REFERENCED: readonly string[] = [
   'docs/operate/lost-events.md#after-a-rename',
   'docs/operate/lost-events.md#events-that-verify-cannot-follow',
   'docs/operate/upgrading.md',
+  `${RUNBOOK}#a-call-may-have-succeeded`,
   `${RUNBOOK}#a-redrive-waits-behind-a-later-event`,
   `${RUNBOOK}#verifierlate`,
   'docs/reference/deployment.md#renames-and-moves',

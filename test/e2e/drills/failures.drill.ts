@@ -11,6 +11,7 @@ import { openDrill, UUID } from './drill.ts'
 import { createProvider } from './provider.ts'
 
 const DEAD_LETTERS = 'operate/runbook.md#newdeadletters-deadletters'
+const REDRIVE = 'redrive --handler shop/send-confirmation --yes'
 const PAY = { 'shop/send-confirmation': 'shop/pay' }
 
 it('the CLI shows which events are retrying while a downstream service returns 503', async () => {
@@ -57,7 +58,7 @@ it('`redrive` can select a dead letter that is behind ten others in a FIFO DLQ',
   const next = await drill.read(DEAD_LETTERS, PAY)
   expect((await next('dead-letters', 1)).words).toContain('11 dead letters with 2 kinds of failure')
   provider.isDown = false
-  expect((await next('redrive')).words).toMatch(/1 dead letter redriven.* 1 copy of resolved/)
+  expect((await next(REDRIVE)).words).toMatch(/1 dead letter redriven.* 1 copy of resolved/)
   await drill.run()
   expect(provider.done).toEqual(['pay 11'])
   expect((await drill.type('dead-letters --handler shop/pay')).words).toContain('Nothing matches, but 10 other')
@@ -85,7 +86,7 @@ it('dead letters can still be redriven from the ledger 60 days after the DLQ was
   expect(letters.filter(({ expires }) => Number(expires?.N) * 1000 < drill.clock.now())).toEqual([])
   expect((await drill.type('status', 1)).words).toContain('2 dead letters')
   provider.isDown = false
-  await (await drill.read(DEAD_LETTERS, PAY))('redrive')
+  await (await drill.read(DEAD_LETTERS, PAY))(REDRIVE)
   drill.skip(10 * MINUTE)
   await drill.type('redrive --all --yes')
   await drill.run()

@@ -49,6 +49,7 @@ it('`list`, `show` and the console warn about a pending event that matches no ro
   expect((await type('list --state pending')).match(/No route takes \S+ of shop\./g)).toEqual([NO_ROUTE])
   expect(JSON.parse(await type('list --state pending --json')).unrouted.toSorted()).toEqual([id, second].toSorted())
   expect(await type('show shop lost')).toContain(NO_ROUTE)
+  expect(await type('status')).toMatch(/Deploy\sa\sroute\sor\sa\shandler/)
   const details = await readEventDetails(checkSystem('test', system), { id }, undefined)
   expect(details?.notes).toEqual([expect.stringContaining(NO_ROUTE)])
   expect(await Promise.all(['behind', 'seen', 'later'].map(notSent))).toEqual([undefined, undefined, undefined])

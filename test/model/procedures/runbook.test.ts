@@ -16,6 +16,7 @@ describe.each(FEW_SEEDS)('the pages for operators (seed %i)', (seed) => {
     await page.next('dead-letters', 1)
     shop.fix()
     expect((await page.next('redrive')).words).toContain('Later events')
+    await page.next('redrive')
     await page.next('discard')
     const group = await shop.read(`${RUNBOOK}#a-dead-letter-belongs-to-a-group`, { 'customer-9': 'held' })
     await group.next('dead-letters', 1)

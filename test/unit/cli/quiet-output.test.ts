@@ -58,7 +58,11 @@ it('`redrive` suggests a replay only for groups known to have been handled out o
   const print = (some: never[]) =>
     render(describeOrder(some, { as: undefined, consumers: [] }), { ...LAYOUT, width: 999 })
   const out = print(outcomes)
-  expect([/^! Later events/gm, /count twice.*do not replay/g].map((one) => out.match(one)?.length)).toEqual([3, 1])
+  expect(
+    [/^! Later events/gm, /do that twice.*do not replay.*Only for a handler that keeps the latest state/g].map(
+      (one) => out.match(one)?.length,
+    ),
+  ).toEqual([3, 1])
   expect(out.match(/outbox replay .*/g)).toEqual([expect.stringMatching(/--group.sure (?!.*--yes)/)])
   expect(print(outcomes.slice(1))).not.toContain('replay')
 })

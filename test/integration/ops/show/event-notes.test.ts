@@ -14,9 +14,9 @@ it('`show` notes that a handler with `emits` wrote no event, unless it declined 
   const item = () => ({ Put: { TableName: 'ledger-c', Item: { pk: 'parcels', sk: 'booked' } } })
   const handlers = [
     on('order.placed', 'swallows', () => {}, { emits }),
-    on('order.placed', 'writes', (_, ctx) => ctx.commit({ events }), { emits }),
+    on('order.placed', 'writes', (_, ctx) => ctx.commit([], { events }), { emits }),
     on('order.placed', 'declines', () => {}, { emits, when: () => false }),
-    on('order.placed', 'pages', (_, ctx) => ctx.commit(ctx.cursor ? { items: [item()] } : { events, next: 1 }), {
+    on('order.placed', 'pages', (_, ctx) => ctx.commit([item()], ctx.cursor ? {} : { events, next: 1 }), {
       emits,
     }),
     on('order.placed', 'fails', () => Promise.reject(new Error('no')), { emits, maxAttempts: 1 }),

@@ -198,7 +198,7 @@ describe('the `status` warning that a backlog will outlast SQS retention', () =>
     await shop.order(upTo(3), 'g')
     for (const _ of upTo(20)) await shop.write({ type: 'order.seen', group: 'g' })
     await shop.run()
-    expect(await statusOf(shop)).toMatchObject({ concerns: [], limits: [{ backlog: 22, bound: 'at most' }] })
+    expect(await statusOf(shop)).toMatchObject({ concerns: [], limits: [{ backlog: 2, bound: 'at most' }] })
     await shop.order(upTo(15).slice(3), 'g')
     expect((await statusOf(shop)).concerns).toMatchObject(TOO_LATE)
   })
