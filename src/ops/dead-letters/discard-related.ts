@@ -19,7 +19,7 @@ import { ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
 import { doubtText, hidesHandlers } from '../wiring/doubts.ts'
 import { handlerKey } from '../wiring/known-handlers.ts'
 import { deniedAmong, deniedText, readRecipients } from '../wiring/recipients.ts'
-import { shellWord } from '../words.ts'
+import { NOT_IN_SOURCE, shellWord } from '../words.ts'
 import { discardInTree } from './redrive.ts'
 import { createLineRestarts } from './restart-lines.ts'
 import { createStopPlanner, type StopPlan } from './rows-to-close.ts'
@@ -140,7 +140,7 @@ export async function stopFanOut(
   const event = await findEvent(system, await readPastedRef(system, ref, options), search)
   signal?.throwIfAborted()
   if (event === undefined || (event.row === undefined && event.ledgerEntries.length === 0 && event.names === undefined))
-    throw new OutboxError('INVALID_SETTING', NOT_FOUND)
+    throw new OutboxError('INVALID_SETTING', 'id' in ref ? NOT_FOUND : `Event not found. ${NOT_IN_SOURCE}`)
   return stop(system, event, act, options)
 }
 

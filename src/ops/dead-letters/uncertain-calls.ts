@@ -1,6 +1,6 @@
 import { TIME_RAN_OUT } from '../../base/stored-texts.ts'
 import type { FailedAttempt, LedgerRow } from '../../ledger/format/ledger-row.ts'
-import { isGivenUp, wasHandledBefore } from '../../ledger/format/state.ts'
+import { isDone, isGivenUp, wasHandledBefore } from '../../ledger/format/state.ts'
 import { readRows } from '../../ledger/store/dynamo-reads.ts'
 import { isCrashReason } from '../crashes.ts'
 import { readEverywhere } from '../store/read-event.ts'
@@ -45,7 +45,7 @@ function fromReason(reason: string, at?: number): UncertainRun | undefined {
  * the age of an idempotency key from its first use. Returns `unknown` if the stored errors show no such run, but
  * earlier errors were dropped.
  */
-export function firstUncertainRun(row: LedgerRow): UncertainRun | 'unknown' | undefined {
+function firstUncertainRun(row: LedgerRow): UncertainRun | 'unknown' | undefined {
   const { errors = [], failure = '', attempts, runs, round, paged, changed, since = changed } = row
   const thrown = errors.flatMap((error) => {
     const how = howOf(textOf(error))
@@ -54,8 +54,9 @@ export function firstUncertainRun(row: LedgerRow): UncertainRun | 'unknown' | un
   const [first] = errors
   // With pages, `since` is when the first page ended, and says nothing about the failed one.
   const begun = paged === undefined ? since : (first?.at ?? changed)
+  // The time of a crash is not stored, so take the earliest that is possible.
   const last = fromReason(failure, isCrashReason(failure) ? begun : changed)
-  if (isCrashReason(failure) || first === undefined) return thrown[0] && thrown[0].at <= begun ? thrown[0] : last
+  if (first === undefined) return last
   // A crash stores no error, and a later failure overwrites its reason. It is then visible only as a run that no error
   // accounts for, and `retryLater` leaves the same trace. Runs of earlier rounds can be counted only if their errors
   // are all there.
@@ -63,7 +64,7 @@ export function firstUncertainRun(row: LedgerRow): UncertainRun | 'unknown' | un
   const canCount = attempts > 0 && (round === 0 || !(isCut || wasHandledBefore(row)))
   const unexplained = canCount && runs - (paged?.runs ?? 0) > errors.length + first.attempt - 1
   const postponed: UncertainRun | undefined = unexplained ? { how: 'crashed or was postponed', at: begun } : undefined
-  return thrown[0] ?? last ?? postponed ?? (isCut ? 'unknown' : undefined)
+  return earliest([...thrown, ...(last ? [last] : [])]) ?? postponed ?? (isCut ? 'unknown' : undefined)
 }
 
 export type CallCheck = {
@@ -81,7 +82,7 @@ export function createCallCheck(system: CheckedSystem, unchecked: Unchecked): Ca
   const found = new Map<string, UncertainRun[]>()
   const ago = (at: number): string => `${duration(system.clock.now() - at)} ago`
   const judge = (item: DeadItem, rows: readonly (LedgerRow | undefined)[]): string | undefined => {
-    const all = rows.flatMap((row) => (row && firstUncertainRun(row)) ?? [])
+    const all = rows.flatMap((row) => (row === undefined || isDone(row) ? [] : (firstUncertainRun(row) ?? [])))
     const run =
       earliest(all.filter((one) => one !== 'unknown')) ??
       // A dead outbox row does not store when it failed.

@@ -1,7 +1,9 @@
 import { expect, it } from 'vitest'
 import { retryLater } from '../../../../src/consumer/index.ts'
 import { type RedriveOutcome, redrive } from '../../../../src/ops/index.ts'
+import { asks, refused } from '../../../support/wire.ts'
 import { ANN, MINUTE, openWiredShop, type WiredShop } from '../../../support/wired-shop.ts'
+import { openWiredWorkers } from '../../../support/wired-workers.ts'
 
 const named = (name: string, more = {}) => Object.assign(new Error('it failed', more), { name })
 const refuse = (): never => {
@@ -76,4 +78,30 @@ it('the dry run does not warn of ordinary errors, and says if the first errors a
 it('the dry run does not claim a crash for a run that may have been postponed', async () => {
   const { notes } = await dryRun(await openFailed(() => Promise.reject(retryLater({ seconds: 5 }))))
   expect(notes['a']).toContain('or was postponed')
+})
+
+it('the dry run warns of a timeout in a worker, also if only the outbox row can be read', async () => {
+  const { write, start, handler, until, isDead, pass, system } = openWiredWorkers()
+  await write({ data: 'slow' }, { data: 'refused' })
+  const pay = handler('pay', ({ data }) => (data === 'slow' ? Promise.reject(named('TimeoutError')) : refuse()), {
+    maxAttempts: 1,
+  })
+  const worker = start([pay])
+  await until(() => isDead('slow') && isDead('refused'))
+  await worker.stop()
+  await pass(100 * MINUTE)
+  const warningsOf = async (ledgerTables: string[]) =>
+    (await redrive({ ...system, ledgerTables }, { ...ANN, select: { all: true }, dryRun: true })).warnings
+  expect(await warningsOf(system.ledgerTables)).toEqual([expect.stringMatching(/1 event has .* 1 h 40 min ago/)])
+  expect(await warningsOf([])).toEqual([expect.stringContaining('timed out. Its call may have succeeded')])
+})
+
+it('the dry run judges by the last failure if it may not read the ledger rows', async () => {
+  const shop = openWiredShop()
+  shop.handle = () => Promise.reject(named('TimeoutError'))
+  await shop.order(['a'])
+  shop.operator.always(asks('BatchGetItem'), refused('AccessDeniedException'))
+  const { planned, warnings, unchecked } = await dryRun({ ...shop, direct: shop.system })
+  expect([planned, warnings?.length]).toEqual([1, 1])
+  expect(unchecked).toContainEqual(expect.stringContaining('whether earlier attempts timed out'))
 })
