@@ -40,6 +40,23 @@ const RENAMED: readonly string[] = [
   'docs/guides/destinations.md#custom-destinations-such-as-sns',
   'docs/operate/restore.md#steps',
   'docs/operate/restore.md#what-is-handled-again',
+  ...[
+    'from-sqs-sendmessage',
+    'from-sns-publish',
+    'from-eventbridge-putevents',
+    'if-you-catch-conditionalcheckfailedexception',
+    'if-you-need-returnvalues',
+    'other-writers-of-the-same-items',
+    'what-changes-for-subscribers',
+    'deploy-the-change',
+    'move-a-producer-back',
+    'cut-over-without-losing-or-duplicating-events',
+    'from-powertools-idempotency',
+    'from-dynamodb-streams-or-pipes-cdc',
+    'from-an-app-in-a-container',
+    'from-your-own-outbox-table',
+    'producers-in-other-languages',
+  ].map((anchor) => `docs/start/adopting.md#${anchor}`),
 ]
 
 it('docs links printed by current and past releases still resolve', () => {

@@ -39,15 +39,16 @@ type Time = 'before' | 'after'
 
 /**
  * The code and the commands of a page or of one section, such as `docs/operate/status.md#follow-an-event`, in order. A block of
- * code begins with the name of its file. Each command is one line.
+ * code begins with the name of its file. JSON has no comments, so its name follows the language. Each command is one line.
  */
 export async function readBlocks(page: string, time: Time = 'after'): Promise<readonly Block[]> {
   const [file = '', section] = page.split('#')
   const parts = (await readFile(join(ROOT, file), 'utf8')).split(/(?<=\n\n)(?=#+ )/)
   const text = parts.filter((part) => section === undefined || anchorsOf(part).includes(section)).join('')
-  const blocks = [...text.matchAll(/^```(sh|ts|m?js|yaml|hcl|diff(?=\n \/\/ [\w.-]+\n))\n(.*?)^```$/gms)]
-  return blocks.map(([, language, printed = '']) => {
+  const blocks = [...text.matchAll(/^```(sh|ts|m?js|yaml|hcl|json [\w.-]+|diff(?=\n \/\/ [\w.-]+\n))\n(.*?)^```$/gms)]
+  return blocks.map(([, language = '', printed = '']) => {
     if (language === 'sh') return { kind: 'commands', lines: commandsOf(printed) }
+    if (language.startsWith('json ')) return { kind: 'file', name: language.slice('json '.length), text: printed }
     const code = language === 'diff' ? sideOf(printed, time) : printed
     const name = /^(?:\/\/|#) (\S+)\n/.exec(code)?.[1]
     if (name === undefined) throw new Error(`${page} has a ${language} block without the name of its file: ${code}`)

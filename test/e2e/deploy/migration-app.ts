@@ -11,7 +11,7 @@ import { readBlocks } from '../../support/pages.ts'
 /** An app with the producer of the migration guide, before or after its change, as the context `time` says. */
 const app = new App()
 const time: 'before' | 'after' = app.node.getContext('time')
-const [printed] = await readBlocks('docs/start/adopting.md#from-sqs-sendmessage', time)
+const [printed] = await readBlocks('docs/start/adopting.md#1-replace-the-call', time)
 if (printed?.kind !== 'file') throw new Error('The guide does not begin with the producer')
 const code = join(app.outdir, time)
 const contents = printed.text.replace("'orders'", 'process.env.TABLE')

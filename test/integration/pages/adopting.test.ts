@@ -1,3 +1,4 @@
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { CreateQueueCommand } from '@aws-sdk/client-sqs'
 import { DynamoDBDocument } from '@aws-sdk/lib-dynamodb'
@@ -8,7 +9,57 @@ import { describeTestsOf, openPage, writePage } from './open-page.ts'
 
 const PAGE = 'docs/start/adopting.md'
 
-await describeTestsOf(PAGE, ['place-order.test.ts', 'create-task.test.ts', 'add-user.test.ts'])
+await describeTestsOf(PAGE, ['place-order.test.ts'])
+
+/** Stands in for Vitest in the page's test, so that we can run that test and expect it to fail. */
+const RUNNER = `export { expect, onTestFinished as afterAll } from 'vitest'
+  export let run
+  export const it = (_, test) => void (run = test)`
+
+it.each([
+  ['type', 'place-order.ts', "'order.placed'", "'order.plased'", 'to match object'],
+  ['type', 'routes.json', '"order.placed"', '"order.plased"', 'to match object'],
+  ['source', 'place-order.ts', "'shop'", "'shopp'", 'to match object'],
+  ['source', 'routes.json', '"shop"', '"shopp"', 'to match object'],
+  ['field', 'routes.json', '"event": "type"', '"event": "tipe"', 'attributes'],
+  ['field of the data', 'routes.json', '"event": "type"', '"event": "data.tipe"', 'to match object'],
+  ['attribute name', 'routes.json', '"event"', '"evnet"', 'to match object'],
+  ['option', 'routes.json', '"body"', '"bodi"', 'bodi'],
+])("the page's test fails for a mistyped %s in %s", async (_, file, right, wrong, failure) => {
+  const folder = await writePage(PAGE)
+  const edit = async (name: string, from: string, to: string): Promise<void> => {
+    const text = await readFile(join(folder, name), 'utf8')
+    expect(text).toContain(from)
+    await writeFile(join(folder, name), text.replace(from, to))
+  }
+  await edit(file, right, wrong)
+  await edit('place-order.test.ts', "'vitest'", "'./runner.js'")
+  await writeFile(join(folder, 'runner.js'), RUNNER)
+  const { env } = process
+  process.env = { ...env }
+  onTestFinished(() => {
+    process.env = env
+  })
+  await import(join(folder, 'place-order.test.ts'))
+  const { run } = await import(join(folder, 'runner.js'))
+  await expect(run()).rejects.toThrow(failure)
+})
+
+it('marshalled items are written only if the outbox has the client', async () => {
+  const { aws, read } = await openPage(PAGE, { orders: ['orderId'] })
+  const writes = [{ Put: { TableName: 'orders', Item: { orderId: { S: 'o-1' } } } }]
+  await expect(createOutbox().transact({ writes })).rejects.toThrow()
+  await createOutbox({ client: aws.dynamo }).transact({ writes })
+  expect(await read('orders')).toEqual([{ orderId: 'o-1' }])
+})
+
+it('a FIFO queue gets a group id for each event without a group', async () => {
+  const { aws } = await openPage(PAGE)
+  await aws.deliverTo([{ to: [{ kind: 'sqs', name: 'orders.fifo' }] }])
+  await createOutbox().transact({ events: [1, 2].map((data) => ({ source: 'shop', type: 'a', data })) })
+  await aws.idle()
+  expect(new Set(aws.sent('orders.fifo').map(({ MessageGroupId }) => MessageGroupId)).size).toBe(2)
+})
 
 it('a failed condition has its index, item and reasons where the page says', async () => {
   const { put } = await openPage(PAGE, { orders: ['orderId'] })
@@ -43,22 +94,22 @@ it('the recipe for ReturnValues publishes each result of 20 concurrent updates o
   expect(results.filter((result) => result === 'sold out')).toHaveLength(2)
   expect(results).toEqual(expect.arrayContaining(levels))
   expect(new Set((await aws.events()).map(({ data }) => data))).toEqual(new Set(levels))
-  expect(await read('stock')).toEqual([{ sku: 'tea', available: 0, version: 18 }])
+  expect(await read('stock')).toEqual([{ sku: 'tea', available: 0 }])
   expect(await takeStock('coffee', 1)).toBe('not found')
 })
 
 it('the recipe for ReturnValues writes nothing if it loses 20 races', async () => {
   const { aws, open, put, read } = await openPage(PAGE, { stock: ['sku'] })
   const { takeStock } = await open('take-stock.ts')
-  let version = 0
+  let available = 50
   vi.spyOn(Math, 'random').mockReturnValue(0)
   vi.spyOn(DynamoDBDocument.prototype, 'get').mockImplementation(async () => {
-    const Item = { sku: 'tea', available: 5, version }
-    await put('stock', { ...Item, version: ++version })
+    const Item = { sku: 'tea', available }
+    await put('stock', { ...Item, available: --available })
     return { Item }
   })
   await expect(takeStock('tea', 1)).rejects.toThrow('Too many concurrent updates')
-  expect([await read('stock'), await aws.events()]).toEqual([[{ sku: 'tea', available: 5, version: 20 }], []])
+  expect([await read('stock'), await aws.events()]).toEqual([[{ sku: 'tea', available: 30 }], []])
 })
 
 it('only a key deduplicates a repeated call on a queue with ContentBasedDeduplication', async () => {
@@ -78,32 +129,4 @@ it('only a key deduplicates a repeated call on a queue with ContentBasedDeduplic
       .map(({ body }) => body)
       .sort(),
   ).toEqual(['at noon', 'plain', 'plain'])
-})
-
-it('the sample consumer reserves stock once for a placed order', async () => {
-  const { aws, open, read } = await openPage(PAGE, { orders: ['orderId'], reservations: ['orderId'] })
-  await aws.deliverTo((await open('reserve-stock.ts')).handler)
-  await (await open('place-order.ts')).placeOrder({ orderId: 'o-1', customerId: 'c-1' })
-  await aws.idle()
-  expect((await read('reservations')).map(({ orderId }) => orderId)).toEqual(['o-1'])
-})
-
-it('the sample stream handler skips only the changes made through the outbox', async () => {
-  const { handler } = await import(join(await writePage(PAGE), 'on-change.ts'))
-  const log = vi.spyOn(console, 'log').mockReturnValue()
-  onTestFinished(() => log.mockRestore())
-  const marked = (S: string) => ({ outboxMark: { S } })
-  const changes = {
-    created: { NewImage: {} },
-    'created with the outbox': { NewImage: marked('1') },
-    'updated with the outbox': { OldImage: marked('1'), NewImage: marked('2') },
-    updated: { OldImage: marked('2'), NewImage: marked('2') },
-    replaced: { OldImage: marked('2'), NewImage: {} },
-    deleted: { OldImage: marked('2') },
-  }
-  const Records = Object.entries(changes).map(([S, images]) => ({ dynamodb: { Keys: { orderId: { S } }, ...images } }))
-  await handler({ Records })
-  expect(log.mock.calls.flat()).toEqual(
-    ['created', 'updated', 'replaced', 'deleted'].map((change) => `Order ${change} is handled here`),
-  )
 })

@@ -5,7 +5,7 @@ import { eventOf, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
 import { EXPORTED, openOldApp } from './old-app.ts'
 import { readSteps } from './steps.ts'
 
-const SECTION = 'start/adopting.md#cut-over-without-losing-or-duplicating-events'
+const SECTION = 'start/other-migrations.md#cut-over-without-losing-or-duplicating-events'
 
 /** The producer uses the outbox from its first message on, with a route to the old queue. */
 async function openRouted(seed: number) {
@@ -100,7 +100,7 @@ describe('what the page warns of', () => {
     ['are handled with `decode`', { decode }, {}],
   ])('in a consumer on the queue of a Powertools function, plain messages %s', async (_, options, audit) => {
     const { shop, state, successor } = await openOldApp(1)
-    const page = await shop.read('start/adopting.md#from-powertools-idempotency')
+    const page = await shop.read('start/other-migrations.md#from-powertools-idempotency')
     page.says('Do not deploy it on the old queue, whose plain messages would become dead letters')
     await shop.deploy({ consumers: { old: { ...successor, ...options } } })
     state.isSubscribed = false

@@ -7,7 +7,7 @@ import type { Change, Order } from './harness/stack.ts'
 import { isForShop } from './old-app.ts'
 import { readSteps } from './steps.ts'
 
-const SECTION = 'start/adopting.md#from-dynamodb-streams-or-pipes-cdc'
+const SECTION = 'start/other-migrations.md#from-dynamodb-streams-or-pipes-cdc'
 const STREAM_LAG_MS = 20_000
 const { handler: printedCheck } = await import(join(await writePage(`docs/${SECTION}`), 'on-change.ts'))
 

@@ -5,6 +5,7 @@ import { openOldApp } from './old-app.ts'
 import { readSteps } from './steps.ts'
 
 const PAGE = 'start/adopting.md'
+const OTHERS = 'start/other-migrations.md'
 const OVERTAKEN = { late: expect.arrayContaining(['export behind']) }
 
 /** The producer writes to a table of its own, from which its relay sends one row every 20 seconds. */
@@ -33,14 +34,14 @@ describe.each(SEEDS)('seed %i', (seed) => {
       await shop.place('a')
       await shop.pass(MINUTE)
     }
-    const forth = await readSteps(shop, `${PAGE}#deploy-the-change`)
+    const forth = await readSteps(shop, `${PAGE}#5-deploy`)
     await shop.deploy(old.route(), { orders: 2 })
     forth.says("If order matters, stop the producers, and wait until the subscribers' queues are empty")
     await switchTo(old.transact, 'behind')
     shop.record.owed.add('export delayed')
     await shop.perform(() => old.transact({ name: 'delayed', n: 0 }, { deliverAt: shop.now() + 15 * MINUTE }))
 
-    const back = await readSteps(shop, `${PAGE}#move-a-producer-back`)
+    const back = await readSteps(shop, `${OTHERS}#move-a-producer-back`)
     back.says('If order matters, stop the producers. Wait until the outbox has no pending events')
     await switchTo(old.direct, 'behind-again')
     back.says('shows no pending, scheduled or dead events of these producers')
@@ -55,7 +56,7 @@ describe.each(SEEDS)('seed %i', (seed) => {
 
   it('a producer moves from its own outbox table', async () => {
     const { shop, state, unsent, ...old } = await openOwnOutbox(seed)
-    const page = await readSteps(shop, `${PAGE}#from-your-own-outbox-table`)
+    const page = await readSteps(shop, `${OTHERS}#from-your-own-outbox-table`)
     page.says('stop the producers, and wait until the old table and the queues are drained')
     state.isStopped = true
     while (unsent.length > 0) await shop.pass(MINUTE, 1)
@@ -92,7 +93,7 @@ describe('what the page warns of', () => {
     ['split it if only one has moved', undefined, OVERTAKEN],
   ])('two producers of a group %s', async (_, source, audit) => {
     const { shop, state, ...old } = await openOldApp(1)
-    const page = await shop.read(`${PAGE}#what-changes-for-subscribers`)
+    const page = await shop.read(`${PAGE}#4-check-the-subscribers`)
     page.says('Move all producers of a group together, and give them one `source`')
     const second = source === undefined ? old.direct : (order: Order) => old.transact(order, { source })
     state.isStopped = true

@@ -27,7 +27,7 @@ async function addForeignProducer(
 
 it.each(SEEDS)('a row from another language reaches a declared consumer (seed %i)', async (seed) => {
   const shop = await addForeignProducer(seed, {}, { type: EXPORTED })
-  const page = await readSteps(shop, 'start/adopting.md#producers-in-other-languages')
+  const page = await readSteps(shop, 'start/other-migrations.md#producers-in-other-languages')
   page.says("| `type` | the event's type")
   expect(await shop.redriveAndFinish()).toEqual({})
   await page.type('status')
@@ -42,7 +42,7 @@ it.each([
     if (id === 'redriven' && times.push(time) === 1) throw permanentError('refused')
   })
   const shop = await addForeignProducer(1, { handlers: [handler] }, { type: EXPORTED }, hasTime)
-  const page = await shop.read('start/adopting.md#producers-in-other-languages')
+  const page = await shop.read('start/other-migrations.md#producers-in-other-languages')
   page.says('a unique `id`, and a `time`')
   await shop.place(undefined, 'redriven')
   await shop.pass(4 * MINUTE, 0)

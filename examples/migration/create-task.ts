@@ -1,0 +1,22 @@
+import { createOutbox } from 'dynamodb-outbox'
+
+const outbox = createOutbox()
+
+// Before, the write was followed by:
+//   new PublishCommand({
+//     TopicArn,
+//     Message: JSON.stringify(task),
+//     Subject: 'New task',
+//     MessageAttributes: {
+//       tenant_id: { DataType: 'String', StringValue: task.tenantId },
+//       priority: { DataType: 'Number', StringValue: String(priority) },
+//     },
+//   })
+export async function handler({ priority, ...task }: { taskId: string; tenantId: string; priority: number }) {
+  // The subject and the priority are not in the message, so the route takes them from headers.
+  const headers = { title: 'New task', priority: String(priority) }
+  await outbox.transact({
+    writes: [{ Put: { TableName: process.env.APP_TABLE, Item: { pk: `task/${task.taskId}`, ...task } } }],
+    events: [{ source: 'tasks', type: 'task.created', data: task, headers }],
+  })
+}
