@@ -26,9 +26,9 @@ export type Selection = OneName<selections.Selection, 'handler' | 'failure' | 's
 
 /**
  * The options of `replay`. This type declares `source`, `type` and `group` as single strings, but the function also
- * accepts arrays.
+ * accepts arrays. For a replay of `events`, use `Omit<ReplayOptions, 'source'>`.
  */
-export type ReplayOptions = OneName<replays.ReplayOptions, 'source' | 'type' | 'group'>
+export type ReplayOptions = OneName<replays.ReplayOptions, 'source' | 'type' | 'group'> & { readonly source: string }
 
 /**
  * The options of `listRetries`. This type declares `handler` as a single string, but the function also accepts an

@@ -185,8 +185,8 @@ export type Rerun = {
    * A number that distinguishes a redrive or replay from a duplicate delivery. The ledger stores it when a handler
    * finishes an event. That handler runs the event again only for a message with a higher number.
    *
-   * The first delivery has 0, and each redrive adds 1. A replay uses its start time in epoch milliseconds. `replay
-   * --missing` uses 0, so that handlers skip the events that they have already handled.
+   * The first delivery has 0, and each redrive adds 1. A replay uses its start time in epoch milliseconds, or 100,000
+   * for named events. `replay --missing` uses 0, so that handlers skip the events that they have already handled.
    */
   readonly round: number
   /** Names in the form `consumer/handler`. Only these handlers get the message. Never empty. */

@@ -1,23 +1,25 @@
 import type { Command } from 'commander'
 import { omitUndefined } from '../../base/options.ts'
+import { isSmallTable } from '../../ops/find/search.ts'
 import { type ReplayOptions, type ReplaySummary, replay } from '../../ops/replay/replay.ts'
 import { checkReplay } from '../../ops/replay/replay-options.ts'
-import { nameInCounts } from '../../ops/state-names.ts'
 import type { ScanEstimate } from '../../ops/store/scan.ts'
 import { checkSystem } from '../../ops/system.ts'
 import { createTally } from '../../ops/tally.ts'
 import { count, scanText, time } from '../../ops/words.ts'
 import { addActOptions, operatorName, systemCommand } from '../command.ts'
 import { collect, perSecondOf } from '../flags.ts'
-import { type Io, showProgress, usageError } from '../io.ts'
+import { type Io, showProgress } from '../io.ts'
 import { consentToScan } from '../render.ts'
+import { describeNotSent, describePlanned, nameOfReason } from '../render-replayed.ts'
+import { readReplayNames } from '../replay-names.ts'
 import { type Block, exact, notChecked, printToStderr } from '../report.ts'
 import { unmatchedHints } from '../selections.ts'
 import { announce, describeTarget, withTarget } from '../target.ts'
 import { timeOption } from '../time-option.ts'
 
 type Options = {
-  readonly source: readonly string[]
+  readonly source?: readonly string[]
   readonly handler: readonly string[]
   readonly into?: string
   readonly missing?: boolean
@@ -37,13 +39,15 @@ type Options = {
 
 /**
  * Creates the `replay` command. By default it only estimates the cost. With `--scan` it counts the events, and with
- * `--yes` it sends them.
+ * `--yes` it sends them. Named events are always read.
  */
 export function replayCommand(io: Io): Command {
   const about = {
     name: 'replay',
     summary: 'send delivered events again to one consumer (needs --yes)',
     examples: [
+      'replay 3fa9c1d2 7be04a11 --handler a/b',
+      'replay shop order/17 order/21 --handler a/b',
       'replay --source shop --handler stats/count',
       'replay --source shop --handler stats/count --scan',
       'replay --source shop --from 2026-01-01 --handler a/b',
@@ -54,9 +58,11 @@ export function replayCommand(io: Io): Command {
   const command = systemCommand<Options>(
     { ...about, changes: true, ignores: ['--worker-source', '--ledger-table'] },
     io,
-    async ({ system, target, options }) => {
+    async ({ system, target, options, args }) => {
       const { scan = false, yes = false } = options
-      const selection = selectionOf(io, options)
+      const names = await readReplayNames(checkSystem('replay', system), args, options)
+      const selection = { ...selectionOf(io, options), ...names }
+      const isNamed = names.events !== undefined
       if (yes && exactTimes(selection) !== '') io.err(`If it is interrupted, continue${exactTimes(selection)}.\n`)
       const consent = consentToScan(io)
       let estimate: ScanEstimate | undefined
@@ -74,6 +80,7 @@ export function replayCommand(io: Io): Command {
         }),
         dryRun: !yes,
         onEstimate: (given) => {
+          if (isNamed) return scan ? consent(given) : isSmallTable(given)
           estimate = given
           return (scan || yes) && consent(given)
         },
@@ -84,20 +91,18 @@ export function replayCommand(io: Io): Command {
         onCounted: (repeated) => printToStderr(io, repeated > 0 && repeatWarning(repeated)),
         onSent: ({ handler, state }) => tally.add(handler, state === 'none' ? 'new' : state),
       }
-      if (options.handler.some((name) => name.includes(',')))
-        throw usageError(
-          'A handler has no comma in its name. For several, repeat the flag: --handler a/b --handler a/c.',
-        )
       checkReplay(checkSystem('replay', system), request)
       if (yes) announce(io, target)
       const summary = await replay(system, request).finally(progress.end)
       const plan = scan || yes ? undefined : estimate
-      const { whole, ended, tooOld, leftBecause } = summary
-      const isDone = whole && ended === undefined && !tooOld && !leftBecause?.refused
+      const { whole, ended, tooOld, leftBecause, life, before, events } = summary
+      const isLeft = leftBecause?.refused || events?.some(({ outcome }) => outcome === 'left')
+      const isDone = whole && ended === undefined && !tooOld && !isLeft
+      const asked = { ...selection, yes, isNamed, again: options.again === true }
       return {
-        json: { ...withTarget(summary, target, tally), life: summary.life, before: summary.before, estimate: plan },
+        json: { ...withTarget(summary, target, tally), life, before, events, estimate: plan },
         text: [
-          plan === undefined ? describeSummary(summary, { ...selection, yes }) : describePlan(plan, options),
+          plan === undefined ? describeSummary(summary, asked) : describePlan(plan, options),
           summary.warnings?.map((warning) => `! ${warning}`),
           describeTarget(target, tally),
           notChecked(summary),
@@ -107,7 +112,8 @@ export function replayCommand(io: Io): Command {
       }
     },
   )
-    .requiredOption('--source <source>', 'events of this source; can be repeated', collect)
+    .argument('[name...]', 'only these events: their ids, or a source and then keys')
+    .option('--source <source>', 'all events of this source; can be repeated', collect)
     .requiredOption('--handler <consumer/handler...>', 'the handlers that run again', collect)
     .option('--into <consumer>', 'the consumer that gets them; default: the one with the handlers')
     .option('--missing', 'skip events that the handlers have finished, as after a purge')
@@ -118,21 +124,17 @@ export function replayCommand(io: Io): Command {
     .option('--per-second <events>', 'at most this many events per second', '100')
     .option('--with-events', 'handlers write their follow-up events again')
     .option('--with-discarded', 'also events that you have discarded')
-    .option('--again', 'repeat a replay that has ended')
-    .option('--scan', 'read the table and count the events')
+    .option('--again', 'repeat a replay that has ended, or run a named event once more')
+    .option('--scan', 'read the table, to count the events or to find ids')
   return addActOptions(command)
 }
 
-function selectionOf(io: Io, { source, handler, into, type, group, from, to, perSecond }: Options) {
+function selectionOf(io: Io, { source, into, type, group, from, to, perSecond }: Options) {
   const times = {
     from: from === undefined ? undefined : timeOption(io, '--from', from),
     to: to === undefined ? undefined : timeOption(io, '--to', to),
   }
-  return {
-    source,
-    handlers: handler,
-    ...omitUndefined({ type, group, consumer: into, perSecond: perSecondOf(perSecond), ...times }),
-  }
+  return omitUndefined({ source, type, group, consumer: into, perSecond: perSecondOf(perSecond), ...times })
 }
 
 function describePlan(estimate: ScanEstimate, { missing }: Options): Block {
@@ -161,7 +163,7 @@ function priceOf({ readUnits }: ScanEstimate): string {
   return dollars < 0.01 ? 'less than $0.01' : `$${dollars.toFixed(2)}`
 }
 
-type Asked = Pick<ReplayOptions, 'from' | 'to'> & { readonly yes: boolean }
+type Asked = Pick<ReplayOptions, 'from' | 'to'> & Readonly<Record<'yes' | 'isNamed' | 'again', boolean>>
 
 function describeSummary(summary: ReplaySummary, asked: Asked): Block {
   const {
@@ -170,7 +172,7 @@ function describeSummary(summary: ReplaySummary, asked: Asked): Block {
     repeated,
     left,
     leftBecause = {},
-    discarded = {},
+    events = [],
     tooOld = 0,
     otherTypes,
     mayRepeatEvents,
@@ -179,30 +181,41 @@ function describeSummary(summary: ReplaySummary, asked: Asked): Block {
   } = summary
   if (ended !== undefined)
     return `The same replay ended at ${time(ended)}. Add --again to repeat it: its events then run once more.`
-  const reasons = Object.entries(leftBecause).map(([reason, events]) => `${events} ${nameInCounts('outbox', reason)}`)
+  const reasons = Object.entries(leftBecause).map(([reason, events]) => `${events} ${nameOfReason(reason)}`)
+  const skipped = new Set(events.flatMap(({ id, outcome }) => (outcome === 'skipped' ? [id] : []))).size
   const parts = [
     `${count(replayed - notTaken, 'event')} ${asked.yes ? 'replayed' : 'would be replayed'}`,
+    ...(skipped > 0 ? [`${skipped} skipped`] : []),
     ...(left > 0 ? [`${left} left out: ${reasons.join(', ')}`] : []),
     ...(tooOld > 0 ? [`${tooOld} left out: too old for the ledger`] : []),
   ]
   return [
     !asked.yes && repeated && repeatWarning(repeated),
-    `${parts.join('; ')}.${asked.yes ? '' : ' Add --yes to do it.'}`,
+    `${parts.join('; ')}.${asked.yes || (asked.isNamed && replayed === 0) ? '' : ' Add --yes to do it.'}`,
     summary.resumed &&
       `${count(summary.resumed, 'event has', 'events have')} unfinished pages. The handler continues with the next page, and does not write the earlier pages again.`,
     notTaken > 0 &&
       `Not counted: ${count(notTaken, 'event')} of types that the handlers did not take when they last ran. The consumer gets them too, and drops them. To send fewer, add --type.`,
-    ...Object.entries(discarded).map(([name, events]) => `${name} does not get ${count(events, 'discarded event')}.`),
-    (summary.discarded ?? leftBecause.discarded) && 'To send discarded events too, replay with --with-discarded.',
+    describePlanned(events, replayed - notTaken),
+    asked.isNamed ? describeNotSent(events, asked) : adviseOnLeft(summary),
+    otherTypes &&
+      `Skipped, because the handlers did not take these types when they last ran: ${otherTypes.map((type) => JSON.stringify(type)).join(', ')}. If they take one now, name it with --type.`,
+    mayRepeatEvents &&
+      `The ledger may have forgotten ${count(mayRepeatEvents, 'event')}. For these, the handlers write their follow-up events again.${asked.isNamed ? '' : ' To leave these events out, set a later --from.'}`,
+    !whole && `The replay is not complete. Run the command again${exactTimes(asked)} to continue.`,
+  ]
+}
+
+function adviseOnLeft({ discarded, leftBecause = {} }: ReplaySummary): Block {
+  return [
+    Object.entries(discarded ?? {}).map(
+      ([name, events]) => `${name} does not get ${count(events, 'discarded event')}.`,
+    ),
+    (discarded ?? leftBecause.discarded) && 'To send discarded events too, replay with --with-discarded.',
     leftBecause.expired &&
       'Expired events are left out at the start of a group: later ones may be deleted already, and the handler would end with an old state.',
     leftBecause.dead && 'Send dead letters with `redrive`.',
     leftBecause.pending && 'Pending events were left out, because they are not delivered yet. `status` shows why.',
-    otherTypes &&
-      `Skipped, because the handlers did not take these types when they last ran: ${otherTypes.map((type) => JSON.stringify(type)).join(', ')}. If they take one now, name it with --type.`,
-    mayRepeatEvents &&
-      `The ledger may have forgotten ${count(mayRepeatEvents, 'event')}. For these, the handlers write their follow-up events again. To leave these events out, set a later --from.`,
-    !whole && `The replay is not complete. Run the command again${exactTimes(asked)} to continue.`,
   ]
 }
 
@@ -211,7 +224,7 @@ function describeSummary(summary: ReplaySummary, asked: Asked): Block {
  * only if its time range is the same. A relative time such as `2h` would give a different range in the next run, and so
  * start a new replay.
  */
-function exactTimes({ from, to }: Omit<Asked, 'yes'>): string {
+function exactTimes({ from, to }: Pick<Asked, 'from' | 'to'>): string {
   const flags = Object.entries(omitUndefined({ from, to })).map(
     ([name, at]) => `--${name} ${new Date(at).toISOString()}`,
   )

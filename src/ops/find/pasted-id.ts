@@ -51,3 +51,8 @@ export const MISENCODED = 'is not valid UTF-8. If it comes from a file, save tha
 export function isOwnId(id: string): boolean {
   return /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/.test(id)
 }
+
+/** Whether `text` can be the first 6 or more characters of a UUID. */
+export function isIdPrefix(text: string): boolean {
+  return /^[0-9a-f][0-9a-f-]{5,34}$/.test(text)
+}

@@ -8,7 +8,7 @@ import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts
 import type { Unchecked } from '../unchecked.ts'
 import { readTree } from './effects.ts'
 import { eventIdOf, mayHaveOtherId, onlyId } from './find-event.ts'
-import { isOwnId, spellingsOf, splitIds } from './pasted-id.ts'
+import { isIdPrefix, isOwnId, spellingsOf, splitIds } from './pasted-id.ts'
 import {
   type Known,
   type Search,
@@ -18,8 +18,6 @@ import {
   searchOutbox,
   searchQueues,
 } from './search.ts'
-
-const BEGINNING = /^[0-9a-f][0-9a-f-]{5,34}$/
 
 /**
  * Resolves typed or pasted text to full event ids. It accepts an id prefix of at least 6 characters, an event or row id
@@ -104,7 +102,7 @@ async function resolveEach(
   return ids
 }
 
-async function isInLedger(system: CheckedSystem, id: string): Promise<boolean> {
+export async function isInLedger(system: CheckedSystem, id: string): Promise<boolean> {
   return (await readEverywhere(system, id)).ledgerEntries.length > 0
 }
 
@@ -115,7 +113,7 @@ async function resolveId(system: CheckedSystem, text: string, search: Search, co
   const uuid = spellings.find((id) => !mayHaveOtherId({ id }))
   if (uuid !== undefined && isOwnId(uuid)) return uuid
   for (const id of spellings) if (await isInLedger(system, id)) return id
-  const beginning = completes ? spellings.find((id) => BEGINNING.test(id)) : undefined
+  const beginning = completes ? spellings.find(isIdPrefix) : undefined
   const isNamed =
     (name: string) =>
     ({ id, event }: Known): boolean =>

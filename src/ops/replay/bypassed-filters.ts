@@ -1,5 +1,5 @@
 import { isSameQueue } from '../../table/sent.ts'
-import { anyOf } from '../several.ts'
+import { valuesOf } from '../several.ts'
 import { typesOfHandler } from '../wiring/handler-names.ts'
 import { routesOf } from '../wiring/unrouted.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
@@ -21,7 +21,7 @@ export function filterWarnings(consumer: WiredConsumer, { all }: Relays, options
     const isDirect = destinations.some(({ queueUrl }) => queueUrl && isSameQueue(queueUrl, consumer.queueUrl))
     return !isDirect && destinations.some(({ queueUrl, forwardsTo }) => (queueUrl ?? forwardsTo) === undefined)
   }
-  if (!anyOf(options.source, (source) => types.some((type) => isIndirect(source, type)))) return []
+  if (!valuesOf(options.source).some((source) => types.some((type) => isIndirect(source, type)))) return []
   return [
     `${consumer.name} seems to get these events through a bus or topic. A replay sends straight to its queue, and bypasses all rules and subscription filters. Select only the events that it should get, with --source, --type or --group.`,
   ]

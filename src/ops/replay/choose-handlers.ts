@@ -4,6 +4,7 @@ import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../syst
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
 import { type HandlerRow, readHandlers, staysDiscarded } from './read-handlers.ts'
 import type { ReplayOptions } from './replay-options.ts'
+import type { NotSent } from './replay-summary.ts'
 
 /** Which handlers a replay sends one event to, or why it skips the event. */
 export type HandlerChoice = {
@@ -25,6 +26,10 @@ export type HandlerChoice = {
    * because all handlers have already finished it.
    */
   readonly because?: 'dead' | 'discarded' | 'too-old' | 'other-type'
+  /** Only for a named event: the handlers that do not get it, each with its reason. */
+  readonly passedOver?: readonly { readonly name: string; readonly because: NotSent }[]
+  /** The round of the message. Default: that of the replay's record. */
+  readonly round?: number
 }
 
 export type Choose = (row: DeliveredRow) => Promise<HandlerChoice>

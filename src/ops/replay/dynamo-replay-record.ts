@@ -36,7 +36,11 @@ type Beginning = {
   readonly entry: HistoryEntry
   /** The CLI command that resumes this replay. It is stored so that `status` can print it. */
   readonly command?: string
+  readonly named?: Named
 }
+
+/** What a replay of named events sends: its handlers, and a short hash of each event that has a group. */
+type Named = { readonly handlers: readonly string[]; readonly marks: readonly string[] }
 
 /**
  * Creates the record of a new replay, or returns the existing record with this name, so that an interrupted replay
@@ -46,13 +50,13 @@ type Beginning = {
  *     second run: finds the record (round 7) ── resends 2, which is dropped as a duplicate ── sends 3, 4 … ── ends
  *
  * The round is a number that identifies the replay, and a handler runs an event only once per round. Concurrent runs
- * share the record, and therefore the round. `again` restarts a finished replay. If `former` is a record in the legacy
- * format, the new record inherits its round and end time.
+ * share the record, and therefore the round. `again` restarts a finished replay. A new record takes its round and
+ * end time from `former`, if that is given.
  */
 export async function beginReplay(
   system: CheckedSystem,
-  { name, again, entry, command = '' }: Beginning,
-  former?: ReplayRecord,
+  { name, again, entry, command = '', named }: Beginning,
+  former?: Pick<ReplayRecord, 'round' | 'ended'>,
 ): Promise<ReplayRecord> {
   const now = system.clock.now()
   const { round = now, ended } = former ?? {}
@@ -64,6 +68,7 @@ export async function beginReplay(
     by: { S: by },
     reason: { S: reason },
     command: { S: command },
+    ...(named && { named: { S: JSON.stringify(named) } }),
     changed: numberValue(now),
   }
   const condition = `attribute_not_exists(#round) OR #expires <= :now${again ? ' OR attribute_exists(#ended)' : ''}`
@@ -120,6 +125,7 @@ export type ListedReplay = Omit<ReplayRecord, 'position'> & {
   readonly by: string
   readonly changed?: number
   readonly command?: string
+  readonly named?: Named
 }
 
 /**
@@ -132,13 +138,14 @@ export async function listReplays({ dynamo, outboxTable, clock }: CheckedSystem)
   let from: Attributes | undefined
   do {
     const page = await dynamo.send(new QueryCommand({ ...query, TableName: outboxTable, ExclusiveStartKey: from }))
-    for (const { sk, round, ended, expires, by, changed, command } of page.Items ?? []) {
+    for (const { sk, round, ended, expires, by, changed, command, named } of page.Items ?? []) {
       const began = numberOf(round)
       if (began === undefined || (numberOf(expires) ?? 0) * 1000 <= clock.now()) continue
       const more = omitUndefined({
         ended: numberOf(ended),
         changed: numberOf(changed),
         command: command?.S || undefined,
+        named: named?.S === undefined ? undefined : (JSON.parse(named.S) as Named),
       })
       replays.push({ name: sk?.S ?? '', round: began, by: by?.S ?? '', ...more })
     }

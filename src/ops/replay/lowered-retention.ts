@@ -15,7 +15,7 @@ type Period = {
  * A row keeps the TTL that it got when it was sent. After `keepRelayed` was lowered, newer rows therefore expire before
  * older ones. This detects a replayed row that has outlived a later, shorter retention.
  */
-export function watchRetention(): {
+export function watchRetention(isNamed: boolean): {
   readonly notice: (row: DeliveredRow) => void
   readonly warning: (readRelays: () => Promise<Relays>, now: number) => Promise<string | undefined>
 } {
@@ -40,7 +40,7 @@ export function watchRetention(): {
       const lowered = [...seen, ...current].filter((later) => seen.some((old) => hasOutlived(old, later, now)))
       if (lowered.length === 0) return undefined
       const keepMs = Math.min(...lowered.map((one) => one.keepMs))
-      return `keepRelayed was lowered to ${duration(keepMs)}, and this replay includes older events. Newer rows may be gone, so a handler can end with an old state. To leave the older events out, set --from later than ${time(now - keepMs)}.`
+      return `keepRelayed was lowered to ${duration(keepMs)}, and this replay includes older events. Newer rows may be gone, so a handler can end with an old state. To leave the older events out, ${isNamed ? 'name only events' : 'set --from'} later than ${time(now - keepMs)}.`
     },
   }
 }

@@ -20,6 +20,7 @@ export function wasSentElsewhere(row: DeliveredRow, { region, all }: Relays, { q
   return mayBeHere === mayBeElsewhere ? (row.region ?? region) !== region : mayBeElsewhere
 }
 
-export function otherRegionWarning(events: number): string {
-  return `This replay includes ${count(events, 'event')} that another Region has sent. Each Region has its own ledger, so an event that was handled there runs again here, even with --missing. To leave such events out, select this Region's events with --source or --group.`
+export function otherRegionWarning(events: number, isNamed: boolean): string {
+  const how = isNamed ? 'replay them in that Region' : "select this Region's events with --source or --group"
+  return `This replay includes ${count(events, 'event')} that another Region has sent. Each Region has its own ledger, so an event that was handled there runs again here, even with --missing. To leave such events out, ${how}.`
 }

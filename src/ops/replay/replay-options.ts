@@ -1,17 +1,24 @@
 import { checkOptions, HANDLER, inRange, invalidSetting } from '../../base/options.ts'
 import { type Event, sha256 } from '../../event/event.ts'
 import { checkName } from '../../event/validate.ts'
+import type { EventRef } from '../find/find-event.ts'
 import { PER_SECOND } from '../pace.ts'
 import type { ProgressOptions } from '../progress.ts'
 import { checkSeveral, type Several, valuesOf } from '../several.ts'
 import type { ScanConsent } from '../store/scan.ts'
 import { checkSwitches } from '../switches.ts'
 import type { CheckedSystem } from '../system.ts'
+import { readEventList, textOfRef } from './event-list.ts'
 
 export type ReplayOptions = ProgressOptions &
   ScanConsent & {
-    /** The source, or list of sources, whose events are replayed. */
-    readonly source: string | readonly string[]
+    /** The source, or list of sources, whose events are replayed. Set either this or `events`. */
+    readonly source?: string | readonly string[]
+    /**
+     * Replays only these events, up to 1,000. Cannot be combined with `source`, `group`, `from` or `to`. The table is
+     * scanned only for ids that no ledger knows, and only if `onEstimate` approves.
+     */
+    readonly events?: readonly EventRef[]
     /** The event type, or list of types, to replay. Default: all types. */
     readonly type?: string | readonly string[]
     /**
@@ -66,10 +73,11 @@ export type ReplayOptions = ProgressOptions &
     readonly by: string
     /** The reason for the replay, for the audit trail. 1–128 bytes. */
     readonly reason?: string
-    /** Counts the events and sends nothing. It still reads the whole table. */
+    /** Counts the events and sends nothing. Without `group` or `events`, it still reads the whole table. */
     readonly dryRun?: boolean
     /**
-     * Repeats a replay that has already finished. Default: a second call with the same options sends nothing, and
+     * Repeats a replay that has already finished. With `events`, it also sends those that a replay has already run.
+     * Default: a second call with the same options sends nothing, and
      * returns the first replay's end time in `ended`.
      */
     readonly again?: boolean
@@ -102,6 +110,7 @@ export type ReplayedEvent = {
 
 const OPTIONS = {
   source: true,
+  events: true,
   type: true,
   group: true,
   from: true,
@@ -133,6 +142,11 @@ const MAX_HANDLERS = 20
  */
 export function nameOf(options: ReplayOptions): string {
   const { source, type, from, to, handlers = [], consumer, group, withEvents, withDiscarded } = options
+  if (options.events !== undefined) {
+    const names = readEventList(options.events).map(textOfRef).sort()
+    const switches = [withEvents, withDiscarded, options.again, options.missing].map(Boolean)
+    return sha256(JSON.stringify([names, stored(type), handlers.toSorted(), consumer ?? '', switches]))
+  }
   const isPlain = group === undefined && !withEvents && !withDiscarded
   const more = isPlain ? [] : [stored(group), withEvents === true, ...(withDiscarded ? ['discarded'] : [])]
   return sha256(
@@ -170,7 +184,11 @@ export function checkReplay({ outboxTable }: CheckedSystem, options: ReplayOptio
   checkSwitches(options, ['missing', 'withEvents', 'withDiscarded', 'dryRun', 'again'])
   if (outboxTable === undefined) throw invalidSetting('outboxTable', 'must be set: a replay reads events from it')
   const { source, type, group, from, to, handle } = options
-  checkSeveral('source', [source].flat(), (name) => checkName('source', name, 'source'))
+  if (options.events === undefined)
+    checkSeveral('source', [source as Several].flat(), (name) => checkName('source', name, 'source'))
+  else if ([source, group, from, to].some((filter) => filter !== undefined))
+    throw invalidSetting('events', 'cannot be combined with source, group, from or to')
+  else readEventList(options.events)
   checkSeveral('type', type, (name) => checkName('type', name, 'type'))
   checkSeveral('group', group, (name) => checkName('group', name))
   if (options.withDiscarded && options.missing)

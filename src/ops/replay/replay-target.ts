@@ -14,7 +14,7 @@ import type { ReplayRecord } from './dynamo-replay-record.ts'
 import type { ReplayOptions } from './replay-options.ts'
 
 /** Sends one event of a replay. Resolves to false if the event is rejected. */
-export type Send = (row: PendingRow, handlers: readonly string[]) => Promise<boolean>
+export type Send = (row: PendingRow, handlers: readonly string[], round?: number) => Promise<boolean>
 
 /**
  * Returns a sender that passes each event to the `handle` callback. If the callback throws, the sender aborts `stop`
@@ -38,7 +38,7 @@ export function callHandle({ handle }: ReplayOptions, stop: AbortController): Se
 export function openQueue(
   { sqs, clock }: CheckedSystem,
   queueUrl: string,
-  { name, round }: ReplayRecord,
+  record: ReplayRecord,
   { missing, withEvents }: ReplayOptions,
 ): Send {
   const publisher = createSqsPublisher({ client: sqs, queueUrl, name: 'replay' })
@@ -46,12 +46,16 @@ export function openQueue(
   const logger = { info: () => {}, warn: () => {}, error: () => {} }
   const pause = createPause(clock)
   const sender = createSender({ publisher, pause, clock, budget, logger, telemetry: silentTelemetry })
-  return async (row, handlers) => {
+  return async (row, handlers, round = record.round) => {
     // The message's `round` tells a replay from a duplicate: a handler runs an event once per round, and the original
     // delivery has round 0. `replay --missing` sends round 0 again, so a handler that has finished the event in the
     // meantime drops the message as a duplicate.
     const rerun = encodeRerun({ round: missing ? 0 : round, handlers, ...(withEvents && { events: true }) })
-    const message = { ...outgoingMessage(row), deduplicationId: sha256(`${name} ${round} ${keyText(row)}`), rerun }
+    const message = {
+      ...outgoingMessage(row),
+      deduplicationId: sha256(`${record.name} ${round} ${keyText(row)}`),
+      rerun,
+    }
     const outcome = await sender.send(message, Number.POSITIVE_INFINITY)
     if (outcome.status === 'accepted' || outcome.status === 'refused') return outcome.status === 'accepted'
     throw new OutboxError(

@@ -5,6 +5,7 @@ import { PER_SECOND } from '../pace.ts'
 import type { CheckedSystem } from '../system.ts'
 import { duration, shellWord, time } from '../words.ts'
 import { type ListedReplay, listReplays } from './dynamo-replay-record.ts'
+import { argumentsOf, readEventList } from './event-list.ts'
 import type { ReplayOptions } from './replay-options.ts'
 
 /**
@@ -15,16 +16,17 @@ const MAX_CHARACTERS = 2000
 
 /**
  * Builds the CLI command that resumes a replay, without the program name. Returns an empty string if the replay uses a
- * `handle` callback, or if the command would be too long.
+ * `handle` callback, if the CLI cannot name its events, or if the command would be too long.
  */
 export function commandOf(options: ReplayOptions): string {
-  const { source, type, group, handlers, consumer, from, to, missing, withEvents, withDiscarded } = options
+  const { source, type, group, handlers, consumer, from, to, missing, withEvents, withDiscarded, events } = options
   const [start, end] = [from, to].map((at) => (at === undefined ? undefined : (new Date(at).toJSON() ?? undefined)))
   const pace = options.perSecond === PER_SECOND.default ? undefined : options.perSecond?.toString()
   const values = { source, type, group, handler: handlers, into: consumer, from: start, to: end, 'per-second': pace }
   const switches = { missing, 'with-events': withEvents, 'with-discarded': withDiscarded, yes: true }
-  const command = commandLine('replay', [], { ...values, ...switches })
-  return handlers === undefined || command.length > MAX_CHARACTERS ? '' : command
+  const names = events === undefined ? [] : argumentsOf(readEventList(events))
+  const command = commandLine('replay', names, { ...values, again: events && options.again, ...switches })
+  return handlers === undefined || names === undefined || command.length > MAX_CHARACTERS ? '' : command
 }
 
 /** A replay that has started but not finished. Times are in epoch milliseconds. */
@@ -38,7 +40,7 @@ export async function readUnfinished(system: CheckedSystem): Promise<readonly Un
   const bySelection = Map.groupBy(all, ({ name }) => name.replace(/ .*/, ' missing'))
   return [...bySelection.values()].flatMap(([last]) => {
     if (last === undefined || last.ended !== undefined) return []
-    const { name: _, ...replay } = last
+    const { name: _, named: __, ...replay } = last
     return [replay]
   })
 }

@@ -31,7 +31,7 @@ export type Walk = {
   readonly stop: AbortController
   /** Processes one row. Returns false if the replay was stopped before the row was processed. */
   readonly visit: (row: DeliveredRow) => Promise<boolean>
-  readonly leave?: (reason: LeftReason) => void
+  readonly leave?: (reason: LeftReason, image: RowImage) => void
   /** Called for every row that matches the replay's filters, whatever its state. */
   readonly notice?: (image: RowImage) => void
   readonly save?: (position: Position) => Promise<void>
@@ -43,7 +43,7 @@ export type Walk = {
  */
 type Rows = { readonly images: readonly RowImage[]; readonly readAt: number; readonly more: boolean }
 
-const CONCURRENT_LANES = 8
+export const CONCURRENT_LANES = 8
 const GROUP_PAGE = 25
 const END_OF_GROUP = '9'.repeat(SEQUENCE_DIGITS)
 /** Interval between checkpoints. If a replay is killed, resuming it resends at most this much of its work. */
@@ -52,7 +52,7 @@ const SAVE_MS = 5000
  * A row that was read longer ago than this is read again before it is sent, because `forget` may have erased its data
  * since.
  */
-const FRESH_MS = 5000
+export const FRESH_MS = 5000
 /**
  * How many seconds a replay waits for the relay to send a row that is still pending. After one such timeout, the replay
  * stops waiting for pending rows altogether.
@@ -144,7 +144,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
       let row: DeliveredRow | LeftReason = isBlocked ? 'pending' : await currentRow(image, readAt)
       if (leading && typeof row !== 'string' && (await isStale(image))) row = 'expired'
       if (isStopped() || isBehind(image)) return false
-      if (typeof row === 'string') leave?.(row)
+      if (typeof row === 'string') leave?.(row, image)
       else if (await visit(row)) leading = false
       else return false
       // A row that the relay has not sent yet blocks the replay of the rest of its group, to keep the order. `replay
@@ -225,5 +225,5 @@ function watchLag({ clock }: CheckedSystem): (image: RowImage) => boolean {
 }
 
 const keyIn = (image: RowImage | undefined): RowKey => keyOf(image) ?? { pk: '', sk: '' }
-const laneOf = (key: RowKey): string => (isOrderedKey(key) ? key.pk : keyText(key))
+export const laneOf = (key: RowKey): string => (isOrderedKey(key) ? key.pk : keyText(key))
 const nextKey = ({ pk, sk }: RowKey): RowKey => ({ pk, sk: formatSequence(Number(sk) + 1) })

@@ -38,7 +38,8 @@ const MAX_LOOKUPS = 200
 
 /**
  * Creates a function that checks whether a dead letter would run out of order if it were redriven, because later events
- * of its group run first. `as` is the handler's new name, if any.
+ * of its group run first. `as` is the handler's new name, if any. A replay has no stored messages, so it passes the
+ * handler's `types`.
  *
  * Call the function for a group's dead letters in order, before sending them. The first call reads the group's events
  * from newest to oldest, and later calls reuse that result.
@@ -47,6 +48,7 @@ export function createOrderCheck(
   system: CheckedSystem,
   dead: readonly DeadItem[],
   as?: string,
+  types?: HandlerFacts['types'],
 ): (item: DeadItem, letter?: DeadLetter) => Promise<Overtaken> {
   const unhandled = new Set(dead.map(({ handler, id }) => `${handler} ${id}`))
   const known = new Map<string, Promise<HandledUpTo | undefined>>()
@@ -93,7 +95,7 @@ export function createOrderCheck(
       if (row.state === 'dead' || row.id === item.id || unhandled.has(`${item.handler} ${row.id}`)) continue
       if (item.where === 'row' && row.state !== 'relayed') continue
       lookups += 1
-      taker ??= { isHeld: staysHeld(letter), types: letter && (await typesOf(letter)) }
+      taker ??= { isHeld: staysHeld(letter), types: letter ? await typesOf(letter) : types }
       const isFirst = await comesFirst(item, row, taker)
       if (isFirst === true) return { handled: checked, checked, doubted }
       // This later event has a different type, and might run first. Warn about it, unless the dead letter reached no

@@ -1,0 +1,70 @@
+import { isMisencoded, MISENCODED } from '../ops/find/pasted-id.ts'
+import type { ListedEvent, NotSent } from '../ops/replay/replay-summary.ts'
+import { nameInCounts } from '../ops/state-names.ts'
+import { shellWord } from '../ops/words.ts'
+import { type Block, exact, firstOf } from './report.ts'
+
+/* Prints the events of a replay, one on a line, so that their ids can be copied. */
+
+const LISTED = 20
+
+/** Lists the first events that a dry run would send, out of `total`. */
+export function describePlanned(events: readonly ListedEvent[], total: number): Block {
+  const first = events.filter(({ outcome }) => outcome === 'planned').slice(0, LISTED)
+  const more = total - first.length
+  return [
+    first.map((event) => exact(`  ${nameOf(event)}`)),
+    first.length === LISTED &&
+      more > 0 &&
+      exact(`  … and ${more.toLocaleString('en')} more (--json lists up to 1,000)`),
+  ]
+}
+
+const REASONS: Readonly<Record<NotSent, string>> = {
+  replayed: 'a replay has already run these',
+  finished: 'these are finished',
+  'not-selected': '--type excludes these',
+  'not-found': 'these were not found. They were never written, or have expired, or have another source',
+  pending: 'these are not delivered yet. `status` shows why',
+  waiting: 'these are scheduled for later',
+  canceled: 'these were canceled',
+  forgotten: 'the data of these was erased with `forget`',
+  expired: 'the outbox rows of these have expired',
+  refused: 'these cannot be read, or the queue rejected them',
+  retrying: 'these are still running, retrying or waiting, and would run twice',
+  dead: 'these are dead letters, or parked behind one. Use `redrive`',
+  discarded: 'these were discarded. To send them, replay with --with-discarded',
+  'other-type': 'the types of these are not among those that it took when it last ran. If it takes one now, add --type',
+  'too-old': 'the ledger may have forgotten these, so --missing cannot tell whether they are finished',
+}
+
+/** Lists the named events that were skipped or left out, by their reason. */
+export function describeNotSent(events: readonly ListedEvent[], { again }: { readonly again: boolean }): Block {
+  const notSent = events.filter(({ because }) => because !== undefined)
+  const lists = Map.groupBy(notSent, ({ because, handlers }) => `${because} ${handlers}`)
+  return [...lists.values()].map((same) => {
+    const [{ outcome, handlers, because } = {}] = same
+    const start = outcome === 'left' ? '! Left out' : 'Skipped'
+    const names = same.map(nameOf)
+    const hints = [
+      because === 'replayed' && !again && ' To run them once more, add --again.',
+      because === 'not-found' && names.some((name) => name.includes(',')) && ' For several, use spaces, not commas.',
+      because === 'not-found' && names.some(isMisencoded) && ` A name ${MISENCODED}.`,
+    ]
+    return [
+      `${start} for ${handlers?.join(', ')}: ${because && REASONS[because]}.${hints.filter(Boolean).join('')}`,
+      firstOf(names, (first) => first.map((name) => exact(`  ${name}`)), outcome === 'left' ? names.length : LISTED),
+    ]
+  })
+}
+
+/** The words for a reason in a count, such as `2 not found`. */
+export function nameOfReason(reason: string): string {
+  return nameInCounts('outbox', reason).replace('-', ' ')
+}
+
+function nameOf({ id, source, key, group, sequence, type }: ListedEvent): string {
+  const name = key ?? (group === undefined ? undefined : `${group} ${sequence}`)
+  const names = [source, name === id ? undefined : name].flatMap((word) => (word === undefined ? [] : shellWord(word)))
+  return [id && shellWord(id), type && shellWord(type), names.join(' ')].filter(Boolean).join('  ')
+}

@@ -1,0 +1,119 @@
+import { forEachConcurrently } from '../../base/pool.ts'
+import { sha256 } from '../../event/event.ts'
+import { isDeclined, wasHandled } from '../../ledger/format/state.ts'
+import { keyText, type RowKey, rowNames } from '../../table/row.ts'
+import { asFlags } from '../command-line.ts'
+import type { DeadItem } from '../stored-messages/dead-item.ts'
+import { createOrderCheck } from '../stored-messages/overtaken.ts'
+import type { CheckedSystem } from '../system.ts'
+import { lastWith, typesOfHandler } from '../wiring/handler-names.ts'
+import type { WiredConsumer } from '../wiring/wiring.ts'
+import { count, groupText, shellWord, time } from '../words.ts'
+import type { Chosen } from './choose-named.ts'
+import type { ListedReplay } from './dynamo-replay-record.ts'
+import type { ReplayOptions } from './replay-options.ts'
+import { CONCURRENT_LANES } from './walk-table.ts'
+
+/** An event that a handler will get, without its data. */
+export type Planned = Omit<Chosen, 'event'> & {
+  readonly key: RowKey
+  readonly id: string
+  readonly type: string
+  /** The earliest time at which it can have been delivered, in epoch milliseconds. */
+  readonly first: number
+}
+
+/** The longest time for which SQS keeps a message. */
+const QUEUED_MS = 14 * 86_400_000
+
+/** A short hash by which a replay's record remembers an event. */
+export const markOf = (key: RowKey): string => sha256(keyText(key)).slice(0, 12)
+
+/** Finds what can go wrong if the `planned` events are sent. `others` are the records of all other replays. */
+export async function namedWarnings(
+  system: CheckedSystem,
+  consumer: WiredConsumer,
+  options: ReplayOptions,
+  { planned, others }: { readonly planned: readonly Planned[]; readonly others: readonly ListedReplay[] },
+): Promise<readonly string[]> {
+  const { missing, again, withEvents } = options
+  const since = system.clock.now() - QUEUED_MS
+  const warnings: (string | false)[] = []
+  for (const [handler, events] of Map.groupBy(planned, ({ name }) => name)) {
+    // With `again`, an event of an earlier list runs once more, and then in its place.
+    const recent = again ? [] : others.filter(({ round, named }) => round > since && named?.handlers.includes(handler))
+    const sentBefore = new Set(recent.flatMap(({ named }) => named?.marks ?? []))
+    const silent = withEvents || !declaresEvents(consumer, handler) ? [] : events.filter(wroteNothing)
+    const unseen = missing ? [] : events.filter(({ own, first }) => own === undefined && first > since)
+    const replayed = again ? events.filter(({ wasReplayed }) => wasReplayed) : []
+    warnings.push(
+      ...(await orderWarnings(system, consumer, events, sentBefore)),
+      silent.length > 0 &&
+        `${handler} declares \`emits\`, but wrote no follow-up event for ${some(silent)}. A replay does not write them either, unless you add \`withEvents\` (--with-events). Decide now: a second replay would run the handler again.`,
+      unseen.length > 0 &&
+        `${handler} has not started ${some(unseen)}. If the first delivery is still queued, the handler runs twice. To send only what is not finished, use \`missing\` (--missing).`,
+      replayed.length > 0 &&
+        `An earlier replay has already run ${some(replayed)} in ${handler}. With \`again\` (--again), the handler runs once more.`,
+      ...(missing ? [] : others.flatMap((other) => unfinishedWarning(other, handler) ?? [])),
+    )
+  }
+  return warnings.filter((text) => text !== false)
+}
+
+const some = ([first, ...more]: readonly Planned[]): string =>
+  more.length === 0
+    ? `the event ${shellWord(first?.id ?? '')}`
+    : `${count(more.length + 1, 'event')}, such as ${shellWord(first?.id ?? '')}`
+
+function declaresEvents(consumer: WiredConsumer, handler: string): boolean {
+  const manifest = lastWith(consumer, handler)
+  return manifest?.handlers.some(({ name, emits }) => `${manifest.name}/${name}` === handler && emits?.length) ?? false
+}
+
+/** The follow-up events of a paged handler are not in its ledger row. */
+function wroteNothing({ own }: Planned): boolean {
+  return wasHandled(own) && !isDeclined(own) && own?.paged === undefined && (own?.wrote ?? []).length === 0
+}
+
+/**
+ * Names the groups in which a later event of the handler runs before one of `events`. That includes an event of an
+ * earlier list (`sentBefore`), which may still be queued.
+ */
+async function orderWarnings(
+  system: CheckedSystem,
+  consumer: WiredConsumer,
+  events: readonly Planned[],
+  sentBefore: ReadonlySet<string>,
+): Promise<readonly string[]> {
+  const handler = events[0]?.name ?? ''
+  const itemOf = ({ id, type, key }: Planned): DeadItem => {
+    return { where: 'message', id, handler, type, reason: '', since: 0, ...rowNames(key) }
+  }
+  const groups = [...Map.groupBy(events, ({ key }) => key.pk).values()].map((group) => {
+    const fresh = group.filter(({ key }) => !sentBefore.has(markOf(key)))
+    return (fresh.length > 0 ? fresh : group).map(itemOf)
+  })
+  const ownLedger = { ...system, consumers: [consumer], ledgerTables: [] }
+  const check = createOrderCheck(ownLedger, groups.flat(), undefined, typesOfHandler(consumer, handler))
+  const late = { yes: [] as string[], unknown: [] as string[] }
+  await forEachConcurrently(groups, CONCURRENT_LANES, async ([first]) => {
+    const overtaken = first && (await check(first))
+    if (first && overtaken) late[overtaken].push(groupText(first))
+  })
+  return (['yes', 'unknown'] as const)
+    .filter((kind) => late[kind].length > 0)
+    .map(
+      (kind) =>
+        `${handler} ${kind === 'yes' ? 'has' : 'may have'} later events in ${late[kind].sort().join(', ')}. They do not run again after the events of this list, so the handler can end with an old state. If it keeps only the latest state, replay the whole group instead, with --source and --group.`,
+    )
+}
+
+/** A record without a command does not tell its handlers. That of `replay --missing` has a space in its name. */
+function unfinishedWarning(
+  { name, round, by, ended, named, command }: ListedReplay,
+  handler: string,
+): string | undefined {
+  if (ended !== undefined || named !== undefined || name.includes(' ')) return undefined
+  if (command !== undefined && !`${command} `.includes(`${asFlags({ handler })} `)) return undefined
+  return `The replay that ${shellWord(by)} began at ${time(round)} is not finished, and ${command === undefined ? 'may include' : 'includes'} ${handler}. When it is resumed, these events can run twice or out of order. Finish it first: \`status\` shows how.`
+}

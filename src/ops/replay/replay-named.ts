@@ -1,0 +1,117 @@
+import { omitUndefined } from '../../base/options.ts'
+import { isOrderedKey, keyText, type RowKey, rowNames } from '../../table/row.ts'
+import type { EventRef } from '../find/find-event.ts'
+import { findRows, type Place } from '../find/find-rows.ts'
+import { historyEntry } from '../row-summary.ts'
+import { identityOf } from '../store/row-event.ts'
+import { namesOf } from '../stored-messages/dead-item.ts'
+import type { CheckedSystem } from '../system.ts'
+import { ifAny } from '../unchecked.ts'
+import type { Choose } from './choose-handlers.ts'
+import { type Chosen, chooseNamed } from './choose-named.ts'
+import { beginReplay, endReplay, listReplays } from './dynamo-replay-record.ts'
+import { readEventList } from './event-list.ts'
+import { chooseMissing } from './find-missing.ts'
+import { markOf, namedWarnings, type Planned } from './named-warnings.ts'
+import { refuseHeld } from './refuse-held.ts'
+import { nameOf, type ReplayOptions } from './replay-options.ts'
+import type { ListedEvent, ReplaySummary } from './replay-summary.ts'
+import { type Sending, sendAll } from './send-all.ts'
+import { commandOf } from './unfinished.ts'
+import { walkNamed } from './walk-named.ts'
+
+type Target = Pick<Sending, 'consumer' | 'relays' | 'unchecked'>
+
+/**
+ * Replays the events that `options.events` names. It reads them twice: first to warn, and then to send. The second time
+ * decides, so an event that has failed or was erased in between is left out.
+ */
+export async function replayNamed(
+  system: CheckedSystem,
+  options: ReplayOptions,
+  target: Target,
+): Promise<ReplaySummary> {
+  const { consumer, unchecked } = target
+  const { handlers = [], missing, again, dryRun, signal, by, reason } = options
+  const entry = dryRun ? undefined : historyEntry('replay', { by, reason, at: system.clock.now() })
+  const refs = readEventList(options.events ?? [])
+  const places = await findRows(system, refs, { ...options, unchecked }, consumer && { consumer, handlers })
+  if (signal?.aborted) return { replayed: 0, left: 0, whole: false }
+  const keys = [...new Map(places.flatMap((key) => (typeof key === 'string' ? [] : [[keyText(key), key]]))).values()]
+  if (consumer && !missing) await refuseHeld(system, consumer, options, groupsAmong(keys))
+
+  const name = nameOf(options)
+  const records = await listReplays(system)
+  const interrupted = records.find((one) => one.name === name && one.ended === undefined)
+  const walk: Sending['walk'] = (...walking) => walkNamed(...walking, keys)
+  // The events are known, so a warning about older rows that have expired does not apply.
+  const startRepair = async () =>
+    consumer && missing
+      ? chooseMissing(system, consumer, { ...options, from: system.clock.now() }, unchecked)
+      : undefined
+
+  const planned: Planned[] = []
+  const notice = ({ event, ...chosen }: Chosen): void =>
+    void planned.push({ ...chosen, ...identityOf(event), key: { pk: event.pk, sk: event.sk }, first: event.first })
+  const repair = await startRepair()
+  const choose =
+    consumer && chooseNamed(consumer, options, { round: interrupted?.round, chooseMissing: repair?.choose, notice })
+  const planning = dryRun ? options : { ...options, dryRun: true, onSent: () => {} }
+  const plan = await sendAll(system, planning, { ...target, choose, walk })
+  const others = records.filter((one) => one.name !== name)
+  const doubts = repair?.doubts()
+  const warnings = [
+    ...(plan.warnings ?? []),
+    ...(doubts?.warnings ?? []),
+    ...(consumer && plan.whole ? await namedWarnings(system, consumer, options, { planned, others }) : []),
+  ]
+  const finish = (summary: ReplaySummary): ReplaySummary => ({
+    ...withAbsent(summary, refs, places, handlers),
+    ...omitUndefined({ warnings: ifAny(warnings) }),
+    ...(doubts?.mayBeLost && { mayBeLost: true }),
+  })
+  if (entry === undefined) return finish(plan)
+  for (const warning of warnings) options.onWarning?.(warning)
+  if (consumer && !missing && !signal?.aborted) options.onCounted?.(plan.repeated ?? 0)
+  if (signal?.aborted) return finish({ replayed: 0, left: 0, whole: false })
+
+  // Another computer's clock may have been ahead when it started an earlier replay.
+  const least = again ? Math.max(0, ...planned.map(({ own }) => (own?.round ?? 0) + 1)) : 0
+  const marks = [...new Set(planned.flatMap(({ key }) => (isOrderedKey(key) ? markOf(key) : [])))]
+  const record = await beginReplay(
+    system,
+    { name, entry, again: true, command: commandOf(options), named: { handlers, marks } },
+    { round: Math.max(system.clock.now(), least) },
+  )
+  const chooseNow: Choose | undefined =
+    consumer && chooseNamed(consumer, options, { round: record.round, chooseMissing: (await startRepair())?.choose })
+  // The name is part of the SQS deduplication id. It must be new, or SQS would drop a resend just after a purge.
+  const thisRun = { ...record, name: `${name} ${system.clock.id()}` }
+  const summary = await sendAll(system, options, { ...target, choose: chooseNow, walk, record: thisRun })
+  if (summary.whole) await endReplay(system, record)
+  return finish({ ...summary, round: record.round })
+}
+
+function groupsAmong(keys: readonly RowKey[]): readonly { readonly source: string; readonly group: string }[] {
+  return [...new Map(keys.map((key) => [key.pk, rowNames(key)])).values()].flatMap((names) =>
+    names !== undefined && 'group' in names ? { source: names.source, group: names.group } : [],
+  )
+}
+
+/** Adds the names that have no outbox row to a summary. */
+function withAbsent(
+  summary: ReplaySummary,
+  refs: readonly EventRef[],
+  places: readonly Place[],
+  handlers: readonly string[],
+): ReplaySummary {
+  const leftBecause = { ...summary.leftBecause }
+  const absent = refs.flatMap((ref, n): readonly ListedEvent[] => {
+    const because = places[n]
+    if (typeof because !== 'string') return []
+    leftBecause[because] = (leftBecause[because] ?? 0) + 1
+    return [{ ...('id' in ref ? { id: ref.id } : namesOf(ref)), handlers, outcome: 'left', because }]
+  })
+  const left = summary.left + absent.length
+  return { ...summary, left, ...(left > 0 && { leftBecause }), events: [...(summary.events ?? []), ...absent] }
+}

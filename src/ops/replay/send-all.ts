@@ -1,0 +1,155 @@
+import { omitUndefined } from '../../base/options.ts'
+import { createPace, PER_SECOND } from '../pace.ts'
+import { type DeliveredRow, identityOf } from '../store/row-event.ts'
+import type { CheckedSystem } from '../system.ts'
+import { ifAny, type Unchecked } from '../unchecked.ts'
+import { typesOfHandler } from '../wiring/handler-names.ts'
+import type { WiredConsumer } from '../wiring/wiring.ts'
+import type { Choose, HandlerChoice } from './choose-handlers.ts'
+import { noteProgress, type ReplayRecord } from './dynamo-replay-record.ts'
+import { type MayHaveExpired, readLedgerRetention } from './ledger-retention.ts'
+import { createListing } from './listing.ts'
+import { watchRetention } from './lowered-retention.ts'
+import { otherRegionWarning, wasSentElsewhere } from './other-regions.ts'
+import { type Relays, readRelays } from './read-relays.ts'
+import type { ReplayOptions } from './replay-options.ts'
+import { isLeftOut, type LeftOut, type ReplaySummary } from './replay-summary.ts'
+import { callHandle, openQueue } from './replay-target.ts'
+import { watchMatches } from './unmatched.ts'
+import { type Position, type Walk, walkTable } from './walk-table.ts'
+
+export type Sending = {
+  /** The consumer to replay into. Undefined if the events go to the `handle` callback. */
+  readonly consumer: WiredConsumer | undefined
+  /** Undefined with `handle`, which needs them only after the last event. */
+  readonly relays: Relays | undefined
+  readonly choose: Choose | undefined
+  readonly unchecked: Unchecked
+  /** The stored record of this replay, with its id (`round`) and checkpoint. Absent in a dry run. */
+  readonly record?: ReplayRecord
+  readonly start?: Position | undefined
+  /** Visits the rows. Default: those that the filters select. */
+  readonly walk?: (system: CheckedSystem, options: ReplayOptions, walk: Walk) => Promise<boolean>
+}
+
+/** Sends each visited row to the chosen handlers, and counts what happened. Without `record`, it only counts. */
+export async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: Sending): Promise<ReplaySummary> {
+  const { consumer, relays, choose, unchecked, record, start, walk = walkTable } = sending
+  const { perSecond = PER_SECOND.default, missing, withEvents, onSent } = options
+  const stop = new AbortController()
+  const signal = AbortSignal.any([stop.signal, options.signal ?? stop.signal])
+  const pace = createPace(system.clock, record && perSecond, signal)
+  const send = record && (consumer ? openQueue(system, consumer.queueUrl, record, options) : callHandle(options, stop))
+  const isForgotten = consumer && !missing ? await readRetentionOrMinimum(consumer) : undefined
+  const counts = { replayed: 0, left: 0, tooOld: 0, mayRepeatEvents: 0, notTaken: 0, repeated: 0, resumed: 0 }
+  const leftBecause: Partial<Record<LeftOut, number>> = {}
+  const otherTypes = new Set<string>()
+  const discarded: Record<string, number> = {}
+  const matches = watchMatches(options)
+  const listing = createListing(options)
+  const isNamed = options.events !== undefined
+  const retention = watchRetention(isNamed)
+  let sentElsewhere = 0
+
+  /**
+   * Whether the handler may subscribe to this event type. If it does not, the consumer drops the replayed event. If the
+   * operator set the `type` option, assume that it does: a subscription that was just deployed is not recorded in the
+   * ledger yet.
+   */
+  const mayTake = (name: string, type: string): boolean =>
+    options.type !== undefined || ((consumer && typesOfHandler(consumer, name))?.includes(type) ?? true)
+  const leave = (reason: LeftOut): void => {
+    counts.left += 1
+    leftBecause[reason] = (leftBecause[reason] ?? 0) + 1
+  }
+  const sendRow = async (row: DeliveredRow, { subscribers, round }: HandlerChoice): Promise<boolean> => {
+    await pace()
+    if (signal.aborted) return false
+    const handlers = subscribers.map(({ name }) => name)
+    if ((await send?.(row, handlers, round)) === false) {
+      leave('refused')
+      listing.notSent(row, handlers, 'refused')
+    } else {
+      counts.replayed += 1
+      const { id, type } = identityOf(row)
+      const running = subscribers.filter(({ name }) => mayTake(name, type))
+      const isOld = isForgotten?.(row.first) === true
+      const repeats = ({ state, hasFinished }: HandlerChoice['subscribers'][number]): boolean =>
+        hasFinished || state === 'unknown' || (state === 'none' && isOld)
+      if (running.length === 0 && subscribers.length > 0) counts.notTaken += 1
+      else {
+        retention.notice(row)
+        listing.sent(
+          row,
+          running.map(({ name }) => name),
+        )
+      }
+      if (consumer && relays && running.length > 0 && wasSentElsewhere(row, relays, consumer)) sentElsewhere += 1
+      if (!missing && running.some(repeats)) counts.repeated += 1
+      if (running.some(({ hasCursor }) => hasCursor)) counts.resumed += 1
+      if (isOld && !withEvents && running.length > 0) counts.mayRepeatEvents += 1
+      for (const { name, state } of running) onSent?.({ id, handler: name, state })
+    }
+    return true
+  }
+  const visit = async (row: DeliveredRow): Promise<boolean> => {
+    if (choose === undefined) return sendRow(row, { subscribers: [], discarded: [] })
+    const choice = await choose(row)
+    if (choice.subscribers.length > 0 && !(await sendRow(row, choice))) return false
+    for (const name of choice.discarded) discarded[name] = (discarded[name] ?? 0) + 1
+    if (choice.because === 'too-old') counts.tooOld += 1
+    else if (choice.because === 'other-type') otherTypes.add(identityOf(row).type)
+    else if (choice.because !== undefined) leave(choice.because)
+    const reasons = Map.groupBy(choice.passedOver ?? [], ({ because }) => because)
+    for (const [because, handlers] of reasons)
+      listing.notSent(
+        row,
+        handlers.map(({ name }) => name),
+        because,
+      )
+    const reason = [...reasons.keys()].find(isLeftOut)
+    if (reason !== undefined && choice.subscribers.length === 0) leave(reason)
+    return true
+  }
+
+  const whole = await walk(system, options, {
+    stop,
+    visit,
+    leave: (reason, image) => {
+      leave(reason)
+      listing.notDelivered(image, reason)
+    },
+    notice: matches.notice,
+    start,
+    ...(record && { save: (position) => noteProgress(system, record, position) }),
+  })
+  const { replayed, left, tooOld, mayRepeatEvents, notTaken, repeated, resumed } = counts
+  const warnings = [
+    sentElsewhere > 0 ? otherRegionWarning(sentElsewhere, isNamed) : undefined,
+    await retention.warning(async () => relays ?? readRelays(system), system.clock.now()),
+  ]
+  const details = omitUndefined({
+    warnings: ifAny(warnings.filter((text) => text !== undefined)),
+    resumed: resumed || undefined,
+    leftBecause: left > 0 ? leftBecause : undefined,
+    discarded: Object.keys(discarded).length > 0 ? discarded : undefined,
+    events: listing.events(),
+    unmatched: whole && !isNamed && record?.position === undefined ? matches.unmatched() : undefined,
+    unchecked: ifAny(unchecked),
+    tooOld: missing && !isNamed ? tooOld : undefined,
+    otherTypes: otherTypes.size > 0 ? [...otherTypes].sort() : undefined,
+    mayRepeatEvents: mayRepeatEvents || undefined,
+    notTaken: notTaken || undefined,
+    repeated: repeated || undefined,
+  })
+  return { replayed, left, ...details, whole }
+}
+
+/** Reads the ledger's retention. If the ledger is empty or unreadable, assumes the minimum retention of one day. */
+async function readRetentionOrMinimum(consumer: WiredConsumer): Promise<MayHaveExpired> {
+  const isForgotten = await readLedgerRetention(consumer).catch(() => undefined)
+  return isForgotten ?? ((at) => at < consumer.ledger.clock.now() - MIN_RETENTION_MS)
+}
+
+/** The shortest ledger retention that `keepDays` allows: one day. */
+const MIN_RETENTION_MS = 86_400_000

@@ -1,0 +1,130 @@
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { permanentError } from '../../../src/base/errors.ts'
+import { on } from '../../../src/handler/define/handler.ts'
+import { EXIT, runCommand } from '../../support/command-line.ts'
+import { openCommanded } from '../../support/commanded.ts'
+import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
+import { upTo } from '../../support/up-to.ts'
+
+let engine: TestDynamo
+beforeAll(async () => {
+  engine = await startDynamo()
+})
+afterAll(() => engine.stop())
+
+/** The handlers `pay` and `mail` have run for these keys. The key `bad` is a dead letter. */
+async function openShop(keys: readonly string[], source = 'shop') {
+  const runs: string[] = []
+  const handlers = ['pay', 'mail'].map((name) =>
+    on('order.placed', name, ({ key }) => {
+      if (key === 'bad') throw permanentError('refused')
+      runs.push(`${name} ${key}`)
+    }),
+  )
+  const world = await openCommanded(engine.client, { shop: { handlers } })
+  const ids: string[] = []
+  for (const key of keys) ids.push(await world.write({ source, key }))
+  await world.run()
+  runs.length = 0
+  const type = async (...args: readonly string[]) => {
+    const result = await runCommand(['replay', ...args, ...world.where])
+    return { ...result, said: (result.out + result.err).replaceAll(/\s+/g, ' ') }
+  }
+  /** The events of a dry run, as `key handlers`. */
+  const planned = async (...args: readonly string[]): Promise<string[]> => {
+    const { code, out, err } = await type(...args, '--json')
+    expect(code, `${args}: ${out}${err}`).toBe(EXIT.ok)
+    return JSON.parse(out)
+      .events.map(({ key, handlers }: Record<string, unknown>) => `${key} ${handlers}`)
+      .sort()
+  }
+  return { ...world, runs, ids: ids as [string, string, ...string[]], type, planned }
+}
+
+const PAY = ['--handler', 'shop/pay']
+
+it('`replay` takes ids, or a source and keys, before or after --handler', async () => {
+  const { ids, planned } = await openShop(['order/1', 'order/2', 'order/3'])
+  const [a, b] = ids
+  for (const args of [
+    [a, b, ...PAY],
+    [...PAY, a, b],
+    [a, ...PAY, b, a],
+    [`\uFEFF${a}\r\n${b}\r\n`, ...PAY],
+    [`${a}\r`, `${b}\r`, '\r', ...PAY],
+    [...PAY, `${a} ${b}`],
+    [a.slice(0, 8), b.slice(0, 8), ...PAY],
+    ['shop', 'order/1', 'order/2', ...PAY],
+    ['shop', 'order/1\r\norder/2\r\n', ...PAY],
+    [...PAY, 'shop', 'order/1', 'order/2'],
+    ['shop', ...PAY, 'order/1', 'order/2'],
+  ])
+    expect(await planned(...args), `${args}`).toEqual(['order/1 shop/pay', 'order/2 shop/pay'])
+  for (const args of [
+    [...PAY, 'shop/mail', a],
+    [...PAY, a, '--handler', 'shop/mail'],
+  ])
+    expect(await planned(...args)).toEqual(['order/1 shop/pay,shop/mail'])
+})
+
+it('`replay` recognizes a source and a key that look like ids', async () => {
+  const key = '3fa9c1d2-5b0e-4c47-9a53-0d1f6c2e8b74'
+  const { planned } = await openShop([key], 'facade')
+  expect(await planned('facade', key, ...PAY)).toEqual([`${key} shop/pay`])
+})
+
+it("`replay` takes another program's id after --handler, although it looks like a handler", async () => {
+  const shop = await openShop([])
+  const event = { specversion: '1.0', id: 'e1', source: 'shop', type: 'order.placed', data: {} }
+  shop.send(JSON.stringify(event))
+  await shop.run()
+  const { code, out } = await shop.type(...PAY, 'shop/e1', '--json')
+  expect([code, JSON.parse(out).events]).toMatchObject([EXIT.incomplete, [{ id: 'shop/e1', handlers: ['shop/pay'] }]])
+})
+
+it('`replay` refuses an empty list, and names together with a filter', async () => {
+  const { ids, type, queue } = await openShop(['1'])
+  const filters = ['--source shop', '--group g', '--from 1h', '--to 1h'].map((filter) => filter.split(' '))
+  for (const [args, text] of [
+    [PAY, 'Name the events'],
+    [['', ...PAY], 'is empty'],
+    [[...PAY, '\r\n'], 'is empty'],
+    [['', '--source', 'shop', ...PAY], 'cannot be combined with --source'],
+    [['--source', 'shop', ...PAY, ids[0]], 'cannot be combined with --source'],
+    [[ids[0], '--handler', 'shop/pay,shop/mail'], 'no comma'],
+    ...filters.map((filter) => [[ids[0], ...filter, ...PAY], `cannot be combined with ${filter[0]}`] as const),
+  ] as const)
+    expect(await type(...args, '--yes'), `${args}`).toMatchObject({
+      code: EXIT.refused,
+      said: expect.stringContaining(text),
+    })
+  expect(queue.receive(1)).toEqual([])
+})
+
+it('`replay` lists what it leaves out, sends the rest, and exits with 1', async () => {
+  const { ids, type, run, runs } = await openShop(['1', 'bad'])
+  for (const more of [[], ['--yes']]) {
+    const { code, said } = await type('shop', '1', 'bad', 'a,b', ...PAY, ...more)
+    expect(code).toBe(EXIT.incomplete)
+    expect(said).toMatch(/1 event (would be )?replayed; 2 left out: 1 dead, 1 not found\./)
+    expect(said).toContain(`Use \`redrive\`. ${ids[1]} order.placed shop bad`)
+    expect(said).toMatch(/not found\..* use spaces, not commas\. shop a,b/)
+  }
+  await run()
+  expect(await type('shop', '1', ...PAY, '--yes')).toMatchObject({
+    code: EXIT.ok,
+    said: expect.stringMatching(/0 events replayed; 1 skipped\. Skipped for shop\/pay: .* add --again/),
+  })
+  await run()
+  expect(runs).toEqual(['pay 1'])
+})
+
+it('a dry run of `replay` lists the first 20 events, and --json has the others', async () => {
+  const { ids, type, planned } = await openShop(upTo(22).map(String))
+  for (const args of [ids, ['--source', 'shop', '--scan']]) {
+    const { out } = await type(...args, ...PAY)
+    expect(ids.filter((id) => out.includes(`\n  ${id}  order.placed  shop `))).toHaveLength(20)
+    expect(out).toContain('… and 2 more')
+    expect(await planned(...args, ...PAY)).toHaveLength(22)
+  }
+})

@@ -1,0 +1,454 @@
+import { describe, expect, it } from 'vitest'
+import { retryLater } from '../../../../src/consumer/index.ts'
+import { discard, forget, readStatus, redrive, replay } from '../../../../src/ops/index.ts'
+import { otherDestination, passDays, sweep } from '../../../support/aging-shop.ts'
+import { upTo } from '../../../support/up-to.ts'
+import { asks, atEachRequest, followedBy, refused, unanswered } from '../../../support/wire.ts'
+import { ANN, DAY, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/wired-shop.ts'
+
+type Options = Partial<Parameters<typeof replay>[1]>
+
+const byKey = (keys: readonly (string | number)[]) => keys.map((key) => ({ source: 'shop', key: `${key}` }))
+const send = (shop: WiredShop, keys: readonly (string | number)[], more: Options = {}) =>
+  replay(shop.system, { events: byKey(keys), handlers: ['c/pay'], ...ANN, ...more })
+const sendIds = (shop: WiredShop, ids: readonly string[], more: Options = {}) =>
+  send(shop, [], { events: ids.map((id) => ({ id })), ...more })
+const sendAll = (shop: WiredShop, more: Options = {}) =>
+  replay(shop.system, { source: 'shop', handlers: ['c/pay'], onEstimate: () => true, ...ANN, ...more })
+const warningsOf = async (shop: WiredShop, keys: readonly number[], more: Options = {}): Promise<string> =>
+  ((await send(shop, keys, { dryRun: true, ...more })).warnings ?? []).join('\n')
+const outcomes = ({ events = [] }: Awaited<ReturnType<typeof replay>>): string[] =>
+  events.map(({ key, id, outcome, because = '' }) => `${key ?? id} ${outcome} ${because}`.trim()).sort()
+
+/** A shop that has handled these events. `ran` delivers the queue, and returns the keys that were handled since. */
+async function openHandled(keys: readonly number[], group?: string, options: Parameters<typeof openWiredShop>[0] = {}) {
+  const shop = openWiredShop(options)
+  shop.fix()
+  const ids = await shop.order(keys, group)
+  shop.done.length = 0
+  const ran = async (ms = 0): Promise<string> => {
+    await shop.run(ms)
+    return shop.done.splice(0).join(' ').replaceAll('pay ', '')
+  }
+  return Object.assign(shop, { ids, ran })
+}
+
+describe('the list of a named replay', () => {
+  it.each([
+    [{ source: 'shop' }, /cannot be combined/],
+    [{ group: 'g' }, /cannot be combined/],
+    [{ from: 0 }, /cannot be combined/],
+    [{ to: 1 }, /cannot be combined/],
+    [{ events: [] }, /at least one/],
+    [{ events: [{ id: ' \r\n' }] }, /at least one/],
+    [{ events: ['a'] as never }, /events/],
+    [{ events: byKey(upTo(1001)) }, /at most 1,000/],
+  ])('is rejected before any request: case %#', async (options, message) => {
+    const shop = openWiredShop()
+    await expect(send(shop, [1], options)).rejects.toThrow(message)
+    expect(shop.operator.requests).toEqual([])
+  })
+
+  it('takes ids, keys and sequence numbers, and sends an event once under all its names', async () => {
+    const shop = await openHandled([1, 2, 3, 4], 'g')
+    const [{ sequence = 0 } = {}] = (await send(shop, [3], { dryRun: true })).events ?? []
+    const pasted = `\uFEFF${shop.ids[1]}\r\n"${shop.ids[0].toUpperCase()}"\r\n\r\n${shop.ids[1]}\r\n`
+    const events = [{ source: 'shop', group: 'g', sequence }, { id: pasted }, ...byKey([1, `g ${sequence}`])]
+    expect(await send(shop, [], { events })).toMatchObject({ replayed: 3, left: 0, whole: true })
+    expect(await shop.ran()).toBe('1 2 3')
+  })
+
+  it('goes to `handle` in the order of its group', async () => {
+    const shop = await openHandled([1, 2, 3], 'g')
+    const seen: unknown[] = []
+    const events = [{ id: shop.ids[2] }, { id: shop.ids[0] }]
+    expect(await replay(shop.system, { events, handle: ({ key }) => seen.push(key), ...ANN })).toMatchObject({
+      replayed: 2,
+    })
+    expect([seen, await shop.ran()]).toEqual([['1', '3'], ''])
+  })
+})
+
+describe('the order of a named replay', () => {
+  it('is that of each group, also across several reads, and no later event follows', async () => {
+    const shop = await openHandled(upTo(60), 'g')
+    const keys = upTo(60).slice(0, 50)
+    await send(shop, keys.toReversed())
+    expect(await shop.ran()).toBe(keys.join(' '))
+  })
+
+  it('names each group with a later event, before it sends', async () => {
+    const shop = await openHandled([1, 2], 'g')
+    await shop.order([3, 4], 'h')
+    await shop.order([5, 6], 'i')
+    const stop = new AbortController()
+    const onWarning = () => stop.abort()
+    expect(await send(shop, [1, 3, 6], { signal: stop.signal, onWarning })).toMatchObject({
+      replayed: 0,
+      whole: false,
+      warnings: [
+        expect.stringMatching(/has later events in group g of shop, group h of shop\. .*latest state.*--group/),
+      ],
+    })
+    expect(shop.queue.receive(1)).toEqual([])
+    expect(await warningsOf(shop, [1, 2, 4])).toBe('')
+  })
+
+  it('ignores a later event of a type that the handler does not take', async () => {
+    const shop = await openHandled([1], 'g', { ignore: ['order.seen'] })
+    await shop.write({ type: 'order.seen', group: 'g' })
+    await shop.run()
+    expect(await warningsOf(shop, [1])).toBe('')
+  })
+
+  it.each(['has run', 'is still queued'])('counts a trial that %s as a later event', async (when) => {
+    for (const [trial, warning] of [
+      [3, /has later events in group g/],
+      [1, /^$/],
+    ] as const) {
+      const shop = await openHandled([1, 2, 3], 'g')
+      await send(shop, [trial])
+      if (when === 'has run') await shop.run()
+      expect(await warningsOf(shop, [1, 2, 3])).toMatch(warning)
+    }
+  })
+})
+
+describe('a named event runs once', () => {
+  it('if you try one, and then all', async () => {
+    const shop = await openHandled([1, 2, 3])
+    await send(shop, [1])
+    expect(await shop.ran()).toBe('1')
+    const all = await send(shop, [1, 2, 3])
+    expect(all).toMatchObject({ replayed: 2, repeated: 2, left: 0, whole: true })
+    expect(outcomes(all)).toEqual(['1 skipped replayed', '2 sent', '3 sent'])
+    expect(await shop.ran()).toBe('2 3')
+  })
+
+  it.each([
+    ['the same options', {}],
+    ['`withDiscarded`', { withDiscarded: true }],
+    ['a second handler', { handlers: ['c/pay', 'c/mail'] }],
+  ])('if the trial is still queued days later, and the list has %s', async (_, options) => {
+    const shop = await openHandled([1, 2], 'g', { names: ['pay', 'mail'] })
+    await send(shop, [1])
+    shop.skip(3 * DAY)
+    await send(shop, [1, 2], options)
+    await shop.run()
+    expect(shop.done.filter((run) => run.startsWith('pay'))).toEqual(['pay 1', 'pay 2'])
+  })
+
+  it('if two operators send overlapping lists at once', async () => {
+    const shop = await openHandled([1, 2, 3], 'g')
+    await Promise.all([send(shop, [1, 2]), send(shop, [1, 2, 3]), send(shop, [1, 2, 3])])
+    expect(await shop.ran()).toBe('1 2 3')
+  })
+
+  it('after a whole replay only with `again`, and a later whole replay runs everything', async () => {
+    const shop = await openHandled([1, 2], 'g')
+    await send(shop, [1])
+    await sendAll(shop)
+    expect(await shop.ran()).toBe('1 1 2')
+    expect(outcomes(await send(shop, [2]))).toEqual(['2 skipped replayed'])
+    for (const _ of upTo(2)) {
+      expect((await send(shop, [2], { again: true })).warnings).toEqual([expect.stringContaining('already run')])
+      expect(await shop.ran()).toBe('2')
+    }
+    shop.skip(MINUTE)
+    await sendAll(shop, { again: true })
+    expect(await shop.ran()).toBe('1 2')
+  })
+
+  it('with `again`, although the clock of an earlier replay was ahead', async () => {
+    const shop = await openHandled([1])
+    const clock = { ...shop.clock, now: () => shop.clock.now() + HOUR }
+    await replay({ ...shop.system, clock }, { source: 'shop', handlers: ['c/pay'], onEstimate: () => true, ...ANN })
+    await shop.ran()
+    await send(shop, [1], { again: true })
+    expect(await shop.ran()).toBe('1')
+  })
+
+  it('although it was redriven before', async () => {
+    const shop = openWiredShop()
+    await shop.order([1])
+    shop.fix()
+    await redrive(shop.system, { select: { all: true }, ...ANN })
+    await shop.run()
+    await send(shop, [1])
+    await shop.run()
+    expect(shop.done).toEqual(['pay 1', 'pay 1'])
+  })
+
+  it('if the queue is purged, and the same command follows at once', async () => {
+    const shop = await openHandled([1, 2], 'g')
+    await send(shop, [1, 2])
+    shop.queue.purge()
+    expect(await send(shop, [1, 2])).toMatchObject({ replayed: 2, whole: true })
+    expect(await shop.ran()).toBe('1 2')
+  })
+
+  it.each([false, true])('if the trial is waiting when the list follows. Purged: %s', async (isPurged) => {
+    const shop = await openHandled([1, 2])
+    shop.handle = () => Promise.reject(retryLater({ seconds: 60 }))
+    await send(shop, [1])
+    await shop.run()
+    if (isPurged) shop.queue.purge()
+    shop.fix()
+    expect(await send(shop, [1, 2])).toMatchObject({ left: 0 })
+    expect((await shop.ran(HOUR)).split(' ').sort()).toEqual(['1', '2'])
+  })
+
+  it.each([false, true])('if any request fails, and the command is repeated. again: %s', async (again) => {
+    for (const trouble of [refused('AccessDeniedException'), unanswered])
+      await atEachRequest(
+        () => openHandled([1, 2, 3], 'g'),
+        (shop) => shop.operator,
+        (shop) => sendIds(shop, shop.ids, { again }),
+        async (shop, match, where) => {
+          shop.operator.once(match, trouble)
+          const first = await sendIds(shop, shop.ids, { again }).catch(() => undefined)
+          await shop.run(MINUTE)
+          if (first?.replayed !== 3) await sendIds(shop, shop.ids, { again })
+          expect(await shop.ran(), where).toBe('1 2 3')
+        },
+        // The SDK repeats a write whose answer is lost. Without that, the replay has ended, and `again` starts another.
+        (request) => again && asks('UpdateItem', ':mine')(request),
+      )
+  })
+})
+
+it.each([false, true])('`status` shows an interrupted named replay, until it is resumed. again: %s', async (again) => {
+  const shop = await openHandled([1, 2, 3], 'g')
+  const stop = new AbortController()
+  const notes = async () => (await readStatus(shop.direct)).notes.filter((note) => note.includes('is not finished'))
+  expect(await send(shop, [1, 2, 3], { again, signal: stop.signal, onSent: () => stop.abort() })).toMatchObject({
+    replayed: 1,
+    whole: false,
+  })
+  expect(await notes()).toEqual([expect.stringMatching(`replay shop 1 2 3 --handler c/pay${again ? ' --again' : ''}$`)])
+  expect(await shop.ran(MINUTE)).toBe('1')
+  expect(await send(shop, [3, 2, 1], { again, dryRun: true })).toMatchObject({ replayed: 2 })
+  expect(await send(shop, [3, 2, 1], { again })).toMatchObject({ replayed: 2, whole: true })
+  expect([await shop.ran(), await notes()]).toEqual(['2 3', []])
+})
+
+describe('a named replay leaves out', () => {
+  it('what cannot run again, lists it, and sends the rest', async () => {
+    const shop = await openHandled([], undefined, { handler: { maxAttempts: 2 }, ignore: ['order.seen'] })
+    shop.failOnly('pay dead', 'pay discarded')
+    const [discarded] = await shop.order(['discarded', 'dead', 'good', 'forgotten'])
+    await shop.write({ key: 'other', type: 'order.seen' })
+    await shop.run(HOUR)
+    await discard(shop.system, { select: { ids: [discarded] }, ...WHY })
+    await forget(shop.system, { source: 'shop', key: 'forgotten' }, WHY)
+    shop.handle = ({ event }) => Promise.reject(event.key === 'waits' ? retryLater({ seconds: 60 }) : new Error('no'))
+    await shop.order(['retrying', 'waits'])
+    await shop.write({ key: 'scheduled', deliverAt: new Date(shop.clock.now() + DAY) })
+    await shop.write({ key: 'pending' })
+    shop.fix()
+    shop.done.length = 0
+    const keys = 'dead discarded forgotten good other pending retrying scheduled unknown waits'.split(' ')
+    const summary = await send(shop, keys)
+    expect(outcomes(summary)).toEqual([
+      'dead left dead',
+      'discarded left discarded',
+      'forgotten left forgotten',
+      'good sent',
+      'other left other-type',
+      'pending left pending',
+      'retrying left retrying',
+      'scheduled left waiting',
+      'unknown left not-found',
+      'waits left retrying',
+    ])
+    expect(summary).toMatchObject({ replayed: 1, left: 9, leftBecause: { retrying: 2, 'not-found': 1 }, whole: true })
+    expect((await shop.ran(HOUR)).split(' ').sort()).toEqual(['good', 'pending', 'retrying', 'waits'])
+  })
+
+  it('an event only for the handler that has not finished it', async () => {
+    const shop = openWiredShop({ names: ['pay', 'mail'] })
+    shop.failOnly('mail 1')
+    await shop.order([1])
+    expect(await send(shop, [1], { handlers: ['c/pay', 'c/mail'] })).toMatchObject({
+      replayed: 1,
+      events: [
+        { outcome: 'sent', handlers: ['c/pay'] },
+        { outcome: 'left', handlers: ['c/mail'], because: 'dead' },
+      ],
+    })
+    await shop.run()
+    expect(shop.runs.slice(2)).toEqual(['pay 1'])
+  })
+
+  it.each([undefined, 'g'])('an expired event, before and after TTL deletes it. Group: %s', async (group) => {
+    const shop = await openHandled([1], group)
+    shop.skip(8 * DAY)
+    expect(await sendIds(shop, shop.ids)).toMatchObject({ replayed: 0, leftBecause: { expired: 1 } })
+    await passDays(shop, 3)
+    expect(await sendIds(shop, shop.ids)).toMatchObject({ replayed: 0, leftBecause: { expired: 1 } })
+  })
+
+  it('an id whose key a newer event has taken', async () => {
+    const shop = await openHandled([1])
+    await passDays(shop, 11)
+    expect(await shop.order([1])).not.toEqual(shop.ids)
+    expect(await sendIds(shop, shop.ids)).toMatchObject({ replayed: 0, leftBecause: { expired: 1 } })
+  })
+
+  it('an event whose data is erased while the replay runs', async () => {
+    const shop = await openHandled([1, 2], 'g')
+    const erase = async () => {
+      await forget(shop.direct, { source: 'shop', key: '2' }, WHY)
+      shop.skip(MINUTE)
+    }
+    shop.operator.once(asks('SendMessage'), followedBy(erase))
+    expect(await send(shop, [1, 2])).toMatchObject({ replayed: 1, leftBecause: { forgotten: 1 } })
+    expect(shop.search('secret-2!')).toEqual([])
+  })
+
+  it('an event that was discarded after a named replay, unless `withDiscarded` is set', async () => {
+    const shop = await openHandled([1])
+    shop.failOnly('pay 1')
+    await send(shop, [1])
+    await shop.run()
+    await discard(shop.system, { select: { all: true }, ...WHY })
+    shop.fix()
+    expect(outcomes(await send(shop, [1]))).toEqual(['1 left discarded'])
+    for (const _ of upTo(2)) await send(shop, [1], { withDiscarded: true })
+    expect(await shop.ran()).toBe('1')
+  })
+
+  it('everything if a handler holds one of its groups', async () => {
+    const shop = await openHandled([1], 'g', { handler: { onDeadLetter: 'hold' } })
+    await shop.order([2], 'h')
+    await shop.order([3])
+    shop.failOnly('pay 4')
+    await shop.order([4], 'g')
+    await expect(send(shop, [1, 2])).rejects.toThrow('c/pay holds group g of shop')
+    expect(shop.queue.receive(1)).toEqual([])
+    for (const key of [2, 3]) expect(await send(shop, [key])).toMatchObject({ replayed: 1 })
+  })
+})
+
+describe('ids', () => {
+  const scans = (shop: WiredShop) => shop.operator.requests.filter(asks('Scan', `"${shop.direct.outboxTable}"`))
+
+  it('lead to their events without a scan', async () => {
+    const shop = await openHandled(upTo(300))
+    expect(await sendIds(shop, shop.ids, { dryRun: true, onEstimate: () => true })).toMatchObject({ replayed: 300 })
+    expect(scans(shop)).toEqual([])
+    expect(shop.operator.requests.length).toBeLessThan(330)
+  })
+
+  it('that only another handler has seen need no scan either', async () => {
+    const shop = await openHandled([1], undefined, { names: ['mail'] })
+    expect(await sendIds(shop, shop.ids, { dryRun: true })).toMatchObject({ replayed: 1 })
+  })
+
+  it('that no ledger knows share one scan, if it is approved', async () => {
+    const shop = await openHandled([0])
+    const lost = [await shop.write({ key: '1' }), await shop.write({ key: '2' })]
+    await shop.relayPending()
+    shop.queue.purge()
+    const ids = [...lost, await shop.write({ key: '3' })]
+    expect(await sendIds(shop, ids, { onEstimate: () => false })).toMatchObject({
+      leftBecause: { 'not-found': 2, pending: 1 },
+      unchecked: [expect.stringMatching(/2 ids .* --scan|2 ids .*\(--scan/)],
+    })
+    expect(scans(shop)).toEqual([])
+    expect(await sendIds(shop, ids, { onEstimate: () => true })).toMatchObject({ replayed: 2, left: 1 })
+    expect(scans(shop)).toHaveLength(8)
+  })
+
+  it('can be cut short, as long as they fit only one event', async () => {
+    const shop = await openHandled([0])
+    const ids = ['abcdef01', 'abcdef02'].map((start) => `${start}-5b0e-4c47-9a53-0d1f6c2e8b74`)
+    const { id: random } = shop.clock
+    for (const id of ids) {
+      Object.assign(shop.clock, { id: () => id })
+      await shop.write({ key: id.slice(0, 8) })
+    }
+    Object.assign(shop.clock, { id: random })
+    await shop.run()
+    const scan = { onEstimate: () => true }
+    await expect(sendIds(shop, ['abcdef'], scan)).rejects.toThrow('2 events have an id that starts with abcdef')
+    expect(outcomes(await sendIds(shop, ['abcdef02'], scan))).toEqual(['abcdef02 sent'])
+  })
+})
+
+describe('a named replay warns', () => {
+  it('if a handler with `emits` wrote no follow-up event, which `withEvents` then writes', async () => {
+    const shop = await openHandled([1], undefined, { handler: { emits: ['mail.asked'] }, ignore: ['mail.asked'] })
+    shop.handle = ({ event: { key }, ctx }) =>
+      ctx.commit([], { events: [{ source: 'mail', type: 'mail.asked', key, data: {} }] })
+    await shop.order([2])
+    expect(await warningsOf(shop, [1, 2])).toMatch(new RegExp(`no follow-up event for the event ${shop.ids[0]}`))
+    expect(await warningsOf(shop, [2])).toBe('')
+    expect(await send(shop, [1], { withEvents: true })).not.toHaveProperty('warnings')
+    await shop.run()
+    expect(shop.outboxRows.items().map(({ pk }) => pk?.S)).toContain('K#mail/1')
+  })
+
+  it('of an unfinished whole replay of its handler', async () => {
+    const shop = await openHandled([1, 2, 3], 'g', { names: ['pay', 'pay2'] })
+    const interrupt = (more: Options) => {
+      const stop = new AbortController()
+      return sendAll(shop, { signal: stop.signal, onSent: () => stop.abort(), ...more })
+    }
+    await interrupt({ handlers: ['c/pay2'] })
+    expect(await warningsOf(shop, [3])).toBe('')
+    await interrupt({})
+    expect((await send(shop, [3])).warnings).toEqual([expect.stringMatching(/not finished, and includes c\/pay\./)])
+    await sendAll(shop)
+    expect(await warningsOf(shop, [3])).toBe('')
+    await shop.run()
+    expect(shop.done.filter((run) => run.startsWith('pay ')).slice(-2)).toEqual(['pay 2', 'pay 3'])
+  })
+
+  it('of a first delivery that may still be queued, which `missing` runs only once', async () => {
+    const shop = await openHandled([1])
+    await shop.write({ key: '2' })
+    await shop.relayPending()
+    expect(await warningsOf(shop, [1, 2])).toMatch(/has not started the event .* still queued.*--missing/)
+    const summary = await send(shop, [1, 2], { missing: true })
+    expect([outcomes(summary), summary.warnings]).toEqual([['1 skipped finished', '2 sent'], undefined])
+    expect(await shop.ran()).toBe('2')
+  })
+
+  it('of a rename, with `missing`', async () => {
+    const shop = await openHandled([1], undefined, { names: ['old'] })
+    shop.skip(2 * HOUR)
+    shop.deploy({ names: ['pay'] })
+    await shop.order([2])
+    expect(await warningsOf(shop, [1], { missing: true })).toContain('c/old has already handled 1 of these events')
+  })
+
+  it('of no bus or topic', async () => {
+    const shop = await openHandled([1])
+    await sweep(shop, { routes: [{ to: otherDestination(shop, { name: 'topic' }) }] })
+    expect(await warningsOf(shop, [1])).toBe('')
+  })
+})
+
+it('a named replay keeps `ctx.idempotencyKey`', async () => {
+  const shop = openWiredShop()
+  const keys: string[] = []
+  shop.handle = ({ ctx }) => keys.push(ctx.idempotencyKey)
+  await shop.order([1])
+  await send(shop, [1])
+  await shop.run()
+  expect(keys).toEqual([keys[0], keys[0]])
+})
+
+it('a dry run writes nothing, and lists up to 1,000 events', async () => {
+  const shop = await openHandled([1])
+  const event = { id: shop.ids[0], source: 'shop', key: '1', type: 'order.placed', handlers: ['c/pay'] }
+  for (const { events } of [await send(shop, [1], { dryRun: true }), await sendAll(shop, { dryRun: true })])
+    expect(events).toEqual([{ ...event, outcome: 'planned' }])
+  expect(shop.operator.requests.filter(({ action }) => /^(Update|Send)/.test(action))).toEqual([])
+  expect(await sendAll(shop)).not.toHaveProperty('events')
+  for (const n of upTo(1000)) await shop.write({ key: `more/${n}` })
+  await shop.relayPending()
+  const { replayed, events = [] } = await sendAll(shop, { dryRun: true })
+  expect([replayed, events.length]).toEqual([1001, 1000])
+})
