@@ -29,7 +29,7 @@ const REASONS: Readonly<Record<NotSent, string>> = {
   waiting: 'these are scheduled for later',
   canceled: 'these were canceled',
   forgotten: 'the data of these was erased with `forget`',
-  expired: 'the outbox rows of these have expired',
+  expired: 'the outbox rows of these have expired, or another program sent them',
   refused: 'these cannot be read, or the queue rejected them',
   retrying: 'these are still running, retrying or waiting, and would run twice',
   dead: 'these are dead letters, or parked behind one. Use `redrive`',

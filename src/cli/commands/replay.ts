@@ -197,6 +197,10 @@ function describeSummary(summary: ReplaySummary, asked: Asked): Block {
     notTaken > 0 &&
       `Not counted: ${count(notTaken, 'event')} of types that the handlers did not take when they last ran. The consumer gets them too, and drops them. To send fewer, add --type.`,
     describePlanned(events, replayed - notTaken),
+    asked.isNamed &&
+      !asked.yes &&
+      repeated &&
+      '`ctx.idempotencyKey` stays the same, so a provider that still remembers the key returns its old response.',
     asked.isNamed ? describeNotSent(events, asked) : adviseOnLeft(summary),
     otherTypes &&
       `Skipped, because the handlers did not take these types when they last ran: ${otherTypes.map((type) => JSON.stringify(type)).join(', ')}. If they take one now, name it with --type.`,

@@ -16,7 +16,8 @@ export type ReplayOptions = ProgressOptions &
     readonly source?: string | readonly string[]
     /**
      * Replays only these events, up to 1,000. Cannot be combined with `source`, `group`, `from` or `to`. The table is
-     * scanned only for ids that no ledger knows, and only if `onEstimate` approves.
+     * scanned only for ids that no ledger knows, and only if `onEstimate` approves. With `handle`, every call passes
+     * all of them to the callback.
      */
     readonly events?: readonly EventRef[]
     /** The event type, or list of types, to replay. Default: all types. */

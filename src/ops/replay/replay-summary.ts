@@ -80,8 +80,9 @@ export type ReplaySummary = MaybeUnchecked &
   }
 
 /**
- * Why a replay left an event out. These reasons occur only with `events`:
+ * Why a replay did not send a selected event.
  *
+ * These reasons occur only with `events`:
  * - `not-found`: no event has this name, or only a scan would find it.
  * - `retrying`: the handler is running, retrying or waiting.
  * - `other-type`: the handler did not subscribe to its type when it last ran. Set `type` to send it anyway.

@@ -39,7 +39,7 @@ it('seven events whose error was swallowed are repaired, first one and then all,
     })
   const { words } = await (await open(''))('replay', 0, 'dry')
   expect(words).toContain(`1 event would be replayed. Add --yes to do it. ${ids[6]} order.placed shop order/7`)
-  expect(words).toMatch(/wrote no follow-up event .*--with-events/)
+  expect(words).toMatch(/returns its old response\..* wrote no follow-up event .*--with-events/)
 
   const next = await open(' --with-events')
   await next('replay')
