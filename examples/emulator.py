@@ -8,6 +8,7 @@ It corrects where MiniStack differs from AWS in what this package needs:
 - the PartiQL condition `pk = ? AND sk = ? AND (a IS MISSING OR a = ?)` names one item;
 - a new table gets its time to live, and an update of a `GlobalTable` keeps the table;
 - a topic with `FifoTopic` is a FIFO topic;
+- in an update of a nested stack, an unchanged resource keeps its attributes, such as its ARN;
 - CloudFormation takes an alarm with metric math. The alarm is stored, and never evaluated.
 """
 
@@ -50,13 +51,14 @@ if __name__ == "__main__":
 
 from ministack import app
 from ministack.services import dynamodb, eventbridge, sns
-from ministack.services.cloudformation import provisioners
+from ministack.services.cloudformation import _stacks, provisioners
 
 original = {
     "bus": eventbridge._describe_event_bus,
     "conditions": dynamodb._pq_conditions,
     "table": provisioners._ddb_create,
     "alarm": provisioners._cw_metric_alarm_record,
+    "update": provisioners._update_resource,
 }
 
 
@@ -92,6 +94,12 @@ def alarm_record(name, props):
     return {**record, "MetricName": "", "Namespace": "", "Metrics": props["Metrics"]}
 
 
+def update_resource(kind, physical_id, old_props, new_props, stack_name, logical_id=None, old_attrs=None):
+    if old_attrs is None:
+        old_attrs = _stacks.get(stack_name, {}).get("_resources", {}).get(logical_id, {}).get("Attributes")
+    return original["update"](kind, physical_id, old_props, new_props, stack_name, logical_id, old_attrs)
+
+
 eventbridge._describe_event_bus = describe_event_bus
 dynamodb._pq_conditions = conditions
 provisioners._RESOURCE_HANDLERS["AWS::DynamoDB::GlobalTable"].update(
@@ -101,6 +109,7 @@ provisioners._ddb_create = create_table
 provisioners._RESOURCE_HANDLERS["AWS::DynamoDB::Table"]["create"] = create_table
 provisioners._RESOURCE_HANDLERS["AWS::SNS::Topic"]["create"] = create_topic
 provisioners._cw_metric_alarm_record = alarm_record
+provisioners._update_resource = update_resource
 
 
 def print_when_ready():

@@ -34,6 +34,7 @@ export const PARTS = {
     creates: [stacks('OutboxRetries')],
   },
   deployments: { about: 'docs/guides/without-cdk.md. Only on the emulator', creates: [] },
+  routes: { about: 'template --routes, nested in a SAM stack. Only on the emulator', creates: [] },
   tools: {
     about:
       'the recipes for SAM, OpenTofu and Pulumi. Only on the emulator, with --only, and with `sam` and `tofu` on the PATH',

@@ -23,6 +23,7 @@ import { followFirstPages, installShop } from './readme.ts'
 import { rehearse } from './rehearsal.ts'
 import { renderReport } from './report.ts'
 import { deliverOften, deployRetries, measureExits, neverSettle, throttleBurst } from './retries.ts'
+import { deployNestedRoutes } from './routes.ts'
 import { destroy, typeForSample, updateInPlace } from './sample.ts'
 import { AWS_PACE, pace, ROOT, run, throwIfStopped } from './shell.ts'
 import { createSteps } from './steps.ts'
@@ -74,8 +75,8 @@ const onAws = target === 'aws'
 if (onAws) Object.assign(pace, AWS_PACE)
 const ALL = Object.keys(PARTS) as readonly Part[]
 const SAMPLE: readonly Part[] = ['alarms', 'doctor', 'sweeper', 'operators']
-/** They need an emulator that this run has started. The protected tables of `deployments` end only with it. */
-const LOCAL: readonly Part[] = ['deployments', 'tools', 'rehearsal']
+/** They need an emulator that this run has started. The protected tables of a template end only with it. */
+const LOCAL: readonly Part[] = ['deployments', 'routes', 'tools', 'rehearsal']
 const USUAL = ALL.filter((part) => part !== 'tools' && (onAws || part !== 'retries'))
 const wanted = ALL.filter((part) => (only ?? USUAL).includes(part) && (target === 'emulator' || !LOCAL.includes(part)))
 if (wanted.length === 0) {
@@ -170,6 +171,7 @@ async function deployOthers(): Promise<void> {
   await step(['deployments'], 'docs/guides/without-cdk.md, word by word', () =>
     deployTemplate(join(shop, 'without-cdk')),
   )
+  await step(['routes'], 'a nested outbox feeds filtered queues', () => deployNestedRoutes(join(shop, 'nested')))
 }
 
 async function runSteps(): Promise<void> {
@@ -178,7 +180,9 @@ async function runSteps(): Promise<void> {
     await step(['rehearsal'], 'this test reports a refused statement, and cleans up', () => rehearse(folder, emulator))
   await step(['assumptions'], 'DynamoDB does what the code assumes', checkAssumptions)
   await step(['first-pages'], 'README and docs/start/get-started.md, word by word', () => followFirstPages(shop))
-  await step(['deployments', 'tools', 'doctor', 'operators'], 'the package is installed', () => installShop(shop))
+  await step(['deployments', 'routes', 'tools', 'doctor', 'operators'], 'the package is installed', () =>
+    installShop(shop),
+  )
   await step(['tools'], 'a released template moves to SAM', () => deployWithSam(join(shop, 'sam')), [])
   await step(['tools'], 'OpenTofu deploys its recipe', () => deployWithOpenTofu(join(shop, 'terraform')), [])
   await step(['tools'], 'the recipe for Pulumi compiles, and runs under its mocks', () =>

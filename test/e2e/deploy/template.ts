@@ -21,7 +21,7 @@ import { eventually, type } from './shell.ts'
 export const PAGE = 'docs/guides/without-cdk.md'
 export const STACK = 'shop-outbox'
 const SYSTEM = ['--system', STACK]
-const LINT = 'cfn-lint --regions us-east-1 eu-central-1 cn-north-1 us-gov-west-1 -- infra/template.json'
+export const LINT = 'cfn-lint --regions us-east-1 eu-central-1 cn-north-1 us-gov-west-1 -- infra/template.json'
 /** The last release that knows nothing of functions that another tool deploys. */
 export const RELEASE = '4fcef0a'
 

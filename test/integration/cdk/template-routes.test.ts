@@ -183,6 +183,14 @@ it('routes join those of the consumers, also in SSM and in the check of `emits`'
   expect((await write([{ type: 'mail.sent', to: [topic] }], [mail])).err).not.toContain('warning')
 })
 
+it('without the flag, a template has no further parameter, and the smaller code', async () => {
+  const { template, resources, target } = await write(undefined, [mail])
+  expect([Object.keys(template.Parameters), template.Conditions]).toEqual([['CodeBucket', 'CodeFolder'], undefined])
+  expect(resourceNamed(resources, 'OutboxRelay').Properties['Handler']).toBe('index.handler')
+  const { 'index.mjs': code = '' } = unzipSync(await readFile(join(target, 'relay.zip')))
+  expect(Buffer.from(code).equals(await readFile('dist/functions/relay/index.mjs'))).toBe(true)
+})
+
 it('a file with only a queue gets the same code as one with a topic', async () => {
   const { target } = await write([{ to: [{ kind: 'sqs', name: 'jobs' }] }])
   const { 'index.mjs': code = '' } = unzipSync(await readFile(join(target, 'relay.zip')))

@@ -7,7 +7,6 @@ import { connectRoutes } from '../../../functions/runtime/destinations.ts'
 import { readRelaySettings, VARIABLES } from '../../../src/deployment/settings.ts'
 import { ensureTemplates } from '../../support/cdk.ts'
 import { runCommand } from '../../support/command-line.ts'
-import { readJson } from '../../support/pages.ts'
 
 const OUTPUTS = ['OutboxTable', 'WriterPolicy', 'OperatorPolicy', 'ConsumerRole', 'ConsumerQueue', 'AlarmTopic']
 
@@ -39,9 +38,17 @@ it('the `template` command overwrites previously generated files only with --yes
   expect(await runCommand(['template', '--out', out, '--yes'])).toEqual(written)
 })
 
-it('the documented environment variables and example routes match the code', async () => {
+it('the documented environment variables match the code', async () => {
   const rules = await readFile('docs/reference/deployment.md', 'utf8')
   for (const variable of Object.values(VARIABLES)) expect(rules).toContain(`\`${variable}\``)
-  const OUTBOX_ROUTES = JSON.stringify((await readJson('docs/guides/without-cdk.md'))[0])
+})
+
+it('the default relay accepts routes that were added to the template by hand', () => {
+  const queueUrl = 'https://sqs.eu-central-1.amazonaws.com/111111111111/stock.fifo'
+  const to = [
+    { kind: 'sqs', name: 'stock', queueUrl, body: 'data', attributes: '{"event":"type"}' },
+    { kind: 'event-bus', name: 'bus', busName: 'shop', detail: 'event' },
+  ]
+  const OUTBOX_ROUTES = JSON.stringify([{ source: 'shop', type: ['order.placed', 'order.canceled'], to }])
   expect(connectRoutes(readRelaySettings({ OUTBOX_TABLE: 'outbox', OUTBOX_ROUTES }).routes)).toHaveLength(1)
 })

@@ -1,3 +1,22 @@
-import { describeTestsOf } from './open-page.ts'
+import { join } from 'node:path'
+import { Topic } from 'aws-cdk-lib/aws-sns'
+import { expect, it } from 'vitest'
+import { TransactionalOutbox } from '../../../cdk/index.ts'
+import { readWrittenRoutes } from '../../../src/relay/written-routes.ts'
+import { synthesise } from '../../support/cdk.ts'
+import { variablesOf } from '../../support/routed-functions.ts'
+import { describeTestsOf, writePage } from './open-page.ts'
 
-await describeTestsOf('docs/guides/testing.md', ['shop.test.ts', 'time.test.ts'])
+const PAGE = 'docs/guides/testing.md'
+
+await describeTestsOf(PAGE, ['shop.test.ts', 'time.test.ts'])
+// In a folder of its own, because `shop.ts` keeps the table of the first test that imports it.
+await describeTestsOf(PAGE, ['routes.test.ts'])
+
+it('a CDK app deploys the route that its test gives to deliverTo', async () => {
+  const { routes, addRoute } = await import(join(await writePage(PAGE), 'route.ts'))
+  const template = synthesise((stack) => addRoute(new TransactionalOutbox(stack, 'Outbox'), new Topic(stack, 'Orders')))
+  const deployed = variablesOf(template.toJSON()['Resources'], 'OutboxRelay')['OUTBOX_ROUTES'] ?? ''
+  const withoutAddress = (name: string, value: unknown): unknown => (name === 'topicArn' ? undefined : value)
+  expect(JSON.parse(deployed, withoutAddress)).toEqual(readWrittenRoutes('routes', routes).routes)
+})

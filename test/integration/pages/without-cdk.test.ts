@@ -1,11 +1,12 @@
 import { readFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import { transformSync } from 'esbuild'
 import { beforeAll, expect, it, vi } from 'vitest'
 import { withoutFunction } from '../../../src/cli/template/own-functions.ts'
 import { ensureTemplates } from '../../support/cdk.ts'
 import { readBlocks } from '../../support/pages.ts'
 import { environmentOf, relayMay } from '../cdk/kit.ts'
-import { openPage } from './open-page.ts'
+import { openPage, writePage } from './open-page.ts'
 import { synthesizeApp } from './synthesize-app.ts'
 
 const PAGE = 'docs/guides/without-cdk.md'
@@ -17,6 +18,15 @@ it('the sample consumer saves a shipment for a placed order', async () => {
   await (await open('src/place-order.ts')).handler({ orderId: 'o-1' })
   await aws.idle()
   expect(await read('shipments')).toEqual([{ id: 'o-1' }])
+})
+
+it('the sample routes send a placed order to the topic', async () => {
+  const { aws, open } = await openPage(PAGE)
+  await aws.deliverTo(JSON.parse(await readFile(join(await writePage(PAGE), 'routes.json'), 'utf8')))
+  await (await open('src/place-order.ts')).handler({ orderId: 'o-1' })
+  await aws.idle()
+  const MessageAttributes = { event: { DataType: 'String', StringValue: 'order.placed' } }
+  expect(aws.sent('orders')).toEqual([{ Message: 'o-1', MessageAttributes }])
 })
 
 it('the CDK stack beside SAM sends data to an existing queue, and exports what a producer needs', async () => {
