@@ -1,6 +1,12 @@
 import { isFifo } from '../../base/options.ts'
 import type { RouteSetting } from '../../deployment/settings.ts'
-import { type CheckedRoutes, KINDS, type Kind, type NamedDestination, parameterOf } from '../../relay/written-routes.ts'
+import {
+  type CheckedRoutes,
+  KINDS,
+  type Kind,
+  type NamedDestination,
+  parameterOf,
+} from '../../relay/publishers/written-routes.ts'
 import type { Resource, Template } from './cloudformation.ts'
 import { placeholder } from './joined-json.ts'
 import type { PolicyDocument } from './repeat-policies.ts'

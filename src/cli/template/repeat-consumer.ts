@@ -3,7 +3,7 @@ import { declaredDecodeFirst, declaredEmits, declaredHash, declaredTypes } from 
 import { describeLargeParameter, environmentBytes, MAX_ENVIRONMENT_BYTES } from '../../deployment/deployed-sizes.ts'
 import { type RoutesFile, splitRoutes } from '../../deployment/routes-file.ts'
 import { type RouteSetting, VARIABLES } from '../../deployment/settings.ts'
-import type { CheckedRoutes } from '../../relay/written-routes.ts'
+import type { CheckedRoutes } from '../../relay/publishers/written-routes.ts'
 import { usageError } from '../io.ts'
 import type { Output, Resource, Template } from './cloudformation.ts'
 import { BUILT_ID, copyFor, isAboutConsumer, outputKey, repeatIn, type TemplateConsumer } from './consumer-part.ts'

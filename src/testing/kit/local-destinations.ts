@@ -4,7 +4,7 @@ import { createBusEntryBuilder, faultOf } from '../../relay/publishers/event-bri
 import { messageBytes } from '../../relay/publishers/message-attributes.ts'
 import { createSnsEntryBuilder, DEFAULT_TOPIC_BYTES } from '../../relay/publishers/sns-entry.ts'
 import { createSqsEntryBuilder, MAX_REQUEST_BYTES } from '../../relay/publishers/sqs-publisher.ts'
-import type { CheckedRoutes, Kind, NamedDestination } from '../../relay/written-routes.ts'
+import type { CheckedRoutes, Kind, NamedDestination } from '../../relay/publishers/written-routes.ts'
 import { entryFault, requestFault } from '../fake-event-bridge.ts'
 
 // Declared here, so that the test kit's types need neither the SNS client nor the EventBridge client.

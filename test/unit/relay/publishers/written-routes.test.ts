@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { parameterOf, readWrittenRoutes } from '../../../src/relay/written-routes.ts'
+import { parameterOf, readWrittenRoutes } from '../../../../src/relay/publishers/written-routes.ts'
 
 const topic = { kind: 'sns-topic', name: 'visits' }
 const read = (routes: unknown) => readWrittenRoutes('routes.json', routes)
