@@ -121,7 +121,7 @@ export const ROUTES_RULES: readonly Rule<RoutesFacts>[] = [
       'A route has an empty list of sources or types, so it matches no event. Leave the list out to match all.',
   },
   {
-    broken: ({ routes }) => allDestinations(routes).some(({ name }) => name.length < 1 || name.length > 64),
+    broken: ({ routes }) => allDestinations(routes).some(({ name }) => !name || name.length > 64),
     message: () => 'The name of a destination must have 1 to 64 characters.',
   },
   {

@@ -1,7 +1,8 @@
-import { Stack } from 'aws-cdk-lib'
+import { Stack, Token } from 'aws-cdk-lib'
 import type { IEventBus } from 'aws-cdk-lib/aws-events'
 import { Grant } from 'aws-cdk-lib/aws-iam'
 import type { IFunction } from 'aws-cdk-lib/aws-lambda'
+import { checkEventOrData } from '../../src/event/attribute-mapping.ts'
 import { type DestinationProps, ResourceDestination } from './routes.ts'
 
 export type EventBridgeDestinationProps = DestinationProps & {
@@ -36,6 +37,7 @@ export class EventBridgeDestination extends ResourceDestination<IEventBus> {
   }
 
   protected connect(eventBus: IEventBus, sender: IFunction) {
+    if (!Token.isUnresolved(this.detail)) checkEventOrData('EventBridgeDestination: detail', this.detail)
     const resourceArns = [eventBus.eventBusArn]
     Grant.addToPrincipal({ grantee: sender, actions: ['events:DescribeEventBus', 'events:PutEvents'], resourceArns })
     // For a bus in another account, EventBridge needs the ARN.

@@ -2,7 +2,12 @@ import { Stack } from 'aws-cdk-lib'
 import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { ITopic } from 'aws-cdk-lib/aws-sns'
 import { invalidSetting, omitUndefined } from '../../src/base/options.ts'
-import { type AttributeMapping, checkField, encodeAttributeMapping } from '../../src/event/attribute-mapping.ts'
+import {
+  type AttributeMapping,
+  checkEventOrData,
+  checkField,
+  encodeAttributeMapping,
+} from '../../src/event/attribute-mapping.ts'
 import { ACTIONS, allow, grantPublish } from '../grants.ts'
 import { useAllDestinations } from '../outbox/bundled-function.ts'
 import { grantKey, nameToAvoidCycle } from './other-stack.ts'
@@ -54,7 +59,7 @@ export class SnsDestination extends ResourceDestination<ITopic> {
     const { body = 'event', subject } = props
     if (typeof topic.topicArn !== 'string')
       throw invalidSetting('SnsDestination: the topic', 'must be a Topic, or be imported with Topic.fromTopicArn')
-    if (body !== 'event' && body !== 'data') throw invalidSetting('SnsDestination: body', 'must be "event" or "data"')
+    checkEventOrData('SnsDestination: body', body)
     if (subject !== undefined) checkField('SnsDestination: subject', subject)
     const attributes = encodeAttributeMapping('SnsDestination: attributes', 'SNS', props.attributes)
     this.format = { ...(body === 'data' && { body }), ...omitUndefined({ subject, attributes }) }

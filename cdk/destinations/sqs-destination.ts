@@ -1,8 +1,8 @@
 import { Stack } from 'aws-cdk-lib'
 import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { IQueue } from 'aws-cdk-lib/aws-sqs'
-import { invalidSetting, omitUndefined } from '../../src/base/options.ts'
-import { type AttributeMapping, encodeAttributeMapping } from '../../src/event/attribute-mapping.ts'
+import { omitUndefined } from '../../src/base/options.ts'
+import { type AttributeMapping, checkEventOrData, encodeAttributeMapping } from '../../src/event/attribute-mapping.ts'
 import { ACTIONS, allow, grantSend } from '../grants.ts'
 import { grantKey, nameToAvoidCycle } from './other-stack.ts'
 import { type DestinationProps, ResourceDestination } from './routes.ts'
@@ -46,7 +46,7 @@ export class SqsDestination extends ResourceDestination<IQueue> {
     super(queue, props, allowed ?? OPTIONS)
     // A subclass that lists its own props may have a `body` or `attributes` with another meaning.
     const { body = 'event', attributes: mapping } = allowed === undefined ? props : {}
-    if (body !== 'event' && body !== 'data') throw invalidSetting('SqsDestination: body', 'must be "event" or "data"')
+    checkEventOrData('SqsDestination: body', body)
     const attributes = encodeAttributeMapping('SqsDestination: attributes', 'SQS', mapping)
     this.sqsMessageSettings = { ...(body === 'data' && { body }), ...omitUndefined({ attributes }) }
   }

@@ -148,6 +148,14 @@ export function useAllDestinations(sender: IFunction): void {
   asset.addResourceMetadata(resource, 'Code')
 }
 
+/** The code of a relay or sweeper: one of the two prebuilt bundles, or the user's `entry`. */
+export type Bundle = 'default' | 'all-destinations' | 'entry'
+
+export function bundleOf(sender: IFunction): Bundle {
+  if (sender instanceof NodejsFunction) return 'entry'
+  return plainFunctions.has(sender) ? 'default' : 'all-destinations'
+}
+
 /** Bundles an ES module for Node 24, with the AWS SDK. */
 export const BUNDLING: BundlingOptions = {
   format: OutputFormat.ESM,

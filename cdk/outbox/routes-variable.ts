@@ -7,6 +7,8 @@ import type { Construct } from 'constructs'
 import { environmentBytes, estimatedBytes, MAX_ENVIRONMENT_BYTES } from '../../src/deployment/deployed-sizes.ts'
 import { type RoutesFile, splitRoutes } from '../../src/deployment/routes-file.ts'
 import { type RouteSetting, VARIABLES } from '../../src/deployment/settings.ts'
+import { findStartErrors, warnOfSharedFifo } from '../destinations/check-destinations.ts'
+import { bundleOf } from './bundled-function.ts'
 
 /** Matches a string-encoded CDK token, which is a placeholder for a value that is resolved at deployment. */
 const TOKEN = /(\$\{Token\[[^\]]+\]\})/
@@ -34,11 +36,18 @@ export class RoutesVariable {
     return this.file?.variable ?? JSON.stringify(this.routes)
   }
 
+  /** Returns validation errors if the functions cannot be deployed with these routes, or cannot start with them. */
+  validate(): string[] {
+    warnOfSharedFifo(this.outbox, this.routes)
+    const startErrors = this.functions().flatMap((sender) => findStartErrors(this.routes, bundleOf(sender)))
+    return [...new Set(startErrors), ...this.sizeErrors()]
+  }
+
   /**
    * Returns validation errors if the routes exceed Lambda's size limit for environment variables, or have changed since
    * they were written to the layer.
    */
-  validate(): string[] {
+  private sizeErrors(): string[] {
     this.makeRoom()
     if (this.file !== undefined && this.file.text !== this.split().text)
       return ['A route was added during synthesis, after the routes were written to a layer. Add it earlier.']

@@ -108,3 +108,8 @@ export function checkField(path: string, field: unknown): void {
     `names the header "${header}", which no event can have. Use lower-case letters and digits, and no name that CloudEvents reserves, such as "subject". For example, use headers.title`,
   )
 }
+
+/** Checks a destination's option that says whether it gets the whole event, or only its data. */
+export function checkEventOrData(path: string, value: unknown): void {
+  if (value !== 'event' && value !== 'data') throw invalidSetting(path, 'must be "event" or "data"')
+}

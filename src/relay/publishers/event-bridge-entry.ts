@@ -1,5 +1,5 @@
 import type { PutEventsRequestEntry } from '@aws-sdk/client-eventbridge'
-import { invalidSetting } from '../../base/options.ts'
+import { checkEventOrData } from '../../event/attribute-mapping.ts'
 import { decodeBody, escapeNoncharacters } from '../../event/codec.ts'
 import { withoutByteOrderMark } from '../../event/read-json.ts'
 import type { OutgoingMessage } from '../destinations.ts'
@@ -21,7 +21,7 @@ export function createBusEntryBuilder({
 }: {
   readonly detail?: 'event' | 'data'
 }): (message: OutgoingMessage) => Entry {
-  if (detail !== 'event' && detail !== 'data') throw invalidSetting('detail', 'must be "event" or "data"')
+  checkEventOrData('detail', detail)
   return (message) => createEntry(message, detail)
 }
 

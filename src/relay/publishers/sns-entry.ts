@@ -1,7 +1,7 @@
 import type { PublishBatchRequestEntry } from '@aws-sdk/client-sns'
-import { invalidSetting } from '../../base/options.ts'
 import {
   type AttributeMapping,
+  checkEventOrData,
   checkField,
   type MappedAttribute,
   readAttributeMapping,
@@ -47,7 +47,7 @@ export function createSnsEntryBuilder(
   isOrdered: boolean,
 ): (message: OutgoingMessage) => SnsEntry {
   const { body = 'event', subject } = options
-  if (body !== 'event' && body !== 'data') throw invalidSetting('body', 'must be "event" or "data"')
+  checkEventOrData('body', body)
   if (subject !== undefined) checkField('subject', subject)
   const mapping = readAttributeMapping('attributes', 'SNS', options.attributes)
   return (message) => prepare(message, { body, subject, mapping, isOrdered })

@@ -1,7 +1,8 @@
 import { PublishBatchCommand, SNSClient } from '@aws-sdk/client-sns'
 import { clientSettings } from '../../aws/client-settings.ts'
+import { readTopicArn } from '../../aws/topic-arn.ts'
 import { errorName } from '../../base/errors.ts'
-import { checkClient, checkOptions, invalidSetting, isFifo, omitUndefined } from '../../base/options.ts'
+import { checkClient, checkOptions, isFifo, omitUndefined } from '../../base/options.ts'
 import type { AttributeMapping } from '../../event/attribute-mapping.ts'
 import {
   checkDestinationName,
@@ -17,8 +18,6 @@ import { createSnsEntryBuilder, DEFAULT_TOPIC_BYTES, type SnsEntry } from './sns
 export type { OutgoingMessage, Publisher, PublishOutcome }
 
 const MAX_REQUEST_ENTRIES = 10
-
-const TOPIC_ARN = /^arn:aws[a-z0-9-]*:sns:([a-z0-9-]+):\d+:([\w-]+(?:\.fifo)?)$/
 
 export type SnsPublisherOptions = {
   /** The ARN of the topic. The function needs `sns:Publish` on it. */
@@ -62,9 +61,7 @@ const OPTIONS = {
 export function createSnsPublisher(options: SnsPublisherOptions): Publisher {
   checkOptions('createSnsPublisher', options, OPTIONS)
   const { topicArn } = options
-  const [, region, topicName] = (typeof topicArn === 'string' && TOPIC_ARN.exec(topicArn)) || []
-  if (region === undefined || topicName === undefined)
-    throw invalidSetting('topicArn', 'must be the ARN of a topic, such as arn:aws:sns:eu-west-1:123456789012:orders')
+  const { region, topicName } = readTopicArn('topicArn', topicArn)
   const { name = topicName, client = new SNSClient({ ...clientSettings(), region }) } = options
   checkClient('client', client, 'SNS')
   checkDestinationName('name', name)

@@ -1,8 +1,9 @@
 import { SendMessageBatchCommand, type SendMessageBatchRequestEntry, type SQSClient } from '@aws-sdk/client-sqs'
 import { errorName } from '../../base/errors.ts'
-import { checkClient, checkOptions, checkQueueUrl, invalidSetting, isFifo, omitUndefined } from '../../base/options.ts'
+import { checkClient, checkOptions, checkQueueUrl, isFifo, omitUndefined } from '../../base/options.ts'
 import {
   type AttributeMapping,
+  checkEventOrData,
   EVENT_ATTRIBUTE,
   type MappedAttribute,
   readAttributeMapping,
@@ -109,7 +110,7 @@ export function createSqsEntryBuilder(
   isOrdered: boolean,
 ): (message: OutgoingMessage) => Content & Ids {
   const { body = 'event' } = options
-  if (body !== 'event' && body !== 'data') throw invalidSetting('body', 'must be "event" or "data"')
+  checkEventOrData('body', body)
   const mapping = readAttributeMapping('attributes', 'SQS', options.attributes)
   return (message) => ({ ...contentOf(message, body, mapping), ...idsOf(message, isOrdered) })
 }

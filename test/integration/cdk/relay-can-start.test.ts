@@ -1,0 +1,119 @@
+import { CfnParameter, Stack } from 'aws-cdk-lib'
+import { Annotations, Match } from 'aws-cdk-lib/assertions'
+import { EventBus } from 'aws-cdk-lib/aws-events'
+import { Topic } from 'aws-cdk-lib/aws-sns'
+import { Queue } from 'aws-cdk-lib/aws-sqs'
+import { describe, expect, it } from 'vitest'
+import { findStartErrors, warnOfSharedFifo } from '../../../cdk/destinations/check-destinations.ts'
+import {
+  EventBridgeDestination,
+  type OutboxDestination,
+  SnsDestination,
+  SqsDestination,
+  TransactionalOutbox,
+} from '../../../cdk/index.ts'
+import { brokenRules, ROUTES_RULES } from '../../../cdk/rules.ts'
+import { connectRoutes } from '../../../functions/runtime/destinations.ts'
+import { readRelaySettings, relayEnvironment } from '../../../src/deployment/settings.ts'
+import { compileRoutes } from '../../../src/relay/destinations.ts'
+import { createEventBridgeV2Publisher } from '../../../src/relay/publishers/event-bridge-v2-publisher.ts'
+import { createSnsPublisher } from '../../../src/relay/publishers/sns-publisher.ts'
+import { createApp, synthesise } from '../../support/cdk.ts'
+
+const custom = (setting: object): OutboxDestination => ({ bind: () => setting as never })
+const withRoute = (to: (stack: Stack) => OutboxDestination) => () =>
+  synthesise((stack) => new TransactionalOutbox(stack, 'Outbox', { routes: [{ to: to(stack) }] }))
+
+describe('synthesis', () => {
+  it.each<[string, (stack: Stack) => OutboxDestination, RegExp]>([
+    [
+      'an unknown detail',
+      (stack) =>
+        new EventBridgeDestination(EventBus.fromEventBusName(stack, 'Bus', 'shop'), { detail: 'payload' as never }),
+      /detail must be "event" or "data"/,
+    ],
+    [
+      'a name that is a number',
+      (stack) => new SqsDestination(new Queue(stack, 'Queue'), { name: 7 as never }),
+      /could not start. Destination 7: name must be a non-empty string/,
+    ],
+    [
+      "a subscription's ARN for a topic",
+      (stack) => new SnsDestination(Topic.fromTopicArn(stack, 'News', 'arn:aws:sns:us-east-1:111111111111:news:5f1c')),
+      /"News": topicArn must be the ARN of a topic/,
+    ],
+    ['a custom kind without an entry', () => custom({ kind: 'archive', name: 'a' }), /"archive" needs a publisher/],
+  ])('rejects %s', (_, to, message) => {
+    expect(withRoute(to)).toThrow(message)
+  })
+
+  it('accepts a detail that is known only at deployment', () => {
+    const to = (stack: Stack) => {
+      const detail = new CfnParameter(stack, 'Detail').valueAsString as never
+      return new EventBridgeDestination(EventBus.fromEventBusName(stack, 'Bus', 'shop'), { detail })
+    }
+    expect(withRoute(to)).not.toThrow()
+  })
+})
+
+describe("the verdict on a route's values", () => {
+  const SOUND = [
+    { kind: 'sqs', queueUrl: 'http://127.0.0.1/111111111111/orders' },
+    { kind: 'event-bus', busName: 'shop' },
+    { kind: 'sns-topic', topicArn: 'arn:aws:sns:us-east-1:111111111111:orders' },
+    { kind: 'event-bus-v2', busArn: `arn:aws:events:us-east-1:111111111111:event-busv2/shop/${'a'.repeat(25)}` },
+  ]
+  const SETTINGS = 'kind name queueUrl busName topicArn busArn body detail subject attributes client other'.split(' ')
+  const nine = JSON.stringify(Object.fromEntries([...'abcdefghi'].map((name) => [name, 'type'])))
+  const VALUES = [undefined, null, '', 5, ['data'], 'data', 'payload', 'headers.title', '{"a":"type"}', nine]
+  const routes = SOUND.flatMap((sound) =>
+    VALUES.flatMap((value) => [
+      ...SETTINGS.map((setting) => ({ to: [{ ...sound, name: 'n', [setting]: value }] })),
+      { type: value, to: [{ ...sound, name: 'n' }] },
+      { source: ['shop', value], to: [{ ...sound, name: 'n' }] },
+    ]),
+  )
+  const OPTIONAL = { 'sns-topic': createSnsPublisher, 'event-bus-v2': createEventBridgeV2Publisher }
+
+  it.each([
+    ['default', {}],
+    ['all-destinations', OPTIONAL],
+  ] as const)('is that of the relay in the bundle %s', (bundle, kinds) => {
+    const starts = (route: object): boolean => {
+      try {
+        const settings = readRelaySettings(relayEnvironment({ tableName: 'outbox', routes: [route as never] }))
+        return compileRoutes(connectRoutes(settings.routes, kinds)).publishers.length === 1
+      } catch {
+        return false
+      }
+    }
+    const passes = (route: object): boolean => {
+      const routes = [route as never]
+      return [...findStartErrors(routes, bundle), ...brokenRules({ routes }, ROUTES_RULES)].length === 0
+    }
+    expect(routes.filter(starts).length).toBeGreaterThan(30)
+    expect(routes.filter((route) => starts(route) !== passes(route))).toEqual([])
+  })
+
+  it("leaves any text to the publishers of the user's entry", () => {
+    const errorsOf = (setting: object) => findStartErrors([{ to: [{ kind: 'sqs', name: 'n', ...setting }] }], 'entry')
+    expect([errorsOf({ body: 'xml' }), errorsOf({ kind: 'archive' })]).toEqual([[], []])
+    expect(errorsOf({ retries: 3 })).toEqual([expect.stringContaining('retries must be a non-empty string')])
+  })
+})
+
+it.each([
+  [1, 'a custom and a built-in destination of a FIFO topic', true, ['own', 'sns-topic'], ['a', 'b']],
+  [1, 'two custom destinations of a FIFO topic', true, ['own', 'own'], ['a', 'b']],
+  [0, 'two built-in destinations of a FIFO topic', true, ['sns-topic', 'sns-topic'], ['a', 'b']],
+  [0, 'one custom destination in two routes', true, ['own', 'own'], ['a', 'a']],
+  [0, 'two custom destinations of a standard topic', false, ['own', 'own'], ['a', 'b']],
+])('gives %i warnings of a lost order for %s', (warnings, _, fifo, kinds, names) => {
+  const stack = new Stack(createApp(), 'Shop')
+  const { topicArn } = new Topic(stack, 'Orders', { fifo })
+  warnOfSharedFifo(
+    stack,
+    kinds.map((kind, n) => ({ to: [{ kind, name: names[n] ?? '', topicArn }] })),
+  )
+  expect(Annotations.fromStack(stack).findWarning('*', Match.stringLikeRegexp('out of order'))).toHaveLength(warnings)
+})
