@@ -1,4 +1,4 @@
-/* Classifies the `reason` of a failed send, which is the error code of the service. */
+/* Classifies the `reason` of a failed send, which ends with the error code of the service. */
 
 /** The codes with which an event bus denies an event. Its policy can deny one source or type, and allow all others. */
 const DENIED_BY_BUS = /^(?:AccessDenied|NotAuthorizedFor\w+)Exception$/
@@ -13,5 +13,6 @@ export function isDeniedByBus(reason: string): boolean {
 
 /** Whether the failure lasts until somebody fixes the deployment, unlike a timeout, throttling or a server error. */
 export function isLasting(reason: string): boolean {
-  return MISSING.test(reason)
+  // The text before the code can have the name of a bus, such as `Authorizations`.
+  return MISSING.test(reason.split(': ').at(-1) ?? '')
 }

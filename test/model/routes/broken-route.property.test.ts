@@ -51,6 +51,18 @@ describe('a bus that denies one type', () => {
     120_000,
   )
 
+  it('gets the allowed groups of a batch that begins with hundreds of denied ones', async () => {
+    const world = openRoutesWorld(1)
+    const bus = world.service('bus', 'shop')
+    world.start([{ to: bus.named('bus') }])
+    bus.failsRequest = ({ type }) => (type === 'denied' ? 'AccessDeniedException' : undefined)
+    const events = Array.from({ length: 900 }, (_, n) =>
+      world.write(n < 600 ? 'denied' : 'allowed', { group: `g${n}` }),
+    )
+    await world.pass(15)
+    expect(longestDelay(bus, events.slice(600))).toBeLessThan(10)
+  })
+
   it('gets the allowed events that the relay has missed from the next sweep', async () => {
     const world = openRoutesWorld(1)
     const bus = world.service('bus', 'shop')

@@ -147,6 +147,40 @@ describe("the relay's batch sender", () => {
     expect(pause.paused()).toBe(false)
   })
 
+  describe('with an open circuit breaker', () => {
+    function opened(reason: string, classes: readonly string[]) {
+      const time = { now: 1 }
+      const pause = createPause({ now: () => time.now })
+      const fail = (failing: readonly string[]) =>
+        pause.note({
+          ids: ['a', 'b', 'c'],
+          classes: failing,
+          outcomes: [{ status: 'failed', reason }],
+          begun: time.now,
+        })
+      for (let n = 0; n < 3; n += 1) fail(classes)
+      return { pause, time, fail }
+    }
+
+    it('stops a class of events for 30 seconds after it has failed', () => {
+      const { pause, time, fail } = opened('AccessDeniedException', ['denied'])
+      expect([pause.paused(), pause.paused('denied'), pause.paused('other')]).toEqual([true, true, false])
+      time.now += 20_000
+      fail(['other'])
+      time.now += 10_000
+      expect([pause.paused(), pause.paused('denied'), pause.paused('other')]).toEqual([true, false, true])
+    })
+
+    it('stops all classes after a timeout', () => {
+      expect(opened('TimeoutError', ['slow']).pause.paused('other')).toBe(true)
+    })
+
+    it('stops all classes once a hundred have failed', () => {
+      const classes = Array.from({ length: 100 }, (_, n) => `type ${n}`)
+      expect(opened('AccessDenied', classes).pause.paused('other')).toBe(true)
+    })
+  })
+
   it('probes a hanging destination 30 seconds after the previous probe started', () => {
     let now = 0
     const pause = createPause({ now: () => now })

@@ -1,0 +1,33 @@
+import { expect, it } from 'vitest'
+import { isLasting } from '../../../src/relay/failure-reasons.ts'
+
+it.each([
+  'AccessDenied',
+  'AccessDeniedException',
+  'AuthorizationError',
+  'NotAuthorizedForSourceException',
+  'NotFound',
+  'QueueDoesNotExist',
+  'NonExistentQueue',
+  'KmsDisabled',
+  'Disabled',
+  'KMSInvalidState',
+  'KMSEncryptionException',
+  'event bus shop could not be checked: ResourceNotFoundException',
+])('%s lasts until somebody fixes the deployment', (reason) => {
+  expect(isLasting(reason)).toBe(true)
+})
+
+it.each([
+  'TimeoutError',
+  'InternalError',
+  'ServiceUnavailable',
+  'ThrottlingException',
+  'KmsThrottled',
+  'KMSThrottling',
+  'ENOTFOUND',
+  'SomethingNew',
+  'event bus Authorizations could not be checked: InternalException',
+])('%s may pass', (reason) => {
+  expect(isLasting(reason)).toBe(false)
+})
