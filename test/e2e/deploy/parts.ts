@@ -25,6 +25,7 @@ export const PARTS = {
     about: 'a producer moves from Publish to transact, and a consumer reads from a FIFO topic',
     creates: [stacks('OutboxTopics')],
   },
+  move: { about: 'a handler moves to another consumer under traffic', creates: [stacks('OutboxMove')] },
   stacks: {
     about: 'consumers in other stacks, and the role of an operator',
     creates: [stacks('BlueShop', 'BlueShipping'), stacks('GreenShipping', 'GreenShop')],

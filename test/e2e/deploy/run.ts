@@ -14,6 +14,7 @@ import { TIME_LIMITS } from './clients.ts'
 import { findNothing, findWhatNeedsDeployment, fixDrifts } from './doctor.ts'
 import { installEmulator, PYTHON, startEmulator } from './emulator/start.ts'
 import { migrateProducer } from './migration.ts'
+import { moveHandler } from './move.ts'
 import { dieAHundredTimes, killRedrives, redriveAll, repairPurgedQueue, replayAll } from './operate.ts'
 import { followPagesForOperators } from './operators.ts'
 import { deliverBySweeper, placeDocumentedOrder, placeOrders } from './orders.ts'
@@ -167,6 +168,7 @@ async function checkPermissions(log: string): Promise<string> {
 async function deployOthers(): Promise<void> {
   await step(['migration'], 'an existing consumer gets the same bodies, in order', () => migrateProducer(folder))
   await step(['topics'], 'filtered subscribers get the same messages', () => moveToTopics(folder))
+  await step(['move'], 'a handler moves to another consumer', () => moveHandler(folder))
   await step(['stacks'], 'two teams, each with a consumer in another stack', () => deployTwoStacksTwice(folder))
   await step(['deployments'], 'docs/guides/without-cdk.md, word by word', () =>
     deployTemplate(join(shop, 'without-cdk')),
@@ -189,7 +191,7 @@ async function runSteps(): Promise<void> {
     mockPulumi(join(shop, 'pulumi')),
   )
   await step(
-    [...SAMPLE, 'migration', 'topics', 'stacks', 'retries'],
+    [...SAMPLE, 'migration', 'topics', 'move', 'stacks', 'retries'],
     'cdk bootstrap, as in CONTRIBUTING.md',
     async () => void (await typeForSample('npx cdk bootstrap')),
   )
