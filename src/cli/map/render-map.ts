@@ -67,7 +67,7 @@ function rowsOf(map: EventMap, type: string, { receivers, routes }: Pick<Entry, 
   if (receivers.length === 0)
     return [[type, routeText(map, routes), routes.length === 0 ? 'none' : 'none: it is dropped']]
   return receivers.flatMap((receiver) =>
-    targetsOf(receiver).map((target) => [type, routingText(map, receiver), target]),
+    targetsOf(map, receiver).map((target) => [type, routingText(map, receiver), target]),
   )
 }
 
@@ -98,7 +98,12 @@ export const WITHOUT_HANDLER: Readonly<Partial<Record<Receiver['status'], string
   destination: 'consumers not known',
 }
 
-function targetsOf({ name, status, handlers }: Receiver): readonly string[] {
+function targetsOf({ consumers }: EventMap, { name, status, handlers }: Receiver): readonly string[] {
   const text = WITHOUT_HANDLER[status]
-  return text === undefined ? handlers.map(shellWord) : [`${shellWord(name)} (${text})`]
+  // If two consumers have one name, a handler's name does not say which of them has it.
+  const isElsewhere = (handler: string): boolean =>
+    consumers.some((one) => one.name !== name && handler.startsWith(`${one.name}/`))
+  const placed = (handler: string): string =>
+    shellWord(handler) + (isElsewhere(handler) ? ` (in ${shellWord(name)})` : '')
+  return text === undefined ? handlers.map(placed) : [`${shellWord(name)} (${text})`]
 }

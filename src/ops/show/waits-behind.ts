@@ -80,10 +80,12 @@ async function inQueues(
   for (const ledger of ledgers(system)) {
     for await (const entry of openEntries(ledger, { list: 'retrying', group: { source, group } }, unchecked)) {
       const { id, name, event, row } = entry
+      const queueOf = (handler: string): string | undefined => consumerOf(system, { ledger, name: handler })?.queueUrl
+      const queueUrl = queueOf(name)
       const isReached = ledgerEntries.some(
-        (one) => !isFirstClaim(one.row) && covers(name.split('/', 1)[0] ?? '', one.name),
+        (one) =>
+          !isFirstClaim(one.row) && covers(name.split('/', 1)[0] ?? '', one.name) && queueOf(one.name) === queueUrl,
       )
-      const queueUrl = consumerOf(system, { ledger, name })?.queueUrl
       if (isReached || (event?.sequence ?? sequence) >= sequence || (queueUrl !== undefined && !isFifo(queueUrl)))
         continue
       const [whole] =

@@ -173,14 +173,15 @@ function owedWithoutVersion(
   current: readonly string[],
   versions: Versions,
 ): readonly string[] {
-  const stopped = traces.filter(({ row }) => stateOf(row) === 'discarded' || versions.share?.isForeign(row?.version))
+  const discarded = traces.filter(({ row }) => stateOf(row) === 'discarded')
+  const stopped = [...discarded, ...traces.filter(({ row }) => versions.share?.isForeign(row?.version))]
   if (stopped.length === 0) return current
   const { handlers } = historyOf(versions).ofType(type)
   const firstRun = (name: string): number => handlers.find((one) => one.name === name)?.from ?? 0
   // Handlers that first ran after `knownUntil` count as added after the discard. But a discarded handler may have been
   // deployed without having run yet, so extend `knownUntil` to its first run. The other handlers of that deployment
   // then count as known. If one has no `discarded` row, the operator left it out on purpose, and it should still run.
-  const knownUntil = Math.max(first, lastChange(stopped), ...stopped.map(({ name }) => firstRun(name)))
+  const knownUntil = Math.max(first, lastChange(discarded), ...stopped.map(({ name }) => firstRun(name)))
   return current.filter((name) => firstRun(name) <= knownUntil)
 }
 

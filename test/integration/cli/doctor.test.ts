@@ -366,6 +366,22 @@ it("`doctor` prints a note when a handler's event type is not routed to its queu
   expect(JSON.parse((await doctor('--json')).out).notes).toEqual([note])
 })
 
+it('`doctor` prints a note when two consumers declare a handler on different ledgers', async () => {
+  const { outboxTable, ledgerTable } = world.aws
+  const notesWith = async (other: string): Promise<unknown> => {
+    const { queueUrl, deadLetterQueueUrl } = world.system.consumers[0] ?? {}
+    const shared = { kind: 'consumer', handler: 'f', queueUrl, deadLetterQueueUrl, handlers: ['shop/mail'] }
+    await deploy(0, {
+      'Shop/Outbox': { kind: 'outbox', outboxTable, relay: 'relay', sweeper: 'sweeper' },
+      'Shop/Old': { ...shared, name: 'shop', ledgerTable },
+      'Shop/Mail': { ...shared, name: 'Mail', ledgerTable: other },
+    })
+    return String(JSON.parse((await doctor('--json')).out).notes)
+  }
+  expect(await notesWith('wrong')).toContain('declare shop/mail. An event that reaches both takes effect twice')
+  expect(await notesWith(ledgerTable)).not.toContain('twice')
+})
+
 it('`doctor` prints a note when components run different package versions', async () => {
   const { dynamo: client, outboxTable, clock } = world.aws
   await deploy(1, { 'Shop/Outbox': { kind: 'outbox', outboxTable, relay: 'relay', sweeper: 'sweeper' } })

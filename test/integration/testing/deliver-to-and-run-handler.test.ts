@@ -44,6 +44,21 @@ it("the test kit's `deliverTo` routes each event to the consumer that handles th
   expect(warn).toHaveBeenCalledWith('No handler takes the type shipped. Your handlers take: paid, placed.')
 })
 
+it("the test kit's `deliverTo` gives two consumers with one name one ledger", async () => {
+  const { aws, outbox } = await start()
+  const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
+  onTestFinished(() => warn.mockRestore())
+  const ran: string[] = []
+  const mail = on('placed', 'mail', () => void ran.push('mail'))
+  const pay = on('placed', 'pay', (_, ctx) => ctx.commit([], { events: [event('paid')] }), { emits: ['paid'] })
+  const ship = on('paid', 'ship', () => void ran.push('ship'))
+  await aws.deliverTo({ name: 'shop', handlers: [mail, pay] }, { name: 'shop', handlers: [mail, ship] })
+  await outbox.transact({ events: [event('placed')] })
+  await aws.idle()
+  expect(ran.sort()).toEqual(['mail', 'ship'])
+  expect(warn).not.toHaveBeenCalled()
+})
+
 it("the test kit's `deliverTo` sends events of every type to a plain SQS Lambda handler", async () => {
   const { aws, outbox } = await start()
   const types: string[] = []

@@ -13,6 +13,8 @@ import { Lanes, placeLines } from './lanes.tsx'
 type Row = {
   readonly kind: 'source' | 'consumer' | 'handler' | 'other'
   readonly name: string
+  /** A handler's consumer. During a move, two consumers have the same handler. */
+  readonly owner?: string
   /** The names of the handlers that are collapsed into this row. */
   readonly folded?: readonly string[]
   readonly content: ComponentChildren
@@ -39,6 +41,7 @@ export function MapView({ map }: { readonly map: SystemMap }) {
     const rowOf = (handler: MapHandler): Row => ({
       kind: 'handler',
       name: handler.name,
+      owner: consumer.name,
       content: <HandlerRow handler={handler} links={links} />,
     })
     if (quiet.length < 2) return all.map(rowOf)
@@ -98,8 +101,8 @@ export function MapView({ map }: { readonly map: SystemMap }) {
   return (
     <>
       <ul class="map">
-        {rows.map(({ kind, name, content }, n) => (
-          <li key={`${kind} ${name}`}>
+        {rows.map(({ kind, name, owner = '', content }, n) => (
+          <li key={`${kind} ${name} ${owner}`}>
             <Lanes lines={lines} row={n} />
             <div class={kind}>{content}</div>
           </li>
