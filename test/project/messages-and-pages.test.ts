@@ -57,6 +57,7 @@ const RENAMED: readonly string[] = [
     'from-your-own-outbox-table',
     'producers-in-other-languages',
   ].map((anchor) => `docs/start/adopting.md#${anchor}`),
+  'docs/reference/deployment.md#replace-a-consumer-or-its-queue',
 ]
 
 it('docs links printed by current and past releases still resolve', () => {

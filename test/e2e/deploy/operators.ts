@@ -44,7 +44,8 @@ export async function followPagesForOperators(shop: string): Promise<void> {
     '--outbox-table outbox --relay outbox-relay': `--outbox-table ${table} --relay ${relay}`,
     'outbox-sweeper': await output('Sweeper'),
   })
-  await follow('docs/guides/changes.md', shop, { 'mail/': 'shop/' })
+  await follow('docs/reference/deployment.md#split-a-handlers-events-by-time', shop, { 'mail/': 'shop/' })
+  await follow('docs/guides/changes.md', shop)
   // An earlier replay has sent the mail again, and one of these commands has prepared the parcel again.
   await expectEffects({ 'ann-1': 'MAIL 2, ORDER, PARCEL 2, RESERVATION reserved' })
 }

@@ -1,134 +1,305 @@
 import { describe, expect, it } from 'vitest'
-import type { Handler, HandlerOptions } from '../../../src/consumer/index.ts'
-import { kindsOf, waitForStatus } from './harness/check.ts'
-import { MINUTE, openShop, REMINDER_MS, SEEDS, type Shop } from './harness/shop.ts'
+import { type Handler, on, retryLater } from '../../../src/consumer/index.ts'
+import type { EventView, VerifyResult } from '../../../src/ops/index.ts'
+import { kindsOf } from './harness/check.ts'
+import { idOf, untilSent } from './harness/incidents.ts'
+import { eventOf, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
+import type { DeployedConsumer, Order } from './harness/stack.ts'
+import { BRIEFLY, MOVED, moving, NAME, openMove, staying } from './moving.ts'
 
-const NAME = 'send-confirmation'
-const BRIEFLY = { orders: 4 }
+/*
+ * In every move, the handler writes follow-up events, receives timers, and has a dead letter that holds its group until
+ * after the move. A handler that stays has a dead letter and a retry. The audit includes the order of each group.
+ */
 
-/** The handler that moves. It holds its groups, writes follow-up events, and receives timers. */
-const moving = (app: Shop['app'], options: HandlerOptions = {}): Handler[] => [
-  app.charge(NAME, options),
-  app.remind(NAME, { onDeadLetter: 'hold', ...options }),
-]
-const staying = (app: Shop['app']): Handler[] => [app.confirm(), app.checkStock()]
-
-async function startMove(seed: number): Promise<Shop> {
-  const shop = openShop(seed, (app) => ({ consumers: { shop: { handlers: [...moving(app), ...staying(app)] } } }))
+async function startShop(seed: number, consumer: Partial<DeployedConsumer> = {}): Promise<Shop> {
+  const shop = openShop(seed, (app) => ({
+    consumers: { shop: { handlers: [...moving(app), ...staying(app)], ...consumer } },
+  }))
   await shop.start()
   return shop
 }
 
-describe.each(SEEDS)('seed %i', (seed) => {
-  it('a handler moves to another consumer', async () => {
-    const shop = await startMove(seed)
-    const { app } = shop
-    const page = await shop.read('guides/changes.md#move-a-handler-to-another-consumer')
-    const T = shop.now() + 5 * MINUTE
-    page.says('the old one `when: ({ time }) => Date.parse(time) < T`')
-    page.says('the new one `when: ({ time }) => Date.parse(time) >= T`')
-    const before = moving(app, { when: ({ time }) => Date.parse(time) < T })
-    const after = moving(app, { when: ({ time }) => Date.parse(time) >= T })
-    await shop.deploy(
-      { consumers: { shop: { handlers: [...before, ...staying(app)] }, mail: { handlers: after } } },
-      BRIEFLY,
+const isMoving = ({ name }: Handler): boolean => name === NAME
+
+async function move(shop: Shop, moves: (handler: Handler) => boolean = isMoving) {
+  const steps = await openMove(shop, moves)
+  await steps.addConsumer()
+  await steps.drain()
+  await steps.switchOver()
+  return steps
+}
+
+/** Deploys one more handler under the moving name, and publishes two events of one group for it. */
+async function addToMoving(shop: Shop, effect: string, handler: Handler): Promise<void> {
+  await shop.deploy(
+    { consumers: { shop: { handlers: [...moving(shop.app), handler, ...staying(shop.app)] } } },
+    BRIEFLY,
+  )
+  shop.owes['report.asked'] = [effect]
+  const events = [1, 2].map((n) => eventOf('report.asked', { name: `r${n}`, n, group: 'reports' }))
+  await shop.perform(() => shop.publish(...events))
+}
+
+/** An event waits in the old queue for 15 minutes, in flight and therefore without a backlog. */
+async function startWaiting(seed: number): Promise<Shop> {
+  const shop = await startShop(seed)
+  const until = shop.now() + 15 * MINUTE
+  const report = on(
+    'report.asked',
+    NAME,
+    async ({ data }, { commit }) => {
+      if (shop.now() < until) throw retryLater({ seconds: Math.ceil((until - shop.now()) / 1000) })
+      await commit([shop.record.write('report', data as Order)])
+    },
+    { onDeadLetter: 'hold' },
+  )
+  await addToMoving(shop, 'report', report)
+  return shop
+}
+
+/** The handler had another name at first. Returns the end of the rename too. */
+async function startRenamed(seed: number): Promise<{ readonly shop: Shop; readonly from: string }> {
+  const shop = openShop(seed, (app) => ({
+    consumers: { shop: { handlers: [...moving(app, {}, 'old'), ...staying(app)] } },
+  }))
+  await shop.pass(5 * MINUTE)
+  shop.traffic.isOn = false
+  await shop.pass(25 * MINUTE)
+  await shop.deploy({ consumers: { shop: { handlers: [...moving(shop.app), ...staying(shop.app)] } } })
+  shop.traffic.isOn = true
+  const from = new Date(shop.now()).toISOString()
+  await shop.start()
+  return { shop, from }
+}
+
+/** Step 4, after the planted dead letters are redriven. The replayed events may be late, but only for this handler. */
+async function replayMissed(shop: Shop, from = '2h'): Promise<void> {
+  const page = await shop.read('guides/changes.md#move-a-handler-to-another-consumer', { '2h': from })
+  await shop.pass(3 * MINUTE)
+  await page.next('replay', 'any')
+  const { late, ...rest } = await shop.redriveAndFinish()
+  expect(rest).toEqual({})
+  expect(['charge', 'prepare-parcel', 'report']).toEqual(expect.arrayContaining(kindsOf(late)))
+}
+
+const verify = (shop: Shop): Promise<VerifyResult> => shop.json('verify --after-seconds 0')
+
+describe.each(SEEDS)('seed %i: a handler moves', (seed) => {
+  it('with its follow-up events, timers, dead letters and held groups', async () => {
+    const shop = await startShop(seed)
+    await move(shop)
+    expect(await shop.redriveAndFinish()).toEqual({})
+    expect(['shop-dead.fifo', 'Mail-dead.fifo'].map(shop.messagesIn)).toEqual([0, 0])
+  })
+
+  it('between two pages of its work', async () => {
+    const shop = await startShop(seed)
+    const PAGES = 12
+    const paged = on(
+      'report.asked',
+      NAME,
+      async ({ data }, { commit, cursor }) => {
+        const { name, n, group } = data as Order
+        const page = Number(cursor ?? 1)
+        const written = { name: page === PAGES ? name : `${name}.${page}`, n: n * 100 + page, group }
+        await commit([shop.record.write('page', written)], { next: page < PAGES ? page + 1 : undefined })
+      },
+      { onDeadLetter: 'hold', rateLimit: { runs: 1, perSeconds: 30 } },
     )
-    await page.next('pause')
-    await shop.pass(5 * MINUTE)
-    await shop.place('held')
+    await addToMoving(shop, 'page', paged)
+    const { addConsumer, drain, switchOver } = await openMove(shop, isMoving)
+    await addConsumer()
+    await drain()
+    await shop.perform(() => shop.publish(eventOf('report.asked', { name: 'r3', n: 3, group: 'reports' })))
+    await switchOver()
+    const pages = (): number => shop.record.effects.filter(({ effect }) => effect === 'page').length
+    expect(pages()).toBeLessThan(3 * PAGES)
+    expect(await shop.redriveAndFinish()).toEqual({})
+    expect(pages()).toBe(3 * PAGES)
+  })
+
+  it('after a pause', async () => {
+    const shop = await startShop(seed)
+    await shop.type(`pause ${MOVED} --reason moving --yes`)
+    await shop.place('a')
+    const { addConsumer, drain, switchOver } = await openMove(shop, isMoving)
+    await addConsumer()
+    shop.app.failing.clear()
+    expect(await drain(() => shop.type(`resume ${MOVED} --yes`, 'any'))).toBeGreaterThan(0)
+    await switchOver()
+    expect(await shop.redriveAndFinish()).toEqual({})
+  })
+
+  it('after a `retryLater` in the old queue', async () => {
+    const shop = await startWaiting(seed)
+    await move(shop)
+    expect(await shop.redriveAndFinish()).toEqual({})
+  })
+
+  it('while the relay lags', async () => {
+    const shop = await startShop(seed)
+    await shop.deploy({ hasRelay: false, hasSweeper: false }, BRIEFLY)
+    await move(shop)
+    await shop.deploy({ hasRelay: true, hasSweeper: true }, BRIEFLY)
+    expect(await shop.redriveAndFinish()).toEqual({})
+  })
+
+  it('behind a topic', async () => {
+    const shop = await startShop(seed, { topic: 'orders' })
+    await move(shop)
+    expect(await shop.redriveAndFinish()).toEqual({})
+  })
+
+  it('with all others, and the old consumer is removed', async () => {
+    const shop = await startShop(seed)
+    await move(shop, () => true)
+    expect(await shop.redriveAndFinish()).toEqual({})
+  })
+
+  it('and back, in a rollback that removes the new consumer', async () => {
+    const shop = await startShop(seed)
+    const { old } = await move(shop)
+    await shop.deploy({ consumers: { shop: { ...old, ignore: [] }, Mail: undefined } })
+    shop.queuesOf('Mail').queue.purge()
+    await replayMissed(shop)
+  })
+
+  it('in a hurry, after an earlier rename', async () => {
+    const { shop, from } = await startRenamed(seed)
+    await shop.place('slow', 'queued')
+    const { addConsumer, switchOver, page } = await openMove(shop, isMoving)
+    await addConsumer()
+    await switchOver()
+    shop.app.failing.clear()
+    await shop.pass(10 * MINUTE)
+    expect((await verify(shop)).skipped).toHaveProperty([MOVED])
+    expect((await page.peek('replay', 'any')).words).toContain(`${MOVED} may be the new name of shop/old`)
+    await replayMissed(shop, from)
+  })
+})
+
+it('a move that does not wait for a `retryLater` drops the event, and `verify --repair` sends it to the new queue', async () => {
+  const shop = await startWaiting(1)
+  const { addConsumer, switchOver } = await openMove(shop, isMoving)
+  await shop.pass(MINUTE)
+  await addConsumer()
+  await switchOver()
+  shop.app.failing.clear()
+  await shop.pass(20 * MINUTE)
+  const { events, notes } = await verify(shop)
+  const lost = ['r1', 'r2'].map((name) => ({ id: idOf(shop, name), consumer: 'shop', handlers: [MOVED] }))
+  expect([events, notes]).toEqual([lost, undefined])
+  await shop.type('verify --after-seconds 0 --repair --yes', 'any')
+  await replayMissed(shop)
+})
+
+it('without `ignore`, an event of a moved type becomes a dead letter, and a redrive sends it to the new queue', async () => {
+  const shop = await startWaiting(1)
+  const { addConsumer } = await openMove(shop, isMoving)
+  await shop.pass(MINUTE)
+  await addConsumer()
+  await shop.deploy({ consumers: { shop: { handlers: staying(shop.app) }, Mail: { isEnabled: true } } }, BRIEFLY)
+  shop.app.failing.clear()
+  await shop.pass(45 * MINUTE)
+  expect((await shop.json('redrive --handler shop/- --yes')).done).toBeGreaterThanOrEqual(2)
+  await shop.pass(MINUTE)
+  expect(shop.record.effects.filter(({ effect }) => effect === 'report').map(({ name }) => name)).toEqual(['r1', 'r2'])
+})
+
+it.each([true, false])('a consumer is replaced by one with `fifo: %s`', async (fifo) => {
+  const shop = openShop(1, () => ({ consumers: { shipping: { fifo: !fifo } } }))
+  await shop.start()
+  const { addConsumer, drain, switchOver } = await openMove(shop, () => true, 'shipping')
+  await addConsumer({ fifo })
+  await drain()
+  await switchOver()
+  const { late, ...rest } = await shop.redriveAndFinish()
+  expect(rest).toEqual({})
+  // A standard queue keeps no order.
+  expect(kindsOf(late).filter((kind) => kind !== 'prepare-parcel')).toEqual([])
+})
+
+it('synthesis rejects a second consumer with a ledger of its own', async () => {
+  const shop = openShop(1)
+  const Mail = { name: 'shop', handlers: [shop.app.confirm()] }
+  expect(() => shop.deploy({ consumers: { Mail } })).toThrow('but different ledgers')
+})
+
+describe('after a partial move', () => {
+  async function startPair(): Promise<Shop> {
+    const shop = await startShop(1)
+    await move(shop)
+    await shop.pass(MINUTE, 0)
+    return shop
+  }
+
+  it.each([
+    ['Mail', MOVED],
+    ['shop', 'shop/confirm'],
+  ])('`verify` finds and repairs a purge of the queue of %s', async (consumer, handler) => {
+    const shop = await startPair()
+    shop.traffic.isOn = false
+    await shop.deploy({ consumers: { [consumer]: { isEnabled: false } } })
+    await shop.place('own', 'purged')
+    await untilSent(shop)
+    await shop.pass(MINUTE)
+    const id = idOf(shop, 'purged')
+    const { owedBy }: EventView = await shop.json(`show ${id}`)
+    expect(owedBy).toMatchObject([{ name: handler, state: 'not started' }])
+    shop.queuesOf(consumer).queue.purge()
+    await shop.deploy({ consumers: { [consumer]: { isEnabled: true } } })
+    const { events, notes, skipped } = await verify(shop)
+    expect(events.filter((one) => one.id === id)).toEqual([{ id, consumer, handlers: [handler] }])
+    expect([notes, skipped]).toEqual([undefined, {}])
+    await shop.type('verify --after-seconds 0 --repair --yes', 'any')
+    expect(await shop.redriveAndFinish()).toEqual({})
+  })
+
+  it('`verify` does not take the progress of one queue for a loss in the other', async () => {
+    const shop = await startPair()
+    shop.app.failing.add('confirm first')
+    for (const name of ['first', 'second']) await shop.place('own', name)
+    shop.traffic.isOn = false
+    await shop.pass(MINUTE)
+    expect(await verify(shop)).toMatchObject({ ok: true, waiting: 2, unknown: 0 })
+    expect((await shop.type(`show ${idOf(shop, 'second')}`, 'any')).words).toContain(idOf(shop, 'first'))
+  })
+
+  it('`verify` does not expect a handler that came after the move to have run earlier events', async () => {
+    const shop = await startPair()
+    const handlers = [...moving(shop.app), shop.app.handler('order.placed', 'index')]
+    await shop.deploy({ consumers: { Mail: { handlers } } }, { overlapMs: 0 })
+    expect(await shop.redriveAndFinish()).toEqual({})
+  })
+
+  it('`verify` counts a lost redrive once, and repairs it in the new queue', async () => {
+    const shop = await startPair()
+    shop.traffic.isOn = false
+    await shop.deploy({ consumers: { Mail: { isEnabled: false } } })
     shop.fix()
-    await page.next('redrive')
-    await waitForStatus(shop, ({ name, retrying }) => name === `shop/${NAME}` || retrying > 0)
-    await page.next('resume')
-    page.says('wait until it has handled all that were set before `T`')
-    await shop.pass(REMINDER_MS, 2)
-    await shop.deploy({ consumers: { shop: { handlers: staying(app), ignore: ['order.reminder'] } } }, BRIEFLY)
-    await (await shop.read('guides/changes.md#remove-a-handler', { confirm: NAME })).next('discard')
-    // The queue has no event from before T any more, so the test skips the 14 days.
-    await shop.deploy({ consumers: { mail: { handlers: moving(app) } } }, BRIEFLY)
+    const id = idOf(shop, 'held')
+    await shop.type(`redrive ${id} --yes`, 'any')
+    shop.queuesOf('Mail').queue.purge()
+    await shop.deploy({ consumers: { Mail: { isEnabled: true } } })
+    expect((await verify(shop)).events.filter((one) => one.id === id)).toMatchObject([{ handlers: [MOVED] }])
+    await shop.type('verify --after-seconds 0 --repair --yes', 'any')
     expect(await shop.redriveAndFinish(['dead'])).toEqual({})
   })
 
-  it('a consumer is replaced, and its successor takes over what fails in the meantime', async () => {
-    const shop = openShop(seed)
-    const page = await shop.read('reference/deployment.md#replace-a-consumer-or-its-queue')
-    await shop.start()
-    const old = shop.stack().consumers['shop']
-    page.says('the same prop `consumer`, and the old `ledgerTable`, imported by name. Disable its event source mapping')
-    page.says("set `type` to its handlers' types")
-    const route = { type: old?.handlers.flatMap(({ types }) => types) ?? [] }
-    const successor = { ...old, ledgerTable: 'shop-ledger', isEnabled: false }
-    await shop.deploy({
-      consumers: { shop: { isDeclared: false, consumerName: 'old', emitsEvents: true, route }, successor },
-    })
-    await shop.pass(3 * MINUTE, 2)
-    shop.fix()
-    await shop.type('redrive --handler shop --yes')
-    await waitForStatus(shop, () => true)
-    await page.next('status')
-    shop.app.refused.add('charge last-held')
-    shop.app.failing.add('confirm last-retry')
-    await shop.place('a', 'last-held')
-    await shop.place('a')
-    await shop.place('b', 'last-retry')
-    page.says('Enable the new mapping, remove the old consumer, and deploy')
-    await shop.deploy({ consumers: { shop: undefined, successor: { isEnabled: true } } })
-    await shop.pass(MINUTE, 1)
-    for (const queue of Object.values(shop.queuesOf('shop'))) queue.purge()
-    shop.fix()
-    await shop.type('redrive --handler shop --yes')
-    expect(await shop.finish()).toEqual({})
+  it('`discard` resumes a held group in the new queue', async () => {
+    const shop = await startPair()
+    await shop.type(`discard ${idOf(shop, 'held')} --reason test --yes`)
+    expect(await shop.redriveAndFinish(['dead'])).toEqual({ never: ['charge held', 'prepare-parcel held'] })
   })
-})
 
-it.each([
-  ['repeats effects if it loses `when` at once', false],
-  ['repeats none if it keeps `when`', true],
-])('a moved handler %s', async (_, keeps) => {
-  const shop = await startMove(1)
-  const { app } = shop
-  const page = await shop.read('guides/changes.md#move-a-handler-to-another-consumer')
-  const T = shop.now() + 5 * MINUTE
-  const before = app.charge(NAME, { when: ({ time }) => Date.parse(time) < T })
-  const after = app.charge(NAME, { when: ({ time }) => Date.parse(time) >= T })
-  const others = [app.remind(NAME, { onDeadLetter: 'hold' }), ...staying(app)]
-  await shop.deploy({ consumers: { shop: { handlers: [before, ...others] }, mail: { handlers: [after] } } }, BRIEFLY)
-  await page.next('pause')
-  await shop.pass(5 * MINUTE)
-  shop.fix()
-  await page.next('redrive')
-  await waitForStatus(shop, ({ name, retrying }) => name === `shop/${NAME}` || retrying > 0)
-  await page.next('resume')
-  page.says('Keep `when` in the new handler')
-  const handlers = [keeps ? after : app.charge(NAME)]
-  await shop.deploy({ consumers: { shop: { handlers: others }, mail: { handlers } } }, BRIEFLY)
-  const found = await shop.redriveAndFinish(['dead'])
-  if (keeps) expect(found).toEqual({})
-  else expect(kindsOf(found.twice)).toContain('charge')
-})
-
-it('a handler that moves in one deployment loses events, and `redrive --as` says why it cannot help', async () => {
-  const shop = await startMove(1)
-  await shop.place('slow', 'queued')
-  await shop.pass(MINUTE, 1)
-  await shop.deploy({ consumers: { shop: { handlers: staying(shop.app) }, mail: { handlers: moving(shop.app) } } })
-  const { words } = await shop.type(`redrive --handler shop/${NAME} --as mail/${NAME} --yes`, 2)
-  expect(words).toContain('A redrive cannot move events to another consumer')
-  for (const flags of [`--all --as shop/${NAME}`, '--handler shop --as shop/new', '--handler shop/old --as new'])
-    expect((await shop.type(`redrive ${flags}`, 2)).words).toContain('--as needs both names in full')
-  expect((await shop.finish()).never).toContain('charge queued')
-})
-
-it('a second consumer with its own ledger repeats effects, and without `type` the old one never drains', async () => {
-  const shop = openShop(1)
-  await shop.start()
-  await shop.deploy({
-    consumers: {
-      shop: { isDeclared: false, consumerName: 'old', emitsEvents: true },
-      successor: { ...shop.stack().consumers['shop'] },
-    },
+  it('`status`, `map` and `replay` tell the two consumers apart', async () => {
+    const shop = await startPair()
+    const { consumers } = await shop.json('status')
+    expect(consumers.map(({ name }: { name: string }) => name).sort()).toEqual(['Mail', 'shipping', 'shop'])
+    const { words } = await shop.type('map')
+    expect(words).toContain(`shop/confirm order.placed from any source ${MOVED} (in Mail)`)
+    const both = await shop.type(`replay --source shop --group a --handler shop/confirm ${MOVED}`, 2)
+    expect(both.words).toContain(`several consumers: shop/confirm in shop; ${MOVED} in Mail`)
   })
-  const { twice, status } = await shop.finish()
-  expect(kindsOf(twice)).toEqual(expect.arrayContaining(['charge', 'confirm', 'prepare-parcel']))
-  expect(status).toContain('shop/- has unfinished events')
 })

@@ -24,25 +24,6 @@ it('a deployed consumer gets the prop `consumer`', async () => {
   expect(await shop.redriveAndFinish()).toEqual({})
 })
 
-it.each([true, false])('a consumer is replaced by one with `fifo: %s`', async (fifo) => {
-  const shop = openShop(SEED, () => ({ consumers: { shipping: { fifo: !fifo } } }))
-  const page = await shop.read('reference/deployment.md#replace-a-consumer-or-its-queue')
-  await shop.start()
-  const successor = { ...shop.stack().consumers['shipping'], fifo, ledgerTable: 'shipping-ledger', isEnabled: false }
-  await shop.deploy({
-    consumers: { shipping: { isDeclared: false, consumerName: 'old', route: { type: 'order.paid' } }, successor },
-  })
-  await waitForStatus(shop, ({ name }) => name.startsWith('shipping/'))
-  page.says('Enable the new mapping, remove the old consumer, and deploy')
-  await shop.deploy({ consumers: { shipping: undefined, successor: { isEnabled: true } } })
-  await shop.pass(MINUTE, 1)
-  shop.queuesOf('shipping').queue.purge()
-  const { late, ...rest } = await shop.redriveAndFinish()
-  expect(rest).toEqual({})
-  // A standard queue keeps no order.
-  expect(kindsOf(late).filter((kind) => kind !== 'prepare-parcel')).toEqual([])
-})
-
 it('a new consumer is backfilled with events from before its route', async () => {
   const shop = openShop(SEED)
   const page = await shop.read(`${PAGE}#add-a-handler`, { 'shipping/prepare-parcel': 'search/index --missing' })
