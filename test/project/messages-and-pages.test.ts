@@ -17,6 +17,7 @@ const source = globSync('{src,functions,cdk}/**/*.{ts,tsx}', { cwd: ROOT })
 const REFERENCED: readonly string[] = [
   'docs/deploy.md',
   'docs/guides/changes.md#move-a-handler-to-another-consumer',
+  'docs/guides/changes.md#roll-back',
   'docs/guides/deploy.md#upgrades',
   'docs/guides/destinations.md#a-queue-or-topic-in-another-stack',
   'docs/guides/without-cdk.md#customize-the-template',
@@ -30,6 +31,7 @@ const REFERENCED: readonly string[] = [
   `${RUNBOOK}#a-redrive-waits-behind-a-later-event`,
   `${RUNBOOK}#verifierlate`,
   'docs/reference/deployment.md#renames-and-moves',
+  'docs/reference/deployment.md#split-a-handlers-events-by-time',
   'docs/reference/errors.md',
   'docs/reference/metrics.md',
   'docs/reference/own-resources.md',

@@ -29,7 +29,8 @@ export async function openMove(shop: Shop, moves: (handler: Handler) => boolean,
     addConsumer: (changes: Partial<DeployedConsumer> = {}): Promise<void> => {
       page.says('Add the new consumer with the handlers that move, and keep them in the old one too')
       page.says('Deploy it with its event source mapping disabled')
-      const Mail = { ...old, handlers: moved, ledgerOf: from, isEnabled: false, ...changes }
+      const ledger = left.length > 0 ? { ledgerOf: from } : { ledgerTable: `${from}-ledger` }
+      const Mail = { ...old, ...ledger, handlers: moved, isEnabled: false, ...changes }
       return shop.deploy({ consumers: { Mail } }, BRIEFLY)
     },
     /** `meanwhile` runs after each look at `status` that says to wait. Returns the number of such looks. */
@@ -53,8 +54,7 @@ export async function openMove(shop: Shop, moves: (handler: Handler) => boolean,
       if (left.length > 0)
         return shop.deploy({ consumers: { [from]: { handlers: left, ignore }, Mail: { isEnabled: true } } }, BRIEFLY)
       page.says('remove the old consumer, and then delete its queues')
-      const Mail = { isEnabled: true, ledgerOf: undefined, ledgerTable: `${from}-ledger` }
-      await shop.deploy({ consumers: { [from]: undefined, Mail } }, BRIEFLY)
+      await shop.deploy({ consumers: { [from]: undefined, Mail: { isEnabled: true } } }, BRIEFLY)
       await shop.pass(MINUTE, 1)
       for (const queue of Object.values(shop.queuesOf(from))) queue.purge()
     },
