@@ -2,7 +2,7 @@
 version: 2
 updates:
   - package-ecosystem: npm
-    directory: /
+    directories: [/, /.ci/site]
     schedule:
       interval: weekly
     # Keeps the wide ranges of the peer dependencies.
