@@ -96,17 +96,20 @@ export function openStream(world: World): Stream {
   }
 }
 
-/** A relay whom nobody has answered hands everything back: the mapping tries again sooner than the sweeper. */
+/**
+ * A relay whom nobody has answered hands everything back: the mapping tries again sooner than the sweeper. It does not
+ * if every request was denied, because the retries would hold up the events of the other queue.
+ */
 function checkReport(
   { wire, books, outbox }: World,
   process: Process,
   { batch, failed }: { readonly batch: readonly StreamRecord[]; readonly failed: ReadonlySet<string> },
 ): void {
-  const { requests, answered } = wire.tried(process)
+  const { requests, denied, answered } = wire.tried(process)
   if (requests > MAX_SILENT_REQUESTS && !answered)
     books.breach(`${process.name} sent ${requests} requests into silence`)
   const isTroubled = wire.met(process).some((met) => !met.endsWith('SendMessageBatch') || met.startsWith('freeze'))
-  if (requests === 0 || answered || failed.size > 0 || isTroubled) return
+  if (requests === denied || answered || failed.size > 0 || isTroubled) return
   const left = batch.filter(({ eventName, dynamodb }) => {
     const item = outbox.at(keyOf(dynamodb?.Keys as Item))
     return eventName === 'INSERT' && dynamodb?.NewImage?.region?.S === REGION && rowState(item?.shard?.S) === 'pending'

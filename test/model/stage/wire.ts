@@ -18,8 +18,10 @@ export type Request<Answer> = {
   readonly apply: (partial?: (part: number) => number) => Promise<Answer> | Answer
 }
 
-/** Requests of a process that sent messages, and whether any entry was ever taken or refused. */
-export type Tries = { readonly requests: number; readonly answered: boolean }
+/** Requests of a process that sent messages, how many IAM denied, and whether any entry was ever taken or refused. */
+export type Tries = { readonly requests: number; readonly denied: number; readonly answered: boolean }
+
+const NO_TRIES: Tries = { requests: 0, denied: 0, answered: false }
 
 export type Wire = {
   readonly tried: (process: Process) => Tries
@@ -74,11 +76,16 @@ export function createWire({ scheduler, seed, faults, outages, chapter, story }:
     else outOfReach.delete(from)
   }
   const noteSend = (from: Process, outcome: Outcome<unknown>): void => {
-    const { requests, answered } = tries.get(from) ?? { requests: 0, answered: false }
+    const { requests, denied, answered } = tries.get(from) ?? NO_TRIES
     const { Successful = [], Failed = [] } = ('answer' in outcome ? outcome.answer : {}) as BatchAnswer
     const isAnswer = Successful.length > 0 || Failed.some(({ Code }) => Code === 'InvalidMessageContents')
     const isRefusal = 'error' in outcome && (outcome.error as Error).name === 'InvalidMessageContents'
-    tries.set(from, { requests: requests + 1, answered: answered || isAnswer || isRefusal })
+    const isDenied = 'error' in outcome && (outcome.error as Error).name === 'AccessDenied'
+    tries.set(from, {
+      requests: requests + 1,
+      denied: denied + Number(isDenied),
+      answered: answered || isAnswer || isRefusal,
+    })
   }
   const outageOf = (target: string, begun: number): Outage | undefined => {
     const second = (scheduler.now() - begun) / 1000
@@ -171,7 +178,7 @@ export function createWire({ scheduler, seed, faults, outages, chapter, story }:
     takeOver: (other) => {
       call = other
     },
-    tried: (process) => tries.get(process) ?? { requests: 0, answered: false },
+    tried: (process) => tries.get(process) ?? NO_TRIES,
     met: (process) => met.get(process) ?? [],
     isOutOfReach: (process) => outOfReach.has(process),
   }
