@@ -8,6 +8,7 @@ import { dueWithJitter } from './define/retry-later.ts'
 import { readByLongId } from './long-id.ts'
 import { pageLimitReason } from './pages/pages.ts'
 import { isTurnLost, scheduleRecheck } from './rate-limit.ts'
+import { outageBackoff } from './result/handler-outage.ts'
 import { dropLetter, releaseUnchecked, releaseUnusedClaim, waitForLedger } from './result/ledger-writes.ts'
 import { readTombstoneBeforeRun } from './result/tombstone.ts'
 import { backoffStep } from './result/waits.ts'
@@ -119,12 +120,14 @@ const AFTER_PAUSE_SECONDS = 180
  * Schedules a retry for an event whose handler is paused. The event is redelivered with the normal backoff, even during
  * the pause, so that it runs soon if an operator ends the pause early.
  */
-function waitForResume({ ledger, telemetry, clock }: AttemptDependencies, task: Task): Retry {
+function waitForResume(dependencies: AttemptDependencies, task: Task): Retry {
+  const { ledger, telemetry, clock } = dependencies
   telemetry.count('deferred')
   const left = (ledger.pauses.until(task.job.name) - clock.now()) / 1000
   const number = backoffStep(task)
   const seconds = Math.min(waitSeconds(number), left + AFTER_PAUSE_SECONDS)
-  return { status: 'retry', due: dueWithJitter(Math.max(seconds, yieldSeconds(number)), clock), because: 'pause' }
+  const least = Math.max(yieldSeconds(number), outageBackoff(dependencies, task).wait)
+  return { status: 'retry', due: dueWithJitter(Math.max(seconds, least), clock), because: 'pause' }
 }
 
 /**

@@ -79,11 +79,14 @@ type Wait = {
   readonly mayBePoll: boolean
 }
 
+/** The shortest pause of a handler, and the shortest wait of its events, during an outage. In seconds. */
+export type OutageBackoff = { readonly pause: number; readonly wait: number }
+
 /**
  * Calculates when to retry an event after its handler has thrown {@link retryLater}. Returns undefined if the handler
  * threw anything else.
  */
-export function planWait(thrown: unknown, receiveCount: number, clock: Clock): Wait | undefined {
+export function planWait(thrown: unknown, receiveCount: number, clock: Clock, outage: OutageBackoff): Wait | undefined {
   const [seconds, all, message] = ['seconds', 'all', 'message'].map((one) => propertyOf(thrown, one))
   if (!isRetryLater(thrown) || typeof message !== 'string') return undefined
   const now = clock.now()
@@ -91,9 +94,12 @@ export function planWait(thrown: unknown, receiveCount: number, clock: Clock): W
   // With `all`, the handler is paused for every event. Make that pause last at least a tenth of the current backoff, so
   // that it grows during a long outage. A shorter pause would usually end before the next message arrives, and so would
   // not spare the downstream service any calls.
-  const least = all ? Math.max(asked, waitSeconds(receiveCount) / 10) : asked
+  const least = all ? Math.max(asked, waitSeconds(receiveCount) / 10, outage.pause) : asked
+  // Without `seconds`, this event waits as long as the others. If it returned first each time, its own backoff would
+  // soon pause them all for five minutes.
+  const withOthers = all && secondsOf(seconds, now) === undefined ? outage.wait : 0
   return {
-    due: dueWithJitter(Math.max(least, yieldSeconds(receiveCount)), clock),
+    due: dueWithJitter(Math.max(least, withOthers, yieldSeconds(receiveCount)), clock),
     pauseUntil: all ? now + Math.ceil(least * 1000) : undefined,
     reason: failureReason(message),
     mayBePoll: !all && secondsOf(seconds, now) !== undefined,

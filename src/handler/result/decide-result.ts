@@ -18,6 +18,7 @@ import type { Attempt, AttemptDependencies } from '../task/task.ts'
 import { warnOnce } from '../task/warn-once.ts'
 import type { Timeout } from '../timeout/time-limit.ts'
 import type { AttemptResult, FailedResult, WaitResult } from './end-attempt.ts'
+import { outageBackoff } from './handler-outage.ts'
 import { RESULT_LOGS } from './result-logs.ts'
 import { backoffStep } from './waits.ts'
 
@@ -140,13 +141,14 @@ function errorFields({ logErrorMessages }: AttemptDependencies, error: unknown):
  * DynamoDB error, or earlier handlers left it too little of the invocation's time. Otherwise returns undefined.
  */
 function decideWait(
-  { clock }: AttemptDependencies,
+  dependencies: AttemptDependencies,
   attempt: Attempt,
   { commit, thrown, timeout }: HandlerEnd,
 ): WaitResult | undefined {
+  const { clock } = dependencies
   const { logger, claim, late, time } = attempt
   const number = backoffStep(attempt, claim)
-  const asked = planWait(thrown?.error, number, clock)
+  const asked = planWait(thrown?.error, number, clock, outageBackoff(dependencies, attempt))
   if (asked !== undefined) {
     const { due, pauseUntil } = asked
     logger.warn(RESULT_LOGS.waits, {

@@ -5,6 +5,7 @@ import { failureOf } from '../../ledger/ledger.ts'
 import { unavailable } from '../../ledger/store/unavailable.ts'
 import type { Attempt, AttemptDependencies, TaskOutcome } from '../task/task.ts'
 import { countFailedCall, endFailureStreak } from './failure-streak.ts'
+import { endSelfPauses, noteSelfPause } from './handler-outage.ts'
 import { dropLetter, nextPage, notWritten, releaseUnchecked, retryUntilDeadline } from './ledger-writes.ts'
 import { RESULT_LOGS } from './result-logs.ts'
 import { readTombstoneAfterRun, redactIfForgotten } from './tombstone.ts'
@@ -68,7 +69,10 @@ async function store(dependencies: AttemptDependencies, attempt: Attempt, result
   if (result.status === 'failed') return storeFailure(dependencies, attempt, result)
   if (result.status === 'waits' || result.status === 'asked') return storeWait(dependencies, attempt, result)
   if (result.status === 'suspect') return storeSuspect(dependencies, attempt)
-  if (result.status !== 'declined') endFailureStreak(dependencies, attempt)
+  if (result.status !== 'declined') {
+    endFailureStreak(dependencies, attempt)
+    endSelfPauses(dependencies, attempt)
+  }
   if (result.status === 'paged') return nextPage(dependencies)
   if (result.status === 'succeeded' || result.status === 'declined') {
     const end = result.status === 'declined' ? 'decline' : 'complete'
@@ -136,6 +140,7 @@ async function storeWait(dependencies: AttemptDependencies, attempt: Attempt, wa
   const { ledger, telemetry } = dependencies
   const { claim, logger, time } = attempt
   const { due, pauseUntil, mayBePoll = false } = wait
+  if (pauseUntil !== undefined) noteSelfPause(dependencies, attempt)
   const call = countFailedCall(dependencies, attempt, { isRequested: wait.status === 'asked', mayBePoll })
   const { reason } =
     wait.status === 'asked' ? redactIfForgotten(wait, await readTombstoneAfterRun(dependencies, attempt)) : wait

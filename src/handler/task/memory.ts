@@ -6,6 +6,8 @@ import type { Ledger } from '../../ledger/ledger.ts'
 export type Memory = {
   /** The consecutive failures of each rate-limited handler. */
   readonly failureStreaks: Map<string, Series>
+  /** How often each handler has paused itself with `retryLater({ all: true })` since its last success. */
+  readonly selfPauses: Map<string, Series>
   readonly loggedWarnings: Set<string>
   /** `since` is in epoch milliseconds. */
   readonly ledgerOutage: { since?: number | undefined }
@@ -22,6 +24,7 @@ export function memoryOf(ledger: Ledger, clock: Clock): Memory {
 function ownedBy(owner: Ledger | Clock): Memory {
   const memory: Memory = memories.get(owner) ?? {
     failureStreaks: new Map(),
+    selfPauses: new Map(),
     loggedWarnings: new Set(),
     ledgerOutage: {},
     handlerCalls: { running: 0, started: 0 },
