@@ -14,6 +14,7 @@ import { BUSY, THROTTLING } from '../aws/throttling.ts'
 import type { Change } from '../aws/update.ts'
 import type { Clock } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
+import { omitUndefined } from '../base/options.ts'
 import { type ExpectedRow, guardedUpdate } from '../table/guard.ts'
 import { groupQuery, type IndexEntry, indexQuery, pairRead, STATE_ONLY } from '../table/queries.ts'
 import { keyOf, numberOf, type RowImage, textOf } from '../table/read-row.ts'
@@ -109,5 +110,5 @@ function indexEntry(item: RowImage): IndexEntry[] {
   const due = numberOf(item['due'])
   const type = textOf(item['type'])
   if (key === undefined || due === undefined) return []
-  return [{ ...key, due, ...(type === undefined ? {} : { type }) }]
+  return [{ ...key, due, ...omitUndefined({ type, created: numberOf(item['created']) }) }]
 }

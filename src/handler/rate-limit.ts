@@ -51,6 +51,11 @@ export async function waitForSlot(
  * of the backlog.
  */
 const MAX_SLOTS = 3
+/**
+ * The longest that a new event sleeps for its turn while other events wait to run, in ms. Otherwise one key's backlog
+ * could fill a worker with sleeping events. Postponing an event takes about this long too.
+ */
+const BRIEF_SLEEP_MS = 100
 
 /**
  * Reserves a start time (slot) under the rate limit and sleeps until then, or postpones the event if none is available
@@ -70,7 +75,8 @@ async function takeSlot(
   // Every event first reserves a delivery time (`turn`) behind all events that already wait under this rate limit. New
   // events therefore cannot overtake a backlog.
   const turn = claim.turn?.at ?? (await ledger.limits.takeTurn(rate))
-  if (turn > clock.now() + (claim.turn === undefined ? sleepMs / 2 : sleepMs))
+  const newcomerMs = time.isWanted?.() ? Math.min(BRIEF_SLEEP_MS, sleepMs / 2) : sleepMs / 2
+  if (turn > clock.now() + (claim.turn === undefined ? newcomerMs : sleepMs))
     return awaitTurn(dependencies, attempt, rate, { ...claim.turn, at: turn })
   for (let slots = 0, slept = 0; slots < MAX_SLOTS && slept <= sleepMs && clock.now() <= latest; slots++) {
     const slot = await ledger.limits.takeSlot(rate, clock.now() + sleepMs - slept)

@@ -46,6 +46,7 @@ export type IndexEntry = RowKey & {
   /** The time from which the sweeper or a worker may pick up the row, in epoch milliseconds. */
   readonly due: number
   readonly type?: string
+  readonly created?: number
 }
 
 /** A projection of a row's primary key and delivery state, without the event body. */

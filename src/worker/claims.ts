@@ -4,8 +4,7 @@ import { checkBackoff, checkOptions, checkShortName, inRange, RANGES } from '../
 import { readVariables, withVariable } from '../deployment/first-use.ts'
 import { logPatterns, patternsInRoutes } from '../deployment/patterns.ts'
 import { VARIABLES } from '../deployment/settings.ts'
-import { openLane, relayRows } from '../dispatch/relay-rows.ts'
-import type { DeliveryResult, Run } from '../dispatch/run.ts'
+import type { Run } from '../dispatch/run.ts'
 import { type Event, uniqueId } from '../event/event.ts'
 import { giveUp } from '../handler/attempt.ts'
 import { beginAttempt } from '../handler/begin-attempt.ts'
@@ -14,11 +13,11 @@ import { reportUnavailable } from '../handler/result/ledger-writes.ts'
 import type { Attempt, Retry, TaskOutcome } from '../handler/task/task.ts'
 import { roundFrom } from '../old-formats/hashed-id.ts'
 import type { PendingRow } from '../table/read-row.ts'
-import { isOrderedKey } from '../table/row.ts'
+import { decideWait } from './decide.ts'
 import { gaveUp } from './handle-row.ts'
-import { type Work, workName } from './progress.ts'
+import { isStuck, type Work, workName } from './progress.ts'
 import { openTable, TABLE_OPTIONS, type TableOptions } from './table.ts'
-import { createTimeSlices } from './time-slices.ts'
+import type { RowResult } from './visit.ts'
 
 export type ClaimerOptions = TableOptions & {
   /**
@@ -123,7 +122,10 @@ export function createClaimer(options: ClaimerOptions): Claimer {
   let suspect: { readonly row: PendingRow; reservedAt: number } | undefined
   let nameCheck: Promise<void> | undefined
 
-  const claimRow = async (row: PendingRow, search: Search): Promise<DeliveryResult> => {
+  const wait = (row: PendingRow, due: number, { isOwner }: { readonly isOwner: boolean }): Promise<boolean> =>
+    schedule.wait(row, decideWait({ row, now: clock.now(), isOwner }, due))
+
+  const claimRow = async (row: PendingRow, search: Search): Promise<RowResult> => {
     const content = table.contentOf(row)
     if (!content.ok) return { status: 'refused', reason: content.reason }
     const { event } = content
@@ -143,7 +145,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
     open.set(token, time.lease)
     if (status === 'alone') single = token
     search.found.push({ row, event, attempt })
-    return { status: 'unsent' }
+    return WAITS
   }
 
   /**
@@ -151,7 +153,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
    * handled, the row is marked as relayed (`accepted`). If the event has no attempts left, the row becomes a dead
    * letter. Otherwise it stays pending.
    */
-  const answer = async (row: PendingRow, outcome: TaskOutcome): Promise<DeliveryResult> => {
+  const answer = async (row: PendingRow, outcome: TaskOutcome): Promise<RowResult> => {
     switch (outcome.status) {
       case 'handled':
       case 'done':
@@ -163,21 +165,11 @@ export function createClaimer(options: ClaimerOptions): Claimer {
         return gaveUp(name, outcome.exhausted.failure)
       case 'suspect':
         if (await schedule.reserve(row)) suspect = { row, reservedAt: clock.now() }
-        return { status: 'unsent' }
+        return WAITS
       case 'retry':
-        if (outcome.because === 'row') await schedule.postpone(row, outcome.due)
-        return { status: 'unsent' }
+        if (outcome.because === 'row') await wait(row, outcome.due, { isOwner: false })
+        return WAITS
     }
-  }
-
-  const takeShare = createTimeSlices()
-  const claimWork = async (run: Run, work: Work, { found }: Search): Promise<unknown> => {
-    const [key] = work
-    // A group can start with many finished events. Skipping them must not use up the leases of the events found so far.
-    if (isOrderedKey(key)) return takeShare(run, key.pk, work, () => found.length > 0)
-    const readAt = clock.now()
-    const images = await run.callStore((store, signal) => store.readRows([key], signal))
-    return relayRows(run, openLane(), { readings: images.map(run.read), readAt })
   }
 
   /** Yields the work of one poll. If none of it could be claimed, continues with the rest of the backlog. */
@@ -189,7 +181,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
       yield [{ pk, sk, due: 0 }]
       if (!needsMore()) return
     }
-    const { work, isWhole, failure } = await poller.poll(run, progress.takeCounts().stalled)
+    const { work, isWhole, failure } = await poller.poll(run, isStuck(progress.takeCounts()))
     if (failure !== undefined) throw failure.error
     yield* work
     if (isWhole || !needsMore()) return
@@ -216,8 +208,8 @@ export function createClaimer(options: ClaimerOptions): Claimer {
       const outcome = await endAttempt(table, attempt, result)
       if (outcome.status !== 'retry' || outcome.because !== 'ledger') ended = outcome
       if (outcome.status === 'handled') schedule.resume(row)
-      else if (outcome.status === 'exhausted') await schedule.reschedule(row, clock.now())
-      else if (isStored(outcome)) await schedule.reschedule(row, outcome.due)
+      else if (outcome.status === 'exhausted') await wait(row, clock.now(), { isOwner: true })
+      else if (isStored(outcome)) await wait(row, outcome.due, { isOwner: true })
       return outcome
     }
     return {
@@ -268,15 +260,15 @@ export function createClaimer(options: ClaimerOptions): Claimer {
       }
       if (isFull() || ledger.pauses.until(name) > 0) return []
       const search = { found, isBlocked: false }
-      const destination = { paused: () => false, send: (row: PendingRow) => claimRow(row, search) }
-      const run = await table.begin(destination, isFull)
+      const handle = (row: PendingRow): Promise<RowResult> => claimRow(row, search)
+      // A group can start with many finished events. Skipping them must not use up the leases of the events found so far.
+      const isWanted = (): boolean => found.length > 0
+      const run = await table.begin(isFull)
       try {
         for await (const work of findWork(run, search)) {
           await run.marker.caughtUp()
           if (isFull()) break
-          const visit = progress.visit(run, work)
-          await claimWork(visit.run, work, search)
-          void visit.end()
+          await table.beginVisit(run, work, { handle, isWanted }).handled
         }
       } catch (error) {
         // If some events are already claimed, return them instead of throwing. Otherwise nobody would handle them,
@@ -296,6 +288,7 @@ type ClaimedRow = { readonly row: PendingRow; readonly event: Event; readonly at
 /** The state of one `claim` call. `isBlocked` means that the ledger is unavailable, or that the handler is paused. */
 type Search = { readonly found: ClaimedRow[]; isBlocked: boolean }
 
+const WAITS: RowResult = { status: 'waits', isStall: false }
 const NEVER_ABORTS = new AbortController().signal
 
 function isStored(outcome: TaskOutcome | undefined): outcome is Retry {

@@ -2,7 +2,6 @@ import { ENDED } from '../base/clock.ts'
 import { reasonWithCause } from '../base/errors.ts'
 import { AFTER_HANDLER, CAUSED_BY } from '../base/stored-texts.ts'
 import { withinTime } from '../base/within-time.ts'
-import type { DeliveryResult, Destination } from '../dispatch/run.ts'
 import { type DecodedBody, decodeRerun } from '../event/codec.ts'
 import { type Event, uniqueId } from '../event/event.ts'
 import { runAttempt } from '../handler/attempt.ts'
@@ -17,14 +16,11 @@ import { claimRequest, rateOf, type Task, type TaskOutcome } from '../handler/ta
 import type { Unavailable } from '../ledger/store/unavailable.ts'
 import { roundFrom } from '../old-formats/hashed-id.ts'
 import type { PendingRow } from '../table/read-row.ts'
+import { decideRow, decideStall, dueWhilePaused, isFinished, SHORT_WAIT_MS, type Wait } from './decide.ts'
 import { createLock, type Lock } from './lock.ts'
 import type { WorkerTable } from './table.ts'
-import { SLICE_MS } from './time-slices.ts'
+import { type RowResult, SLICE_MS } from './visit.ts'
 
-/** The minimum delay before a postponed outbox row is checked again. */
-const SOON_MS = 250
-/** How long this worker ignores an event that it cannot handle now. Other workers can take it at once. */
-const IGNORE_MS = 5000
 /**
  * The timeout for ledger calls. The user's client may have no timeouts, and a hanging request would then use up part of
  * the worker's concurrency forever.
@@ -58,83 +54,101 @@ type OpenEvent = {
 /** Maps each handler name to its outcome. */
 type Outcomes = Map<string, TaskOutcome>
 
-/**
- * Creates a destination that runs the handlers in this process, so that a worker can reuse the relay's delivery code.
- * Its `send` returns `accepted` once all handlers have finished the event.
- */
-export function createHandlerDestination(worker: Worker): Destination {
-  const { ledger, clock, logger, leaseMs, stop } = worker
+/** Returns the function that runs the handlers of one row, and schedules the row if they have not finished. */
+export function createRowHandler(worker: Worker): (row: PendingRow) => Promise<RowResult> {
+  const { clock, logger, stop } = worker
   const lock = createLock()
-  return {
-    paused: () => false,
-    send: async (row) => {
-      if (stop.aborted) return { status: 'unsent' }
-      const content = worker.contentOf(row)
-      const event = content.ok ? content.event : undefined
-      const id = event === undefined ? row.id : uniqueId(event)
-      const rerun = decodeRerun(row.note ?? '')
-      const life = rerun?.round ?? event?.life
-      const plan = (content: DecodedBody): readonly Job[] =>
-        planJobs({ content, ...(rerun && { rerun }) }, worker.registry)
-      const jobs = plan(content).filter(({ name }) => !row.accepted.has(name))
-      const open = { row, id, event, life, jobs }
-      const isNew = Math.abs(clock.now() - (row.created ?? 0)) < HANDLER_MISSING_MS
-      if (isNew && jobs.some(({ kind }) => kind === 'no-handler')) {
-        logger.warn('no handler takes this type; the event waits 10 minutes for a new version of the worker', {
-          eventId: id,
-        })
-        return leavePending(worker, row, { due: clock.now() + IGNORE_MS })
+  return async (row) => {
+    if (stop.aborted) return WAITS
+    const content = worker.contentOf(row)
+    const event = content.ok ? content.event : undefined
+    const id = event === undefined ? row.id : uniqueId(event)
+    const rerun = decodeRerun(row.note ?? '')
+    const life = rerun?.round ?? event?.life
+    const plan = (content: DecodedBody): readonly Job[] =>
+      planJobs({ content, ...(rerun && { rerun }) }, worker.registry)
+    const jobs = plan(content).filter(({ name }) => !row.accepted.has(name))
+    const open = { row, id, event, life, jobs }
+    const isNew = Math.abs(clock.now() - (row.created ?? 0)) < HANDLER_MISSING_MS
+    if (isNew && jobs.some(({ kind }) => kind === 'no-handler')) {
+      logger.warn('no handler takes this type; the event waits 10 minutes for a new version of the worker', {
+        eventId: id,
+      })
+      return stall(worker, row, { isOwner: false })
+    }
+    const looked = await lookUp(worker, open)
+    if ('status' in looked) {
+      reportUnavailable(worker, looked, { eventId: id })
+      return stall(worker, row, { isOwner: false })
+    }
+    const { ends } = looked
+    let alone = looked.mustRunAlone
+    let next: readonly Job[] = jobs.filter(({ name }) => !ends.has(name))
+    // Under a rate limit, leases also expire because many workers overload the ledger. It only recovers if they all
+    // pause, so no single worker is elected then.
+    const reserves = alone && next.every((job) => rateOf(job) === undefined)
+    if (reserves && !(await worker.schedule.reserve(row))) return WAITS
+    let isOwner = reserves
+    const runNext = async (): Promise<void> => {
+      for (const { name } of next) ends.delete(name)
+      for (const job of next) {
+        // On shutdown, leave the remaining handlers to another worker. The stop signal is checked twice, because it
+        // can abort while `isCurrent` rereads the outbox row.
+        if (stop.aborted || !(await worker.isCurrent(row)) || stop.aborted) return
+        const outcome = await runJob(worker, open, job, alone)
+        ends.set(job.name, outcome)
+        isOwner ||= mayHaveClaimed(outcome)
       }
-      // Read the ledger before claiming the event. If another worker is handling it, that saves a claim that would
-      // fail.
-      // Look the event up as a first delivery, even if the row was redriven. A handler that succeeded before the
-      // redrive then counts as done, and does not run again.
-      const time = { lease: clock.now() + leaseMs, deadline: 0, signal: stop }
-      const arrival = { id, event, round: roundFrom(life, 0), redriven: false }
-      const taskOf = (job: Job): Task => ({ job, arrival, time, alone: false })
-      const requests = jobs.map((job) => claimRequest(taskOf(job)))
-      const decisions = await withinTime(clock, LEDGER_MS, ledger.look(requests), () => NO_ANSWER)
-      if ('status' in decisions) return leavePending(worker, row, { due: dueAfterNoAnswer(worker, id, decisions) })
-      const ends: Outcomes = new Map()
-      for (const [n, job] of jobs.entries()) {
-        const decision = decisions[n]
-        if (decision?.status === 'done') ends.set(job.name, decision)
-        if (decision?.status !== 'deferred') continue
-        const { until, turnGivenAt } = decision
-        const lost =
-          turnGivenAt && withinTime(clock, LEDGER_MS, isTurnLost(worker, taskOf(job), turnGivenAt), () => false)
-        if (!lost || !(await lost))
-          ends.set(job.name, { status: 'retry', due: until, because: turnGivenAt ? 'turn' : 'row' })
-      }
-      let next: readonly Job[] = jobs.filter(({ name }) => !ends.has(name))
-      let alone = decisions.some(({ status }) => status === 'suspect')
-      // Under a rate limit, leases also expire because many workers overload the ledger. It only recovers if they all
-      // pause, so no single worker is elected then.
-      const reserves = alone && next.every((job) => rateOf(job) === undefined)
-      if (reserves && !(await worker.schedule.reserve(row))) return { status: 'unsent' }
-      let isOwner = reserves
-      const runNext = async (): Promise<void> => {
-        for (const { name } of next) ends.delete(name)
-        for (const job of next) {
-          // On shutdown, leave the remaining handlers to another worker. The stop signal is checked twice, because it
-          // can abort while `isCurrent` rereads the outbox row.
-          if (stop.aborted || !(await worker.isCurrent(row)) || stop.aborted) return
-          const outcome = await runJob(worker, open, job, alone)
-          ends.set(job.name, outcome)
-          isOwner ||= mayHaveClaimed(outcome)
-        }
-      }
-      const begun = clock.now()
-      while (next.length > 0) {
-        if (alone) await (reserves ? runReserved(worker, lock, row, runNext) : lock.alone(runNext))
-        else await lock.beside(runNext)
-        if (clock.now() - begun >= SLICE_MS && worker.isWanted()) break
-        next = dueBetweenPages(ends, clock.now(), () => plan(worker.contentOf(row)))
-        alone = false
-      }
-      return settle(worker, open, ends, isOwner)
-    },
+    }
+    const begun = clock.now()
+    while (next.length > 0) {
+      if (alone) await (reserves ? runReserved(worker, lock, row, runNext) : lock.alone(runNext))
+      else await lock.beside(runNext)
+      if (clock.now() - begun >= SLICE_MS && worker.isWanted()) break
+      next = dueBetweenPages(ends, clock.now(), () => plan(worker.contentOf(row)))
+      alone = false
+    }
+    return settle(worker, open, ends, isOwner)
   }
+}
+
+/**
+ * Reads the ledger before claiming the event, which saves a failed write if another worker is handling it. `ends` has
+ * the handlers that need not or cannot run now.
+ */
+async function lookUp(
+  worker: Worker,
+  { id, event, life, jobs }: OpenEvent,
+): Promise<{ readonly ends: Outcomes; readonly mustRunAlone: boolean } | Unavailable> {
+  const { ledger, clock } = worker
+  // Look the event up as a first delivery, even if the row was redriven. A handler that succeeded before the redrive
+  // then counts as done, and does not run again.
+  const arrival = { id, event, round: roundFrom(life, 0), redriven: false }
+  const time = { lease: clock.now() + worker.leaseMs, deadline: 0, signal: worker.stop }
+  const taskOf = (job: Job): Task => ({ job, arrival, time, alone: false })
+  const requests = jobs.map((job) => claimRequest(taskOf(job)))
+  const decisions = await withinTime(clock, LEDGER_MS, ledger.look(requests), () => NO_ANSWER)
+  if ('status' in decisions) return decisions
+  const ends: Outcomes = new Map()
+  let mustRunAlone = false
+  for (const [n, job] of jobs.entries()) {
+    const decision = decisions[n]
+    if (decision?.status === 'done') ends.set(job.name, decision)
+    // A handler that cannot start is no reason to stop all other work.
+    if (decision?.status === 'suspect') mustRunAlone ||= await mayStart(worker, job)
+    if (decision?.status !== 'deferred') continue
+    const { until, turnGivenAt } = decision
+    const lost = turnGivenAt && withinTime(clock, LEDGER_MS, isTurnLost(worker, taskOf(job), turnGivenAt), () => false)
+    if (!lost || !(await lost))
+      ends.set(job.name, { status: 'retry', due: until, because: turnGivenAt ? 'turn' : 'row' })
+  }
+  return { ends, mustRunAlone }
+}
+
+/** Whether the handler is known not to be paused. */
+async function mayStart({ ledger: { pauses }, clock }: Worker, { name }: Job): Promise<boolean> {
+  await withinTime(clock, LEDGER_MS, pauses.refresh([name]), () => {})
+  return pauses.until(name) === 0 && pauses.failure(name) === undefined
 }
 
 /** Runs a task alone, and keeps its row reserved while it waits for this worker's other handlers. */
@@ -166,12 +180,7 @@ function mayHaveClaimed(outcome: TaskOutcome): boolean {
 }
 
 const NO_ANSWER = { status: 'unavailable', reason: 'TimeoutError' } as const
-
-/** Reports that the ledger is unavailable, and returns when to retry the event, in epoch milliseconds. */
-function dueAfterNoAnswer(worker: Worker, eventId: string, failure: Unavailable): number {
-  reportUnavailable(worker, failure, { eventId })
-  return worker.clock.now() + IGNORE_MS
-}
+const WAITS: RowResult = { status: 'waits', isStall: false }
 
 /** Runs one handler. If it takes longer than `leaseSeconds`, the attempt fails and the worker stops waiting for it. */
 async function runJob(
@@ -185,21 +194,16 @@ async function runJob(
   // On shutdown, an event that is already claimed normally still runs. The exception is a handler with a rate limit,
   // because waiting for that limit would delay the shutdown.
   const isStopped = (): boolean => rateOf(job) !== undefined && worker.stop.aborted
-  const time = { lease, deadline, signal, sleepMs, isStopped }
+  const time = { lease, deadline, signal, sleepMs, isStopped, isWanted: worker.isWanted }
   const arrival = { id, event, round: roundFrom(life, row.redrives), redriven: row.redrives > 0 }
   const running = runAttempt(worker, { job: withinLease(worker, job), arrival, time, alone })
-  const giveUp = (): TaskOutcome => ({
-    status: 'retry',
-    due: dueAfterNoAnswer(worker, id, NO_ANSWER),
-    because: 'ledger',
-  })
+  const giveUp = (): TaskOutcome => {
+    reportUnavailable(worker, NO_ANSWER, { eventId: id })
+    return { status: 'retry', due: clock.now() + SHORT_WAIT_MS, because: 'ledger' }
+  }
   const outcome = await withinTime(clock, leaseMs + LEDGER_MS, running, giveUp).finally(end)
   if (outcome.status !== 'retry' || outcome.because === 'page') return outcome
-  // If the handler is paused, back off exponentially, by using the event's age as the delay. An event that is 10 s old
-  // is checked again in 10 s, then in 20 s, and so on, until the pause ends.
-  const age = clock.now() - (row.created ?? 0)
-  const pauseEnd = worker.ledger.pauses.until(job.name)
-  return { ...outcome, due: Math.max(outcome.due, Math.min(clock.now() + age, pauseEnd)) }
+  return { ...outcome, due: dueWhilePaused(outcome, row, worker.ledger.pauses.until(job.name), clock.now()) }
 }
 
 /**
@@ -219,70 +223,56 @@ function withinLease({ clock, leaseMs }: Worker, job: Job): Job {
   return { ...job, run }
 }
 
-/**
- * Combines the outcomes of an event's handlers into a result for its outbox row. If all handlers are done, the row is
- * marked as relayed (`accepted`). If any handler needs a retry, the row is postponed. Otherwise a handler has given up,
- * and the row becomes a dead letter.
- */
-async function settle(
-  worker: Worker,
-  { row, id, life, jobs }: OpenEvent,
-  ends: Outcomes,
-  isOwner: boolean,
-): Promise<DeliveryResult> {
-  const { clock, ledger, telemetry } = worker
-  const finished = [...ends].flatMap(([name, { status }]) => (status === 'handled' || status === 'done' ? [name] : []))
-  if (finished.length === jobs.length) {
-    // This event may have been redriven after it became a dead letter because no handler took its type. The ledger
-    // lists such a dead letter under the handler name `<consumer>/-`. The event is now handled, so mark that ledger row
-    // as resolved. Ignore errors, because the row expires anyway.
-    const unhandled = { id, name: `${worker.registry.name}/-` }
-    const closing = row.redrives > 0 && ledger.letters.closeMoved(unhandled, roundFrom(life, row.redrives))
-    if (closing) await withinTime(clock, LEDGER_MS, closing, () => {}).catch(() => {})
-    return { status: 'accepted' }
-  }
-  // Also record the finished handlers on the outbox row. Their ledger rows have a TTL, and can expire while the event
-  // is still postponed or dead. Without this record, those handlers would then run again.
-  const isNoted = finished.length === 0 || (await worker.noteFinished(row, finished))
-  const dues = [...ends.values()].flatMap((end) =>
-    end.status === 'retry' ? [end.due] : end.status === 'suspect' ? [0] : [],
-  )
-  if (!isNoted || ends.size < jobs.length) dues.push(0)
-  for (const end of ends.values()) if (end.status === 'retry' && end.because === 'turn') worker.onTurn(end.due)
-  const causes = [...ends.values()].flatMap((end) => (end.status === 'retry' ? [end.because] : []))
-  // Another worker's claim of one handler may have ended while this worker ran the next handler. So look again soon.
-  if (isOwner && causes.includes('row')) dues.push(0)
-  const isPlanned = isNoted && ends.size >= jobs.length && !causes.includes('ledger')
-  const isHealthy = causes.length === dues.length && causes.every((cause) => cause === 'turn' || cause === 'page')
-  if (dues.length > 0) return leavePending(worker, row, { due: Math.min(...dues), isOwner, isPlanned, isHealthy })
-  const refusals: DeliveryResult[] = []
+/** Decides what becomes of the row, and makes the writes that must come before it is marked. */
+async function settle(worker: Worker, open: OpenEvent, ends: Outcomes, isOwner: boolean): Promise<RowResult> {
+  const { row, jobs } = open
+  const outcomes = jobs.map(({ name }) => ends.get(name))
+  const finished = jobs.map(({ name }) => name).filter((name) => isFinished(ends.get(name)))
+  // Record the finished handlers on a row that stays. Their ledger rows have a TTL, and can expire while the event is
+  // still postponed or dead. Without this record, those handlers would then run again.
+  const isNoted = finished.length === 0 || finished.length === jobs.length || (await worker.noteFinished(row, finished))
+  for (const end of outcomes) if (end?.status === 'retry' && end.because === 'turn') worker.onTurn(end.due)
+  const decision = decideRow({ row, outcomes, isOwner, isNoted, now: worker.clock.now() })
+  if (decision.status === 'waits') return leavePending(worker, row, decision)
+  return decision.status === 'accepted' ? accept(worker, open) : refuse(worker, open, ends, isOwner)
+}
+
+async function accept({ clock, ledger, registry }: Worker, { row, id, life }: OpenEvent): Promise<RowResult> {
+  // This event may have been redriven after it became a dead letter because no handler took its type. The ledger lists
+  // such a dead letter under the handler name `<consumer>/-`. The event is now handled, so mark that ledger row as
+  // resolved. Ignore errors, because the row expires anyway.
+  const unhandled = { id, name: `${registry.name}/-` }
+  const closing = row.redrives > 0 && ledger.letters.closeMoved(unhandled, roundFrom(life, row.redrives))
+  if (closing) await withinTime(clock, LEDGER_MS, closing, () => {}).catch(() => {})
+  return { status: 'accepted' }
+}
+
+async function refuse(worker: Worker, { row, id }: OpenEvent, ends: Outcomes, isOwner: boolean): Promise<RowResult> {
+  const { clock, ledger, logger, telemetry } = worker
+  const refusals: RowResult[] = []
   for (const [name, end] of ends) {
     if (end.status === 'dead') refusals.push(gaveUp(name))
     if (end.status !== 'exhausted') continue
     // Mark the event as dead in the ledger first. If the process crashes before the outbox row is marked as dead too,
     // that row is still pending, so a worker picks it up again.
     const marked = await withinTime(clock, LEDGER_MS, ledger.markDead(end.exhausted), () => NO_ANSWER)
-    if (marked.status !== 'written')
-      return leavePending(worker, row, {
-        due: marked.status === 'stale' ? 0 : dueAfterNoAnswer(worker, id, marked),
-        isOwner,
-      })
+    if (marked.status === 'unavailable') reportUnavailable(worker, marked, { eventId: id })
+    if (marked.status !== 'written') return stall(worker, row, { isOwner })
     telemetry.count('deadLettered')
-    worker.logger.error(RESULT_LOGS.dead, {
-      eventId: id,
-      handler: name,
-      attempts: end.exhausted.attempts,
-    })
+    logger.error(RESULT_LOGS.dead, { eventId: id, handler: name, attempts: end.exhausted.attempts })
     refusals.unshift(gaveUp(name, end.exhausted.failure))
   }
-  return refusals[0] ?? { status: 'unsent' }
+  return refusals[0] ?? WAITS
 }
 
 /**
  * Returns the result that makes an outbox row a dead letter. The error message may contain event data, so it is stored
  * but not logged.
  */
-export function gaveUp(handler: string, failure = 'gave up; `show` has the error'): DeliveryResult {
+export function gaveUp(
+  handler: string,
+  failure = 'gave up; `show` has the error',
+): Extract<RowResult, { status: 'refused' }> {
   // The stored reason has a size limit, and prefixing the handler's name may exceed it. Split the text into the error
   // and its root cause, so that `reasonWithCause` can shorten the error and keep the cause.
   const [error = '', ...causes] = (handler + AFTER_HANDLER + failure).split(CAUSED_BY)
@@ -290,19 +280,11 @@ export function gaveUp(handler: string, failure = 'gave up; `show` has the error
   return { status: 'refused', reason, logged: `${handler} gave up` }
 }
 
-type Wait = {
-  readonly due: number
-  /** Whether this worker has claimed or reserved the event. */
-  readonly isOwner?: boolean
-  /** True for a normal wait, such as a retry's backoff. Otherwise the row has stalled, and the worker backs off. */
-  readonly isPlanned?: boolean
-  /** True if the event only waits for a rate limit, or for its next page. */
-  readonly isHealthy?: boolean
+function stall(worker: Worker, row: PendingRow, { isOwner }: { readonly isOwner: boolean }): Promise<RowResult> {
+  return leavePending(worker, row, decideStall({ row, isOwner, now: worker.clock.now() }))
 }
 
-async function leavePending({ clock, schedule }: Worker, row: PendingRow, wait: Wait): Promise<DeliveryResult> {
-  const due = Math.max(wait.due, clock.now() + SOON_MS)
-  const correct = wait.isHealthy ? schedule.keep : schedule.reschedule
-  const isStored = await (wait.isOwner ? correct(row, due) : schedule.postpone(row, due))
-  return { status: wait.isPlanned && isStored ? 'unsent' : 'failed' }
+async function leavePending({ schedule }: Worker, row: PendingRow, wait: Wait): Promise<RowResult> {
+  const isStored = await schedule.wait(row, wait)
+  return { status: 'waits', isStall: wait.isStall || !isStored }
 }

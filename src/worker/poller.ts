@@ -4,7 +4,7 @@ import type { Run } from '../dispatch/run.ts'
 import { ENTRIES_PER_QUERY, queryShards, type ShardCursor } from '../dispatch/sweep-index.ts'
 import type { IndexEntry, IndexRange } from '../table/queries.ts'
 import { isDueAt, keyText, workerShards } from '../table/row.ts'
-import { type Progress, type Work, workName } from './progress.ts'
+import { firstRowOf, type Progress, type Work, workName } from './progress.ts'
 import type { Schedule } from './schedule.ts'
 
 /**
@@ -18,10 +18,10 @@ const NEWEST_ENTRIES = 100
 const REREAD_ENTRIES = 250
 /** How many pages a poll reads ahead in one shard. */
 const PAGES_AHEAD = 20
-/** If this much work has stalled since the last poll, a random pick would rarely find the work that can be finished. */
-const MANY_STALLS = 75
-/** How much of the newest work then goes first. */
-const NEWEST_WORK = 25
+/** How late an entry may reach the GSI, through its lag or a slow transaction, and still be found by reading ahead. */
+const LAG_MS = 5000
+/** How many of a poll's places go to the newest work in a clogged backlog. */
+const NEWEST_WORK = { created: 25, due: 60 }
 
 export type Poll = {
   /** Shuffled, so that workers rarely pick the same rows. */
@@ -36,8 +36,11 @@ export type Poll = {
 
 /** Finds groups and ungrouped rows that are ready to be handled, in the GSI `pending`. */
 export type Poller = {
-  /** `stalled` is how much work has stalled since the last poll. Never rejects. */
-  readonly poll: (run: Run, stalled: number) => Promise<Poll>
+  /**
+   * `isClogged` means that the backlog consists mostly of work that cannot be finished now, so that a random pick would
+   * rarely find other work. The newest work then goes first. Never rejects.
+   */
+  readonly poll: (run: Run, isClogged: boolean) => Promise<Poll>
   /** Yields the work of all shards, from their first page to their last. Logs and skips a shard that fails. */
   readonly wholePass: (run: Run) => AsyncGenerator<Work>
 }
@@ -64,45 +67,52 @@ export function createPoller({ source, clock, progress, schedule }: PollerOption
     const now = clock.now()
     return [...Map.groupBy(entries, workName).values()]
       .filter((work): work is [IndexEntry] => work.some(({ due }) => isDueAt(due, now)))
-      .filter((work) => !schedule.isPostponed(work[0]) && !progress.isBackingOff(work))
+      .filter((work) => !schedule.isPostponed(work) && !progress.isBackingOff(work))
       .map((work) => ({ work, place: clock.random() }))
       .sort((one, other) => one.place - other.place)
       .map(({ work }) => work)
   }
 
   /** Adds to `entries`. Returns true if it has used up its pages before it reached the shard's newest entries. */
-  const readAhead = async (run: Run, shard: string, from: IndexEntry, entries: IndexEntry[]): Promise<boolean> => {
-    const until = clock.now()
+  const readAhead = async (run: Run, shard: string, entries: IndexEntry[]): Promise<boolean> => {
     const read = (range: Omit<IndexRange, 'shard'>) =>
-      run.callStore((store, signal) => store.readIndex({ shard, until, ...range }, signal))
-    const newest = await read({ limit: NEWEST_ENTRIES, descending: true })
-    entries.push(...firstOfEach(newest.entries.toReversed()))
-    let after = seenUpTo.get(shard) ?? from
-    let hasGap = newest.more && !newest.entries.some((one) => one.due < after.due || isSameEntry(one, after))
-    // Work that does not fit into this poll must not count as seen.
+      run.callStore((store, signal) => store.readIndex({ shard, ...range }, signal))
+    const newest = await read({ limit: NEWEST_ENTRIES, until: clock.now(), descending: true })
+    entries.push(...firstOfEach(newest.entries))
+    // An entry counts as seen only once no earlier one can still appear.
+    const until = clock.now() - LAG_MS
     for (let pages = 0; readyWork(entries).length <= MAX_WORK; pages += 1) {
-      seenUpTo.set(shard, hasGap ? after : (newest.entries[0] ?? after))
-      if (!hasGap || pages === PAGES_AHEAD || run.over()) return hasGap
-      const page = await read({ limit: ENTRIES_PER_QUERY, after })
+      const after = seenUpTo.get(shard)
+      if (after !== undefined && (after.due > until || reachesBackTo(after, newest.entries))) return false
+      if (pages === PAGES_AHEAD || run.over()) return true
+      const page = await read({ limit: ENTRIES_PER_QUERY, until, ...(after && { after }) })
+      // No poll reads these entries again soon, and their work may be busy, or may not fit into this poll.
+      for (const entry of firstOfEach(page.entries)) schedule.keep(entry)
       entries.push(...firstOfEach(page.entries))
-      after = page.entries.at(-1) ?? after
-      hasGap = page.more
+      const last = page.entries.at(-1)
+      if (last !== undefined) seenUpTo.set(shard, last)
+      if (!page.more) return false
     }
     return false
   }
 
+  /** A redriven row is new only by its `due`. So are the rows that return from a wait, which can crowd out all others. */
   const newestFirst = (work: readonly Work[]): Work[] => {
-    const untried = work.filter((one) => !progress.hasStalled(one)).sort(([one], [other]) => other.due - one.due)
-    return [...new Set([...untried.slice(0, NEWEST_WORK), ...work])]
+    const untried = work.filter((one) => !progress.hasStalled(one))
+    const newest = (time: 'created' | 'due'): Work[] =>
+      untried.toSorted(([one], [other]) => (other[time] ?? 0) - (one[time] ?? 0)).slice(0, NEWEST_WORK[time])
+    const chosen = new Set([...new Set([...newest('created'), ...newest('due'), ...work])].slice(0, MAX_WORK))
+    // Keep the shuffle. Rows that return under a rate limit must be spread out, or the limit would go partly unused.
+    return [...work.filter((one) => chosen.has(one)), ...work.filter((one) => !chosen.has(one))]
   }
 
   return {
-    poll: async (run, stalled) => {
+    poll: async (run, isClogged) => {
       const isFromStart = cursors.every(({ after }) => after === undefined)
       const page = await queryShards(run, cursors)
-      const entries = [...page.entries, ...schedule.keptEntries()]
-      const isStuck = stalled >= MANY_STALLS
-      const readsAhead = page.next.length > 0 && (isStuck || readyWork(entries).length < MAX_WORK)
+      // The kept entries go first, because the GSI does not show a `due` that was not written.
+      const entries = [...schedule.keptEntries(), ...page.entries]
+      const readsAhead = page.next.length > 0 && (isClogged || readyWork(entries).length < MAX_WORK)
       const limit = readsAhead ? REREAD_ENTRIES : ENTRIES_PER_QUERY
       cursors = shards.map((first) => {
         const next = page.next.find(({ shard }) => shard === first.shard)
@@ -113,10 +123,10 @@ export function createPoller({ source, clock, progress, schedule }: PollerOption
         return false
       }
       const long = readsAhead ? page.next : []
-      const gaps = await Promise.all(long.map(({ shard, after }) => readAhead(run, shard, after, entries).catch(warn)))
-      const work = readyWork(entries)
+      const gaps = await Promise.all(long.map(({ shard }) => readAhead(run, shard, entries).catch(warn)))
+      const work = isClogged ? newestFirst(readyWork(entries)) : readyWork(entries)
       return {
-        work: (isStuck ? newestFirst(work) : work).slice(0, MAX_WORK),
+        work: work.slice(0, MAX_WORK),
         isWhole: isFromStart && page.next.length === 0 && work.length <= MAX_WORK,
         isCatchingUp: gaps.includes(true),
         failure: page.unread === shards.length ? { error: page.error } : undefined,
@@ -132,11 +142,12 @@ export function createPoller({ source, clock, progress, schedule }: PollerOption
   }
 }
 
-/** Keeps the first entry of each group, and those of all ungrouped rows. */
+/** Keeps the entry of each group's first row, and those of all ungrouped rows. */
 function firstOfEach(entries: readonly IndexEntry[]): IndexEntry[] {
-  return [...Map.groupBy(entries, workName).values()].flatMap((work) => work.slice(0, 1))
+  return Array.from(Map.groupBy(entries, workName).values(), firstRowOf)
 }
 
-function isSameEntry(one: IndexEntry, other: IndexEntry): boolean {
-  return one.due === other.due && keyText(one) === keyText(other)
+/** Whether a shard's newest entries include all that follow `seen`. */
+function reachesBackTo(seen: IndexEntry, newest: readonly IndexEntry[]): boolean {
+  return newest.some((one) => one.due < seen.due || (one.due === seen.due && keyText(one) === keyText(seen)))
 }

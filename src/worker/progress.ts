@@ -1,8 +1,6 @@
 import { retryBackoff } from '../base/backoff.ts'
 import type { Clock } from '../base/clock.ts'
-import type { Destination, Run } from '../dispatch/run.ts'
 import type { IndexEntry } from '../table/queries.ts'
-import type { PendingRow } from '../table/read-row.ts'
 import { isOrderedKey, keyText, type RowKey } from '../table/row.ts'
 
 /** One unit of work: the GSI entries of one group, or the entry of a single ungrouped row. */
@@ -16,26 +14,26 @@ export function workName(key: RowKey): string {
   return isOrderedKey(key) ? key.pk : keyText(key)
 }
 
+/** The entry of the row that has to run first. The GSI sorts by `due`, so it can list that row last. */
+export function firstRowOf(entries: readonly IndexEntry[]): IndexEntry {
+  return entries.reduce((first, entry) =>
+    entry.sk < first.sk || (entry.sk === first.sk && entry.due < first.due) ? entry : first,
+  )
+}
+
 /** The delays for work that has stalled twice or more in a row. After its first stall, the next poll retries it. */
 const BACKOFF = { firstSeconds: 2, capSeconds: 30 }
 /** A stall is forgotten this long after its delay has ended, because its row may be gone. */
 const REMEMBER_MS = 30_000
 const MAX_STALLS = 10_000
-
-/** One try at a unit of work. */
-type Visit = {
-  /** The run to use for this work. It observes what happens to the rows. */
-  readonly run: Run
-  /** Waits for the writes that mark the rows, and records whether the work has stalled. Never rejects. */
-  readonly end: () => Promise<void>
-}
+const MANY_STALLS = 75
 
 /**
- * Backs off from work that stalls. Work stalls if no row of it is marked, dead-lettered or left for a planned reason
- * (`unsent`). For example, its row belongs to another Region, a request fails, or its GSI entry is outdated.
+ * Backs off from work that stalls. Work stalls if no row of it is marked, dead-lettered or left to wait as planned.
+ * For example, its row belongs to another Region, a request fails, or its GSI entry is outdated.
  */
 export type Progress = {
-  readonly visit: (run: Run, work: Work) => Visit
+  readonly note: (work: Work, hasProgressed: boolean) => void
   readonly hasStalled: (work: Work) => boolean
   readonly isBackingOff: (work: Work) => boolean
   /** Returns the counts since the last call, and forgets old stalls. Call it once per poll. */
@@ -44,6 +42,9 @@ export type Progress = {
 
 /** `stalled` includes `newlyStalled`. `recovered` counts work that made progress after a stall. */
 type Counts = { stalled: number; newlyStalled: number; recovered: number }
+
+/** Whether so much work has stalled since the last poll that it clogs the backlog. */
+export const isStuck = ({ stalled }: Counts): boolean => stalled >= MANY_STALLS
 
 export function createProgress(clock: Clock): Progress {
   const stalls = new Map<string, { readonly times: number; readonly until: number }>()
@@ -59,13 +60,9 @@ export function createProgress(clock: Clock): Progress {
     stalls.set(name, { times: times + 1, until: clock.now() + (times === 0 ? 0 : retryBackoff(times, BACKOFF) * 1000) })
   }
   return {
-    visit: (run, work) => {
-      const observed = observe(run)
-      const end = async (): Promise<void> => {
-        if (!(await observed.hasProgressed())) noteStall(entryName(work))
-        else if (stalls.delete(entryName(work))) counts.recovered += 1
-      }
-      return { run: observed.run, end }
+    note: (work, hasProgressed) => {
+      if (!hasProgressed) noteStall(entryName(work))
+      else if (stalls.delete(entryName(work))) counts.recovered += 1
     },
     hasStalled: (work) => stalls.has(entryName(work)),
     isBackingOff: (work) => (stalls.get(entryName(work))?.until ?? 0) > clock.now(),
@@ -75,47 +72,6 @@ export function createProgress(clock: Clock): Progress {
       const taken = counts
       counts = { stalled: 0, newlyStalled: 0, recovered: 0 }
       return taken
-    },
-  }
-}
-
-function observe(run: Run): { readonly run: Run; readonly hasProgressed: () => Promise<boolean> } {
-  const marks = new Set<Promise<void>>()
-  let hasFinishedRow = false
-  let hasFailedMark = false
-  let waitsAsPlanned = false
-  const mark = (row: PendingRow): void => {
-    const marking: Promise<void> = run.marker.markSoon(row).then((answer) => {
-      marks.delete(marking)
-      if (answer === 'written') hasFinishedRow = true
-      else if (answer !== 'stale') hasFailedMark = true
-    })
-    marks.add(marking)
-  }
-  const flush = async (): Promise<void> => {
-    await Promise.all(marks)
-  }
-  const observed = (destination: Destination): Destination => ({
-    ...destination,
-    send: async (row, notAfter) => {
-      const answer = await destination.send(row, notAfter)
-      waitsAsPlanned = answer.status === 'unsent'
-      return answer
-    },
-  })
-  return {
-    run: {
-      ...run,
-      destinations: new Map([...run.destinations].map(([name, destination]) => [name, observed(destination)])),
-      // One failed mark counts for all rows of the visit, so that no list of rows grows during an outage.
-      marker: { ...run.marker, mark, flush, failed: () => hasFailedMark },
-      onDeadLetter: () => {
-        hasFinishedRow = true
-      },
-    },
-    hasProgressed: async () => {
-      await flush()
-      return hasFinishedRow || (waitsAsPlanned && !hasFailedMark)
     },
   }
 }

@@ -6,12 +6,11 @@ import type { TimeBudget } from '../base/time-budget.ts'
 import { type ExpectedRow, expectedOf } from '../table/guard.ts'
 import type { IndexEntry } from '../table/queries.ts'
 import type { PendingRow } from '../table/read-row.ts'
-import { isDueAt, type RowKey } from '../table/row.ts'
+import { isDueAt, isOrderedKey, type RowKey } from '../table/row.ts'
 import type { RowStore, WriteResult } from '../table/row-store.ts'
-import { workName } from './progress.ts'
+import { SHORT_WAIT_MS, type Wait } from './decide.ts'
+import { firstRowOf, type Work, workName } from './progress.ts'
 
-/** Delays up to this length are tracked in memory, because they are not worth a DynamoDB write. */
-const SHORT_WAIT_MS = 5000
 /**
  * The longest that a worker postpones an outbox row at a time, in milliseconds. If the event must wait longer, a worker
  * rechecks the ledger after this time and postpones the row again. The cap keeps a worker with a skewed clock from
@@ -21,12 +20,19 @@ const LONGEST_WAIT_MS = 300_000
 /** How long a reservation lasts unless it is renewed. A shorter lease shortens it too. */
 const RESERVATION_MS = 30_000
 const MAX_KEPT = 1000
+const MAX_SKIPPED = 100_000
 const CONCURRENT_WRITES = 25
 
 type ScheduledRow = ExpectedRow & { readonly id: string }
 
+/** Polls skip the work until `until`. Until `laterRowsUntil`, they also skip the entries of the rows behind `sk`. */
+type Skip = { readonly until: number; readonly sk: string; readonly laterRowsUntil: number }
+
+/** `unwritten` is set if the entry's `due` is known only to this process. */
+type Kept = { readonly entry: IndexEntry; readonly unwritten?: ScheduledRow }
+
 /**
- * Decides when workers look at a row again, through the row's `due`. That only saves reads: the ledger decides whether a
+ * Controls when workers look at a row again, through the row's `due`. That only saves reads: the ledger decides whether a
  * handler may run. Times are in epoch milliseconds, and no method rejects.
  *
  * A worker that sees another's claim postpones the row to the end of the lease. The claim can end much earlier, so its
@@ -36,21 +42,15 @@ type ScheduledRow = ExpectedRow & { readonly id: string }
  *     other:         read row ── see claim ──────────────────── postpone: fails, because `due` has changed
  */
 export type Schedule = {
-  /**
-   * Postpones a row that this process has not claimed, unless its `due` has changed since it was read. A short delay is
-   * kept only in memory. Returns false if the write fails.
-   */
-  readonly postpone: (row: PendingRow, due: number) => Promise<boolean>
-  /** Sets a row's `due` after a claim of this process has ended unfinished. Returns false if the write fails. */
-  readonly reschedule: (row: PendingRow, due: number) => Promise<boolean>
-  /**
-   * Like `reschedule`, for a healthy event that waits for its rate limit or its next page. A short wait costs no write:
-   * this process returns to the row by itself, even if another has postponed it.
-   */
-  readonly keep: (row: PendingRow, due: number) => Promise<boolean>
-  /** The kept rows, which polls add to the entries of the GSI. */
+  /** Carries out a wait. Returns false if the write fails. */
+  readonly wait: (row: PendingRow, wait: Wait) => Promise<boolean>
+  /** Keeps an entry that no poll will read again soon, until a visit has dealt with it. */
+  readonly keep: (entry: IndexEntry) => void
+  /** The kept entries, which polls add to those of the GSI. */
   readonly keptEntries: () => readonly IndexEntry[]
-  /** Reschedules the kept rows for other workers, on shutdown. Gives up if a write fails. */
+  /** Call this when a visit begins. Returns a function that keeps the work again, if the visit leaves it unfinished. */
+  readonly take: (key: RowKey) => () => void
+  /** Writes the waits that were put off until shutdown. Gives up if a write fails. */
   readonly handOver: () => Promise<void>
   /**
    * Elects the one process that stops its other work to retry a crashed event alone. Returns false if another process
@@ -60,9 +60,9 @@ export type Schedule = {
   /** Call this every `renewEveryMs` while the reserved row waits. */
   readonly renewReservation: (row: PendingRow) => Promise<unknown>
   readonly renewEveryMs: number
-  /** Whether polls should skip this row and its group for now. */
-  readonly isPostponed: (key: RowKey) => boolean
-  /** Forgets that this process has postponed or kept a row, or its group. */
+  /** Whether polls should skip this work for now. */
+  readonly isPostponed: (work: Work) => boolean
+  /** Forgets that a row or its group has to wait. */
   readonly resume: (key: RowKey) => void
 }
 
@@ -76,18 +76,25 @@ type ScheduleOptions = {
 
 export function createSchedule({ store, budget, clock, logger, leaseMs }: ScheduleOptions): Schedule {
   const reservationMs = Math.min(leaseMs, RESERVATION_MS)
-  /** Until when polls skip each group or ungrouped row, in the order in which they were postponed. */
-  const skipped = new Map<string, number>()
-  const kept = new Map<string, ScheduledRow & IndexEntry>()
+  const skipped = new Map<string, Skip>()
+  const kept = new Map<string, Kept>()
 
+  /** A wait of more than two leases cannot be another process's claim, which might end at any moment. */
+  const isFirm = (due: number): boolean => due > clock.now() + 2 * leaseMs
   const skip = (row: RowKey, due: number): void => {
     const now = clock.now()
-    for (const [name, until] of skipped) {
-      if (until > now) break
+    for (const [name, { until, laterRowsUntil }] of skipped) {
+      if (Math.max(until, laterRowsUntil) > now && skipped.size < MAX_SKIPPED) break
       skipped.delete(name)
     }
+    const laterRowsUntil = isOrderedKey(row) && isFirm(due) ? Math.min(due, now + LONGEST_WAIT_MS) : 0
     skipped.delete(workName(row))
-    skipped.set(workName(row), Math.min(due, now + SHORT_WAIT_MS))
+    skipped.set(workName(row), { until: Math.min(due, now + SHORT_WAIT_MS), sk: row.sk, laterRowsUntil })
+  }
+  const keep = (one: Kept): void => {
+    const name = workName(one.entry)
+    const waitsLong = (skipped.get(name)?.laterRowsUntil ?? 0) > clock.now()
+    if (!kept.has(name) && kept.size < MAX_KEPT && !waitsLong) kept.set(name, one)
   }
   const write = async (row: ScheduledRow, due: number, ifDue?: number): Promise<WriteResult | 'failed'> => {
     try {
@@ -99,42 +106,46 @@ export function createSchedule({ store, budget, clock, logger, leaseMs }: Schedu
       return 'failed'
     }
   }
-  const isWaiting = ({ due = 0 }: PendingRow): boolean => !isDueAt(due, clock.now())
 
   return {
-    postpone: async (row, due) => {
+    wait: async (row, { due, write: when }) => {
       skip(row, due)
-      if (due <= clock.now() + SHORT_WAIT_MS || (isWaiting(row) && (row.due ?? 0) <= due)) return true
-      return (await write(row, due, exactDue(row))) !== 'failed'
+      if (when === 'never') return true
+      if (when === 'at-shutdown' && kept.size < MAX_KEPT) {
+        const { pk, sk, id } = row
+        kept.set(workName(row), { entry: { pk, sk, due }, unwritten: { ...expectedOf(row), id } })
+        return true
+      }
+      return (await write(row, due, when === 'if-unchanged' ? exactDue(row) : undefined)) !== 'failed'
     },
-    reschedule: async (row, due) => {
-      skip(row, due)
-      return (await write(row, due)) !== 'failed'
+    keep: (entry) => keep({ entry }),
+    keptEntries: () => Array.from(kept.values(), ({ entry }) => entry),
+    take: (key) => {
+      const taken = kept.get(workName(key))
+      kept.delete(workName(key))
+      skipped.delete(workName(key))
+      return () => taken && keep(taken)
     },
-    keep: async (row, due) => {
-      skip(row, due)
-      if (due > clock.now() + SHORT_WAIT_MS || kept.size >= MAX_KEPT) return (await write(row, due)) !== 'failed'
-      kept.set(workName(row), { ...expectedOf(row), id: row.id, due })
-      return true
-    },
-    keptEntries: () => [...kept.values()],
     handOver: () =>
-      forEachConcurrently(kept.values(), CONCURRENT_WRITES, async (row) => {
-        if ((await write(row, row.due)) === 'failed') kept.clear()
+      forEachConcurrently(kept.values(), CONCURRENT_WRITES, async ({ entry, unwritten }) => {
+        if (unwritten !== undefined && (await write(unwritten, entry.due)) === 'failed') kept.clear()
       }),
     reserve: async (row) => {
       const until = clock.now() + reservationMs
-      if (!isWaiting(row) && (await write(row, until, exactDue(row))) !== 'stale') return true
+      if (isDueAt(row.due ?? 0, clock.now()) && (await write(row, until, exactDue(row))) !== 'stale') return true
       skip(row, until)
       return false
     },
     renewReservation: (row) => write(row, clock.now() + reservationMs),
     renewEveryMs: reservationMs / 3,
-    isPostponed: (key) => (skipped.get(workName(key)) ?? 0) > clock.now(),
-    resume: (key) => {
-      skipped.delete(workName(key))
-      kept.delete(workName(key))
+    isPostponed: (work) => {
+      const now = clock.now()
+      const first = firstRowOf(work)
+      if (!isDueAt(first.due, now) && isFirm(first.due)) return true
+      const { until = 0, sk = '', laterRowsUntil = 0 } = skipped.get(workName(first)) ?? {}
+      return until > now || (laterRowsUntil > now && (first.sk > sk || !isDueAt(first.due, now)))
     },
+    resume: (key) => void skipped.delete(workName(key)),
   }
 }
 

@@ -8,7 +8,7 @@ import { createTimeBudget } from '../base/time-budget.ts'
 import { withinTime } from '../base/within-time.ts'
 import { fromEnvironment, VARIABLES } from '../deployment/settings.ts'
 import { createDynamoRowStore } from '../dispatch/dynamo-row-store.ts'
-import { type Destination, openRun, type Run } from '../dispatch/run.ts'
+import { openRun, type Run } from '../dispatch/run.ts'
 import { type DecodedBody, readBody, withTime } from '../event/codec.ts'
 import { warnOfText, watchNumbers } from '../event/number-warning.ts'
 import { checkLargeNumbers, type LargeNumbers } from '../event/read-json.ts'
@@ -25,6 +25,7 @@ import { KEEP_RELAYED_SECONDS } from '../table/row.ts'
 import { createPoller, type Poller } from './poller.ts'
 import { createProgress, type Progress } from './progress.ts'
 import { createSchedule, type Schedule } from './schedule.ts'
+import { type BeginVisit, createVisits } from './visit.ts'
 
 /** Which events a worker gets, and from where. */
 export type TableOptions = ClientChoice & {
@@ -83,6 +84,7 @@ export type WorkerTable = AttemptDependencies & {
   readonly poller: Poller
   readonly progress: Progress
   readonly schedule: Schedule
+  readonly beginVisit: BeginVisit
   /**
    * Logs a warning if the last worker that started on this source had a different name. Users may expect each name to
    * get all of the source's events, but the workers compete for them. Never rejects.
@@ -90,11 +92,8 @@ export type WorkerTable = AttemptDependencies & {
   readonly checkName: (name: string) => Promise<void>
   /** Parses the event in an outbox row. */
   readonly contentOf: (row: PendingRow) => DecodedBody
-  /**
-   * Creates the context for passing outbox rows to `destination` with the relay's delivery code. No more rows are
-   * started once `isOver` returns true.
-   */
-  readonly begin: (destination: Destination, isOver: () => boolean, stop?: AbortSignal) => Promise<Run>
+  /** Creates the context that polls and visits share. No more rows are read once `isOver` returns true. */
+  readonly begin: (isOver: () => boolean, stop?: AbortSignal) => Promise<Run>
   /**
    * Whether a row is still pending and unchanged. Rereads it if the last read was more than a second ago. Never throws.
    */
@@ -147,6 +146,7 @@ export function openTable(options: TableOptions): WorkerTable {
     poller: createPoller({ source, clock, progress, schedule }),
     progress,
     schedule,
+    beginVisit: createVisits(progress, schedule),
     checkName: (worker) => {
       const check = async (): Promise<void> => {
         const otherWorker = (await complete.swapWorkerName(tableName, source, worker)) ?? worker
@@ -160,14 +160,14 @@ export function openTable(options: TableOptions): WorkerTable {
       if (numbers.gaveText) warnOfText(logger, options.logger, content)
       return withTime(content, created)
     },
-    begin: async (destination, isOver, stop) => {
+    begin: async (isOver, stop) => {
       const regions = new Set([region ?? (await regionOf(client))])
       const read: Run['read'] = (image) => {
         const reading = readRow(image, regions, 'worker')
         if (reading.kind === 'pending') readAt.set(reading.row, clock.now())
         return reading
       }
-      const routing = { destinations: new Map([[HERE, destination]]), destinationsOf: () => [HERE] }
+      const routing = { destinations: new Map(), destinationsOf: () => undefined }
       const marking = { keepSeconds: KEEP_RELAYED_SECONDS, stop }
       return openRun({ store, budget, clock, logger, telemetry, read, over: isOver, ...routing, ...marking })
     },
@@ -187,9 +187,3 @@ export function openTable(options: TableOptions): WorkerTable {
     },
   }
 }
-
-/**
- * A worker reuses the relay's delivery code, with its handlers as the only destination. This is that destination's
- * name.
- */
-const HERE = 'worker'

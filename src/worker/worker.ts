@@ -4,17 +4,15 @@ import { checkOptions, inRange, invalidSetting, omitUndefined } from '../base/op
 import { createPool } from '../base/pool.ts'
 import { readVariables } from '../deployment/first-use.ts'
 import { logPatterns, patternsInHandlers, patternsInRoutes } from '../deployment/patterns.ts'
-import { openLane, relayRows } from '../dispatch/relay-rows.ts'
-import type { Run } from '../dispatch/run.ts'
 import type { Around, Handler } from '../handler/define/handler.ts'
 import { createManifestWriter, describeRunning } from '../handler/define/manifest.ts'
 import { checkRegistry } from '../handler/define/registry.ts'
 import type { Committer } from '../outbox/commit.ts'
 import { isOrderedKey } from '../table/row.ts'
-import { createHandlerDestination } from './handle-row.ts'
-import { type Work, workName } from './progress.ts'
+import { createRowHandler } from './handle-row.ts'
+import { isStuck, type Work, workName } from './progress.ts'
 import { openTable, TABLE_OPTIONS, type TableOptions } from './table.ts'
-import { createTimeSlices } from './time-slices.ts'
+import { type Rows, readUngrouped } from './visit.ts'
 
 export type WorkerOptions = TableOptions & {
   /**
@@ -122,13 +120,15 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
   const onTurn = (due: number): void => {
     lastTurn = Math.max(lastTurn, due)
   }
+  /** Whether events that this worker has postponed are still waiting for their rate limit. */
+  const hasTurns = (): boolean => clock.now() < lastTurn + TURN_PAUSE_MS
   /** The work that is waiting for a slot, running, or waiting for its marks. */
   const busy = new Set<string>()
   let slotsWanted = 0
   const isWanted = (): boolean => slotsWanted > concurrency
   // A spread would miss the getters and methods of options that are a class instance.
   const { name, handlers, ignore, around, maxDepth } = options
-  const destination = createHandlerDestination({
+  const handle = createRowHandler({
     ...table,
     isWanted,
     onTurn,
@@ -137,41 +137,29 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
     registry: { name, handlers, ...omitUndefined({ ignore, around, maxDepth }), ...describeRunning(options) },
     stop: signal,
   })
-  const run = await table.begin(destination, () => signal.aborted, signal)
+  const run = await table.begin(() => signal.aborted, signal)
   const pool = createPool(concurrency)
-  const takeShare = createTimeSlices()
 
-  const warn = (error: unknown): never[] => {
-    logger.warn('events could not be read', { reason: errorName(error) })
-    return []
-  }
-  /** Runs a task in the concurrency pool. Resolves when the task starts, not when it finishes. */
-  const start = async (work: Work, task: (run: Run) => Promise<unknown>): Promise<void> => {
+  const warn = (error: unknown): void => logger.warn('events could not be read', { reason: errorName(error) })
+  /** Visits work in the concurrency pool. Resolves when the visit starts, not when it ends. */
+  const start = async (work: Work, rows?: Promise<Rows>): Promise<void> => {
     await run.marker.caughtUp()
     busy.add(workName(work[0]))
     slotsWanted += 1
     return pool.start(async () => {
-      const visit = progress.visit(run, work)
-      if (!signal.aborted) {
-        schedule.resume(work[0])
-        await task(visit.run).catch(warn)
-      }
+      if (signal.aborted) return
+      const { handled, ended } = table.beginVisit(run, work, { handle, isWanted, rows })
+      void ended.then(() => busy.delete(workName(work[0])))
+      // If `rows` has failed, that is already logged.
+      await handled.catch((error) => rows === undefined && warn(error))
       slotsWanted -= 1
-      void visit.end().then(() => busy.delete(workName(work[0])))
     })
   }
   const startPage = async (page: readonly Work[]): Promise<void> => {
-    const keys = page.map(([key]) => key).filter((key) => !isOrderedKey(key))
-    const readAt = clock.now()
-    const images =
-      keys.length === 0 ? [] : await run.callStore((store, abort) => store.readRows(keys, abort)).catch(warn)
-    const rows = Map.groupBy(images.map(run.read), (reading) => reading.kind !== 'unreadable' && workName(reading.key))
-    for (const work of page.filter(([key]) => !isOrderedKey(key))) {
-      const readings = rows.get(workName(work[0])) ?? []
-      await start(work, (run) => relayRows(run, openLane(), { readings, readAt }))
-    }
-    for (const work of page.filter(([key]) => isOrderedKey(key)))
-      await start(work, (run) => takeShare(run, work[0].pk, work, isWanted))
+    const rows = readUngrouped(run, page)
+    await rows.catch(warn)
+    for (const work of page.filter(([key]) => !isOrderedKey(key))) await start(work, rows)
+    for (const work of page.filter(([key]) => isOrderedKey(key))) await start(work)
   }
   /**
    * Starts all events that are ready to be handled and not running yet. Returns how many of their groups and
@@ -192,14 +180,14 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
     // Store the list of this worker's handlers in the ledger, so that the `verify` command knows which handlers should
     // have received an event. Do not await the write, so that a hanging request cannot delay polling.
     noting ??= writeManifest(table).finally(() => (noting = undefined))
-    const { work, isCatchingUp } = await table.poller.poll(run, counts.stalled)
+    const { work, isCatchingUp } = await table.poller.poll(run, isStuck(counts) || hasTurns())
     const fresh = await startDue(work)
     counts = progress.takeCounts()
     // New work counts as progress when it starts, and is subtracted again if it stalls.
     const moving = fresh - counts.newlyStalled + counts.recovered
     quiet = moving > 0 || isCatchingUp ? 0 : quiet + 1
     if (moving >= MANY) continue
-    const longest = clock.now() < lastTurn + TURN_PAUSE_MS ? TURN_PAUSE_MS : idleMs
+    const longest = hasTurns() ? TURN_PAUSE_MS : idleMs
     const pause = Math.min(longest, FIRST_PAUSE_MS * 2 ** Math.min(Math.max(0, quiet - 1), MAX_DOUBLINGS))
     await clock.sleep(pause, signal).catch(() => {})
   }

@@ -56,7 +56,10 @@ export type Task = {
   readonly job: Job
   readonly arrival: Arrival
   readonly time: Pick<Invocation, 'lease' | 'deadline' | 'signal'> &
-    Partial<Pick<Invocation, 'sleepMs' | 'isStopped' | 'onDeadline'>>
+    Partial<Pick<Invocation, 'sleepMs' | 'isStopped' | 'onDeadline'>> & {
+      /** Whether other events are waiting for this task's share of the process's concurrency. */
+      readonly isWanted?: () => boolean
+    }
   /** True if the process runs no other handler at the same time, so that a crash can be blamed on this event. */
   readonly alone: boolean
   /**

@@ -275,7 +275,13 @@ describeOnBoth("the relay's access layer for the outbox table", 'outboxTable', (
       await put(unorderedRow('k7', { due: 1, shard: 'p#10' }))
       const first = await store.readIndex({ shard: 'p#09', limit: 3 }, signal)
       expect(first.entries.map(({ due }) => due)).toEqual([1, 2, 3])
-      expect(first.entries[0]).toEqual({ pk: 'K#shop/k1', sk: '-', due: 1, type: 'order.placed' })
+      expect(first.entries[0]).toEqual({
+        pk: 'K#shop/k1',
+        sk: '-',
+        due: 1,
+        type: 'order.placed',
+        created: expect.any(Number),
+      })
       expect(first.more).toBe(true)
       const after = first.entries.at(-1)
       if (after === undefined) throw new Error('no entry')

@@ -1,0 +1,180 @@
+import { relayGroup } from '../dispatch/groups/relay-group.ts'
+import { openLane, relayRows } from '../dispatch/relay-rows.ts'
+import type { DeliveryResult, Run } from '../dispatch/run.ts'
+import type { PendingRow, RowReading } from '../table/read-row.ts'
+import { isOrderedKey, type RowKey } from '../table/row.ts'
+import { findEarlier } from './find-earlier.ts'
+import { type Progress, type Work, workName } from './progress.ts'
+import type { Schedule } from './schedule.ts'
+
+/*
+ * The only adapter to `relayRows` and `relayGroup`, which keep a group's order, and mark rows as relayed or dead. They
+ * see the handlers as a destination that either takes a row or leaves it `unsent`.
+ */
+
+/** If other work waits for a slot, a group or a paginated handler gives up its own after this long. */
+export const SLICE_MS = 1000
+/** A group's time slice also ends after this many events. */
+const SLICE_EVENTS = 25
+/** `relayGroup` remembers each row that it finishes. So a group that never runs empty starts over after this many. */
+const EVENTS_PER_CALL = 250
+const MAX_HEADS = 10_000
+const LONG_BACKLOG = 100
+
+/** What becomes of a row: it is marked as relayed, becomes a dead letter, or stays pending and holds up its group. */
+export type RowResult =
+  | { readonly status: 'accepted' }
+  | Extract<DeliveryResult, { status: 'refused' }>
+  | { readonly status: 'waits'; readonly isStall: boolean }
+
+export type Rows = { readonly readings: readonly RowReading[]; readonly readAt: number }
+
+type Visitor = {
+  /** Never rejects. */
+  readonly handle: (row: PendingRow) => Promise<RowResult>
+  /** Whether a group should stop once its time slice is used up. */
+  readonly isWanted: () => boolean
+  /** The result of `readUngrouped`, if the row was read together with others. */
+  readonly rows?: Promise<Rows> | undefined
+}
+
+/** One try at a unit of work. */
+type Visit = {
+  /** Resolves when the last row has been handled. Rejects if the outbox table cannot be read. */
+  readonly handled: Promise<void>
+  /** Resolves when the rows are marked too, and the progress is recorded. Never rejects. */
+  readonly ended: Promise<void>
+}
+
+export type BeginVisit = (run: Run, work: Work, visitor: Visitor) => Visit
+
+/** Reads the ungrouped rows of this work with one request. */
+export async function readUngrouped(run: Run, work: readonly Work[]): Promise<Rows> {
+  const keys = work.map(([key]) => key).filter((key) => !isOrderedKey(key))
+  const readAt = run.clock.now()
+  const images = keys.length === 0 ? [] : await run.callStore((store, signal) => store.readRows(keys, signal))
+  return { readings: images.map(run.read), readAt }
+}
+
+export function createVisits(progress: Progress, schedule: Schedule): BeginVisit {
+  /** The sequence number at which each group's last visit stopped. The next poll may show only much later rows. */
+  const heads = new Map<string, number>()
+
+  const visitRow = async (run: Run, work: Work, { handle, rows = readUngrouped(run, [work]) }: Visitor) => {
+    const { readings, readAt } = await rows
+    const own = readings.filter((one) => one.kind !== 'unreadable' && workName(one.key) === workName(work[0]))
+    await relayRows(sendingTo(run, handle), openLane(), { readings: own, readAt })
+  }
+
+  const visitGroup = async (run: Run, work: Work, { handle, isWanted }: Visitor) => {
+    const [{ pk }] = work
+    const begun = run.clock.now()
+    let events = 0
+    let isOver = false
+    let earlier: number | undefined
+    let restartAfter = EVENTS_PER_CALL
+    let restartAt: RowKey | undefined
+    const hasHadSlice = (): boolean => events >= SLICE_EVENTS || (events > 0 && run.clock.now() - begun >= SLICE_MS)
+    const handleInSlice = async (row: PendingRow): Promise<RowResult | undefined> => {
+      heads.set(pk, Number(row.sk))
+      isOver ||= hasHadSlice() && isWanted()
+      if (isOver) return undefined
+      if (events >= restartAfter) {
+        restartAt = row
+        return undefined
+      }
+      earlier = row.redrives > 0 ? await findEarlier(run, row) : undefined
+      if (earlier !== undefined) return undefined
+      const result = await handle(row)
+      events += 1
+      if (result.status !== 'waits') heads.delete(pk)
+      return result
+    }
+    const slice = { ...sendingTo(run, handleInSlice), over: () => isOver || run.over() }
+    const relayFrom = async (starts: readonly number[]): Promise<void> => {
+      await relayGroup(slice, { pk, sequences: starts, bounded: false })
+      while (restartAt !== undefined) {
+        await run.marker.flush()
+        if (run.marker.failed(restartAt)) return
+        const next = Number(restartAt.sk)
+        restartAt = undefined
+        restartAfter = events + EVENTS_PER_CALL
+        await relayGroup(slice, { pk, sequences: [next, ...starts.filter((start) => start > next)], bounded: false })
+      }
+    }
+
+    const sequences = work.map(({ sk }) => Number(sk)).concat(heads.get(pk) ?? [])
+    heads.delete(pk)
+    if (heads.size > MAX_HEADS) heads.clear()
+    // Keep the start of a long backlog even if no event gets to run. Searching for it again would read the whole group.
+    if (work.length >= LONG_BACKLOG) heads.set(pk, Math.min(...sequences))
+    await relayFrom(sequences.sort((a, b) => a - b))
+    if (earlier !== undefined) await relayFrom([earlier])
+    return isOver || (events === 0 && run.over())
+  }
+
+  return (shared, work, visitor) => {
+    const { run, marks } = watchMarks(shared)
+    const putBack = schedule.take(work[0])
+    let last: RowResult | undefined
+    const handle = async (row: PendingRow): Promise<RowResult> => {
+      last = await visitor.handle(row)
+      return last
+    }
+    const visit = async (): Promise<void> => {
+      let isUnfinished = true
+      try {
+        const isGroup = isOrderedKey(work[0])
+        const wasCutShort = await (isGroup ? visitGroup : visitRow)(run, work, { ...visitor, handle })
+        // An ungrouped row that waits as planned gets a new GSI entry. The later rows of a group do not.
+        isUnfinished = wasCutShort || (last?.status === 'waits' && (isGroup || last.isStall))
+      } finally {
+        if (isUnfinished) putBack()
+      }
+    }
+    const end = async (): Promise<void> => {
+      await run.marker.flush()
+      const waitsAsPlanned = last?.status === 'waits' && !last.isStall
+      progress.note(work, marks.hasFinishedRow || (waitsAsPlanned && !marks.hasFailed))
+    }
+    const handled = visit()
+    return { handled, ended: handled.then(end, end) }
+  }
+}
+
+const HERE = 'worker'
+
+/** Makes `handle` the run's only destination. It returns undefined for a row that it has not looked at. */
+function sendingTo(run: Run, handle: (row: PendingRow) => Promise<RowResult | undefined>): Run {
+  const send = async (row: PendingRow): Promise<DeliveryResult> => {
+    const result = await handle(row)
+    return result === undefined || result.status === 'waits' ? { status: 'unsent' } : result
+  }
+  return { ...run, destinations: new Map([[HERE, { send, paused: () => false }]]), destinationsOf: () => [HERE] }
+}
+
+/** All visits share the marker, so that they can share its requests. This gives one visit a view of its own marks. */
+function watchMarks(shared: Run) {
+  const pending = new Set<Promise<void>>()
+  const marks = { hasFinishedRow: false, hasFailed: false }
+  const mark = (row: PendingRow): void => {
+    const marking: Promise<void> = shared.marker.markSoon(row).then((answer) => {
+      pending.delete(marking)
+      if (answer === 'written') marks.hasFinishedRow = true
+      else if (answer !== 'stale') marks.hasFailed = true
+    })
+    pending.add(marking)
+  }
+  const flush = async (): Promise<void> => {
+    await Promise.all(pending)
+  }
+  const run: Run = {
+    ...shared,
+    // One failed mark counts for all rows of the visit, so that no list of rows grows during an outage.
+    marker: { ...shared.marker, mark, flush, failed: () => marks.hasFailed },
+    onDeadLetter: () => {
+      marks.hasFinishedRow = true
+    },
+  }
+  return { run, marks }
+}

@@ -1,0 +1,82 @@
+import type { Event } from '../../../src/event/event.ts'
+import { rowKey, workerShard } from '../../../src/table/row.ts'
+import { nameOf, openSite } from './site.ts'
+
+/** Multiplies the backlogs of the workers' tests. With `WORKER_VOLUME=10`, one group gets 100,000 events. */
+export const VOLUME = Number(process.env['WORKER_VOLUME'] ?? 1)
+
+export type WorkerSite = ReturnType<typeof openWorkerSite>
+
+/** A site with workers or claimers, which also measures what they request, and how long each event waits. */
+export function openWorkerSite(
+  options: Partial<Parameters<typeof openSite>[0]> & Pick<Parameters<typeof openSite>[0], 'handlers'>,
+) {
+  const site = openSite({ runner: 'worker', leaseSeconds: 60, ...options })
+  const used = { requests: 0, indexEntries: 0, writeUnits: 0 }
+  const { clientFor } = site.dynamo
+  const metered: typeof clientFor = (process) => {
+    const client = clientFor(process)
+    const send = async (...request: Parameters<typeof client.send>) => {
+      const input = request[0].input as {
+        UpdateExpression?: string
+        Statements?: []
+        TransactItems?: []
+        IndexName?: string
+      }
+      used.requests += 1
+      used.writeUnits +=
+        input.Statements?.length ?? (input.UpdateExpression ? 1 : 2 * (input.TransactItems?.length ?? 0))
+      const answer = (await client.send(...request)) as unknown as { Count?: number }
+      if (input.IndexName !== undefined) used.indexEntries += answer.Count ?? 0
+      return answer
+    }
+    return Object.assign(Object.create(client), { send })
+  }
+  Object.assign(site.dynamo, { clientFor: metered })
+  // Moving an index entry costs two units, and removing it one. Each change of the ledger is assumed to change its index.
+  site.outbox.onChange(({ before, after, by }) => {
+    if (by !== undefined && before?.due?.N !== after?.due?.N) used.writeUnits += after?.due === undefined ? 1 : 2
+  })
+  site.ledger.onChange(() => {
+    used.writeUnits += 1
+  })
+  const writtenAt = new Map<string, number>()
+  const startedAt = new Map<string, number>()
+
+  return {
+    ...site,
+    write: (...given: Parameters<typeof site.write>) => {
+      const written = site.write(...given)
+      writtenAt.set(written.name, site.scheduler.now())
+      return written
+    },
+    /** Call this from a handler. */
+    noteStart: (event: Event): void => {
+      if (!startedAt.has(nameOf(event))) startedAt.set(nameOf(event), site.scheduler.now())
+    },
+    startedAt,
+    /** The longest time from the write of one of these events to its start, or until now if it has not started. */
+    longestWait: (names: readonly string[]): number =>
+      Math.max(...names.map((name) => (startedAt.get(name) ?? site.scheduler.now()) - (writtenAt.get(name) ?? 0))),
+    /** Lets time pass, and returns what was used per second. */
+    measure: async (ms: number): Promise<typeof used> => {
+      const before = { ...used }
+      await site.pass(ms)
+      const perSecond = (name: keyof typeof used): number => ((used[name] - before[name]) * 1000) / ms
+      return {
+        requests: perSecond('requests'),
+        indexEntries: perSecond('indexEntries'),
+        writeUnits: perSecond('writeUnits'),
+      }
+    },
+    used,
+  }
+}
+
+/** Returns the names of groups that share the index shard of this group. */
+export function neighborsOf(group: string, count: number): string[] {
+  const shardOf = (group: string): string => workerShard(rowKey({ source: 'shop', group, sequence: 1 }))
+  const names: string[] = []
+  for (let n = 0; names.length < count; n += 1) if (shardOf(`n${n}-`) === shardOf(group)) names.push(`n${n}-`)
+  return names
+}
