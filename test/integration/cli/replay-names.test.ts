@@ -1,4 +1,5 @@
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { DescribeTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
@@ -117,6 +118,25 @@ it('`replay` lists what it leaves out, sends the rest, and exits with 1', async 
   })
   await run()
   expect(runs).toEqual(['pay 1'])
+})
+
+it('`replay` scans a large table for an id only with --scan, even with --yes', async () => {
+  const { type, write, relayPending, queue } = await openShop(['1'])
+  const lost = await write({ key: 'lost' })
+  await relayPending()
+  queue.purge()
+  const { send } = DynamoDBClient.prototype
+  const large = vi.spyOn(DynamoDBClient.prototype, 'send').mockImplementation(function (this: unknown, ...args) {
+    if (args[0] instanceof DescribeTableCommand) return Promise.resolve({ Table: { TableSizeBytes: 2 ** 30 } })
+    return Reflect.apply(send, this, args)
+  })
+  onTestFinished(() => large.mockRestore())
+  expect(await type(lost, ...PAY, '--yes')).toMatchObject({
+    code: EXIT.incomplete,
+    said: expect.stringMatching(/1 not found.* needs a scan \(--scan/),
+  })
+  expect(await type(lost, ...PAY, '--yes', '--scan')).toMatchObject({ code: EXIT.ok })
+  expect(queue.receive(10)).toHaveLength(1)
 })
 
 it('a dry run of `replay` lists the first 20 events, and --json has the others', async () => {

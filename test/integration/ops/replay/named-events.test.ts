@@ -110,6 +110,7 @@ describe('the order of a named replay', () => {
       await send(shop, [trial])
       if (when === 'has run') await shop.run()
       expect(await warningsOf(shop, [1, 2, 3])).toMatch(warning)
+      expect(await warningsOf(shop, [1, 2, 3], { again: true })).not.toContain('later events')
     }
   })
 })
@@ -318,6 +319,24 @@ describe('a named replay leaves out', () => {
     expect(await shop.ran()).toBe('1')
   })
 
+  it('with `missing`, a parked event, and one that the ledger may have forgotten', async () => {
+    const shop = await openHandled([1], undefined, { handler: { onDeadLetter: 'hold' } })
+    await shop.write({ key: 'old' })
+    await sweep(shop, { keepRelayedSeconds: 90 * 86_400 })
+    await shop.run()
+    await passDays(shop, 40)
+    shop.failOnly('pay 2')
+    await shop.order([2, 3], 'g')
+    expect(outcomes(await send(shop, ['old', 3], { missing: true }))).toEqual(['3 left dead', 'old left too-old'])
+    expect(shop.queue.receive(1)).toEqual([])
+  })
+
+  it('an event that `type` excludes', async () => {
+    const shop = await openHandled([1])
+    expect(outcomes(await send(shop, [1], { type: 'order.paid' }))).toEqual(['1 skipped not-selected'])
+    expect(await shop.ran()).toBe('')
+  })
+
   it('everything if a handler holds one of its groups', async () => {
     const shop = await openHandled([1], 'g', { handler: { onDeadLetter: 'hold' } })
     await shop.order([2], 'h')
@@ -389,6 +408,11 @@ describe('a named replay warns', () => {
     expect(shop.outboxRows.items().map(({ pk }) => pk?.S)).toContain('K#mail/1')
   })
 
+  it('of no follow-up event if the handler has declined the event, or declares none', async () => {
+    for (const handler of [{ emits: ['mail.asked'], when: () => false }, {}])
+      expect(await warningsOf(await openHandled([1], undefined, { handler }), [1])).toBe('')
+  })
+
   it('of an unfinished whole replay of its handler', async () => {
     const shop = await openHandled([1, 2, 3], 'g', { names: ['pay', 'pay2'] })
     const interrupt = (more: Options) => {
@@ -396,6 +420,7 @@ describe('a named replay warns', () => {
       return sendAll(shop, { signal: stop.signal, onSent: () => stop.abort(), ...more })
     }
     await interrupt({ handlers: ['c/pay2'] })
+    await interrupt({ source: undefined as never, events: byKey([1, 2]) })
     expect(await warningsOf(shop, [3])).toBe('')
     await interrupt({})
     expect((await send(shop, [3])).warnings).toEqual([expect.stringMatching(/not finished, and includes c\/pay\./)])
@@ -430,6 +455,19 @@ describe('a named replay warns', () => {
   })
 })
 
+it('a named replay goes to the queue of the consumer that its handler has moved to', async () => {
+  const shop = await openHandled([1], undefined, { consumers: ['c', 'new'] })
+  const consumers = shop.system.consumers.map((one) => ({
+    ...one,
+    ledgerTable: shop.ledgerTable,
+    handlers: [one.name === 'c' ? 'c/mail' : 'c/pay'],
+  }))
+  await replay({ ...shop.system, consumers }, { events: [{ id: shop.ids[0] }], handlers: ['c/pay'], ...ANN })
+  expect(shop.operator.requests.filter(asks('SendMessage'))).toMatchObject([
+    { input: { QueueUrl: consumers[1]?.queueUrl } },
+  ])
+})
+
 it('a named replay keeps `ctx.idempotencyKey`', async () => {
   const shop = openWiredShop()
   const keys: string[] = []
@@ -446,6 +484,7 @@ it('a dry run writes nothing, and lists up to 1,000 events', async () => {
   for (const { events } of [await send(shop, [1], { dryRun: true }), await sendAll(shop, { dryRun: true })])
     expect(events).toEqual([{ ...event, outcome: 'planned' }])
   expect(shop.operator.requests.filter(({ action }) => /^(Update|Send)/.test(action))).toEqual([])
+  expect(Object.keys(await sendAll(shop, { dryRun: true }))).not.toContain('events')
   expect(await sendAll(shop)).not.toHaveProperty('events')
   for (const n of upTo(1000)) await shop.write({ key: `more/${n}` })
   await shop.relayPending()
