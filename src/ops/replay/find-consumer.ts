@@ -5,6 +5,7 @@ import type { CheckedSystem, ConsumerResources } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
 import { matchConsumer } from '../wiring/consumer-of.ts'
 import { consumerPart, didYouMean, handlersOf } from '../wiring/handler-names.ts'
+import { runsHandler } from '../wiring/namesakes.ts'
 import { readDeployed, type WiredConsumer } from '../wiring/wiring.ts'
 import { chooseNamesake } from './choose-namesake.ts'
 import type { ReplayOptions } from './replay-options.ts'
@@ -30,7 +31,9 @@ export async function findConsumer(
   const [first] = same
   const isApart = ({ queueUrl }: ConsumerResources): boolean =>
     first !== undefined && ![first, ...(first.namesakes ?? [])].some((one) => one.queueUrl === queueUrl)
-  if ([...same, ...named].some(isApart)) {
+  // During a move, two namesakes have the handler. Only the listed name says which of them is the old one.
+  const isUndecided = named.length !== 1 && same.filter((one) => runsHandler(one, handler)).length > 1
+  if (isUndecided || [...same, ...named].some(isApart)) {
     const choice = named.length > 0 ? '' : ` in their code. Choose with --into: ${namesOf(same)}`
     throw invalidSetting('consumer', `must name one consumer, but several are called ${name}${choice}`)
   }
