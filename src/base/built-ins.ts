@@ -1,5 +1,6 @@
 import crypto from 'node:crypto'
 import { OutboxError } from './errors.ts'
+import { consoleLogger } from './telemetry.ts'
 
 /*
  * The built-ins that we use and that an older Node.js lacks. Each is looked up when it is called, so a polyfill counts,
@@ -10,10 +11,10 @@ import { OutboxError } from './errors.ts'
 function call(owner: object, ownerName: string, name: string, args: readonly unknown[]): unknown {
   const builtIn: unknown = Reflect.get(owner, name)
   if (typeof builtIn === 'function') return Reflect.apply(builtIn, owner, args)
-  throw new OutboxError(
-    'INVALID_SETTING',
-    `dynamodb-outbox needs Node.js 22 or newer, but this is ${process.version}, which lacks ${ownerName}.${name}. On Lambda, change the function's runtime.`,
-  )
+  const message = `dynamodb-outbox needs Node.js 22 or newer, but this is ${process.version}, which lacks ${ownerName}.${name}. On Lambda, change the function's runtime.`
+  // Some callers, such as `claim`, survive any error, and log only its name.
+  consoleLogger.error(message, {})
+  throw new OutboxError('INVALID_SETTING', message)
 }
 
 export const mapGroupBy = (...args: unknown[]): unknown => call(Map, 'Map', 'groupBy', args)
