@@ -7,9 +7,10 @@ const [{ entry }] = build as unknown as readonly [{ readonly entry: Readonly<Rec
 const imports = Map.groupBy(await readImports(), ({ from }) => from)
 
 /** The packages that a file loads, directly or through other files of the project. */
-function packagesOf(file: string): readonly string[] {
+function packagesOf(file: string, withTypes = false): readonly string[] {
   const loaded = new Set([file])
-  for (const one of loaded) for (const { to, onlyTypes } of imports.get(one) ?? []) if (!onlyTypes) loaded.add(to)
+  for (const one of loaded)
+    for (const { to, onlyTypes } of imports.get(one) ?? []) if (withTypes || !onlyTypes) loaded.add(to)
   // The package's own name comes from the examples in comments.
   const external = [...loaded].filter((name) => !/^node:|^dynamodb-outbox|\.tsx?$/.test(name))
   return [...new Set(external.map((name) => name.split('/', name.startsWith('@') ? 2 : 1).join('/')))].sort()
@@ -37,6 +38,11 @@ it('each entry loads only the packages that it was released with', () => {
     middy: POWERTOOLS,
     cdk: ['aws-cdk-lib', 'constructs'],
   })
+})
+
+// The build keeps such an import in the declarations, even if no public type needs it.
+it('the test kit imports no type from the clients of SNS and EventBridge', () => {
+  expect(packagesOf('src/testing/index.ts', true).filter((name) => /client-(sns|eventbridge)/.test(name))).toEqual([])
 })
 
 // npm checks the range of an optional peer even in a project that never imports its entry.

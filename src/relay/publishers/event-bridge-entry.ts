@@ -1,13 +1,17 @@
-import type { PutEventsRequestEntry } from '@aws-sdk/client-eventbridge'
 import { checkEventOrData } from '../../event/attribute-mapping.ts'
 import { decodeBody, escapeNoncharacters } from '../../event/codec.ts'
 import { withoutByteOrderMark } from '../../event/read-json.ts'
 import type { OutgoingMessage } from '../destinations.ts'
 import { splitEvent } from './split-event.ts'
 
-/* The test kit and the CLI use this file too, so it must not load the EventBridge client. */
+/* The test kit and the CLI use this file too, so it must not import the EventBridge client, or its types. */
 
-export type Entry = Pick<PutEventsRequestEntry, 'Source' | 'DetailType' | 'Detail' | 'Resources'>
+export type Entry = {
+  readonly Source: string | undefined
+  readonly DetailType: string | undefined
+  readonly Detail: string
+  readonly Resources?: string[]
+}
 
 /** The maximum total size of the entries in one `PutEvents` request: just under 1 MiB. */
 export const MAX_REQUEST_BYTES = 1_048_575

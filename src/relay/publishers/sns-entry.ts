@@ -1,4 +1,3 @@
-import type { PublishBatchRequestEntry } from '@aws-sdk/client-sns'
 import {
   type AttributeMapping,
   checkEventOrData,
@@ -8,9 +7,15 @@ import {
 } from '../../event/attribute-mapping.ts'
 import type { OutgoingMessage } from '../destinations.ts'
 import { dataBody } from './data-body.ts'
-import { createFieldReader, mapAttributes, messageBytes, scalarText } from './message-attributes.ts'
+import {
+  createFieldReader,
+  type MessageAttributes,
+  mapAttributes,
+  messageBytes,
+  scalarText,
+} from './message-attributes.ts'
 
-/* The test kit and the CLI use this file too, so it must not load the SNS client. */
+/* The test kit and the CLI use this file too, so it must not import the SNS client, or its types. */
 
 /**
  * A topic's default `MaximumMessageSize`, which also limits the sum of a batch. The sender gives a larger event a
@@ -36,7 +41,13 @@ type Format = {
 
 /** An entry of a request, with its size. If it has a `fault`, it must not be sent. */
 export type SnsEntry = {
-  readonly entry: Omit<PublishBatchRequestEntry, 'Id'>
+  readonly entry: {
+    readonly Message: string | undefined
+    readonly Subject?: string | undefined
+    readonly MessageAttributes?: MessageAttributes
+    readonly MessageGroupId?: string
+    readonly MessageDeduplicationId?: string
+  }
   readonly bytes: number
   readonly fault: string | undefined
 }
