@@ -102,7 +102,7 @@ it('the API reference documents every package type used in a signature or table'
 
 it('the API reference omits deprecated functions, constants and properties', () => {
   // Exclude the `note` property of a redrive's outcome, which is the only `note` that is not deprecated.
-  const others = renewed.replace('| `note?` | `string` | The reason, if `outcome` is `kept`. |', '')
+  const others = renewed.replace('| `note?` | `string` | The reason, if `outcome` is `kept`.', '')
   expect(
     others.match(
       /runPullWorker|redriveMessages|RELAY_FILTER|PlainDestination|Pulling|FormerMembers|^\| `(?:pull|note)\??` /gm,

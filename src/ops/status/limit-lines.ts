@@ -88,10 +88,11 @@ export function findLines(known: Known): readonly Line[] {
     const found = lineOf(lines, waits)
     const isKnown = found !== undefined && (found.declared !== undefined || found.limit.name === limit.name)
     const line: Line = isKnown ? found : { name, limit, waiting: [], stale: [], queue: undefined }
+    const { waits: earlier = [] } = line
     const list = isSameRate(line.limit, limit) ? 'waiting' : 'stale'
     lines[isKnown ? lines.indexOf(found) : lines.length] = {
       ...line,
-      waits: joinWaits(waits, line.waits === undefined ? [] : [line.waits], line.limit),
+      waits: joinWaits(waits, [earlier].flat(), line.limit),
       [list]: [...line[list], ...waitingOf(waits)],
       queue: queues.find((one) => one.planned?.includes(waits)),
     }

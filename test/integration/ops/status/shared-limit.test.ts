@@ -8,14 +8,14 @@ const SES = { name: 'ses', runs: 1, perSeconds: 15 }
 type Groups = { readonly news?: string; readonly confirm?: string }
 
 /** 10 confirmations wait behind 60 newsletters, under one limit and in one queue. */
-async function openShop(groups: Groups = {}, fifo = true) {
+async function openShop(groups: Groups = {}, fifo = true, newsletters = 61) {
   const lastRun: Record<string, number> = {}
   const handlers = (limits = { news: SES, confirm: SES }) =>
     Object.entries(limits).map(([name, rateLimit]) =>
       on(name, name, () => void Object.assign(lastRun, { [`c/${name}`]: shop.clock.now() }), { rateLimit }),
     )
   const shop = openWiredShop({ handlers: handlers(), fifo })
-  for (const [type, events] of [['news', 61] as const, ['confirm', 10] as const]) {
+  for (const [type, events] of [['news', newsletters] as const, ['confirm', 10] as const]) {
     for (const _ of upTo(events)) await shop.write({ type, group: groups[type] })
     await shop.run()
   }
@@ -45,6 +45,16 @@ it.each([
   expect(before.notes.filter((note) => note.includes('ses is shared by c/confirm, c/news'))).toHaveLength(1)
   expect(Math.max(...(await errorsOf(before)))).toBeLessThan(3)
   expect((await status()).notes).toEqual([])
+})
+
+it('`status` does not add a sampled backlog to the other handler of a standard queue', async () => {
+  const { shop, status } = await openShop({}, false, 1700)
+  const { limits } = await status()
+  const { visible, invisible } = shop.queue.depth()
+  const messages = visible + invisible
+  expect(limits.map(({ backlog }) => backlog)).toEqual([10, messages - 10])
+  // The limiter leaves a margin of about 5 %.
+  for (const { endAt = 0 } of limits) expect((endAt - shop.clock.now()) / (messages * 15_000)).toBeCloseTo(1.05, 1)
 })
 
 it.each([
