@@ -31,16 +31,13 @@ const KINDS: ReadonlyMap<string, Readonly<Record<string, Check>>> = new Map(
 const IN_DEFAULT_BUNDLE: readonly string[] = ['sqs', 'event-bus']
 
 /**
- * Returns an error for each value in the routes with which the relay cannot start. A value that is known only at
+ * Returns an error for each destination with which the relay cannot start. A value that is known only at
  * deployment passes. So does any text if the relay has the user's `entry`, which can register any publisher for a kind.
  */
 export function findStartErrors(routes: readonly RouteSetting[], bundle: Bundle): string[] {
   // The relay gets the routes as JSON, which leaves out undefined values.
   const received: readonly RouteSetting[] = JSON.parse(JSON.stringify(routes))
-  return received.flatMap(({ source = [], type = [], to }) => [
-    ...errorOf(() => checkNames([source, type].flat())),
-    ...to.flatMap((destination) => errorOf(() => checkDestination(destination, bundle))),
-  ])
+  return received.flatMap(({ to }) => to).flatMap((destination) => errorOf(() => checkDestination(destination, bundle)))
 }
 
 function errorOf(check: () => void): string[] {
@@ -51,10 +48,6 @@ function errorOf(check: () => void): string[] {
     if (!isOutboxError(error, 'INVALID_SETTING')) throw error
     return [`The relay could not start. ${error.message}`]
   }
-}
-
-function checkNames(names: readonly unknown[]): void {
-  if (!names.every(isText)) throw invalidSetting('Each source and type of a route', 'must be a non-empty string')
 }
 
 function checkDestination({ kind, name, ...settings }: DestinationSetting, bundle: Bundle): void {

@@ -56,7 +56,7 @@ describe('synthesis', () => {
   })
 })
 
-describe("the verdict on a route's values", () => {
+describe("the verdict on a destination's values", () => {
   const SOUND = [
     { kind: 'sqs', queueUrl: 'http://127.0.0.1/111111111111/orders' },
     { kind: 'event-bus', busName: 'shop' },
@@ -67,11 +67,7 @@ describe("the verdict on a route's values", () => {
   const nine = JSON.stringify(Object.fromEntries([...'abcdefghi'].map((name) => [name, 'type'])))
   const VALUES = [undefined, null, '', 5, ['data'], 'data', 'payload', 'headers.title', '{"a":"type"}', nine]
   const routes = SOUND.flatMap((sound) =>
-    VALUES.flatMap((value) => [
-      ...SETTINGS.map((setting) => ({ to: [{ ...sound, name: 'n', [setting]: value }] })),
-      { type: value, to: [{ ...sound, name: 'n' }] },
-      { source: ['shop', value], to: [{ ...sound, name: 'n' }] },
-    ]),
+    VALUES.flatMap((value) => SETTINGS.map((setting) => ({ to: [{ ...sound, name: 'n', [setting]: value }] }))),
   )
   const OPTIONAL = { 'sns-topic': createSnsPublisher, 'event-bus-v2': createEventBridgeV2Publisher }
 
@@ -91,7 +87,7 @@ describe("the verdict on a route's values", () => {
       const routes = [route as never]
       return [...findStartErrors(routes, bundle), ...brokenRules({ routes }, ROUTES_RULES)].length === 0
     }
-    expect(routes.filter(starts).length).toBeGreaterThan(30)
+    expect(routes.filter(starts).length).toBeGreaterThan(20)
     expect(routes.filter((route) => starts(route) !== passes(route))).toEqual([])
   })
 
