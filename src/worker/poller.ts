@@ -38,7 +38,7 @@ export type Poll = {
 export type Poller = {
   /**
    * `isClogged` means that the backlog consists mostly of work that cannot be finished now, so that a random pick would
-   * rarely find other work. The newest work then goes first. Never rejects.
+   * rarely find other work. The newest work is then preferred. Never rejects.
    */
   readonly poll: (run: Run, isClogged: boolean) => Promise<Poll>
   /** Yields the work of all shards, from their first page to their last. Logs and skips a shard that fails. */

@@ -38,8 +38,8 @@ type Kept = { readonly entry: IndexEntry; readonly unwritten?: ScheduledRow }
  * A worker that sees another's claim postpones the row to the end of the lease. The claim can end much earlier, so its
  * owner's write must win in either order:
  *
- *     owner:  claim ─────────────────────── fail ── reschedule
- *     other:         read row ── see claim ──────────────────── postpone: fails, because `due` has changed
+ *     owner:  claim ─────────────────────── fail ── write: always
+ *     other:         read row ── see claim ─────────────────────── write if unchanged: fails
  */
 export type Schedule = {
   /** Carries out a wait. Returns false if the write fails. */

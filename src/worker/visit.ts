@@ -110,7 +110,7 @@ export function createVisits(progress: Progress, schedule: Schedule): BeginVisit
     if (work.length >= LONG_BACKLOG) heads.set(pk, Math.min(...sequences))
     await relayFrom(sequences.sort((a, b) => a - b))
     if (earlier !== undefined) await relayFrom([earlier])
-    return isOver || (events === 0 && run.over())
+    return isOver
   }
 
   return (shared, work, visitor) => {
