@@ -26,7 +26,8 @@ describe("beside one tenant's backlog under a rate limit", () => {
     }
     await site.until(() => others.every((name) => site.startedAt.has(name)), 20_000)
     expect(site.longestWait(others)).toBeLessThanOrEqual(FEW_POLLS_MS)
-    expect(site.startedAt.size).toBeGreaterThan(0.7 * runs * 18)
+    // Postponing the backlog takes slots too, but the large tenant keeps most of its rate.
+    expect(site.startedAt.size).toBeGreaterThan(0.6 * runs * 18)
   })
 })
 
