@@ -94,6 +94,18 @@ describe('a worker', () => {
     await worker.stop()
   })
 
+  it.each([
+    ['postpones a new event instead of sleeping for its rate limit if other work waits', 1, true],
+    ['sleeps for a near turn if it has free slots', 10, false],
+  ])('%s', async (_, concurrency, postpones) => {
+    const kit = openWiredWorkers()
+    await kit.write(...upTo(4).map((data) => ({ data })))
+    const worker = kit.start([kit.handler('h', () => {}, { rateLimit: { runs: 4, perSeconds: 1 } })], { concurrency })
+    await kit.drain(5000)
+    await worker.stop()
+    expect(kit.counts.has('deferred')).toBe(postpones)
+  })
+
   it("does not stop its other work for a crashed event while the handler's pauses cannot be read", async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'crashed', data: 'crashed' })
