@@ -1,5 +1,6 @@
 import { CfnDeletionPolicy, CfnResource, Resource, Stack, Token } from 'aws-cdk-lib'
 import type { ITable } from 'aws-cdk-lib/aws-dynamodb'
+import type { CfnEventSourceMapping } from 'aws-cdk-lib/aws-lambda'
 import type { IQueue } from 'aws-cdk-lib/aws-sqs'
 import type { Construct } from 'constructs'
 import type { ConsumerOutline } from '../../src/deployment/declaration.ts'
@@ -14,6 +15,7 @@ import { warn } from './declared-consumer.ts'
 
 export type Consumer = Construct & {
   readonly queue: IQueue
+  readonly mapping: Construct
   readonly ledgerTable: ITable
   readonly environment: Readonly<Record<string, string>>
   readonly consumerName: string | undefined
@@ -31,6 +33,11 @@ export function registerOutbox({ node: { root } }: Construct, routesTo: RoutesTo
 
 function sendersOf(consumer: Consumer): readonly RoutesTo[] {
   return (outboxes.get(consumer.node.root) ?? []).filter((routesTo) => routesTo(consumer).length > 0)
+}
+
+/** Whether one outbox sends directly to the queues of both consumers. */
+function shareOutbox(one: Consumer, other: Consumer): boolean {
+  return sendersOf(one).some((sender) => sendersOf(other).includes(sender))
 }
 
 /**
@@ -56,9 +63,9 @@ function areNamesakes(one: Consumer, other: Consumer): boolean {
   if (one.outline === undefined || one.outline.name !== other.outline?.name) return false
   if (one.ledgerTable === other.ledgerTable) return true
   // One app can deploy the same consumer in several environments. Those have outboxes or stacks of their own.
-  const [own, others] = [sendersOf(one), sendersOf(other)]
+  const areRouted = [one, other].every((consumer) => sendersOf(consumer).length > 0)
   const isOneStack = deployedStack(Stack.of(one)) === deployedStack(Stack.of(other))
-  const isOneSystem = own.length > 0 && others.length > 0 ? own.some((sender) => others.includes(sender)) : isOneStack
+  const isOneSystem = areRouted ? shareOutbox(one, other) : isOneStack
   return isOneSystem && mayBeOneTable(one.ledgerTable, other.ledgerTable)
 }
 
@@ -70,10 +77,13 @@ export function withNamesakes<One extends Consumer>(consumer: One, all: readonly
     .sort((a, b) => hasLedger(b) - hasLedger(a))
 }
 
-/** The name under which the CLI lists a consumer. Among namesakes, only the first has the name from its code. */
+/**
+ * The name under which the CLI lists a consumer. If an outbox sends directly to several namesakes, only the first has
+ * the name from its code. All others keep that name, because 0.7.0 could deploy them, and scripts may depend on it.
+ */
 export function listedName(consumer: Consumer, all: readonly Consumer[]): string {
   const { id, path } = consumer.node
-  const same = withNamesakes(consumer, all)
+  const same = withNamesakes(consumer, all).filter((one) => one === consumer || shareOutbox(one, consumer))
   if (same[0] === consumer) return consumer.consumerName ?? id
   const isTaken = same.some((one) => one !== consumer && one.node.id === id && one !== same[0])
   return isTaken || all.some(({ consumerName }) => consumerName === id) ? path.replaceAll('/', '-') : id
@@ -104,11 +114,16 @@ export function findSameNames(consumers: readonly Consumer[]): string[] {
   })
 }
 
-/** While a handler is in two namesakes, warns of each setting of the newer one that would spoil the move. */
+/**
+ * While a handler is in two namesakes, warns of each setting of the newer one that would spoil the move. A consumer can
+ * also read a topic or a second outbox through a permanent twin. That counts as a move only while its mapping is disabled.
+ */
 export function checkMove(consumer: Consumer, all: readonly Consumer[]): void {
   const same = withNamesakes(consumer, all)
   const own = subscriptionsOf(consumer)
+  const isDisabled = (consumer.mapping.node.defaultChild as CfnEventSourceMapping).enabled === false
   for (const old of same.slice(0, same.indexOf(consumer))) {
+    if (!isDisabled && !shareOutbox(old, consumer)) continue
     if (!subscriptionsOf(old).some((one) => own.includes(one))) continue
     const differing = Object.entries(SETTINGS).filter(([, isKept]) => !isKept(old, consumer))
     if (differing.length > 0)
@@ -134,7 +149,7 @@ function subscriptionsOf({ outline }: Consumer): readonly string[] {
 
 /** For each setting, whether the handlers find it unchanged in their new consumer. */
 const SETTINGS: Readonly<Record<string, (old: Consumer, next: Consumer) => boolean>> = {
-  '`source`': (old, next) => sourcesOf(old) === sourcesOf(next),
+  '`source`': (old, next) => !shareOutbox(old, next) || sourcesOf(old) === sourcesOf(next),
   '`fifo`': (old, next) => old.queue.fifo === next.queue.fifo,
   '`ledgerRetention`': (old, next) => keepDaysOf(old) === keepDaysOf(next),
   "the ledger's `encryptionKey`": (old, next) => !old.ledgerTable.encryptionKey || !!next.ledgerTable.encryptionKey,

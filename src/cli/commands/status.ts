@@ -7,7 +7,7 @@ import type { Concern } from '../../ops/notice.ts'
 import { COUNT_NAMES, nameInOutbox } from '../../ops/state-names.ts'
 import { asResult, type NotedStatus, type RowCount, readNotedStatus } from '../../ops/status/status.ts'
 import type { Verified } from '../../ops/status/verified.ts'
-import type { QueueDepth } from '../../ops/store/sqs-queues.ts'
+import { type QueueDepth, queueName } from '../../ops/store/sqs-queues.ts'
 import { count, duration, shellWord, time } from '../../ops/words.ts'
 import { systemCommand } from '../command.ts'
 import { type Io, usageError } from '../io.ts'
@@ -76,8 +76,9 @@ export function describeStatus(status: NotedStatus, outboxTable: string | undefi
     ...(verified === undefined ? [] : [['verifier', lastPass(verified, at)] as const]),
   ]
   const head = [['at', time(at)] as const, ...(outboxTable === undefined ? [] : outbox)]
+  const isShared = (name: string): boolean => consumers.filter((one) => one.name === name).length > 1
   const queues = consumers.map(({ name, queue, deadLetters }) => [
-    name,
+    isShared(name) ? `${name} (${queueName(queue.queueUrl)})` : name,
     ...depth(queue),
     deadLetters.unread ? '?' : String(deadLetters.visible + deadLetters.inFlight),
   ])

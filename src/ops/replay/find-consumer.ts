@@ -32,12 +32,15 @@ export async function findConsumer(
   const isApart = ({ queueUrl }: ConsumerResources): boolean =>
     first !== undefined && ![first, ...(first.namesakes ?? [])].some((one) => one.queueUrl === queueUrl)
   // During a move, two namesakes have the handler. Only the listed name says which of them is the old one.
-  const isUndecided = named.length !== 1 && same.filter((one) => runsHandler(one, handler)).length > 1
+  const types = valuesOf(type)
+  const isTaker = (one: WiredConsumer): boolean =>
+    types.length === 0 ? runsHandler(one, handler) : types.some((wanted) => runsHandler(one, handler, wanted))
+  const isUndecided = named.length !== 1 && same.filter(isTaker).length > 1
   if (isUndecided || [...same, ...named].some(isApart)) {
     const choice = named.length > 0 ? '' : ` in their code. Choose with --into: ${namesOf(same)}`
     throw invalidSetting('consumer', `must name one consumer, but several are called ${name}${choice}`)
   }
-  if (first !== undefined) return chooseNamesake(first, handlers, valuesOf(type), into !== undefined)
+  if (first !== undefined) return chooseNamesake(first, handlers, types, into !== undefined && named.length === 1)
   const hint =
     (into === undefined && didYouMean(handler, deployed.consumers.flatMap(handlersOf))) ||
     didYouMean(

@@ -2,6 +2,7 @@ import { Duration, RemovalPolicy, Stack } from 'aws-cdk-lib'
 import { Annotations, Match, Template } from 'aws-cdk-lib/assertions'
 import { Table } from 'aws-cdk-lib/aws-dynamodb'
 import { Key } from 'aws-cdk-lib/aws-kms'
+import type { CfnEventSourceMapping } from 'aws-cdk-lib/aws-lambda'
 import { expect, it } from 'vitest'
 import { type AddConsumerProps, OutboxConsumer, TransactionalOutbox } from '../../../cdk/index.ts'
 import { on } from '../../../src/consumer/index.ts'
@@ -95,4 +96,29 @@ it('warns of settings that would spoil a move, until the move is over', () => {
     expect.stringContaining('whose ledger is deleted with it'),
   ])
   expect(warningsWith([charge])).toEqual([])
+})
+
+/** Adds a twin of the consumer `shop` with other settings, which 0.7.0 could deploy too. */
+function addTwin(kind: 'behind a topic' | 'of a second outbox') {
+  const { stack, add } = openStack()
+  const { ledgerTable } = add('Shop', { consumer: shop, source: 'shop', removalPolicy: RemovalPolicy.DESTROY })
+  const props = { handler: someFunction(stack, 'TwinFunction'), consumer: shop, ledgerTable, fifo: false }
+  const twin =
+    kind === 'behind a topic'
+      ? new OutboxConsumer(stack, 'Twin', props)
+      : new TransactionalOutbox(stack, 'Second', { alarms: false, dashboard: false }).addConsumer('Twin', props)
+  return { stack, twin }
+}
+
+it.each(['behind a topic', 'of a second outbox'] as const)('a twin %s keeps its name, and gets no warning', (kind) => {
+  const { stack } = addTwin(kind)
+  expect(listedIn(stack)).toEqual(['shop', 'shop'])
+  expect(warningsOf(stack)).toEqual([])
+})
+
+it('warns of the settings of a twin behind a topic while its mapping is disabled', () => {
+  const { stack, twin } = addTwin('behind a topic')
+  const mapping = twin.mapping.node.defaultChild as CfnEventSourceMapping
+  mapping.enabled = false
+  expect(warningsOf(stack)).toContainEqual(expect.stringContaining('but differs in `fifo`.'))
 })

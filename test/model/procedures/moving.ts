@@ -40,7 +40,8 @@ export async function openMove(shop: Shop, moves: (handler: Handler) => boolean,
       for (let looks = 0; looks < 10; looks++) {
         await shop.pass(3 * MINUTE, 2)
         const { consumers, handlers, pauses }: OutboxStatus = await shop.json('status')
-        const { visible = 1, inFlight = 1 } = consumers.find(({ name }) => name === from)?.queue ?? {}
+        const { visible = 1, inFlight = 1 } =
+          consumers.find(({ queue }) => queue.queueUrl === shop.queuesOf(from).queue.url)?.queue ?? {}
         const isBusy = handlers.some((one) => isMoved(one) && one.retrying + one.waiting > 0) || pauses.some(isMoved)
         if (visible + inFlight === 0 && !isBusy) return looks
         await meanwhile()
