@@ -20,13 +20,19 @@ export function toMermaid(map: EventMap): string {
     else inConsumer.set(consumer, [...(inConsumer.get(consumer) ?? []), id + shape])
     return id
   }
-  const handler = (name: string): string =>
-    node(`["${label(name)}"]`, map.consumers.find(({ handlers }) => handlers.some((one) => one.name === name))?.name)
+  /** Two consumers can have a handler with one name, so `consumer` says which one is meant. */
+  const handler = (name: string, consumer?: string): string => {
+    const owners = map.consumers.filter(({ handlers }) => handlers.some((one) => one.name === name))
+    return node(`["${label(name)}"]`, (owners.find((one) => one.name === consumer) ?? owners[0])?.name)
+  }
   const link = (from: string, receiver: Receiver): void => {
     const { name, status, handlers, routes } = receiver
     const without = WITHOUT_HANDLER[status]
     const consumer = status === 'destination' ? undefined : name
-    const targets = without === undefined ? handlers.map(handler) : [node(`[/"${label(name)}: ${without}"/]`, consumer)]
+    const targets =
+      without === undefined
+        ? handlers.map((one) => handler(one, name))
+        : [node(`[/"${label(name)}: ${without}"/]`, consumer)]
     const isSure = status === 'worker' || (routes.length > 0 && status !== 'indirect')
     const text = isRoutedByTypeOnly(map, receiver) ? '' : `|"${label(routingText(map, receiver))}"|`
     for (const to of targets) arrows.add(`${from} ${isSure ? '-->' : '-.->'}${text} ${to}`)

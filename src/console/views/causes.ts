@@ -6,7 +6,8 @@ import { holdText, pauseText } from '../../ops/status/concerns.ts'
 import type { HandlerStatus } from '../../ops/status/failures.ts'
 import type { NotedStatus } from '../../ops/status/status.ts'
 import { messagesIn } from '../../ops/status/status-facts.ts'
-import { covers } from '../../ops/system.ts'
+import { type ConsumerResources, covers } from '../../ops/system.ts'
+import { matchConsumer } from '../../ops/wiring/consumer-of.ts'
 import { count } from '../../ops/words.ts'
 
 /** One line of the status banner: a root cause, together with its symptoms. */
@@ -86,15 +87,15 @@ const KINDS = {
 
 /**
  * Groups the problems that `status` has found (`concerns`) by root cause, most severe first. No problem is dropped:
- * each one is covered by one of the returned causes.
+ * each one is covered by one of the returned causes. `consumers` says which queue each handler reads.
  */
-export function findCauses(status: Status): readonly Cause[] {
+export function findCauses(status: Status, consumers: readonly ConsumerResources[] = []): readonly Cause[] {
   const own = [...aboutFailures(status), ...aboutFailedWaits(status), ...aboutPauses(status)]
   const stopped = status.concerns.filter(({ kind }) => kind === 'sweeper' || kind === 'no-sweeper')
   const effects = new Map<Ranked | Concern, string[]>()
   const rest = status.concerns.filter((concern): concern is NotedConcern & { readonly kind: Kind } => {
     if (isReportedByHandlers(concern, status)) return false
-    const cause = causeOf(concern, own, status.concerns) ?? (isUnswept(concern) ? stopped[0] : undefined)
+    const cause = causeOf(concern, own, status.concerns, consumers) ?? (isUnswept(concern) ? stopped[0] : undefined)
     if (cause !== undefined) effects.set(cause, [...(effects.get(cause) ?? []), concern.text])
     return cause === undefined
   })
@@ -130,10 +131,20 @@ function isReportedByHandlers(concern: Concern, { concerns, handlers, consumers,
  * Finds the root cause of a warning about old messages in a consumer's queue, such as a failing or paused handler of
  * that consumer.
  */
-function causeOf({ kind, consumer }: Concern, causes: readonly Ranked[], concerns: readonly Concern[]) {
+function causeOf(
+  { kind, consumer }: Concern,
+  causes: readonly Ranked[],
+  concerns: readonly Concern[],
+  consumers: readonly ConsumerResources[],
+) {
   if (kind !== 'queue' || consumer === undefined) return undefined
+  // A handler that has moved keeps the name of its old consumer.
+  const isOwn = (name: string): boolean => {
+    const owners = matchConsumer(consumers, { name }).consumers
+    return owners.length === 0 ? covers(consumer, name) : owners.some((one) => one.name === consumer)
+  }
   return (
-    causes.find(({ delays = [] }) => delays.some((name) => covers(consumer, name))) ??
+    causes.find(({ delays = [] }) => delays.some(isOwn)) ??
     concerns.find((other) => other.kind === 'stuck' && other.consumer === consumer)
   )
 }

@@ -31,7 +31,8 @@ export async function readHealth(
   // to those commands here. The browser appends them to all other commands, but it cannot find a command inside a
   // message's plain text.
   const named = status.notes.filter(({ isGuess }) => !isGuess).map((note) => noticeText(note, systemFlags))
-  if (dev === undefined) return { ...asResult(status), notes: named, causes: findCauses({ ...status, handlers }) }
+  if (dev === undefined)
+    return { ...asResult(status), notes: named, causes: findCauses({ ...status, handlers }, system.consumers) }
   const broken = dev
     .files()
     .flatMap(({ file, error }) => (error === undefined ? [] : `${file} does not load: ${error}`))
@@ -48,7 +49,7 @@ export async function readHealth(
     ...broken.map(
       (text): Cause => ({ mood: 'bad', text, details: [], next: { advice: 'Fix the file, and save it.' } }),
     ),
-    ...findCauses({ ...status, handlers, concerns }).map((cause) =>
+    ...findCauses({ ...status, handlers, concerns }, system.consumers).map((cause) =>
       'command' in cause.next ? { ...cause, next: { advice: 'Look at the output of dev.' } } : cause,
     ),
   ]

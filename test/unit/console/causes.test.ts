@@ -4,6 +4,7 @@ import type { Concern } from '../../../src/ops/notice.ts'
 import { judgeStatus } from '../../../src/ops/status/concerns.ts'
 import type { HandlerStatus } from '../../../src/ops/status/failures.ts'
 import type { StatusFacts } from '../../../src/ops/status/status-facts.ts'
+import type { ConsumerResources } from '../../../src/ops/system.ts'
 
 const at = 1_800_000_000_000
 const HOUR = 3_600_000
@@ -32,16 +33,24 @@ const pause = (name: string, reason = 'moving') => ({
  * Runs the `status` checks on a healthy system with `change` applied, and returns the root causes that the console
  * would show. `old` lists the consumers whose oldest message is an hour old.
  */
-function causesOf(change: Partial<StatusFacts>, old: readonly string[] = [], more: readonly Concern[] = []) {
+function causesOf(
+  change: Partial<StatusFacts>,
+  old: readonly string[] = [],
+  more: readonly Concern[] = [],
+  consumers: readonly ConsumerResources[] = [],
+) {
   const facts: StatusFacts = {
     ...{ at, sweepers: [{ region: 'eu-west-1', at, agoMs: 0 }] as never, consumers: [], workers: [] },
     ...{ pending: NONE, waiting: NONE, dead: NONE, handlers: [], holds: [], pauses: [], ...change },
   }
   const backlogs = old.map((name) => ({ ...consumer(name).queue, name, ageMs: HOUR, isExplained: true }))
-  return findCauses({
-    ...facts,
-    concerns: [...judgeStatus(facts, backlogs, { outboxTable: 'outbox' }).concerns, ...more],
-  })
+  return findCauses(
+    {
+      ...facts,
+      concerns: [...judgeStatus(facts, backlogs, { outboxTable: 'outbox' }).concerns, ...more],
+    },
+    consumers,
+  )
 }
 
 it('the console reports no problems for a healthy system', () => {
@@ -167,5 +176,24 @@ it('the console sorts problems by severity', () => {
 it('the console links to its verify screen if the last `verify` run could not check some events', () => {
   expect(causesOf({ verified: { ...VERIFIED, unchecked: ['the events of mail'] } })).toMatchObject([
     { mood: 'bad', text: expect.stringContaining('the events of mail'), next: { screen: '/verify' } },
+  ])
+})
+
+it('the console blames a handler that has moved only for the old messages of its new queue', () => {
+  const pair = Object.entries({ shop: 'shop/charge', Mail: 'shop/confirm' }).map(([name, own]) => ({
+    name,
+    ledgerTable: 'ledger',
+    queueUrl: depth(name).queueUrl,
+    deadLetterQueueUrl: depth(`${name}-dead`).queueUrl,
+    handlers: [own],
+  }))
+  const waited = (name: string) => expect.stringContaining(`a message of ${name} has waited`)
+  const handlers = [handler('shop/confirm', { retrying: 1, overdue: 1 })]
+  expect(causesOf({ handlers }, ['shop', 'Mail'], [], pair)).toMatchObject([
+    { text: waited('shop') },
+    { text: 'shop/confirm: 1 retrying', details: [waited('Mail')] },
+  ])
+  expect(causesOf({ pauses: [pause('shop')] }, ['shop', 'Mail'], [], pair)).toMatchObject([
+    { details: [waited('shop'), waited('Mail')] },
   ])
 })

@@ -34,9 +34,10 @@ export function MapView({ map }: { readonly map: SystemMap }) {
   const { sources, consumers, others, links, unchecked } = map
   const { status } = useContext(StatusContext)
   const opened = useSignal<readonly string[]>([])
-  const isLarge = consumers.flatMap(({ handlers }) => handlers).length > LARGE_MAP
+  const mapped = consumers.flatMap(({ handlers }) => handlers)
+  const isLarge = mapped.length > LARGE_MAP
   const handlerRows = (consumer: MapConsumer): readonly Row[] => {
-    const all = [...consumer.handlers, ...onlyFailing(consumer, status)]
+    const all = [...consumer.handlers, ...onlyFailing(consumer, mapped, status)]
     const quiet = all.filter((handler) => isQuiet(handler, status)).slice(isLarge ? 0 : MAX_QUIET)
     const rowOf = (handler: MapHandler): Row => ({
       kind: 'handler',
@@ -137,10 +138,10 @@ function isQuiet({ name, unrouted }: MapHandler, status: Status): boolean {
  * Returns the handlers that still have unfinished events but are missing from the map, such as those of an earlier
  * version of the consumer.
  */
-function onlyFailing({ name, handlers }: MapConsumer, status: Status): readonly MapHandler[] {
+function onlyFailing({ name }: MapConsumer, mapped: readonly MapHandler[], status: Status): readonly MapHandler[] {
   const isOwn = (handler: string): boolean => handler.toLowerCase().startsWith(`${name.toLowerCase()}/`)
   return (status?.handlers ?? [])
-    .filter((open) => isOwn(open.name) && !handlers.some((known) => known.name === open.name))
+    .filter((open) => isOwn(open.name) && !mapped.some((known) => known.name === open.name))
     .map((open) => ({ name: open.name, takes: [], writes: [] }))
 }
 
