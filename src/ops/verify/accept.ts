@@ -45,8 +45,11 @@ export type EarlierLoss = Omit<UnaccountedEvent, 'expired'> &
  * - undefined, if a handler or an operator has resolved it since
  * - the event unchanged, if its consumer cannot be checked
  */
-export async function stillLost({ recipients, times }: Check, lost: EarlierLoss): Promise<EarlierLoss | undefined> {
-  const recipient = recipients.all.find(({ name }) => name === lost.consumer)
+export async function stillLost(
+  { times }: Check,
+  recipient: Recipient | undefined,
+  lost: EarlierLoss,
+): Promise<EarlierLoss | undefined> {
   if (recipient === undefined || recipient.unknown !== undefined) return lost
   const account = await createReader(recipient).account(lost)
   if (account === undefined) return undefined

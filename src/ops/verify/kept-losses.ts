@@ -2,6 +2,7 @@ import { chunksOf } from '../../base/chunks.ts'
 import { omitUndefined } from '../../base/options.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import type { Identity } from '../wiring/classify-delivery.ts'
+import { runsHandler } from '../wiring/namesakes.ts'
 import type { Recipient } from '../wiring/recipients.ts'
 import { type EarlierLoss, stillLost } from './accept.ts'
 import type { Check, Loss } from './check.ts'
@@ -33,7 +34,7 @@ export type CountedLosses = Pick<KeptLoss, 'consumer' | 'ledgerTable' | 'expires
 /** The recorded lost events as plain JSON: some listed individually, the rest only counted. */
 export type KeptLosses = { readonly listed: KeptLoss[]; readonly counted: CountedLosses[] }
 
-type Owner = Pick<KeptLoss, 'consumer' | 'ledgerTable'>
+type Owner = Pick<KeptLoss, 'consumer' | 'ledgerTable'> & Partial<Pick<KeptLoss, 'handlers' | 'type'>>
 
 const HOUR_MS = 3_600_000
 /**
@@ -56,10 +57,17 @@ export function eventOf(loss: KeptLoss, now: number): UnaccountedEvent {
 /**
  * Finds the consumer that a recorded loss belongs to, if it still exists. A unique consumer name is enough, because the
  * ledger may have been restored under a different table name.
+ *
+ * If several consumers have the name, or none, the handlers decide. The new consumer of a move changes its listed name
+ * when the old one is removed.
  */
-export function recipientOf({ recipients }: Check, { consumer, ledgerTable }: Owner): Recipient | undefined {
+export function recipientOf({ recipients }: Check, loss: Owner): Recipient | undefined {
+  const { consumer, ledgerTable, handlers = [], type } = loss
   const named = recipients.all.filter(({ name }) => name === consumer)
-  return named.find((one) => one.ledgerTable === ledgerTable) ?? (named.length === 1 ? named[0] : undefined)
+  if (named.length === 1) return named[0]
+  const sharing = (named.length > 0 ? named : recipients.all).filter((one) => one.ledgerTable === ledgerTable)
+  const running = sharing.find((one) => handlers.some((name) => runsHandler(one, name, type)))
+  return running ?? sharing.find(({ name }) => name === consumer)
 }
 
 /**
@@ -174,8 +182,7 @@ async function lookUp(check: Check, listed: readonly KeptLoss[]): Promise<readon
   const open: (KeptLoss | undefined)[] = []
   await forEachConcurrently(listed.entries(), CONCURRENT_READS, async ([n, loss]) => {
     const recipient = recipientOf(check, loss)
-    const recipients = { ...check.recipients, all: recipient === undefined ? [] : [recipient] }
-    const lost = await stillLost({ ...check, recipients }, loss)
+    const lost = await stillLost(check, recipient, loss)
     open[n] = lost && { ...loss, ...lost }
   })
   return open.filter((loss) => loss !== undefined)

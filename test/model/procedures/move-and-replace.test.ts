@@ -1,9 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import { type Handler, on, retryLater } from '../../../src/consumer/index.ts'
-import type { EventView, VerifyResult } from '../../../src/ops/index.ts'
+import { operatedNames, readDeployedOutboxes } from '../../../src/deployment/deployed-names.ts'
+import type { EventView, OutboxStatus, VerifyResult } from '../../../src/ops/index.ts'
+import { runVerifier } from '../../../src/ops/verify/verifier.ts'
 import { kindsOf } from './harness/check.ts'
 import { idOf, untilSent } from './harness/incidents.ts'
-import { eventOf, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
+import { eventOf, HOUR, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
 import type { DeployedConsumer, Order } from './harness/stack.ts'
 import { BRIEFLY, MOVED, moving, NAME, openMove, staying } from './moving.ts'
 
@@ -226,6 +228,59 @@ it('synthesis rejects a second consumer with a ledger of its own', async () => {
   expect(() => shop.deploy({ consumers: { Mail } })).toThrow('but different ledgers')
 })
 
+it('behind a topic, both consumers keep their name, and the commands still tell them apart', async () => {
+  const shop = await startShop(1, { topic: 'orders' })
+  const { addConsumer, drain, switchOver } = await openMove(shop, isMoving)
+  await addConsumer()
+  const replay = `replay --source shop --group a --handler ${MOVED} --again --yes`
+  expect((await shop.type(replay, 2)).words).toContain('several are called shop')
+  await drain()
+  await switchOver()
+  const { consumers }: OutboxStatus = await shop.json('status')
+  expect(consumers.map(({ name }) => name).sort()).toEqual(['shipping', 'shop', 'shop'])
+  expect((await shop.type('status', 'any')).words).toMatch(/shop \(shop\.fifo\).*shop \(Mail\.fifo\)/)
+  await shop.place('a', 'replayed')
+  await untilSent(shop)
+  await shop.pass(MINUTE, 0)
+  await shop.type(replay)
+  await shop.pass(MINUTE, 0)
+  expect(shop.record.compare().twice).toContain('charge replayed')
+})
+
+it('a loss that the verifier has recorded for the new consumer is resolved by a repair after the old one is removed', async () => {
+  const shop = openShop(1)
+  const invokeVerifier = async (): Promise<number> => {
+    const [deployed] = readDeployedOutboxes(shop.parameters().map(({ Name, Value }) => ({ name: Name, value: Value })))
+    const consumers = deployed?.consumers.map(operatedNames) ?? []
+    const { unaccounted } = await shop.perform(() => {
+      const process = shop.stage.spawn('operator')
+      const clients = { dynamo: shop.stage.dynamo.clientFor(process), sqs: shop.stage.sqs.clientFor(process) }
+      const system = { ...clients, outboxTable: 'outbox', consumers, clock: process.clock }
+      return runVerifier(system, { until: shop.now() + 9 * MINUTE, queueUrls: [] })
+    })
+    return unaccounted
+  }
+  shop.traffic.isOn = false
+  await shop.place('own', 'first')
+  await untilSent(shop)
+  const { addConsumer } = await openMove(shop, () => true, 'shipping')
+  await addConsumer()
+  await shop.deploy({ consumers: { shipping: { isEnabled: false } } })
+  await shop.place('own', 'purged')
+  await shop.pass(10 * MINUTE)
+  for (const id of ['shipping', 'Mail']) shop.queuesOf(id).queue.purge()
+  await shop.pass(7 * HOUR)
+  // Both queues have lost the event.
+  expect(await invokeVerifier()).toBe(2)
+
+  await shop.deploy({ consumers: { shipping: undefined, Mail: { isEnabled: true } } })
+  expect((await shop.json('verify')).notes).toBeUndefined()
+  await shop.type('verify --repair --yes', 'any')
+  await shop.pass(MINUTE)
+  expect(await invokeVerifier()).toBe(0)
+  expect(await shop.finish()).toEqual({})
+})
+
 describe('after a partial move', () => {
   async function startPair(): Promise<Shop> {
     const shop = await startShop(1)
@@ -291,6 +346,28 @@ describe('after a partial move', () => {
     const shop = await startPair()
     await shop.type(`discard ${idOf(shop, 'held')} --reason test --yes`)
     expect(await shop.redriveAndFinish(['dead'])).toEqual({ never: ['charge held', 'prepare-parcel held'] })
+  })
+
+  it.each([
+    ['Mail', 'shop', ['charge unread', 'prepare-parcel unread']],
+    ['shop', 'Mail', ['confirm unread']],
+  ])('discarding a message that exists only in the DLQ of %s leaves the event to %s', async (own, other, never) => {
+    const shop = await startPair()
+    shop.traffic.isOn = false
+    await shop.deploy({ consumers: { [own]: { isEnabled: false }, [other]: { isEnabled: false } } })
+    await shop.place('own', 'unread')
+    await untilSent(shop)
+    const id = idOf(shop, 'unread')
+    const { queue, deadLetters } = shop.queuesOf(own)
+    const { handle = '', body = '' } = queue.receive(10).find(({ body }) => body.includes(id)) ?? {}
+    queue.delete(handle)
+    deadLetters.accept({ MessageBody: body, MessageGroupId: 'own', MessageDeduplicationId: id })
+    expect((await shop.json(`discard ${id} --reason test --yes`)).done).toBe(1)
+    await shop.deploy({ consumers: { [own]: { isEnabled: true } } })
+    // The discard holds in its own consumer, and `verify` still waits for the other one.
+    expect((await shop.json(`show ${id}`)).owedBy).toMatchObject([{ name: own === 'Mail' ? 'shop/confirm' : MOVED }])
+    await shop.deploy({ consumers: { [other]: { isEnabled: true } } })
+    expect(await shop.redriveAndFinish()).toEqual({ never })
   })
 
   it('`status`, `map` and `replay` tell the two consumers apart', async () => {
