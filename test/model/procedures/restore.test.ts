@@ -96,6 +96,29 @@ describe('restoring the outbox table', () => {
     const texts = shop.record.effects.map(({ text }) => text)
     expect(texts.filter((text) => /canceled|moved/.test(text)).sort()).toEqual(fired)
   })
+
+  it.each([
+    ['fires once if it is canceled in the new table', true, 1],
+    ['fires twice if its move is repeated', false, 2],
+  ])('a timer that was moved and has fired since the restore point %s', async (_, cancels, effects) => {
+    const shop = openShop(SEED)
+    const timer = (deliverAt: number) =>
+      eventOf('order.reminder', { name: 'moved', n: 0 }, { timer: 'moved', deliverAt })
+    const move = () => ({ events: [timer(shop.now() + MINUTE)] })
+    const cancel = () => ({ cancels: [{ source: 'shop', timer: 'moved' }] })
+    const change = (outboxTable: string, request: typeof move | typeof cancel) => () =>
+      shop.perform(() =>
+        shop.outboxFor(shop.stage.spawn('writer'), { ...shop.stack(), outboxTable }).transact(request()),
+      )
+    const { page } = await restore(shop, {
+      before: () => shop.perform(() => shop.publish(timer(shop.now() + 10 * MINUTE))),
+      meanwhile: change('outbox', move),
+      repeat: change('restored', cancels ? cancel : move),
+    })
+    page.says('If a moved timer has fired since, cancel it instead')
+    await shop.redriveAndFinish()
+    expect(shop.record.effects.filter(({ text }) => text === 'remind moved')).toHaveLength(effects)
+  })
 })
 
 describe('restoring a ledger', () => {
