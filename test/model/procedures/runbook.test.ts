@@ -65,10 +65,8 @@ describe.each(FEW_SEEDS)('the pages for operators (seed %i)', (seed) => {
     const page = await shop.read(`${RUNBOOK}#a-redrive-waits-behind-a-later-event`)
     page.says('`discard` the waiting event by its id, with `--handler` and `--retrying`')
     await shop.type(`discard ${waiting} --handler shop/ship --retrying --reason deadlock --yes`)
-    page.says('with `--source`, `--group`, `--handler` and `--with-discarded`')
-    const replay = 'replay --source shop --group own --handler shop/ship --with-discarded --type order.shipped'
-    expect((await shop.type(replay)).words).toContain('1 event would be replayed')
-    await shop.type(`${replay} --yes`)
+    page.says('`replay` the discarded event by its id, with `--handler` and `--with-discarded`')
+    await page.type(`replay ${waiting} --handler shop/ship --with-discarded --yes`)
     expect(await shop.redriveAndFinish()).toEqual({})
   })
 
