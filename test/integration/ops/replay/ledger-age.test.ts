@@ -43,6 +43,23 @@ it.each([true, false])(
   },
 )
 
+it('warns of a named event too', async () => {
+  const { shop, createdAfter } = await openShop()
+  shop.operator.always(describesLedger, createdAfter(HOUR))
+  const events = [{ source: 'shop', key: 'a' }]
+  const { warnings } = await replay(shop.system, { events, handlers: ['c/pay'], missing: true, dryRun: true, ...ANN })
+  expect(warnings).toContainEqual(expect.stringContaining('is younger than 1 event'))
+})
+
+it('does not warn of older events that this ledger has recorded', async () => {
+  const { shop, start, createdAfter } = await openShop()
+  shop.operator.always(describesLedger, createdAfter(HOUR))
+  await start({ dryRun: false })
+  await shop.run()
+  const second = await start()
+  expect([second.replayed, second.warnings]).toEqual([0, undefined])
+})
+
 it.each([
   ['is older than the events', -HOUR],
   ['was restored from a backup', 2 * DAY],
