@@ -85,6 +85,9 @@ async function replayMissed(shop: Shop, from = '2h'): Promise<void> {
   expect(['charge', 'prepare-parcel', 'report']).toEqual(expect.arrayContaining(kindsOf(late)))
 }
 
+const reportsOf = ({ record }: Shop): string[] =>
+  record.effects.filter(({ effect }) => effect === 'report').map(({ name }) => name)
+
 const verify = (shop: Shop): Promise<VerifyResult> => shop.json('verify --after-seconds 0')
 
 describe.each(SEEDS)('seed %i: a handler moves', (seed) => {
@@ -193,6 +196,8 @@ it('a move that does not wait for a `retryLater` drops the event, and `verify --
   const lost = ['r1', 'r2'].map((name) => ({ id: idOf(shop, name), consumer: 'shop', handlers: [MOVED] }))
   expect([events, notes]).toEqual([lost, undefined])
   await shop.type('verify --after-seconds 0 --repair --yes', 'any')
+  await shop.pass(MINUTE)
+  expect(reportsOf(shop)).toEqual(['r1', 'r2'])
   await replayMissed(shop)
 })
 
@@ -206,7 +211,7 @@ it('without `ignore`, an event of a moved type becomes a dead letter, and a redr
   await shop.pass(45 * MINUTE)
   expect((await shop.json('redrive --handler shop/- --yes')).done).toBeGreaterThanOrEqual(2)
   await shop.pass(MINUTE)
-  expect(shop.record.effects.filter(({ effect }) => effect === 'report').map(({ name }) => name)).toEqual(['r1', 'r2'])
+  expect(reportsOf(shop)).toEqual(['r1', 'r2'])
 })
 
 it.each([true, false])('a consumer is replaced by one with `fifo: %s`', async (fifo) => {
@@ -220,6 +225,13 @@ it.each([true, false])('a consumer is replaced by one with `fifo: %s`', async (f
   expect(rest).toEqual({})
   // A standard queue keeps no order.
   expect(kindsOf(late).filter((kind) => kind !== 'prepare-parcel')).toEqual([])
+})
+
+it('during a move, the chart of `map` has the handler in both consumers', async () => {
+  const shop = openShop(1)
+  const { addConsumer } = await openMove(shop, ({ name }) => name === 'confirm')
+  await addConsumer()
+  expect((await shop.type('map --mermaid')).out.match(/\["shop\/confirm"\]/g)).toHaveLength(2)
 })
 
 it('synthesis rejects a second consumer with a ledger of its own', async () => {
@@ -344,7 +356,12 @@ describe('after a partial move', () => {
 
   it('`discard` resumes a held group in the new queue', async () => {
     const shop = await startPair()
+    // A new event of the group would resume it too.
+    shop.traffic.isOn = false
+    await untilSent(shop)
     await shop.type(`discard ${idOf(shop, 'held')} --reason test --yes`)
+    await shop.pass(2 * MINUTE)
+    expect((await shop.json('status')).holds).toEqual([])
     expect(await shop.redriveAndFinish(['dead'])).toEqual({ never: ['charge held', 'prepare-parcel held'] })
   })
 
