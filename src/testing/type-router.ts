@@ -169,9 +169,11 @@ function describeUnrouted(
   routes: readonly Route[],
   handled: readonly string[],
 ): string {
+  // With quotes, the single type "a, b" does not look like a list.
+  const quoted = (names: string | readonly string[]): string[] => [names].flat().map((name) => JSON.stringify(name))
   const taken = routes.map((route) => {
-    const types = [route.type ?? 'all types'].flat().join(', ')
-    return route.source === undefined ? types : `${types} from ${[route.source].flat().join(' or ')}`
+    const types = route.type === undefined ? 'all types' : quoted(route.type).join(', ')
+    return route.source === undefined ? types : `${types} from ${quoted(route.source).join(' or ')}`
   })
   const handlers = handled.length === 0 ? '' : ` Your handlers take: ${handled.join(', ')}.`
   return `No route takes the type ${type} from the source ${source}. Your routes take: ${taken.join('; ')}.${handlers} ${WAITS}.`

@@ -118,6 +118,7 @@ async function read(file: string, io: Io, wanted: Exports): Promise<Answer> {
  * missing environment variables there.
  */
 function describeLoadError(file: string, error: string, stderr = ''): string {
+  if (/\.json$/i.test(file)) return `${file} is not a module. If it has your routes, put --routes before it.`
   const text = stderr === '' ? error : `${error}\nIt printed:\n${stderr}`
   // Remove color codes, and convert tabs and Windows line endings. The CLI would otherwise print these control
   // characters as question marks.

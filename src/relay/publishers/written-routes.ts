@@ -102,8 +102,20 @@ export function parameterOf({ kind, name }: Pick<NamedDestination, 'kind' | 'nam
 
 function checkNames(path: string, names: unknown): void {
   const list = [names].flat()
-  if (names === undefined || (list.length > 0 && list.every(isText))) return
-  throw invalidSetting(path, 'must be a name, or a list of at least one name. To take all, leave it out')
+  if (names === undefined) return
+  if (list.length === 0 || !list.every(isText))
+    throw invalidSetting(path, 'must be a name, or a list of at least one name. To take all, leave it out')
+  for (const name of list) checkLiteral(path, name)
+}
+
+/** Names are compared literally. So with these mistakes, a route would take no event, or `.fifo` would be missed. */
+function checkLiteral(path: string, name: string): void {
+  if (name !== name.trim()) throw invalidSetting(path, 'must not begin or end with a space')
+  if (/\$\{.*\}/.test(name))
+    throw invalidSetting(
+      path,
+      'must not contain a variable, because nothing replaces it. All stages use the same routes',
+    )
 }
 
 function readDestination(path: string, written: WrittenDestination): NamedDestination {
@@ -112,7 +124,7 @@ function readDestination(path: string, written: WrittenDestination): NamedDestin
   const { kind: givenKind, name, ...format } = written
   const kind = checkKind(`${path}.kind`, givenKind)
   checkName(`${path}.name`, name)
-  const address = Object.keys(format).find((option) => /^(queue|topic|(event)?bus)?(url|arn|name)$/i.test(option))
+  const address = Object.keys(format).find((option) => /^(queue|topic|(event)?bus)?(url|arn|name)?$/i.test(option))
   if (address !== undefined)
     throw invalidSetting(
       `${path}.${address}`,
@@ -141,8 +153,10 @@ function checkKind(path: string, kind: unknown): Kind {
 function checkName(path: string, name: string): void {
   if (/^(arn|https?):/.test(name))
     throw invalidSetting(path, 'must be a short name, such as "orders". The address is a parameter of the stack')
-  if (!isText(name) || !/[A-Za-z0-9]/.test(name) || /\p{C}/u.test(name))
+  if (!isText(name) || !/[A-Za-z0-9]/.test(name))
     throw invalidSetting(path, 'must be a name with a letter from a to z or a digit, such as "orders"')
+  if (/\p{C}/u.test(name)) throw invalidSetting(path, 'must not contain line breaks or other invisible characters')
+  checkLiteral(path, name)
   checkDestinationName(path, name)
 }
 

@@ -211,6 +211,15 @@ const many = (kind: string) => [{ to: upTo(40).map((n) => ({ kind, name: `team-$
 
 it.each<[string, unknown, readonly string[], RegExp]>([
   ['invalid JSON', Buffer.from('[\n{ "to": [], }]'), [], /routes\.json is not valid JSON \(line 2 column 13\)/],
+  ['a comma after the last route', Buffer.from('[\n{ "type": "//" },\n]'), [], /not valid JSON \(line 2\)/],
+  ['a comment', Buffer.from('[\r\n\r\n// mine\r\n{}]'), [], /not valid JSON \(line 3\)/],
+  [
+    'two routes in one object',
+    Buffer.from(`[{ "type": "}", "to": [${JSON.stringify(topic)}],\n"type": "b", "to": [${JSON.stringify(topic)}] }]`),
+    [],
+    /has the key "type" twice in one object \(line 2\)/,
+  ],
+  ['the routes as a consumer file', undefined, ['package.json'], /package\.json .* --routes/],
   ['an empty file', Buffer.from(''), [], /routes\.json is not valid JSON\./],
   ['a missing file', undefined, ['--routes', 'missing.json'], /There is no file "missing\.json"/],
   ['an empty file name', undefined, ['--routes', ''], /There is no file ""/],

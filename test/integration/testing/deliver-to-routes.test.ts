@@ -100,7 +100,9 @@ it.each([
   expect(aws.sent('visits')).toHaveLength(1)
   expect(aws.unhandled()).toMatchObject([{ type: 'visit.boked' }, { source: 'clinik' }])
   expect(printed).toEqual([
-    expect.stringMatching(/^No route takes the type visit.boked from .* take: visit.booked from clinic\..* Deployed, /),
+    expect.stringMatching(
+      /^No route takes the type visit.boked from .* take: "visit.booked" from "clinic"\..* Deployed, /,
+    ),
     expect.stringContaining('visit.booked from the source clinik'),
   ])
   expect(printed[0]?.includes('Your handlers take: visit.moved.')).toBe(consumers.length > 0)

@@ -45,7 +45,11 @@ describe('readWrittenRoutes', () => {
     ['a V2 bus', to({ ...topic, kind: 'event-bus-v2' }), 'needs a CDK stack'],
     ['no name', to({ kind: 'sqs' }), '.name must be a name'],
     ['a name without a letter', to({ ...topic, name: '--' }), '.name must be a name'],
-    ['a name with a line break', to({ ...topic, name: 'a\nb' }), '.name must be a name'],
+    ['a name with a line break', to({ ...topic, name: 'a\nb' }), '.name must not contain line breaks'],
+    ['a space after `.fifo`', to({ ...topic, name: 'a.fifo ' }), '.name must not begin or end with a space'],
+    ['a space around a type', [{ type: ['a', ' b'], to: [topic] }], '[0].type must not begin or end with a space'],
+    ['a variable in a source', [{ source: `shop-\${Stage}`, to: [topic] }], '[0].source must not contain a variable'],
+    ['a variable in a name', to({ ...topic, name: `\${sls:stage}-a` }), '.name must not contain a variable'],
     ['a long name', to({ ...topic, name: 'a'.repeat(65) }), '.name must have 1 to 64 characters'],
     ['an ARN as the name', to({ ...topic, name: 'arn:aws:sns:us-east-1:1:a' }), '.name must be a short name'],
     ["another kind's option", to({ kind: 'sqs', name: 'a', subject: 'type' }), '"subject" is not an option'],
@@ -62,6 +66,7 @@ describe('readWrittenRoutes', () => {
     ["a topic's address", to({ ...topic, topicArn: 'arn:x' }), 'as the parameter VisitsTopicArn'],
     ["a queue's address", to({ kind: 'sqs', name: 'a', queueUrl: 'https://x/y' }), 'as the parameter AQueueUrl'],
     ["a bus's address", to({ kind: 'event-bus', name: 'a', busName: 'shop' }), 'as the parameter ABusArn'],
+    ["a bus's address in its deprecated field", to({ kind: 'event-bus', name: 'a', bus: 'b' }), 'parameter ABusArn'],
   ])('rejects %s', (_, routes, message) => {
     expect(() => read(routes)).toThrow(message)
     expect(() => read(routes)).toThrow(expect.objectContaining({ code: 'INVALID_SETTING' }))
