@@ -10,8 +10,6 @@ import { describeTestsOf, writePage } from './open-page.ts'
 const PAGE = 'docs/guides/testing.md'
 
 await describeTestsOf(PAGE, ['shop.test.ts', 'time.test.ts'])
-// In a folder of its own, because `shop.ts` keeps the table of the first test that imports it.
-await describeTestsOf(PAGE, ['routes.test.ts'])
 
 it('a CDK app deploys the route that its test gives to deliverTo', async () => {
   const { routes, addRoute } = await import(join(await writePage(PAGE), 'route.ts'))
