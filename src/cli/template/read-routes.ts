@@ -18,6 +18,8 @@ export function readRoutes([file = '', ...more]: readonly string[], io: Io): Che
 }
 
 const STRING = /"(?:[^"\\]|\\.)*"/g
+/** Matches a brace, or a string with the colon that makes it a key. */
+const TOKEN = new RegExp(String.raw`[{}]|(${STRING.source})(\s*:)?`, 'g')
 
 const lineAt = (text: string, index: number): number => text.slice(0, index).split('\n').length
 
@@ -25,27 +27,28 @@ function parse(file: string, text: string): unknown {
   try {
     return JSON.parse(text)
   } catch (error) {
-    // Node's message has no position for a comment, or for a comma at the end of a list.
-    const index = text.replace(STRING, ({ length }) => '_'.repeat(length)).search(/,\s*\]|\/[/*]/)
-    const [, line = index >= 0 && `line ${lineAt(text, index)}`] =
-      /\((line \d+ column \d+)\)/.exec(thrownReason(error)) ?? []
-    const place = line ? ` (${line})` : ''
-    throw usageError(`${file} is not valid JSON${place}. JSON allows no comments or trailing commas.`)
+    const place = /\(line \d+ column \d+\)/.exec(thrownReason(error))?.[0] ?? placeOfCommentOrComma(text)
+    throw usageError(`${file} is not valid JSON${place && ` ${place}`}. JSON allows no comments or trailing commas.`)
   }
+}
+
+/** Node's own message has no position for a comment, or for a comma at the end of a list. */
+function placeOfCommentOrComma(text: string): string {
+  const index = text.replace(STRING, ({ length }) => '_'.repeat(length)).search(/,\s*\]|\/[/*]/)
+  return index < 0 ? '' : `(line ${lineAt(text, index)})`
 }
 
 /** Throws if an object has a key twice. `JSON.parse` keeps only the last value, so a route would silently be lost. */
 function checkKeys(file: string, json: string): void {
   const objects: Set<string>[] = []
-  for (const { 0: token, 1: key, 2: colon, index } of json.matchAll(
-    new RegExp(`(${STRING.source})(\\s*:)?|[{}]`, 'g'),
-  )) {
+  for (const match of json.matchAll(TOKEN)) {
+    const [token, key, colon] = match
     if (token === '{') objects.push(new Set())
     if (token === '}') objects.pop()
     if (key === undefined || colon === undefined) continue
     if (objects.at(-1)?.has(key))
       throw usageError(
-        `${file} has the key ${key} twice in one object (line ${lineAt(json, index)}). Remove one, or give each route its own braces.`,
+        `${file} has the key ${key} twice in one object (line ${lineAt(json, match.index)}). Remove one, or give each route its own braces.`,
       )
     objects.at(-1)?.add(key)
   }

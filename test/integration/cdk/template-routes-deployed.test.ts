@@ -76,7 +76,7 @@ async function functionOf(name: 'Relay' | 'Sweeper') {
 }
 
 it('two names for one FIFO queue keep a group in order', async () => {
-  const events = upTo(8).map((n) => ({ source: 'shop', type: n % 2 ? 'placed' : 'paid', group: 'o-1', data: `${n}` }))
+  const events = upTo(8).map((n) => ({ source: 'shop', type: n % 4 ? 'placed' : 'paid', group: 'o-1', data: `${n}` }))
   await aws.startRelay({ handler: await functionOf('Relay') })
   await createOutbox({ client: aws.dynamo, tableName: aws.outboxTable }).transact({ events })
   const queue = aws.queue('orders.fifo')

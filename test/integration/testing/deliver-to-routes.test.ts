@@ -88,6 +88,16 @@ it('a second call of `deliverTo` is rejected if either call has routes', async (
   }
 })
 
+it('a second call of `deliverTo` is still allowed without routes', async () => {
+  const { aws, write } = await start()
+  const remind = vi.fn()
+  const mail = { name: 'mail', handlers: [on('visit.booked', 'remind', remind)] }
+  await aws.deliverTo(mail)
+  await aws.deliverTo(mail)
+  await write({})
+  expect(remind).toHaveBeenCalledOnce()
+})
+
 it.each([
   ['without', []],
   ['with', [{ name: 'mail', handlers: [on('visit.moved', 'remind', () => {})] }]],
