@@ -71,9 +71,7 @@ export function withTimeLimit<Client extends { readonly send: unknown }>(client:
   const send: Send = async (command, options) => {
     if (options?.abortSignal !== undefined) return original.send(command, options)
     const controller = new AbortController()
-    // Not `Promise.withResolvers`: callers would report its absence on an old Node.js as an outage of AWS.
-    let reject: (error: Error) => void
-    const expired = new Promise<never>((_, fail) => (reject = fail))
+    const { promise: expired, reject } = Promise.withResolvers<never>()
     const end = limit((error) => {
       reject(error)
       controller.abort(error)

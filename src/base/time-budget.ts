@@ -60,9 +60,7 @@ export function createTimeBudget(clock: Clock, remainingMs: number): TimeBudget 
       const now = clock.now()
       const ms = Math.max(0, Math.min(LONGEST_CALL_MS, (hardEnd - now) / 2))
       const controller = new AbortController()
-      // Not `Promise.withResolvers`: callers would report its absence on an old Node.js as an outage of AWS.
-      let reject: (error: Error) => void
-      const expired = new Promise<never>((_, fail) => (reject = fail))
+      const { promise: expired, reject } = Promise.withResolvers<never>()
       const expire = (): void => {
         const error = Object.assign(new Error(`no answer within ${Math.round(ms)} ms`), { name: 'TimeoutError' })
         controller.abort(error)
