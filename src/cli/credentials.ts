@@ -3,6 +3,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { fromIni } from '@aws-sdk/credential-provider-ini'
 import { defaultProvider } from '@aws-sdk/credential-provider-node'
 import { systemClock } from '../base/clock.ts'
+import { findDescendants } from '../base/descendants.ts'
 import { errorName, thrownMessage } from '../base/errors.ts'
 import { type Io, usageError } from './io.ts'
 
@@ -59,7 +60,11 @@ async function withoutOrphans<Value>(load: () => Promise<Value>): Promise<Value>
   const children: ChildProcess[] = []
   const add = (message: unknown): void => void children.push((message as { readonly process: ChildProcess }).process)
   const stop = (): void => {
-    for (const child of children) child.kill()
+    // Each child is a shell, which may have started the command as a process of its own.
+    for (const child of children) {
+      findDescendants(child).kill('SIGTERM')
+      child.kill()
+    }
   }
   subscribe('child_process', add)
   process.once('exit', stop)

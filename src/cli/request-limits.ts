@@ -32,6 +32,8 @@ const failure = (name: 'TimeoutError' | 'AbortError'): Error =>
 /** Creates the limits of one command. Time is counted in ticks, so a suspended process does not give up when it wakes. */
 export function createRequestLimits(signal: AbortSignal): RequestLimits {
   const waits = new Set<Wait>()
+  /** The actions that have had a request cut off, such as `SendMessageBatch`. */
+  const unanswered = new Set<unknown>()
   let aws: 'not asked' | 'silent' | 'awaited' = 'not asked'
   let silentMs = 0
   let stoppingMs = 0
@@ -54,8 +56,8 @@ export function createRequestLimits(signal: AbortSignal): RequestLimits {
   const keepWaiting = (): void => {
     if (!isClosed) aws = 'awaited'
   }
-  const begin = (kind: Wait['kind'], fail: Wait['fail']): (() => void) => {
-    const wait = { kind, since: stoppingMs, fail }
+  const begin = (kind: Wait['kind'], fail: Wait['fail'], since: number = stoppingMs): (() => void) => {
+    const wait = { kind, since, fail }
     waits.add(wait)
     return () => void waits.delete(wait)
   }
@@ -68,7 +70,13 @@ export function createRequestLimits(signal: AbortSignal): RequestLimits {
       const connect = agent.createConnection.bind(agent)
       const addRequest = (request: ClientRequest, ...more: unknown[]): void => {
         if (aws === 'not asked') aws = 'silent'
-        const end = begin('request', (error) => request.destroy(error))
+        const action = request.getHeader('x-amz-target') ?? request.host
+        const fail = (error: Error): void => {
+          unanswered.add(action)
+          request.destroy(error)
+        }
+        // A retry gets no new time, because three attempts to send would leave none for a replay's checkpoint.
+        const end = begin('request', fail, unanswered.has(action) ? 0 : stoppingMs)
         // A response that stalls after its headers is not an answer.
         request.once('close', end).once('response', (response: IncomingMessage) => response.once('end', keepWaiting))
         if (isClosed) agent.destroy()

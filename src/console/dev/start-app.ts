@@ -2,6 +2,7 @@ import type { ChildProcess, SpawnOptions } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { spawn } from 'cross-spawn'
 import type { Clock } from '../../base/clock.ts'
+import { findDescendants } from '../../base/descendants.ts'
 
 /** The signals that stop the app, each with its time to exit in ms. An interactive shell ignores SIGTERM. */
 const ENDING = [
@@ -9,12 +10,16 @@ const ENDING = [
   ['SIGHUP', 4000],
   ['SIGKILL', 1000],
 ] as const
+const POLL_MS = 100
 /** Commands of cmd.exe that have no program file. */
 const BUILT_IN = /^(call|cd|copy|del|dir|echo|for|if|mkdir|pushd|set|start|type)$/i
 /** On Windows, the path of a program may leave out its extension. */
 const ENDINGS: readonly string[] = ['', '.exe', '.cmd', '.bat']
 
-/** Starts the user's app (the command after `dev … --`) as a child process. Returns a function that stops it, and waits for its exit. */
+/**
+ * Starts the user's app (the command after `dev … --`) as a child process. Returns a function that stops it and the
+ * processes that it has started, and waits for their exit.
+ */
 export function startApp(
   [file = '', ...args]: readonly string[],
   env: Record<string, string>,
@@ -38,10 +43,17 @@ export function startApp(
   }
   app.on('error', ({ message }) => end(`did not start: ${message}`)).on('exit', () => end('has ended'))
   return async () => {
+    if (ended.signal.aborted) return
+    const descendants = findDescendants(app)
     for (const [signal, ms] of ENDING) {
-      if (ended.signal.aborted) return
+      const until = clock.now() + ms
+      descendants.kill(signal)
       app.kill(signal)
       await clock.sleep(ms, ended.signal).catch(() => {})
+      while (ended.signal.aborted && clock.now() < until) {
+        if (descendants.haveEnded()) return
+        await clock.sleep(POLL_MS)
+      }
     }
   }
 }

@@ -35,7 +35,7 @@ const FAST_TIMERS = `import { renameSync, writeFileSync } from 'node:fs'
 type Answer = (request: IncomingMessage, response: ServerResponse) => unknown
 type Setup = { readonly answer?: Answer; readonly files?: Record<string, string>; readonly env?: object }
 
-/** Starts the CLI as a process. Its AWS is a server on loopback, which by default never answers. */
+/** Starts the CLI as a process. Its AWS is a server on loopback, `$AWS` in `argv`, which by default never answers. */
 async function start({ onTestFinished }: TestContext, argv: readonly string[], setup: Setup = {}) {
   const requests: string[] = []
   const server = createServer((request, response) => {
@@ -59,7 +59,8 @@ async function start({ onTestFinished }: TestContext, argv: readonly string[], s
     AWS_SHARED_CREDENTIALS_FILE: join(cwd, 'none'),
     ...setup.env,
   }
-  const child = spawn(process.execPath, ['--import', './timers.mjs', BIN, ...argv], { cwd, env })
+  const args = argv.map((arg) => arg.replaceAll('$AWS', env.AWS_ENDPOINT_URL))
+  const child = spawn(process.execPath, ['--import', './timers.mjs', BIN, ...args], { cwd, env })
   onTestFinished(() => {
     child.kill('SIGKILL')
     server.close().closeAllConnections()
@@ -87,9 +88,9 @@ function isAlive(pid: number): boolean {
   }
 }
 
-/** A profile whose `credential_process` answers when the file `go` exists. */
+/** A profile whose `credential_process` answers when the file `go` exists. `&& true` keeps its shell in between. */
 const SLOW_PROFILE = {
-  config: `[profile slow]\ncredential_process = exec "${process.execPath}" login.cjs`,
+  config: `[profile slow]\ncredential_process = "${process.execPath}" login.cjs && true`,
   'login.cjs': `const { existsSync, writeFileSync } = require('node:fs')
     writeFileSync('pid', String(process.pid))
     const timer = setInterval(() => {
@@ -161,26 +162,30 @@ describe.concurrent('after SIGTERM', () => {
     await until(() => !isAlive(numberIn('pid')))
   })
 
-  it('a replay whose read gets no answer saves its checkpoint, and continues from there', async (context) => {
+  it.for([
+    ['read', /GetItem|Query/],
+    ['send', /SendMessage/],
+  ] as const)('a replay whose %s gets no answer saves its checkpoint, and continues', async ([, stuck], context) => {
     const { aws, system, putRow } = await openOperated()
     context.onTestFinished(aws.stop)
     for (const n of [1, 2, 3]) await putRow(relayedRow(orderedRow('g', n, { source: 'shop' })))
     const { ledgerTable, queueUrl, deadLetterQueueUrl } = system.consumers[0] ?? context.expect.fail()
-    const consumer = `shop=${ledgerTable},${queueUrl},${deadLetterQueueUrl}`
+    const consumer = `shop=${ledgerTable},$AWS${new URL(queueUrl).pathname},${deadLetterQueueUrl}`
     const replay = 'replay --source shop --group g --handler shop/count --yes --json'.split(' ')
     const argv = [...replay, '--outbox-table', aws.outboxTable, '--consumer', consumer]
-    const env = { SPEED: '1', AWS_ENDPOINT_URL_SQS: aws.env['AWS_ENDPOINT_URL_SQS'] }
+    const env = { SPEED: '1' }
     const toEngine: Answer = (request, response) => {
       const { method, headers } = request
+      const service = String(headers['x-amz-target']).startsWith('AmazonSQS') ? 'SQS' : 'DYNAMODB'
       request.pipe(
-        forward(aws.env['AWS_ENDPOINT_URL_DYNAMODB'] ?? '', { method, headers }, (answer) =>
+        forward(aws.env[`AWS_ENDPOINT_URL_${service}`] ?? '', { method, headers }, (answer) =>
           answer.pipe(response.writeHead(answer.statusCode ?? 500, answer.headers)),
         ),
       )
     }
     let isStuck = false
     const answer: Answer = (request, response) => {
-      if (aws.queue(queueUrl).depth().visible > 0 && /Get|Query/.test(actionOf(request))) isStuck = true
+      if (aws.queue(queueUrl).depth().visible > 0 && stuck.test(actionOf(request))) isStuck = true
       else toEngine(request, response)
     }
     const { child } = await start(context, argv, { answer, env })
@@ -193,7 +198,10 @@ describe.concurrent('after SIGTERM', () => {
     context.expect(JSON.parse(out)).toMatchObject({ replayed: 3 - sent, whole: true })
   })
 
-  it('`dev` stops an app that ignores signals', async (context) => {
+  it.for([
+    ['its child', [process.execPath, 'app.cjs']],
+    ['the child of a shell', [`"${process.execPath}" app.cjs && true`]],
+  ] as const)('`dev` stops an app that ignores signals, and is %s', async ([, app], context) => {
     const files = {
       'ship.mjs': `import { createConsumer, on } from '${join(BIN, '../../consumer/index.ts')}'
         export const handler = createConsumer({ name: 'ship', handlers: [on('order.placed', 'ship', () => {})] })`,
@@ -201,7 +209,7 @@ describe.concurrent('after SIGTERM', () => {
         require('node:fs').writeFileSync('pid', String(process.pid))
         setInterval(() => {}, 1000)`,
     }
-    const argv = ['dev', 'ship.mjs', '--port', '0', '--', process.execPath, 'app.cjs']
+    const argv = ['dev', 'ship.mjs', '--port', '0', '--', ...app]
     const { child, numberIn } = await start(context, argv, { files, env: { SPEED: '1' } })
     await until(() => numberIn('pid') > 0)
     context.onTestFinished(() => void (isAlive(numberIn('pid')) && process.kill(numberIn('pid'), 'SIGKILL')))
