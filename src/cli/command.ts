@@ -141,10 +141,16 @@ async function guarded(io: Io, work: () => Promise<ExitCode>): Promise<ExitCode>
     const code = await work()
     return io.signal.aborted ? EXIT.interrupted : code
   } catch (error) {
-    if (io.signal.aborted) return EXIT.interrupted
-    io.err(`error: ${explainError(error)}\n`)
-    return EXIT.refused
+    io.err(`${describeEarlyEnd(io, error)}\n`)
+    return io.signal.aborted ? EXIT.interrupted : EXIT.refused
   }
+}
+
+/** Says why a command has not finished. After a signal, the error is usually a request that the CLI has cut off. */
+export function describeEarlyEnd({ signal }: Io, error: unknown): string {
+  return signal.aborted
+    ? 'Stopped before the command had finished. What was done stays done, and you can run it again.'
+    : `error: ${explainError(error)}`
 }
 
 /**
