@@ -18,6 +18,8 @@ export type HandlerChoice = {
     readonly hasFinished?: boolean
     /** True if a paginated handler will resume from its saved cursor, instead of starting at its first page. */
     readonly hasCursor?: boolean
+    /** The round of the handler's message. Default: that of the replay's record. */
+    readonly round?: number
   }[]
   /** The handlers that are skipped because an operator discarded the event for them. */
   readonly discarded: readonly string[]
@@ -28,8 +30,6 @@ export type HandlerChoice = {
   readonly because?: 'dead' | 'discarded' | 'too-old' | 'other-type'
   /** Only for a named event: the handlers that do not get it, each with its reason. */
   readonly passedOver?: readonly { readonly name: string; readonly because: NotSent }[]
-  /** The round of the message. Default: that of the replay's record. */
-  readonly round?: number
 }
 
 export type Choose = (row: DeliveredRow) => Promise<HandlerChoice>

@@ -69,13 +69,13 @@ export function chooseNamed(
     for (const one of chosen)
       notice?.({ ...one, event, wasReplayed: isDone(one.own) && hasReached(one.own, namedRound) })
     // A discard can raise the row's round, in order to stop messages that are still queued.
-    const afterDiscard = chosen.map(({ own }) => (own && stateOf(own) === 'discarded' ? own.round + 1 : 0))
+    const roundOf = ({ own }: HandlerRow): number =>
+      Math.max((again && round) || NAMED_ROUND, own && stateOf(own) === 'discarded' ? own.round + 1 : 0)
     const passedOver = decided.flatMap(({ name, because }) => (because === undefined ? [] : { name, because }))
     return {
-      subscribers: chosen.map(subscriberOf),
+      subscribers: chosen.map((one) => ({ ...subscriberOf(one), round: roundOf(one) })),
       discarded: passedOver.filter(({ because }) => because === 'discarded').map(({ name }) => name),
       passedOver,
-      round: Math.max((again && round) || NAMED_ROUND, ...afterDiscard),
     }
   }
 }

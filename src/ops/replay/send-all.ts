@@ -62,11 +62,19 @@ export async function sendAll(system: CheckedSystem, options: ReplayOptions, sen
     counts.left += 1
     leftBecause[reason] = (leftBecause[reason] ?? 0) + 1
   }
-  const sendRow = async (row: DeliveredRow, { subscribers, round }: HandlerChoice): Promise<boolean> => {
+  /** A message has one round, so handlers with different rounds need a message each. `handle` has no subscribers. */
+  const isAccepted = async (row: DeliveredRow, subscribers: HandlerChoice['subscribers']): Promise<boolean> => {
+    for (const round of new Set(subscribers.length === 0 ? [undefined] : subscribers.map((one) => one.round))) {
+      const handlers = subscribers.filter((one) => one.round === round).map(({ name }) => name)
+      if ((await send?.(row, handlers, round)) === false) return false
+    }
+    return true
+  }
+  const sendRow = async (row: DeliveredRow, { subscribers }: HandlerChoice): Promise<boolean> => {
     await pace()
     if (signal.aborted) return false
     const handlers = subscribers.map(({ name }) => name)
-    if ((await send?.(row, handlers, round)) === false) {
+    if (!(await isAccepted(row, subscribers))) {
       leave('refused')
       listing.notSent(row, handlers, 'refused')
     } else {
