@@ -1,4 +1,4 @@
-import { isMisencoded, MISENCODED } from '../ops/find/pasted-id.ts'
+import { isIdPrefix, isMisencoded, isOwnId, MISENCODED, spellingsOf } from '../ops/find/pasted-id.ts'
 import type { ListedEvent, NotSent } from '../ops/replay/replay-summary.ts'
 import { nameInCounts } from '../ops/state-names.ts'
 import { shellWord } from '../ops/words.ts'
@@ -31,7 +31,7 @@ const REASONS: Readonly<Record<NotSent, string>> = {
   forgotten: 'the data of these was erased with `forget`',
   expired: 'the outbox rows of these have expired, or another program sent them',
   refused: 'these cannot be read, or the queue rejected them',
-  retrying: 'these are still running, retrying or waiting, and would run twice',
+  retrying: 'these are still running, retrying or waiting, and would run twice. After a purge, add --missing',
   dead: 'these are dead letters, or parked behind one. Use `redrive`',
   discarded: 'these were discarded. To send them, replay with --with-discarded',
   'other-type': 'the types of these are not among those that it took when it last ran. If it takes one now, add --type',
@@ -49,6 +49,7 @@ export function describeNotSent(events: readonly ListedEvent[], { again }: { rea
     const hints = [
       because === 'replayed' && !again && ' To run them once more, add --again.',
       because === 'not-found' && names.some((name) => name.includes(',')) && ' For several, use spaces, not commas.',
+      because === 'not-found' && same.some(mayBeKey) && ' A key needs its source: replay <source> <key>...',
       because === 'not-found' && names.some(isMisencoded) && ` A name ${MISENCODED}.`,
     ]
     return [
@@ -57,6 +58,9 @@ export function describeNotSent(events: readonly ListedEvent[], { again }: { rea
     ]
   })
 }
+
+const mayBeKey = ({ id }: ListedEvent): boolean =>
+  id !== undefined && !spellingsOf(id).some((one) => isOwnId(one) || isIdPrefix(one))
 
 /** The words for a reason in a count, such as `2 not found`. */
 export function nameOfReason(reason: string): string {

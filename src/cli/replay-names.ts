@@ -1,4 +1,5 @@
 import { HANDLER } from '../base/options.ts'
+import { isName } from '../event/validate.ts'
 import { checkRef, type EventRef, findRow } from '../ops/find/find-event.ts'
 import { isIdPrefix, isOwnId, spellingsOf, splitIds } from '../ops/find/pasted-id.ts'
 import { isInLedger } from '../ops/find/resolve-ids.ts'
@@ -23,7 +24,7 @@ export async function readReplayNames(system: CheckedSystem, args: readonly stri
   const names = [...args]
   // `--handler` takes several values, so it also gets the names that follow it.
   for (const value of others) {
-    const isOne = flags.source === undefined ? await isHandler(system, value, first) : looksLikeHandler(value)
+    const isOne = flags.source === undefined ? await isHandler(system, value, first, names[0]) : looksLikeHandler(value)
     if (isOne) handlers.push(value)
     else names.push(value)
   }
@@ -47,9 +48,11 @@ export async function readReplayNames(system: CheckedSystem, args: readonly stri
 const looksLikeHandler = (value: string): boolean => value.split(',').every((part) => HANDLER.test(part))
 
 /** A key such as `order/17`, or the id of another program's event, has the same form as a handler's name. */
-async function isHandler(system: CheckedSystem, value: string, first: string): Promise<boolean> {
+async function isHandler(system: CheckedSystem, value: string, first: string, source = ''): Promise<boolean> {
   const consumers = [consumerPart(first), ...system.consumers.map(({ name }) => name)]
-  return looksLikeHandler(value) && consumers.includes(consumerPart(value)) && !(await isInLedger(system, value))
+  if (!looksLikeHandler(value) || !consumers.includes(consumerPart(value))) return false
+  const isKey = isName(source, 'source') && (await findRow(system, { source, key: value }, {})) !== undefined
+  return !isKey && !(await isInLedger(system, value))
 }
 
 /** How many keys are looked up to find out whether the first argument is a source. */
@@ -60,7 +63,7 @@ async function readRefs(system: CheckedSystem, names: readonly string[]): Promis
   const ids = names.map((id) => ({ id }))
   const hasSpelling = (text: string, fits: (id: string) => boolean): boolean =>
     splitIds(text).some((part) => spellingsOf(part).some(fits))
-  if (rest.length === 0 || hasSpelling(source, isOwnId)) return ids
+  if (rest.length === 0 || !isName(source, 'source') || hasSpelling(source, isOwnId)) return ids
   const lines = rest.flatMap((text) => text.replace(/^\uFEFF/, '').split(/\r\n?|\n/))
   const keys = lines.filter((key) => key.trim() !== '').map((key) => ({ source, key }))
   const mayBeIds =

@@ -83,7 +83,10 @@ async function readByName(system: CheckedSystem, ref: Exclude<EventRef, { readon
   const row = await findRow(system, ref, {})
   if (row !== undefined) return keyIn(row.summary)
   const keptId = 'key' in ref ? await readKeptId(system, rowKey({ source: ref.source, key: ref.key })) : undefined
-  return keptId === undefined ? 'not-found' : 'expired'
+  if (keptId !== undefined) return 'expired'
+  // A key can begin or end with a space, but usually that was pasted by mistake.
+  const key = 'key' in ref ? ref.key.trim() : ''
+  return 'key' in ref && key !== '' && key !== ref.key ? readByName(system, { ...ref, key }) : 'not-found'
 }
 
 /** Scans the outbox table once. If that is declined, it searches only the rows that are not sent yet. */

@@ -51,7 +51,7 @@ export async function namedWarnings(
       silent.length > 0 &&
         `${handler} declares \`emits\`, but wrote no follow-up event for ${some(silent)}. A replay does not write them either, unless you add \`withEvents\` (--with-events). Decide now: a second replay would run the handler again.`,
       unseen.length > 0 &&
-        `${handler} has not started ${some(unseen)}. If the first delivery is still queued, the handler runs twice. To send only what is not finished, use \`missing\` (--missing).`,
+        `${handler} has not started ${some(unseen)}. If the first delivery is still queued, the handler runs twice. Take such events off the list, and replay them separately with \`missing\` (--missing).`,
       replayed.length > 0 &&
         `An earlier replay has already run ${some(replayed)} in ${handler}. With \`again\` (--again), the handler runs once more.`,
       ...(missing ? [] : others.flatMap((other) => unfinishedWarning(other, handler) ?? [])),

@@ -74,6 +74,25 @@ it('`replay` recognizes a source and a key that look like ids', async () => {
   expect(await planned('facade', key, ...PAY)).toEqual([`${key} shop/pay`])
 })
 
+it('`replay` takes a key after --handler, although it looks like a handler of that consumer', async () => {
+  const { planned } = await openShop(['17', 'shop/9'], 'web shop')
+  expect(await planned(...PAY, 'web shop', '17', 'shop/9')).toEqual(['17 shop/pay', 'shop/9 shop/pay'])
+  expect(await planned('web shop', '17', ...PAY, 'shop/mail')).toEqual(['17 shop/pay,shop/mail'])
+})
+
+it('`replay` does not take the first of two lists of id prefixes for a source', async () => {
+  const { ids, planned } = await openShop(['1', '2'])
+  const [a, b] = ids.map((id) => `${id.slice(0, 8)}\n`.repeat(200))
+  expect(await planned(`${a}`, ...PAY, 'shop/mail', `${b}`)).toEqual(['1 shop/pay,shop/mail', '2 shop/pay,shop/mail'])
+})
+
+it('`replay` says that a key needs its source', async () => {
+  const { type } = await openShop(['order/1'])
+  expect((await type('order/1', ...PAY)).said).toContain('A key needs its source')
+  for (const args of [['abcdef01'], ['shop', 'order/2']])
+    expect((await type(...args, ...PAY)).said).not.toContain('needs its source')
+})
+
 it("`replay` takes another program's id after --handler, although it looks like a handler", async () => {
   const shop = await openShop([])
   const event = { specversion: '1.0', id: 'e1', source: 'shop', type: 'order.placed', data: {} }

@@ -58,6 +58,16 @@ describe('the list of a named replay', () => {
     expect(await shop.ran()).toBe('1 2 3')
   })
 
+  it('ignores spaces around a key, unless an event has exactly that key', async () => {
+    const shop = await openHandled([1, 2])
+    await shop.order(['2 '])
+    expect(outcomes(await send(shop, [' 1 ', '2 ', '3 '], { dryRun: true }))).toEqual([
+      '1 planned',
+      '2  planned',
+      '3  left not-found',
+    ])
+  })
+
   it('goes to `handle` in the order of its group', async () => {
     const shop = await openHandled([1, 2, 3], 'g')
     const seen: unknown[] = []
@@ -137,6 +147,42 @@ describe('a named event runs once', () => {
     await send(shop, [1, 2], options)
     await shop.run()
     expect(shop.done.filter((run) => run.startsWith('pay'))).toEqual(['pay 1', 'pay 2'])
+  })
+
+  it('if the trial is still queued, and the list adds a handler that has discarded the event', async () => {
+    const shop = openWiredShop({ names: ['pay', 'mail'] })
+    shop.failOnly('mail 1')
+    await shop.order([1])
+    await discard(shop.system, { select: { all: true }, ...WHY })
+    shop.fix()
+    shop.done.length = 0
+    await send(shop, [1])
+    expect(await send(shop, [1], { handlers: ['c/pay', 'c/mail'], withDiscarded: true })).toMatchObject({ replayed: 1 })
+    await shop.run()
+    expect(shop.done).toEqual(['pay 1', 'mail 1'])
+  })
+
+  it('if it fails in the trial, and is redriven before the list follows', async () => {
+    const shop = await openHandled([1, 2])
+    shop.failOnly('pay 1')
+    await send(shop, [1])
+    await shop.run()
+    shop.fix()
+    await redrive(shop.system, { select: { all: true }, ...ANN })
+    await send(shop, [1, 2])
+    expect((await shop.ran()).split(' ').sort()).toEqual(['1', '2'])
+    expect(outcomes(await send(shop, [1]))).toEqual(['1 skipped replayed'])
+  })
+
+  it('if its ledger row has expired before the trial', async () => {
+    const shop = await openHandled([0])
+    await shop.write({ key: '1' })
+    await sweep(shop, { keepRelayedSeconds: 90 * 86_400 })
+    await shop.ran()
+    await passDays(shop, 40)
+    expect(await send(shop, [1])).toMatchObject({ replayed: 1, mayRepeatEvents: 1 })
+    await send(shop, [1])
+    expect(await shop.ran()).toBe('1')
   })
 
   it('if two operators send overlapping lists at once', async () => {
