@@ -4,8 +4,8 @@
  */
 
 /**
- * A round below this value is the number of redrives. A higher one is a timestamp in epoch milliseconds, such as the
- * start of a replay.
+ * A round below this value counts redrives, from 0 or from the round of a named replay. A higher one is a timestamp in
+ * epoch milliseconds, such as the start of a replay.
  */
 export const MAX_COUNT = 1_000_000
 

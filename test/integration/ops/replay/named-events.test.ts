@@ -232,6 +232,9 @@ describe('a named event runs once', () => {
     shop.queue.purge()
     expect(await send(shop, [1, 2])).toMatchObject({ replayed: 2, whole: true })
     expect(await shop.ran()).toBe('1 2')
+    // The local queue forgets its deduplication ids in a purge, but SQS may not.
+    const sent = shop.operator.requests.filter(asks('SendMessage')).map(({ input }) => JSON.stringify(input))
+    expect(new Set(sent.map((text) => /"MessageDeduplicationId":"(\w+)"/.exec(text)?.[1])).size).toBe(4)
   })
 
   it.each([false, true])('if the trial is waiting when the list follows. Purged: %s', async (isPurged) => {
@@ -310,6 +313,41 @@ describe('a named replay leaves out', () => {
     ])
     expect(summary).toMatchObject({ replayed: 1, left: 9, leftBecause: { retrying: 2, 'not-found': 1 }, whole: true })
     expect((await shop.ran(HOUR)).split(' ').sort()).toEqual(['good', 'pending', 'retrying', 'waits'])
+  })
+
+  it('a trial that is retrying, which `missing` sends after a purge', async () => {
+    const shop = await openHandled([1], undefined, { handler: { maxAttempts: 5 } })
+    shop.handle = () => Promise.reject(new Error('no'))
+    await send(shop, [1])
+    await shop.deliver(1)
+    shop.queue.purge()
+    shop.fix()
+    expect(outcomes(await send(shop, [1]))).toEqual(['1 left retrying'])
+    expect(outcomes(await send(shop, [1], { missing: true }))).toEqual(['1 sent'])
+    expect(await shop.ran(HOUR)).toBe('1')
+  })
+
+  it('a dead letter that was erased only in the ledger', async () => {
+    const shop = openWiredShop()
+    const [id] = await shop.order([1])
+    const { outboxTable: _, ...withoutOutbox } = shop.system
+    await forget(withoutOutbox, { id }, WHY)
+    expect(await send(shop, [1])).toMatchObject({ replayed: 0, leftBecause: { forgotten: 1 } })
+  })
+
+  it('an event that the queue rejects', async () => {
+    const shop = await openHandled([1, 2], 'g')
+    shop.operator.once(asks('SendMessage'), refused('InvalidMessageContents'))
+    expect(outcomes(await send(shop, [1, 2]))).toEqual(['1 left refused', '2 sent'])
+  })
+
+  it('the rest of every group, once a request has failed', async () => {
+    const shop = await openHandled(upTo(10), 'g')
+    const keys = [...upTo(10), ...upTo(10).map((n) => n + 20)]
+    await shop.order(keys.slice(10), 'h')
+    const onCounted = () => shop.operator.once(asks('BatchGetItem', shop.ledgerTable), refused('AccessDeniedException'))
+    await expect(send(shop, keys, { onCounted })).rejects.toMatchObject({ name: 'AccessDeniedException' })
+    expect(shop.operator.requests.filter(asks('SendMessage')).length).toBeLessThan(5)
   })
 
   it('an event only for the handler that has not finished it', async () => {
