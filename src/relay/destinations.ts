@@ -2,7 +2,7 @@ import { checkOptionsLeniently } from '../base/lenient-options.ts'
 import { checkOptions, invalidSetting, isFifo, isText, omitUndefined } from '../base/options.ts'
 import { sha256 } from '../event/event.ts'
 import type { PendingRow } from '../table/read-row.ts'
-import { destinationHash } from '../table/sent.ts'
+import { destinationHash, queueHash } from '../table/sent.ts'
 import type { RouteOutline } from '../table/stored-routes.ts'
 
 /**
@@ -40,16 +40,22 @@ export const FIFO_RESOURCE: unique symbol = Symbol.for('dynamodb-outbox.fifo-res
 
 export type FifoPublisher = Publisher & { readonly [FIFO_RESOURCE]?: string }
 
-/** Returns the address of the FIFO queue, FIFO topic or ordered bus to which a publisher sends, if that is known. */
-function fifoResourceOf({ queueUrl, [FIFO_RESOURCE]: arn }: FifoPublisher): string | undefined {
-  return isText(queueUrl) && isFifo(queueUrl) ? queueUrl : arn
+/**
+ * Identifies the FIFO queue, FIFO topic or ordered bus to which a publisher sends, if that is known. One queue can have
+ * several URLs, such as that of a VPC endpoint.
+ */
+function fifoResourceOf({ queueUrl = '', [FIFO_RESOURCE]: arn }: FifoPublisher, region?: string): string | undefined {
+  return URL.canParse(queueUrl) && isFifo(queueUrl) ? queueHash(queueUrl, region) : arn
 }
 
-/** Returns the names of all destinations that send to this publisher's FIFO resource, including its own. */
-export function namesInOneOrder(publisher: Publisher, all: readonly Publisher[]): readonly string[] {
-  const resource = fifoResourceOf(publisher)
-  const sharing = resource === undefined ? [publisher] : all.filter((other) => fifoResourceOf(other) === resource)
-  return sharing.map(({ name }) => name)
+/**
+ * Maps each destination's name to the names of all that send to its FIFO resource, including its own. `region` is the
+ * fallback for a queue URL without a Region.
+ */
+export function namesInOneOrder(all: readonly Publisher[], region?: string): ReadonlyMap<string, readonly string[]> {
+  const resources = Map.groupBy(all, (publisher) => fifoResourceOf(publisher, region) ?? publisher)
+  const lists = [...resources.values()].map((sharing) => sharing.map(({ name }) => name))
+  return new Map(lists.flatMap((names) => names.map((name) => [name, names] as const)))
 }
 
 /** A destination that forwards each message to other destinations. The `dev` command and the test kit use it. */

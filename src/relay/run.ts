@@ -154,6 +154,8 @@ export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
   const budget = createTimeBudget(clock, remainingMs)
   const shared = { clock, budget, telemetry, logger }
   const destinations = new Map<string, Destination>()
+  const [ownRegion] = regions
+  const orders = namesInOneOrder(routing.publishers, ownRegion)
   const senders = routing.publishers.map((publisher) => {
     const pause = pauses.get(publisher.name) ?? createPause(clock)
     pauses.set(publisher.name, pause)
@@ -161,7 +163,7 @@ export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
     destinations.set(publisher.name, {
       send: (row, notAfter) => sender.send(outgoingMessage(row), notAfter, classOf(row, clock.now())),
       paused: (event) => pause.paused(event && classOf(event, clock.now())),
-      sharesOrderWith: namesInOneOrder(publisher, routing.publishers),
+      sharesOrderWith: orders.get(publisher.name) ?? [publisher.name],
     })
     return sender
   })

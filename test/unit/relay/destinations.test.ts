@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { compileRoutes } from '../../../src/relay/destinations.ts'
+import { compileRoutes, namesInOneOrder } from '../../../src/relay/destinations.ts'
 import { createFakeQueue } from '../../support/fake-queue.ts'
 
 const queue = (name: string) => createFakeQueue(name, { now: () => 0 })
@@ -25,4 +25,22 @@ describe('event routing', () => {
     expect(compileRoutes([{ source: 's', to: queue('q') }]).destinationsOf({ type: 't' })).toBeUndefined()
     expect(compileRoutes([{ type: 't', to: queue('q') }]).destinationsOf({ source: 's' })).toBeUndefined()
   })
+})
+
+it('lets the URLs of one FIFO queue share an order, and no others', () => {
+  const urls = {
+    plain: 'https://sqs.eu-west-1.amazonaws.com/111111111111/orders.fifo',
+    otherRegion: 'https://sqs.us-east-2.amazonaws.com/111111111111/orders.fifo',
+    vpcEndpoint: 'https://vpce-1.sqs.eu-west-1.vpce.amazonaws.com/111111111111/orders.fifo',
+    proxy: 'https://sqs.invalid/111111111111/orders.fifo',
+    standard: 'https://sqs.eu-west-1.amazonaws.com/111111111111/orders',
+    standardAgain: 'https://sqs.eu-west-1.amazonaws.com/111111111111/orders',
+  }
+  const publishers = Object.entries(urls).map(([name, queueUrl]) => ({ ...queue(name), queueUrl }))
+  expect([...new Set(namesInOneOrder(publishers, 'eu-west-1').values())]).toEqual([
+    ['plain', 'vpcEndpoint', 'proxy'],
+    ['otherRegion'],
+    ['standard'],
+    ['standardAgain'],
+  ])
 })
