@@ -5,7 +5,7 @@ const DENIED_BY_BUS = /^(?:AccessDenied|NotAuthorizedFor\w+)Exception$/
 
 /** The codes that say that a destination, its KMS key or a permission is missing. SQS reports a disabled key as `Disabled`. */
 const MISSING =
-  /AccessDenied|Authoriz|Unauthorized|Forbidden|NotFound|NoSuch|DoesNotExist|NonExistent|^Disabled$|^K(?:MS|ms)(?:Disabled|Invalid|OptIn|Encryption)/
+  /AccessDenied|Authoriz|Unauthorized|Forbidden|NotFound|NoSuch|DoesNotExist|NonExistent|^Disabled$|^K(?:MS|ms)\.?(?:Disabled|Invalid|OptIn|Encryption)/
 
 export function isDeniedByBus(reason: string): boolean {
   return DENIED_BY_BUS.test(reason)
