@@ -1,8 +1,10 @@
 import { Annotations, Reference, Stack, Token, Tokenization } from 'aws-cdk-lib'
+import { CfnTopic } from 'aws-cdk-lib/aws-sns'
+import { CfnQueue } from 'aws-cdk-lib/aws-sqs'
 import type { Construct } from 'constructs'
 import { readBusArn } from '../../src/aws/bus-arn.ts'
 import { readTopicArn } from '../../src/aws/topic-arn.ts'
-import { isOutboxError, propertyOf } from '../../src/base/errors.ts'
+import { isOutboxError } from '../../src/base/errors.ts'
 import { checkOptions, checkQueueUrl, invalidSetting, isFifo, isText } from '../../src/base/options.ts'
 import type { DestinationSetting, RouteSetting } from '../../src/deployment/settings.ts'
 import { checkEventOrData, checkField, readAttributeMapping } from '../../src/event/attribute-mapping.ts'
@@ -73,28 +75,40 @@ function checkDestination({ kind, name, ...settings }: DestinationSetting, bundl
  * order across names only if it knows where they send.
  */
 export function warnOfSharedFifo(outbox: Construct, routes: readonly RouteSetting[]): void {
+  const stack = Stack.of(outbox)
   const uses = routes
     .flatMap(({ to }) => to)
     .flatMap(({ kind, name, ...settings }) =>
-      Object.values(settings).map((value) => ({ kind, name, resource: fifoResourceIn(value) })),
+      Object.entries(settings).map(([setting, value]) => ({
+        kind,
+        name,
+        resource: fifoResourceIn(stack, setting, value),
+      })),
     )
   for (const [resource, sharing] of Map.groupBy(uses, (use) => use.resource)) {
     const names = [...new Set(sharing.map(({ name }) => name))]
     if (resource === undefined || names.length < 2 || sharing.every(({ kind }) => KINDS.has(kind))) continue
     Annotations.of(outbox).addWarningV2(
       'dynamodb-outbox:shared-fifo-resource',
-      `The destinations ${names.join(', ')} send to one FIFO queue or topic. The relay cannot see where a custom destination sends, so a group whose events go to several of them can arrive out of order. Use one name, or only SqsDestination and SnsDestination.`,
+      `The destinations ${names.join(', ')} send to one queue or topic that is, or may be, FIFO. The relay cannot see where a custom destination sends, so a group whose events go to several of them can arrive out of order. Use one name, or only SqsDestination and SnsDestination.`,
     )
   }
 }
 
-/** Returns the FIFO queue or topic that a setting refers to, as its construct or its address. */
-function fifoResourceIn(value: unknown): unknown {
+/**
+ * Returns the FIFO queue or topic that a setting refers to, as its construct or its name. If the address of a queue or
+ * topic is known only at deployment, it may be FIFO, so this returns its token.
+ */
+function fifoResourceIn(stack: Stack, setting: string, value: unknown): unknown {
   if (!isText(value)) return undefined
-  if (isFifo(value)) return value
+  // The name is the same in a queue's URL and in its ARN.
+  if (isFifo(value)) return value.split(/[:/]/).at(-1)
   const { firstToken: token } = Tokenization.reverseString(value)
-  if (!Reference.isReference(token)) return undefined
-  const { target } = token
-  const flag = propertyOf(target, 'fifoQueue') ?? propertyOf(target, 'fifoTopic')
-  return Stack.of(target).resolve(flag) === true ? target : undefined
+  const target = Reference.isReference(token) ? token.target : undefined
+  if (target instanceof CfnQueue || target instanceof CfnTopic) {
+    const flag = target instanceof CfnQueue ? target.fifoQueue : target.fifoTopic
+    return Stack.of(target).resolve(flag) ? target : undefined
+  }
+  const endsWithToken = Token.isUnresolved(value) && value.endsWith(']}')
+  return endsWithToken && /queue|topic/i.test(setting) ? JSON.stringify(stack.resolve(value)) : undefined
 }

@@ -18,6 +18,7 @@ import { type BundlingOptions, LogLevel, NodejsFunction, OutputFormat } from 'aw
 import { LogGroup, RetentionDays } from 'aws-cdk-lib/aws-logs'
 import { Asset } from 'aws-cdk-lib/aws-s3-assets'
 import type { Construct } from 'constructs'
+import { propertyOf } from '../../src/base/errors.ts'
 import { invalidSetting, omitUndefined } from '../../src/base/options.ts'
 import { ACTIONS, acknowledge, acknowledgeRule } from '../grants.ts'
 import { keepOnceCreated } from '../tables.ts'
@@ -123,7 +124,10 @@ export function createBundledFunction(scope: Construct, id: string, props: Bundl
           handler: 'index.handler',
         })
       : new NodejsFunction(scope, id, { ...settings, entry, handler: code, bundling: BUNDLING })
-  if (entry === undefined) plainFunctions.set(created, code)
+  if (entry === undefined) {
+    plainFunctions.set(created, code)
+    prebuiltCode.set(created, codeOf(created))
+  }
   acknowledgeRule(created, 'AwsSolutions-L1', 'dynamodb-outbox sets the runtime that its code is tested on.')
   return created
 }
@@ -146,13 +150,27 @@ export function useAllDestinations(sender: IFunction): void {
   resource.code = { s3Bucket: asset.s3BucketName, s3Key: asset.s3ObjectKey }
   resource.handler = `index.${exported}`
   asset.addResourceMetadata(resource, 'Code')
+  prebuiltCode.set(sender, resource.code)
 }
 
-/** The code of a relay or sweeper: one of the two prebuilt bundles, or the user's `entry`. */
+/** The code that this package gave to each function with a prebuilt bundle. */
+const prebuiltCode = new WeakMap<IFunction, unknown>()
+
+/** Returns a function's `Code` property, which an escape hatch can set or override. */
+function codeOf(sender: IFunction): unknown {
+  const resource = sender.node.defaultChild as CfnFunction
+  const overrides = propertyOf(propertyOf(resource, 'rawOverrides'), 'Properties')
+  return propertyOf(overrides, 'Code') ?? resource.code
+}
+
+/**
+ * The code of a relay or sweeper: one of the two prebuilt bundles, or the user's. That comes from `entry`, or from an
+ * escape hatch.
+ */
 export type Bundle = 'default' | 'all-destinations' | 'entry'
 
 export function bundleOf(sender: IFunction): Bundle {
-  if (sender instanceof NodejsFunction) return 'entry'
+  if (prebuiltCode.get(sender) !== codeOf(sender)) return 'entry'
   return plainFunctions.has(sender) ? 'default' : 'all-destinations'
 }
 

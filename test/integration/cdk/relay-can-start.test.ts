@@ -1,6 +1,7 @@
-import { CfnParameter, Stack } from 'aws-cdk-lib'
+import { CfnParameter, Fn, Stack } from 'aws-cdk-lib'
 import { Annotations, Match } from 'aws-cdk-lib/assertions'
 import { EventBus } from 'aws-cdk-lib/aws-events'
+import type { CfnFunction } from 'aws-cdk-lib/aws-lambda'
 import { Topic } from 'aws-cdk-lib/aws-sns'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { describe, expect, it } from 'vitest'
@@ -45,6 +46,18 @@ describe('synthesis', () => {
     ['a custom kind without an entry', () => custom({ kind: 'archive', name: 'a' }), /"archive" needs a publisher/],
   ])('rejects %s', (_, to, message) => {
     expect(withRoute(to)).toThrow(message)
+  })
+
+  it.each<[string, (resource: CfnFunction) => void]>([
+    ['sets', (resource) => Object.assign(resource, { code: { s3Bucket: 'own', s3Key: 'relay.zip' } })],
+    ['overrides', (resource) => resource.addPropertyOverride('Code.S3Key', 'relay.zip')],
+  ])('accepts a custom kind if an escape hatch %s the code of the functions', (_, replace) => {
+    const build = (stack: Stack): void => {
+      const routes = [{ to: custom({ kind: 'archive', name: 'a' }) }]
+      const { relay, sweeper } = new TransactionalOutbox(stack, 'Outbox', { routes })
+      for (const { node } of [relay, sweeper]) replace(node.defaultChild as CfnFunction)
+    }
+    expect(() => synthesise(build)).not.toThrow()
   })
 
   it('accepts a detail that is known only at deployment', () => {
@@ -111,5 +124,23 @@ it.each([
     stack,
     kinds.map((kind, n) => ({ to: [{ kind, name: names[n] ?? '', topicArn }] })),
   )
+  expect(Annotations.fromStack(stack).findWarning('*', Match.stringLikeRegexp('out of order'))).toHaveLength(warnings)
+})
+
+const imported = (stack: Stack, name: string): object[] => {
+  const { queueUrl, queueArn } = Queue.fromQueueArn(stack, 'Orders', `arn:aws:sqs:us-east-1:111111111111:${name}`)
+  return [{ queueUrl }, { queueArn }]
+}
+const twice = (setting: () => object): object[] => [setting(), setting()]
+
+it.each<[number, string, (stack: Stack) => object[]]>([
+  [1, 'the URL and the ARN of an imported FIFO queue', (stack) => imported(stack, 'orders.fifo')],
+  [0, 'the URL and the ARN of an imported standard queue', (stack) => imported(stack, 'orders')],
+  [1, 'a topic that is known only at deployment', () => twice(() => ({ topicArn: Fn.importValue('Orders') }))],
+  [0, 'two such topics', () => ['Orders', 'News'].map((name) => ({ topicArn: Fn.importValue(name) }))],
+  [0, 'a bucket that is known only at deployment', () => twice(() => ({ bucketName: Fn.importValue('Archive') }))],
+])('gives %i warnings of a lost order if custom destinations have %s', (warnings, _, settings) => {
+  const stack = new Stack(createApp(), 'Shop')
+  warnOfSharedFifo(stack, [{ to: settings(stack).map((setting, n) => ({ ...setting, kind: 'own', name: `n${n}` })) }])
   expect(Annotations.fromStack(stack).findWarning('*', Match.stringLikeRegexp('out of order'))).toHaveLength(warnings)
 })
