@@ -111,7 +111,7 @@ async function continueWithoutDlqCopy(
 }
 
 /** SQS allows ten attributes on a message, and one is ours. */
-const MAX_FOREIGN_ATTRIBUTES = 9
+export const MAX_FOREIGN_ATTRIBUTES = 9
 /** The maximum size of an SQS message in bytes. It counts the body, and the name, type and value of each attribute. */
 const MAX_BYTES = 1_048_576
 

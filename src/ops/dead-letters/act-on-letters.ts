@@ -2,7 +2,7 @@ import { chunksOf } from '../../base/chunks.ts'
 import { omitUndefined } from '../../base/options.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import { deleteStaleLetter } from '../../ledger/operations/change-ledger-entry.ts'
-import { readLedgerEntry } from '../../ledger/store/ledger-entries.ts'
+import { type LedgerEntry, readLedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import type { HistoryEntry } from '../../table/history.ts'
 import type { Pace } from '../pace.ts'
 import { isSelected } from '../selection.ts'
@@ -14,6 +14,7 @@ import { type OnlyQueued, readOnlyQueued } from '../stored-messages/only-queued.
 import { createOrderCheck, type Overtaken } from '../stored-messages/overtaken.ts'
 import { readPagesAhead } from '../stored-messages/paged-letters.ts'
 import { createRedrive, REFUSED, type Resolution, type Target } from '../stored-messages/resolve-letters.ts'
+import { foreseeAttributeWarnings, isFull } from '../stored-messages/send-again.ts'
 import { type DeadLetter, readStored, type Stored, storedLetter } from '../stored-messages/stored-letters.ts'
 import type { createWaitCheck, WaitingEvent } from '../stored-messages/waiting-ahead.ts'
 import type { Unchecked } from '../unchecked.ts'
@@ -112,6 +113,11 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
     stuck.add(group)
     return { outcome: 'kept', note }
   }
+  const foreseesAttributes = dryRun && pass.action === 'redrive'
+  const warnOfAttributes = (found: LedgerEntry | undefined): void => {
+    if (found === undefined || judge(storedLetter(system, found)) !== 'chosen') return
+    for (const warning of foreseeAttributeWarnings(found)) pass.warnings.add(warning)
+  }
   const chosenOf = ({ items, letter }: Copy): readonly DeadItem[] =>
     items.filter((item) => judge({ ...letter, item }) === 'chosen')
 
@@ -179,9 +185,13 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
     undeleted += over.filter((copy) => copy.kind === 'stored' && !gone.includes(copy)).length
     for (const [copy, result] of results)
       report(chosenOf(copy), result.outcome === 'done' && !gone.includes(copy) ? NOT_DELETED : result)
+    for (const { kind, message, letter } of foreseesAttributes ? copies : [])
+      if (kind === 'stored' && isFull(message) && judge(letter) === 'chosen')
+        warnOfAttributes(await readLedgerEntry(letter.ledger, letter))
     if (canStore) await Promise.all(open.filter((copy) => !results.has(copy)).map(storeCopy))
   }
 
+  if (foreseesAttributes) stored.named.forEach(warnOfAttributes)
   if (stored.isExact) await actOn(line.takeAll())
   if (stored.isExact && dryRun) return { hidden: 0, leftover: 0 }
   const rest = await eachCopy(system, stored.letters, { ...pass, ...stored }, visit)

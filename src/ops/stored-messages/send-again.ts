@@ -1,10 +1,12 @@
 import type { Message } from '@aws-sdk/client-sqs'
 import { isFifo } from '../../base/options.ts'
-import { droppedAttributes, rerunAttributes } from '../../consumer/dead-letter.ts'
+import { droppedAttributes, MAX_FOREIGN_ATTRIBUTES, rerunAttributes } from '../../consumer/dead-letter.ts'
 import { toAttributes } from '../../consumer/sqs-queue.ts'
 import { decodeRerun, encodeRerun, RERUN_ATTRIBUTE, type Rerun } from '../../event/codec.ts'
 import type { Letter } from '../../ledger/format/letter.ts'
+import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { classifyError } from '../../outbox/failures/classify-error.ts'
+import { MAX_BODY_BYTES } from '../../table/row.ts'
 import { type DeadLetterQueue, send } from '../store/sqs-queues.ts'
 import { shellWord } from '../words.ts'
 import { planRedrive } from './plan-requests.ts'
@@ -24,8 +26,28 @@ export function messageFromLetter(letter: Letter, rerun: Rerun, queueUrl: string
 export function attributeWarnings(letter: Letter, { MessageAttributes }: Message): readonly string[] {
   return droppedAttributes(letter, MessageAttributes).map(
     (name) =>
-      `The message attribute ${shellWord(name)} was left out. SQS allows 10 attributes and 1 MiB for a message, and a redrive needs one attribute of its own.`,
+      `The message attribute ${shellWord(name)} is left out. SQS allows 10 attributes and 1 MiB for a message, and a redrive needs one attribute of its own.`,
   )
+}
+
+/** Returns the warnings that a redrive of this entry's stored message would give. Never throws. */
+export function foreseeAttributeWarnings({ id, name, row, letter }: LedgerEntry): readonly string[] {
+  try {
+    const stored = letter()
+    const rerun = { round: (row?.round ?? 0) + 1, handlers: [name], attempts: row?.attempts ?? 0, id }
+    return stored === undefined ? [] : attributeWarnings(stored, messageFromLetter(stored, rerun, '', ''))
+  } catch {
+    // The stored message is corrupt. The redrive itself reports that.
+    return []
+  }
+}
+
+/**
+ * Whether a DLQ message is at a limit of SQS, so that it may lack an attribute of the original. A dry run reads the
+ * stored message only then.
+ */
+export function isFull({ Body = '', MessageAttributes = {} }: Message): boolean {
+  return Object.keys(MessageAttributes).length > MAX_FOREIGN_ATTRIBUTES || Buffer.byteLength(Body) > MAX_BODY_BYTES
 }
 
 /**

@@ -8,13 +8,14 @@ import { signature } from '../row-summary.ts'
 import { readTableSize } from '../store/dynamo-outbox-rows.ts'
 import { estimateScan, type ScanConsent, type ScanEstimate } from '../store/scan.ts'
 import { readQueueDepth } from '../store/sqs-queues.ts'
+import { foreseeAttributeWarnings } from '../stored-messages/send-again.ts'
 import { checkSwitches } from '../switches.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
 import { ifAllowed, ifAny } from '../unchecked.ts'
 import type { MaybeWarned } from '../wiring/handler-names.ts'
 import type { Recipient } from '../wiring/recipients.ts'
 import { acceptLoss } from './accept.ts'
-import { AFTER_SECONDS, type Check, type CheckOptions, type Loss, openCheck } from './check.ts'
+import { AFTER_SECONDS, type Check, type CheckOptions, handlerRecordsOf, type Loss, openCheck } from './check.ts'
 import { deployedFor } from './deployed.ts'
 import { type EarlierLosses, openEarlierLosses } from './earlier-losses.ts'
 import { addNote, addUnchecked, type Findings, findingsOf, MAX_EVENTS, type UnaccountedEvent } from './findings.ts'
@@ -165,6 +166,7 @@ async function findAndRepair(run: Run): Promise<VerifyResult> {
   const outcomes = createOutcomes()
   const order = createOrderWatch(check)
   const messages = new Map<Recipient, number>()
+  const warnings = new Set<string>()
   const signed = repair && !dryRun && signature({ ...repair, at: pass.began })
   const send = signed && createRepair(check, { act: signed, perSecond, signal, report: outcomes.add })
   const onLosses = async (losses: readonly Loss[]): Promise<void> => {
@@ -172,6 +174,8 @@ async function findAndRepair(run: Run): Promise<VerifyResult> {
       const { handlers, isSent, isWhole } = deployedFor(check, loss)
       if (isSent) order.noteLate(loss, handlers)
       if (isSent) messages.set(loss.recipient, (messages.get(loss.recipient) ?? 0) + 1)
+      for (const { ledgerEntry } of repair ? handlerRecordsOf(handlers, loss.traces) : [])
+        for (const warning of ledgerEntry ? foreseeAttributeWarnings(ledgerEntry) : []) warnings.add(warning)
       if (!send) outcomes.add(isWhole ? 'sent' : 'removed', loss)
     }
     if (send) await send(losses)
@@ -184,8 +188,8 @@ async function findAndRepair(run: Run): Promise<VerifyResult> {
     addNote(pass.tally, `A repair cannot send ${gone} of these events, because the outbox table no longer has them.`)
   const findings = { ...findingsOf(pass.tally), ...omitUndefined({ overtaken: ifAny(await order.groups()) }) }
   if (repair === undefined) return findings
-  if (!dryRun) return { ...findings, ...outcomes.counts() }
-  const warnings = await Promise.all(
+  if (!dryRun) return { ...findings, ...outcomes.counts(), ...omitUndefined({ warnings: ifAny(warnings) }) }
+  const crowded = await Promise.all(
     Array.from(messages, async ([{ name, queueUrl }, more]) => {
       const depth = await ifAllowed(readQueueDepth(check.system.sqs, queueUrl), '', new Set())
       return depth && warnBeforeRepair(name, depth, more)
@@ -194,7 +198,7 @@ async function findAndRepair(run: Run): Promise<VerifyResult> {
   return {
     ...findings,
     planned: outcomes.counts(),
-    ...omitUndefined({ warnings: ifAny(warnings.flatMap((one) => one ?? [])) }),
+    ...omitUndefined({ warnings: ifAny([...crowded.flatMap((one) => one ?? []), ...warnings]) }),
   }
 }
 

@@ -1,8 +1,11 @@
-import { expect, it } from 'vitest'
-import { redrive } from '../../../../src/ops/index.ts'
+import { describe, expect, it } from 'vitest'
+import { listDeadLetters, redrive, verify } from '../../../../src/ops/index.ts'
+import type { Selection } from '../../../../src/ops/selection.ts'
 import { ANN, openWiredShop } from '../../../support/wired-shop.ts'
 
-async function redriveWith(attributes: number) {
+const WARNING = [expect.stringContaining('attribute a10 is left out')]
+
+async function deadLetterWith(attributes: number) {
   const shop = openWiredShop({ fifo: false })
   const names = Array.from({ length: attributes }, (_, n) => `a${n + 1}`)
   shop.queue.accept({
@@ -10,6 +13,11 @@ async function redriveWith(attributes: number) {
     MessageAttributes: Object.fromEntries(names.map((name) => [name, { DataType: 'String', StringValue: 'secret' }])),
   })
   await shop.run()
+  return { shop, names }
+}
+
+async function redriveWith(attributes: number) {
+  const { shop, names } = await deadLetterWith(attributes)
   const summary = await redrive(shop.system, { select: { all: true }, ...ANN })
   const sent = Object.keys(shop.queue.receive(1)[0]?.attributes ?? {})
   const logged = shop.logs.flatMap(({ attributes = [] }) => attributes)
@@ -19,7 +27,7 @@ async function redriveWith(attributes: number) {
 it('names the tenth attribute, for which a redrive has no room', async () => {
   const { summary, logged, lost, logs } = await redriveWith(10)
   expect(lost).toEqual(['a10'])
-  expect(summary).toMatchObject({ done: 1, warnings: [expect.stringContaining('attribute a10 was left out')] })
+  expect(summary).toMatchObject({ done: 1, warnings: WARNING })
   expect(logged).toEqual(['a10'])
   expect(logs).not.toContain('secret')
 })
@@ -27,4 +35,28 @@ it('names the tenth attribute, for which a redrive has no room', async () => {
 it('keeps nine attributes without a warning', async () => {
   const { summary, logged, lost } = await redriveWith(9)
   expect([summary.done, summary.warnings, logged, lost]).toEqual([1, undefined, [], []])
+})
+
+describe.each([
+  [10, WARNING],
+  [9, undefined],
+])('with %i attributes', (attributes, expected) => {
+  it('a dry run warns as the redrive does, and only of selected dead letters', async () => {
+    const { shop } = await deadLetterWith(attributes)
+    const ids = (await listDeadLetters(shop.system)).items.map(({ id }) => id)
+    const warningsOf = async (select: Selection) =>
+      (await redrive(shop.system, { select, dryRun: true, ...ANN })).warnings
+    expect(await warningsOf({ all: true })).toEqual(expected)
+    expect(await warningsOf({ ids })).toEqual(expected)
+    expect(await warningsOf({ source: 'billing' })).toBeUndefined()
+  })
+
+  it.each([true, false])('`verify --repair` warns as the redrive does (dry run: %s)', async (dryRun) => {
+    const { shop } = await deadLetterWith(attributes)
+    await redrive(shop.system, { select: { all: true }, ...ANN })
+    shop.queue.purge()
+    shop.skip(86_400_000)
+    const result = await verify(shop.system, { repair: ANN, dryRun, onEstimate: () => true })
+    expect([(result.planned ?? result).repaired, result.warnings]).toEqual([1, expected])
+  })
 })
