@@ -12,6 +12,7 @@ import {
   Role,
 } from 'aws-cdk-lib/aws-iam'
 import { Construct, DependencyGroup, type IConstruct } from 'constructs'
+import { ACTIONS } from './grants.ts'
 
 /** IAM's limits for all inline policies of one identity together, in characters. */
 export const INLINE_LIMITS = { role: 10_240, group: 5_120, user: 2_048 }
@@ -39,6 +40,11 @@ const STATEMENT_CHARACTERS = 46
 const REFERENCE_CHARACTERS = 140
 /** The estimated length of a CloudFormation pseudo parameter's value, such as the partition, Region or account id. */
 const PSEUDO_CHARACTERS = 16
+/**
+ * The action whose one short statement goes into a policy's margin. Policies that version 0.7 has deployed lack it.
+ * Counting it would move their other statements, which can deny those actions while a deployment updates the policies.
+ */
+const [UNCOUNTED] = ACTIONS.concurrency
 
 type Kind = keyof typeof INLINE_LIMITS
 /**
@@ -85,13 +91,13 @@ function createFiller(identity: IIdentity): IPrincipal['addToPrincipalPolicy'] {
   const kind: Kind = 'groupName' in identity ? 'group' : 'userName' in identity ? 'user' : 'role'
   const usage = usageOf(identity, kind)
   const granted = new Map<string, AddToPrincipalPolicyResult>()
-  const inline: FilledPolicy = {
+  let managed = 0
+  let policy: FilledPolicy = {
     room: INLINE_LIMITS[kind] * INLINE_SHARE,
     used: usage.inline,
     statements: new Map(),
     add: (statement) => identity.addToPrincipalPolicy(statement),
   }
-  const policies = [inline]
   // Whether policies can be attached to this identity, which is false for an immutable role. We only find out from the
   // result of adding the first statement.
   let takesPolicies = false
@@ -99,16 +105,17 @@ function createFiller(identity: IIdentity): IPrincipal['addToPrincipalPolicy'] {
   const grant = ({ actions, conditions }: PolicyStatement, arn: string): AddToPrincipalPolicyResult => {
     const resolved: unknown = Stack.of(identity).resolve(arn)
     const list = JSON.stringify([actions, conditions])
-    const costIn = ({ statements }: FilledPolicy): number =>
-      estimatedLength(resolved) + '"",'.length + (statements.has(list) ? 0 : list.length + STATEMENT_CHARACTERS)
-    // Take the first policy with room, because a short grant can still fit where a longer one did not.
-    let policy = policies.find((one) => !takesPolicies || one.used.characters + costIn(one) <= one.room)
-    if (policy === undefined) {
-      usage.managed += 1
-      policy = createManagedPolicy(identity, kind, policies.length)
-      policies.push(policy)
+    const cost = (): number => {
+      if (actions.includes(UNCOUNTED)) return 0
+      const overhead = policy.statements.has(list) ? 0 : list.length + STATEMENT_CHARACTERS
+      return estimatedLength(resolved) + '"",'.length + overhead
     }
-    policy.used.characters += costIn(policy)
+    if (takesPolicies && policy.used.characters + cost() > policy.room) {
+      managed += 1
+      usage.managed += 1
+      policy = createManagedPolicy(identity, kind, managed)
+    }
+    policy.used.characters += cost()
     if (takesPolicies) warnIfFull(identity, kind, usage)
     const earlier = policy.statements.get(list)
     earlier?.statement.addResources(arn)
