@@ -7,6 +7,8 @@ import {
 } from '@aws-sdk/client-cloudwatch'
 import { GetTopicAttributesCommand, SNSClient } from '@aws-sdk/client-sns'
 import { errorName } from '../../base/errors.ts'
+import { omitUndefined } from '../../base/options.ts'
+import { METRICS } from '../../base/telemetry.ts'
 import type { AlarmFacts, TopicFacts } from '../../ops/doctor/deployment.ts'
 import { withTimeout } from '../client-settings.ts'
 
@@ -31,8 +33,15 @@ export async function readAlarms(region: string, watched: readonly string[]): Pr
         metric: metric.MetricName ?? '',
         of: dimensionsOf(metric),
         actions: actionsOf(alarm, composites),
+        ...omitUndefined({ verifier: verifierOf(alarm) }),
       })),
   )
+}
+
+/** Reads the verifier's function name from the command for its logs, which the alarm `VerifierLate` suggests. */
+function verifierOf({ MetricName, AlarmDescription = '' }: MetricAlarm): string | undefined {
+  if (MetricName !== METRICS.unverified.name) return undefined
+  return /get-function-configuration --function-name ([\w-]+) /.exec(AlarmDescription)?.[1]
 }
 
 function dimensionsOf({ Dimensions = [] }: Metric): string[] {

@@ -77,10 +77,11 @@ export async function readResources(system: OutboxSystem, names: DeployedOutbox)
 
 /** Reads the reserved concurrency of the functions that exist. Never throws. */
 async function readReservations(deployment: Deployment): Promise<NonNullable<Deployment['reservations']>> {
-  const { region, relay, sweeper, consumers } = deployment
+  const { region, relay, sweeper, consumers, alarms } = deployment
   const lambda = createLambdaClient(region)
   // A function whose configuration may not be read is known only from its mapping. `deniedFunctions` reports it.
   const names = [relay, sweeper, ...consumers.map(({ handler }) => handler)].flatMap((facts) => facts?.name ?? [])
+  names.push(...alarms.flatMap(({ verifier }) => verifier ?? []))
   const read = (name: string) =>
     lambda.send(new GetFunctionConcurrencyCommand({ FunctionName: withoutQualifier(name) })).then(
       ({ ReservedConcurrentExecutions: reserved }) => ({ name, ...omitUndefined({ reserved }) }),
@@ -301,6 +302,9 @@ function readQueue(client: SQSClient, url: string): Promise<QueueFacts | undefin
       throughputLimit: Attributes.FifoThroughputLimit,
       visibilitySeconds: Number(Attributes.VisibilityTimeout ?? 0),
       retentionSeconds: Number(Attributes.MessageRetentionPeriod ?? 0),
+      messages:
+        Number(Attributes.ApproximateNumberOfMessages ?? 0) +
+        Number(Attributes.ApproximateNumberOfMessagesNotVisible ?? 0),
       redrive: redriveOf(Attributes.RedrivePolicy),
     }
   })

@@ -6,30 +6,40 @@ type Checked = {
   readonly name: string | undefined
   readonly effect: string
   readonly ownFunction?: true | undefined
+  /** Set if no event is waiting for the function. */
+  readonly isIdle?: boolean
 }
 
 /**
  * Reports each function whose reserved concurrency is 0, so that Lambda throttles all its invocations. There is no
- * automatic fix, because this setting is the usual way to stop a function on purpose.
+ * automatic fix, because this setting is the usual way to stop a function on purpose. For the same reason, it is only
+ * a note if no event waits for the function, as in a standby Region.
  */
 export function checkConcurrency(deployment: Deployment): readonly Finding[] {
-  const { names, consumers, reservations = [] } = deployment
+  const { names, consumers, alarms, reservations = [] } = deployment
   const functions: readonly Checked[] = [
     { title: 'relay', name: names.relay, effect: 'Only the sweeper delivers events, up to 3 minutes late.' },
     { title: 'sweeper', name: names.sweeper, effect: 'Timers, and events that the relay misses, are not delivered.' },
-    ...consumers.map(({ name, handlerName, ownFunction }) => ({
+    ...alarms.map(({ verifier }) => ({
+      title: 'verifier',
+      name: verifier,
+      effect: 'You are not told about lost events.',
+      isIdle: true,
+    })),
+    ...consumers.map(({ name, handlerName, ownFunction, queue }) => ({
       title: `consumer ${name}`,
       name: handlerName,
       effect: 'No handler runs, and its events wait in the queue.',
       ownFunction,
+      isIdle: queue?.messages === 0,
     })),
   ]
-  const stopped = functions.flatMap(({ title, name, effect, ownFunction }): Finding[] => {
+  const stopped = functions.flatMap(({ title, name, effect, ownFunction, isIdle }): Finding[] => {
     if (name === undefined || !reservations.some((one) => one.name === name && one.reserved === 0)) return []
     const shell = `aws lambda delete-function-concurrency --function-name ${shellWord(withoutQualifier(name))}`
     return [
       {
-        severity: 'error',
+        ...(isIdle ? { severity: 'warning', note: true } : { severity: 'error' }),
         resource: `${title} (${name})`,
         wrong: 'has a reserved concurrency of 0',
         effect: `Lambda throttles every invocation. ${effect}`,

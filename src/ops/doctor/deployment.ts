@@ -121,6 +121,8 @@ export type QueueFacts = {
   readonly throughputLimit: string | undefined
   readonly visibilitySeconds: number
   readonly retentionSeconds: number
+  /** The approximate number of messages, visible or in flight. */
+  readonly messages?: number
   readonly redrive: { readonly targetArn: string; readonly maxReceiveCount: number } | undefined
 }
 
@@ -134,6 +136,8 @@ export type AlarmFacts = {
    * not read.
    */
   readonly actions?: readonly string[]
+  /** The verifier's function, if this alarm names it. The SSM parameter does not have that name. */
+  readonly verifier?: string
 }
 
 /**
@@ -161,8 +165,8 @@ export type Finding = {
    */
   readonly advice?: true
   /**
-   * Marks a warning that is purely informational, because no setting can resolve it. It never makes `doctor` fail, even
-   * with `--strict`.
+   * Marks a warning that is purely informational, because no setting can resolve it, or it may be intended. It never
+   * makes `doctor` fail, even with `--strict`.
    */
   readonly note?: true
   readonly resource: string

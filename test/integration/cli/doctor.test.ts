@@ -6,8 +6,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { CloudWatchClient } from '@aws-sdk/client-cloudwatch'
 import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
-import { SetQueueAttributesCommand } from '@aws-sdk/client-sqs'
+import { PurgeQueueCommand, SendMessageCommand, SetQueueAttributesCommand } from '@aws-sdk/client-sqs'
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { TransactionalOutbox } from '../../../cdk/index.ts'
 import { PACKAGE_VERSION } from '../../../src/base/version.ts'
 import { readDeployment } from '../../../src/cli/doctor/read-deployment.ts'
 import { runCli } from '../../../src/cli/run-cli.ts'
@@ -22,6 +23,7 @@ import { noLosses } from '../../../src/ops/verify/kept-losses.ts'
 import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
 import { type Heartbeat, heartbeatUpdate } from '../../../src/table/heartbeat.ts'
+import { someFunction, synthesise, textOf } from '../../support/cdk.ts'
 import { connectCommand, EXIT, runCommand } from '../../support/command-line.ts'
 import { serveParameters } from '../../support/commanded.ts'
 import { type Operated, openOperated } from '../../support/operated.ts'
@@ -166,6 +168,10 @@ it('`doctor` reports a reserved concurrency of 0 for relay, sweeper and consumer
   const aliased = { kind: 'consumer', ...world.system.consumers[0], name: 'aliased', handler: 'mail:live' }
   const { lambda } = await deploy(2, { 'Shop/Outbox': outbox, 'Shop/Aliased': aliased })
   lambda.reserved = { relay: 0, sweeper: 0, mail: 0, 'function-0': 0, 'function-1': 1 }
+  const QueueUrl = world.queue.url
+  const message = { QueueUrl, MessageBody: '{}', MessageGroupId: 'g', MessageDeduplicationId: 'waits' }
+  await world.system.sqs.send(new SendMessageCommand(message))
+  onTestFinished(async () => void (await world.system.sqs.send(new PurgeQueueCommand({ QueueUrl }))))
   const { findings }: { findings: Record<string, string>[] } = JSON.parse((await doctor('--json')).out)
   const stopped = findings.filter(({ wrong }) => wrong === 'has a reserved concurrency of 0')
   expect(stopped.map(({ severity, resource, shell, fix }) => [severity, resource, shell, fix])).toEqual(
@@ -183,15 +189,55 @@ it('`doctor` reports a reserved concurrency of 0 for relay, sweeper and consumer
   )
 })
 
+/** Fakes all the alarms that `doctor --strict` wants for a consumer, and any others. */
+function serveAlarms(...others: readonly object[]): void {
+  const Dimensions = [{ Value: queueName(world.queue.deadLetterUrl ?? '') }]
+  const dead = {
+    AlarmName: 'Dead',
+    MetricName: 'ApproximateNumberOfMessagesVisible',
+    Dimensions,
+    AlarmActions: ['page'],
+  }
+  vi.spyOn(CloudWatchClient.prototype, 'send').mockImplementation(async () => ({
+    MetricAlarms: [dead, ...queueAlarms(), ...others],
+  }))
+}
+
+it('`doctor --strict` reports a stopped consumer with an empty queue, but passes', async () => {
+  const { lambda } = await deploy(1)
+  serveAlarms()
+  lambda.reserved = { 'function-0': 0 }
+  const { code, out } = await doctor('--strict')
+  expect(code).toBe(EXIT.ok)
+  expect(out).toContain('(function-0) has a reserved concurrency of 0 (note)')
+  expect(out).not.toContain('No problems')
+})
+
+it('`doctor` finds a stopped verifier through the alarm that the constructs deploy', async () => {
+  const template = synthesise((stack) => {
+    new TransactionalOutbox(stack, 'Outbox', { verify: true }).addConsumer('Shop', { handler: someFunction(stack) })
+  })
+  const { outboxTable } = world.system
+  const { lambda } = await deploy(1, { 'Shop/Outbox': { kind: 'outbox', outboxTable, relay: 'r', sweeper: 's' } })
+  serveAlarms(
+    ...Object.values(template.findResources('AWS::CloudWatch::Alarm')).map(({ Properties }) => ({
+      MetricName: Properties.MetricName,
+      AlarmDescription: textOf(Properties.AlarmDescription),
+      Dimensions: [{ Value: outboxTable }],
+    })),
+  )
+  lambda.reserved = { OutboxVerifier: 0, OutboxRelay: 0, OutboxSweeper: 0 }
+  const { findings }: { findings: Record<string, string>[] } = JSON.parse((await doctor('--json')).out)
+  expect(findings.filter(({ wrong }) => wrong === 'has a reserved concurrency of 0')).toMatchObject([
+    { resource: 'verifier (OutboxVerifier)', severity: 'warning', note: true },
+  ])
+})
+
 it.each(['AccessDeniedException', 'InvalidParameterValueException'])(
   '`doctor --strict` passes with one note if reading the reserved concurrency fails with %s',
   async (error) => {
     const { lambda } = await deploy(2)
-    const Dimensions = [{ Value: queueName(world.queue.deadLetterUrl ?? '') }]
-    const MetricName = 'ApproximateNumberOfMessagesVisible'
-    vi.spyOn(CloudWatchClient.prototype, 'send').mockImplementation(async () => ({
-      MetricAlarms: [{ AlarmName: 'Dead', MetricName, Dimensions, AlarmActions: ['page'] }, ...queueAlarms()],
-    }))
+    serveAlarms()
     lambda.concurrencyError = error
     const { code, out } = await doctor('--strict')
     expect(code).toBe(EXIT.ok)
