@@ -48,9 +48,9 @@ const CONCURRENT_SHARDS = 16
  *
  * It costs one query for each of 80 shards, 8 more per worker source, 18 per ledger, and about three requests per
  * consumer. For a handler with waiting events, it reads up to 1,500 ledger rows. If a backlog may take too long to
- * drain, or shares its queue with other handlers, it reads up to 100 of its groups. While a standard queue has messages in flight, it also checks one scan page
- * of the outbox table. Throws `INVALID_SETTING`, and passes DynamoDB errors through. A queue that cannot be read is
- * reported in the result, and does not fail the call.
+ * drain, or shares its queue with other handlers, it reads up to 100 of its groups. While a standard queue has messages
+ * in flight, it also checks one scan page of the outbox table. Throws `INVALID_SETTING`, and passes DynamoDB errors
+ * through. A queue that cannot be read is reported in the result, and does not fail the call.
  *
  * @example
  * import { type OutboxSystem, readStatus } from 'dynamodb-outbox/ops'

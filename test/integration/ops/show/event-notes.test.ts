@@ -69,3 +69,14 @@ it('`show` reports no crash for a handler that threw', async () => {
   await shop.run(10 * MINUTE)
   expect(await notesOf(shop, id)).toBeUndefined()
 })
+
+it('`show` does not blame the routes if a handler was deployed after the event reached its queue', async () => {
+  const pay = on('order.placed', 'pay', () => {})
+  const shop = openWiredShop({ handlers: [pay] })
+  const [id] = await shop.order(['a'])
+  await shop.run(60 * MINUTE)
+  shop.deploy({ handlers: [pay, on('order.placed', 'later', () => {})] })
+  await shop.order(['b'])
+  await shop.run(MINUTE)
+  expect(await notesOf(shop, id)).toBeUndefined()
+})

@@ -47,6 +47,13 @@ it.each([
   expect((await status()).notes).toEqual([])
 })
 
+it('`status` lets a group end after the turns that another handler has reserved since its first event', async () => {
+  const { shop, status, errorsOf } = await openShop({ news: 'list' }, true, 10)
+  for (const _ of upTo(40)) await shop.write({ type: 'confirm' })
+  await shop.run()
+  expect(Math.max(...(await errorsOf(await status())))).toBeLessThan(3)
+})
+
 it('`status` does not add a sampled backlog to the other handler of a standard queue', async () => {
   const { shop, status } = await openShop({}, false, 1700)
   const { limits } = await status()
