@@ -154,8 +154,12 @@ it('typeUntil presses Ctrl-C for all processes of the command', async () => {
   await expect(typeUntil('echo other', /ready/, '.')).rejects.toThrow(/other/)
 })
 
-it('a page that installs the package by name gets the build of this checkout', async () => {
+it.each([
+  ['npm install dynamodb-outbox zod', 'install built.tgz zod\n'],
+  ['npm i --save-dev zod@4 dynamodb-outbox', 'i --save-dev zod@4 built.tgz\n'],
+  ['true && pnpm add dynamodb-outbox', 'add built.tgz\n'],
+  ['npm install zod && npm uninstall dynamodb-outbox', 'install zod\nuninstall dynamodb-outbox\n'],
+])('a page that installs the package by name gets the build of this checkout: %s', async (line, printed) => {
   const env = { ...process.env, OUTBOX_PACKAGE: 'built.tgz' }
-  const printed = await type('npm() { echo "$@"; }\nnpm install dynamodb-outbox zod', '.', env)
-  expect(printed).toBe('install built.tgz zod\n')
+  expect(await type(`npm() { echo "$@"; }; pnpm() { echo "$@"; }\n${line}`, '.', env)).toBe(printed)
 })

@@ -85,7 +85,7 @@ export async function run(program: string, args: readonly string[], options: Opt
 }
 
 /** Once the package is published, the pages install it by name. A test must still get the build of this checkout. */
-const BY_NAME = /^((?:npm install|pnpm add) )dynamodb-outbox(?= |$)/gm
+const BY_NAME = /\b(p?npm (?:install|i|add)(?: [@\w/.=-]+)* )dynamodb-outbox(?= |$)/gm
 
 /** Types commands into a shell, and returns what they printed. Throws the end of it if they fail. */
 export async function type(commands: string, cwd = ROOT, env = process.env): Promise<string> {

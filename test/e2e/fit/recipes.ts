@@ -38,7 +38,8 @@ async function prepareRelease(guide: string): Promise<void> {
   const [version] = /npm version 1\.2\.3 [\w -]+/.exec(guide) ?? []
   assert(first !== undefined && version !== undefined, 'CONTRIBUTING.md has both commands')
   await assert.rejects(type(first, folder), /with your own account/)
-  await type(`${first.replace('OWNER', 'example')} && ${version}`, folder)
+  // One day, 1.2.3 can be the real version.
+  await type(`${first.replace('OWNER', 'example')} && ${version} --allow-same-version`, folder)
   await type(`sed -i '0,/^## \\[.*/s//## [1.2.3] - 2027-01-31/' CHANGELOG.md`, folder)
   await type('GITHUB_REPOSITORY=example/dynamodb-outbox node .github/release-notes.mjs v1.2.3', folder)
   await type('npx biome check package.json examples src/base/version.ts', folder)
