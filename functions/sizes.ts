@@ -1,11 +1,11 @@
 /** The sizes of the bundles in the last release, in bytes. */
 const RELEASED = {
-  relay: 502_406,
-  sweeper: 501_293,
-  'all-destinations': 546_132,
-  verifier: 570_480,
-  relayAboveClients: 44_135,
-  consumerAboveClients: 196_883,
+  relay: 507_545,
+  sweeper: 506_485,
+  'all-destinations': 576_872,
+  verifier: 572_145,
+  relayAboveClients: 46_349,
+  consumerAboveClients: 199_250,
 }
 
 /** How many bytes this package may add to the relay's gzipped bundle, on top of the AWS SDK clients. */
