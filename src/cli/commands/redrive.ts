@@ -11,9 +11,8 @@ import { checkSystem, covers, type OutboxSystem } from '../../ops/system.ts'
 import { addOne, createTally, type Tally } from '../../ops/tally.ts'
 import { matchConsumer } from '../../ops/wiring/consumer-of.ts'
 import { count, countsText, groupText, lettersText, shellWord } from '../../ops/words.ts'
-import { type ActFlags, addActOptions, operatorName, systemCommand } from '../command.ts'
+import { type ActFlags, addActOptions, describeEarlyEnd, operatorName, systemCommand } from '../command.ts'
 import { SCAN_HELP, searchOptions } from '../event-name.ts'
-import { explainError } from '../explain-error.ts'
 import { perSecondOf } from '../flags.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
 import { type Block, entries, firstOf, notChecked, toPaste } from '../report.ts'
@@ -177,7 +176,7 @@ function reportPart(io: Io, error: unknown, outcomes: readonly RedriveOutcome[],
   const finished = outcomes.filter(({ outcome }) => outcome === 'done')
   if (finished.length === 0) throw error
   const letters = lettersText(finished.length, tallyOf(finished).counts())
-  io.err(`error: ${explainError(error)} Before that: ${letters} ${done}.\n`)
+  io.err(`${describeEarlyEnd(io, error)} Before that: ${letters} ${done}.\n`)
 }
 
 function tallyOf(outcomes: readonly RedriveOutcome[]): Tally {
