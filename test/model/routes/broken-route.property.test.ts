@@ -139,6 +139,27 @@ it.each([
   expect(longestDelay(queue, [event])).toBeLessThan(10)
 })
 
+it.each(['another destination', 'the same destination'])(
+  'a lasting failure at %s does not leave the events of a short outage to the sweeper',
+  async (where) => {
+    const world = openRoutesWorld(1)
+    const [webhook, other] = [world.service('webhook', 'orders'), world.service('webhook', 'other')]
+    const [first, second] = [webhook.named('orders'), other.named('other')]
+    world.start([
+      { type: 'placed', to: first },
+      { type: 'broken', to: where === 'the same destination' ? first : second },
+      { type: 'idle', to: second },
+    ])
+    const end = world.clock.now() + 8000
+    const outage = () => (world.clock.now() < end ? 'InternalError' : undefined)
+    for (const service of [webhook, other])
+      service.failsEntry = ({ type }) => (type === 'broken' ? 'Forbidden' : outage())
+    const [placed] = [world.write('placed'), world.write('broken')]
+    await world.pass(200)
+    expect(longestDelay(webhook, [placed])).toBeLessThan(15)
+  },
+)
+
 describe.each(['queue', 'bus-v2', 'webhook'] as const)('while 30 events keep failing at a %s, the sweeper', (kind) => {
   const plans = fc.record({ seed: fc.nat(), isGrouped: fc.boolean(), type: fc.constantFrom('failing', 'healthy') })
 

@@ -85,6 +85,8 @@ describe.each(['queue', 'topic', 'bus-v2'] as const)('a FIFO %s with two destina
     const [later, free] = [world.write('paid', { group: 'g' }), world.write('paid', { group: 'h' })]
     await world.pass(200)
     expect(shared.arrivals.map(({ n }) => n)).toEqual([free.n])
+    // A released relay would send the group's next row to any name in `ahead`.
+    expect(world.ahead()).toEqual(['other'])
     expect(longestDelay(other, [paid, later, free])).toBeLessThan(2)
     shared.failsEntry = () => undefined
     await world.pass(61)

@@ -82,6 +82,8 @@ export function openRoutesWorld(seed: number) {
     write,
     service: (kind: Kind, resource: string): Service => createService(kind, resource, clock),
     pass: (seconds: number): Promise<void> => scheduler.run(() => false, scheduler.now() + seconds * 1000),
+    /** The destinations that any row lists as up to date. */
+    ahead: (): string[] => [...new Set(table.items().flatMap(({ ahead }) => ahead?.SS ?? []))],
     pending: (): number => table.items().filter(({ shard }) => shard?.S?.startsWith('p#')).length,
   }
 }
