@@ -45,8 +45,8 @@ type Entry = {
   readonly ledgerTable: string
   /** Extra environment variables for the consumer. */
   readonly variables: Readonly<Record<string, string>>
-  /** Returns the ledger table of another file's consumer that is listed under this name, if there is one. */
-  readonly ledgerOf: (name: string) => string | undefined
+  /** Returns another file's consumer that is listed under this name, if there is one. */
+  readonly namesakeOf: (name: string) => DevConsumer | undefined
   /** Called with the path of each file that the consumer's code loads. */
   readonly onLoad: (file: string) => void
   readonly gaps: GapWatch
@@ -59,7 +59,7 @@ type Entry = {
 export async function startDevConsumer(
   aws: LocalAws,
   router: TypeRouter,
-  { file, name, ledgerTable, variables, ledgerOf, onLoad, gaps }: Entry,
+  { file, name, ledgerTable, variables, namesakeOf, onLoad, gaps }: Entry,
   terminal: Terminal,
 ): Promise<DevConsumer> {
   const { print } = terminal
@@ -105,9 +105,13 @@ export async function startDevConsumer(
       if (own !== loads) return
       const outline = takes === 'everything' ? undefined : takes
       loaded = outline
-      const shared = outline && ledgerOf(outline.name)
-      if (shared !== undefined && shared !== resources.ledgerTable) return await joinLedger(shared)
-      resources.name = outline === undefined || shared !== undefined ? name : outline.name
+      const other = outline && namesakeOf(outline.name)
+      if (other !== undefined && other.resources.ledgerTable !== resources.ledgerTable) {
+        // On one ledger, only one of two handlers with the same name would run an event.
+        if (!shareHandler(outline, other.outline())) return await joinLedger(other.resources.ledgerTable)
+        print(`${file}: another file also has a consumer named ${outline?.name}. Give each its own name.\n`)
+      }
+      resources.name = outline === undefined || other !== undefined ? name : outline.name
       described = { name: resources.name, file, ...(outline && !outline.decodeFirst && { outline }) }
       if (outline !== undefined) await storeManifest(ledger, outline, queue.url)
       if (own !== loads) return
@@ -121,6 +125,14 @@ export async function startDevConsumer(
     }
   }
   return { resources, env, runs: journal.runs, describe: () => described, outline: () => loaded, load, retry }
+}
+
+/** Whether both consumers have a handler with the same name and type. */
+function shareHandler(one: ConsumerOutline | undefined, other: ConsumerOutline | undefined): boolean {
+  const [own = [], theirs = []] = [one, other].map((outline) =>
+    outline?.handlers.flatMap(({ name, types }) => types.map((type) => `${name} ${type}`)),
+  )
+  return own.some((subscription) => theirs.includes(subscription))
 }
 
 /**

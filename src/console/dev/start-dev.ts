@@ -91,15 +91,15 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
         addedLedgers.push(ledgerTable)
         await createTables({ client: aws.dynamo, ledgerTable })
       }
-      const ledgerOf = (name: string): string | undefined =>
+      const namesakeOf = (name: string): DevConsumer | undefined =>
         consumers.find(
           (other, at) => at !== n && other.describe().outline?.name === name && other.resources.name === name,
-        )?.resources.ledgerTable
+        )
       consumers.push(
         await startDevConsumer(
           aws,
           router,
-          { file, name: nameOf(file, files), ledgerTable, variables, ledgerOf, onLoad: watcher.add, gaps },
+          { file, name: nameOf(file, files), ledgerTable, variables, namesakeOf, onLoad: watcher.add, gaps },
           terminal,
         ),
       )

@@ -9,12 +9,13 @@ const source = (path: string): string => join(import.meta.dirname, '../../../src
 const consumerWith = (handler: string): string => `import { createConsumer, on } from '${source('consumer/index.ts')}'
   export const handler = createConsumer({ name: 'shipping', handlers: [on('order.placed', '${handler}', () => {})] })`
 
-it('`dev` gives two consumers with one name one ledger, and lists the second under its file name', async () => {
+/** Runs `dev` on two consumers named `shipping`. Its app replays both handlers, and logs the exit code and the consumers. */
+async function openTwo(second: string) {
   const folder = await mkdtemp(join(inject('testFiles'), 'dev-'))
   const [files, log] = [['ship-order.mjs', 'copy.mjs'].map((name) => join(folder, name)), join(folder, 'log')]
-  for (const [n, file] of files.entries()) await writeFile(file, consumerWith(n === 0 ? 'ship' : 'label'))
+  for (const [n, file] of files.entries()) await writeFile(file, consumerWith(n === 0 ? 'ship' : second))
   const replay = `"${process.execPath}" "${source('cli/bin.ts')}" replay --source shop --handler`
-  const script = `(${replay} shipping/label && ${replay} shipping/ship --into ship-order) >/dev/null; echo "$? $DYNAMODB_OUTBOX_CONSUMERS" >"${log}"`
+  const script = `(${replay} shipping/${second} && ${replay} shipping/ship --into ship-order) >/dev/null; echo "$? $DYNAMODB_OUTBOX_CONSUMERS" >"${log}"`
   const printed: string[] = []
   const print = (text: string): void => void printed.push(text)
   const dev = await startDev({
@@ -31,9 +32,20 @@ it('`dev` gives two consumers with one name one ledger, and lists the second und
   await waitFor(() => printed.join('').includes('sh has ended'))
   const logged = await readFile(log, 'utf8')
   expect(logged).toMatch(/^0 (shipping=\S+ copy|ship-order=\S+ shipping)=/)
-  expect(new Set(logged.match(/=[^,]+/g)).size).toBe(1)
-  expect(printed.join('')).not.toContain('was not a handler')
-  expect(printed.join('')).toContain('another file also has a consumer named shipping')
+  return { dev, printed: printed.join(''), ledgers: new Set(logged.match(/=[^,]+/g)).size }
+}
+
+it('`dev` keeps two ledgers for consumers with one name and the same handler, so that both run', async () => {
+  const { printed, ledgers } = await openTwo('ship')
+  expect(ledgers).toBe(2)
+  expect(printed).toContain('another file also has a consumer named shipping. Give each its own name')
+})
+
+it('`dev` gives two consumers with one name one ledger, and lists the second under its file name', async () => {
+  const { dev, printed, ledgers } = await openTwo('label')
+  expect(ledgers).toBe(1)
+  expect(printed).not.toContain('was not a handler')
+  expect(printed).toContain('another file also has a consumer named shipping, so they share a ledger')
   const [address = '', token] = dev.url('/api/map').split('#')
   const map = (await (await fetch(address, { headers: { authorization: `Bearer ${token}` } })).json()) as SystemMap
   expect(map.consumers.map(({ handlers }) => handlers.map(({ name }) => name))).toEqual([
