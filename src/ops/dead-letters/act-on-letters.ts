@@ -187,7 +187,7 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
       report(chosenOf(copy), result.outcome === 'done' && !gone.includes(copy) ? NOT_DELETED : result)
     for (const { kind, message, letter } of foreseesAttributes ? copies : [])
       if (kind === 'stored' && isFull(message) && judge(letter) === 'chosen')
-        warnOfAttributes(await readLedgerEntry(letter.ledger, letter))
+        warnOfAttributes(await readLedgerEntry(letter.ledger, letter).catch(() => undefined))
     if (canStore) await Promise.all(open.filter((copy) => !results.has(copy)).map(storeCopy))
   }
 

@@ -1,3 +1,4 @@
+import { errorName } from '../../base/errors.ts'
 import { TIME_RAN_OUT } from '../../base/stored-texts.ts'
 import type { FailedAttempt, LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { isDone, isGivenUp, wasHandledBefore } from '../../ledger/format/state.ts'
@@ -7,7 +8,7 @@ import { readEverywhere } from '../store/read-event.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import type { Target } from '../stored-messages/resolve-letters.ts'
 import type { CheckedSystem } from '../system.ts'
-import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import { isDenied, type Unchecked } from '../unchecked.ts'
 import { count, duration, time } from '../words.ts'
 
 /*
@@ -76,10 +77,17 @@ export type CallCheck = {
   readonly warnings: () => readonly string[]
 }
 
-const DENIED = 'whether earlier attempts timed out or crashed: that needs dynamodb:BatchGetItem and Query on the ledger'
+function whyUnread(error: unknown): string {
+  const why = isDenied(error)
+    ? 'that needs dynamodb:BatchGetItem and Query on the ledger'
+    : `the ledger could not be read (${errorName(error)})`
+  return `whether earlier attempts timed out or crashed: ${why}`
+}
 
 export function createCallCheck(system: CheckedSystem, unchecked: Unchecked): CallCheck {
   const found = new Map<string, UncertainRun[]>()
+  /** These reads only add warnings, so their failure must not fail the dry run. */
+  const skip = (error: unknown): undefined => void unchecked.add(whyUnread(error))
   const ago = (at: number): string => `${duration(system.clock.now() - at)} ago`
   const judge = (item: DeadItem, rows: readonly (LedgerRow | undefined)[]): string | undefined => {
     const all = rows.flatMap((row) => (row === undefined || isDone(row) ? [] : (firstUncertainRun(row) ?? [])))
@@ -109,7 +117,7 @@ export function createCallCheck(system: CheckedSystem, unchecked: Unchecked): Ca
       const stored = targets.filter(({ copy }) => copy === undefined)
       for (const some of Map.groupBy(stored, ({ letter }) => letter.ledger.tableName).values()) {
         const letters = some.map(({ letter }) => letter)
-        const read = letters[0] && (await ifAllowed(readRows(letters[0].ledger, letters), DENIED, unchecked))
+        const read = letters[0] && (await readRows(letters[0].ledger, letters).catch(skip))
         for (const [n, target] of some.entries()) rows.set(target, read?.[n])
       }
       return targets.map((target) =>
@@ -118,7 +126,7 @@ export function createCallCheck(system: CheckedSystem, unchecked: Unchecked): Ca
     },
     ofRow: async (item) => {
       if (item.handler !== 'worker') return undefined
-      const { ledgerEntries = [] } = (await ifAllowed(readEverywhere(system, item.id), DENIED, unchecked)) ?? {}
+      const { ledgerEntries = [] } = (await readEverywhere(system, item.id).catch(skip)) ?? {}
       return judge(item, ledgerEntries.map(({ row }) => row).filter(isGivenUp))
     },
     warnings: () => Array.from(found, warning),

@@ -36,6 +36,10 @@ export function watchLedgerAge(consumer: WiredConsumer): {
 }
 
 async function readCreationTime({ ledger: { client, tableName } }: WiredConsumer): Promise<number | undefined> {
-  const described = await client.send(new DescribeTableCommand({ TableName: tableName })).catch(() => undefined)
-  return described?.Table?.CreationDateTime?.getTime()
+  try {
+    const { Table } = await client.send(new DescribeTableCommand({ TableName: tableName }))
+    return Table?.CreationDateTime?.getTime()
+  } catch {
+    return undefined
+  }
 }

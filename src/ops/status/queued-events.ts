@@ -45,7 +45,8 @@ export function countQueued(system: CheckedSystem, lines: readonly Line[], known
       return { ...line, queued: Math.min(rest, queue.visible), unreserved }
     const foreign = otherTypes(line)
     if (rest === 0 || foreign.length === 0) return { ...line, queued: rest, unreserved }
-    const reading = followers.get(queue) ?? readFollowers(system, queue, waiting)
+    // This read only lowers an upper bound, so its failure must not fail `status`.
+    const reading = followers.get(queue) ?? readFollowers(system, queue, waiting).catch(() => [])
     followers.set(queue, reading)
     const { length } = (await reading).filter(({ type = '' }) => foreign.includes(type))
     return { ...line, queued: Math.max(0, rest - length), unreserved }

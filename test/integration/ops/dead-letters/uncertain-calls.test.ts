@@ -94,6 +94,11 @@ it('the dry run warns of a timeout in a worker, also if only the outbox row can 
     (await redrive({ ...system, ledgerTables }, { ...ANN, select: { all: true }, dryRun: true })).warnings
   expect(await warningsOf(system.ledgerTables)).toEqual([expect.stringMatching(/1 event has .* 1 h 40 min ago/)])
   expect(await warningsOf([])).toEqual([expect.stringContaining('timed out. Its call may have succeeded')])
+  const { warnings, unchecked } = await redrive(
+    { ...system, ledgerTables: ['missing'] },
+    { ...ANN, select: { handler: 'worker' }, dryRun: true },
+  )
+  expect([warnings?.length, unchecked]).toEqual([1, [expect.stringContaining('the ledger could not be read')]])
 })
 
 it('the dry run judges by the last failure if it may not read the ledger rows', async () => {

@@ -1,3 +1,4 @@
+import { DescribeTableCommand } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
 import { type ReplayOptions, replay } from '../../../../src/ops/index.ts'
 import { passDays, sweep } from '../../../support/aging-shop.ts'
@@ -77,6 +78,18 @@ it.each([
   const { shop, start } = await openShop()
   shop.operator.always(describesLedger, trouble)
   expect(await start({ dryRun: false })).toMatchObject({ replayed: 2, whole: true })
+})
+
+it("continues if a mock that does not know the read of the ledger's age returns no promise", async () => {
+  const { shop } = await openShop()
+  const own = shop.direct.dynamo
+  const send = (command: never, options: never) =>
+    (command as object) instanceof DescribeTableCommand && /ledger/.test(JSON.stringify(Object(command).input))
+      ? undefined
+      : own.send(command, options)
+  const system = { ...shop.direct, dynamo: Object.create(own, { send: { value: send } }) }
+  const options = { source: 'shop', handlers: ['c/pay'], missing: true, onEstimate: () => true, ...ANN }
+  expect(await replay(system, options)).toMatchObject({ replayed: 2, whole: true })
 })
 
 it("does not read the ledger's age for events since the consumer's first run, or without `missing`", async () => {

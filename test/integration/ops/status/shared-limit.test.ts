@@ -2,6 +2,7 @@ import { expect, it } from 'vitest'
 import { on } from '../../../../src/consumer/index.ts'
 import { readStatus } from '../../../../src/ops/index.ts'
 import { upTo } from '../../../support/up-to.ts'
+import { asks, refused } from '../../../support/wire.ts'
 import { MINUTE, openWiredShop } from '../../../support/wired-shop.ts'
 
 const SES = { name: 'ses', runs: 1, perSeconds: 15 }
@@ -45,6 +46,13 @@ it.each([
   expect(before.notes.filter((note) => note.includes('ses is shared by c/confirm, c/news'))).toHaveLength(1)
   expect(Math.max(...(await errorsOf(before)))).toBeLessThan(3)
   expect((await status()).notes).toEqual([])
+})
+
+it('`status` gives an upper bound if it cannot read the groups that wait', async () => {
+  const { shop } = await openShop({ news: 'list' })
+  shop.operator.always(asks('Query', 'G#shop/list'), refused('ThrottlingException'))
+  const { limits } = await readStatus(shop.system)
+  expect(limits).toMatchObject([{ name: 'c/confirm', backlog: 69, bound: 'at most' }, { name: 'c/news' }])
 })
 
 it('`status` lets a group end after the turns that another handler has reserved since its first event', async () => {
