@@ -48,8 +48,11 @@ export type Schedule = {
   readonly keep: (entry: IndexEntry) => void
   /** The kept entries, which polls add to those of the GSI. */
   readonly keptEntries: () => readonly IndexEntry[]
-  /** Call this when a visit begins. Returns a function that keeps the work again, if the visit leaves it unfinished. */
-  readonly take: (key: RowKey) => () => void
+  /**
+   * Call this when a visit begins. Returns a function that keeps the work again, if the visit leaves it unfinished. A
+   * group's entry moves on to the row that the visit has `reached`, so that no later visit reads finished rows first.
+   */
+  readonly take: (key: RowKey) => (reached: RowKey | undefined) => void
   /** Writes the waits that were put off until shutdown. Gives up if a write fails. */
   readonly handOver: () => Promise<void>
   /**
@@ -124,7 +127,10 @@ export function createSchedule({ store, budget, clock, logger, leaseMs }: Schedu
       const taken = kept.get(workName(key))
       kept.delete(workName(key))
       skipped.delete(workName(key))
-      return () => taken && keep(taken)
+      return (reached) => {
+        if (taken === undefined) return
+        keep(reached && reached.sk > taken.entry.sk ? { entry: { ...taken.entry, sk: reached.sk } } : taken)
+      }
     },
     handOver: () =>
       forEachConcurrently(kept.values(), CONCURRENT_WRITES, async ({ entry, unwritten }) => {

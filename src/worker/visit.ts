@@ -116,8 +116,10 @@ export function createVisits(progress: Progress, schedule: Schedule): BeginVisit
   return (shared, work, visitor) => {
     const { run, marks } = watchMarks(shared)
     const putBack = schedule.take(work[0])
+    let reached: RowKey | undefined
     let last: RowResult | undefined
     const handle = async (row: PendingRow): Promise<RowResult> => {
+      reached = row
       last = await visitor.handle(row)
       return last
     }
@@ -129,7 +131,7 @@ export function createVisits(progress: Progress, schedule: Schedule): BeginVisit
         // An ungrouped row that waits as planned gets a new GSI entry. The later rows of a group do not.
         isUnfinished = wasCutShort || (last?.status === 'waits' && (isGroup || last.isStall))
       } finally {
-        if (isUnfinished) putBack()
+        if (isUnfinished) putBack(reached)
       }
     }
     const end = async (): Promise<void> => {
