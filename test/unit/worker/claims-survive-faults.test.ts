@@ -4,7 +4,7 @@ import { writeTombstone } from '../../../src/ledger/operations/change-ledger-ent
 import { forget, pause, redrive } from '../../../src/ops/index.ts'
 import { type ClaimedEvent, type ClaimerOptions, createClaimer } from '../../../src/worker/index.ts'
 import { withoutManifests } from '../../support/ledger-rows.ts'
-import { asks, readsIndex, refused, type Trouble, unanswered } from '../../support/wire.ts'
+import { asks, type Request, readsIndex, refused, type Trouble, unanswered } from '../../support/wire.ts'
 import { LEASE_MS, openWiredWorkers } from '../../support/wired-workers.ts'
 
 const inGroup = (data: string, group = 'g') => ({ group, key: data, data })
@@ -164,6 +164,15 @@ describe('a custom polling loop with createClaimer', () => {
     const kit = openLoop()
     await kit.write(...['a', 'b', 'c'].flatMap((name) => [inGroup(name, name), { data: name }]))
     expect([(await kit.claim(4)).length, (await kit.claim(4)).length]).toEqual([4, 2])
+  })
+
+  it('gets the events claimed so far even if IAM denies the next read', async () => {
+    const kit = openLoop()
+    await kit.write({ data: 'a' }, { data: 'b' })
+    let reads = 0
+    const isLaterRead = (request: Request) => asks('BatchGetItem', 'K#shop/')(request) && reads++ > 0
+    kit.wire.always(isLaterRead, refused('AccessDeniedException'))
+    await kit.claimOne()
   })
 
   it('gets a partial batch if a read fails after the first event was claimed', async () => {

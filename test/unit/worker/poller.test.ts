@@ -23,6 +23,7 @@ async function openShard() {
   let sequence = 0
   return {
     ...kit,
+    table,
     /** Times are relative to now. */
     single: (name: string, due: number, created?: number) => put(`K#shop/${name}`, '-', due, created),
     hot: (count: number, due: number): void => {
@@ -82,4 +83,22 @@ it('in a clogged backlog, a poll takes the rows that were written last, and thos
   shard.single('redriven', 0, -10 * MINUTE)
   const work = await shard.poll(true)
   expect(work).toEqual(expect.arrayContaining(['written', 'redriven']))
+})
+
+it('in a clogged backlog, a poll takes a row that has just become due, though only this process knows that', async () => {
+  const shard = await openShard()
+  for (const n of upTo(400)) shard.single(`k${n}`, n < 200 ? -3 * MINUTE : -MINUTE)
+  shard.single('returned', -2 * MINUTE)
+  shard.table.schedule.keep({ pk: 'K#shop/returned', sk: '-', due: shard.clock.now() })
+  for (const _ of upTo(5)) expect(await shard.poll(true)).toContain('returned')
+})
+
+it('a poll skips a row that keeps stalling, but not once it has a new entry', async () => {
+  const shard = await openShard()
+  shard.single('a', -MINUTE)
+  const entry = { pk: 'K#shop/a', sk: '-', due: shard.clock.now() - MINUTE }
+  for (const _ of upTo(3)) shard.table.progress.note([entry], false)
+  expect(await shard.poll()).toEqual([])
+  shard.single('a', 0)
+  expect(await shard.poll()).toEqual(['a'])
 })
