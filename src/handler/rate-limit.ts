@@ -51,11 +51,13 @@ export async function waitForSlot(
  * of the backlog.
  */
 const MAX_SLOTS = 3
+/** A turn that is further away than this, in ms, shows that the rate limit holds up the worker. */
+const CROWDED_MS = 100
 /**
  * The longest that a new event sleeps for its turn while other events wait to run, in ms. Otherwise one key's backlog
- * could fill a worker with sleeping events. Postponing an event takes about this long too.
+ * could fill a worker with sleeping events. Postponing an event and visiting it again take about this long too.
  */
-const BRIEF_SLEEP_MS = 100
+const BRIEF_SLEEP_MS = 300
 
 /**
  * Reserves a start time (slot) under the rate limit and sleeps until then, or postpones the event if none is available
@@ -75,7 +77,9 @@ async function takeSlot(
   // Every event first reserves a delivery time (`turn`) behind all events that already wait under this rate limit. New
   // events therefore cannot overtake a backlog.
   const turn = claim.turn?.at ?? (await ledger.limits.takeTurn(rate))
-  const newcomerMs = time.isWanted?.() ? Math.min(BRIEF_SLEEP_MS, sleepMs / 2) : sleepMs / 2
+  const isCrowded = turn > clock.now() + CROWDED_MS && time.isWanted?.()
+  if (isCrowded) time.onTurn?.(turn)
+  const newcomerMs = isCrowded ? Math.min(BRIEF_SLEEP_MS, sleepMs / 2) : sleepMs / 2
   if (turn > clock.now() + (claim.turn === undefined ? newcomerMs : sleepMs))
     return awaitTurn(dependencies, attempt, rate, { ...claim.turn, at: turn })
   for (let slots = 0, slept = 0; slots < MAX_SLOTS && slept <= sleepMs && clock.now() <= latest; slots++) {

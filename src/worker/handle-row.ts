@@ -33,7 +33,7 @@ export type Worker = WorkerTable & {
   readonly stop: AbortSignal
   /** Whether the worker is at its concurrency limit, and another event is waiting to run. */
   readonly isWanted: () => boolean
-  /** Called when a handler's rate limit postpones an event. `due` is when the event may run, in epoch milliseconds. */
+  /** Called when a handler's rate limit holds up an event. `due` is when the event may run, in epoch milliseconds. */
   readonly onTurn: (due: number) => void
 }
 
@@ -194,7 +194,7 @@ async function runJob(
   // On shutdown, an event that is already claimed normally still runs. The exception is a handler with a rate limit,
   // because waiting for that limit would delay the shutdown.
   const isStopped = (): boolean => rateOf(job) !== undefined && worker.stop.aborted
-  const time = { lease, deadline, signal, sleepMs, isStopped, isWanted: worker.isWanted }
+  const time = { lease, deadline, signal, sleepMs, isStopped, isWanted: worker.isWanted, onTurn: worker.onTurn }
   const arrival = { id, event, round: roundFrom(life, row.redrives), redriven: row.redrives > 0 }
   const running = runAttempt(worker, { job: withinLease(worker, job), arrival, time, alone })
   const giveUp = (): TaskOutcome => {

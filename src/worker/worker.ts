@@ -120,7 +120,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
   const onTurn = (due: number): void => {
     lastTurn = Math.max(lastTurn, due)
   }
-  /** Whether events that this worker has postponed are still waiting for their rate limit. */
+  /** Whether events of this worker are still waiting for their rate limit. */
   const hasTurns = (): boolean => clock.now() < lastTurn + TURN_PAUSE_MS
   /** The work that is waiting for a slot, running, or waiting for its marks. */
   const busy = new Set<string>()

@@ -27,8 +27,18 @@ describe("beside one tenant's backlog under a rate limit", () => {
     await site.until(() => others.every((name) => site.startedAt.has(name)), 20_000)
     expect(site.longestWait(others)).toBeLessThanOrEqual(FEW_POLLS_MS)
     // Postponing the backlog takes slots too, but the large tenant keeps most of its rate.
-    expect(site.startedAt.size).toBeGreaterThan(0.6 * runs * 18)
+    expect(site.startedAt.size).toBeGreaterThan(0.7 * runs * 18)
   })
+})
+
+it('a worker uses its whole rate limit for a backlog whose turns are near', async () => {
+  const site: WorkerSite = openWorkerSite({
+    seed,
+    handlers: () => [on('t', 'h', (event) => site.noteStart(event), { rateLimit: { runs: 40, perSeconds: 1 } })],
+  })
+  for (const _ of upTo(300)) site.write()
+  // The limit spaces the calls 26.25 ms apart, which makes 7.9 s.
+  expect(await site.until(() => site.startedAt.size === 300, 9000)).toBe(true)
 })
 
 describe.each(['worker', 'claimer'] as const)('while one group gets 500 events a second, a %s', (runner) => {

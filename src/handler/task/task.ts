@@ -59,6 +59,8 @@ export type Task = {
     Partial<Pick<Invocation, 'sleepMs' | 'isStopped' | 'onDeadline'>> & {
       /** Whether other events are waiting for this task's share of the process's concurrency. */
       readonly isWanted?: () => boolean
+      /** Called if this task has to wait for its turn under a rate limit while it `isWanted`. */
+      readonly onTurn?: (at: number) => void
     }
   /** True if the process runs no other handler at the same time, so that a crash can be blamed on this event. */
   readonly alone: boolean

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { permanentError, retryLater } from '../../../src/consumer/index.ts'
+import { permanentError, processOnce, retryLater } from '../../../src/consumer/index.ts'
 import { redrive } from '../../../src/ops/index.ts'
 import { createClaimer } from '../../../src/worker/index.ts'
 import { upTo } from '../../support/up-to.ts'
@@ -39,6 +39,18 @@ describe('a worker', () => {
     end()
     await kit.drain(MINUTE)
     await worker.stop()
+  })
+
+  it('backs off from an event that it cannot postpone', async () => {
+    const kit = openWiredWorkers()
+    await kit.write({ key: 'a', data: 'a' })
+    kit.wire.always(asks('UpdateItem', 'K#shop/a'), refused('AccessDeniedException'))
+    const worker = kit.start([kit.handler('h', () => Promise.reject(retryLater({ seconds: 3600 })))])
+    await kit.pass(2 * MINUTE)
+    const before = count(kit, asks('UpdateItem', 'K#shop/a'))
+    await kit.pass(MINUTE)
+    await worker.stop()
+    expect(count(kit, asks('UpdateItem', 'K#shop/a')) - before).toBeOneOf([1, 2])
   })
 
   it('writes even a short backoff, so that the retry is on time if it is killed', async () => {
@@ -99,8 +111,8 @@ describe('a worker', () => {
     ['sleeps for a near turn if it has free slots', 10, false],
   ])('%s', async (_, concurrency, postpones) => {
     const kit = openWiredWorkers()
-    await kit.write(...upTo(4).map((data) => ({ data })))
-    const worker = kit.start([kit.handler('h', () => {}, { rateLimit: { runs: 4, perSeconds: 1 } })], { concurrency })
+    await kit.write(...upTo(3).map((data) => ({ data })))
+    const worker = kit.start([kit.handler('h', () => {}, { rateLimit: { runs: 3, perSeconds: 1 } })], { concurrency })
     await kit.drain(5000)
     await worker.stop()
     expect(kit.counts.has('deferred')).toBe(postpones)
@@ -203,5 +215,17 @@ describe('after a handler has paused itself', () => {
     }
     await worker.stop()
     expect(kit.runs).toEqual(['h a', 'h a', 'h b', 'h b'])
+  })
+
+  it.each([{}, { receiveCount: 2 }])('the delays of `processOnce` with %o do not grow with time', async (more) => {
+    const kit = openWiredWorkers()
+    const { clock, logger } = kit.shared
+    for (const n of upTo(4)) {
+      const options = { consumer: 'shop', handler: 'h', eventId: `e${n}`, clock, logger, ...more }
+      const outcome = await kit.answered(processOnce(kit.ledger, options, () => Promise.reject(blip())))
+      expect(outcome).toMatchObject({ status: 'later', error: { name: 'RetryLater' } })
+      expect(outcome.status === 'later' && outcome.due - clock.now()).toBeLessThanOrEqual(1200)
+      await kit.pass(30_000)
+    }
   })
 })
