@@ -79,6 +79,7 @@ export function createSqsPublisher(options: SqsPublisherOptions): Publisher {
   checkQueueUrl('queueUrl', queueUrl)
   const { name = queueUrl.slice(queueUrl.lastIndexOf('/') + 1) } = options
   checkDestinationName('name', name)
+  const contentFor = createContentBuilder(options)
   const entryOf = createSqsEntryBuilder(options, isFifo(queueUrl))
   return {
     name,
@@ -86,7 +87,7 @@ export function createSqsPublisher(options: SqsPublisherOptions): Publisher {
     maxEntries: MAX_REQUEST_ENTRIES,
     maxBytes: MAX_REQUEST_BYTES,
     sizeOf: (message) => {
-      const content = entryOf(message)
+      const content = contentFor(message)
       return messageBytes(content.MessageBody, content.MessageAttributes)
     },
     publish: async (messages, abortSignal) => {
@@ -104,15 +105,18 @@ export function createSqsPublisher(options: SqsPublisherOptions): Publisher {
   }
 }
 
+type Format = Pick<SqsPublisherOptions, 'body' | 'attributes'>
+
 /** Returns the function that builds a queue's entries. Throws `INVALID_SETTING` for an invalid option. */
-export function createSqsEntryBuilder(
-  options: Pick<SqsPublisherOptions, 'body' | 'attributes'>,
-  isOrdered: boolean,
-): (message: OutgoingMessage) => Content & Ids {
-  const { body = 'event' } = options
+export function createSqsEntryBuilder(format: Format, isOrdered: boolean): (message: OutgoingMessage) => Content & Ids {
+  const contentFor = createContentBuilder(format)
+  return (message) => ({ ...contentFor(message), ...idsOf(message, isOrdered) })
+}
+
+function createContentBuilder({ body = 'event', attributes }: Format): (message: OutgoingMessage) => Content {
   checkEventOrData('body', body)
-  const mapping = readAttributeMapping('attributes', 'SQS', options.attributes)
-  return (message) => ({ ...contentOf(message, body, mapping), ...idsOf(message, isOrdered) })
+  const mapping = readAttributeMapping('attributes', 'SQS', attributes)
+  return (message) => contentOf(message, body, mapping)
 }
 
 /** Returns the content of a message. The body of a row that is not a CloudEvent is sent unchanged. */
