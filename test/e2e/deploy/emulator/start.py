@@ -2,6 +2,7 @@
 
 - IAM knows no batch actions of SQS and SNS: `SendMessageBatch` needs `sqs:SendMessage`, and `PublishBatch` `sns:Publish`;
 - nor does it know `BatchExecuteStatement`: each statement needs its own action, as `dynamodb:PartiQLUpdate`;
+- reading a function's reserved concurrency needs `lambda:GetFunctionConcurrency`, not the action that sets it;
 - what `DescribeEventBus` names is a bus, not a rule;
 - `GetParametersByPath` is authorized against its path, not against `*`;
 - with TLS it would open port 443 too: only the port it was given.
@@ -52,8 +53,10 @@ def enforce(access_key, action, *request, **more):
     return refusal
 
 
-def iam_action(service, *request):
-    action = as_it_was["action"](service, *request)
+def iam_action(service, method, *request):
+    action = as_it_was["action"](service, method, *request)
+    if action == "lambda:PutFunctionConcurrency" and method == "GET":
+        return "lambda:GetFunctionConcurrency"
     return action.removesuffix("Batch") if service in ("sqs", "sns") and action else action
 
 
