@@ -66,6 +66,8 @@ async function tryDev(page: Page, folder: string, { url, says }: Command): Promi
   for (const key of ['payment-1', 'payment-2'])
     await send(page, { source: 'shop', type: 'order.paid', key, data: '{"item":"tea"}' })
   for (const state of ['handled', 'retrying', 'dead']) await page.locator(`td .${state}`).first().waitFor()
+  // The list must be complete, or a new row could move the link away from the click.
+  await page.getByRole('row', { name: 'payment-2' }).locator('.dead').first().waitFor()
   await examine(page, 'long-keys')
 
   await page.getByRole('row', { name: 'order-tea' }).getByRole('link').click()
