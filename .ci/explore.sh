@@ -11,7 +11,7 @@ chaos) command="npm run chaos -- --minutes 10 --seed $seed" ;;
 esac
 
 # Before the run, in case it is killed, and after it, where a reader looks first.
-repeat="To repeat this run on commit $(git rev-parse --short HEAD): $command"
+repeat="To repeat this run${GITHUB_SHA:+ on commit $GITHUB_SHA}: $command"
 echo "$repeat" | tee -a "${GITHUB_STEP_SUMMARY:-/dev/null}"
 trap 'echo "$repeat"' EXIT
 bash -c "$command"
