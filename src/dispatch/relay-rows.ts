@@ -71,7 +71,7 @@ export async function relayRows(
   lane: Lane,
   { readings, readAt }: { readonly readings: readonly RowReading[]; readonly readAt: number },
 ): Promise<boolean> {
-  let open = readings.flatMap((reading) => openRow(run, lane, reading))
+  let open = readings.map((reading) => openRow(run, lane, reading)).filter((row) => row !== undefined)
   const notAfter = readAt + READ_AGE_MS
   while (open.length > 0 && !lane.blocked) {
     await sendToAll(
@@ -85,7 +85,7 @@ export async function relayRows(
     open = open.slice(done)
   }
   if (open.length > 0 && !(await sendAhead(run, lane, open, notAfter))) return false
-  return !run.over() && (run.destinations.size === 0 || reachable(run, lane).length > 0)
+  return !run.over() && (run.destinations.size === 0 || run.namesInOneOrder.some((names) => !isHeldBack(lane, names)))
 }
 
 /**
@@ -93,12 +93,7 @@ export async function relayRows(
  * earlier row, and those that share their order with it.
  */
 export function reachable(run: Run, lane: Lane): readonly string[] {
-  return inOneOrder(run).flatMap((names) => (isHeldBack(lane, names) ? [] : names))
-}
-
-/** Returns each destination's name once, in a list with the names that share its order. */
-function inOneOrder({ destinations }: Run): readonly (readonly string[])[] {
-  return [...destinations].flatMap(([name, { sharesOrderWith: names = [name] }]) => (names[0] === name ? [names] : []))
+  return run.namesInOneOrder.flatMap((names) => (isHeldBack(lane, names) ? [] : names))
 }
 
 function isHeldBack({ heldBack }: Lane, names: readonly string[]): boolean {
@@ -138,41 +133,41 @@ async function sendAhead(run: Run, lane: Lane, open: readonly OpenRow[], notAfte
   return rows.length === open.length
 }
 
-async function sendToAll(run: Run, lane: Lane, rows: readonly OpenRow[], notAfter: number): Promise<void> {
-  await Promise.all(inOneOrder(run).map((names) => sendInOrder(run, lane, names, { rows, notAfter })))
+function sendToAll(run: Run, lane: Lane, rows: readonly OpenRow[], notAfter: number): Promise<unknown> {
+  return Promise.all(run.namesInOneOrder.map((names) => sendInOrder(run, lane, names, { rows, notAfter })))
 }
 
 /**
- * Prepares a row for sending, and looks up its destinations. Returns an empty array for a row that is relayed, dead,
+ * Prepares a row for sending, and looks up its destinations. Returns undefined for a row that is relayed, dead,
  * unreadable or meant for a worker.
  */
-function openRow(run: Run, lane: Lane, reading: RowReading): readonly OpenRow[] {
+function openRow(run: Run, lane: Lane, reading: RowReading): OpenRow | undefined {
   const answers = new Map<string, DeliveryResult>()
   switch (reading.kind) {
     case 'unreadable':
     case 'passed':
-      return []
+      return undefined
     case 'settled':
       lane.settled.add(keyText(reading.key))
-      return []
+      return undefined
     case 'pending': {
       const { row } = reading
       if (row.derivedId) run.telemetry.count('foreignRows')
       const destinations = row.forgotten ? [] : run.destinationsOf(row)
-      if (destinations !== undefined) return [{ reading, row, destinations, answers }]
+      if (destinations !== undefined) return { reading, row, destinations, answers }
       run.telemetry.count('unroutedRows')
       // No route matches this row. Keep it pending for an hour after its `due` time, so that the route can still be
       // deployed, and then dead-letter it. If clock skew has put `due` far in the future, dead-letter it now.
       const waited = run.clock.now() - (row.due ?? Number.POSITIVE_INFINITY)
       const isLate = waited > ROUTE_WAIT_MS || (row.due !== undefined && waited < -DUE_HORIZON_MS)
-      return [{ reading, row, answers, ...(isLate ? { deadLetterReason: NO_ROUTE } : {}) }]
+      return { reading, row, answers, ...(isLate ? { deadLetterReason: NO_ROUTE } : {}) }
     }
     case 'malformed':
       run.telemetry.count('malformedRows')
-      return [{ reading, answers, deadLetterReason: MALFORMED + reading.reason }]
+      return { reading, answers, deadLetterReason: MALFORMED + reading.reason }
     default:
       if (reading.kind === 'newer') run.telemetry.count('newerRows')
-      return [{ reading, answers }]
+      return { reading, answers }
   }
 }
 

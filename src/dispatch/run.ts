@@ -20,11 +20,6 @@ export type Destination = {
    * the breaker would stop such an event.
    */
   readonly paused: (event?: Pick<PendingRow, 'source' | 'type' | 'due'>) => boolean
-  /**
-   * The names of all destinations that send to the same FIFO queue, topic or bus, including this one. They share the
-   * order of each group. Default: only this one.
-   */
-  readonly sharesOrderWith?: readonly string[]
 }
 
 /** The outcome of sending one row to one destination. */
@@ -51,6 +46,11 @@ export type Run = {
    */
   readonly read: (image: RowImage) => RowReading
   readonly destinations: ReadonlyMap<string, Destination>
+  /**
+   * Each destination's name once, in a list with those that send to the same FIFO queue, topic or bus. The destinations
+   * of one list share the order of each group.
+   */
+  readonly namesInOneOrder: readonly (readonly string[])[]
   /** The names of a row's destinations. Undefined if no route matches the row. */
   readonly destinationsOf: (row: Pick<PendingRow, 'source' | 'type'>) => readonly string[] | undefined
   /** How long a relayed row is kept, in seconds. */

@@ -49,13 +49,12 @@ function fifoResourceOf({ queueUrl = '', [FIFO_RESOURCE]: arn }: FifoPublisher, 
 }
 
 /**
- * Maps each destination's name to the names of all that send to its FIFO resource, including its own. `region` is the
+ * Returns each destination's name once, in a list with those that send to the same FIFO resource. `region` is the
  * fallback for a queue URL without a Region.
  */
-export function namesInOneOrder(all: readonly Publisher[], region?: string): ReadonlyMap<string, readonly string[]> {
+export function namesInOneOrder(all: readonly Publisher[], region?: string): readonly (readonly string[])[] {
   const resources = Map.groupBy(all, (publisher) => fifoResourceOf(publisher, region) ?? publisher)
-  const lists = [...resources.values()].map((sharing) => sharing.map(({ name }) => name))
-  return new Map(lists.flatMap((names) => names.map((name) => [name, names] as const)))
+  return [...resources.values()].map((sharing) => sharing.map(({ name }) => name))
 }
 
 /** A destination that forwards each message to other destinations. The `dev` command and the test kit use it. */

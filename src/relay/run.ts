@@ -155,7 +155,6 @@ export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
   const shared = { clock, budget, telemetry, logger }
   const destinations = new Map<string, Destination>()
   const [ownRegion] = regions
-  const orders = namesInOneOrder(routing.publishers, ownRegion)
   const senders = routing.publishers.map((publisher) => {
     const pause = pauses.get(publisher.name) ?? createPause(clock)
     pauses.set(publisher.name, pause)
@@ -163,7 +162,6 @@ export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
     destinations.set(publisher.name, {
       send: (row, notAfter) => sender.send(outgoingMessage(row), notAfter, classOf(row, clock.now())),
       paused: (event) => pause.paused(event && classOf(event, clock.now())),
-      sharesOrderWith: orders.get(publisher.name) ?? [publisher.name],
     })
     return sender
   })
@@ -179,6 +177,7 @@ export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
     keepSeconds,
     read: (image) => readRow(image, regions),
     destinations,
+    namesInOneOrder: namesInOneOrder(routing.publishers, ownRegion),
     destinationsOf: routing.destinationsOf,
     over: () => budget.over() || isSilent(),
     logsDestinations: true,

@@ -85,12 +85,13 @@ export function createSender({ publisher, pause, clock, budget, telemetry, logge
     scheduled = false
     const room = (pause.onTrial() ? 1 : CONCURRENT_REQUESTS) - inFlight
     const isOver = budget.over()
+    const isPaused = pause.paused()
     // The maximum number of requests is already in flight. `flush` runs again when the next response arrives.
-    if (room <= 0 && !pause.paused() && !isOver) return
+    if (room <= 0 && !isPaused && !isOver) return
     const now = clock.now()
     const sendable: QueuedMessage[] = []
     for (const entry of ready) {
-      const end = pause.paused(entry.eventClass) ? 'paused' : isOver ? 'time' : undefined
+      const end = isPaused && pause.paused(entry.eventClass) ? 'paused' : isOver ? 'time' : undefined
       const reason = end ?? (now > entry.notAfter ? 'stale' : undefined)
       if (reason === undefined) sendable.push(entry)
       else entry.settle({ status: 'unsent', reason })

@@ -167,7 +167,7 @@ export function openTable(options: TableOptions): WorkerTable {
         if (reading.kind === 'pending') readAt.set(reading.row, clock.now())
         return reading
       }
-      const routing = { destinations: new Map(), destinationsOf: () => undefined }
+      const routing = { destinations: new Map(), namesInOneOrder: [], destinationsOf: () => undefined }
       const marking = { keepSeconds: KEEP_RELAYED_SECONDS, stop }
       return openRun({ store, budget, clock, logger, telemetry, read, over: isOver, ...routing, ...marking })
     },

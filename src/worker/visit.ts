@@ -152,7 +152,8 @@ function sendingTo(run: Run, handle: (row: PendingRow) => Promise<RowResult | un
     const result = await handle(row)
     return result === undefined || result.status === 'waits' ? { status: 'unsent' } : result
   }
-  return { ...run, destinations: new Map([[HERE, { send, paused: () => false }]]), destinationsOf: () => [HERE] }
+  const destinations = new Map([[HERE, { send, paused: () => false }]])
+  return { ...run, destinations, namesInOneOrder: [[HERE]], destinationsOf: () => [HERE] }
 }
 
 /** All visits share the marker, so that they can share its requests. This gives one visit a view of its own marks. */

@@ -37,7 +37,7 @@ it('lets the URLs of one FIFO queue share an order, and no others', () => {
     standardAgain: 'https://sqs.eu-west-1.amazonaws.com/111111111111/orders',
   }
   const publishers = Object.entries(urls).map(([name, queueUrl]) => ({ ...queue(name), queueUrl }))
-  expect([...new Set(namesInOneOrder(publishers, 'eu-west-1').values())]).toEqual([
+  expect(namesInOneOrder(publishers, 'eu-west-1')).toEqual([
     ['plain', 'vpcEndpoint', 'proxy'],
     ['otherRegion'],
     ['standard'],
