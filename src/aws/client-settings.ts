@@ -64,8 +64,8 @@ function withSocketTimeouts<Agent extends HttpAgent>(agent: Agent, requestMs: nu
   agent.on('free', (socket: Socket) => freedAt.set(socket, systemClock.now()))
 
   const closeIdle = (since: number): void => {
-    for (const socket of Object.values(agent.freeSockets).flatMap((sockets) => sockets ?? []))
-      if ((freedAt.get(socket) ?? 0) <= since) socket.destroy()
+    for (const sockets of Object.values(agent.freeSockets))
+      for (const socket of sockets?.filter((free) => (freedAt.get(free) ?? 0) <= since) ?? []) socket.destroy()
   }
   const addRequest: AddRequest = (request, ...more) => {
     closeIdle(systemClock.now() - IDLE_MS)

@@ -71,7 +71,11 @@ export type MarkerOptions = {
   readonly stop?: AbortSignal | undefined
 }
 
-type RowToMark = ExpectedRow & { readonly to: readonly string[]; readonly answer?: PromiseWithResolvers<MarkAnswer> }
+type RowToMark = {
+  readonly row: ExpectedRow
+  readonly to: readonly string[]
+  readonly answer: PromiseWithResolvers<MarkAnswer> | undefined
+}
 
 export function createMarker(options: MarkerOptions): Marker {
   const { store, clock, budget, telemetry, logger, keepSeconds, sentTo = () => [] } = options
@@ -96,7 +100,7 @@ export function createMarker(options: MarkerOptions): Marker {
   const write = async (rows: readonly RowToMark[], explain: Explain): Promise<readonly MarkAnswer[]> => {
     const at = clock.now()
     const expires = Math.floor(at / 1000) + keepSeconds
-    const marks = rows.map(({ to, answer: _, ...row }) => ({ ...row, expires, sent: { at, to } }))
+    const marks = rows.map(({ row, to }) => ({ ...row, expires, sent: { at, to } }))
     const reasons = new Map<number, string>()
     // DynamoDB can reject individual statements or the whole request. Treat a rejected request as if each of its
     // statements had been rejected.
@@ -181,9 +185,9 @@ export function createMarker(options: MarkerOptions): Marker {
   const sendIfFree = (): void => {
     if (requests.size < CONCURRENT_REQUESTS) sendGathered()
   }
-  const gather = (row: PendingRow, extra?: Pick<RowToMark, 'answer'>): void => {
+  const gather = (row: PendingRow, answer?: RowToMark['answer']): void => {
     const name = keyText(row)
-    gathered.set(name, { ...gathered.get(name), ...expectedOf(row), to: sentTo(row), ...extra })
+    gathered.set(name, { row: expectedOf(row), to: sentTo(row), answer: answer ?? gathered.get(name)?.answer })
     if (gathered.size >= ROWS_PER_WRITE) sendGathered()
   }
   return {
@@ -191,7 +195,7 @@ export function createMarker(options: MarkerOptions): Marker {
     markSoon: (row) => {
       sendsByItself = true
       const answer = gathered.get(keyText(row))?.answer ?? Promise.withResolvers<MarkAnswer>()
-      gather(row, { answer })
+      gather(row, answer)
       void nextImmediate().then(sendIfFree)
       return answer.promise
     },

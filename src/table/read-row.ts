@@ -143,9 +143,15 @@ export function readRow(
     const reason = fault ?? '`redrives` is not a whole number'
     return { kind: 'malformed', key, shard, storedId, reason, ...(redrives === undefined ? {} : { redrives }) }
   }
+  const identity = identify(image, key, names)
+  // No spreads here, because they cost the relay a few percent of its CPU time.
   const row = {
-    ...key,
-    ...identify(image, key, names),
+    pk: key.pk,
+    sk: key.sk,
+    id: identity.id,
+    derivedId: identity.derivedId,
+    source: identity.source,
+    group: identity.group,
     storedId,
     region,
     body,

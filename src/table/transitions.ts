@@ -54,9 +54,10 @@ const OF_ONE_ROUND = ['refused', 'ahead']
  */
 export function markStatements(tableName: string, marks: readonly Mark[]): BatchExecuteStatementCommandInput {
   return {
-    Statements: marks.map(({ expires, sent, ...row }) => {
+    Statements: marks.map((mark) => {
+      const { expires, sent } = mark
       const set = { expires: number(expires), ...(sent && { sent: { S: encodeSent(sent) } }) }
-      return guardedStatement(tableName, row, { set, remove: ['shard'] })
+      return guardedStatement(tableName, mark, { set, remove: ['shard'] })
     }),
   }
 }

@@ -99,7 +99,8 @@ function isFlatArray(value: unknown): value is readonly unknown[] {
 }
 
 /** The size of a message in bytes, as SQS and SNS count it: its body, and each attribute's name, type and value. */
-export function messageBytes(body = '', attributes: MessageAttributes = {}): number {
+export function messageBytes(body = '', attributes?: MessageAttributes): number {
+  if (attributes === undefined) return Buffer.byteLength(body)
   const texts = Object.entries(attributes).map(([name, { DataType, StringValue }]) => name + DataType + StringValue)
   return Buffer.byteLength(body) + Buffer.byteLength(texts.join(''))
 }

@@ -122,6 +122,7 @@ function createContentBuilder({ body = 'event', attributes }: Format): (message:
 /** Returns the content of a message. The body of a row that is not a CloudEvent is sent unchanged. */
 function contentOf(message: OutgoingMessage, format: 'event' | 'data', mapping: readonly MappedAttribute[]): Content {
   const { body, rerun } = message
+  if (format === 'event' && mapping.length === 0 && rerun === undefined) return { MessageBody: body, fault: undefined }
   const parts = format === 'data' ? dataBody(body) : undefined
   const MessageBody = parts === undefined ? body : parts.data
   const { attributes, fault } = mapAttributes(mapping, createFieldReader(message), 'SQS')
