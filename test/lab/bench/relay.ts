@@ -38,7 +38,7 @@ export const measureRelay: Part = async (say) => {
         actions: ['SendMessageBatch', 'UpdateItem'],
       }),
     ],
-    { rounds: 41, warmUp: 3 },
+    { rounds: 101, warmUp: 5 },
   )
   say(`${GROUPS} groups of ${EVENTS / GROUPS} events`)
   // The events of the groups alternate, so that ten records in a row are always from ten groups.
