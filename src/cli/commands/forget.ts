@@ -39,7 +39,7 @@ export function forgetCommand(io: Io): Command {
       by: operatorName(options.by, io),
       dryRun: !yes,
     }
-    const { report, trace } = await forgetAndTrace(system, ref, {
+    const { report, trace, warnings } = await forgetAndTrace(system, ref, {
       ...request,
       listEvents: true,
       onProgress: progress.seen,
@@ -47,9 +47,9 @@ export function forgetCommand(io: Io): Command {
     const unreachable = await trace()
     const tally = tallyOf(report)
     const hasLedger = system.consumers.length + (system.ledgerTables?.length ?? 0) > 0
-    const outOfReach = describeUnreachable(unreachable)
-    if (options.json && outOfReach) printToStderr(io, outOfReach)
-    const queued = [hasLedger ? describeQueued(report, unreachable, options) : describeUnstoppable(report), outOfReach]
+    const cautions = [describeUnreachable(unreachable), warnings.map((warning) => `! ${warning}`)]
+    if (options.json) printToStderr(io, cautions)
+    const queued = [hasLedger ? describeQueued(report, unreachable, options) : describeUnstoppable(report), cautions]
     if (yes) {
       // The CLI skips consumers that might belong to another outbox (`leftAlone`), and a skipped consumer may still
       // have the data. So report success only if no consumer was skipped, or if the operator chose the consumers with

@@ -111,12 +111,20 @@ export async function forget(
   return (await forgetAndTrace(system, ref, options)).report
 }
 
-/** Like {@link forget}, but also returns `trace`, which finds the destinations that it cannot reach. */
+type TracedReport = {
+  readonly report: ForgetReport
+  /** Finds the destinations that `forget` cannot reach. */
+  readonly trace: () => Promise<readonly Unreachable[]>
+  /** Names the attributes that a message lost when its group was resumed. */
+  readonly warnings: readonly string[]
+}
+
+/** Like {@link forget}, but also returns what only the CLI prints. */
 export async function forgetAndTrace(
   system: OutboxSystem,
   ref: EventRef | GroupRef,
   options: ForgetOptions,
-): Promise<{ readonly report: ForgetReport; readonly trace: () => Promise<readonly Unreachable[]> }> {
+): Promise<TracedReport> {
   checkOptions('forget', options, OPTIONS)
   checkSwitches(options, ['undelivered', 'related', 'dryRun', 'listEvents', 'scanLedgers'])
   checkRef('forget', isGroup(ref) ? { ...ref, sequence: 0 } : ref)
@@ -156,7 +164,9 @@ export async function forgetAndTrace(
   const after = erased.map(({ event }) => event)
   const copies = erased.length === 0 ? undefined : await eraseCopies(checked, events, erased, search, reused)
   const queued = await inQueues(checked, after)
+  const warnings = new Set<string>()
   await wakeHolds(checked, {
+    warnings,
     left: erased.flatMap(({ letters }) => letters),
     named: erased.length === 0 ? [] : events.flatMap(({ ledgerEntries }) => ledgerEntries),
   })
@@ -190,7 +200,7 @@ export async function forgetAndTrace(
     const read = await readRecipients(checked).catch(() => undefined)
     return read === undefined ? [] : findUnreachable(read, events)
   }
-  return { report, trace }
+  return { report, trace, warnings: [...warnings] }
 }
 
 const exists = ({ row, names, ledgerEntries, copies = [], forgotten }: FoundEvent): boolean =>

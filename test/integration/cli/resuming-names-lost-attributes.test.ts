@@ -1,0 +1,66 @@
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { on } from '../../../src/consumer/index.ts'
+import { EXIT, runCommand } from '../../support/command-line.ts'
+import { openCommanded } from '../../support/commanded.ts'
+import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
+
+let engine: TestDynamo
+beforeAll(async () => {
+  engine = await startDynamo()
+})
+afterAll(() => engine.stop())
+
+const WARNING = '! The message attribute a10 is left out.'
+
+/** A dead letter, and behind it a parked event whose message has this many attributes. */
+async function blockedGroup(attributes: number) {
+  const handled: unknown[] = []
+  const pay = ({ data }: { data: unknown }) => {
+    if (data === 'bad') throw new Error('refused')
+    handled.push(data)
+  }
+  const world = await openCommanded(engine.client, {
+    shop: { handlers: [on('order.placed', 'pay', pay, { maxAttempts: 1, onDeadLetter: 'hold' })] },
+  })
+  const dead = await world.write({ group: 'ann', data: 'bad' })
+  await world.run()
+  await world.write({ group: 'ann', data: 'good' })
+  await world.relayPending()
+  const [next] = world.queue.receive(1)
+  world.queue.delete(next?.handle ?? '')
+  const names = Array.from({ length: attributes }, (_, n) => `a${n + 1}`)
+  world.queue.accept({
+    MessageBody: next?.body ?? '',
+    MessageGroupId: next?.groupId ?? '',
+    MessageDeduplicationId: 'with-attributes',
+    MessageAttributes: Object.fromEntries(names.map((name) => [name, { DataType: 'String', StringValue: 'secret' }])),
+  })
+  await world.run()
+  expect(handled).toEqual([])
+  return async (...args: string[]) => {
+    const ran = await runCommand([...args, dead, '--yes', '--reason', 'a test', ...world.where])
+    await world.run()
+    expect([ran.code, handled]).toEqual([EXIT.ok, ['good']])
+    expect(ran.out + ran.err).not.toContain('secret')
+    return ran
+  }
+}
+
+describe.each(['forget', 'discard'])('when `%s` resumes a group', (command) => {
+  it('names the tenth attribute of the next message', async () => {
+    const run = await blockedGroup(10)
+    expect((await run(command)).out).toContain(WARNING)
+  })
+
+  it('keeps nine attributes without a warning', async () => {
+    const run = await blockedGroup(9)
+    expect((await run(command)).out).not.toContain('left out')
+  })
+})
+
+it('`forget --json` warns on stderr', async () => {
+  const run = await blockedGroup(10)
+  const { out, err } = await run('forget', '--json')
+  expect(JSON.parse(out)).toMatchObject({ row: 'forgotten' })
+  expect(err).toContain(WARNING)
+})
