@@ -49,7 +49,9 @@ async function blockedGroup(attributes: number) {
 describe.each(['forget', 'discard'])('when `%s` resumes a group', (command) => {
   it('names the tenth attribute of the next message', async () => {
     const run = await blockedGroup(10)
-    expect((await run(command)).out).toContain(WARNING)
+    const { out, err } = await run(command)
+    expect(out).toContain(WARNING)
+    expect(err).not.toContain(WARNING)
   })
 
   it('keeps nine attributes without a warning', async () => {

@@ -68,6 +68,29 @@ describe('marking outbox rows as relayed', () => {
     expect(counts.get('relayed')).toBe(1)
   })
 
+  it('answers every `markSoon` of a row that is marked again before the write', async () => {
+    const { marker, put, flush } = setUp()
+    const row = put('k')
+    const answers: string[] = []
+    for (let n = 0; n < 2; n += 1) {
+      void marker.markSoon(row).then((answer) => answers.push(answer))
+      marker.mark(row)
+    }
+    await flush()
+    expect(answers).toEqual(['written', 'written'])
+  })
+
+  it('expects the later reading of a row that was redriven between two marks', async () => {
+    const { store, marker, put, flush } = setUp()
+    const row = put('k')
+    marker.mark(row)
+    const redriven = { ...unorderedRow('k'), redrives: { N: '1' } }
+    store.put(redriven)
+    marker.mark(pending(redriven))
+    await flush()
+    expect(stateOf(store.get(row))).toBe('relayed')
+  })
+
   it('records no metric for a row that another process has already marked', async () => {
     const { store, marker, flush, counts } = setUp()
     const image = unorderedRow('k')

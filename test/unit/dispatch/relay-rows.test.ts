@@ -1,9 +1,12 @@
 import { describe, expect, it } from 'vitest'
+import { openLane, relayRows } from '../../../src/dispatch/relay-rows.ts'
+import { beginRun } from '../../../src/relay/run.ts'
 import { streamRecord } from '../../../src/testing/lambda-events.ts'
 import { proves } from '../../support/cases.ts'
+import { createFakeQueue } from '../../support/fake-queue.ts'
 import { eventId } from '../../support/identity.ts'
-import { deadRow, keyOfRow, orderedRow, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
-import { createRelayWorld, numbered, records } from '../../support/relay-world.ts'
+import { deadRow, keyOfRow, orderedRow, REGION, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
+import { createRelayWorld, driven, numbered, records } from '../../support/relay-world.ts'
 
 const HOUR = 3_600_000
 
@@ -84,6 +87,29 @@ describe('for events without a group, the relay', () => {
     await world.relayRecords([streamRecord({ newImage: row as never, createdAt: old })] as never)
     expect(world.queue.delivered[0]?.deduplicationId).toBe(`${eventId({ source: 'shop', key: 'a' })}-r2`)
     expect(stateOf(world.store.get(keyOfRow(row)))).toBe('relayed')
+  })
+})
+
+describe('after a destination has failed, `relayRows`', () => {
+  const OWN = `https://sqs.${REGION}.amazonaws.com/111111111111/orders.fifo`
+
+  it.each([
+    ['goes on for another queue', 'https://sqs.invalid/111111111111/other.fifo', true],
+    ['stops if the other destination is the same FIFO queue', OWN, false],
+    ["stops if it is that queue's URL without a Region", 'https://sqs.invalid/111111111111/orders.fifo', false],
+  ])('%s', async (_, queueUrl, goesOn) => {
+    const { queue, store, clock, deps } = createRelayWorld({
+      routes: (first, time) => [
+        { to: { ...first, queueUrl: OWN } },
+        { to: { ...createFakeQueue('second', time), queueUrl } },
+      ],
+    })
+    queue.outage = 'AccessDenied'
+    const row = orderedRow('g', 1)
+    store.put(row)
+    const run = beginRun(deps, 120_000)
+    const sending = relayRows(run, openLane(), { readings: [run.read(row)], readAt: clock.now() })
+    expect(await driven(clock, sending)).toBe(goesOn)
   })
 })
 

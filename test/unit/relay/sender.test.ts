@@ -131,6 +131,18 @@ describe("the relay's batch sender", () => {
     expect(new Set((await sendAll(many)).map(({ status }) => status))).toEqual(new Set(['accepted']))
   })
 
+  it('does not let a message that the circuit breaker stops wait for a probe', async () => {
+    const { queue, sendAll, sender, clock } = setUp()
+    queue.outage = 'AccessDenied'
+    await sendAll(Array.from({ length: 50 }, (_, n) => message(n)))
+    queue.outage = undefined
+    queue.before = () => clock.sleep(1000)
+    const probe = sender.send(message('probe'), Number.POSITIVE_INFINITY, 'another class')
+    await clock.advance(20)
+    expect(await sendAll([message('stopped')])).toEqual([{ status: 'unsent', reason: 'paused' }])
+    expect(await driven(clock, probe)).toEqual({ status: 'accepted' })
+  })
+
   it('opens the circuit breaker if a previously healthy destination starts failing', async () => {
     const { queue, sendAll, sender } = setUp()
     await sendAll([message(0)])

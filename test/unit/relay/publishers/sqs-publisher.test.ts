@@ -156,6 +156,11 @@ describe('createSqsPublisher', () => {
     expect(publisher.sizeOf(replayed) - publisher.sizeOf(message(0))).toBe('outboxString'.length + rerun.length)
   })
 
+  it('measures a message without attributes in bytes, not characters', () => {
+    const { publisher } = publisherWith(() => ({}))
+    expect(publisher.sizeOf(message(0, '"€"'))).toBe(5)
+  })
+
   it('rejects unknown options, and a name that is too long', () => {
     const client = { send: async () => ({}) } as never
     expect(() => createSqsPublisher({ client, queueUrl: FIFO, delay: 5 } as never)).toThrow('"delay"')
