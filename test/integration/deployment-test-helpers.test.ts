@@ -1,11 +1,12 @@
 import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdtempSync, readFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
-import { describe, expect, inject, it } from 'vitest'
+import { describe, expect, inject, it, onTestFinished, vi } from 'vitest'
 import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
+import { installShop } from '../e2e/deploy/readme.ts'
 import { renderReport } from '../e2e/deploy/report.ts'
 import { AWS_PACE, eventually, run, type, typeUntil, untilStopped } from '../e2e/deploy/shell.ts'
 import { createSteps } from '../e2e/deploy/steps.ts'
@@ -162,4 +163,12 @@ it.each([
 ])('a page that installs the package by name gets the build of this checkout: %s', async (line, printed) => {
   const env = { ...process.env, OUTBOX_PACKAGE: 'built.tgz' }
   expect(await type(`npm() { echo "$@"; }; pnpm() { echo "$@"; }\n${line}`, '.', env)).toBe(printed)
+})
+
+it('a shop whose installation has failed does not count as installed, because npx would download the package', async () => {
+  const shop = mkdtempSync(join(inject('testFiles'), 'shop-'))
+  writeFileSync(join(shop, 'package.json'), '{}')
+  vi.stubEnv('PATH', shop)
+  onTestFinished(() => void vi.unstubAllEnvs())
+  await expect(installShop(shop)).rejects.toThrow(/spawn npm ENOENT/)
 })

@@ -12,7 +12,8 @@ handler({ orderId: 'dev', customerId: 'dev', item: 'tea' })`
 
 /** Only writes the files of docs/start/get-started.md and installs its packages, for parts that run without the first pages. */
 export async function installShop(shop: string): Promise<void> {
-  if (existsSync(join(shop, 'package.json'))) return
+  // A failed installation leaves package.json behind. Without the command, npx would download a package of that name.
+  if (existsSync(join(shop, 'node_modules/.bin/dynamodb-outbox'))) return
   process.env['OUTBOX_PACKAGE'] = await packTarball(join(shop, '..'))
   await mkdir(shop, { recursive: true })
   for (const block of await readBlocks('docs/start/get-started.md')) {
