@@ -7,7 +7,7 @@ scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 
 setups=() all_jobs=()
-declare -A command_of=() needs_of=() about=() group_of=() result_of=() seconds_of=() running=() late=()
+declare -A command_of=() needs_of=() about=() group_of=() result_of=() seconds_of=() running=() follower_of=() late=()
 groups=0 sharing=
 
 # setup <name> <command>: runs once before the jobs, if one of them needs it.
@@ -28,16 +28,18 @@ job() {
 side_by_side() { sharing=yes groups=$((groups + 1)); }
 one_by_one() { sharing=; }
 
-# start <name> <where its output goes: screen or log>
+# start <name> <when its log is shown: live or afterwards>
 start() {
   printf '\n== %s starts\n' "$1"
   seconds_of[$1]=$SECONDS
-  (
-    [ "$2" = screen ] || exec >"$scratch/$1.log" 2>&1
-    # The limit is `wait_until`'s. After a signal, this passes it on to the job's process group, and kills that a minute later.
-    exec timeout --kill-after 60 0 bash -euo pipefail -c "${command_of[$1]}"
-  ) </dev/null &
+  : >"$scratch/$1.log"
+  # The limit is `wait_until`'s. After a signal, this passes it on to the job's process group, and kills that a minute later.
+  timeout --kill-after 60 0 bash -euo pipefail -c "${command_of[$1]}" </dev/null >>"$scratch/$1.log" 2>&1 &
   running[$1]=$!
+  if [ "$2" = live ]; then
+    tail -n +1 -f -s 0.1 --pid "${running[$1]}" "$scratch/$1.log" &
+    follower_of[$1]=$!
+  fi
 }
 
 # Prints the processes of a job that has reached the limit, and stops it.
@@ -62,7 +64,11 @@ wait_until() {
       seconds_of[$name]=$((SECONDS - ${seconds_of[$name]}))
       result_of[$name]=FAILED
       [[ $code != 0 || -n ${late[$name]:-} ]] || result_of[$name]=passed
-      if [ -s "$scratch/$name.log" ]; then printf '\n== %s printed\n' "$name" && cat "$scratch/$name.log"; fi
+      if [ -n "${follower_of[$name]:-}" ]; then
+        wait "${follower_of[$name]}" || true
+      elif [ -s "$scratch/$name.log" ]; then
+        printf '\n== %s printed\n' "$name" && cat "$scratch/$name.log"
+      fi
       if [ -n "${late[$name]:-}" ]; then
         printf '%s was stopped, because it did not end in %s s. Its processes were:\n%s\n' \
           "$name" "$limit_seconds" "${late[$name]}" | tee -a "$scratch/$name.log"
@@ -74,12 +80,12 @@ wait_until() {
 
 # run_together <how many at a time> <name…>
 run_together() {
-  local at_once=$1 output=log name
+  local at_once=$1 shown=afterwards name
   shift
-  (($# > 1)) || output=screen
+  (($# > 1)) || shown=live
   for name; do
     wait_until $((at_once - 1))
-    start "$name" "$output"
+    start "$name" "$shown"
   done
   wait_until 0
 }
@@ -96,7 +102,7 @@ is_ready() {
   for need in ${needs_of[$1]}; do [ "${result_of[$need]}" = passed ] || return 1; done
 }
 
-# Repeats how each failed job with a log ended, because the output of later jobs has buried it.
+# Repeats how each failed job ended, because the output of later jobs has buried it.
 repeat_failures() {
   local name
   for name; do

@@ -44,6 +44,12 @@ it('the CI runner repeats the end of a failed log after the last job', () => {
   expect(stdout.match(/ended with/g)).toHaveLength(1)
 })
 
+it('the CI runner repeats the end of a failed job that ran alone', () => {
+  const { stdout } = run(['first', 'last'], JOBS.replace('false;', 'echo began; echo the reason >&2; false;'))
+  expect(stdout).toMatch(/== first starts\nbegan\nthe reason\n-- first: FAILED/)
+  expect(stdout).toMatch(/is last.*== first ended with\nbegan\nthe reason\n\njob +result/s)
+})
+
 it('the CI runner runs only the requested jobs and their setup steps', () => {
   expect(run(['last'])).toMatchObject({ status: 0, table: ['tools passed', 'last passed'] })
   expect(run(['last', 'first'])).toMatchObject({ status: 1, table: ['tools passed', 'first FAILED', 'last passed'] })
