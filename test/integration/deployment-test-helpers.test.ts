@@ -151,7 +151,8 @@ describe('a program that hangs', () => {
 })
 
 it('typeUntil presses Ctrl-C for all processes of the command', async () => {
-  await expect(typeUntil(`bash -c 'tail -f /dev/null | { echo ready; cat; }'`, /ready/, '.')).resolves.toBeUndefined()
+  // The text appears only when both programs have started.
+  await expect(typeUntil(`bash -c 'tail -n +1 -f package.json | cat'`, /"name"/, '.')).resolves.toBeUndefined()
   await expect(typeUntil('echo other', /ready/, '.')).rejects.toThrow(/other/)
 })
 

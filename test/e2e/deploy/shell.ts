@@ -55,15 +55,20 @@ export async function run(program: string, args: readonly string[], options: Opt
   const { cwd = ROOT, env = process.env, seconds = pace.changeSeconds, interruptIf } = options
   throwIfStopped()
   const stop = stopping.getStore()
-  // In a process group of its own, so that a `cdk deploy` below a shell can be ended too.
-  const child = spawn(program, args, { cwd, env, stdio: ['ignore', 'pipe', 'pipe'], detached: stop !== undefined })
+  // In a process group of its own, so that a signal also reaches a `cdk deploy` below a shell.
+  const detached = stop !== undefined || interruptIf !== undefined
+  const child = spawn(program, args, { cwd, env, stdio: ['ignore', 'pipe', 'pipe'], detached })
   const { pid } = child
   if (pid === undefined) throw (await once(child, 'error'))[0]
   using _listener = stop && addAbortListener(stop, () => signal(-pid, 'SIGTERM'))
   const output = { out: '', err: '' }
+  let isInterrupted = false
   const collect = (name: keyof typeof output) => (text: string) => {
     output[name] += text
-    if (!child.killed && interruptIf?.(output.out + output.err)) child.kill('SIGINT')
+    if (isInterrupted || !interruptIf?.(output.out + output.err)) return
+    isInterrupted = true
+    // Like a terminal, this signals the whole process group.
+    signal(-pid, 'SIGINT')
   }
   child.stdout.setEncoding('utf8').on('data', collect('out'))
   child.stderr.setEncoding('utf8').on('data', collect('err'))
@@ -98,8 +103,7 @@ export async function type(commands: string, cwd = ROOT, env = process.env): Pro
 
 /** Types a command that runs until Ctrl-C, and presses that when it has printed `wanted`. */
 export async function typeUntil(command: string, wanted: RegExp, cwd: string): Promise<void> {
-  // Like a terminal, `timeout` passes Ctrl-C on to the whole process group. With 0, it sets no limit of its own.
-  const { out } = await run('bash', ['-c', `exec timeout 0 ${command} 2>&1`], {
+  const { out } = await run('bash', ['-c', `exec ${command} 2>&1`], {
     cwd,
     seconds: pace.waitSeconds,
     interruptIf: (printed) => wanted.test(printed),
