@@ -5,7 +5,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 seed=$((RANDOM * 32768 + RANDOM + 2))
 case "$*" in
-model) command="MODEL_SEED=$seed npm run test:all -- test/model" ;;
+model) command="MODEL_SEED=$seed npm run test:all -- test/model test/integration/hostile" ;;
 chaos) command="npm run chaos -- --minutes 10 --seed $seed" ;;
 *) echo 'Name the test: model or chaos.' >&2 && exit 2 ;;
 esac

@@ -90,7 +90,7 @@ it('`.ci/run --list` prints the job names in the first column', () => {
 })
 
 it.each([
-  ['model', /^seed (\d+): run test:all -- test\/model$/m],
+  ['model', /^seed (\d+): run test:all -- test\/model test\/integration\/hostile$/m],
   ['chaos', /^seed : run chaos -- --minutes 10 --seed (\d+)$/m],
 ])('the weekly %s test gets a new seed, and a failure ends with the command that repeats it', (test, started) => {
   const script = `npm() { echo "seed $MODEL_SEED: $*"; return 3; }; export -f npm; bash .ci/explore.sh ${test}`

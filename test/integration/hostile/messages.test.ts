@@ -5,6 +5,7 @@ import type { ConsumerQueue, SqsRecord } from '../../../src/consumer/queue.ts'
 import { RERUN_ATTRIBUTE } from '../../../src/event/codec.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { sqsRecord } from '../../../src/testing/lambda-events.ts'
+import { runs } from '../../model/runs.ts'
 import { json } from '../../support/any-event.ts'
 import { proves } from '../../support/cases.ts'
 import { bodyOf, createConsumerKit, FUNCTION_MS } from '../../support/consumer-kit.ts'
@@ -184,7 +185,10 @@ describe('readMessage', () => {
     const jsonText = json.map((value) => JSON.stringify(value))
     const one = fc.oneof(nasty, fc.record({ dataType: nasty, stringValue: nasty, binaryValue: nasty }))
     const messageAttributes = fc.oneof(nasty, fc.dictionary(fc.constantFrom('outbox', 'a', '__proto__'), one))
-    const attributes = fc.oneof(nasty, fc.record({ ApproximateReceiveCount: nasty, MessageGroupId: nasty }))
+    const attributes = fc.oneof(
+      nasty,
+      fc.record({ ApproximateReceiveCount: nasty, SentTimestamp: nasty, MessageGroupId: nasty }),
+    )
     const texts = { messageId: nasty, receiptHandle: nasty, eventSourceARN: nasty, body: fc.oneof(nasty, jsonText) }
     const record = fc.record({ ...texts, attributes, messageAttributes }, { requiredKeys: [] })
     fc.assert(
@@ -198,8 +202,13 @@ describe('readMessage', () => {
           expect([typeof dataType, typeof (stringValue ?? binaryValue)]).toEqual(['string', 'string'])
         }
       }),
-      { numRuns: 500 },
+      runs(500),
     )
+  })
+
+  it('uses the defaults for a receive count and a time that cannot be converted to numbers', () => {
+    const attributes = { ApproximateReceiveCount: { toString: 0 }, SentTimestamp: { toString: 0 } }
+    expect(readMessage({ attributes } as never)).toMatchObject({ receiveCount: 1, sentAt: 0 })
   })
 })
 

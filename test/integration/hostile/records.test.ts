@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { createRelay } from '../../../src/relay/relay.ts'
 import { readRecord, type StreamRecord } from '../../../src/relay/stream-record.ts'
 import { streamRecord } from '../../../src/testing/lambda-events.ts'
+import { runs } from '../../model/runs.ts'
 import { json } from '../../support/any-event.ts'
 import { proves } from '../../support/cases.ts'
 import { createFakeQueue } from '../../support/fake-queue.ts'
@@ -50,7 +51,7 @@ const TAKEN: ReadonlyArray<[title: string, ...records: StreamRecord[]]> = [
   ['with a `NewImage` but no `Keys`', change({ Keys: undefined })],
   [
     'with an invalid creation time',
-    ...['noon', null, 1_700_000_000_000].map((at) => change({ ApproximateCreationDateTime: at })),
+    ...['noon', null, 1_700_000_000_000, { toString: 0 }].map((at) => change({ ApproximateCreationDateTime: at })),
   ],
   [
     'with an unexpected source ARN and Region',
@@ -102,7 +103,7 @@ describe('a DynamoDB stream record', () => {
     const at = { regions: new Set([REGION]), now: 1_700_000_000_000 }
     fc.assert(
       fc.property(given, (record) => typeof readRecord(record as StreamRecord, at).kind === 'string'),
-      { numRuns: 1000 },
+      runs(1000),
     )
   })
 })

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { sha256 } from '../../../src/event/event.ts'
 import { outgoingMessage } from '../../../src/relay/destinations.ts'
 import { type Attribute, type RowImage, readRow } from '../../../src/table/read-row.ts'
+import { runs } from '../../model/runs.ts'
 import { json } from '../../support/any-event.ts'
 import { proves } from '../../support/cases.ts'
 import { eventId } from '../../support/identity.ts'
@@ -251,7 +252,7 @@ describe('the outbox row parser `readRow`', () => {
         expect(typeof body === 'string' && body !== '').toBe(true)
         expect(sent).toMatch(/^[ -~]{0,16384}$/)
       }),
-      { numRuns: 1000 },
+      runs(1000),
     )
   })
 
@@ -267,6 +268,7 @@ describe('the outbox row parser `readRow`', () => {
         fc.pre(`${one}` !== `${other}`)
         expect(idOf(one)).not.toBe(idOf(other))
       }),
+      runs(100),
     )
   })
 

@@ -1,6 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../src/cli/demo/chance.ts'
+import { runs } from '../../../model/runs.ts'
 import { CALM, decideFault, type FaultRates, randomFor, STORMY, weatherAt } from './decide-fault.ts'
 import { writtenItems } from './in-progress.ts'
 import { createKills, newCounts } from './kills.ts'
@@ -86,6 +87,7 @@ describe('An injected partial batch failure', () => {
         expect(Responses.filter(({ n }, at) => n !== undefined && n !== at)).toEqual([])
         expect(Responses.some((response) => 'Error' in response)).toBe(true)
       }),
+      runs(100),
     )
   })
 })
