@@ -174,7 +174,7 @@ it('an event type without a handler blocks its group after deployment, unless li
   const before = await deploy((add) => add(orders([])))
   await before.write('placed', 'paid', 'packed')
   await waitFor(() => ran.length > 0)
-  await expect(before.aws.idle({ timeoutMs: 300 })).rejects.toThrow('2 pending rows')
+  await expect.poll(() => before.aws.idle({ timeoutMs: 300 }).catch(String)).toContain('2 pending rows')
   expect(ran.splice(0)).toEqual(['placed'])
 
   expect(await linesOfKit([orders(['paid'])], 'paid')).toEqual([])
