@@ -1,6 +1,7 @@
 import { errorName, thrownReason } from '../base/errors.ts'
 import { checkType, invalidSetting, isText, omitUndefined } from '../base/options.ts'
 import { parseTime } from '../base/time.ts'
+import { toNumber } from '../base/to-number.ts'
 import { type DecodedBody, decodeRerun, isValidRerun, RERUN_ATTRIBUTE, type Rerun, withTime } from '../event/codec.ts'
 import { type Event, sourcedId, uniqueId } from '../event/event.ts'
 import { watchNumbers } from '../event/number-warning.ts'
@@ -118,7 +119,7 @@ export function readMessage(record: SqsRecord, reading: Decode | ReadingOptions 
     rerun === undefined || isValidRerun(rerun)
       ? unwrapBody(body, { decode: decodeOwn, decodeFirst, largeNumbers: numbers.reading })
       : { content: BAD_RERUN }
-  const sentAt = numberOf(record?.attributes?.SentTimestamp) || 0
+  const sentAt = toNumber(record?.attributes?.SentTimestamp) || 0
   const content = opened.ok && opened.event.time === '' ? withTime(opened, firstSent(wrappers, sentAt)) : opened
   const id = content.ok ? ledgerId(content.event, rerun) : messageId
   const groupId = textOf(record?.attributes?.MessageGroupId) || messageId
@@ -131,7 +132,7 @@ export function readMessage(record: SqsRecord, reading: Decode | ReadingOptions 
     queueArn,
     group: queueArn.endsWith('.fifo') ? groupId : id,
     groupId,
-    receiveCount: Math.max(1, numberOf(record?.attributes?.ApproximateReceiveCount) || 1),
+    receiveCount: Math.max(1, toNumber(record?.attributes?.ApproximateReceiveCount) || 1),
     sentAt,
     round: roundFrom(content.ok ? content.event.life : undefined, rerun?.round ?? 0),
     content,
@@ -168,11 +169,6 @@ function ledgerId(event: Event, rerun: Rerun | undefined): string {
 
 function textOf(value: unknown): string {
   return typeof value === 'string' ? value : ''
-}
-
-/** `Number` alone throws for an object whose `toString` is not a function. */
-function numberOf(value: unknown): number {
-  return typeof value === 'string' || typeof value === 'number' ? Number(value) : Number.NaN
 }
 
 /**

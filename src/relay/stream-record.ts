@@ -1,3 +1,4 @@
+import { toNumber } from '../base/to-number.ts'
 import type { ExpectedRow } from '../table/guard.ts'
 import type { IndexEntry } from '../table/queries.ts'
 import {
@@ -105,8 +106,7 @@ export function readRecord(record: StreamRecord, at: { regions: ReadonlySet<stri
   // An old record's image may be outdated. Measure the record's age from the row's `created` or the stream's timestamp,
   // whichever is earlier. `created` alone is not enough, because the producer's clock may be ahead.
   const created = numberOf(image['created']) ?? at.now
-  const seconds = change.ApproximateCreationDateTime
-  const recorded = typeof seconds === 'number' ? seconds * 1000 : at.now
+  const recorded = toNumber(change.ApproximateCreationDateTime ?? at.now / 1000) * 1000
   const isFresh = at.now - Math.min(created, recorded) <= GRACE_MS
   if (isOrderedKey(key)) return { ...taken, kind: 'group', ...(isFresh ? { reading } : {}) }
   return isFresh ? { ...taken, kind: 'image', reading } : { ...taken, kind: 'read-back' }

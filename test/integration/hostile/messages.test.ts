@@ -202,13 +202,17 @@ describe('readMessage', () => {
           expect([typeof dataType, typeof (stringValue ?? binaryValue)]).toEqual(['string', 'string'])
         }
       }),
-      runs(500),
+      { ...runs(1), numRuns: 500 },
     )
   })
 
   it('uses the defaults for a receive count and a time that cannot be converted to numbers', () => {
     const attributes = { ApproximateReceiveCount: { toString: 0 }, SentTimestamp: { toString: 0 } }
     expect(readMessage({ attributes } as never)).toMatchObject({ receiveCount: 1, sentAt: 0 })
+  })
+
+  it.each([1_700_000_000_000, 1_700_000_000_000n, new Date(1_700_000_000_000)])('reads the time %o', (time) => {
+    expect(readMessage({ attributes: { SentTimestamp: time } } as never).sentAt).toBe(1_700_000_000_000)
   })
 })
 

@@ -93,6 +93,18 @@ describe('a DynamoDB stream record', () => {
     expect(await world.relayRecords([unnumbered, recordOf(orderedRow('h', 1))])).toEqual(['', numbered(7)])
   })
 
+  it.each([
+    [undefined, 'image'],
+    ['1700000000', 'image'],
+    ['1699996400', 'read-back'],
+    [{ toString: 0 }, 'read-back'],
+  ])('with the creation time %j is sent from its image only if it is recent', (time, kind) => {
+    const now = 1_700_000_000_000
+    const NewImage = { ...unorderedRow('odd'), created: { N: String(now) } }
+    const record = change({ NewImage, ApproximateCreationDateTime: time })
+    expect(readRecord(record, { regions: new Set([REGION]), now }).kind).toBe(kind)
+  })
+
   it('with arbitrary content never makes `readRecord` throw', () => {
     const attribute = fc.oneof(json, fc.record({ S: json }), fc.record({ N: json }), fc.constant(undefined))
     const names = fc.constantFrom('pk', 'sk', 'shard', 'region', 'due', 'created')
@@ -103,7 +115,7 @@ describe('a DynamoDB stream record', () => {
     const at = { regions: new Set([REGION]), now: 1_700_000_000_000 }
     fc.assert(
       fc.property(given, (record) => typeof readRecord(record as StreamRecord, at).kind === 'string'),
-      runs(1000),
+      { ...runs(1), numRuns: 1000 },
     )
   })
 })

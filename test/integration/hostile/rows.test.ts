@@ -252,7 +252,7 @@ describe('the outbox row parser `readRow`', () => {
         expect(typeof body === 'string' && body !== '').toBe(true)
         expect(sent).toMatch(/^[ -~]{0,16384}$/)
       }),
-      runs(1000),
+      { ...runs(1), numRuns: 1000 },
     )
   })
 
@@ -268,7 +268,7 @@ describe('the outbox row parser `readRow`', () => {
         fc.pre(`${one}` !== `${other}`)
         expect(idOf(one)).not.toBe(idOf(other))
       }),
-      runs(100),
+      { ...runs(1), numRuns: 100 },
     )
   })
 

@@ -87,7 +87,7 @@ describe('An injected partial batch failure', () => {
         expect(Responses.filter(({ n }, at) => n !== undefined && n !== at)).toEqual([])
         expect(Responses.some((response) => 'Error' in response)).toBe(true)
       }),
-      runs(100),
+      { ...runs(1), numRuns: 100 },
     )
   })
 })
