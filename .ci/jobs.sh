@@ -37,7 +37,8 @@ start() {
   timeout --kill-after 60 0 bash -euo pipefail -c "${command_of[$1]}" </dev/null >>"$scratch/$1.log" 2>&1 &
   running[$1]=$!
   if [ "$2" = live ]; then
-    tail -n +1 -f -s 0.1 --pid "${running[$1]}" "$scratch/$1.log" &
+    # Ends only with the job, so that it also shows what the job prints after a signal.
+    (trap '' INT TERM HUP && exec tail -n +1 -f -s 0.1 --pid "${running[$1]}" "$scratch/$1.log") &
     follower_of[$1]=$!
   fi
 }

@@ -156,6 +156,14 @@ it('typeUntil presses Ctrl-C for all processes of the command', async () => {
   await expect(typeUntil('echo other', /ready/, '.')).rejects.toThrow(/other/)
 })
 
+it('a program gets one Ctrl-C, even if it goes on printing', async () => {
+  const script = `const alive = setInterval(() => {}, 1000)
+    process.once('SIGINT', () => { console.log('stopping'); setTimeout(clearInterval, 200, alive) })
+    console.log('ready')`
+  const ended = await run(process.execPath, ['-e', script], { interruptIf: (printed) => printed.includes('ready') })
+  expect(ended).toMatchObject({ code: 0, out: 'ready\nstopping\n' })
+})
+
 it.each([
   ['npm install dynamodb-outbox zod', 'install built.tgz zod\n'],
   ['npm i --save-dev zod@4 dynamodb-outbox', 'i --save-dev zod@4 built.tgz\n'],

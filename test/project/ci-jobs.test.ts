@@ -45,9 +45,9 @@ it('the CI runner repeats the end of a failed log after the last job', () => {
 })
 
 it('the CI runner repeats the end of a failed job that ran alone', () => {
-  const { stdout } = run(['first', 'last'], JOBS.replace('false;', 'echo began; echo the reason >&2; false;'))
-  expect(stdout).toMatch(/== first starts\nbegan\nthe reason\n-- first: FAILED/)
-  expect(stdout).toMatch(/is last.*== first ended with\nbegan\nthe reason\n\njob +result/s)
+  const { stdout } = run(['first', 'last'], JOBS.replace('false;', 'seq 50; echo the reason >&2; false;'))
+  expect(stdout).toMatch(/== first starts\n(\d+\n){50}the reason\n-- first: FAILED/)
+  expect(stdout).toMatch(/is last.*== first ended with\n(\d+\n){50}the reason\n\njob +result/s)
 })
 
 it('the CI runner runs only the requested jobs and their setup steps', () => {
@@ -77,12 +77,31 @@ it('the CI runner kills a hanging job at the timeout, and prints its processes',
   expect([status, stdout]).toEqual([1, expect.stringMatching(/hangs was stopped.*_ tail -f \/dev\/null\n/s)])
 })
 
-it('the CI runner stops running jobs on Ctrl-C', async () => {
-  const child = spawn('bash', bash(HANGS, []))
-  child.stdout.on('data', (line) => String(line).includes('has begun') && child.kill('SIGINT'))
-  // The output closes only when all processes of the job have ended.
-  expect(await once(child, 'close')).toEqual([130, null])
-})
+const isAlive = (pid: string) =>
+  !/^(Z|$)/.test(spawnSync('ps', ['-o', 'stat=', '-p', pid], { encoding: 'utf8' }).stdout)
+
+it.each(['SIGINT', 'SIGTERM'])(
+  'after %s, the CI runner stops all of a job, and shows its last output',
+  async (signal) => {
+    // The job's parent is `timeout`, which passes no signal on until it has begun to wait.
+    const job = `job cleans '' '
+    tail -f /dev/null &
+    trap "sleep 0.3 || :; echo has cleaned; exit" TERM
+    until [[ $(ps -o stat= -p $PPID) = S* && $(ps -o comm= -p $!) = tail ]]; do :; done
+    echo has begun $!
+    while :; do sleep 0.1 || :; done' 'never ends'`
+    const child = spawn('bash', bash(job, []), { detached: true })
+    let printed = ''
+    child.stdout.on('data', (text) => {
+      printed += text
+      if (String(text).includes('has begun')) process.kill(-Number(child.pid), signal)
+    })
+    expect(await once(child, 'close')).toEqual([130, null])
+    const [, pid = ''] = /has begun (\d+)/.exec(printed) ?? []
+    expect(printed).toMatch(/has begun \d+\n.*has cleaned/s)
+    await expect.poll(() => isAlive(pid)).toBe(false)
+  },
+)
 
 it('`.ci/run --list` prints the job names in the first column', () => {
   const listed = execFileSync('bash', ['.ci/run', '--list'], { cwd: ROOT, encoding: 'utf8' })
