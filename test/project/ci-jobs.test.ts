@@ -80,16 +80,16 @@ it('the CI runner kills a hanging job at the timeout, and prints its processes',
 const isAlive = (pid: string) =>
   !/^(Z|$)/.test(spawnSync('ps', ['-o', 'stat=', '-p', pid], { encoding: 'utf8' }).stdout)
 
-it.each(['SIGINT', 'SIGTERM'])(
+it.each(['SIGINT', 'SIGTERM', 'SIGHUP'] as const)(
   'after %s, the CI runner stops all of a job, and shows its last output',
   async (signal) => {
     // The job's parent is `timeout`, which passes no signal on until it has begun to wait.
     const job = `job cleans '' '
-    tail -f /dev/null &
+    sleep 300 &
     trap "sleep 0.3 || :; echo has cleaned; exit" TERM
-    until [[ $(ps -o stat= -p $PPID) = S* && $(ps -o comm= -p $!) = tail ]]; do :; done
+    until [[ $(ps -o stat= -p $PPID) = S* && $(ps -o comm= -p $!) = sleep ]]; do :; done
     echo has begun $!
-    while :; do sleep 0.1 || :; done' 'never ends'`
+    while ((SECONDS < 300)); do sleep 0.1 || :; done' 'outlasts the test'`
     const child = spawn('bash', bash(job, []), { detached: true })
     let printed = ''
     child.stdout.on('data', (text) => {
