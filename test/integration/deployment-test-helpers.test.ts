@@ -1,4 +1,3 @@
-import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
@@ -6,6 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { describe, expect, inject, it, onTestFinished, vi } from 'vitest'
 import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
+import { isAlive } from '../e2e/deploy/process-tree.ts'
 import { installShop } from '../e2e/deploy/readme.ts'
 import { renderReport } from '../e2e/deploy/report.ts'
 import { AWS_PACE, eventually, run, type, typeUntil, untilStopped } from '../e2e/deploy/shell.ts'
@@ -130,8 +130,6 @@ it.each([
 })
 
 describe('a program that hangs', () => {
-  const isAlive = (pid: string) =>
-    !/^(Z|$)/.test(spawnSync('ps', ['-o', 'stat=', '-p', pid], { encoding: 'utf8' }).stdout)
   const failureOf = (script: string) =>
     untilStopped(new AbortController().signal, () => run('bash', ['-c', script], { seconds: 2 })).then(
       () => 'It has ended',

@@ -2,6 +2,7 @@ import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
+import { isAlive } from '../e2e/deploy/process-tree.ts'
 
 const ROOT = join(import.meta.dirname, '../..')
 
@@ -76,9 +77,6 @@ it('the CI runner kills a hanging job at the timeout, and prints its processes',
   const { status, stdout } = run([], HANGS, { JOB_LIMIT_SECONDS: '1' })
   expect([status, stdout]).toEqual([1, expect.stringMatching(/hangs was stopped.*_ tail -f \/dev\/null\n/s)])
 })
-
-const isAlive = (pid: string) =>
-  !/^(Z|$)/.test(spawnSync('ps', ['-o', 'stat=', '-p', pid], { encoding: 'utf8' }).stdout)
 
 it.each(['SIGINT', 'SIGTERM', 'SIGHUP'] as const)(
   'after %s, the CI runner stops all of a job, and shows its last output',

@@ -34,3 +34,8 @@ export function signal(pid: number, name: NodeJS.Signals): void {
     // It has ended in this moment.
   }
 }
+
+/** False also for a process that has ended, but that its parent has not yet collected. */
+export function isAlive(pid: string): boolean {
+  return !/^(Z|$)/.test(spawnSync('ps', ['-o', 'stat=', '-p', pid], { encoding: 'utf8' }).stdout)
+}
