@@ -1,5 +1,6 @@
 import { isText, omitUndefined } from '../../base/options.ts'
 import type { Thrown } from '../../base/thrown.ts'
+import { toNumber } from '../../base/to-number.ts'
 import { causeOf } from '../../event/cause.ts'
 import { type Event, sha256, uniqueId } from '../../event/event.ts'
 import type { Series } from './series.ts'
@@ -316,14 +317,14 @@ const LONGEST_LEASE_MS = 3_600_000
 function withRound(row: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
   const { life, round = 0, attempts, lease, status } = row as Partial<LedgerRow> & { readonly life?: unknown }
   if (typeof life !== 'number') return row
-  const runs = Number(attempts) + (status === 'failed' || status === 'dead' ? 0 : 1)
+  const runs = toNumber(attempts) + (status === 'failed' || status === 'dead' ? 0 : 1)
   // Estimate when the row was last changed: the end of its lease, minus the longest possible lease. The lease's end
   // alone would not do. It may be in the future, and a `changed` in the future would be mistaken for clock skew.
-  const changed = Math.max(life, Number(lease) - LONGEST_LEASE_MS)
+  const changed = Math.max(life, toNumber(lease) - LONGEST_LEASE_MS)
   // An older release leaves the last retry time in a dead letter's `due`. Reset it, because `stateOf` would otherwise
   // report the dead letter as redriven.
   const isOldDeath = status === 'dead' && row['changed'] === undefined
-  return { runs, changed, ...row, ...(isOldDeath && { due: NEVER }), round: Math.max(life, round) }
+  return { runs, changed, ...row, ...(isOldDeath && { due: NEVER }), round: Math.max(life, toNumber(round)) }
 }
 
 const isNames = (value: unknown): boolean => isText(Object(value).source) && isText(Object(value).type)

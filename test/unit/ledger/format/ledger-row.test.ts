@@ -47,3 +47,9 @@ describe('parseLedgerRow', () => {
     expect(parseLedgerRow({ ...row, ...fields })).toBeUndefined()
   })
 })
+
+it.each(['attempts', 'lease', 'round'])('a row of an older release is invalid if `%s` is a map', (name) => {
+  const row = { pk: 'id', sk: 'a/b', token: 't', status: 'done', life: 1, attempts: 0, lease: 0, due: 0, expires: 1 }
+  expect(parseLedgerRow(row)).toMatchObject({ round: 1 })
+  expect(parseLedgerRow({ ...row, [name]: { toString: 0 } })).toBeUndefined()
+})
