@@ -50,6 +50,23 @@ export function render(block: Block, layout: Layout): string {
   return typeof block === 'function' ? block(layout) : block.map((part) => render(part, layout)).join('')
 }
 
+type FinalReport = {
+  readonly verdict: Block
+  readonly list?: Block
+  /** Warnings about lost events or repeated effects. Each item is one warning, with its command if it has one. */
+  readonly dangers?: readonly Block[]
+  /** All other warnings, the worst first. */
+  readonly warnings?: readonly Block[]
+  /** What to run next. */
+  readonly next?: Block
+}
+
+/** Lays out the result of a command: the verdict, the list, each warning once, and last the next command. */
+export function finalReport({ verdict, list, dangers = [], warnings = [], next }: FinalReport): Block {
+  const eachOnce: Block = (layout) => [...new Set([...dangers, ...warnings].map((one) => render(one, layout)))].join('')
+  return [verdict, list, eachOnce, next]
+}
+
 /** A line that is never wrapped. */
 export function exact(line: string): Block {
   return () => `${line}\n`
