@@ -1,5 +1,5 @@
 import { glob, readFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { join, posix } from 'node:path'
 import build from '../../tsdown.config.ts'
 
 const ROOT = join(import.meta.dirname, '../..')
@@ -29,6 +29,21 @@ export function anchorsOf(text: string): readonly string[] {
   return headings.map((heading) => heading.replace(/[^\p{L}\p{N}\s_-]/gu, '').replaceAll(' ', '-')).concat(kept)
 }
 
+/** The text of a page, or of one section up to the next heading. It is empty if the page has no such section. */
+export async function readSection(page: string): Promise<string> {
+  const [file = '', section] = page.split('#')
+  const parts = (await readFile(join(ROOT, file), 'utf8')).split(/(?<=\n\n)(?=#+ )/)
+  return parts.filter((part) => section === undefined || anchorsOf(part).includes(section)).join('')
+}
+
+/** The other sections that a page or section links to, in order. Links to a whole page do not count. */
+export async function linkedSections(page: string): Promise<readonly string[]> {
+  const [file = ''] = page.split('#')
+  const links = (await readSection(page)).matchAll(/\]\(([\w./-]+\.md)?(#[\w-]+)\)/g)
+  const targets = Array.from(links, ([, path, anchor]) => (path ? posix.join(file, '..', path) : file) + anchor)
+  return [...new Set(targets)].filter((target) => target !== page && !target.startsWith(`${page}#`))
+}
+
 /** One code block of a page. */
 export type Block =
   | { readonly kind: 'file'; readonly name: string; readonly text: string }
@@ -42,9 +57,7 @@ type Time = 'before' | 'after'
  * code begins with the name of its file. JSON has no comments, so its name follows the language. Each command is one line.
  */
 export async function readBlocks(page: string, time: Time = 'after'): Promise<readonly Block[]> {
-  const [file = '', section] = page.split('#')
-  const parts = (await readFile(join(ROOT, file), 'utf8')).split(/(?<=\n\n)(?=#+ )/)
-  const text = parts.filter((part) => section === undefined || anchorsOf(part).includes(section)).join('')
+  const text = await readSection(page)
   const blocks = [...text.matchAll(/^```(sh|ts|m?js|yaml|hcl|json [\w.-]+|diff(?=\n \/\/ [\w.-]+\n))\n(.*?)^```$/gms)]
   return blocks.map(([, language = '', printed = '']) => {
     if (language === 'sh') return { kind: 'commands', lines: commandsOf(printed) }
@@ -58,7 +71,8 @@ export async function readBlocks(page: string, time: Time = 'after'): Promise<re
 
 /** The commands of a page or of one section, in order. */
 export async function readCommands(page: string): Promise<readonly string[]> {
-  return (await readBlocks(page)).flatMap((block) => (block.kind === 'commands' ? block.lines : []))
+  const blocks = (await readSection(page)).matchAll(/^```sh\n(.*?)^```$/gms)
+  return [...blocks].flatMap(([, printed = '']) => commandsOf(printed))
 }
 
 function commandsOf(printed: string): readonly string[] {

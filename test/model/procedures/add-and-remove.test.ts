@@ -151,7 +151,6 @@ describe.each(SEEDS)('seed %i', (seed) => {
   it('after a rollback, a handler gets all that was written since its first deployment', async () => {
     const { shop, page, oldTimers } = await rollBack(seed, 'deployedAt')
     page.says("Set `--from` to the handler's first deployment")
-    page.says('`verify` still reports a missed timer that was set before `--from`')
     const { late, ...rest } = await shop.redriveAndFinish()
     expect(rest).toEqual({ verify: [`shop/send-confirmation skipped ${oldTimers}`] })
     expect(late?.filter((text) => !text.startsWith('survey ')) ?? []).toEqual([])

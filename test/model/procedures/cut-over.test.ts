@@ -24,7 +24,7 @@ describe.each([
     const { shop, state, ...old } = await open(seed)
     const page = await readSteps(shop, SECTION)
     await old.fallBehind()
-    page.says(stops ? '1. Stop the producers' : 'new events can then overtake old ones')
+    if (stops) page.says('Stop the producers')
     state.isStopped = stops
     if (stops) await old.drain()
     page.says('If the outbox has a route to the old queue, remove it in the same deployment')
@@ -53,8 +53,6 @@ describe.each([
 
 it("a disabled mapping keeps new events behind the old queue's backlog", async () => {
   const { shop, ...old } = await openRouted(1)
-  const page = await shop.read(SECTION)
-  page.says('only events that are sent during a deployment can change their order')
   // No transaction lasts, so the relay resends nothing.
   shop.stage.calm()
   await old.fallBehind()
@@ -100,8 +98,6 @@ describe('what the page warns of', () => {
     ['are handled with `decode`', { decode }, {}],
   ])('in a consumer on the queue of a Powertools function, plain messages %s', async (_, options, audit) => {
     const { shop, state, successor } = await openOldApp(1)
-    const page = await shop.read('start/other-migrations.md#from-powertools-idempotency')
-    page.says('Do not deploy it on the old queue, whose plain messages would become dead letters')
     await shop.deploy({ consumers: { old: { ...successor, ...options } } })
     state.isSubscribed = false
     await shop.place('a', 'plain')

@@ -29,8 +29,6 @@ it.each(SEEDS)("a customer's data is erased, and all other events are handled (s
 
 it("--undelivered stops an event in a consumer's queue, but not in another program's", async () => {
   const { shop, state, ...old } = await openOldApp(1)
-  const page = await shop.read(PAGE)
-  page.says('A message that waits there is still delivered with its data')
   state.isStopped = true
   await shop.deploy({ ...old.route(), ...old.producing(old.transact), consumers: { shop: { isEnabled: false } } })
   state.isStopped = false

@@ -34,6 +34,14 @@ it('a command cannot get a flag that its section lacks', async () => {
   await expect(page.next('verify')).rejects.toThrow('lacks')
 })
 
+it('a section includes the sections that it links to, and no others', async () => {
+  const shop = openShop(1)
+  await shop.start()
+  const page = await shop.read('guides/changes.md#schema-evolution-and-event-versioning')
+  expect((await page.next('discard', 'any')).words).toContain('shop/confirm')
+  await expect(page.next('redrive --handler shop/confirm --as')).rejects.toThrow('does not continue')
+})
+
 it('the audit finds effects that are lost, repeated or late, and events that are stuck', async () => {
   const shop = openShop(1)
   await shop.start()

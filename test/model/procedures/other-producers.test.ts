@@ -28,7 +28,6 @@ async function addForeignProducer(
 it.each(SEEDS)('a row from another language reaches a declared consumer (seed %i)', async (seed) => {
   const shop = await addForeignProducer(seed, {}, { type: EXPORTED })
   const page = await readSteps(shop, 'start/other-migrations.md#producers-in-other-languages')
-  page.says("| `type` | the event's type")
   expect(await shop.redriveAndFinish()).toEqual({})
   await page.type('status')
 })
@@ -42,8 +41,6 @@ it.each([
     if (id === 'redriven' && times.push(time) === 1) throw permanentError('refused')
   })
   const shop = await addForeignProducer(1, { handlers: [handler] }, { type: EXPORTED }, hasTime)
-  const page = await shop.read('start/other-migrations.md#producers-in-other-languages')
-  page.says('a unique `id`, and a `time`')
   await shop.place(undefined, 'redriven')
   await shop.pass(4 * MINUTE, 0)
   await shop.type('redrive redriven --yes')
@@ -59,8 +56,6 @@ it('a catch-all route for rows without a type makes dead letters of all other ty
 /** Replaces a topic's subscriber by a consumer. The topic delivers each message to the consumer twice. */
 async function replaceSubscriber(seed: number, cutsOver: boolean) {
   const { shop, state, ...old } = await openOldApp(seed, 'PutEvents')
-  const page = await shop.read('guides/other-sources.md')
-  page.says('both handle each message while both are subscribed')
   const notify = (order: Order): void => {
     const TopicArn = `arn:aws:sns:${shop.region}:111111111111:exports`
     const notification = { Type: 'Notification', TopicArn, MessageId: order.name, Message: JSON.stringify(order) }

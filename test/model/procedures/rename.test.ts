@@ -168,9 +168,7 @@ it("after a consumer's rename, a replay to any of its handlers repeats effects",
   const page = await shop.read('operate/lost-events.md', {
     'shop/send-confirmation shop/reserve-stock': 'store/confirm',
   })
-  page.says('as after you renamed it or its consumer | **Do not replay')
   expect(await shop.finish()).toEqual({})
-  page.says('If you have renamed a handler or its consumer')
   expect((await page.next('replay --missing')).words).toContain('has already handled')
   expect((await shop.finish()).twice).toContain('confirm before')
 })

@@ -65,8 +65,7 @@ describe('restoring the outbox table', () => {
   })
 
   it('otherwise loses timers, and neither `status` nor `verify` notices', async () => {
-    const { shop, page, lost } = await restore(openShop(SEED))
-    page.says('Neither they nor `verify` know of events that the backup lacks')
+    const { shop, lost } = await restore(openShop(SEED))
     expect(await shop.redriveAndFinish()).toEqual({
       stuck: ['the recurring timer'],
       never: lost.map(({ name }) => `remind ${name}`),

@@ -77,8 +77,6 @@ describe('a rollback to a release without topics and attributes', () => {
     const shop = openShop(SEED, (app) => ({
       consumers: { mail: { handlers: [app.handler('order.placed', 'survey')], topic: 'orders' } },
     }))
-    const page = await shop.read(SECTION)
-    page.says('Events that match another route count as sent, and the topic never gets them')
     shop.owes['order.placed'] = ['charge', 'confirm', 'prepare-parcel', 'survey']
     await shop.place('a', 'before')
     await shop.deploy({ consumers: { mail: { topic: undefined, route: false } } }, QUIETLY)

@@ -93,7 +93,6 @@ describe.each(FEW_SEEDS)('the pages for operators (seed %i)', (seed) => {
     await placeInGroup(shop, 'newer')
     const replay = await shop.read('operate/lost-events.md', { ...NAMES, 'shop/reserve-stock': 'shop/remind' })
     await replay.next('replay --missing')
-    page.says('They arrive after newer events of their groups')
     await expectOnlyLate(shop, missed, 'confirm missed')
   })
 

@@ -43,7 +43,6 @@ it.each(SEEDS)('uninstalling leaves no work undone (seed %i)', async (seed) => {
 })
 
 it('`verify` alone does not notice that the last timer has become a dead letter', async () => {
-  const { page, end } = await beginUninstall(1)
-  page.says('A dead letter does not make it fail')
+  const { end } = await beginUninstall(1)
   expect(await end()).toEqual({ twice: [], never: ['remind last'], late: [] })
 })

@@ -17,9 +17,7 @@ const release = (shop: Shop, ...more: readonly Handler[]): Promise<void> =>
 
 it('a deployed consumer gets the prop `consumer`', async () => {
   const shop = openShop(SEED, () => ({ consumers: { shipping: { isDeclared: false, route: { source: 'billing' } } } }))
-  const page = await shop.read('reference/deployment.md#declared-consumers')
   await shop.start()
-  page.says('You can add the prop `consumer` to a deployed stack')
   await shop.deploy({ consumers: { shipping: { isDeclared: true, route: {} } } })
   expect(await shop.redriveAndFinish()).toEqual({})
 })
@@ -29,7 +27,6 @@ it('a new consumer is backfilled with events from before its route', async () =>
   const page = await shop.read(`${PAGE}#add-a-handler`, { 'shipping/prepare-parcel': 'search/index --missing' })
   shop.owes['order.placed'] = ['charge', 'confirm', 'prepare-parcel', 'index']
   await shop.start()
-  page.says('The same steps work for a new consumer')
   await shop.deploy({ consumers: { search: { handlers: [shop.app.handler('order.placed', 'index')] } } }, BRIEFLY)
   await shop.place('held')
   await untilSent(shop)

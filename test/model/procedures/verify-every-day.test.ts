@@ -47,7 +47,5 @@ it('it reports no loss behind a bus or topic, even with access to the ledger', a
     return [{ type: ['order.paid'], to: { ...bus, name: 'bus' } }]
   }
   const shop: Shop = openShop(1, () => ({ routes, consumers: { shipping: { route: false } } }))
-  const page = await shop.read('guides/deploy.md#verify-every-day')
-  page.says('The verifier cannot check a consumer behind an event bus or topic')
   expect(await loseMessage(shop, ['shop'])).toEqual([CALM, CALM])
 })

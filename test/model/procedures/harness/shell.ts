@@ -1,11 +1,10 @@
-import { readFile } from 'node:fs/promises'
 import { DescribeTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { GetQueueAttributesCommand, SQSClient } from '@aws-sdk/client-sqs'
 import { SSMClient } from '@aws-sdk/client-ssm'
 import { expect } from 'vitest'
 import { systemClock } from '../../../../src/base/clock.ts'
 import { type Ran, runCommand } from '../../../support/command-line.ts'
-import { anchorsOf, readCommands, withYes } from '../../../support/pages.ts'
+import { linkedSections, readCommands, readSection, withYes } from '../../../support/pages.ts'
 import type { Stage } from '../../stage/stage.ts'
 import type { Region } from './region.ts'
 
@@ -55,18 +54,25 @@ export async function runLine(stage: Stage, region: Region, line: string): Promi
   return { ...ran, words: (ran.out + ran.err).replace(/[\s│]+/g, ' ') }
 }
 
-/** Opens a section such as `guides/changes.md#roll-back`. `names` replaces text in its commands, and may add only flags that the section mentions. */
+/**
+ * Opens a section such as `guides/changes.md#roll-back`. As for a reader, the sections that it links to belong to it.
+ * `names` replaces text in their commands, and may add only flags that they mention.
+ */
 export async function openSection(type: Type, section: string, names: Readonly<Record<string, string>> = {}) {
-  const [file, anchor] = section.split('#')
-  const page = await readFile(new URL(`../../../../docs/${file}`, import.meta.url), 'utf8')
-  const parts = page.split(/(?<=\n\n)(?=#+ )/).filter((part) => !anchor || anchorsOf(part).includes(anchor))
-  expect(parts, section).not.toEqual([])
-  const text = parts.join('').replace(/\s+/g, ' ')
-  const lines = (await readCommands(`docs/${section}`)).map((line) => line.replace(/^npx dynamodb-outbox /, ''))
-  const indexOf = (start: string): number => {
-    const at = lines.findIndex((line) => line.startsWith(start))
-    expect(at, `${section} continues with ${start}`).not.toBe(-1)
-    return at
+  const sections = [`docs/${section}`, ...(await linkedSections(`docs/${section}`))]
+  const texts = await Promise.all(sections.map(readSection))
+  expect(texts[0], section).not.toBe('')
+  const text = texts.join('').replace(/^ *> /gm, '').replace(/\s+/g, ' ')
+  const untyped = (await Promise.all(sections.map(readCommands))).map((lines) =>
+    lines.map((line) => line.replace(/^npx dynamodb-outbox /, '')),
+  )
+  /** The section's own commands come before those behind its links. */
+  const find = (start: string): { readonly lines: string[]; readonly at: number } => {
+    for (const lines of untyped) {
+      const at = lines.findIndex((line) => line.startsWith(start))
+      if (at !== -1) return { lines, at }
+    }
+    return expect.fail(`${section} does not continue with ${start}`)
   }
   const named = (line = ''): string => Object.entries(names).reduce((own, pair) => own.replaceAll(...pair), line)
   const typeOwn: Type = (line, code) => {
@@ -78,16 +84,20 @@ export async function openSection(type: Type, section: string, names: Readonly<R
   return {
     /** Types the next command that begins with `start`. If it is the dry run of a harmful one, repeats it with `--yes`. */
     next: async (start: string, code?: ExitCode): Promise<Typed> => {
-      const line = named(lines.splice(0, indexOf(start) + 1).at(-1))
+      const { lines, at } = find(start)
+      const line = named(lines.splice(0, at + 1).at(-1))
       const [confirmed] = withYes(line)
       if (confirmed !== undefined) expect((await typeOwn(line, 'any')).code, line).not.toBe(USAGE_ERROR)
       return typeOwn(confirmed ?? line, code)
     },
     /** Types that command as it is printed, and stays before it. */
-    peek: (start: string, code?: ExitCode): Promise<Typed> => typeOwn(named(lines[indexOf(start)]), code),
+    peek: (start: string, code?: ExitCode): Promise<Typed> => {
+      const { lines, at } = find(start)
+      return typeOwn(named(lines[at]), code)
+    },
     /** Types a command that the section describes in words. The section must mention each of its flags. */
     type: typeOwn,
-    /** Ties a step that has no command to the page. */
+    /** Ties a played step that has no command to the page. Do not use it for a sentence that only states a result. */
     says: (words: string): void => expect(text, section).toContain(words),
   }
 }
