@@ -10,6 +10,7 @@ import { type Destination, openRun } from '../dispatch/run.ts'
 import { readRow } from '../table/read-row.ts'
 import { KEEP_RELAYED_SECONDS } from '../table/row.ts'
 import type { RowStore } from '../table/row-store.ts'
+import { type Breaker, createBreaker, probeIfAllOpen } from './breaker.ts'
 import {
   compileRoutes,
   createSentTo,
@@ -20,7 +21,7 @@ import {
 } from './destinations.ts'
 import { type HintQueues, type Hints, openHints } from './hints/hint.ts'
 import type { HintingRun } from './hints/send-hints.ts'
-import { createPause, createSender, type DestinationPause, type Sender } from './sender.ts'
+import { createSender, type Sender } from './sender.ts'
 import { classOf } from './take-turns.ts'
 
 /** Options of the relay and the sweeper. Give both the same routes. */
@@ -95,7 +96,7 @@ export function wireRelay(
     store: createDynamoRowStore({ client, tableName, clock }),
     routing: compileRoutes(routes),
     keepSeconds: inRange('keepRelayedSeconds', options.keepRelayedSeconds, KEEP),
-    pauses: new Map(),
+    breakers: new Map(),
     hints: openHints(options.hints),
     clock,
     ...safeInstruments(options),
@@ -113,7 +114,7 @@ export type RelayDeps = {
    * The circuit breaker of each destination, by name. The breakers persist across invocations, for the lifetime of the
    * process.
    */
-  readonly pauses: Map<string, DestinationPause>
+  readonly breakers: Map<string, Breaker>
   readonly hints?: Hints
   readonly store: RowStore
   readonly routing: Routing
@@ -143,7 +144,7 @@ export type RelayRun = HintingRun & {
 
 /** Creates the context for one invocation, which has `remainingMs` left until its timeout. */
 export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
-  const { store, routing, regions, clock, logger, keepSeconds, pauses } = deps
+  const { store, routing, regions, clock, logger, keepSeconds, breakers } = deps
   const counts = new Map<MetricKey, number>()
   const telemetry: Telemetry = {
     count: (metric, value = 1) => {
@@ -156,20 +157,18 @@ export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
   const destinations = new Map<string, Destination>()
   const [ownRegion] = regions
   const senders = routing.publishers.map((publisher) => {
-    const pause = pauses.get(publisher.name) ?? createPause(clock)
-    pauses.set(publisher.name, pause)
-    const sender = createSender({ ...shared, publisher, pause })
+    const breaker = breakers.get(publisher.name) ?? createBreaker(clock)
+    breakers.set(publisher.name, breaker)
+    const sender = createSender({ ...shared, publisher, breaker })
     destinations.set(publisher.name, {
       send: (row, notAfter) => sender.send(outgoingMessage(row), notAfter, classOf(row, clock.now())),
-      paused: (event) => pause.paused(event && classOf(event, clock.now())),
+      paused: (event) => breaker.stops(event && classOf(event, clock.now())),
     })
     return sender
   })
   // A destination that has answered in this invocation may be failing only for some events, so the run continues.
   const isSilent = (): boolean => senders.length > 0 && senders.every((sender) => sender.paused() && !sender.answered())
-  // The circuit breakers exist to keep a failing destination from delaying healthy ones. If all are open, no healthy
-  // destination is left to protect. So make them half-open, and probe the destinations in this invocation.
-  if (isSilent()) for (const pause of pauses.values()) pause.lift()
+  probeIfAllOpen([...breakers.values()])
   const hints = deps.hints ?? openHints()
   const run = openRun({
     ...shared,

@@ -3,6 +3,7 @@ import { type Clock, nextImmediate } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
 import type { Logger, Telemetry } from '../base/telemetry.ts'
 import type { TimeBudget } from '../base/time-budget.ts'
+import type { Breaker } from './breaker.ts'
 import type { OutgoingMessage, Publisher, PublishOutcome } from './destinations.ts'
 
 /**
@@ -43,7 +44,7 @@ export type Sender = {
 
 type SenderOptions = {
   readonly publisher: Publisher
-  readonly pause: DestinationPause
+  readonly breaker: Breaker
   readonly clock: Clock
   readonly budget: TimeBudget
   readonly telemetry: Telemetry
@@ -67,7 +68,7 @@ type QueuedMessage = Packable & {
  * No batching timer is needed: groups that shared a request get their responses together, so they also queue their next
  * messages together.
  */
-export function createSender({ publisher, pause, clock, budget, telemetry, logger }: SenderOptions): Sender {
+export function createSender({ publisher, breaker, clock, budget, telemetry, logger }: SenderOptions): Sender {
   /** The groups that have a message in flight, or waiting for a retry. */
   const busy = new Set<string>()
   const failures = new Set<string>()
@@ -83,15 +84,15 @@ export function createSender({ publisher, pause, clock, budget, telemetry, logge
   }
   const flush = (): void => {
     scheduled = false
-    const room = (pause.onTrial() ? 1 : CONCURRENT_REQUESTS) - inFlight
+    const room = (breaker.state() === 'closed' ? CONCURRENT_REQUESTS : 1) - inFlight
     const isOver = budget.over()
-    const isPaused = pause.paused()
+    const isPaused = breaker.stops()
     // The maximum number of requests is already in flight. `flush` runs again when the next response arrives.
     if (room <= 0 && !isPaused && !isOver) return
     const now = clock.now()
     const sendable: QueuedMessage[] = []
     for (const entry of ready) {
-      const end = isPaused && pause.paused(entry.eventClass) ? 'paused' : isOver ? 'time' : undefined
+      const end = isPaused && breaker.stops(entry.eventClass) ? 'paused' : isOver ? 'time' : undefined
       const reason = end ?? (now > entry.notAfter ? 'stale' : undefined)
       if (reason === undefined) sendable.push(entry)
       else entry.settle({ status: 'unsent', reason })
@@ -108,9 +109,9 @@ export function createSender({ publisher, pause, clock, budget, telemetry, logge
     const begun = clock.now()
     const outcomes = await publishAll(publisher, budget, entries)
     inFlight -= 1
-    const wasPaused = pause.paused()
+    const wasPaused = breaker.stops()
     const ids = entries.map(({ message }) => message.deduplicationId)
-    pause.note({ ids, classes: entries.map(({ eventClass }) => eventClass), outcomes, begun })
+    breaker.note({ ids, classes: entries.map(({ eventClass }) => eventClass), outcomes, begun })
     const failed: QueuedMessage[] = []
     for (const [n, entry] of entries.entries()) {
       const outcome = outcomes[n] as PublishOutcome
@@ -124,7 +125,7 @@ export function createSender({ publisher, pause, clock, budget, telemetry, logge
       busy.delete(entry.groupId)
       entry.settle(outcome)
     }
-    if (pause.paused() && !wasPaused) {
+    if (breaker.stops() && !wasPaused) {
       logger.warn('destination does not answer: paused for 30 seconds', {
         destination: publisher.name,
         reason: failed[0]?.reason,
@@ -134,7 +135,7 @@ export function createSender({ publisher, pause, clock, budget, telemetry, logge
     schedule()
   }
   const retry = async (failed: readonly QueuedMessage[]): Promise<void> => {
-    const again = pause.paused() ? [] : failed.filter(({ failures }) => failures < SEND_TRIES)
+    const again = breaker.stops() ? [] : failed.filter(({ failures }) => failures < SEND_TRIES)
     giveUp(failed.filter((entry) => !again.includes(entry)))
     if (again.length === 0) return
     const tries = Math.max(...again.map(({ failures }) => failures))
@@ -155,7 +156,7 @@ export function createSender({ publisher, pause, clock, budget, telemetry, logge
   }
   return {
     name: publisher.name,
-    paused: pause.paused,
+    paused: breaker.stops,
     tried: () => tried,
     answered: () => answered,
     failures,
@@ -245,97 +246,3 @@ export function planRequests<Entry extends Packable>(
   }
   return { requests, rest }
 }
-
-/**
- * A destination's circuit breaker opens after this many failed requests in a row. The failures must also involve this
- * many different messages, so that retrying one bad message cannot open it.
- */
-const PAUSE_AFTER = 3
-const PAUSE_MS = 30_000
-/** Once this many classes of events have failed, an open circuit breaker stops all others too. */
-const MAX_FAILING_CLASSES = 100
-
-/**
- * A circuit breaker for one destination. Its state persists across invocations, because otherwise every stream batch
- * would have to wait for its requests to an unresponsive destination to time out.
- *
- * A destination can fail for some events only, such as a type that a bus denies. So an open breaker stops only the
- * classes of events that have failed in the last 30 seconds, and lets any other class probe. After a timeout, it stops
- * all classes, because each probe would delay a batch.
- */
-export type DestinationPause = {
-  /** Records the outcomes of one request. `begun` is when the request started, in epoch milliseconds. */
-  readonly note: (request: {
-    readonly ids: readonly string[]
-    readonly classes?: readonly string[]
-    readonly outcomes: readonly PublishOutcome[]
-    readonly begun: number
-  }) => void
-  /** True while the circuit breaker is open. With `eventClass`, true only if the breaker stops that class. */
-  readonly paused: (eventClass?: string) => boolean
-  /**
-   * True while the circuit breaker is open or half-open, that is, until the destination responds again. While it is
-   * half-open, the sender makes only one request at a time.
-   */
-  readonly onTrial: () => boolean
-  /** Makes the circuit breaker half-open early: one request at a time is sent until the destination responds. */
-  readonly lift: () => void
-}
-
-/**
- * Creates a destination's circuit breaker. Repeated errors for a single message do not open it, but repeated timeouts
- * do.
- */
-export function createPause({ now }: Pick<Clock, 'now'>): DestinationPause {
-  const silent = new Set<string>()
-  let silentRequests = 0
-  let lastAnswer = 0
-  /** Until when the circuit breaker is open, in epoch milliseconds. 0 while the destination is healthy. */
-  let until = 0
-  /** Until when an open breaker stops each class that has failed, and until when it stops all classes. */
-  const failing = new Map<string, number>()
-  let allFailUntil = 0
-  const stops = (eventClass: string): boolean => Math.max(allFailUntil, failing.get(eventClass) ?? 0) > now()
-  const noteFailing = (classes: readonly string[], timedOut: boolean): void => {
-    for (const [eventClass, end] of failing) if (end <= now()) failing.delete(eventClass)
-    if (timedOut || failing.size >= MAX_FAILING_CLASSES) allFailUntil = now() + PAUSE_MS
-    else for (const eventClass of classes) failing.set(eventClass, now() + PAUSE_MS)
-  }
-  return {
-    paused: (eventClass) => until > now() && (eventClass === undefined || stops(eventClass)),
-    onTrial: () => until > 0,
-    lift: () => {
-      until = Math.min(until, now())
-    },
-    note: ({ ids, classes = [], outcomes, begun }) => {
-      if (outcomes.some(({ status }) => status !== 'failed')) {
-        lastAnswer = now()
-        until = 0
-        silentRequests = 0
-        silent.clear()
-        failing.clear()
-        allFailUntil = 0
-        return
-      }
-      const timedOut = outcomes.every((outcome) => 'reason' in outcome && outcome.reason === TIMEOUT)
-      // Do not count this error towards opening the circuit breaker if another request has succeeded meanwhile: the
-      // destination is probably just throttling. A timeout always counts.
-      if (!timedOut && lastAnswer > begun) return
-      noteFailing(classes, timedOut)
-      silentRequests += 1
-      for (const id of ids) if (silent.size < PAUSE_AFTER) silent.add(id)
-      // A single timeout may just be a dropped connection. The destination counts as hanging if a timeout follows
-      // another failure, and no request has succeeded meanwhile. The circuit breaker then opens without waiting for a
-      // third failure, because each timeout delays the whole batch.
-      const hangs = timedOut && silentRequests > 1 && lastAnswer < begun
-      const isDown = silentRequests >= PAUSE_AFTER && silent.size >= PAUSE_AFTER
-      // A probe is the test request that a half-open circuit breaker lets through. If it fails, reopen the breaker for
-      // 30 seconds from when the probe started. Probes are then 30 seconds apart, whether they fail fast or time out.
-      if (until > 0) until = Math.max(until, begun + PAUSE_MS)
-      else if (hangs || isDown) until = now() + PAUSE_MS
-    },
-  }
-}
-
-/** The name of the error that `TimeBudget` throws after a timeout. */
-const TIMEOUT = 'TimeoutError'

@@ -51,7 +51,7 @@ export function createRelayWorld(
     regions: new Set(options.regions ?? [REGION]),
     telemetry: { count: (metric, value = 1) => counts.set(metric, (counts.get(metric) ?? 0) + value) },
     keepSeconds: 604_800,
-    pauses: new Map(),
+    breakers: new Map(),
     hints: openHints(options.hints),
   }
   const relayRecords: RelayWorld['relayRecords'] = async (records, { remainingMs = 120_000 } = {}) => {

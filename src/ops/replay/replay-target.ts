@@ -3,9 +3,10 @@ import { silentTelemetry } from '../../base/telemetry.ts'
 import { createTimeBudget } from '../../base/time-budget.ts'
 import { encodeRerun } from '../../event/codec.ts'
 import { sha256 } from '../../event/event.ts'
+import { createBreaker } from '../../relay/breaker.ts'
 import { outgoingMessage } from '../../relay/destinations.ts'
 import { createSqsPublisher } from '../../relay/publishers/sqs-publisher.ts'
-import { createPause, createSender } from '../../relay/sender.ts'
+import { createSender } from '../../relay/sender.ts'
 import type { PendingRow } from '../../table/read-row.ts'
 import { keyText } from '../../table/row.ts'
 import { eventIn } from '../store/row-event.ts'
@@ -44,8 +45,8 @@ export function openQueue(
   const publisher = createSqsPublisher({ client: sqs, queueUrl, name: 'replay' })
   const budget = createTimeBudget(clock, Number.POSITIVE_INFINITY)
   const logger = { info: () => {}, warn: () => {}, error: () => {} }
-  const pause = createPause(clock)
-  const sender = createSender({ publisher, pause, clock, budget, logger, telemetry: silentTelemetry })
+  const breaker = createBreaker(clock)
+  const sender = createSender({ publisher, breaker, clock, budget, logger, telemetry: silentTelemetry })
   return async (row, handlers, round = record.round) => {
     // The message's `round` tells a replay from a duplicate: a handler runs an event once per round, and the original
     // delivery has round 0. `replay --missing` sends round 0 again, so a handler that has finished the event in the

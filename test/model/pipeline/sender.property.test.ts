@@ -2,8 +2,9 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { silentTelemetry } from '../../../src/base/telemetry.ts'
 import { createTimeBudget } from '../../../src/base/time-budget.ts'
+import { createBreaker } from '../../../src/relay/breaker.ts'
 import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
-import { createPause, createSender } from '../../../src/relay/sender.ts'
+import { createSender } from '../../../src/relay/sender.ts'
 import { bodyFor } from '../../support/identity.ts'
 import { runs } from '../runs.ts'
 import { silent } from '../stage/stage.ts'
@@ -35,7 +36,7 @@ describe("the relay's message sender", () => {
         const budget = createTimeBudget(clock, 60_000)
         const sender = createSender({
           publisher,
-          pause: createPause(clock),
+          breaker: createBreaker(clock),
           clock,
           budget,
           telemetry: silentTelemetry,

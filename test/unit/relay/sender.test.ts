@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import type { MetricKey } from '../../../src/base/telemetry.ts'
 import { createTimeBudget } from '../../../src/base/time-budget.ts'
+import { createBreaker } from '../../../src/relay/breaker.ts'
 import type { OutgoingMessage } from '../../../src/relay/destinations.ts'
-import { createPause, createSender } from '../../../src/relay/sender.ts'
+import { createSender } from '../../../src/relay/sender.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
 import { proves } from '../../support/cases.ts'
 import { createFakeQueue } from '../../support/fake-queue.ts'
@@ -25,7 +26,7 @@ function setUp(remainingMs = 120_000) {
   const logger = { info: silent, warn: silent, error: silent }
   const sender = createSender({
     publisher: queue,
-    pause: createPause(clock),
+    breaker: createBreaker(clock),
     clock,
     budget: createTimeBudget(clock, remainingMs),
     telemetry,
@@ -149,66 +150,6 @@ describe("the relay's batch sender", () => {
     queue.outage = 'AccessDenied'
     await sendAll(Array.from({ length: 50 }, (_, n) => message(n + 1)))
     expect([sender.paused(), sender.answered()]).toEqual([true, true])
-  })
-
-  it('keeps the circuit breaker closed if a destination throttles some requests but accepts others', () => {
-    const pause = createPause({ now: () => 2 })
-    pause.note({ ids: ['a'], outcomes: [{ status: 'accepted' }], begun: 1 })
-    const outcomes = [{ status: 'failed', reason: 'ThrottlingException' }] as const
-    for (const id of ['b', 'c', 'd']) pause.note({ ids: [id], outcomes, begun: 1 })
-    expect(pause.paused()).toBe(false)
-  })
-
-  describe('with an open circuit breaker', () => {
-    function opened(reason: string, classes: readonly string[]) {
-      const time = { now: 1 }
-      const pause = createPause({ now: () => time.now })
-      const fail = (failing: readonly string[]) =>
-        pause.note({
-          ids: ['a', 'b', 'c'],
-          classes: failing,
-          outcomes: [{ status: 'failed', reason }],
-          begun: time.now,
-        })
-      for (let n = 0; n < 3; n += 1) fail(classes)
-      return { pause, time, fail }
-    }
-
-    it('stops a class of events for 30 seconds after it has failed', () => {
-      const { pause, time, fail } = opened('AccessDeniedException', ['denied'])
-      expect([pause.paused(), pause.paused('denied'), pause.paused('other')]).toEqual([true, true, false])
-      time.now += 20_000
-      fail(['other'])
-      time.now += 10_000
-      expect([pause.paused(), pause.paused('denied'), pause.paused('other')]).toEqual([true, false, true])
-    })
-
-    it('stops all classes after a timeout', () => {
-      expect(opened('TimeoutError', ['slow']).pause.paused('other')).toBe(true)
-    })
-
-    it('stops all classes once a hundred have failed', () => {
-      const classes = Array.from({ length: 100 }, (_, n) => `type ${n}`)
-      expect(opened('AccessDenied', classes).pause.paused('other')).toBe(true)
-    })
-  })
-
-  it('probes a hanging destination 30 seconds after the previous probe started', () => {
-    let now = 0
-    const pause = createPause({ now: () => now })
-    const hang = (from: number) => {
-      now = from + 5000
-      pause.note({ ids: ['a'], outcomes: [{ status: 'failed', reason: 'TimeoutError' }], begun: from })
-    }
-    const pausedAt = (...times: number[]) =>
-      times.map((time) => {
-        now = time
-        return pause.paused()
-      })
-    for (const from of [1, 5000, 5000]) hang(from)
-    expect(pausedAt(39_999, 40_000)).toEqual([true, false])
-    hang(40_000)
-    expect(pausedAt(69_999, 70_000)).toEqual([true, false])
   })
 
   it('does not open the circuit breaker for a single message that keeps failing', async () => {
