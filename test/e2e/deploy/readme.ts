@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { checkCycles } from '../../support/cycles.ts'
 import { readBlocks } from '../../support/pages.ts'
 import { packTarball } from '../../support/tarball.ts'
-import { follow } from './pages.ts'
+import { follow, typeDocumented, writeFiles } from './pages.ts'
 import { eventually, type } from './shell.ts'
 
 const START = `import { handler } from './place-order'
@@ -34,10 +34,20 @@ export async function followFirstPages(shop: string): Promise<void> {
     await follow('docs/guides/console.md', shop)
     await follow('docs/guides/testing.md', join(shop, 'testing'))
     // Inside, so that it finds the CDK that the shop has installed.
-    await follow('README.md', join(shop, 'readme'))
-    await type('../node_modules/.bin/cdk synth --quiet --app "npx tsx app.ts"', join(shop, 'readme'))
+    await followReadme(join(shop, 'readme'))
     for (const app of [shop, join(shop, 'readme')]) checkCycles(join(app, 'cdk.out'))
   } finally {
     if (existsSync(join(shop, 'cdk.json'))) await type('npx cdk destroy --force', shop)
   }
+}
+
+/** Other steps deploy the sample. README's own app is only synthesized, because it sends a mail and retains its tables. */
+async function followReadme(folder: string): Promise<void> {
+  await writeFiles('README.md', folder)
+  await follow('README.md#dynamodb-outbox', folder)
+  await follow('README.md#install-it', folder)
+  await follow('README.md#run-it', folder)
+  await follow('README.md#when-you-are-on-call', folder)
+  await typeDocumented('docs/start/get-started.md#7-deploy-it', 'echo ', folder)
+  await type('../node_modules/.bin/cdk synth --quiet', folder)
 }

@@ -192,11 +192,11 @@ async function runSteps(): Promise<void> {
   )
   await step(
     [...SAMPLE, 'migration', 'topics', 'move', 'stacks', 'retries'],
-    'cdk bootstrap, as in CONTRIBUTING.md',
+    'cdk bootstrap, as in README',
     async () => void (await typeForSample('npx cdk bootstrap')),
   )
-  await step(SAMPLE, 'cdk deploy, as in CONTRIBUTING.md', async () => void (await typeForSample('npx cdk deploy')))
-  await step(['operators'], 'the order of CONTRIBUTING.md is handled', placeDocumentedOrder)
+  await step(SAMPLE, 'cdk deploy, as in README', async () => void (await typeForSample('npx cdk deploy')))
+  await step(['operators'], 'the order of README is handled', placeDocumentedOrder)
   await step(['doctor'], 'a changed setting is deployed in place', updateInPlace)
   await step(SAMPLE, 'orders are handled once, those of a customer in order', placeOrders)
   await step(['alarms', 'doctor', 'operators'], 'an alarm reaches a subscriber', hearAlarm, ['alarms', 'doctor'])
@@ -226,7 +226,7 @@ async function runSteps(): Promise<void> {
   if (emulator !== undefined)
     await step(withRoles, 'no role lacks a permission', () => checkPermissions(emulator.log), [])
   await step(['doctor'], 'doctor finds what only a deployment can fix', findWhatNeedsDeployment)
-  await step(SAMPLE, 'cdk destroy, as in CONTRIBUTING.md', destroy)
+  await step(SAMPLE, 'cdk destroy, as in README', destroy)
   const isWhole = USUAL.every((part) => wanted.includes(part)) && results.every(({ status }) => status === 'passed')
   if (isWhole) await step(ALL, 'no command of the documentation is left', findNoOthers)
 }

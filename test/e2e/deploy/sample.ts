@@ -25,9 +25,9 @@ const STACK = 'OutboxSample'
 export const dynamo = DynamoDBDocumentClient.from(new DynamoDBClient(TIME_LIMITS))
 export const lambda = new LambdaClient(TIME_LIMITS)
 
-/** Types the command of CONTRIBUTING.md that begins like this. */
+/** Types the command of README.md that begins like this. */
 export const typeForSample = (start: string): Promise<string> =>
-  typeDocumented('CONTRIBUTING.md#deploy-the-sample', start, ROOT)
+  typeDocumented('README.md#deploy-the-sample', start, ROOT)
 
 /** An output of the deployed stack. */
 export async function output(name: string): Promise<string> {
