@@ -8,9 +8,11 @@ import { isOutboxError } from '../../src/base/errors.ts'
 import { checkOptions, checkQueueUrl, invalidSetting, isFifo, isText } from '../../src/base/options.ts'
 import type { DestinationSetting, RouteSetting } from '../../src/deployment/settings.ts'
 import { checkEventOrData, checkField, readAttributeMapping } from '../../src/event/attribute-mapping.ts'
+import { mayBePlaceholder, warnOfPlaceholder } from '../lookups.ts'
 import type { Bundle } from '../outbox/bundled-function.ts'
 
 type Check = (path: string, value: string) => unknown
+type IsExempt = (value: string) => boolean
 
 /** The settings of each built-in kind, with the checks that its publisher runs. The first setting is the address. */
 const KINDS: ReadonlyMap<string, Readonly<Record<string, Check>>> = new Map(
@@ -32,14 +34,29 @@ const KINDS: ReadonlyMap<string, Readonly<Record<string, Check>>> = new Map(
 )
 const IN_DEFAULT_BUNDLE: readonly string[] = ['sqs', 'event-bus']
 
+/** Returns the errors of {@link findStartErrors}. If a wrong value may be a lookup's placeholder, it only warns. */
+export function checkStart(outbox: Construct, routes: readonly RouteSetting[], bundle: Bundle): string[] {
+  const all = findStartErrors(routes, bundle)
+  if (all.length === 0) return []
+  const certain = findStartErrors(routes, bundle, (value) => mayBePlaceholder(outbox, value))
+  for (const error of all.filter((one) => !certain.includes(one))) warnOfPlaceholder(outbox, error)
+  return certain
+}
+
 /**
  * Returns an error for each destination with which the relay cannot start. A value that is known only at
  * deployment passes. So does any text if the relay has the user's `entry`, which can register any publisher for a kind.
  */
-export function findStartErrors(routes: readonly RouteSetting[], bundle: Bundle): string[] {
+export function findStartErrors(
+  routes: readonly RouteSetting[],
+  bundle: Bundle,
+  isExempt: IsExempt = () => false,
+): string[] {
   // The relay gets the routes as JSON, which leaves out undefined values.
   const received: readonly RouteSetting[] = JSON.parse(JSON.stringify(routes))
-  return received.flatMap(({ to }) => to).flatMap((destination) => errorOf(() => checkDestination(destination, bundle)))
+  return received
+    .flatMap(({ to }) => to)
+    .flatMap((destination) => errorOf(() => checkDestination(destination, bundle, isExempt)))
 }
 
 function errorOf(check: () => void): string[] {
@@ -52,7 +69,7 @@ function errorOf(check: () => void): string[] {
   }
 }
 
-function checkDestination({ kind, name, ...settings }: DestinationSetting, bundle: Bundle): void {
+function checkDestination({ kind, name, ...settings }: DestinationSetting, bundle: Bundle, isExempt: IsExempt): void {
   const owner = `Destination ${JSON.stringify(name)}`
   for (const [setting, value] of Object.entries({ kind, name, ...settings }))
     if (!isText(value)) throw invalidSetting(`${owner}: ${setting}`, 'must be a non-empty string')
@@ -67,7 +84,7 @@ function checkDestination({ kind, name, ...settings }: DestinationSetting, bundl
   const [address = ''] = Object.keys(checks)
   if (settings[address] === undefined) throw invalidSetting(`${owner}: ${address}`, 'is missing')
   for (const [setting, value] of Object.entries(settings))
-    if (!Token.isUnresolved(value)) checks[setting]?.(`${owner}: ${setting}`, value)
+    if (!Token.isUnresolved(value) && !isExempt(value)) checks[setting]?.(`${owner}: ${setting}`, value)
 }
 
 /**

@@ -5,6 +5,7 @@ import { readBusArn } from '../../src/aws/bus-arn.ts'
 import { checkOptions, invalidSetting } from '../../src/base/options.ts'
 import type { DestinationSetting } from '../../src/deployment/settings.ts'
 import { allow } from '../grants.ts'
+import { isDummyValue } from '../lookups.ts'
 import { useAllDestinations } from '../outbox/bundled-function.ts'
 import type { DestinationProps, OutboxDestination } from './routes.ts'
 
@@ -36,10 +37,12 @@ export class EventBridgeV2Destination implements OutboxDestination {
     checkOptions('EventBridgeV2Destination', props, OPTIONS)
     const isArn = typeof eventBus === 'string'
     this.busArn = isArn ? eventBus : eventBus.attrEventBusArn
-    const read = Token.isUnresolved(this.busArn)
-      ? undefined
-      : readBusArn('EventBridgeV2Destination: the bus', this.busArn)
-    const name = props.name ?? (isArn ? read?.busName : eventBus.node.id)
+    const placeholder = isArn && !eventBus.startsWith('arn:') && isDummyValue(eventBus) ? eventBus : undefined
+    const read =
+      placeholder || Token.isUnresolved(this.busArn)
+        ? undefined
+        : readBusArn('EventBridgeV2Destination: the bus', this.busArn)
+    const name = props.name ?? (isArn ? (read?.busName ?? placeholder) : eventBus.node.id)
     if (name === undefined)
       throw invalidSetting('EventBridgeV2Destination: name', 'must be set, because the ARN is known only at deployment')
     this.name = name

@@ -5,6 +5,7 @@ import type { IQueue } from 'aws-cdk-lib/aws-sqs'
 import { checkOptionsLeniently } from '../../src/base/lenient-options.ts'
 import { checkOptions, invalidSetting, omitUndefined } from '../../src/base/options.ts'
 import type { DestinationSetting, RouteSetting } from '../../src/deployment/settings.ts'
+import { mayBePlaceholder, warnOfPlaceholder } from '../lookups.ts'
 
 /** Where events are sent: a destination of this package, such as `SqsDestination`, or your own. */
 export type OutboxDestination = {
@@ -99,10 +100,12 @@ function checkRegion(resource: IResource, sender: IFunction): void {
   const there = ifResolved(resource.env.region)
   const here = ifResolved(sender.env.region)
   if (there === undefined || here === undefined || there === here) return
-  throw invalidSetting(
+  const error = invalidSetting(
     resource.node.path,
     `is in another Region than the outbox (${here}). Send to an event bus in ${here}, and forward the events with a rule`,
   )
+  if (!mayBePlaceholder(resource, there)) throw error
+  warnOfPlaceholder(resource, error.message)
 }
 
 /** Returns `text`, or undefined if it contains a CDK token that is only resolved at deployment. */

@@ -4,10 +4,13 @@ import { EventBus } from 'aws-cdk-lib/aws-events'
 import type { CfnFunction } from 'aws-cdk-lib/aws-lambda'
 import { Topic } from 'aws-cdk-lib/aws-sns'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
+import { StringParameter } from 'aws-cdk-lib/aws-ssm'
+import flags from 'aws-cdk-lib/recommended-feature-flags.json' with { type: 'json' }
 import { describe, expect, it } from 'vitest'
 import { findStartErrors, warnOfSharedFifo } from '../../../cdk/destinations/check-destinations.ts'
 import {
   EventBridgeDestination,
+  EventBridgeV2Destination,
   type OutboxDestination,
   SnsDestination,
   SqsDestination,
@@ -66,6 +69,41 @@ describe('synthesis', () => {
       return new EventBridgeDestination(EventBus.fromEventBusName(stack, 'Bus', 'shop'), { detail })
     }
     expect(withRoute(to)).not.toThrow()
+  })
+})
+
+describe('an address from a context lookup', () => {
+  const env = { account: '111111111111', region: 'us-east-1' }
+  const queueArn = 'arn:aws:sqs:us-east-1:111111111111:orders'
+  const toQueue = (stack: Stack, queueUrl: string) =>
+    new SqsDestination(Queue.fromQueueAttributes(stack, 'Orders', { queueArn, queueUrl }))
+  const lookUp = (stack: Stack, fallback?: string) => StringParameter.valueFromLookup(stack, 'address', fallback)
+  const warningsOf = (to: (stack: Stack) => OutboxDestination, found?: string) => {
+    const key = `ssm:account=${env.account}:parameterName=address:region=${env.region}`
+    const stack = new Stack(createApp({ context: { ...flags, ...(found && { [key]: found }) } }), 'Shop', { env })
+    new TransactionalOutbox(stack, 'Outbox', { routes: [{ to: to(stack) }] })
+    return Annotations.fromStack(stack).findWarning('*', Match.stringLikeRegexp('could not start'))
+  }
+
+  it.each<[string, (stack: Stack) => OutboxDestination]>([
+    ["a queue's URL", (stack) => toQueue(stack, lookUp(stack))],
+    ["a V2 bus's ARN", (stack) => new EventBridgeV2Destination(lookUp(stack))],
+    ['a placeholder that a test has typed', (stack) => toQueue(stack, 'dummy-value-for-address')],
+    ["a topic's ARN", (stack) => new SnsDestination(Topic.fromTopicArn(stack, 'T', lookUp(stack, 'arn:aws:s:r:1:t')))],
+    ["another stack's lookup", (stack) => toQueue(stack, lookUp(new Stack(stack.node.root, 'B', { env }), 'later'))],
+  ])('gives only a warning before the lookup has run, for %s', (_, to) => {
+    expect(warningsOf(to)).toHaveLength(1)
+  })
+
+  it('is checked once the lookup has run', () => {
+    const to = (stack: Stack) => toQueue(stack, lookUp(stack))
+    expect(warningsOf(to, 'http://127.0.0.1/111111111111/orders')).toEqual([])
+    expect(() => warningsOf(to, 'orders')).toThrow('could not start')
+  })
+
+  it('does not excuse a kind without a publisher', () => {
+    const to = (stack: Stack) => custom({ kind: 'archive', name: 'a', url: lookUp(stack) })
+    expect(() => warningsOf(to)).toThrow('needs a publisher')
   })
 })
 
