@@ -12,7 +12,6 @@ import {
   Role,
 } from 'aws-cdk-lib/aws-iam'
 import { Construct, DependencyGroup, type IConstruct } from 'constructs'
-import { ACTIONS } from './grants.ts'
 
 /** IAM's limits for all inline policies of one identity together, in characters. */
 export const INLINE_LIMITS = { role: 10_240, group: 5_120, user: 2_048 }
@@ -41,10 +40,10 @@ const REFERENCE_CHARACTERS = 140
 /** The estimated length of a CloudFormation pseudo parameter's value, such as the partition, Region or account id. */
 const PSEUDO_CHARACTERS = 16
 /**
- * The action whose one short statement goes into a policy's margin. Policies that version 0.7 has deployed lack it.
+ * The action that goes into a policy's margin. Policies that version 0.7 has deployed lack it.
  * Counting it would move their other statements, which can deny those actions while a deployment updates the policies.
  */
-const [UNCOUNTED] = ACTIONS.concurrency
+const UNCOUNTED = 'lambda:GetFunctionConcurrency'
 
 type Kind = keyof typeof INLINE_LIMITS
 /**
@@ -105,11 +104,9 @@ function createFiller(identity: IIdentity): IPrincipal['addToPrincipalPolicy'] {
   const grant = ({ actions, conditions }: PolicyStatement, arn: string): AddToPrincipalPolicyResult => {
     const resolved: unknown = Stack.of(identity).resolve(arn)
     const list = JSON.stringify([actions, conditions])
-    const cost = (): number => {
-      if (actions.includes(UNCOUNTED)) return 0
-      const overhead = policy.statements.has(list) ? 0 : list.length + STATEMENT_CHARACTERS
-      return estimatedLength(resolved) + '"",'.length + overhead
-    }
+    const counted = JSON.stringify([actions.filter((action) => action !== UNCOUNTED), conditions]).length
+    const cost = (): number =>
+      estimatedLength(resolved) + '"",'.length + (policy.statements.has(list) ? 0 : counted + STATEMENT_CHARACTERS)
     if (takesPolicies && policy.used.characters + cost() > policy.room) {
       managed += 1
       usage.managed += 1

@@ -2,6 +2,7 @@ import { type App, Arn, Stack, Validations } from 'aws-cdk-lib'
 import { Template } from 'aws-cdk-lib/assertions'
 import { TableV2 } from 'aws-cdk-lib/aws-dynamodb'
 import { Vpc } from 'aws-cdk-lib/aws-ec2'
+import { AccountRootPrincipal, Role } from 'aws-cdk-lib/aws-iam'
 import { Runtime, RuntimeFamily, Tracing } from 'aws-cdk-lib/aws-lambda'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { AwsSolutionsChecks } from 'cdk-nag'
@@ -35,6 +36,26 @@ describe('the AwsSolutions checks of cdk-nag', () => {
     const hints = [['AwsSolutions-SQS3', expect.stringMatching(/the sweeper finds the rows/)]]
     const runtime = [['AwsSolutions-L1', expect.stringMatching(/tested on/)]]
     expect(entries).toEqual([[[rule, expect.stringMatching(/ListStreams/)]], runtime, runtime, hints, hints])
+  })
+
+  // Teams acknowledge these one by one, so a new one fails their synthesis.
+  it('report a fixed list of wildcards for grantOperate', () => {
+    const other = createApp()
+    const stack = new Stack(other, 'Stack')
+    const outbox = new TransactionalOutbox(stack, 'Outbox')
+    outbox.addConsumer('Mail', { handler: someFunction(stack) })
+    outbox.grantOperate(new Role(stack, 'Operator', { assumedBy: new AccountRootPrincipal() }))
+    const found = violationsOf(other).filter(({ violatingResources }) =>
+      violatingResources.some(({ constructPath }) => constructPath?.startsWith('Stack/Operator/')),
+    )
+    expect(found.map(({ ruleName }) => ruleName).sort()).toMatchInlineSnapshot(`
+      [
+        "AwsSolutions-IAM5[Resource::*]",
+        "AwsSolutions-IAM5[Resource::arn:<AWS::Partition>:logs:<AWS::Region>:<AWS::AccountId>:log-group:<OutboxRelayLogsDE212B1C>:*]",
+        "AwsSolutions-IAM5[Resource::arn:<AWS::Partition>:logs:<AWS::Region>:<AWS::AccountId>:log-group:<OutboxSweeperLogsC3360BD5>:*]",
+        "AwsSolutions-IAM5[Resource::arn:<AWS::Partition>:sns:<AWS::Region>:<AWS::AccountId>:*]",
+      ]
+    `)
   })
 
   it("report only the user's function when the CDK learns a newer runtime", () => {
