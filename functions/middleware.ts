@@ -1,6 +1,7 @@
 import type { Request } from '@middy/core'
 import { invalidSetting } from '../src/base/options.ts'
 import { INSTRUMENTS, type Instrument } from '../src/consumer/middy.ts'
+import { ConsumerLogger } from './runtime/consumer-logger.ts'
 import { createPowertools, type Powertools } from './runtime/powertools.ts'
 
 /** A middleware for middy 5 or newer. @opaque */
@@ -38,7 +39,8 @@ export function instrumentConsumer(options: object = {}): Middleware {
       // become the metric dimensions. This way the dimensions always match those that the dashboard queries.
       const instrument: Instrument = (name, ledgerTable) => {
         const key = `${name}/${ledgerTable}`
-        const powertools = byConsumer.get(key) ?? createPowertools(name, ledgerTable)
+        const powertools =
+          byConsumer.get(key) ?? createPowertools(name, ledgerTable, new ConsumerLogger({ serviceName: name }))
         byConsumer.set(key, powertools)
         powertools.middleware.before(request as Request)
         return { ...powertools, flush: () => end('onError', request) }

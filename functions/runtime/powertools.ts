@@ -26,8 +26,11 @@ export type Powertools = {
  * Creates the logger and the metrics of Powertools. The metrics are EMF lines in the log. They have the namespace and
  * dimensions that the alarms expect.
  */
-export function createPowertools(service: string, tableName: string): Powertools {
-  const logger = new Logger({ serviceName: service })
+export function createPowertools(
+  service: string,
+  tableName: string,
+  logger: Logger = new Logger({ serviceName: service }),
+): Powertools {
   const { service: serviceName, ...defaultDimensions } = metricDimensions(service, tableName)
   const metrics = new Metrics({ namespace: METRICS_NAMESPACE, serviceName, defaultDimensions, logger })
   // Never log the Lambda event, even if POWERTOOLS_LOGGER_LOG_EVENT is set, because it contains event payloads.

@@ -15,7 +15,7 @@ const MAX_VALUES = 1000
  * Matches the names of properties to redact in logs. An HTTP client's response object also contains the request,
  * including its credentials.
  */
-const CREDENTIAL = /^auth$|authorization|cookie|api[-_]?key|password|secret|token$/i
+export const CREDENTIAL: RegExp = /^auth$|authorization|cookie|api[-_]?key|password|secret|token$/i
 
 /**
  * A `JSON.stringify` replacer for Errors and bigints. Without it, an Error would be serialized as `{}`, and a bigint
