@@ -1,3 +1,4 @@
+import { isClockSkew } from '../aws/clock-skew.ts'
 import type { Backoff } from '../base/backoff.ts'
 import { errorName, failureReason } from '../base/errors.ts'
 import { checkBackoff, checkOptions, checkShortName, inRange, RANGES } from '../base/options.ts'
@@ -71,8 +72,8 @@ export type Claimer = {
    * you have finished all your other claimed events.
    *
    * An empty result means that a pass through the whole backlog found nothing to claim. You also get no events while the
-   * handler is paused, or while either table is unavailable, which is logged. Throws the AWS SDK's error only if waiting
-   * cannot help, for example if the outbox table does not exist or IAM denies reading it.
+   * handler is paused, or while the outbox table is unavailable or the ledger cannot be read, which is logged. If the
+   * ledger works, but the outbox table does not exist or IAM denies reading it, this throws the AWS SDK's error.
    */
   readonly claim: (options?: { readonly limit?: number }) => Promise<readonly ClaimedEvent[]>
 }
@@ -273,7 +274,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
       } catch (error) {
         // If some events are already claimed, return them instead of throwing. Otherwise nobody would handle them,
         // their leases would expire, and the ledger would take that for a crash.
-        if (found.length === 0 && PERMANENT.test(errorName(error))) throw error
+        if (found.length === 0 && PERMANENT.test(errorName(error)) && !isClockSkew(error)) throw error
         table.logger.warn('events could not be read', { reason: errorName(error) })
       }
       // Without this wait, a loop of empty claims could queue marks faster than a throttled table takes them.

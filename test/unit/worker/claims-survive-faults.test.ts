@@ -184,17 +184,32 @@ describe('a custom polling loop with createClaimer', () => {
     expect(await kit.claim()).toEqual([])
   })
 
+  it('logs that both tables are missing, and gets the event once they exist', async () => {
+    const kit = openLoop()
+    await kit.write({ data: 'a' })
+    const end = kit.wire.always(() => true, refused('ResourceNotFoundException'))
+    expect(await kit.claim()).toEqual([])
+    expect(JSON.stringify(kit.logs)).toContain('ResourceNotFoundException')
+    end()
+    await kit.pass(30_000)
+    await kit.claimOne()
+  })
+
   describe.each([
     ['the index', readsIndex],
     ['an ungrouped row', asks('BatchGetItem', 'K#shop/')],
     ['a group', asks('Query', 'G#shop/')],
   ])('that cannot read %s', (what, reads) => {
     const event = what === 'a group' ? inGroup('a') : { data: 'a' }
+    const wrongSignature = (message: string) => () =>
+      Promise.reject(Object.assign(new Error(message), { name: 'InvalidSignatureException' }))
 
     it.each<[string, Trouble]>([
       ['throttling', refused('ThrottlingException')],
       ['a server error', refused()],
       ['an expired token', refused('ExpiredTokenException')],
+      ['an expired signature', wrongSignature('Signature expired: 20260101T110000Z is now earlier than …')],
+      ['an early signature', wrongSignature('Signature not yet current: 20260101T110000Z is still later than …')],
       ['a dropped connection', unanswered],
       ['a request that hangs', () => new Promise(() => {})],
     ])('logs %s, and gets the event afterward', async (_, trouble) => {
@@ -212,6 +227,7 @@ describe('a custom polling loop with createClaimer', () => {
       'ResourceNotFoundException',
       'AccessDeniedException',
       'UnrecognizedClientException',
+      'InvalidSignatureException',
       'ValidationException',
     ])('throws %s', async (name) => {
       const kit = openLoop()
