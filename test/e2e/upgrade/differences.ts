@@ -8,6 +8,7 @@ export const DIFFERENCES: Record<Release, string[]> = {
   '16460469': [],
   '8a120234': [],
   b1071db1: [],
+  '215d6e04': [],
   '4c754112': [],
   fdd27bdf: [],
   '4fcef0a': [],
