@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import type { EventRef } from '../ops/find/find-event.ts'
 import { isMisencoded, isOwnId, MISENCODED, spellingsOf } from '../ops/find/pasted-id.ts'
-import { oneId, resolveIds } from '../ops/find/resolve-ids.ts'
+import { oneId, resolveIds, resolveIdsToChange } from '../ops/find/resolve-ids.ts'
 import { isSmallTable, type SearchOptions } from '../ops/find/search.ts'
 import type { GroupRef } from '../ops/forget/forget.ts'
 import type { OutboxSystem } from '../ops/system.ts'
@@ -88,10 +88,12 @@ export async function readEventName(
   args: readonly string[],
   flags: NameFlags,
   search: SearchOptions,
+  purpose: 'read' | 'change' = 'read',
 ): Promise<EventRef | GroupRef> {
   const name = parseEventName(args, flags)
   if (!('id' in name)) return name
-  return { id: oneId(await resolveIds(system, [name.id], search)) }
+  const resolve = purpose === 'change' ? resolveIdsToChange : resolveIds
+  return { id: oneId(await resolve(system, [name.id], search)) }
 }
 
 /**

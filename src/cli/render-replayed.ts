@@ -1,4 +1,5 @@
 import { isIdPrefix, isMisencoded, isOwnId, MISENCODED, spellingsOf } from '../ops/find/pasted-id.ts'
+import { shortPrefixIn } from '../ops/find/short-prefix.ts'
 import type { ListedEvent, NotSent } from '../ops/replay/replay-summary.ts'
 import { nameInCounts } from '../ops/state-names.ts'
 import { shellWord } from '../ops/words.ts'
@@ -25,6 +26,8 @@ const REASONS: Readonly<Record<NotSent, string>> = {
   finished: 'these are finished',
   'not-selected': '--type excludes these',
   'not-found': 'these were not found. They were never written, or have expired, or have another source',
+  ambiguous:
+    'these are ambiguous. Each begins an id, but may be the key of another event. Put the source before keys, or use at least 8 characters of an id',
   pending: 'these are not delivered yet. `status` shows why',
   waiting: 'these are scheduled for later',
   canceled: 'these were canceled',
@@ -60,7 +63,8 @@ export function describeNotSent(events: readonly ListedEvent[], { again }: { rea
 }
 
 const mayBeKey = ({ id }: ListedEvent): boolean =>
-  id !== undefined && !spellingsOf(id).some((one) => isOwnId(one) || isIdPrefix(one))
+  id !== undefined &&
+  (shortPrefixIn(id) !== undefined || !spellingsOf(id).some((one) => isOwnId(one) || isIdPrefix(one)))
 
 /** The words for a reason in a count, such as `2 not found`. */
 export function nameOfReason(reason: string): string {

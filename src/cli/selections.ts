@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander'
 import { omitUndefined } from '../base/options.ts'
 import { isMisencoded, MISENCODED } from '../ops/find/pasted-id.ts'
-import { oneId, resolveIds } from '../ops/find/resolve-ids.ts'
+import { oneId, resolveIds, resolveIdsToChange } from '../ops/find/resolve-ids.ts'
 import { isSmallTable } from '../ops/find/search.ts'
 import { FILTER_NAMES, type Filter, isSelected, type Selectable } from '../ops/selection.ts'
 import { valuesOf } from '../ops/several.ts'
@@ -119,11 +119,13 @@ export async function readCause(
   system: OutboxSystem,
   flags: { readonly cause?: string; readonly scan?: boolean },
   io: Io,
+  purpose: 'read' | 'change' = 'read',
 ): Promise<string | undefined> {
   if (flags.cause === undefined) return undefined
   if (flags.cause.trim() === '') throw usageError('--cause needs the id of an event.')
   const options = { signal: io.signal, scanLedgers: flags.scan ?? false, onEstimate: isSmallTable }
-  return oneId(await resolveIds(system, [flags.cause], options))
+  const resolve = purpose === 'change' ? resolveIdsToChange : resolveIds
+  return oneId(await resolve(system, [flags.cause], options))
 }
 
 /**

@@ -32,7 +32,7 @@ export async function discardRelatedReport(
     throw usageError('--related needs one event: its id, or its source and key. For several, run it once for each.')
   if (reason === undefined) throw usageError(NEEDS_REASON)
   const search = searchOptions(io, options)
-  const ref = await readEventName(system, args, {}, search)
+  const ref = await readEventName(system, args, {}, search, 'change')
   if (isGroup(ref)) throw usageError('--related needs one event, not a group.')
   if (yes) announce(io, target)
   const progress = showProgress(io, 'effects read')

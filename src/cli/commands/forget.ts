@@ -30,7 +30,7 @@ export function forgetCommand(io: Io): Command {
   const command = systemCommand<Options>({ ...about, changes: true }, io, async ({ system, target, options, args }) => {
     const { yes = false, reason, undelivered, related } = options
     const search = searchOptions(io, options)
-    const ref = await readEventName(system, args, options, search)
+    const ref = await readEventName(system, args, options, search, 'change')
     if (yes) announce(io, target)
     const progress = showProgress(io, 'events and messages read')
     const request = {

@@ -2,7 +2,8 @@ import type { Command } from 'commander'
 import { HANDLER, omitUndefined } from '../../base/options.ts'
 import { commandLine, pastable } from '../../ops/command-line.ts'
 import { discard, type RedriveOutcome, type RedriveSummary, redrive } from '../../ops/dead-letters/redrive.ts'
-import { resolveIds } from '../../ops/find/resolve-ids.ts'
+import { resolveIdsToChange } from '../../ops/find/resolve-ids.ts'
+import { ambiguousText } from '../../ops/find/short-prefix.ts'
 import { readPauses } from '../../ops/pause/pause.ts'
 import type { Filter } from '../../ops/selection.ts'
 import { valuesOf } from '../../ops/several.ts'
@@ -80,8 +81,12 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
         )
       if (name === 'discard' && reason === undefined) throw usageError(NEEDS_REASON)
       const perSecond = perSecondOf(options.perSecond)
-      const ids = args.length === 0 ? undefined : await resolveIds(system, args, searchOptions(io, options))
-      const cause = await readCause(system, options, io)
+      const ambiguous: string[] = []
+      const ids =
+        args.length === 0
+          ? undefined
+          : await resolveIdsToChange(system, args, searchOptions(io, options), (text) => ambiguous.push(text))
+      const cause = await readCause(system, options, io, 'change')
       if (yes) announce(io, target)
       // If the user typed id prefixes, print the full ids in case the command must be run again. An interrupted
       // `discard` may have discarded a dead letter without releasing the events that wait behind it. A second run
@@ -142,12 +147,13 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
         notChecked(summary),
       ]
       const hints = [
+        ambiguous.map((text) => `! ${ambiguousText(text)}`),
         !summary.aborted && filterHints(filter, outcomes, lists),
         summary.missing?.some((id) => id.includes(',')) && IDS_WITH_COMMA,
       ]
       const isWhole = ids === undefined ? summary.hidden === 0 : summary.missing === undefined
       const isElsewhere = outcomes.length === 0 && valuesOf(filter.handler).some((one) => isLeftAlone(target, one))
-      const ok = isWhole && summary.kept === 0 && !isElsewhere
+      const ok = isWhole && summary.kept === 0 && !isElsewhere && ambiguous.length === 0
       return { json: { ...withTarget(summary, target, tally), outcomes }, text, hints, ok }
     },
   )

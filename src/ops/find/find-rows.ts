@@ -1,15 +1,16 @@
 import { forEachConcurrently } from '../../base/pool.ts'
 import { readRows } from '../../ledger/store/dynamo-reads.ts'
 import { keyText, type RowKey, rowKey } from '../../table/row.ts'
-import { type FoundRow, readKeptId, readRowsWithoutData } from '../store/dynamo-outbox-rows.ts'
+import { type FoundRow, type IndexedRow, readKeptId, readRowsWithoutData } from '../store/dynamo-outbox-rows.ts'
 import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../system.ts'
 import { count } from '../words.ts'
-import { type EventRef, eventIdOf, findRow, onlyId, readKnown, rowKeyOf } from './find-event.ts'
+import { type EventRef, eventIdOf, eventOfRow, findRow, onlyId, readKnown, rowKeyOf } from './find-event.ts'
 import { isIdPrefix, isOwnId, spellingsOf } from './pasted-id.ts'
 import { type Search, searchIndex, searchOutbox } from './search.ts'
+import { isFinished, isShortNumber, watchKeys } from './short-prefix.ts'
 
 /** The key of an event's outbox row, or why there is none. */
-export type Place = RowKey | 'not-found' | 'expired' | 'forgotten'
+export type Place = RowKey | 'not-found' | 'expired' | 'forgotten' | 'ambiguous'
 
 /** Handlers that probably have ledger rows for the events. */
 type Likely = { readonly consumer: ConsumerResources; readonly handlers: readonly string[] }
@@ -44,7 +45,7 @@ export async function findRows(
   })
   if (unknown.size === 0 || search.signal?.aborted) return places
   const found = await searchIds(system, [...unknown.values()], search)
-  for (const [n, id] of unknown) places[n] = found(id) ?? places[n] ?? 'not-found'
+  for (const [n, id] of unknown) places[n] = found.get(id) ?? places[n] ?? 'not-found'
   return places
 }
 
@@ -94,19 +95,25 @@ async function searchIds(
   system: CheckedSystem,
   texts: readonly string[],
   search: Search,
-): Promise<(text: string) => RowKey | undefined> {
+): Promise<ReadonlyMap<string, Place | undefined>> {
   const exact = new Set(texts.flatMap(spellingsOf))
   const prefixes = [...exact].filter(isIdPrefix)
   const fits = (id: string): boolean => exact.has(id) || prefixes.some((prefix) => id.startsWith(prefix))
   const idsOf = (row: FoundRow): readonly string[] => [row.summary.id, eventIdOf(row)]
-  const scanned = await searchOutbox(system, (row) => idsOf(row).some(fits), search)
-  const rows =
-    scanned?.map((row) => ({ key: keyIn(row.summary), ids: idsOf(row) })) ??
-    (await searchIndex(system, ({ id }) => id === undefined || fits(id))).map((row) => ({
-      key: keyIn(row),
-      ids: [row.id],
-    }))
-  const find = (text: string): RowKey | undefined => {
+  const keys = watchKeys(texts)
+  const rowFits = (row: FoundRow): boolean => {
+    keys.meetRow(row)
+    return idsOf(row).some(fits)
+  }
+  const mayFit = (row: IndexedRow): boolean => {
+    keys.meetIndexed(row)
+    return row.id === undefined || fits(row.id)
+  }
+  const scanned = await searchOutbox(system, rowFits, search)
+  const rows: readonly { readonly key: RowKey; readonly ids: readonly string[]; readonly row?: FoundRow }[] =
+    scanned?.map((row) => ({ key: keyIn(row.summary), ids: idsOf(row), row })) ??
+    (await searchIndex(system, mayFit)).map((row) => ({ key: keyIn(row), ids: [row.id] }))
+  const find = async (text: string): Promise<Place | undefined> => {
     const spellings = spellingsOf(text)
     const named = rows.filter(({ ids }) => ids.some((id) => spellings.includes(id)))
     const prefix = spellings.find(isIdPrefix)
@@ -118,17 +125,22 @@ async function searchIds(
       )
       return named[0]?.key
     }
-    const begun = rows.flatMap(({ key, ids }) => {
+    const begun = rows.flatMap(({ ids, ...rest }) => {
       const id = ids.find((one) => one.startsWith(prefix))
-      return id === undefined ? [] : { id, key }
+      return id === undefined ? [] : { id, ...rest }
     })
     onlyId(begun, `have an id that starts with ${prefix}`, 'Use more characters')
-    return begun[0]?.key
+    if (begun[0] === undefined) return undefined
+    const { id, key, row } = begun[0]
+    if (keys.isKeyOfOther(text, id)) return 'ambiguous'
+    return row && isShortNumber(text) && (await isFinished(system, await eventOfRow(system, row))) ? 'ambiguous' : key
   }
-  const missed = scanned === undefined ? texts.filter((text) => find(text) === undefined).length : 0
+  const places = new Map<string, Place | undefined>()
+  for (const text of texts) places.set(text, await find(text))
+  const missed = scanned === undefined ? texts.filter((text) => places.get(text) === undefined).length : 0
   if (missed > 0)
     search.unchecked.add(
       `whether the outbox table has ${count(missed, 'id')} that no ledger row leads to: that needs a scan (--scan, or \`onEstimate\`)`,
     )
-  return find
+  return places
 }

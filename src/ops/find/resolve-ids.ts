@@ -2,12 +2,13 @@ import { OutboxError } from '../../base/errors.ts'
 import { invalidSetting, isText, omitUndefined } from '../../base/options.ts'
 import type { ProgressOptions } from '../progress.ts'
 import type { ReadSelection, Selection } from '../selection.ts'
+import type { FoundRow } from '../store/dynamo-outbox-rows.ts'
 import { readEverywhere } from '../store/read-event.ts'
 import { checkSwitches } from '../switches.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
-import type { Unchecked } from '../unchecked.ts'
+import { ifAllowed, type Unchecked } from '../unchecked.ts'
 import { readTree } from './effects.ts'
-import { eventIdOf, mayHaveOtherId, onlyId } from './find-event.ts'
+import { eventIdOf, eventOfRow, mayHaveOtherId, onlyId, readKnown } from './find-event.ts'
 import { isIdPrefix, isOwnId, spellingsOf, splitIds } from './pasted-id.ts'
 import {
   type Known,
@@ -18,6 +19,7 @@ import {
   searchOutbox,
   searchQueues,
 } from './search.ts'
+import { ambiguousText, isFinished, isShortNumber, shortPrefixIn, watchKeys } from './short-prefix.ts'
 
 /**
  * Resolves typed or pasted text to full event ids. It accepts an id prefix of at least 6 characters, an event or row id
@@ -35,7 +37,31 @@ export async function resolveIds(
   checkSwitches(options, ['scanLedgers'])
   if (!Array.isArray(typed) || !typed.every(isText))
     throw invalidSetting('resolveIds', 'must be given a list of event ids, or of their first characters')
-  return resolveEach(checked, typed, (text) => resolveId(checked, text, { ...options, unchecked: new Set() }, true))
+  return resolveEach(checked, typed, (text) => resolveId(checked, text, { ...options, unchecked: new Set() }, 'any'))
+}
+
+/**
+ * Like {@link resolveIds}, for a command that changes data. It leaves out a short prefix that may be meant as a key,
+ * and passes it to `onAmbiguous`. Without that callback, or if no id is left, it throws `INVALID_SETTING` instead.
+ */
+export async function resolveIdsToChange(
+  system: OutboxSystem,
+  typed: readonly string[],
+  options: SearchOptions,
+  onAmbiguous?: (text: string) => void,
+): Promise<readonly string[]> {
+  const checked = checkSystem('resolveIds', system)
+  if (!typed.every(isText)) throw invalidSetting('An id', 'must not be blank')
+  const ambiguous = new Set<string>()
+  const ids = await resolveEach(checked, typed, async (text) => {
+    const id = await resolveId(checked, text, { ...options, unchecked: new Set() }, 'unambiguous')
+    if (id === undefined) ambiguous.add(text)
+    return id
+  })
+  if (ambiguous.size > 0 && (ids.length === 0 || onAmbiguous === undefined))
+    throw new OutboxError('INVALID_SETTING', [...ambiguous].map(ambiguousText).join('\n'))
+  for (const text of ambiguous) onAmbiguous?.(text)
+  return ids
 }
 
 /**
@@ -48,7 +74,7 @@ function readPastedIds(
   options: SearchOptions,
 ): Promise<readonly string[]> {
   return resolveEach(system, ids, async (text) =>
-    spellingsOf(text).length > 1 ? resolveId(system, text, { ...options, unchecked: new Set() }, false) : text,
+    spellingsOf(text).length > 1 ? resolveId(system, text, { ...options, unchecked: new Set() }, 'none') : text,
   )
 }
 
@@ -89,9 +115,9 @@ export function oneId([id = '', ...more]: readonly string[]): string {
 async function resolveEach(
   system: CheckedSystem,
   typed: readonly string[],
-  resolve: (text: string) => Promise<string>,
+  resolve: (text: string) => Promise<string | undefined>,
 ): Promise<readonly string[]> {
-  const ids: string[] = []
+  const ids: (string | undefined)[] = []
   for (const text of typed) {
     const parts = splitIds(text)
     const isOne = parts.length === 1 || (await isInLedger(system, text))
@@ -99,46 +125,88 @@ async function resolveEach(
   }
   // Reject blank input, because an empty id list could be mistaken for "no filter".
   if (ids.length === 0 && typed.length > 0) throw invalidSetting('An id', 'must not be blank')
-  return ids
+  return ids.filter((id) => id !== undefined)
 }
 
 export async function isInLedger(system: CheckedSystem, id: string): Promise<boolean> {
   return (await readEverywhere(system, id)).ledgerEntries.length > 0
 }
 
-async function resolveId(system: CheckedSystem, text: string, search: Search, completes: boolean): Promise<string> {
+/** Which prefixes are expanded to a full id. */
+type Prefixes = 'none' | 'any' | 'unambiguous'
+
+/** `isOpen` is set if the event was found among the unsent rows, or as an unresolved message in a DLQ. */
+type Match = Known & { readonly isOpen?: boolean; readonly row?: FoundRow }
+
+/** Returns undefined for an ambiguous prefix. */
+async function resolveId(
+  system: CheckedSystem,
+  text: string,
+  search: Search,
+  prefixes: Prefixes,
+): Promise<string | undefined> {
   const spellings = spellingsOf(text)
   // This package generates lowercase UUIDs, so those need no lookup. An uppercase UUID does, because another program
   // may have stored it in uppercase.
   const uuid = spellings.find((id) => !mayHaveOtherId({ id }))
   if (uuid !== undefined && isOwnId(uuid)) return uuid
   for (const id of spellings) if (await isInLedger(system, id)) return id
-  const beginning = completes ? spellings.find(isIdPrefix) : undefined
+  const beginning = prefixes === 'none' ? undefined : spellings.find(isIdPrefix)
+  const mayBeKey = prefixes === 'unambiguous' && shortPrefixIn(text) !== undefined
+  const keys = watchKeys(mayBeKey ? [text] : [])
   const isNamed =
     (name: string) =>
     ({ id, event }: Known): boolean =>
       id === name || event?.id === name || id === `${event?.source}/${name}`
-  const fits = (known: Known): boolean =>
-    spellings.some((name) => isNamed(name)(known)) || (beginning !== undefined && known.id.startsWith(beginning))
-  const ofRow = (row: Parameters<typeof eventIdOf>[0]): Known => ({ id: eventIdOf(row), event: { id: row.summary.id } })
-  const places: readonly (() => Promise<readonly Known[]>)[] = [
+  const fits = (known: Known): boolean => {
+    keys.meet(known)
+    return spellings.some((name) => isNamed(name)(known)) || (beginning !== undefined && known.id.startsWith(beginning))
+  }
+  const ofRow = (row: FoundRow): Match => ({ id: eventIdOf(row), event: { id: row.summary.id }, row })
+  const places: (() => Promise<readonly Match[]>)[] = [
     async () => {
       const { found } = await searchLedgers(system, fits, search)
-      const rows = await searchIndex(system, ({ id }) => id === undefined || fits({ id }))
+      const rows = await searchIndex(system, (row) => {
+        keys.meetIndexed(row)
+        return row.id === undefined || fits({ id: row.id })
+      })
       // Avoid counting an event twice. If another program wrote the event, its outbox row and its ledger row can have
       // different ids.
-      return [...found, ...rows.filter((row) => fits(row) && !found.some(({ event }) => event?.id === row.id))]
+      const unsent = rows.filter((row) => fits(row) && !found.some(({ event }) => event?.id === row.id))
+      return [...found, ...unsent.map(({ id }) => ({ id, isOpen: true }))]
     },
-    async () => (await searchQueues(system, fits, search)).map(({ letter }) => letter),
-    async () => ((await searchOutbox(system, (row) => fits(ofRow(row)), search)) ?? []).map(ofRow),
+    async () =>
+      (await searchQueues(system, fits, search)).map(({ letter, kind }) => ({
+        id: letter.id,
+        isOpen: kind !== 'resolved',
+      })),
+    async () => {
+      const rowFits = (row: FoundRow): boolean => {
+        keys.meetRow(row)
+        return fits(ofRow(row))
+      }
+      return ((await searchOutbox(system, rowFits, search)) ?? []).map(ofRow)
+    },
   ]
-  for (const place of places) {
+  const isAmbiguous = async (id: string, matches: readonly Match[], unsearched: typeof places): Promise<boolean> => {
+    if (keys.isKeyOfOther(text, id)) return true
+    if (matches.some(({ isOpen }) => isOpen)) return false
+    const row = matches[0]?.row
+    if (!(await isFinished(system, await (row ? eventOfRow(system, row) : readKnown(system, id))))) return false
+    // The remaining places may have the key, or a dead letter of this event that is only in a DLQ.
+    for (const place of unsearched) {
+      const more = await ifAllowed(place(), 'keys', new Set())
+      if (more?.some((one) => one.id === id && one.isOpen)) return keys.isKeyOfOther(text, id)
+      if (isShortNumber(text)) break
+    }
+    return isShortNumber(text) || keys.isKeyOfOther(text, id)
+  }
+  for (const [n, place] of places.entries()) {
     const found = await place()
     const exact = spellings.map((name) => found.filter(isNamed(name))).find(({ length }) => length > 0) ?? []
-    const id =
-      onlyId(exact, 'have this id', 'Use one of these') ??
-      onlyId(found, `have an id that starts with ${beginning}`, 'Use more characters')
-    if (id !== undefined) return id
+    if (exact.length > 0) return onlyId(exact, 'have this id', 'Use one of these')
+    const id = onlyId(found, `have an id that starts with ${beginning}`, 'Use more characters')
+    if (id !== undefined) return mayBeKey && (await isAmbiguous(id, found, places.slice(n + 1))) ? undefined : id
   }
   if (beginning !== text) return uuid ?? text
   throw new OutboxError(

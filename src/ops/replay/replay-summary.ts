@@ -84,11 +84,12 @@ export type ReplaySummary = MaybeUnchecked &
  *
  * These reasons occur only with `events`:
  * - `not-found`: no event has this name, or only a scan would find it.
+ * - `ambiguous`: an id prefix of under 8 characters may be the key of another event.
  * - `retrying`: the handler is running, retrying or waiting.
  * - `other-type`: the handler did not subscribe to its type when it last ran. Set `type` to send it anyway.
  * - `too-old`: with `missing`, its ledger row may have expired.
  */
-export type LeftOut = LeftReason | 'not-found' | 'retrying' | 'other-type' | 'too-old'
+export type LeftOut = LeftReason | 'not-found' | 'ambiguous' | 'retrying' | 'other-type' | 'too-old'
 
 /**
  * Why a handler does not get an event. Three reasons need no attention: a replay has already run the event
