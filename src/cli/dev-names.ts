@@ -16,7 +16,7 @@ export async function withDevNames(found: FoundSystem, { env }: Io): Promise<Fou
   const { system, target } = found
   if (!env[DEV_VARIABLE]) return found
   const deployed = await readDeployed(checkSystem('dev', system), new Set())
-  const names = deployed.consumers.map(({ name, current }) => current?.name ?? name)
+  const names = deployed.consumers.map(({ name, nextVersion }) => nextVersion?.name ?? name)
   if (new Set(names).size < names.length) return found
   const renamed = new Map(system.consumers.map(({ name }, n) => [name, names[n] ?? name]))
   const consumers = system.consumers.map((one) => ({ ...one, name: renamed.get(one.name) ?? one.name }))

@@ -18,6 +18,7 @@ import { foreseeAttributeWarnings, isFull } from '../stored-messages/send-again.
 import { type DeadLetter, readStored, type Stored, storedLetter } from '../stored-messages/stored-letters.ts'
 import type { createWaitCheck, WaitingEvent } from '../stored-messages/waiting-ahead.ts'
 import type { Unchecked } from '../unchecked.ts'
+import { checkStillDeclared } from './check-new-name.ts'
 import { type Choice, createSelector } from './choose-letters.ts'
 import { createDiscard } from './discard-letters.ts'
 import { createRedriveTracker } from './redrive-tracker.ts'
@@ -134,6 +135,10 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
       const warnings = pass.action === 'redrive' ? await Promise.all(page.map(warningsOf)) : []
       const ahead = await readPagesAhead(pass.action === 'redrive' ? page : [], pass.as)
       const free = page.filter(({ letter }) => refusal(pass, letter) === undefined)
+      for (const { letter } of pass.action === 'redrive' ? free : []) {
+        const warning = checkStillDeclared(system, letter, pass.as)
+        if (warning !== undefined) pass.warnings.add(warning)
+      }
       const doubts = (await pass.calls?.ofLetters(free)) ?? []
       const resolutions = dryRun ? [] : await resolve(free)
       for (const [n, target] of page.entries()) {

@@ -1,9 +1,12 @@
 import { OutboxError } from '../../base/errors.ts'
+import type { DeadLetter } from '../stored-messages/stored-letters.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
 import { consumersNamed } from '../wiring/consumer-of.ts'
 import { areDeclared, checkReceiver, handlersOf, suggest } from '../wiring/handler-names.ts'
+import { receiverOf, runsHandler } from '../wiring/namesakes.ts'
 import { readDeployed } from '../wiring/wiring.ts'
+import { shellWord } from '../words.ts'
 
 const SAME_QUEUE =
   'A redrive cannot move events to another consumer or a worker, unless the consumers share their name and their ledger. See "Move a handler to another consumer" in docs/guides/changes.md.'
@@ -33,4 +36,24 @@ export async function checkNewName(
   return isElsewhere
     ? [`${reason} Each event waits 10 minutes, holds up its group, and becomes a dead letter again.`]
     : warnings
+}
+
+/**
+ * Warns if the deployment no longer declares the handler that a dead letter is sent to, or not for the event's type.
+ * `as` is the handler's new name, if any. It sends no request.
+ */
+export function checkStillDeclared(
+  { consumers }: CheckedSystem,
+  { name, consumer, item: { type } }: DeadLetter,
+  as: string | undefined,
+): string | undefined {
+  const handler = as ?? name
+  if (consumer?.handlers === undefined || !handler.includes('/') || handler.endsWith('/-')) return undefined
+  const isTaken = (wanted?: string): boolean =>
+    runsHandler(receiverOf(consumers, consumer, handler, wanted), handler, wanted)
+  if (isTaken(type)) return undefined
+  const flags = `--handler ${shellWord(name)} --as CONSUMER/HANDLER`
+  return isTaken()
+    ? `The deployed ${handler} does not take ${shellWord(type ?? '')}, so it cannot handle these events. If another handler has taken its place, redrive them with ${flags}.`
+    : `The deployment has no handler ${handler}. Each of its events waits 10 minutes, holds up its group, and becomes a dead letter again. If you have renamed it, redrive with ${flags}.`
 }

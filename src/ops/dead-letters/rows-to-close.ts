@@ -97,7 +97,7 @@ function doubtsWithoutRow(
   { ledgerEntries }: StoredEvent,
   known: readonly KnownHandler[],
 ): Doubt[] {
-  const unknown = all.filter(({ current, handlers, decodeFirst }) => !current && (!handlers || decodeFirst))
+  const unknown = all.filter(({ lastRun, handlers, decodeFirst }) => !lastRun && (!handlers || decodeFirst))
   const doubts = unknown.map(({ name }): Doubt => ({ kind: 'no-manifest', consumer: name }))
   return known.length + ledgerEntries.length === 0 ? [...doubts, { kind: 'no-trace' }] : doubts
 }
@@ -137,7 +137,7 @@ function addressees(recipients: Recipients, event: StoredEvent): readonly Recipi
 
 function lacksHandler(recipients: Recipients, event: StoredEvent, known: readonly KnownHandler[]): boolean {
   const deployed = known.filter(({ kind }) => kind !== 'former')
-  const isIgnoredBy = ({ current }: Recipient): boolean => ignores(current, typeOf(event))
+  const isIgnoredBy = ({ nextVersion }: Recipient): boolean => ignores(nextVersion, typeOf(event))
   if (waitsForRelay(event) && deployed.length === 0 && !recipients.all.some(isIgnoredBy)) return true
   const hasHandler = (consumer: Recipient): boolean =>
     ownLedgerEntries(consumer, event).length > 0 || deployed.some(({ queueUrl }) => queueUrl === consumer.queueUrl)

@@ -125,13 +125,13 @@ type Key = Pick<LedgerEntry, 'id' | 'name' | 'ledger'>
 function keysOfNoHandler(recipients: Recipients, { id, names, row, ledgerEntries }: Effect): readonly Key[] {
   return (row?.sent?.to ?? [])
     .flatMap((hash) => recipients.of(hash, row?.summary.region))
-    .flatMap(({ current, ledger, owns }) => {
+    .flatMap(({ nextVersion, ledger, owns }) => {
       const hasRow = ledgerEntries.some(
         (one) => one.ledger.tableName === ledger.tableName && owns(one.name, { type: names.type }),
       )
-      return current === undefined || hasRow || ignores(current, names.type)
+      return nextVersion === undefined || hasRow || ignores(nextVersion, names.type)
         ? []
-        : { id, name: `${current.name}/-`, ledger }
+        : { id, name: `${nextVersion.name}/-`, ledger }
     })
 }
 
@@ -160,7 +160,8 @@ export async function readTree(
   )
   if (ledgerEntries.length === 0)
     unchecked.add(`the effects of ${shellWord(id)}: no ledger knows this id. It is wrong, not started, or has expired`)
-  for (const { name, current } of ids.size === 0 ? [] : recipients.all)
-    if (current === undefined) unchecked.add(`what ${name} has written for effects: it has never stored its handlers`)
+  for (const { name, nextVersion } of ids.size === 0 ? [] : recipients.all)
+    if (nextVersion === undefined)
+      unchecked.add(`what ${name} has written for effects: it has never stored its handlers`)
   return new Set([id, ...ids])
 }

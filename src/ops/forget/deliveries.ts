@@ -1,12 +1,13 @@
 import { batchRead } from '../../aws/batch-read.ts'
 import { keyOf } from '../../table/read-row.ts'
 import { itemKey, keyText } from '../../table/row.ts'
-import { isSameQueue, queueHash, readSent, type Sent } from '../../table/sent.ts'
+import { queueHash, readSent, type Sent } from '../../table/sent.ts'
 import type { FoundEvent } from '../find/find-event.ts'
 import { openEntries } from '../store/open-lists.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
 import { handlersOf, hasHandler, typesIn } from '../wiring/handler-names.ts'
+import { directRoutes } from '../wiring/unrouted.ts'
 import { readWiring, type WiredConsumer, type Wiring } from '../wiring/wiring.ts'
 
 /*
@@ -72,11 +73,11 @@ export function wasNotMeantFor(
   consumer: WiredConsumer,
   { id, row }: FoundEvent,
 ): boolean {
-  const { queueUrl, queueUrls, manifests } = consumer
+  const { queueUrls, manifests } = consumer
   const to = sent.get(id)?.to
   if (to === undefined || manifests === undefined) return false
   if (queueUrls.some((url) => to.includes(queueHash(url, row?.summary.region)))) return false
-  const isDirect = routes?.some((route) => route.to.some((one) => one.queueUrl && isSameQueue(one.queueUrl, queueUrl)))
+  const isDirect = routes && directRoutes(consumer, routes).length > 0
   if (manifests.length === 0) return isDirect ?? true
   return !manifests.some(({ name }) => mayTake(consumer, name, { row }))
 }
@@ -86,13 +87,13 @@ export function wasNotMeantFor(
  * of all its deployed versions are known, and none includes that type.
  */
 export function mayTake(
-  { manifests = [], declared, hasUnknownTypes }: WiredConsumer,
+  { manifests = [], nextVersion, hasUnknownTypes }: WiredConsumer,
   name: string,
   { row }: Pick<FoundEvent, 'row'>,
 ): boolean {
   const type = row?.summary.type
   if (hasUnknownTypes) return true
-  const versions = [...manifests, ...(declared ? [declared] : [])].filter((one) => hasHandler(one, name))
+  const versions = [...manifests, ...(nextVersion ? [nextVersion] : [])].filter((one) => hasHandler(one, name))
   return (
     type === undefined || versions.length === 0 || versions.some((one) => typesIn(one, name)?.includes(type) ?? true)
   )

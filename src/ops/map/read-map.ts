@@ -5,7 +5,6 @@ import type { DeclaredTypes } from '../../deployment/declared-types.ts'
 import { readRelaySettings } from '../../deployment/settings.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
-import { isSameQueue } from '../../table/sent.ts'
 import type { RouteOutline } from '../../table/stored-routes.ts'
 import type { Deployment } from '../doctor/deployment.ts'
 import { scanLedger } from '../store/open-lists.ts'
@@ -13,7 +12,7 @@ import { type CheckedSystem, ledgers } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
 import { matchConsumer } from '../wiring/consumer-of.ts'
 import { consumerPart } from '../wiring/handler-names.ts'
-import { findUnrouted } from '../wiring/unrouted.ts'
+import { directRoutes, findUnrouted, isQueueOf } from '../wiring/unrouted.ts'
 import { readWiring, type WiredConsumer, type Wiring } from '../wiring/wiring.ts'
 import { distinct, handlersSeen, linksOf, withWrites } from './observed-links.ts'
 import type { MapConsumer, MapHandler, SystemMap } from './system-map.ts'
@@ -70,8 +69,8 @@ export async function readMapFacts(
   const unrouted = findUnrouted(wiring)
   const rowsOf = Map.groupBy(rows, (row) => ownerOf(wiring, row))
   const wired = wiring.consumers.map((consumer): MappedConsumer => {
-    const { name, current, takes = declared } = consumer
-    const ways = routes.filter(({ to }) => to.some((one) => isQueueOf(consumer, one)))
+    const { name, lastRun, takes = declared } = consumer
+    const ways = directRoutes(consumer, routes)
     const { types: lacking = [] } = unrouted.find((one) => one.consumer === name) ?? {}
     const handlers = handlersOf(consumer, takes, emits, handlersSeen(rowsOf.get(consumer) ?? [])).map((handler) => {
       const types = handler.takes.filter((type) => lacking.includes(type))
@@ -80,11 +79,11 @@ export async function readMapFacts(
     const note = noteOn(consumer, handlers, wiring.routes !== undefined && ways.length === 0)
     const recorded = (consumer.manifests ?? []).flatMap(handlerNames)
     const isTyped = (handler: string): boolean => Object.hasOwn(takes, handler) || recorded.includes(handler)
-    const isWhole = consumer.handlers?.every(isTyped) ?? current !== undefined
+    const isWhole = consumer.handlers?.every(isTyped) ?? lastRun !== undefined
     const known = omitUndefined({
       note,
-      ignore: current?.ignore,
-      decodeFirst: consumer.decodeFirst || current?.decodeFirst,
+      ignore: lastRun?.ignore,
+      decodeFirst: consumer.decodeFirst || lastRun?.decodeFirst,
     })
     return { name, kind: 'consumer', detail: describeRoutes(ways), handlers, ways, isWhole, ...known }
   })
@@ -197,10 +196,6 @@ function listOf(names: string | readonly string[] | undefined): readonly string[
   return typeof names === 'string' ? [names] : names
 }
 
-function isQueueOf(consumer: WiredConsumer, { queueUrl }: Destination): boolean {
-  return queueUrl !== undefined && isSameQueue(queueUrl, consumer.queueUrl)
-}
-
 export function handlersIn(outline: ConsumerOutline): readonly MapHandler[] {
   return handlerNames(outline).map((name) => {
     const own = outline.handlers.filter((handler) => `${outline.name}/${handler.name}` === name)
@@ -234,9 +229,9 @@ function handlersOf(
   emits: DeclaredTypes,
   seen: readonly MapHandler[],
 ): readonly MapHandler[] {
-  const { current, manifests = [], handlers: declared } = consumer
-  if (declared === undefined) return current === undefined ? seen : handlersIn(current)
-  const known = [...[current ?? [], manifests].flat().flatMap(handlersIn), ...seen]
+  const { lastRun, manifests = [], handlers: declared } = consumer
+  if (declared === undefined) return lastRun === undefined ? seen : handlersIn(lastRun)
+  const known = [...[lastRun ?? [], manifests].flat().flatMap(handlersIn), ...seen]
   return distinct(declared).map((name) => {
     const stored = known.find((one) => one.name === name)
     return { name, takes: takes[name] ?? stored?.takes ?? [], writes: emits[name] ?? stored?.writes ?? [] }
@@ -244,7 +239,7 @@ function handlersOf(
 }
 
 function noteOn(
-  { manifests, current, handlers }: WiredConsumer,
+  { manifests, lastRun, handlers }: WiredConsumer,
   shown: readonly MapHandler[],
   hasNoRoute: boolean,
 ): string | undefined {
@@ -253,8 +248,8 @@ function noteOn(
     manifests === undefined
       ? 'you may not read its ledger'
       : 'it has had no event yet, or runs an older version of this package'
-  const isOpen = current === undefined && (shown.length === 0 || shown.some(({ takes }) => takes.length === 0))
-  const isSample = current === undefined && handlers === undefined && shown.length > 0
+  const isOpen = lastRun === undefined && (shown.length === 0 || shown.some(({ takes }) => takes.length === 0))
+  const isSample = lastRun === undefined && handlers === undefined && shown.length > 0
   const notes = [
     isSample ? 'These are the handlers in a sample of its ledger. It may have more.' : isOpen && `${unknown}: ${why}.`,
     hasNoRoute &&

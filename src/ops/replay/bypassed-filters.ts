@@ -1,7 +1,6 @@
-import { isSameQueue } from '../../table/sent.ts'
 import { valuesOf } from '../several.ts'
 import { typesOfHandler } from '../wiring/handler-names.ts'
-import { routesOf } from '../wiring/unrouted.ts'
+import { isQueueOf, routesOf } from '../wiring/unrouted.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import type { Relays } from './read-relays.ts'
 import type { ReplayOptions } from './replay-options.ts'
@@ -18,7 +17,7 @@ export function filterWarnings(consumer: WiredConsumer, { all }: Relays, options
   const types = [options.type ?? handledTypes].flat()
   const isIndirect = (source: string, type: string): boolean => {
     const destinations = routesOf({ source, type }, routes).flatMap(({ to }) => to)
-    const isDirect = destinations.some(({ queueUrl }) => queueUrl && isSameQueue(queueUrl, consumer.queueUrl))
+    const isDirect = destinations.some((destination) => isQueueOf(consumer, destination))
     return !isDirect && destinations.some(({ queueUrl, forwardsTo }) => (queueUrl ?? forwardsTo) === undefined)
   }
   if (!valuesOf(options.source).some((source) => types.some((type) => isIndirect(source, type)))) return []

@@ -32,7 +32,8 @@ export function chooseNamesake(
   return {
     ...chosen,
     manifests,
-    current: chosen.current ?? manifests?.[0],
+    lastRun: chosen.lastRun ?? manifests?.[0],
+    nextVersion: chosen.nextVersion ?? manifests?.[0],
     namesakes: all.filter((one) => one !== chosen),
   }
 }

@@ -20,7 +20,7 @@ import type { ReplayOptions } from './replay-options.ts'
  * name, so `replay --missing` would run the events that were handled under the old name again.
  */
 export function renameWarnings(consumer: WiredConsumer, { handlers = [], from = 0 }: ReplayOptions): readonly string[] {
-  const keepMs = (consumer.current?.keepSeconds ?? 0) * 1000
+  const keepMs = (consumer.lastRun?.keepSeconds ?? 0) * 1000
   const since = Math.max(from, consumer.ledger.clock.now() - keepMs)
   const formers = [...new Set(handlers)].flatMap((name) => formerNames(consumer, name))
   return formers.filter(({ until }) => until > since).map(renameWarning)
@@ -48,7 +48,7 @@ export async function chooseMissing(
     )
   const handlers = [...new Set(options.handlers)]
   const types = new Map(handlers.map((name) => [name, typesOfHandler(consumer, name)]))
-  if (consumer.current === undefined) {
+  if (consumer.lastRun === undefined) {
     const aboutTypes = [...types.values()].includes(undefined)
       ? 'which types the handlers take, so all are sent, and whether one'
       : 'whether a handler'

@@ -30,12 +30,12 @@ export const knownSince = ({ manifests = [] }: WiredConsumer): number =>
  * Returns undefined if the ledger is empty. Rejects with AWS SDK errors.
  */
 export async function readLedgerRetention(consumer: WiredConsumer): Promise<MayHaveExpired | undefined> {
-  const { manifests = [], current, ledger } = consumer
+  const { manifests = [], lastRun, ledger } = consumer
   const ofRows = await sampleRetention(ledger.client, ledger.tableName)
-  if (current === undefined && ofRows === undefined) return undefined
+  if (lastRun === undefined && ofRows === undefined) return undefined
   const since = knownSince(consumer)
   return (at) => {
     const beforeManifests = at < since && ofRows !== undefined ? [ofRows] : []
-    return at < ledger.clock.now() - Math.min(retentionSince({ manifests, current }, at), ...beforeManifests)
+    return at < ledger.clock.now() - Math.min(retentionSince({ manifests, lastRun }, at), ...beforeManifests)
   }
 }

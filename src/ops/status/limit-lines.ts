@@ -104,14 +104,14 @@ function declaredLines({ wiring, queues }: Known): Line[] {
   const workers = wiring.others.filter(({ queueUrl }) => queueUrl === undefined)
   const running = [
     ...wiring.consumers,
-    ...Array.from(Map.groupBy(workers, ({ name }) => name).values(), ([current]) => ({
-      current,
-      ledger: current?.ledger,
+    ...Array.from(Map.groupBy(workers, ({ name }) => name).values(), ([lastRun]) => ({
+      lastRun,
+      ledger: lastRun?.ledger,
       queueUrl: undefined,
     })),
   ]
   const lines = new Map<string, Line>()
-  for (const { current: manifest, ledger, queueUrl } of running)
+  for (const { lastRun: manifest, ledger, queueUrl } of running)
     for (const declared of manifest?.limits ?? []) {
       const { handler: name, limit } = declared
       const key = `${name} ${limit.name} ${limit.runs} ${limit.perSeconds}`

@@ -57,6 +57,6 @@ const isUnfinished = ({ isExcused, traces }: Loss): boolean => !isExcused && !tr
  * not record their event types, so for them this has to be guessed. If the ledger has any rows, the consumer can
  * evidently write there, so assume that it ignored the event.
  */
-async function mayIgnore({ recipient: { current, ledger } }: Loss): Promise<boolean> {
-  return current === undefined && (await sampleRetention(ledger.client, ledger.tableName)) !== undefined
+async function mayIgnore({ recipient: { lastRun, ledger } }: Loss): Promise<boolean> {
+  return lastRun === undefined && (await sampleRetention(ledger.client, ledger.tableName)) !== undefined
 }

@@ -3,7 +3,7 @@ import type { Notice } from '../notice.ts'
 import { readUnfinished, unfinishedNote } from '../replay/unfinished.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
-import { unroutedNotes } from '../wiring/unrouted.ts'
+import { typesToRoute, unroutedNotes } from '../wiring/unrouted.ts'
 import { readWiring, type Wiring } from '../wiring/wiring.ts'
 import { count } from '../words.ts'
 
@@ -45,7 +45,7 @@ export async function checkRoutes(
     const wiring = await readWiring(system, new Set())
     if (wiring.routes === undefined)
       return { notes: [], skipped: skip(': the sweeper has not stored them yet, or you may not read them') }
-    const unknown = wiring.consumers.filter(({ current }) => current === undefined || current.decodeFirst)
+    const unknown = wiring.consumers.filter((consumer) => typesToRoute(consumer) === undefined)
     const names = unknown.map(({ name }) => name).join(', ')
     return { notes: unroutedNotes(wiring), ...(names && { skipped: skip(` for ${names}: the types are not known`) }) }
   } catch (error) {

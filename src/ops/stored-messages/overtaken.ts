@@ -8,7 +8,8 @@ import { groupRows } from '../store/dynamo-outbox-rows.ts'
 import { readEverywhere } from '../store/read-event.ts'
 import { type CheckedSystem, covers } from '../system.ts'
 import { ifAllowed } from '../unchecked.ts'
-import { lastWith, typesIn } from '../wiring/handler-names.ts'
+import { typesOfHandler } from '../wiring/handler-names.ts'
+import { runsHandler } from '../wiring/namesakes.ts'
 import { type Deployed, readDeployed } from '../wiring/wiring.ts'
 import type { DeadItem } from './dead-item.ts'
 import type { DeadLetter } from './stored-letters.ts'
@@ -58,7 +59,9 @@ export function createOrderCheck(
   const typesOf = async ({ ledger, name }: DeadLetter): Promise<HandlerFacts['types']> => {
     deployed ??= readDeployed({ ...system, ledgerTables: [] }, new Set())
     const sharing = (await deployed).consumers.filter(({ ledgerTable }) => ledgerTable === ledger.tableName)
-    return sharing.map((one) => typesIn(lastWith(one, as ?? name), as ?? name)).find((types) => types !== undefined)
+    // A consumer that the handler has left knows only its former types.
+    const running = sharing.filter((one) => runsHandler(one, as ?? name))
+    return [...running, ...sharing].map((one) => typesOfHandler(one, as ?? name)).find((types) => types !== undefined)
   }
 
   const comesFirst = async (

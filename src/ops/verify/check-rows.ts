@@ -217,8 +217,8 @@ function classifyInGroup({ times, lane, key }: Counting, recipient: Recipient, e
   return verdict
 }
 
-function withoutManifest({ name, current }: Recipient): string {
-  return current === undefined
+function withoutManifest({ name, lastRun }: Recipient): string {
+  return lastRun === undefined
     ? `which handlers of ${name} should get its events: it has never stored its handlers. It has not run yet, has an older version of this package, or may not write to its ledger`
     : `which handlers of ${name} should get some of its events: the version that took them has not stored its handlers`
 }

@@ -1,7 +1,8 @@
-import { handlerNames } from '../../deployment/declaration.ts'
-import { isSameQueue } from '../../table/sent.ts'
+import { handlersOf, typesOfHandler } from '../wiring/handler-names.ts'
 import type { Recipient } from '../wiring/recipients.ts'
-import { subscribedHandlers } from '../wiring/version-history.ts'
+import { directRoutes } from '../wiring/unrouted.ts'
+import { nextHandlers } from '../wiring/version-history.ts'
+import { shellWord } from '../words.ts'
 import type { Check, Loss } from './check.ts'
 
 export type Deployed = {
@@ -17,7 +18,7 @@ export type Deployed = {
  * Decides which handlers `verify --repair` resends a lost event to. It skips handlers that were removed, because a
  * message for such a handler would block its group for 10 minutes and then become a dead letter.
  *
- * A handler counts as removed only if the deployment's configuration lists the consumer's handlers without it.
+ * A handler counts as removed only if the deployment's configuration lacks it, or the event's type for it.
  * Consumers also record their handlers in the ledger, but that list stays outdated until a new deployment first runs.
  */
 export function deployedFor({ recipients }: Check, { found, recipient, names, traces }: Loss): Deployed {
@@ -28,7 +29,7 @@ export function deployedFor({ recipients }: Check, { found, recipient, names, tr
   // it has for the type, so a renamed handler gets the event too.
   if (traces.length === 0) {
     const isTaken = taking?.length !== 0 || found.handlers.some(hasMoved)
-    const isSent = isTaken || (recipient.current?.ignore.includes(names?.type ?? '') ?? false)
+    const isSent = isTaken || (recipient.nextVersion?.ignore.includes(names?.type ?? '') ?? false)
     return { handlers: found.handlers, isSent, isWhole: isSent }
   }
   const handlers = found.handlers.filter(
@@ -39,20 +40,44 @@ export function deployedFor({ recipients }: Check, { found, recipient, names, tr
 
 /**
  * Returns the deployed handlers that may subscribe to an event type, or undefined if the deployment's configuration
- * lists no handlers. The configuration gives only handler names. Their event types are inferred from the routes, or
- * from what the consumer recorded when it last ran.
+ * lists no handlers. If it lists only their names, the routes may be newer than the version that ran last.
  */
 function declaredSubscribers(
-  { handlers: declared, current, queueUrl }: Recipient,
+  recipient: Recipient,
   routes: Check['recipients']['routes'] = [],
   type: string,
 ): readonly string[] | undefined {
-  if (declared === undefined || current?.decodeFirst) return declared
-  const own = routes.filter(({ to }) =>
-    to.some((one) => one.queueUrl !== undefined && isSameQueue(one.queueUrl, queueUrl)),
-  )
-  if (own.some((route) => route.type?.includes(type))) return declared
+  const { handlers, nextVersion, hasDeclaredTypes, hasUnknownTypes } = recipient
+  if (handlers === undefined || nextVersion?.decodeFirst) return handlers
+  if (hasDeclaredTypes) return nextHandlers(recipient, type)
+  const own = directRoutes(recipient, routes)
+  if (own.some((route) => route.type?.includes(type))) return handlers
   if (own.length > 0 && own.every((route) => route.type !== undefined)) return []
-  const hasRun = current !== undefined && handlerNames(current).sort().join() === declared.toSorted().join()
-  return hasRun ? subscribedHandlers([current], type) : declared
+  return hasUnknownTypes ? handlers : nextHandlers(recipient, type)
+}
+
+/**
+ * Returns a note for the operator if a lost event's handler seems to have been removed, or to have dropped the type, so
+ * that a repair would not help. Unless the deployment declares its handlers, this relies on the consumer's last run.
+ */
+export function removedHandlers({ found, isExcused, recipient, event, names }: Loss): readonly string[] {
+  const { name, lastRun, hasUnknownTypes, share } = recipient
+  const deployed = handlersOf(recipient)
+  if (isExcused || (recipient.handlers ?? lastRun) === undefined) return []
+  if (found.handlers.length === 0 && event !== undefined && lastRun?.ignore.includes(event.type) === false)
+    return [
+      hasUnknownTypes
+        ? `The deployed version of ${name} has not run yet, so its handlers for the type ${shellWord(event.type)} are not known. Check that its function can start.`
+        : `The newest known version of ${name} has no handler for the type ${shellWord(event.type)}. Deploy one before you repair, or accept these events.`,
+    ]
+  const type = names?.type
+  return found.handlers
+    .filter((handler) => !handler.endsWith('/-') && !share?.isElsewhere(handler, type))
+    .flatMap((handler) => {
+      if (!deployed.includes(handler))
+        return `${handler} is not in the newest known version of ${name}. Deploy it again before you repair, or accept its events. If it was renamed, and the new name has handled them, accept them: a repair would run them twice.`
+      if (type === undefined || hasUnknownTypes || typesOfHandler(recipient, handler)?.includes(type) !== false)
+        return []
+      return `${handler} no longer takes ${shellWord(type)} in the newest known version of ${name}. Deploy it with that type again before you repair, or accept these events.`
+    })
 }

@@ -46,7 +46,7 @@ export async function batchReadRecords(
     takersSince(recipient, event.first, event.type).filter((name) => recipient.owns(name, event))
   const keys = events.flatMap((event) => namesOf(event).map((name) => ({ id: event.id, name })))
   const rows =
-    recipient.current && (await ifAllowed(readRowsEventuallyConsistent(recipient.ledger, keys), '', new Set()))
+    recipient.nextVersion && (await ifAllowed(readRowsEventuallyConsistent(recipient.ledger, keys), '', new Set()))
   if (rows === undefined) return new Map()
   const byId = Map.groupBy(rows, ({ id }) => id)
   return new Map(events.map((event) => [event, (byId.get(event.id) ?? []).map((row) => ({ name: row.name, row }))]))

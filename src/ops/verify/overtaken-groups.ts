@@ -6,10 +6,9 @@ import { keyOf, numberOf, type RowImage, textOf } from '../../table/read-row.ts'
 import { groupKey, rowNames } from '../../table/row.ts'
 import { readSent } from '../../table/sent.ts'
 import { openEntries } from '../store/open-lists.ts'
-import { currentOf } from '../wiring/classify-delivery.ts'
 import { receiverOf } from '../wiring/namesakes.ts'
 import type { Recipient } from '../wiring/recipients.ts'
-import { subscribedHandlers } from '../wiring/version-history.ts'
+import { nextHandlers } from '../wiring/version-history.ts'
 import type { Check, Loss } from './check.ts'
 import type { OvertakenGroup } from './findings.ts'
 
@@ -73,9 +72,7 @@ export function createOrderWatch({ recipients }: Check): OrderWatch {
     if (one === fresh) watched.set(pk, [...all, one])
     one.first = Math.min(one.first, sequence)
     one.lateTypes.add(type)
-    const own = handlers.flatMap((name) =>
-      name.endsWith('/-') ? subscribedHandlers(currentOf(recipient), type) : name,
-    )
+    const own = handlers.flatMap((name) => (name.endsWith('/-') ? nextHandlers(recipient, type) : name))
     for (const name of own) one.late.add(name)
   }
 
@@ -85,7 +82,7 @@ export function createOrderWatch({ recipients }: Check): OrderWatch {
    */
   const goesTo = (recipient: Recipient, image: RowImage): boolean =>
     readSent(image)?.to.some((hash) => recipients.of(hash, textOf(image['region'])).some(isSame(recipient))) ??
-    (recipient.current === undefined || subscribedHandlers([recipient.current], textOf(image['type'])).length > 0)
+    (recipient.nextVersion === undefined || nextHandlers(recipient, textOf(image['type'])).length > 0)
 
   const noteRow = (one: Watched, image: RowImage, sequence: number): void => {
     if (sequence < one.first) return
@@ -120,7 +117,7 @@ function isSame({ queueUrl, namesakes = [] }: Recipient): (other: Recipient) => 
 
 function describe(one: Watched, blockedBy: OvertakenGroup['blockedBy']): OvertakenGroup {
   const { recipient, source, group, late, lateTypes, laterTypes = [], from, isKept } = one
-  const takersOf = (type: string): readonly string[] => subscribedHandlers(currentOf(recipient), type)
+  const takersOf = (type: string): readonly string[] => nextHandlers(recipient, type)
   const others = [...laterTypes]
     .flatMap(takersOf)
     .filter((name) => ![...lateTypes].every((type) => takersOf(type).includes(name)))

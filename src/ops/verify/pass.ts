@@ -1,15 +1,14 @@
 import { chunksOf } from '../../base/chunks.ts'
-import { handlerNames } from '../../deployment/declaration.ts'
 import { keyOf, type RowImage } from '../../table/read-row.ts'
 import type { RowKey } from '../../table/row.ts'
 import type { ProgressOptions } from '../progress.ts'
 import { scanItems } from '../store/dynamo-outbox-rows.ts'
 import { openEntries } from '../store/open-lists.ts'
 import type { CheckedSystem } from '../system.ts'
-import { shellWord } from '../words.ts'
 import type { Check, Loss } from './check.ts'
 import { createLetterCheck } from './check-letters.ts'
 import { createRowCheck, type Lane, newLane } from './check-rows.ts'
+import { removedHandlers } from './deployed.ts'
 import { addNote, addUnchecked, emptyTally, type Tally } from './findings.ts'
 
 /**
@@ -106,27 +105,6 @@ export async function continuePass(check: Check, pass: Pass, visit: Visit = {}):
   }
   noteUnchecked()
   pass.whole = true
-}
-
-/**
- * Returns a note for the operator if a lost event's handler seems to have been removed, so that a repair would not
- * help. If the deployment's configuration does not list the handlers, this relies on the list from the consumer's last
- * run, which may be outdated.
- */
-function removedHandlers({ found, isExcused, recipient, event }: Loss): readonly string[] {
-  const { name, current, handlers: deployed = current && handlerNames(current) } = recipient
-  if (isExcused) return []
-  if (found.handlers.length === 0 && event !== undefined && current?.ignore.includes(event.type) === false)
-    return [
-      `The newest known version of ${name} has no handler for the type ${shellWord(event.type)}. Deploy one before you repair, or accept these events.`,
-    ]
-  return found.handlers
-    .filter((handler) => !handler.endsWith('/-') && deployed?.includes(handler) === false)
-    .filter((handler) => !recipient.share?.isElsewhere(handler))
-    .map(
-      (handler) =>
-        `${handler} is not in the newest known version of ${name}. Deploy it again before you repair, or accept its events. If it was renamed, and the new name has handled them, accept them: a repair would run them twice.`,
-    )
 }
 
 async function* stepsOf(system: CheckedSystem, after: RowKey | undefined): AsyncGenerator<readonly RowImage[]> {

@@ -6,7 +6,7 @@ import { timeOutside } from '../../ledger/pauses/pause-spans.ts'
 import { covers } from '../system.ts'
 import { possibleRenames, type Rename, renamedAmong } from './renames.ts'
 import type { Addressed, Share } from './shared-ledger.ts'
-import { historyOf, subscribedHandlers } from './version-history.ts'
+import { historyOf, nextHandlers, subscribedHandlers } from './version-history.ts'
 
 /*
  * Decides whether one event has reached the handlers of one consumer, without any I/O. docs/internals/verify.md
@@ -35,7 +35,8 @@ export type HandlerRecord = {
 /** A consumer's deployment history: the handlers of each version (manifests), its names and its pauses. */
 export type Versions = {
   readonly manifests: readonly Manifest[]
-  readonly current: Manifest | undefined
+  readonly lastRun: Manifest | undefined
+  readonly nextVersion: Manifest | undefined
   /** The consumer names that appear in this consumer's ledger rows. */
   readonly names: readonly string[]
   readonly pauseEnds: readonly PauseEnd[]
@@ -117,13 +118,16 @@ export function classifyDelivery(
   }
   const stored = new Set(ownRuns(versions, traces).flatMap(({ row }) => row?.version ?? []))
   const took = [...stored].flatMap((version) => history.byVersion.get(version) ?? [])
-  const expected = [...subscribedHandlers(currentOf(versions), event.type), ...moved]
+  const expected = [...nextHandlers(versions, event.type), ...moved]
   const current = [...new Set(expected)].filter(isOwn)
   const owed =
     stored.size === 0
       ? owedWithoutVersion(event, traces, current, versions)
       : subscribedHandlers(took, event.type).filter(isOwn)
-  const lacksManifest = versions.current === undefined || [...stored].some((one) => !history.byVersion.has(one))
+  // A consumer that has never run may ignore a type for which it declares no handler.
+  const mayIgnore = versions.lastRun === undefined && traces.length + owed.length === 0
+  const lacksManifest =
+    versions.nextVersion === undefined || mayIgnore || [...stored].some((one) => !history.byVersion.has(one))
   const open = openHandlers(owed, traces)
   const skipped = findSkipped(event, traces, took, current, versions)
   const replaced = possibleRenames(versions, event.type, skipped, owed)
@@ -177,12 +181,14 @@ function owedWithoutVersion(
   const stopped = [...discarded, ...traces.filter(({ row }) => versions.share?.isForeign(row?.version))]
   if (stopped.length === 0) return current
   const { handlers } = historyOf(versions).ofType(type)
-  const firstRun = (name: string): number => handlers.find((one) => one.name === name)?.from ?? 0
+  const firstRun = (name: string): number | undefined => handlers.find((one) => one.name === name)?.from
   // Handlers that first ran after `knownUntil` count as added after the discard. But a discarded handler may have been
   // deployed without having run yet, so extend `knownUntil` to its first run. The other handlers of that deployment
   // then count as known. If one has no `discarded` row, the operator left it out on purpose, and it should still run.
-  const knownUntil = Math.max(first, lastChange(discarded), ...stopped.map(({ name }) => firstRun(name)))
-  return current.filter((name) => firstRun(name) <= knownUntil)
+  const knownUntil = Math.max(first, lastChange(discarded), ...stopped.map(({ name }) => firstRun(name) ?? 0))
+  // A handler that has never run counts as added later, unless the whole consumer is still waiting for a move.
+  const isMoving = discarded.length === 0 && versions.manifests.length === 0
+  return current.filter((name) => isMoving || (firstRun(name) ?? Number.POSITIVE_INFINITY) <= knownUntil)
 }
 
 /**
@@ -316,11 +322,7 @@ function findSkipped(
 export function takersSince(versions: Versions, time: number, type?: string): readonly string[] {
   const { handlers } = historyOf(versions).ofType(type)
   const recent = handlers.filter(({ until }) => until >= time).map(({ name }) => name)
-  return [...new Set([...recent, ...subscribedHandlers(currentOf(versions), type)])]
-}
-
-export function currentOf({ current }: Pick<Versions, 'current'>): readonly Manifest[] {
-  return current === undefined ? [] : [current]
+  return [...new Set([...recent, ...nextHandlers(versions, type)])]
 }
 
 export type Identity = {

@@ -16,7 +16,7 @@ import { subscribedHandlers } from './version-history.ts'
 /** A receiver of events: either a Lambda consumer, or a worker that polls the outbox table. */
 export type Subscriber = Versions &
   Pick<Recipient, 'name' | 'ledgerTable' | 'owns'> &
-  Partial<Pick<Recipient, 'declared' | 'hasUnknownTypes'>>
+  Partial<Pick<Recipient, 'hasUnknownTypes'>>
 
 /** What is known about one event and its system. */
 export type EventFacts = {
@@ -150,10 +150,9 @@ function versionedRows(subscriber: Subscriber, facts: EventFacts): readonly Ledg
   )
 }
 
-function mayTake({ declared, current, hasUnknownTypes }: Subscriber, { type }: EventFacts): boolean {
-  const version = declared ?? current
-  if (version === undefined || version.decodeFirst || hasUnknownTypes) return true
-  return subscribedHandlers([version], type).length > 0
+function mayTake({ nextVersion, hasUnknownTypes }: Subscriber, { type }: EventFacts): boolean {
+  if (nextVersion === undefined || nextVersion.decodeFirst || hasUnknownTypes) return true
+  return subscribedHandlers([nextVersion], type).length > 0
 }
 
 /**
@@ -187,10 +186,21 @@ function workersOf({ recipients }: EventFacts): readonly Subscriber[] {
   const stored = recipients.others.filter(({ queueUrl }) => queueUrl === undefined)
   const grouped = Map.groupBy(stored, ({ ledger, name }) => `${ledger.tableName} ${name}`)
   return [...grouped.values()].flatMap((manifests) => {
-    const [current] = manifests
-    if (current === undefined) return []
-    const { name, ledger } = current
+    const [lastRun] = manifests
+    if (lastRun === undefined) return []
+    const { name, ledger } = lastRun
     const owns = (handler: string): boolean => handler.startsWith(`${name}/`)
-    return [{ name, ledgerTable: ledger.tableName, manifests, current, names: [name], pauseEnds: [], owns }]
+    return [
+      {
+        name,
+        ledgerTable: ledger.tableName,
+        manifests,
+        lastRun,
+        nextVersion: lastRun,
+        names: [name],
+        pauseEnds: [],
+        owns,
+      },
+    ]
   })
 }

@@ -17,8 +17,11 @@ export const consumerPart = (name: string): string => name.replace(/\/.*/, '')
  * Returns a consumer's handler names from the deployment's configuration. If that lists none, returns the names that
  * the consumer recorded in its ledger when it last ran.
  */
-export function handlersOf({ handlers, current }: WiredConsumer): readonly string[] {
-  return handlers ?? (current === undefined ? [] : handlerNames(current))
+export function handlersOf({
+  handlers,
+  nextVersion,
+}: Pick<WiredConsumer, 'handlers' | 'nextVersion'>): readonly string[] {
+  return handlers ?? (nextVersion === undefined ? [] : handlerNames(nextVersion))
 }
 
 export function hasHandler(manifest: Manifest, name: string): boolean {
@@ -40,12 +43,12 @@ export function typesIn(manifest: Manifest | undefined, name: string): readonly 
  */
 export function typesOfHandler(consumer: WiredConsumer, name: string): readonly string[] | undefined {
   if (consumer.decodeFirst) return undefined
-  return typesIn(consumer.declared, name) ?? typesIn(lastWith(consumer, name), name)
+  return typesIn(consumer.nextVersion, name) ?? typesIn(lastWith(consumer, name), name)
 }
 
 /** Returns the stored description (manifest) of the most recent consumer version that includes this handler. */
-export function lastWith({ current, manifests = [] }: WiredConsumer, name: string): Manifest | undefined {
-  return [current, ...manifests].find((one) => one !== undefined && hasHandler(one, name))
+export function lastWith({ lastRun, manifests = [] }: WiredConsumer, name: string): Manifest | undefined {
+  return [lastRun, ...manifests].find((one) => one !== undefined && hasHandler(one, name))
 }
 
 /**

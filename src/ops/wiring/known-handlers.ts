@@ -1,5 +1,4 @@
 import type { LedgerTable } from '../../ledger/format/items.ts'
-import { currentOf } from './classify-delivery.ts'
 import type { Recipient, Recipients } from './recipients.ts'
 import { routesInto } from './unrouted.ts'
 import { subscribedHandlers } from './version-history.ts'
@@ -45,9 +44,7 @@ function findHandlers({ all, others, routes }: Recipients, type: string): readon
   const ofOthers = (kind: KnownHandler['kind'], manifests: Recipients['others']): KnownHandler[] =>
     manifests.flatMap((one) => subscribedHandlers([one], type).map((name) => ({ name, kind, ledger: one.ledger })))
   const current = [
-    ...ofConsumers('current', (one) =>
-      subscribedHandlers([...currentOf(one), ...(one.declared ? [one.declared] : [])], type),
-    ),
+    ...ofConsumers('current', (one) => subscribedHandlers([one.lastRun ?? [], one.nextVersion ?? []].flat(), type)),
     ...ofOthers('current', firstOfEach(others)),
   ]
   // Normally the routes show which consumers can receive the event type. But the stored routes can be a minute out of
@@ -59,7 +56,7 @@ function findHandlers({ all, others, routes }: Recipients, type: string): readon
     routesInto(consumer, routes).some((route) => route.type?.includes(type) ?? true)
   // If the deployment's configuration does not list event types, we learn about a new subscription only when the
   // consumer next runs. So if the event can reach such a consumer, treat all its handlers as possible subscribers.
-  const isPossible = (one: Recipient): boolean => one.hasUnknownTypes || (one.declared === undefined && mayReceive(one))
+  const isPossible = (one: Recipient): boolean => one.hasUnknownTypes || (!one.hasDeclaredTypes && mayReceive(one))
   return firstOfEach([
     ...current,
     ...ofConsumers('possible', (one) => (isPossible(one) ? (one.handlers ?? []) : [])),

@@ -1,9 +1,9 @@
-import { destinationHash, isSameQueue } from '../../table/sent.ts'
+import { destinationHash } from '../../table/sent.ts'
 import type { RouteOutline } from '../../table/stored-routes.ts'
 import type { StoredEvent } from '../store/read-event.ts'
 import { shellWord } from '../words.ts'
 import type { Recipient, Recipients } from './recipients.ts'
-import { routesOf } from './unrouted.ts'
+import { isQueueOf, routesOf } from './unrouted.ts'
 import { subscribedHandlers } from './version-history.ts'
 
 type Destination = RouteOutline['to'][number]
@@ -33,7 +33,7 @@ export function leftOutNotes(event: StoredEvent, recipients: Recipients, listed:
       : reached.filter(mayForward).map(({ name }) => shellWord(name))
 
   return all.flatMap((consumer) => {
-    const version = consumer.declared ?? consumer.current
+    const version = consumer.nextVersion
     if (version === undefined || version.decodeFirst) return []
     const handlers = subscribedHandlers([version], type).filter((name) => !listed.includes(name))
     const isOwn = (hash: string): boolean =>
@@ -52,8 +52,9 @@ export function leftOutNotes(event: StoredEvent, recipients: Recipients, listed:
 /** Whether the destination is a bus, a topic or a custom one, whose subscribers are unknown. */
 const mayForward = ({ queueUrl, forwardsTo }: Destination): boolean => (queueUrl ?? forwardsTo) === undefined
 
-function leadsTo({ queueUrl, forwardsTo = [] }: Destination, consumer: Recipient): boolean {
-  return [queueUrl ?? [], forwardsTo].flat().some((url) => isSameQueue(url, consumer.queueUrl))
+function leadsTo(destination: Destination, consumer: Recipient): boolean {
+  const { forwardsTo = [] } = destination
+  return isQueueOf(consumer, destination) || forwardsTo.some((queueUrl) => isQueueOf(consumer, { queueUrl }))
 }
 
 /** Says from which sources the current routes take this type to the consumer. */

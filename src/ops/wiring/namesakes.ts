@@ -1,18 +1,19 @@
 import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
 import { type ConsumerResources, covers } from '../system.ts'
-import { subscribedHandlers } from './version-history.ts'
+import { nextHandlers } from './version-history.ts'
 
 /*
  * Namesakes are consumers with one `name` in their code and one ledger, but with queues of their own. A handler keeps
  * its history when it moves between them, so its ledger rows do not say which queue it reads today.
  */
 
-type Known = ConsumerResources & { readonly current?: Manifest | undefined }
+type Known = ConsumerResources & { readonly nextVersion?: Manifest | undefined; readonly hasDeclaredTypes?: boolean }
 
-/** Returns the consumer's handlers, or only those that may take `type`. */
-function handlersIn({ handlers, takes, decodeFirst, current }: Known, type?: string): readonly string[] {
-  const wanted = decodeFirst || current?.decodeFirst ? undefined : type
-  if (handlers === undefined) return current === undefined ? [] : subscribedHandlers([current], wanted)
+/** Returns the consumer's handlers, or only those that may take `type`. It also works before the ledger is read. */
+function handlersIn(consumer: Known, type?: string): readonly string[] {
+  const { handlers, takes, decodeFirst, nextVersion, hasDeclaredTypes } = consumer
+  const wanted = decodeFirst || nextVersion?.decodeFirst ? undefined : type
+  if (handlers === undefined || hasDeclaredTypes) return nextHandlers(consumer, wanted)
   return wanted === undefined ? handlers : handlers.filter((name) => takes?.[name]?.includes(wanted) ?? true)
 }
 

@@ -177,13 +177,10 @@ function missingHandlers({ subscriber, first }: ExpectedDelivery, facts: EventFa
   const { system, type, row, onDoubt } = facts
   const now = system.clock.now()
   const traces = ownLedgerEntries(subscriber, facts, addressOf(facts)).map(handlerRecordOf)
-  // Prefer the handlers and event types in the deployment's configuration to those of the consumer's last run. The
-  // deployed version will receive the next message, even if it has not run yet.
-  const versions = { ...subscriber, current: subscriber.declared ?? subscriber.current }
   const verdict = classifyDelivery(
     { ...addressOf(facts), type, first, expires: Number.POSITIVE_INFINITY },
     traces,
-    versions,
+    subscriber,
     {
       now,
       afterMs: 0,
@@ -215,14 +212,12 @@ function missingHandlers({ subscriber, first }: ExpectedDelivery, facts: EventFa
 }
 
 function doubtAbout(subscriber: Subscriber, verdict: Verdict, traces: readonly HandlerRecord[]): Doubt | undefined {
-  const { name: consumer, current, declared, hasUnknownTypes } = subscriber
+  const { name: consumer, lastRun, hasUnknownTypes } = subscriber
   if (verdict.status === 'ignored') return { kind: 'sometimes-ignored', consumer }
-  if (hasUnknownTypes && (traces.length === 0 || current === undefined)) return { kind: 'types-unknown', consumer }
-  if (verdict.lacksManifest) return { kind: (declared ?? current) ? 'version-unknown' : 'no-manifest', consumer }
-  // None of the deployed handlers subscribes to this event type. The consumer may ignore the type, or convert it to
-  // another with `decode`. We cannot tell, because the consumer has not recorded those settings in its ledger yet.
-  if (current === undefined && traces.length + verdict.handlers.length === 0) return { kind: 'no-manifest', consumer }
-  return undefined
+  if (hasUnknownTypes && (traces.length === 0 || lastRun === undefined)) return { kind: 'types-unknown', consumer }
+  if (!verdict.lacksManifest) return undefined
+  const isKnown = subscriber.nextVersion !== undefined && traces.length > 0
+  return { kind: isKnown ? 'version-unknown' : 'no-manifest', consumer }
 }
 
 function whySkipped(name: string, renames: readonly Rename[] = []): string {

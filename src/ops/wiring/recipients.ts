@@ -56,7 +56,7 @@ export async function readRecipients(system: CheckedSystem, except: readonly str
     const share = shareOf(consumer)
     const owns: Recipient['owns'] = (handler, event) => isNamed(handler) && !share?.isLeft(handler, event)
     const unknown = isExcepted ? 'except' : pauseEnds === undefined ? 'denied' : undefined
-    const shared = share && { share, current: consumer.current ?? beforeFirstRun(consumer) }
+    const shared = share && { share, lastRun: consumer.lastRun ?? beforeFirstRun(consumer) }
     return { ...consumer, ...shared, manifests: manifests ?? [], names, pauseEnds: pauseEnds ?? [], unknown, owns }
   }
   const all = await Promise.all(consumers.map(read))
@@ -77,9 +77,9 @@ export async function readRecipients(system: CheckedSystem, except: readonly str
  * The version of a consumer that has not run yet, because its mapping is disabled during a move. Its deployment names
  * the handlers, and a namesake the ledger's retention.
  */
-function beforeFirstRun({ declared, namesakes = [] }: WiredConsumer): Recipient['current'] {
-  const keepSeconds = namesakes.find(({ current }) => current !== undefined)?.current?.keepSeconds
-  return declared === undefined || keepSeconds === undefined ? undefined : { ...declared, keepSeconds }
+function beforeFirstRun({ nextVersion, namesakes = [] }: WiredConsumer): Recipient['lastRun'] {
+  const keepSeconds = namesakes.find(({ lastRun }) => lastRun !== undefined)?.lastRun?.keepSeconds
+  return nextVersion === undefined || keepSeconds === undefined ? undefined : { ...nextVersion, keepSeconds }
 }
 
 /** Returns the consumers whose ledger could not be read because IAM denied access. */
@@ -140,6 +140,6 @@ export function whyUnknown(
   now: number,
 ): UnknownReason | undefined {
   const { decodedUntil } = historyOf(recipient)
-  if (recipient.current?.decodeFirst || decodedUntil >= first) return 'decoded'
+  if (recipient.lastRun?.decodeFirst || decodedUntil >= first) return 'decoded'
   return now - first > retentionSince(recipient, first) ? 'too-old' : undefined
 }

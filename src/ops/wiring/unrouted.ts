@@ -3,9 +3,10 @@ import { isSameQueue } from '../../table/sent.ts'
 import type { RouteOutline } from '../../table/stored-routes.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { shellWord } from '../words.ts'
+import { handlersOf } from './handler-names.ts'
 import type { WiredConsumer, Wiring } from './wiring.ts'
 
-/** The event types that a consumer subscribed to when it last ran, but that no route sends to it. */
+/** The event types that a consumer subscribes to, but that no route sends to it. */
 export type Unrouted = { readonly consumer: string; readonly types: readonly string[] }
 
 /**
@@ -16,9 +17,20 @@ export function findUnrouted({ consumers, routes }: Wiring): readonly Unrouted[]
   if (routes === undefined) return []
   return consumers.flatMap((consumer) => {
     const ways = routesInto(consumer, routes)
-    const types = typesOf(consumer).filter((one) => !ways.some(({ type }) => type?.includes(one) ?? true))
+    const types = (typesToRoute(consumer) ?? []).filter((one) => !ways.some(({ type }) => type?.includes(one) ?? true))
     return types.length === 0 ? [] : [{ consumer: consumer.name, types }]
   })
+}
+
+type WithQueue = Pick<WiredConsumer, 'queueUrl'>
+
+export function isQueueOf(consumer: WithQueue, { queueUrl }: { readonly queueUrl?: string }): boolean {
+  return queueUrl !== undefined && isSameQueue(queueUrl, consumer.queueUrl)
+}
+
+/** Returns the routes that name the consumer's queue as a destination. */
+export function directRoutes(consumer: WithQueue, routes: readonly RouteOutline[]): readonly RouteOutline[] {
+  return routes.filter(({ to }) => to.some((destination) => isQueueOf(consumer, destination)))
 }
 
 /**
@@ -26,20 +38,18 @@ export function findUnrouted({ consumers, routes }: Wiring): readonly Unrouted[]
  * destinations, which may forward events to it.
  */
 export function routesInto(consumer: WiredConsumer, routes: readonly RouteOutline[]): readonly RouteOutline[] {
-  const direct = routes.filter(({ to }) =>
-    to.some(({ queueUrl }) => queueUrl !== undefined && isSameQueue(queueUrl, consumer.queueUrl)),
-  )
+  const direct = directRoutes(consumer, routes)
   return direct.length > 0 ? direct : routes.filter(({ to }) => to.some(({ queueUrl }) => queueUrl === undefined))
 }
 
-/**
- * Returns the event types that the consumer needs routes for. Handlers that the deployment has removed are excluded,
- * even if the new version has not run yet.
- */
-function typesOf({ current, handlers: declared }: WiredConsumer): readonly string[] {
-  if (current === undefined) return []
-  const handlers = current.handlers.filter(({ name }) => declared?.includes(`${current.name}/${name}`) ?? true)
-  return handledTypes({ ...current, handlers }) ?? []
+/** Returns the event types that the consumer needs routes for, or undefined if they are unknown. */
+export function typesToRoute(consumer: WiredConsumer): readonly string[] | undefined {
+  const { nextVersion, hasUnknownTypes, takesHash } = consumer
+  // A hash that matches no recorded version says that the types have changed, but not how.
+  if (nextVersion === undefined || (hasUnknownTypes && takesHash !== undefined)) return undefined
+  const names = handlersOf(consumer)
+  const handlers = nextVersion.handlers.filter(({ name }) => names.includes(`${nextVersion.name}/${name}`))
+  return handledTypes({ ...nextVersion, handlers })
 }
 
 /** Formats a CLI note for each consumer that is missing a route. */

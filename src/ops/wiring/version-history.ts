@@ -52,13 +52,13 @@ export function historyOf({ manifests }: { readonly manifests: readonly Manifest
  * Infinity if no version is known.
  */
 export function retentionSince(
-  consumer: { readonly manifests: readonly Manifest[]; readonly current: Manifest | undefined },
+  consumer: { readonly manifests: readonly Manifest[]; readonly lastRun: Manifest | undefined },
   time: number,
 ): number {
   const recent = [...historyOf(consumer).retentions].flatMap(([keepSeconds, until]) =>
     until >= time ? keepSeconds : [],
   )
-  return Math.min(consumer.current?.keepSeconds ?? Number.POSITIVE_INFINITY, ...recent) * 1000
+  return Math.min(consumer.lastRun?.keepSeconds ?? Number.POSITIVE_INFINITY, ...recent) * 1000
 }
 
 function summarize(manifests: readonly Manifest[]): VersionHistory {
@@ -105,4 +105,12 @@ export function subscribedHandlers(manifests: readonly Manifest[], type?: string
     handlers.filter(({ types }) => type === undefined || types.includes(type)).map((one) => `${name}/${one.name}`),
   )
   return [...new Set(names)]
+}
+
+/** Returns the handlers that would run the consumer's next message of this type. Without `type`, all its handlers. */
+export function nextHandlers(
+  { nextVersion }: { readonly nextVersion?: Manifest | undefined },
+  type?: string,
+): readonly string[] {
+  return nextVersion === undefined ? [] : subscribedHandlers([nextVersion], type)
 }

@@ -10,8 +10,8 @@ import { ifAllowed, type Unchecked } from '../unchecked.ts'
 import { namesakesOf } from './namesakes.ts'
 
 /**
- * A consumer's AWS resources, plus its manifests. A manifest is a ledger row that lists the handlers of one version of
- * the consumer.
+ * A consumer's AWS resources, and its versions. `nextVersion` says which handlers it has now. `manifests` and `lastRun`
+ * say what has run, which is outdated from each deployment until the next message.
  */
 export type WiredConsumer = ConsumerResources & {
   readonly ledger: LedgerTable
@@ -21,16 +21,17 @@ export type WiredConsumer = ConsumerResources & {
    */
   readonly manifests: readonly Manifest[] | undefined
   /**
-   * The consumer version that is presumably running: the newest one whose handlers match the deployment's
-   * configuration. If none matches, it is simply the newest version.
+   * The version that ran last. After a rollback, it is the newest one whose handlers match the deployment's
+   * configuration. Only a version that has run has known settings, such as `ignore` and the ledger's retention.
    */
-  readonly current: Manifest | undefined
+  readonly lastRun: Manifest | undefined
   /**
-   * The handlers and event types that are deployed now, even if that version has not run yet. They come from the
-   * configuration's `takes`. If the configuration has only a hash of the types (`takesHash`), they come from the
-   * recorded version with the same hash. Otherwise undefined.
+   * The version that gets the next message. Its handlers and types are the declared ones, even if they have never run,
+   * and its other settings are those of `lastRun`. Unless `hasDeclaredTypes`, it is simply `lastRun`.
    */
-  readonly declared: Manifest | undefined
+  readonly nextVersion: Manifest | undefined
+  /** True if the deployment lists each handler's types (`takes`), or names a version that has run (`takesHash`). */
+  readonly hasDeclaredTypes: boolean
   /**
    * True if the deployed handlers' event types are unknown. The deployment's configuration lists only handler names,
    * and the deployed version has not yet run and recorded its types in the ledger.
@@ -80,11 +81,12 @@ export async function readDeployed(system: CheckedSystem, unchecked: Unchecked):
     const manifests = all && ownManifests(system, consumer, all)
     const queueUrls = [...new Set([consumer.queueUrl, ...(manifests ?? []).flatMap(({ queueUrl }) => queueUrl ?? [])])]
     const matching = manifests?.find((manifest) => isDeclared(consumer, manifest))
-    const current = matching ?? manifests?.[0]
-    const declared = declaredVersion(consumer, current) ?? (consumer.takesHash === undefined ? undefined : matching)
+    const lastRun = matching ?? manifests?.[0]
+    const declared = declaredVersion(consumer, lastRun) ?? (consumer.takesHash === undefined ? undefined : matching)
     const hasUnknownTypes = consumer.handlers !== undefined && (declared ?? matching) === undefined
     const ledger = ledgerNamed(system, consumer.ledgerTable)
-    return { ...consumer, ledger, manifests, current, declared, hasUnknownTypes, queueUrls }
+    const next = { nextVersion: declared ?? lastRun, hasDeclaredTypes: declared !== undefined, hasUnknownTypes }
+    return { ...consumer, ...next, ledger, manifests, lastRun, queueUrls }
   })
   const consumers = wired.map((consumer): WiredConsumer => {
     const namesakes = namesakesOf(wired, consumer)
@@ -130,15 +132,15 @@ const NEVER_RUN = { version: '', ignore: [], keepSeconds: 0, firstSeen: 0, lastS
 
 /**
  * Describes the deployed consumer version in the same format as a version recorded in the ledger (a manifest). The
- * handlers come from the deployment's configuration, and the other fields from `current`. Returns undefined unless the
+ * handlers come from the deployment's configuration, and the other fields from `lastRun`. Returns undefined unless the
  * configuration lists every handler's event types.
  */
 function declaredVersion(
   { handlers = [], takes = {}, decodeFirst }: ConsumerResources,
-  current: Manifest | undefined,
+  lastRun: Manifest | undefined,
 ): Manifest | undefined {
   const [name] = handlers[0]?.split('/') ?? []
   if (name === undefined || !handlers.every((one) => covers(name, one) && Object.hasOwn(takes, one))) return undefined
   const outlines = handlers.map((one) => ({ name: one.slice(name.length + 1), types: takes[one] ?? [] }))
-  return { ...(current ?? NEVER_RUN), name, handlers: outlines, ...(decodeFirst && { decodeFirst }) }
+  return { ...(lastRun ?? NEVER_RUN), name, handlers: outlines, ...(decodeFirst && { decodeFirst }) }
 }

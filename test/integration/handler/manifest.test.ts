@@ -33,13 +33,13 @@ describe("a consumer's handler list in the ledger", () => {
     await deliver()
     deployed.handlers = [handler('a'), handler('c')]
     const second = await deliver()
-    const [{ manifests = [], current } = {}] = (await wiring()).consumers
+    const [{ manifests = [], lastRun } = {}] = (await wiring()).consumers
     expect(manifests.map(({ handlers }) => handlers.map(({ name, types }) => `${name}:${types}`).join())).toEqual([
       'a:t,c:t',
       'a:t,b:u',
     ])
     expect(manifests.map(({ version }) => version)).toEqual([second('c')?.version, first('a')?.version])
-    expect(current).toMatchObject({ name: 'c', queueUrl: queue.url, keepSeconds: 30 * 86_400 })
+    expect(lastRun).toMatchObject({ name: 'c', queueUrl: queue.url, keepSeconds: 30 * 86_400 })
     expect(manifests.map(({ firstSeen, lastSeen }) => Math.round((lastSeen - firstSeen) / MINUTE))).toEqual([0, 1])
   })
 

@@ -52,7 +52,7 @@ it.for([
   const check = { recipients: { routes: [{ type, to: [{ name: 'shop', queueUrl }] }] } }
   const loss = {
     found: { handlers: [] },
-    recipient: { queueUrl, handlers: ['shop/pay'] },
+    recipient: { hasUnknownTypes: true, queueUrl, handlers: ['shop/pay'] },
     names: { type: 'b' },
     traces: [],
   }
@@ -60,8 +60,13 @@ it.for([
 })
 
 it("`verify --repair` resends a lost event if a new handler's event types are still unknown", () => {
-  const current = { name: 'shop', handlers: [{ name: 'old', types: ['a'] }], ignore: [] }
-  const recipient = { queueUrl: 'http://127.0.0.1/1/shop.fifo', handlers: ['shop/pay'], current }
+  const nextVersion = { name: 'shop', handlers: [{ name: 'old', types: ['a'] }], ignore: [] }
+  const recipient = {
+    hasUnknownTypes: true,
+    queueUrl: 'http://127.0.0.1/1/shop.fifo',
+    handlers: ['shop/pay'],
+    nextVersion,
+  }
   const loss = { found: { handlers: [] }, recipient, names: { type: 'b' }, traces: [] }
   expect(deployedFor({ recipients: {} } as never, loss as never).isSent).toBe(true)
 })

@@ -22,7 +22,13 @@ function countReads(versions: number): number {
     })
   })
   const pauseEnds = [{ name: 'c/h1', end: NOW, spans: [] }]
-  const consumer = { manifests, current: manifests[0], names: ['c'], pauseEnds } as unknown as Recipient
+  const consumer = {
+    manifests,
+    lastRun: manifests[0],
+    nextVersion: manifests[0],
+    names: ['c'],
+    pauseEnds,
+  } as unknown as Recipient
   const event = { type: 't7', first: NOW, expires: Number.POSITIVE_INFINITY }
   const handled = { name: 'c/h7', row: { status: 'done', version: 'v0', round: 0, changed: NOW } as never }
   const check = (): void => {
@@ -62,7 +68,7 @@ it.each([
   }
   const manifests = [version(audit, 'send', 'audit'), version(send, 'send')]
   const stopped = { name: 'c/send', row: { status: 'done', closed: 'discarded', round: 0, changed: 2 } as never }
-  const consumer = { manifests, current: manifests[0], names: ['c'], pauseEnds: [] }
+  const consumer = { manifests, lastRun: manifests[0], nextVersion: manifests[0], names: ['c'], pauseEnds: [] }
   const event = { type: 't', first, expires: Number.POSITIVE_INFINITY }
   expect(classifyDelivery(event, [stopped], consumer, { now: NOW, afterMs: 0 }).handlers).toEqual(owed)
 })
