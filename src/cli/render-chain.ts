@@ -1,7 +1,7 @@
 import { isClaimed, isDone } from '../ledger/format/state.ts'
 import type { Chain, ChainEvent } from '../ops/find/chain.ts'
 import { headwayText, nameOfRow, plannedWait } from '../ops/planned-waits.ts'
-import { nameInOutbox } from '../ops/state-names.ts'
+import { nameInChain } from '../ops/state-names.ts'
 import type { Names } from '../ops/stored-messages/dead-item.ts'
 import { PAUSED, progressText, withoutRow } from '../ops/wiring/owed.ts'
 import { count, shellWord } from '../ops/words.ts'
@@ -28,7 +28,8 @@ export function describeChain({ events, page, more, earlier }: Chain, own: strin
   const base = Math.min(...events.map(({ depth }) => depth))
   const indentOf = ({ depth }: ChainEvent): string => '  '.repeat(Math.min(depth - base, MAX_INDENT))
   const describeOne = (event: ChainEvent): Block => {
-    const { id, depth, handlers, state, forgotten } = event
+    const { id, depth, handlers, forgotten } = event
+    const state = nameInChain(event)
     const indent = indentOf(event)
     const marks = [depth > MAX_INDENT && `depth ${depth}`, id === own && 'this event', forgotten && 'forgotten'].filter(
       Boolean,
@@ -36,8 +37,7 @@ export function describeChain({ events, page, more, earlier }: Chain, own: strin
     const title = `${indent}${depth === 0 ? '●' : '└'} ${namesText(event)}${marks.length === 0 ? '' : ` (${marks.join(', ')})`}`
     const missing = withoutRow(event).map((one): Field => [`${indent}  ${one.name}`, progressText(one)])
     const isUnseen = handlers.length + missing.length === 0
-    const where =
-      state === 'relayed' && !isUnseen ? '' : `  ${state === undefined ? 'no row' : nameInOutbox({ state })}`
+    const where = (state === 'relayed' && !isUnseen) || state === 'forgotten' ? '' : `  ${state ?? 'no row'}`
     const states = handlers.map(
       (row): Field => [
         `${indent}  ${row.name}`,

@@ -46,6 +46,17 @@ export function nameInOutbox({ state, history, forgotten }: Row): NameInOutbox {
   return state === 'relayed' && history?.at(-1)?.action === 'discard' ? 'discarded' : IN_OUTBOX[state]
 }
 
+/** Like {@link nameInOutbox}, for an event in a tree of causes and effects. Undefined if it has no outbox row. */
+export function nameInChain(event: {
+  readonly state?: RowState
+  readonly discarded?: true
+  readonly forgotten?: true
+}): NameInOutbox | undefined {
+  if (event.state === undefined) return undefined
+  if (event.forgotten) return 'forgotten'
+  return event.discarded ? 'discarded' : IN_OUTBOX[event.state]
+}
+
 /** Returns the display name of an event's state in a handler. Pass `stateOf(row)`. */
 export function nameInHandler(state: State): NameInHandler {
   return IN_HANDLER[state]

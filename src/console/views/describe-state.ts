@@ -141,6 +141,11 @@ export function worstState(results: readonly States[]): States | undefined {
   return state && stateName && { state, stateName }
 }
 
+/** Picks the entry with the most severe state, among the entries of one event's handlers. */
+export function worstOf<Entry extends { readonly stateName: string }>(entries: readonly Entry[]): Entry | undefined {
+  return WORST_NAMES.flatMap((worst) => entries.filter(({ stateName }) => stateName === worst))[0] ?? entries[0]
+}
+
 export function isFailed(stateName: string): boolean {
   return stateName === 'dead' || stateName === 'retrying'
 }

@@ -3,18 +3,21 @@ import { omitUndefined } from '../../base/options.ts'
 import { decodeBody } from '../../event/codec.ts'
 import type { Event } from '../../event/event.ts'
 import { listDeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
-import { findRow, readKnown } from '../../ops/find/find-event.ts'
+import { describeInChain } from '../../ops/find/chain.ts'
+import { type FoundEvent, findRow, readKnown } from '../../ops/find/find-event.ts'
 import { spellingsOf } from '../../ops/find/pasted-id.ts'
 import { failedBeforeTurn } from '../../ops/limit-words.ts'
 import type { RowSummary } from '../../ops/row-summary.ts'
 import { listRetries } from '../../ops/show/list-retries.ts'
 import { listRows } from '../../ops/show/list-rows.ts'
-import { nameInListing, nameInOutbox } from '../../ops/state-names.ts'
+import { nameInListing } from '../../ops/state-names.ts'
 import { readRow } from '../../ops/store/dynamo-outbox-rows.ts'
 import { type Names, namesOf } from '../../ops/stored-messages/dead-item.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
+import { readProgress } from '../../ops/wiring/owed.ts'
 import type { Answers, DevTools, EventLine, EventList } from './api.ts'
-import { isFailed } from './describe-state.ts'
+import { isFailed, worstOf } from './describe-state.ts'
+import { storyOf } from './event-story.ts'
 import { countKinds } from './fold.ts'
 import { lineOf, localLines, readLocalTables } from './local-events.ts'
 
@@ -103,7 +106,8 @@ async function listOpenEvents(system: CheckedSystem): Promise<EventList> {
       ...((isFailed(nameInListing(item)) || ('nextAt' in item && failedBeforeTurn(item))) && { failure: item.reason }),
     }),
   )
-  const lines = [...failed, ...lists.flatMap(({ rows }) => rows.map(lineOf))]
+  const worst = [...Map.groupBy(failed, ({ id }) => id).values()].flatMap((own) => worstOf(own) ?? [])
+  const lines = [...worst, ...lists.flatMap(({ rows }) => rows.map(lineOf))]
   return {
     events: [...new Map(lines.map((line) => [line.id, line])).values()],
     more: (retries.next ?? dead.next) !== undefined || dead.hidden > 0 || lists.some(({ more }) => more),
@@ -126,12 +130,21 @@ async function findByName(system: CheckedSystem, text: string, known: readonly N
       .map((_, n) => ({ source: words.slice(0, n + 1).join(' '), key: words.slice(n + 1).join(' ') })),
   ]
   const byId = await readKnown(system, text)
-  if (byId.ledgerEntries.length > 0) {
-    const row = byId.row?.summary ?? { state: 'relayed' }
-    return [{ ...namesOf(byId.names), id: text, state: row.state, stateName: nameInOutbox(row) }]
-  }
+  if (byId.ledgerEntries.length > 0) return [await describeFound(system, byId)]
   const rows = await Promise.all(refs.map((ref) => findRow(system, ref, {}).catch(ignoreWrongName)))
-  return rows.flatMap((row) => (row === undefined ? [] : [lineOf(row.summary)]))
+  const found = rows.filter((row) => row !== undefined)
+  return Promise.all(
+    found.map(async (row) => describeFound(system, { ...(await readKnown(system, row.summary.id)), row })),
+  )
+}
+
+/** Gives an event the state that its timeline shows. */
+async function describeFound(system: CheckedSystem, event: FoundEvent): Promise<EventLine> {
+  const { id, row, names } = event
+  const line = { ...(row ? lineOf(row.summary) : { state: 'relayed' as const }), ...namesOf(names), id }
+  if (row?.summary.state === 'dead') return { ...line, stateName: 'dead' }
+  const { stateName } = storyOf(describeInChain({ id, depth: 0 }, event, await readProgress(system)), [], undefined)
+  return { ...line, stateName }
 }
 
 /** Treats search text that is not a valid source or key as "no match". Rethrows other errors. */

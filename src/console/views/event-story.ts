@@ -5,7 +5,7 @@ import { hasUnprovenRun } from '../../ops/lapsed-claim.ts'
 import { nextRunOf, plannedWait } from '../../ops/planned-waits.ts'
 import type { HistoryEntry } from '../../ops/row-summary.ts'
 import type { EventView } from '../../ops/show/show-event.ts'
-import { nameInOutbox } from '../../ops/state-names.ts'
+import { nameInChain } from '../../ops/state-names.ts'
 import { progressText, withoutRow } from '../../ops/wiring/owed.ts'
 import type { DevFile, DevTools, EventStory, HandlerRun, HandlerStory, Step } from './api.ts'
 import { describeState, type HandlerResult, stackOf, statesOf, worstState } from './describe-state.ts'
@@ -38,7 +38,7 @@ export function storyOf(event: ChainEvent, own: readonly Step[], dev: DevTools |
   // the currently loaded code. The user may have added the first handler for this type after the event was written, and
   // `dev` then still delivers the event.
   const awaited =
-    dev !== undefined && isUntouched && event.state === 'relayed'
+    dev !== undefined && isUntouched && nameInChain(event) === 'relayed'
       ? awaitedHandlers(dev.files(), event.type, []).map((name) => ({ name, text: 'not started' }))
       : withoutRow(event).map((one) => ({ name: one.name, text: progressText(one) }))
   const handlers = [
@@ -63,7 +63,7 @@ export function storyOf(event: ChainEvent, own: readonly Step[], dev: DevTools |
   return {
     ...event,
     state: event.state ?? 'unknown',
-    stateName: worst?.stateName ?? (event.state === undefined ? 'unknown' : nameInOutbox({ state: event.state })),
+    stateName: worst?.stateName ?? nameInChain(event) ?? 'unknown',
     ...omitUndefined({ handled: worst?.state }),
     handlers,
     steps: inOrder([...own, ...crashes]),

@@ -4,6 +4,7 @@ import { readEffects } from '../../ledger/operations/dynamo-pages.ts'
 import type { HandlerState, LedgerEntry, LedgerEvent } from '../../ledger/store/ledger-entries.ts'
 import type { RowState } from '../../table/row.ts'
 import { shownRow } from '../planned-waits.ts'
+import { nameInOutbox } from '../state-names.ts'
 import { readEverywhere } from '../store/read-event.ts'
 import { type Names, namesOf } from '../stored-messages/dead-item.ts'
 import type { CheckedSystem } from '../system.ts'
@@ -27,6 +28,11 @@ export type ChainEvent = Names &
     /** When the event was created, in epoch milliseconds. */
     readonly created?: number
     readonly forgotten?: true
+    /**
+     * Set if an operator has discarded the outbox row, whose `state` is then `relayed`.
+     * @hidden
+     */
+    readonly discarded?: true
     readonly handlers: readonly HandlerState[]
   }
 
@@ -177,6 +183,7 @@ export function describeInChain(step: Omit<Step, 'names'>, found: FoundEvent, fi
     state: row?.summary.state,
     created: row?.summary.created,
     forgotten: forgotten || undefined,
+    discarded: (row && nameInOutbox(row.summary) === 'discarded') || undefined,
   })
   return {
     ...step,
