@@ -4,7 +4,7 @@ import { operatedNames, readDeployedOutboxes } from '../../../src/deployment/dep
 import type { EventView, OutboxStatus, VerifyResult } from '../../../src/ops/index.ts'
 import { runVerifier } from '../../../src/ops/verify/verifier.ts'
 import { kindsOf } from './harness/check.ts'
-import { idOf, untilSent } from './harness/incidents.ts'
+import { idOf, placeInGroup, untilSent } from './harness/incidents.ts'
 import { eventOf, HOUR, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
 import type { DeployedConsumer, Order } from './harness/stack.ts'
 import { BRIEFLY, MOVED, moving, NAME, openMove, staying } from './moving.ts'
@@ -214,16 +214,30 @@ it('without `ignore`, an event of a moved type becomes a dead letter, and a redr
   expect(reportsOf(shop)).toEqual(['r1', 'r2'])
 })
 
-it.each([true, false])('a consumer is replaced by one with `fifo: %s`', async (fifo) => {
-  const shop = openShop(1, () => ({ consumers: { shipping: { fifo: !fifo } } }))
+it.each([
+  { fifo: true, topic: undefined },
+  { fifo: true, topic: 'orders' },
+  { fifo: false, topic: undefined },
+])('a consumer with a dead letter is replaced by one with `fifo: $fifo` (topic: $topic)', async ({ fifo, topic }) => {
+  const shop = openShop(1, () => ({ consumers: { shipping: { fifo: !fifo, topic } } }))
+  const page = await shop.read('reference/deployment.md#replace-a-consumer-or-its-queue')
   await shop.start()
+  shop.app.refused.add('prepare-parcel stuck')
+  await placeInGroup(shop, 'stuck')
   const { addConsumer, drain, switchOver } = await openMove(shop, () => true, 'shipping')
+  page.says('to a new consumer, and give that one the new setting')
   await addConsumer({ fifo })
   await drain()
   await switchOver()
-  const { late, ...rest } = await shop.redriveAndFinish()
+
+  shop.app.failing.add('prepare-parcel first')
+  shop.app.refused.delete('prepare-parcel stuck')
+  expect((await shop.json('redrive --handler shipping/prepare-parcel --yes')).done).toBe(1)
+  await placeInGroup(shop, 'first', 'second')
+  const { late = [], ...rest } = await shop.redriveAndFinish()
   expect(rest).toEqual({})
   // A standard queue keeps no order.
+  expect(late.includes('prepare-parcel first')).toBe(!fifo)
   expect(kindsOf(late).filter((kind) => kind !== 'prepare-parcel')).toEqual([])
 })
 

@@ -53,6 +53,8 @@ async function failOverAndBack(seed: number, hours: number) {
   await shop.pass(3 * MINUTE, 0)
   over.says("disable the relay's event source mappings and the sweeper's schedule")
   await shop.deploy({ hasRelay: false, hasSweeper: false }, BRIEFLY)
+  over.says('Wait two minutes')
+  await shop.pass(2 * MINUTE, 0)
   await shop.place('a', 'pending')
   await shop.pass(5000, 0)
   link(false)

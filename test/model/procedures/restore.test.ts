@@ -25,10 +25,17 @@ type Story = Partial<Record<'before' | 'meanwhile' | 'repeat', () => Promise<unk
 
 describe('restoring the outbox table', () => {
   /** Plays the first four steps, with a backup that is 17 minutes old. Returns the timers that are lost. */
-  async function restore(shop: Shop, { before = nothing, meanwhile = nothing, repeat = nothing }: Story = {}) {
+  async function restore(
+    shop: Shop,
+    { before = nothing, meanwhile = nothing, repeat = nothing }: Story = {},
+    stopsSweeper = true,
+  ) {
     const page = await shop.read('operate/restore.md#restore-the-outbox-table')
-    const setMappings = (isEnabled: boolean) =>
-      shop.deploy({ consumers: { shop: { isEnabled }, shipping: { isEnabled } } })
+    const setRunning = (isEnabled: boolean) =>
+      shop.deploy({
+        hasSweeper: isEnabled || !stopsSweeper,
+        consumers: { shop: { isEnabled }, shipping: { isEnabled } },
+      })
     await shop.start()
     await before()
     const { items: backup } = await backUp(shop, 'outbox')
@@ -38,7 +45,10 @@ describe('restoring the outbox table', () => {
 
     page.says('disable the event source mappings of all consumers')
     shop.traffic.isOn = false
-    await setMappings(false)
+    page.says("Disable the sweeper's schedule")
+    await setRunning(false)
+    page.says('Then wait two minutes')
+    await shop.pass(2 * MINUTE)
     shop.table('restored', 'outbox', backup)
     await repeat()
     await shop.deploy({ outboxTable: 'restored' })
@@ -50,7 +60,8 @@ describe('restoring the outbox table', () => {
     const lost = shop.written.filter(({ id }) => isLost(id))
     expect(lost).not.toEqual([])
     shop.traffic.isOn = true
-    await setMappings(true)
+    page.says("Enable the sweeper's schedule by hand")
+    await setRunning(true)
     return { shop, page, lost }
   }
 
@@ -118,6 +129,53 @@ describe('restoring the outbox table', () => {
     await shop.redriveAndFinish()
     expect(shop.record.effects.filter(({ text }) => text === 'remind moved')).toHaveLength(effects)
   })
+
+  /** Moves 60 timers, so that one is due every five seconds from step 1 on. Returns how often each has fired. */
+  async function restoreAmidTimers(seed: number, stopsSweeper: boolean): Promise<readonly number[]> {
+    const shop = openShop(seed)
+    const names = Array.from({ length: 60 }, (_, n) => `moved${n}`)
+    const ids = new Map<string, string | undefined>()
+    let firstAt = shop.now() + DAY
+    const hasFired = (name: string): boolean =>
+      shop
+        .table('outbox')
+        .items()
+        .some(({ id, shard }) => id?.S === ids.get(name) && !shard?.S?.startsWith('t#'))
+    const setAll = (outboxTable: string, canceled: readonly string[] = []): Promise<void> =>
+      shop.perform(async () => {
+        const outbox = shop.outboxFor(shop.stage.spawn('writer'), { ...shop.stack(), outboxTable })
+        const set = async (timer: string, n: number): Promise<void> => {
+          const event = eventOf('order.reminder', { name: timer, n: 0 }, { timer, deliverAt: firstAt + n * 5000 })
+          const request = canceled.includes(timer) ? { cancels: [{ source: 'shop', timer }] } : { events: [event] }
+          ids.set(timer, (await outbox.transact(request)).events[0]?.id)
+        }
+        await Promise.all(names.map(set))
+      })
+    const story: Story = {
+      before: () => setAll('outbox'),
+      meanwhile: () => {
+        firstAt = shop.now() + 17 * MINUTE
+        return setAll('outbox')
+      },
+      repeat: () => {
+        const fired = names.filter(hasFired)
+        // Wake-ups that were queued before step 1 have fired these.
+        expect(fired).not.toEqual([])
+        return setAll('restored', fired)
+      },
+    }
+    await restore(shop, story, stopsSweeper)
+    await shop.redriveAndFinish()
+    return names.map((name) => shop.record.effects.filter(({ text }) => text === `remind ${name}`).length)
+  }
+
+  it.each(SEEDS)('fires each moved timer once, even if it is due during the restore (seed %i)', async (seed) => {
+    expect(await restoreAmidTimers(seed, true)).toEqual(Array(60).fill(1))
+  })
+
+  it('fires some of them twice, if the sweeper keeps running', async () => {
+    expect(await restoreAmidTimers(SEED, false)).toContain(2)
+  })
 })
 
 describe('restoring a ledger', () => {
@@ -162,8 +220,9 @@ describe('restoring a ledger', () => {
     app.refused.delete('confirm unwanted')
     await shop.pass(15 * MINUTE)
 
-    page.says("Disable the consumer's event source mapping")
+    page.says("Disable the consumer's event source mapping, and wait two minutes")
     await shop.deploy({ consumers: { shop: { isEnabled: false } } }, { orders: 4 })
+    await shop.pass(2 * MINUTE, 0)
     await shop.place('own', 'queued')
     await untilSent(shop)
     page.says('Restore the tables that the handlers write to the same point in time')
@@ -171,7 +230,7 @@ describe('restoring a ledger', () => {
     const since = record.effects.splice(backup.effects)
     record.effects.push(...since.filter(({ effect }) => effect === 'prepare-parcel'))
     const charged = since.filter(({ effect }) => effect === 'charge').map(({ name }) => name)
-    page.says('leave these out for work that they have done before')
+    page.says('whether it has handled this event before. If so, commit your items, but leave out')
     const handlers = change?.((effect, { name }) => since.some(({ text }) => text === `${effect} ${name}`))
     await shop.deploy(
       { consumers: { shop: { ledgerTable: 'restored', ...(handlers && { handlers }) } } },
