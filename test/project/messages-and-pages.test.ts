@@ -40,6 +40,13 @@ const REFERENCED: readonly string[] = [
 /** Former headings that users' own runbooks and code may link to. */
 const RENAMED: readonly string[] = [
   'docs/guides/destinations.md#custom-destinations-such-as-sns',
+  'docs/guides/console.md#monorepos-and-path-aliases',
+  ...[
+    'plan-for-a-backlog',
+    'fan-out-in-pages-with-checkpoints',
+    'long-running-handlers',
+    'compensate-after-a-failure-sagas',
+  ].map((anchor) => `docs/guides/handle-events.md#${anchor}`),
   'docs/operate/restore.md#steps',
   'docs/operate/restore.md#what-is-handled-again',
   ...[

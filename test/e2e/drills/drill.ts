@@ -8,7 +8,7 @@ import { heartbeatUpdate } from '../../../src/table/heartbeat.ts'
 import { type RouteOutline, routesHash, routesUpdate } from '../../../src/table/stored-routes.ts'
 import { startDynamo } from '../../support/dynamo.ts'
 import { openOnCall, type Service } from '../../support/on-call.ts'
-import { readBlocks, withYes } from '../../support/pages.ts'
+import { linkedSections, readCommands, withYes } from '../../support/pages.ts'
 import { comparePermissions, REQUEST } from './operator-role.ts'
 
 const COMMAND = [
@@ -82,10 +82,11 @@ export async function openDrill(services: Record<string, Service>, options?: { f
       swept.routesHash = routesHash(routes)
     },
     json: async (line: string, code = 0) => JSON.parse((await type(`${line} --json`, code)).out),
-    /** Opens a section of a page. The result types its next command that begins with `name`, with the drill's `names`. It adds --yes to a dry run that can do harm, unless `stays` is set. */
+    /** Opens a section of a page, followed by those that it links to. The result types its next command that begins with `name`, with the drill's `names`. It adds --yes to a dry run that can do harm, unless `stays` is set. */
     read: async (section: string, names: Record<string, string> = {}) => {
-      const lines = (await readBlocks(`docs/${section}`))
-        .flatMap((block) => (block.kind === 'commands' ? block.lines : []))
+      const sections = [`docs/${section}`, ...(await linkedSections(`docs/${section}`))]
+      const lines = (await Promise.all(sections.map(readCommands)))
+        .flat()
         .map((line) => line.replace(/^npx dynamodb-outbox /, ''))
       return (name: string, code = 0, stays?: 'dry'): Promise<Typed> => {
         const at = lines.findIndex((line) => line.startsWith(name))

@@ -1,16 +1,13 @@
 import { join } from 'node:path'
 import { DynamoDBDocumentClient } from '@aws-sdk/lib-dynamodb'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { TransactionalOutbox } from '../../../cdk/index.ts'
 import { createConsumer, createLedger, on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { createSqsPublisher } from '../../../src/relay/index.ts'
-import { someFunction, synthesise } from '../../support/cdk.ts'
 import { createConsumerKit } from '../../support/consumer-kit.ts'
 import { peakOf } from '../../support/starts.ts'
 import { upTo } from '../../support/up-to.ts'
-import { atEachRequest, followedBy, refused, type Trouble, unanswered } from '../../support/wire.ts'
-import { HOUR, MINUTE, openWiredShop, type WiredShop } from '../../support/wired-shop.ts'
+import { MINUTE, openWiredShop } from '../../support/wired-shop.ts'
 import { openPage, writePage } from './open-page.ts'
 
 const PAGE = 'docs/guides/handle-events.md'
@@ -45,51 +42,6 @@ it("`ctx.commit` marshals a class instance with the options of the ledger's docu
   await createOutbox().transact({ events: [{ source: 'shop', type: 'order.placed', data: {} }] })
   await aws.idle()
   expect(await read('shipments')).toEqual([{ orderId: 'o-1', parcel: { grams: 200 } }])
-})
-
-async function prepareWarehouse(status: number) {
-  const { reserveStock } = await import(join(await writePage(PAGE), 'reserve-stock.ts'))
-  const warehouse = vi.fn(async () => new Response('', { status }))
-  vi.stubGlobal('fetch', warehouse)
-  onTestFinished(() => void vi.unstubAllGlobals())
-  const open = async () => {
-    const shop = openWiredShop({ handler: { maxAttempts: reserveStock.maxAttempts }, ignore: ['reservation.failed'] })
-    shop.handle = ({ event, ctx }) => reserveStock.run(event, ctx)
-    await shop.write({ key: 'k' })
-    return shop
-  }
-  return { open, warehouse }
-}
-
-const failures = ({ outboxRows }: WiredShop) =>
-  outboxRows.items().filter(({ type }) => type?.S === 'reservation.failed').length
-
-it.each([
-  ['emits no failure event if the warehouse API succeeds', 200, 1, 0],
-  ['emits `reservation.failed` if the warehouse API keeps failing', 500, 2, 1],
-])('the saga sample %s', async (_, status, calls, failed) => {
-  const { open, warehouse } = await prepareWarehouse(status)
-  const shop = await open()
-  await shop.run(HOUR)
-  expect([warehouse.mock.calls.length, failures(shop), await shop.listed()]).toEqual([calls, failed, []])
-})
-
-it.each<[string, (shop: WiredShop) => Trouble]>([
-  ['fails', () => refused()],
-  ['loses its response', () => unanswered],
-  ['is followed by a crash', (shop) => followedBy(shop.crash)],
-])('the saga sample emits `reservation.failed` exactly once, even if any single AWS request %s', async (_, trouble) => {
-  const { open } = await prepareWarehouse(500)
-  await atEachRequest(
-    open,
-    (shop) => shop.consumer,
-    (shop) => shop.run(HOUR),
-    async (shop, match, where) => {
-      shop.consumer.once(match, trouble(shop))
-      await shop.run(3 * HOUR)
-      expect([failures(shop), await shop.listed()], where).toEqual([1, []])
-    },
-  )
 })
 
 async function openWith(file: string, provider: (url: string, init: RequestInit) => Promise<Response>) {
@@ -136,13 +88,6 @@ it('`rateLimit.key` gives each tenant its own quota', async () => {
   expect(of('small')).toEqual([expect.toSatisfy((at: number) => at < begun + 30_000)])
 })
 
-it('the fan-out sample emits one event per recipient', async () => {
-  const { aws, open, put } = await openPage(PAGE, { recipients: ['campaign', 'id'] })
-  for (const n of upTo(100)) await put('recipients', { campaign: 'spring', id: `r${n}`, email: `${n}@example.org` })
-  const { events } = await aws.runHandler((await open('fan-out.ts')).fanOut, { key: 'spring', data: {} })
-  expect(events.map(({ key }) => key).sort()).toEqual(Array.from(upTo(100), (n) => `spring/r${n}`).sort())
-})
-
 it.each([
   ['hold', 'wait until a dead letter is redriven', [1, 3]],
   ['continue', 'run before a dead letter is redriven', [3, 2]],
@@ -184,13 +129,4 @@ it('`onDeadLetter: hold` blocks a group across event types that share a handler 
   await kit.redriveAll()
   await kit.drain()
   expect(written()).toMatchObject(['placed', 'shipped'].map((status) => ({ Put: { Item: { pk: 'o-1', status } } })))
-})
-
-it('the sample alarm watches the HandlerFailed metric', async () => {
-  const { alarmOnFailures } = await import(join(await writePage(PAGE), 'failure-alarm.ts'))
-  const template = synthesise((stack) => {
-    const outbox = new TransactionalOutbox(stack, 'Outbox')
-    alarmOnFailures(outbox.addConsumer('Mail', { handler: someFunction(stack), consumerName: 'mail' }))
-  })
-  template.hasResourceProperties('AWS::CloudWatch::Alarm', { MetricName: 'HandlerFailed', Threshold: 3 })
 })

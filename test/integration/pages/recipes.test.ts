@@ -19,7 +19,7 @@ import { orderedRow } from '../../support/outbox-rows.ts'
 import { createRelayWorld } from '../../support/relay-world.ts'
 import { deployedRoutes } from '../../support/routed-functions.ts'
 import { upTo } from '../../support/up-to.ts'
-import { asks, refused, type Trouble, unanswered } from '../../support/wire.ts'
+import { asks, atEachRequest, followedBy, refused, type Trouble, unanswered } from '../../support/wire.ts'
 import { ANN, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../support/wired-shop.ts'
 import { openPage, writePage } from './open-page.ts'
 
@@ -337,4 +337,58 @@ describe('an event type that has no handler yet', () => {
     expect(gapsIn(warn.mock.calls.flat())).toEqual([expect.stringContaining("`ignore: ['page.printed']`")])
     warn.mockClear()
   })
+})
+
+async function prepareWarehouse(status: number) {
+  const { reserveStock } = await load('reserve-stock.ts')
+  const warehouse = vi.fn(async () => new Response('', { status }))
+  vi.stubGlobal('fetch', warehouse)
+  onTestFinished(() => void vi.unstubAllGlobals())
+  const open = async () => {
+    const shop = openWiredShop({ handler: { maxAttempts: reserveStock.maxAttempts }, ignore: ['reservation.failed'] })
+    shop.handle = ({ event, ctx }) => reserveStock.run(event, ctx)
+    await shop.write({ key: 'k' })
+    return shop
+  }
+  return { open, warehouse }
+}
+
+const failures = ({ outboxRows }: WiredShop) =>
+  outboxRows.items().filter(({ type }) => type?.S === 'reservation.failed').length
+
+it.each([
+  ['emits no failure event if the warehouse API succeeds', 200, 1, 0],
+  ['emits `reservation.failed` if the warehouse API keeps failing', 500, 2, 1],
+])('the saga sample %s', async (_, status, calls, failed) => {
+  const { open, warehouse } = await prepareWarehouse(status)
+  const shop = await open()
+  await shop.run(HOUR)
+  expect([warehouse.mock.calls.length, failures(shop), await shop.listed()]).toEqual([calls, failed, []])
+})
+
+it.each<[string, (shop: WiredShop) => Trouble]>([
+  ['fails', () => refused()],
+  ['loses its response', () => unanswered],
+  ['is followed by a crash', (shop) => followedBy(shop.crash)],
+])('the saga sample emits `reservation.failed` exactly once, even if any single AWS request %s', async (_, trouble) => {
+  const { open } = await prepareWarehouse(500)
+  await atEachRequest(
+    open,
+    (shop) => shop.consumer,
+    (shop) => shop.run(HOUR),
+    async (shop, match, where) => {
+      shop.consumer.once(match, trouble(shop))
+      await shop.run(3 * HOUR)
+      expect([failures(shop), await shop.listed()], where).toEqual([1, []])
+    },
+  )
+})
+
+it('the sample alarm watches the HandlerFailed metric', async () => {
+  const { alarmOnFailures } = await load('failure-alarm.ts')
+  const template = synthesise((stack) => {
+    const outbox = new TransactionalOutbox(stack, 'Outbox')
+    alarmOnFailures(outbox.addConsumer('Mail', { handler: someFunction(stack), consumerName: 'mail' }))
+  })
+  template.hasResourceProperties('AWS::CloudWatch::Alarm', { MetricName: 'HandlerFailed', Threshold: 3 })
 })

@@ -8,7 +8,7 @@ import { openPage } from './open-page.ts'
 async function openNoting(tables: Readonly<Record<string, readonly string[]>>) {
   const page = await openPage('docs/guides/write-events.md', tables)
   const delivered: string[] = []
-  const types = ['order.placed', 'order.canceled', 'invoice.paid']
+  const types = ['order.placed', 'invoice.paid']
   const note = on(types, 'note', ({ type, data }) => delivered.push(`${type} ${(data as { orderId: string }).orderId}`))
   await page.aws.deliverTo(createConsumer({ name: 'notes', handlers: [note] }))
   return { ...page, delivered }
@@ -17,25 +17,16 @@ async function openNoting(tables: Readonly<Record<string, readonly string[]>>) {
 it("the guide's samples deliver exactly one event for each successful write", async () => {
   const { aws, open, put, delivered } = await openNoting({ orders: ['orderId'], invoices: ['orderId'] })
   const { placeOrder } = await open('orders.ts')
-  const { cancelOrder } = await open('cancel-order.ts')
   const { checkout } = await open('checkout.ts')
   const { payInvoice } = await open('pay-invoice.ts')
 
   for (const _ of ['call', 'retry']) await placeOrder('o-1', 42)
-  await put('orders', { orderId: 'o-2', version: 1 })
-  await cancelOrder('o-2', 1)
-  await expect(cancelOrder('o-2', 1)).rejects.toMatchObject({ code: 'CONDITION_FAILED' })
   await checkout('o-3', 7)
   expect(await payInvoice('o-3')).toBe('paid')
   await put('invoices', { orderId: 'o-4', canceled: true })
   expect(await payInvoice('o-4')).toBe('canceled')
   await aws.idle()
-  expect(delivered.toSorted()).toEqual([
-    'invoice.paid o-3',
-    'order.canceled o-2',
-    'order.placed o-1',
-    'order.placed o-3',
-  ])
+  expect(delivered.toSorted()).toEqual(['invoice.paid o-3', 'order.placed o-1', 'order.placed o-3'])
 })
 
 it('a Zod schema restores Date, BigInt and Buffer values for the handler', async () => {
