@@ -10,6 +10,7 @@ import {
 import { GetQueueAttributesCommand, SetQueueAttributesCommand, SQSClient } from '@aws-sdk/client-sqs'
 import type { Finding } from '../../../src/ops/index.ts'
 import { TIME_LIMITS } from './clients.ts'
+import { enableAtEnd } from './mappings.ts'
 import { outbox } from './outbox-command.ts'
 import { follow } from './pages.ts'
 import { lambda, output, resourceId } from './sample.ts'
@@ -44,6 +45,7 @@ export async function fixDrifts(folder: string): Promise<string> {
   await changeQueue(queue, { DelaySeconds: '1' })
   const before = await settings()
 
+  await using _mapping = enableAtEnd(relay)
   const retries = { MaximumRetryAttempts: -1, BisectBatchOnFunctionError: false }
   await changeMapping(relay, { Enabled: false, FunctionResponseTypes: [], ...retries })
   await changeMapping(shop, { FunctionResponseTypes: [] })

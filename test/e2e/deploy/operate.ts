@@ -3,17 +3,10 @@ import { PurgeQueueCommand, SQSClient } from '@aws-sdk/client-sqs'
 import { SOURCE } from '../../../examples/shop/src/events.ts'
 import type { DeadGroup, OutboxStatus, RedriveSummary, ReplaySummary } from '../../../src/ops/index.ts'
 import { TIME_LIMITS } from './clients.ts'
+import { whileDisabled } from './mappings.ts'
 import { killRepeatedly, outbox } from './outbox-command.ts'
 import { follow } from './pages.ts'
-import {
-  deleteShopItem,
-  enableMapping,
-  expectEffects,
-  output,
-  putShopItem,
-  requestMails,
-  resourceId,
-} from './sample.ts'
+import { deleteShopItem, expectEffects, output, putShopItem, requestMails, resourceId } from './sample.ts'
 import { eventually, untilQueueHasChanged } from './shell.ts'
 
 const MAILS = 100
@@ -53,15 +46,15 @@ export async function repairPurgedQueue(shop: string): Promise<void> {
 /** The consumer stands still, and somebody purges its queue with three mails of this order. */
 async function purgeMails(order: string): Promise<void> {
   const [UUID, QueueUrl] = [await resourceId('OrdersMapping'), await output('OrdersQueue')]
-  await enableMapping(UUID, false)
-  await requestMails(order, [`${order}-1`, `${order}-2`, `${order}-3`])
-  await eventually('the events to be relayed', async () => {
-    const { pending, consumers } = (await outbox<OutboxStatus>('status')).json
-    return pending.count === 0 && consumers.some(({ queue }) => queue.visible === 3)
+  await whileDisabled(UUID, async () => {
+    await requestMails(order, [`${order}-1`, `${order}-2`, `${order}-3`])
+    await eventually('the events to be relayed', async () => {
+      const { pending, consumers } = (await outbox<OutboxStatus>('status')).json
+      return pending.count === 0 && consumers.some(({ queue }) => queue.visible === 3)
+    })
+    await new SQSClient(TIME_LIMITS).send(new PurgeQueueCommand({ QueueUrl }))
+    await untilQueueHasChanged()
   })
-  await new SQSClient(TIME_LIMITS).send(new PurgeQueueCommand({ QueueUrl }))
-  await untilQueueHasChanged()
-  await enableMapping(UUID, true)
 }
 
 /** A redrive reads much before it changes anything. So these kills are at its first two sends. */

@@ -3,6 +3,7 @@ import { SetQueueAttributesCommand, SQSClient } from '@aws-sdk/client-sqs'
 import { systemClock } from '../../../src/base/clock.ts'
 import type { EventView, OutboxStatus } from '../../../src/ops/index.ts'
 import { TIME_LIMITS } from './clients.ts'
+import { currentRegion } from './login.ts'
 import { outbox } from './outbox-command.ts'
 import { follow } from './pages.ts'
 import { deleteShopItem, expectEffects, output, putShopItem, requestMails } from './sample.ts'
@@ -27,7 +28,7 @@ export async function followPagesForOperators(shop: string): Promise<void> {
   await follow('docs/reference/own-resources.md', `${shop}/own-resources`)
   await follow('docs/guides/workers.md', `${shop}/workers`)
   await follow('docs/guides/several-stacks.md', `${shop}/several-stacks`, {
-    'eu-central-1': process.env['AWS_REGION'] ?? '',
+    'eu-central-1': await currentRegion(),
   })
   await follow('docs/operate/restore.md', shop, names)
   await tableNamed('restored').remove()

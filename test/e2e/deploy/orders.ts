@@ -1,7 +1,7 @@
 import type { OutboxStatus } from '../../../src/ops/index.ts'
+import { whileDisabled } from './mappings.ts'
 import { outbox } from './outbox-command.ts'
 import {
-  enableMapping,
   expectEffects,
   output,
   placeOrder,
@@ -40,15 +40,15 @@ export async function placeOrders(): Promise<void> {
 /** With the stream turned off, only the sweeper is left. It starts after two minutes. */
 export async function deliverBySweeper(): Promise<void> {
   const stream = await output('RelayMapping')
-  await enableMapping(stream, false)
-  await placeOrder({ orderId: 'late', customerId: 'ann', sku: 'tea', quantity: 1 })
-  await eventually('its events to be pending', async () => {
-    return (await outbox<OutboxStatus>('status')).json.pending.count === 2
-  })
-  await eventually('its reservation and its mail', async () => {
-    return (await readEffects()).get('late') === 'MAIL 1, ORDER, RESERVATION reserved'
+  await whileDisabled(stream, async () => {
+    await placeOrder({ orderId: 'late', customerId: 'ann', sku: 'tea', quantity: 1 })
+    await eventually('its events to be pending', async () => {
+      return (await outbox<OutboxStatus>('status')).json.pending.count === 2
+    })
+    await eventually('its reservation and its mail', async () => {
+      return (await readEffects()).get('late') === 'MAIL 1, ORDER, RESERVATION reserved'
+    })
   })
   // The stream delivers what the sweeper has sent already, and the event for the parcel.
-  await enableMapping(stream, true)
   await expectEffects({ late: RESERVED })
 }

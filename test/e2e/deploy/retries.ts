@@ -11,8 +11,9 @@ import { chunksOf } from '../../../src/base/chunks.ts'
 import { createOutbox, type NewEvent } from '../../../src/index.ts'
 import type { OutboxStatus } from '../../../src/ops/index.ts'
 import { TIME_LIMITS } from './clients.ts'
+import { whileDisabled } from './mappings.ts'
 import { outbox } from './outbox-command.ts'
-import { dynamo, enableMapping, lambda, resourceId } from './sample.ts'
+import { dynamo, lambda, resourceId } from './sample.ts'
 import { eventually, pace, type } from './shell.ts'
 
 /* How Lambda treats a consumer that often retries, exits, hangs or is throttled. AWS's documentation leaves this open. */
@@ -116,13 +117,13 @@ async function wasThrottled(functionName: string, StartTime: Date): Promise<bool
 /** The consumer starts only when all events are in its queue, so that it gets full batches. */
 async function writeBacklog(events: readonly NewEvent[]): Promise<void> {
   const mapping = await resourceId('OutboxCheckMapping', STACK)
-  await enableMapping(mapping, false)
-  await write(events)
-  await eventually('the backlog', async () => {
-    const { pending } = (await outbox<OutboxStatus>('status', '--system', STACK)).json
-    return pending.count === 0
+  await whileDisabled(mapping, async () => {
+    await write(events)
+    await eventually('the backlog', async () => {
+      const { pending } = (await outbox<OutboxStatus>('status', '--system', STACK)).json
+      return pending.count === 0
+    })
   })
-  await enableMapping(mapping, true)
 }
 
 async function write(all: readonly NewEvent[]): Promise<void> {

@@ -13,6 +13,7 @@ import { checkLimitsAndPages, checkRepeatedTransaction, checkStatements } from '
 import { TIME_LIMITS } from './clients.ts'
 import { findNothing, findWhatNeedsDeployment, fixDrifts } from './doctor.ts'
 import { installEmulator, PYTHON, startEmulator } from './emulator/start.ts'
+import { currentRegion, logInWithProfile } from './login.ts'
 import { migrateProducer } from './migration.ts'
 import { moveHandler } from './move.ts'
 import { dieAHundredTimes, killRedrives, redriveAll, repairPurgedQueue, replayAll } from './operate.ts'
@@ -124,6 +125,7 @@ process.env['NODE_COMPILE_CACHE'] ??= join(folder, 'compiled')
 if (values.install && target === 'emulator') await installEmulator()
 const emulator = target === 'emulator' ? await startEmulator(folder) : undefined
 Object.assign(process.env, emulator?.env)
+if (emulator !== undefined) await logInWithProfile(folder)
 
 const { step, results } = createSteps({
   wanted,
@@ -233,7 +235,7 @@ async function runSteps(): Promise<void> {
 
 /** Returns the exit code. */
 async function test(): Promise<number> {
-  const region = await new DynamoDBClient(TIME_LIMITS).config.region()
+  const region = await currentRegion()
   print(`In ${region} on ${onAws ? 'AWS' : 'the emulator'}, this test creates and then deletes:\n${names}`)
   if (wanted.some((part) => part !== 'assumptions' && part !== 'rehearsal'))
     print('It also runs cdk bootstrap. The stack CDKToolkit stays, with the code that was uploaded to its bucket.')

@@ -3,13 +3,7 @@ import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { CloudFormationClient, paginateListStackResources } from '@aws-sdk/client-cloudformation'
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
-import {
-  GetEventSourceMappingCommand,
-  GetFunctionConfigurationCommand,
-  InvokeCommand,
-  LambdaClient,
-  UpdateEventSourceMappingCommand,
-} from '@aws-sdk/client-lambda'
+import { GetFunctionConfigurationCommand, InvokeCommand, LambdaClient } from '@aws-sdk/client-lambda'
 import { DeleteCommand, DynamoDBDocumentClient, PutCommand, paginateScan } from '@aws-sdk/lib-dynamodb'
 import { ConfirmationRequested, SOURCE } from '../../../examples/shop/src/events.ts'
 import type { Order } from '../../../examples/shop/src/place-order.ts'
@@ -63,14 +57,6 @@ export async function updateInPlace(): Promise<string> {
   const { Environment } = await lambda.send(relay)
   assert.equal(Environment?.Variables?.['OUTBOX_KEEP_RELAYED_SECONDS'], String(14 * 86_400))
   return `${Object.keys(before).length} resources are the same`
-}
-
-export async function enableMapping(UUID: string, Enabled: boolean): Promise<void> {
-  await lambda.send(new UpdateEventSourceMappingCommand({ UUID, Enabled }))
-  await eventually('the mapping to change', async () => {
-    const { State } = await lambda.send(new GetEventSourceMappingCommand({ UUID }))
-    return State === (Enabled ? 'Enabled' : 'Disabled')
-  })
 }
 
 /** Deletes the stack. Its table is gone too. */

@@ -19,10 +19,18 @@ export const pace = {
   lookMs: 250,
   /** A change of a queue to reach all of SQS. No state tells when it has. */
   queueSeconds: 0,
+  /** Lambda's pollers to stop, after their mapping says `Disabled`. AWS gives no upper bound. */
+  pollerSeconds: 0,
 }
 
 /** A new index can take over 25 minutes, the counts of a queue lag, and Lambda allows 15 management calls a second. */
-export const AWS_PACE: typeof pace = { changeSeconds: 2700, waitSeconds: 600, lookMs: 3000, queueSeconds: 60 }
+export const AWS_PACE: typeof pace = {
+  changeSeconds: 2700,
+  waitSeconds: 600,
+  lookMs: 3000,
+  queueSeconds: 60,
+  pollerSeconds: 120,
+}
 
 const stopping = new AsyncLocalStorage<AbortSignal>()
 
@@ -132,5 +140,7 @@ export async function eventually(
 
 /** Waits until a purge or a new setting of a queue is in effect. */
 export const untilQueueHasChanged = (): Promise<void> => sleep(pace.queueSeconds * 1000)
+
+export const untilPollersHaveStopped = (): Promise<void> => sleep(pace.pollerSeconds * 1000)
 
 const sleep = (ms: number): Promise<void> => delay(ms, undefined, { signal: stopping.getStore() })

@@ -13,9 +13,10 @@ import type { Finding } from '../../../src/ops/doctor/deployment.ts'
 import type { EventView } from '../../../src/ops/index.ts'
 import { freePort } from '../../support/free-port.ts'
 import { folderOf } from '../../support/released.ts'
+import { enableMapping, whileDisabled } from './mappings.ts'
 import { outbox } from './outbox-command.ts'
 import { follow, writeFiles } from './pages.ts'
-import { dynamo, enableMapping, lambda, resourceId, resourceIds } from './sample.ts'
+import { dynamo, lambda, resourceId, resourceIds } from './sample.ts'
 import { eventually, type } from './shell.ts'
 
 export const PAGE = 'docs/guides/without-cdk.md'
@@ -110,9 +111,9 @@ export async function failOnce(): Promise<void> {
   assert.equal(placed.FunctionError, undefined, placed.Payload?.transformToString())
   await eventually('the first attempt to fail', async () => (await show(id)).handlers[0]?.status === 'failed')
   // On a busy machine, a further attempt may have begun by now.
-  await enableMapping(UUID, false)
-  await dynamo.send(new DeleteCommand({ TableName, Key: { id } }))
-  await enableMapping(UUID, true)
+  await whileDisabled(UUID, async () => {
+    await dynamo.send(new DeleteCommand({ TableName, Key: { id } }))
+  })
   await untilHandled(id, 2)
 }
 

@@ -2,25 +2,14 @@ import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createOutbox } from '../../../src/index.ts'
-import type { EventView, Finding, OutboxStatus } from '../../../src/ops/index.ts'
+import type { EventView, Finding, OutboxStatus, RedriveSummary } from '../../../src/ops/index.ts'
 import { checkCycles } from '../../support/cycles.ts'
+import { assumeRole } from './login.ts'
 import { outboxAs } from './outbox-command.ts'
 import { dynamo } from './sample.ts'
 import { eventually, type } from './shell.ts'
 
 const APP = '--app "node test/e2e/deploy/two-stacks-app.ts"'
-
-async function assumeRole(arn: string): Promise<NodeJS.ProcessEnv> {
-  const { Credentials } = JSON.parse(
-    await type(`aws sts assume-role --role-arn ${arn} --role-session-name ann --output json`),
-  )
-  return {
-    ...process.env,
-    AWS_ACCESS_KEY_ID: Credentials.AccessKeyId,
-    AWS_SECRET_ACCESS_KEY: Credentials.SecretAccessKey,
-    AWS_SESSION_TOKEN: Credentials.SessionToken,
-  }
-}
 
 /** Each team redrives its own dead letter. The operator of one has only the permissions of `grantOperate`. */
 export async function deployTwoStacksTwice(parent: string): Promise<void> {
@@ -49,7 +38,8 @@ export async function deployTwoStacksTwice(parent: string): Promise<void> {
       const { json } = await outbox<{ readonly total: number }>('dead-letters')
       assert.equal(json.total, 1)
     })
-    await outbox('redrive', '--handler', 'shipping/ship', '--yes')
+    const { json: redriven } = await outbox<RedriveSummary>('redrive', '--handler', 'shipping/ship', '--yes')
+    assert.equal(redriven.done, 1, JSON.stringify(redriven))
     await eventually('the event to be handled', async () => {
       const { json } = await outbox<EventView>('show', 'shop', 'poisoned')
       assert.deepEqual(
