@@ -47,6 +47,7 @@ export default defineConfig([
     entry: {
       cli: 'src/cli/bin.ts',
       'demo-consumer': 'src/cli/demo/demo-consumer.ts',
+      'register-text': 'src/console/loader/register-text.ts',
       'register-tsx': 'src/console/loader/register-tsx.ts',
     },
     // The demo runs the sample on these sources, even if another version is installed in its folder.

@@ -154,7 +154,7 @@ async function load(file: string, io: Io, wanted: Exports): Promise<Answer> {
   for (const fallback of fallbacks) {
     const answer = await loadWith(fallback, file, io.signal, wanted)
     if (answer.error !== undefined) continue
-    io.err(`warning: ${fallbackWarning(file)}\n`)
+    io.err(`warning: ${fallbackWarning(file, fallback)}\n`)
     return answer
   }
   return first

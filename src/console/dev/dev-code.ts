@@ -67,7 +67,7 @@ export function createDevCode(aws: LocalAws, { file, env, onLoad, onOutput, prin
     } catch (error) {
       for (const fallback of fallbacks) {
         if (!(await works(fallback, signal))) continue
-        print(`dev: ${fallbackWarning(file)}\n`)
+        print(`dev: ${fallbackWarning(file, fallback)}\n`)
         return loadWith(fallback)
       }
       throw error

@@ -7,20 +7,37 @@ import { isTypeScript, nearestConfig, tsconfigOf } from './tsconfig-of.ts'
 
 type NodeArguments = readonly string[]
 
+const urlOf = (name: string): string =>
+  pathToFileURL(join(import.meta.dirname, name + extname(import.meta.filename))).href
+const TEXT = urlOf('register-text')
+/** Outside a bundle, Handlebars makes `require` return a function for these files. Code that expects text then fails. */
+const HANDLEBARS_AS_TEXT = `${TEXT}?always=.hbs&always=.handlebars`
+
+/** Returns the ways to load a user's file, in the order in which to try them. */
+export function loadersOf(file: string): readonly [NodeArguments, ...NodeArguments[]] {
+  const [first, ...others] = compilersOf(file)
+  const hasHandlebars = findPackage('handlebars', resolve(file)) !== undefined
+  return [
+    [...first, '--import', TEXT],
+    ...others.map((compiler) => [...compiler, '--import', TEXT]),
+    ...(hasHandlebars ? [[...first, '--import', HANDLEBARS_AS_TEXT]] : []),
+  ]
+}
+
 /**
- * Returns the ways to load a user's file, in the order in which to try them. Without `tsx` in the project, the only way
- * is Node's limited TypeScript support.
+ * Returns the ways to compile a user's file. Without `tsx` in the project, the only way is Node's limited TypeScript
+ * support.
  *
  * The first way follows esbuild. The others are for projects that are built with one tsconfig for all packages. Only
  * running the code can tell: a legacy decorator also compiles as a standard one, and then throws.
  */
-export function loadersOf(file: string): readonly [NodeArguments, ...NodeArguments[]] {
+function compilersOf(file: string): readonly [NodeArguments, ...NodeArguments[]] {
   const tsx = findTsx(file)
   if (tsx === undefined) return [[]]
   const plainTsx = ['--import', tsx]
   if (process.env['TSX_TSCONFIG_PATH'] || findPackage('esbuild', tsx) === undefined) return [plainTsx]
   const entry = realpathSync(file)
-  const register = pathToFileURL(join(import.meta.dirname, `register-tsx${extname(import.meta.filename)}`))
+  const register = urlOf('register-tsx')
   const using = (tsconfig: 'nearest' | 'shared'): NodeArguments => [
     '--import',
     `${register}?${new URLSearchParams({ tsx, file: entry, tsconfig })}`,
@@ -30,7 +47,9 @@ export function loadersOf(file: string): readonly [NodeArguments, ...NodeArgumen
 }
 
 /** The warning for a file that only a later one of its loaders could load. */
-export function fallbackWarning(file: string): string {
+export function fallbackWarning(file: string, loader: NodeArguments): string {
+  if (loader.includes(HANDLEBARS_AS_TEXT))
+    return `${file} failed to load with the require hook of Handlebars, so its templates were loaded as text. To skip that hook, import the templates before handlebars.`
   return `${file} failed to load with each file's nearest tsconfig.json, which esbuild would use. It was loaded with one tsconfig for all files. If your build does that too, set TSX_TSCONFIG_PATH to its tsconfig.`
 }
 

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs'
 import { isBuiltin, type ResolveFnOutput, type ResolveHookSync } from 'node:module'
-import { dirname, resolve } from 'node:path'
+import { dirname, extname, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import type * as Esbuild from 'esbuild'
 import { isFileIncluded } from 'get-tsconfig'
@@ -60,7 +60,8 @@ function askEsbuild(esbuild: typeof Esbuild, { specifier, folder, conditions }: 
       platform: 'node',
       conditions,
       mainFields: ['main'],
-      loader: EMPTY_LOADERS,
+      // An alias can also name a text file.
+      loader: { ...EMPTY_LOADERS, [extname(specifier) || '.js']: 'empty' },
       bundle: true,
       metafile: true,
       write: false,

@@ -115,3 +115,17 @@ it("`dev` falls back to the syntax of the consumer's package, decides again at e
   const printed = await until((text) => text.includes('main: no database'))
   expect(printed.match(/set TSX_TSCONFIG_PATH|^connecting/gm)).toEqual(['set TSX_TSCONFIG_PATH', 'connecting'])
 })
+
+it.each(['commonjs', 'module'])('`dev` reloads a changed mail template in a package of the type %s', async (type) => {
+  const { folder, write } = openWorkspace({
+    'package.json': { type },
+    'mail.hbs': 'Dear {{name}}',
+    'main.ts': `import text from './mail.hbs'
+      Object.assign(globalThis, { [Symbol.for('${CONSUMER_MARK}')]: true })
+      export const handler = () => console.log('sends', text)`,
+  })
+  const { until } = await start(join(folder, 'main.ts'))
+  await until((text) => text.includes('sends Dear {{name}}'))
+  write('mail.hbs', 'Hello {{name}}')
+  expect(await until((text) => text.includes('sends Hello {{name}}'))).not.toContain('SyntaxError')
+})

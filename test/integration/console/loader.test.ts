@@ -1,4 +1,4 @@
-import { readdirSync, statSync, symlinkSync } from 'node:fs'
+import { readdirSync, rmSync, statSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { build } from 'esbuild'
@@ -7,6 +7,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { loadersOf } from '../../../src/console/loader/loader.ts'
 import { scriptArguments } from '../../../src/testing/lambda/script-arguments.ts'
 import { runs } from '../../model/runs.ts'
+import { runCommand } from '../../support/command-line.ts'
 import { type Files, jsxRuntime, openWorkspace, SOURCES, tsconfig } from '../../support/workspace.ts'
 
 type Workspace = ReturnType<typeof openWorkspace>
@@ -20,7 +21,8 @@ async function load({ folder, node }: Workspace, entry: string, cwd?: string): P
 
 async function runBundle({ folder, node }: Workspace, entry: string): Promise<string> {
   const options = { bundle: true, platform: 'node', target: 'node22', logLevel: 'silent' } as const
-  await build({ ...options, absWorkingDir: folder, entryPoints: [entry], outfile: 'bundle.cjs' })
+  const loader = { '.hbs': 'text', '.md': 'text', '.sql': 'text' } as const
+  await build({ ...options, loader, absWorkingDir: folder, entryPoints: [entry], outfile: 'bundle.cjs' })
   return (await node(['bundle.cjs'])).stdout.trim()
 }
 
@@ -183,6 +185,39 @@ describe.each(['module', 'commonjs'])('in a workspace of the type %s', (type) =>
     expect(await load(workspace, 'app/dist/main.js')).toBe('compiled')
   })
 
+  it("a file that is no module is imported as by esbuild's text loader", async () => {
+    const workspace = open({
+      'app/tsconfig.json': tsconfig({ paths: { '@mails/*': ['./*'] } }),
+      'app/a.hbs': '\uFEFF<p>"Grüße", {{name}}</p>\r\n',
+      'app/b.hbs': '{{order.id}}',
+      'app/c.md': 'You can\nexport your data, or\nimport it.',
+      'app/d.sql': 'SELECT 1',
+      'app/e.cjs': "module.exports = require('./e.txt')",
+      'app/e.txt': 'Thank you',
+      'app/main.ts': `import a from './a.hbs'
+        import b from '@mails/b.hbs'
+        import c from './c.md'
+        import e from './e.cjs'
+        import('./d.sql').then((d) => console.log(JSON.stringify([a, b, c, d.default, e])))`,
+    })
+    expect(await load(workspace, 'app/main.ts')).toBe(await runBundle(workspace, 'app/main.ts'))
+  })
+
+  it('a file that loads without the text loader keeps its meaning and its errors', async () => {
+    const workspace = open({
+      'lib/package.json': {},
+      'lib/a.conf': 'module.exports = 1',
+      'lib/b.tpl': 'Dear customer',
+      'lib/c.json': '3',
+      'lib/d.conf': "throw new Error('unset')",
+      'lib/index.js': `require.extensions['.tpl'] = (loaded) => { loaded.exports = 2 }
+        console.log(require('./a.conf') + require('./b.tpl') + require('./c.json'))
+        try { require('./d.conf') } catch (error) { console.log(error.message) }`,
+      'main.ts': "import './lib/index.js'",
+    })
+    expect(await load(workspace, 'main.ts')).toBe('6\nunset')
+  })
+
   it('a syntax error names its file and line', async () => {
     const workspace = open({ 'tsconfig.json': {}, 'name.ts': '\nexport const name = }', 'main.ts': PRINT })
     await expect(load(workspace, 'main.ts')).rejects.toThrow('name.ts:2:20: ERROR: Unexpected "}"')
@@ -224,4 +259,30 @@ it('a file gets its own tsconfig although the cache cannot be written', async ()
 it('a tsx that does not use esbuild is loaded as it is', async () => {
   const workspace = openWorkspace({ 'app/node_modules/tsx/index.js': "console.log('other tsx')", 'app/main.js': '' })
   expect(await load(workspace, 'app/main.js')).toBe('other tsx')
+})
+
+const MAIL = "export const mail = { name: 'mail', handlers: [{ name: text, types: ['order.placed'] }] }"
+
+it('`map` loads a text file in a project without tsx', async () => {
+  const { folder } = openWorkspace({ 'name.txt': 'welcome', 'main.mjs': `import text from './name.txt'\n${MAIL}` })
+  rmSync(join(folder, 'node_modules'), { recursive: true })
+  expect(await runCommand(['map', join(folder, 'main.mjs')])).toMatchObject({
+    code: 0,
+    out: expect.stringContaining('welcome'),
+  })
+})
+
+it.each([
+  ['template()', 'compiled'],
+  ['template.trim()', 'welcome'],
+])('with the require hook of Handlebars, `%s` gets what it expects', async (use, name) => {
+  const { folder } = openWorkspace({
+    'node_modules/handlebars/index.js':
+      "require.extensions['.hbs'] = (loaded) => { loaded.exports = () => 'compiled' }",
+    'name.hbs': 'welcome',
+    'main.ts': `import 'handlebars'; import template from './name.hbs'; const text = ${use}\n${MAIL}`,
+  })
+  const { out, err } = await runCommand(['map', join(folder, 'main.ts')])
+  expect(out, err).toContain(name)
+  expect(err.includes('loaded as text')).toBe(name === 'welcome')
 })

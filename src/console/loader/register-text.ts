@@ -1,0 +1,69 @@
+/*
+ * Lets a user's code import a file that is no module, such as a mail template, as esbuild's `text` loader does. Node,
+ * tsx and the user's own hooks get each file first, so a file that they can load keeps its meaning.
+ */
+import { readFileSync } from 'node:fs'
+import module, { type LoadHookSync } from 'node:module'
+import { extname } from 'node:path'
+import { fileURLToPath } from 'node:url'
+
+const MODULE_EXTENSION = /^(\.([cm]?[jt]sx?|json|node|wasm))?$/
+/** What text throws when it is run as JavaScript. `{{name}}` is valid syntax. */
+const NOT_JAVASCRIPT = ['SyntaxError', 'TransformError', 'ReferenceError']
+const NOT_IMPORTABLE = ['ERR_UNKNOWN_FILE_EXTENSION', 'ERR_IMPORT_ATTRIBUTE_UNSUPPORTED']
+
+const { extensions } = module.createRequire(import.meta.url)
+const mayBeText = (file: string): boolean => !MODULE_EXTENSION.test(extname(file))
+/** Drops a byte order mark, as esbuild does. */
+const readText = (file: string): string => new TextDecoder().decode(readFileSync(file))
+
+function requireText(loaded: NodeJS.Module, file: string): void {
+  loaded.exports = readText(file)
+}
+
+const importText: LoadHookSync = (url, context, next) => {
+  try {
+    const loaded = next(url, context)
+    if (loaded.format) return loaded
+  } catch (error) {
+    if (!NOT_IMPORTABLE.includes(Object(error).code)) throw error
+  }
+  const source = `export default ${JSON.stringify(readText(fileURLToPath(url)))}`
+  return { format: 'module', source, shortCircuit: true }
+}
+
+// `require` gives each file with an unknown extension to the loader of `.js`.
+const requireScript = extensions['.js']
+extensions['.js'] = (loaded, file): unknown => {
+  if (!mayBeText(file)) return requireScript(loaded, file)
+  try {
+    return requireScript(loaded, file)
+  } catch (error) {
+    if (!NOT_JAVASCRIPT.includes(Object(error).name)) throw error
+    return requireText(loaded, file)
+  }
+}
+
+// No other hook may take the extensions in this module's query string.
+for (const extension of new URL(import.meta.url).searchParams.getAll('always'))
+  Object.defineProperty(extensions, extension, { get: () => requireText, set: () => {} })
+
+// In some versions of Node, any `load` hook breaks imports of CommonJS under tsx. So ours exists only while a file needs it.
+const seen = new Set<string>()
+module.registerHooks?.({
+  resolve: (specifier, context, next) => {
+    const resolved = next(specifier, context)
+    const { url } = resolved
+    const isImport = [...context.conditions].includes('import')
+    if (!isImport || seen.has(url) || !url.startsWith('file:') || !mayBeText(fileURLToPath(url))) return resolved
+    seen.add(url)
+    const hooks = module.registerHooks({
+      load: (loading, loadContext, nextLoad) => {
+        if (loading !== url) return nextLoad(loading, loadContext)
+        hooks.deregister()
+        return importText(url, loadContext, nextLoad)
+      },
+    })
+    return resolved
+  },
+})
