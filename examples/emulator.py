@@ -8,10 +8,12 @@ It corrects where MiniStack differs from AWS in what this package needs:
 - the PartiQL condition `pk = ? AND sk = ? AND (a IS MISSING OR a = ?)` names one item;
 - a new table gets its time to live, and an update of a `GlobalTable` keeps the table;
 - a topic with `FifoTopic` is a FIFO topic;
+- the name of a nested stack ends in upper-case letters and digits;
 - in an update of a nested stack, an unchanged resource keeps its attributes, such as its ARN;
 - CloudFormation takes an alarm with metric math. The alarm is stored, and never evaluated.
 """
 
+import inspect
 import os
 import socket
 import tempfile
@@ -110,6 +112,9 @@ provisioners._RESOURCE_HANDLERS["AWS::DynamoDB::Table"]["create"] = create_table
 provisioners._RESOURCE_HANDLERS["AWS::SNS::Topic"]["create"] = create_topic
 provisioners._cw_metric_alarm_record = alarm_record
 provisioners._update_resource = update_resource
+# The name is chosen in the middle of this function, so a wrapper cannot change it.
+deploy_nested = inspect.getsource(provisioners._cfn_nested_stack_deploy)
+exec(deploy_nested.replace("new_uuid()[:12]", "new_uuid()[-12:].upper()"), vars(provisioners))
 
 
 def print_when_ready():

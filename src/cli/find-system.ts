@@ -200,8 +200,8 @@ function consumerIn(env: Io['env']): readonly string[] {
 
 /**
  * Selects a deployed outbox by `wanted`, the value of `--system`. That value can be the outbox's name, or the name of
- * an SSM parameter that describes the outbox or one of its consumers. Without a value, every outbox matches. Throws a
- * usage error unless exactly one outbox matches.
+ * an SSM parameter that describes the outbox or one of its consumers. If neither matches, it can name the stack in
+ * which the outbox is nested. Without a value, every outbox matches. Throws a usage error unless exactly one does.
  */
 function choose(parameters: Parameters<typeof readDeployedOutboxes>[0], wanted: string | undefined): DeployedOutbox {
   const entries = readDeployedOutboxes(parameters)
@@ -209,7 +209,7 @@ function choose(parameters: Parameters<typeof readDeployedOutboxes>[0], wanted: 
   const isOwn = ({ name, consumers }: DeployedOutbox): boolean =>
     name === own?.name || consumers.some(({ queueUrl }) => queueUrl === own?.consumers[0]?.queueUrl)
   const named = entries.filter((one) => wanted === undefined || covers(wanted, one.name) || isOwn(one))
-  const [only, ...more] = named
+  const [only, ...more] = named.length > 0 ? named : entries.filter(({ name }) => parentStackOf(name) === wanted)
   const names = entries.map(({ name }) => name).join(', ')
   if (only === undefined)
     throw usageError(
@@ -219,6 +219,11 @@ function choose(parameters: Parameters<typeof readDeployedOutboxes>[0], wanted: 
     )
   if (more.length > 0) throw usageError(`There are several outboxes. Set --system to one of: ${names}.`)
   return only
+}
+
+/** CloudFormation names the nested stack `Outbox` of the stack `shop` like `shop-Outbox-1A2B3C4D5E6F7`. */
+function parentStackOf(outboxName: string): string | undefined {
+  return /^([^/]+)-Outbox-[A-Z\d]+\//.exec(outboxName)?.[1]
 }
 
 export const CONSUMER_SPEC = 'name=ledger,queue,deadLetterQueue[,function]'
