@@ -85,6 +85,20 @@ it('a failed condition has its index, item and reasons where the page says', asy
   ])
 })
 
+it.each([undefined, 'ann'])(
+  'a second create ends in one of the three ways that the page names (group: %s)',
+  async (group) => {
+    await openPage(PAGE, { orders: ['orderId'] })
+    const Put = { TableName: 'orders', Item: { orderId: 'o-1' }, ConditionExpression: 'attribute_not_exists(orderId)' }
+    const create = (key: string, data: string) =>
+      createOutbox().transact({ writes: [{ Put }], events: [{ source: 'shop', type: 'a', key, group, data }] })
+    await create('placed/o-1', 'tea')
+    expect(await create('placed/o-1', 'tea')).toMatchObject({ duplicate: true })
+    await expect(create('placed/o-1', 'cake')).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
+    await expect(create('unused', 'tea')).rejects.toMatchObject({ code: 'CONDITION_FAILED' })
+  },
+)
+
 it('the recipe for ReturnValues publishes each result of 20 concurrent updates once', async () => {
   const { aws, open, put, read } = await openPage(PAGE, { stock: ['sku'] })
   await put('stock', { sku: 'tea', available: 18 })

@@ -1,4 +1,8 @@
+import { EventBridgeClient } from '@aws-sdk/client-eventbridge'
 import { expect, it, vi } from 'vitest'
+import { createOutbox } from '../../../src/index.ts'
+import { createEventBridgePublisher } from '../../../src/relay/publishers/event-bridge-publisher.ts'
+import { createFakeEventBridge } from '../../../src/testing/index.ts'
 import { createAppTables } from '../../support/app-tables.ts'
 import { openPage } from './open-page.ts'
 
@@ -30,4 +34,43 @@ it('the sample function for an EventBridge rule handles an event once, even if L
   await invoke()
   // A second run would have replaced the item.
   expect(await read('photos')).toEqual([{ pk: 'cat.jpg', changed: true }])
+})
+
+const LAMBDA = { getRemainingTimeInMillis: () => 30_000 }
+const photo = (key: string) => ({ id: 'not an event id', object: { key } })
+
+it.each(['event', 'data'] as const)(
+  "the sample function handles an event once if the relay loses the bus's response, with detail: '%s'",
+  async (detail) => {
+    const { aws, open, put, read } = await openPage(PAGE, { photos: ['pk'] })
+    const { handler } = await open('index-photo.ts')
+    const bus = createFakeEventBridge({
+      target: () => {
+        if (bus.delivered.length === 1) throw Object.assign(new Error('socket hang up'), { code: 'ECONNRESET' })
+      },
+    })
+    const to = createEventBridgePublisher({ client: new EventBridgeClient(bus.config), busName: 'default', detail })
+    await aws.startRelay({ routes: [{ to }] })
+    for (const key of ['cat.jpg', 'dog.jpg']) {
+      await createOutbox().transact({ events: [{ source: 'album', type: 'uploaded', data: photo(key) }] })
+      await aws.idle()
+    }
+    expect(new Set(bus.delivered.map(({ id }) => id)).size).toBe(3)
+
+    const [first, ...later] = bus.delivered
+    await handler(first, LAMBDA)
+    expect(await read('photos')).toEqual([{ pk: 'cat.jpg' }])
+    await put('photos', { pk: 'cat.jpg', changed: true })
+    for (const event of later) await handler(event, LAMBDA)
+    expect(new Set(await read('photos'))).toEqual(new Set([{ pk: 'cat.jpg', changed: true }, { pk: 'dog.jpg' }]))
+  },
+)
+
+it('the sample function tells apart events of other senders that share an ARN or an inner id', async () => {
+  const { open, read } = await openPage(PAGE, { photos: ['pk'] })
+  const { handler } = await open('index-photo.ts')
+  const cloudEvents = ['c', 'd'].map((source) => ({ specversion: '1.0', source, id: '1', data: photo(source) }))
+  for (const [n, detail] of [photo('a'), photo('b'), ...cloudEvents].entries())
+    await handler({ id: `e-${n}`, resources: ['arn:aws:s3:::album'], detail }, LAMBDA)
+  expect(await read('photos')).toHaveLength(4)
 })
