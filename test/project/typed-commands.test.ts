@@ -6,7 +6,7 @@ import { readCommands } from '../support/pages.ts'
 // The e2e deployment test runs the documented commands, and checks at the end that it missed none. Scanning its source
 // here detects a missed docs page without deploying.
 const source = globSync('test/e2e/deploy/*.ts').map((file) => readFileSync(file, 'utf8'))
-const followed = source.join().match(/(?<=(follow|typeDocumented)\(\s*')[^']+/g) ?? []
+const followed = source.join().match(/(?<=(follow|typeCommands|typeDocumented)\(\s*')[^']+/g) ?? []
 
 it('every shell command in the docs is run by the deployment test or another CI check', async () => {
   expect(await commandsBeside((await Promise.all(followed.map(readCommands))).flat())).toEqual([])

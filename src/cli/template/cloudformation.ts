@@ -1,6 +1,11 @@
 /* The parts of a CloudFormation template that the `template` command reads or changes. */
 
-export type Resource = { Type: string; Properties: Record<string, unknown>; DependsOn?: readonly string[] }
+export type Resource = {
+  Type: string
+  Properties: Record<string, unknown>
+  DependsOn?: readonly string[]
+  Metadata?: object
+}
 export type Output = { readonly Description: string; readonly Value: unknown; readonly Export?: unknown }
 
 export type Template = {

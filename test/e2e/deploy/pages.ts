@@ -34,6 +34,11 @@ export async function writeFiles(page: string, folder: string): Promise<void> {
     if (block.kind === 'file') await write(join(folder, block.name), block.text)
 }
 
+/** Only types the commands of a section, so that changes to its files stay. */
+export async function typeCommands(page: string, folder: string, names: Names = {}): Promise<void> {
+  await typeBlock(await readCommands(page), folder, names)
+}
+
 async function write(path: string, text: string): Promise<void> {
   await mkdir(dirname(path), { recursive: true })
   await writeFile(path, text)

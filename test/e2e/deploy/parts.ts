@@ -36,6 +36,10 @@ export const PARTS = {
   },
   deployments: { about: 'docs/guides/without-cdk.md. Only on the emulator', creates: [] },
   routes: { about: 'template --routes, nested in a SAM stack. Only on the emulator', creates: [] },
+  sam: {
+    about: 'the nested stack with the SAM CLI. Only on the emulator, with --only, and with `sam` on the PATH',
+    creates: [],
+  },
   tools: {
     about:
       'the recipes for SAM, OpenTofu and Pulumi. Only on the emulator, with --only, and with `sam` and `tofu` on the PATH',

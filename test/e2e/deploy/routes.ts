@@ -6,22 +6,16 @@ import { DeleteMessageCommand, ReceiveMessageCommand, SQSClient } from '@aws-sdk
 import { createOutbox } from '../../../src/index.ts'
 import { readCommands } from '../../support/pages.ts'
 import { TIME_LIMITS } from './clients.ts'
+import { deployFromBucket, deployWithSamCli, NESTED } from './nested-stack.ts'
 import { outbox } from './outbox-command.ts'
 import { follow, writeFiles } from './pages.ts'
 import { lambda, resourceIds } from './sample.ts'
 import { eventually, type } from './shell.ts'
-import { createBucket, LINT, PAGE } from './template.ts'
+import { createBucket, PAGE, releasedCli } from './template.ts'
 import { removeStack } from './things.ts'
 
 const ROUTES = `${PAGE}#send-to-your-own-queues-topics-and-buses`
-const NESTED = `${PAGE}#nest-the-outbox-in-a-sam-stack`
 const STACK = 'shop'
-
-/** The SAM CLI is too large for CI. These commands do the same, and the emulator runs SAM's own transform. */
-const WITHOUT_SAM = {
-  "npx -c 'sam build'": `npx esbuild src/place-order.ts --bundle --platform=node --outdir=src && aws cloudformation package --template-file app.yaml --s3-bucket "$BUCKET" --output-template-file packaged.yaml`,
-  'sam deploy': 'aws cloudformation deploy --template-file packaged.yaml',
-}
 
 /** A queue that gets one type of event from the topic of the page. */
 const subscriber = (name: string, event: string): string => `
@@ -48,19 +42,26 @@ const subscriber = (name: string, event: string): string => `
       FilterPolicy: { event: [${event}] }
 `
 
-/** Deploys a template with routes and no consumer inside a SAM stack. Then it adds a consumer, a queue and a bus. */
-export async function deployNestedRoutes(folder: string): Promise<string> {
+/**
+ * Deploys a released template with routes and no consumer inside a SAM stack, from a bucket. Then it follows the page,
+ * and adds a consumer, a queue and a bus.
+ */
+export async function deployNestedRoutes(folder: string, deploy: (folder: string) => Promise<void>): Promise<string> {
   const [first, second] = [join(folder, 'routes'), join(folder, 'consumer')]
   await createBucket()
   await prepare(first)
-  await follow('docs/guides/without-cdk.md#send-to-your-own-queues-topics-and-buses', first)
-  await deploy(first)
+  await follow(
+    'docs/guides/without-cdk.md#send-to-your-own-queues-topics-and-buses',
+    first,
+    await releasedCli('215d6e04'),
+  )
+  await deployFromBucket(first)
   const app = await resourceIds(STACK)
   const [, nested = ''] = String(app['Outbox']).split('/')
   const before = await resourceIds(nested)
   assert.deepEqual(Object.keys(before).filter(isLedger), [])
   await checkSubscribers(app, before, 'o-1')
-  await checkOperatorsView(nested, [])
+  await checkOperatorsView([])
 
   await prepare(second, true)
   const [command = ''] = await readCommands(ROUTES)
@@ -74,9 +75,29 @@ export async function deployNestedRoutes(folder: string): Promise<string> {
   assert.equal(JSON.parse(await takeOne(idOf(after, 'OutboxShippingQueue'))).data, 'o-2')
   assert.equal(await takeOne(grown['Jobs']), 'o-2')
   assert.equal(JSON.parse(await takeOne(grown['Audit'])).detail.data, 'o-2')
-  await checkOperatorsView(nested, ['shipping'])
+  await checkOperatorsView(['shipping'])
   await removeStack(STACK)
   return `2 filtered queues, and the outbox's ${Object.keys(before).length} resources stayed`
+}
+
+/** Creates the page's stack with all that SAM must upload: a verifier, and so many routes that they need a layer. */
+export async function createNestedWithSam(folder: string): Promise<void> {
+  await prepare(folder)
+  const routes = JSON.parse(await readFile(join(folder, 'routes.json'), 'utf8'))
+  routes[0].type.push(...Array.from({ length: 200 }, (_, n) => `order.passed-station-${n}`))
+  await writeFile(join(folder, 'routes.json'), JSON.stringify(routes))
+  const [command = ''] = await readCommands(ROUTES)
+  await type(command.replace('--routes', '--verify --routes'), folder)
+  await deployWithSamCli(folder)
+  const app = await resourceIds(STACK)
+  const nested = await resourceIds(String(app['Outbox']).split('/')[1])
+  assert(nested['OutboxRelayRoutesLayer'])
+  await checkSubscribers(app, nested, 'o-1')
+  for (const name of ['OutboxSweeper', 'OutboxVerifier']) {
+    const { FunctionError, Payload } = await lambda.send(new InvokeCommand({ FunctionName: idOf(nested, name) }))
+    assert.equal(FunctionError, undefined, Payload?.transformToString())
+  }
+  await removeStack(STACK)
 }
 
 const MORE_RESOURCES = `
@@ -114,7 +135,7 @@ const MORE_ROUTE = {
   ],
 }
 
-/** Writes the files of the page, and a copy of its SAM template with two subscribers. */
+/** Writes the files of the page, and adds two subscribers to its SAM template. */
 async function prepare(folder: string, hasAllKinds = false): Promise<void> {
   for (const section of [`${PAGE}#the-code`, ROUTES, NESTED]) await writeFiles(section, folder)
   const read = (name: string): Promise<string> => readFile(join(folder, name), 'utf8')
@@ -124,12 +145,7 @@ async function prepare(folder: string, hasAllKinds = false): Promise<void> {
     app = app.replace(/OrdersTopicArn: .*/, (line) => line + MORE_PARAMETERS) + MORE_RESOURCES
     await writeFile(join(folder, 'routes.json'), JSON.stringify([...JSON.parse(await read('routes.json')), MORE_ROUTE]))
   }
-  await writeFile(join(folder, 'app.yaml'), app)
-}
-
-async function deploy(folder: string): Promise<void> {
-  await type(`${LINT} template.yaml`, folder)
-  await follow('docs/guides/without-cdk.md#nest-the-outbox-in-a-sam-stack', folder, WITHOUT_SAM)
+  await writeFile(join(folder, 'template.yaml'), app)
 }
 
 type Ids = Readonly<Record<string, string>>
@@ -151,9 +167,9 @@ async function checkSubscribers(app: Ids, nested: Ids, orderId: string): Promise
   for (const queue of ['Placed', 'Canceled']) assert.deepEqual(await take(app[queue]), [])
 }
 
-/** The CLI finds the nested outbox, and knows only the consumers that exist. */
-async function checkOperatorsView(stack: string, consumers: readonly string[]): Promise<void> {
-  const { json } = await outbox<{ consumers: readonly { name: string }[] }>('status', '--system', stack)
+/** The CLI finds the nested outbox by its parent's name, and knows only the consumers that exist. */
+async function checkOperatorsView(consumers: readonly string[]): Promise<void> {
+  const { json } = await outbox<{ consumers: readonly { name: string }[] }>('status', '--system', STACK)
   assert.deepEqual(
     json.consumers.map(({ name }) => name),
     consumers,

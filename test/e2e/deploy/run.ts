@@ -16,6 +16,7 @@ import { installEmulator, PYTHON, startEmulator } from './emulator/start.ts'
 import { currentRegion, logInWithProfile } from './login.ts'
 import { migrateProducer } from './migration.ts'
 import { moveHandler } from './move.ts'
+import { deployLikeSamCli, deployWithSamCli } from './nested-stack.ts'
 import { dieAHundredTimes, killRedrives, redriveAll, repairPurgedQueue, replayAll } from './operate.ts'
 import { followPagesForOperators } from './operators.ts'
 import { deliverBySweeper, placeDocumentedOrder, placeOrders } from './orders.ts'
@@ -25,7 +26,7 @@ import { followFirstPages, installShop } from './readme.ts'
 import { rehearse } from './rehearsal.ts'
 import { renderReport } from './report.ts'
 import { deliverOften, deployRetries, measureExits, neverSettle, throttleBurst } from './retries.ts'
-import { deployNestedRoutes } from './routes.ts'
+import { createNestedWithSam, deployNestedRoutes } from './routes.ts'
 import { destroy, typeForSample, updateInPlace } from './sample.ts'
 import { AWS_PACE, pace, ROOT, run, throwIfStopped } from './shell.ts'
 import { createSteps } from './steps.ts'
@@ -78,8 +79,8 @@ if (onAws) Object.assign(pace, AWS_PACE)
 const ALL = Object.keys(PARTS) as readonly Part[]
 const SAMPLE: readonly Part[] = ['alarms', 'doctor', 'sweeper', 'operators']
 /** They need an emulator that this run has started. The protected tables of a template end only with it. */
-const LOCAL: readonly Part[] = ['deployments', 'routes', 'tools', 'rehearsal']
-const USUAL = ALL.filter((part) => part !== 'tools' && (onAws || part !== 'retries'))
+const LOCAL: readonly Part[] = ['deployments', 'routes', 'sam', 'tools', 'rehearsal']
+const USUAL = ALL.filter((part) => part !== 'sam' && part !== 'tools' && (onAws || part !== 'retries'))
 const wanted = ALL.filter((part) => (only ?? USUAL).includes(part) && (target === 'emulator' || !LOCAL.includes(part)))
 if (wanted.length === 0) {
   print(`${LOCAL.join(', ')} run only without --target.`)
@@ -175,7 +176,9 @@ async function deployOthers(): Promise<void> {
   await step(['deployments'], 'docs/guides/without-cdk.md, word by word', () =>
     deployTemplate(join(shop, 'without-cdk')),
   )
-  await step(['routes'], 'a nested outbox feeds filtered queues', () => deployNestedRoutes(join(shop, 'nested')))
+  await step(['routes'], 'a nested outbox feeds filtered queues', () =>
+    deployNestedRoutes(join(shop, 'nested'), deployLikeSamCli),
+  )
 }
 
 async function runSteps(): Promise<void> {
@@ -184,8 +187,14 @@ async function runSteps(): Promise<void> {
     await step(['rehearsal'], 'this test reports a refused statement, and cleans up', () => rehearse(folder, emulator))
   await step(['assumptions'], 'DynamoDB does what the code assumes', checkAssumptions)
   await step(['first-pages'], 'README and docs/start/get-started.md, word by word', () => followFirstPages(shop))
-  await step(['deployments', 'routes', 'tools', 'doctor', 'operators'], 'the package is installed', () =>
+  await step(['deployments', 'routes', 'sam', 'tools', 'doctor', 'operators'], 'the package is installed', () =>
     installShop(shop),
+  )
+  await step(['sam'], 'SAM updates a released nested stack in place', () =>
+    deployNestedRoutes(join(shop, 'sam-update'), deployWithSamCli),
+  )
+  await step(['sam'], 'SAM creates a nested stack with a verifier and a layer', () =>
+    createNestedWithSam(join(shop, 'sam-create')),
   )
   await step(['tools'], 'a released template moves to SAM', () => deployWithSam(join(shop, 'sam')), [])
   await step(['tools'], 'OpenTofu deploys its recipe', () => deployWithOpenTofu(join(shop, 'terraform')), [])

@@ -12,7 +12,7 @@ import { createOutbox } from '../../../src/index.ts'
 import type { Finding } from '../../../src/ops/doctor/deployment.ts'
 import type { EventView } from '../../../src/ops/index.ts'
 import { freePort } from '../../support/free-port.ts'
-import { folderOf } from '../../support/released.ts'
+import { folderOf, type Release } from '../../support/released.ts'
 import { enableMapping, whileDisabled } from './mappings.ts'
 import { outbox } from './outbox-command.ts'
 import { follow, writeFiles } from './pages.ts'
@@ -73,6 +73,12 @@ export async function moveToOwnFunctions(
   // If the released command dropped the consumer, its `forget` and `verify` would skip it in silence.
   const old = await type(`node src/cli/bin.ts status ${SYSTEM.join(' ')} --json || [ $? = 1 ]`, folderOf(RELEASE))
   assert.match(old, /"name":"shipping"/)
+}
+
+/** Builds the template of a release. Returns the names with which a page's commands run that release. */
+export async function releasedCli(release: Release): Promise<Readonly<Record<string, string>>> {
+  await type('node functions/build.ts --quiet && node cdk/template/build-template.ts', folderOf(release))
+  return { 'npx dynamodb-outbox': `node ${join(folderOf(release), 'src/cli/bin.ts')}` }
 }
 
 export const createBucket = (): Promise<string> => type('aws s3 ls s3://my-code || aws s3 mb s3://my-code')

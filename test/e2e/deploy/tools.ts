@@ -7,7 +7,6 @@ import {
   UpdateFunctionConfigurationCommand,
 } from '@aws-sdk/client-lambda'
 import { readCommands } from '../../support/pages.ts'
-import { folderOf } from '../../support/released.ts'
 import { follow, writeFiles } from './pages.ts'
 import { lambda, resourceId } from './sample.ts'
 import { ROOT, type } from './shell.ts'
@@ -20,6 +19,7 @@ import {
   ownFunction,
   PAGE,
   RELEASE,
+  releasedCli,
   STACK,
 } from './template.ts'
 import { removeStack } from './things.ts'
@@ -29,14 +29,17 @@ import { removeStack } from './things.ts'
 /** So that no tool talks to its makers. */
 const QUIET = { SAM_CLI_TELEMETRY: '0', CHECKPOINT_DISABLE: '1', PULUMI_SKIP_UPDATE_CHECK: 'true' }
 
-/** Moves the template of a release to SAM. Then it takes `ReportBatchItemFailures` and its variable away. */
-export async function deployWithSam(folder: string): Promise<void> {
+export async function silenceSam(folder: string): Promise<void> {
   // SAM has no switch for its update check, which it skips for a week after the last one.
   await mkdir(folder, { recursive: true })
   await writeFile(join(folder, 'metadata.json'), JSON.stringify({ lastVersionCheck: Date.now() / 1000 }))
   Object.assign(process.env, QUIET, { __SAM_CLI_APP_DIR: folder })
-  await type('node functions/build.ts --quiet && node cdk/template/build-template.ts', folderOf(RELEASE))
-  const released = { 'npx dynamodb-outbox': `node ${join(folderOf(RELEASE), 'src/cli/bin.ts')}` }
+}
+
+/** Moves the template of a release to SAM. Then it takes `ReportBatchItemFailures` and its variable away. */
+export async function deployWithSam(folder: string): Promise<void> {
+  await silenceSam(folder)
+  const released = await releasedCli(RELEASE)
   try {
     await moveToOwnFunctions(folder, released, (app) => follow('docs/guides/without-cdk.md#sam', app))
 

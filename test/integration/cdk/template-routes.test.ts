@@ -132,7 +132,9 @@ describe('a template with routes and no consumer', () => {
   it('has no default address', () => {
     const parameters = Object.entries<{ Default?: string }>(routed.template.Parameters)
     expect(parameters.map(([id, { Default }]) => [id, Default])).toEqual([
-      ...['CodeBucket', 'CodeFolder', ...Object.keys(ADDRESSES)].map((id) => [id, undefined]),
+      ['CodeBucket', expect.stringMatching(/^amzn-s3-demo-/)],
+      ['CodeFolder', 'unset'],
+      ...Object.keys(ADDRESSES).map((id) => [id, undefined]),
       ['DestinationKeyArns', ''],
     ])
   })

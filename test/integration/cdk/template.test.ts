@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { unzipSync } from 'fflate'
 import { afterAll, beforeAll, expect, it } from 'vitest'
+import { formatTemplate, MAX_BODY_BYTES } from '../../../cdk/template/format-template.ts'
 import { connectRoutes } from '../../../functions/runtime/destinations.ts'
 import { readRelaySettings, VARIABLES } from '../../../src/deployment/settings.ts'
 import { ensureTemplates } from '../../support/cdk.ts'
@@ -36,6 +37,27 @@ it('the `template` command overwrites previously generated files only with --yes
   const refused = { code: 2, out: '', err: expect.stringMatching(/template\.json exists\. Add --yes/) }
   expect(await runCommand(['template', '--out', out])).toEqual(refused)
   expect(await runCommand(['template', '--out', out, '--yes'])).toEqual(written)
+})
+
+it("SAM is told to upload the package's code but not the consumer's, and nobody can own the default bucket", async () => {
+  const out = join(parent, 'sam')
+  await runCommand(['template', '--verify', '--out', out])
+  const { Parameters, Resources } = JSON.parse(await readFile(join(out, 'template.json'), 'utf8'))
+  expect(Parameters.CodeBucket.Default).toMatch(/^amzn-s3-demo-/)
+  const functions = Object.keys(Resources).filter((id) => Resources[id].Type === 'AWS::Lambda::Function')
+  const code = (file: string) => ({ 'aws:asset:path': file, 'aws:asset:property': 'Code' })
+  expect(Object.fromEntries(functions.map((id) => [id.slice(0, -8), Resources[id].Metadata]))).toStrictEqual({
+    OutboxRelay: code('relay.zip'),
+    OutboxSweeper: code('sweeper.zip'),
+    OutboxVerifier: code('verifier.zip'),
+    ConsumerFunction: undefined,
+  })
+})
+
+it('a template loses its indentation only if that lets it deploy without S3', () => {
+  const room = MAX_BODY_BYTES - formatTemplate({ Description: '' }).length
+  const excess = (more: number) => formatTemplate({ Description: ' '.repeat(room + more) }).length - MAX_BODY_BYTES
+  expect([0, 1, 2].map(excess)).toEqual([0, 0, 2])
 })
 
 it('the documented environment variables match the code', async () => {
