@@ -32,6 +32,16 @@ const importText: LoadHookSync = (url, context, next) => {
   return { format: 'module', source, shortCircuit: true }
 }
 
+/** Under tsx, a CommonJS file has no `source`. Node 22.15 rejects that as soon as there is any `load` hook. */
+const importOther: LoadHookSync = (url, context, next) => {
+  try {
+    return next(url, context)
+  } catch (error) {
+    if (Object(error).code !== 'ERR_INVALID_RETURN_PROPERTY_VALUE' || !url.startsWith('file:')) throw error
+    return { format: 'commonjs', source: readText(fileURLToPath(url)), shortCircuit: true }
+  }
+}
+
 // `require` gives each file with an unknown extension to the loader of `.js`.
 const requireScript = extensions['.js']
 extensions['.js'] = (loaded, file): unknown => {
@@ -48,7 +58,7 @@ extensions['.js'] = (loaded, file): unknown => {
 for (const extension of new URL(import.meta.url).searchParams.getAll('always'))
   Object.defineProperty(extensions, extension, { get: () => requireText, set: () => {} })
 
-// In some versions of Node, any `load` hook breaks imports of CommonJS under tsx. So ours exists only while a file needs it.
+// A `load` hook changes how Node loads CommonJS, so ours exists only while a file needs it.
 const seen = new Set<string>()
 module.registerHooks?.({
   resolve: (specifier, context, next) => {
@@ -59,7 +69,7 @@ module.registerHooks?.({
     seen.add(url)
     const hooks = module.registerHooks({
       load: (loading, loadContext, nextLoad) => {
-        if (loading !== url) return nextLoad(loading, loadContext)
+        if (loading !== url) return importOther(loading, loadContext, nextLoad)
         hooks.deregister()
         return importText(url, loadContext, nextLoad)
       },
