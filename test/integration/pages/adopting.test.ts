@@ -1,8 +1,7 @@
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { CreateQueueCommand } from '@aws-sdk/client-sqs'
-import { DynamoDBDocument } from '@aws-sdk/lib-dynamodb'
-import { expect, it, onTestFinished, vi } from 'vitest'
+import { expect, it, onTestFinished } from 'vitest'
 import { createOutbox, isOutboxError } from '../../../src/index.ts'
 import { createSqsPublisher } from '../../../src/relay/index.ts'
 import { describeTestsOf, openPage, writePage } from './open-page.ts'
@@ -98,33 +97,6 @@ it.each([undefined, 'ann'])(
     await expect(create('unused', 'tea')).rejects.toMatchObject({ code: 'CONDITION_FAILED' })
   },
 )
-
-it('the recipe for ReturnValues publishes each result of 20 concurrent updates once', async () => {
-  const { aws, open, put, read } = await openPage(PAGE, { stock: ['sku'] })
-  await put('stock', { sku: 'tea', available: 18 })
-  const { takeStock } = await open('take-stock.ts')
-  const results = await Promise.all(Array.from({ length: 20 }, () => takeStock('tea', 1)))
-  const levels = Array.from({ length: 18 }, (_, available) => ({ sku: 'tea', available }))
-  expect(results.filter((result) => result === 'sold out')).toHaveLength(2)
-  expect(results).toEqual(expect.arrayContaining(levels))
-  expect(new Set((await aws.events()).map(({ data }) => data))).toEqual(new Set(levels))
-  expect(await read('stock')).toEqual([{ sku: 'tea', available: 0 }])
-  expect(await takeStock('coffee', 1)).toBe('not found')
-})
-
-it('the recipe for ReturnValues writes nothing if it loses 20 races', async () => {
-  const { aws, open, put, read } = await openPage(PAGE, { stock: ['sku'] })
-  const { takeStock } = await open('take-stock.ts')
-  let available = 50
-  vi.spyOn(Math, 'random').mockReturnValue(0)
-  vi.spyOn(DynamoDBDocument.prototype, 'get').mockImplementation(async () => {
-    const Item = { sku: 'tea', available }
-    await put('stock', { ...Item, available: --available })
-    return { Item }
-  })
-  await expect(takeStock('tea', 1)).rejects.toThrow('Too many concurrent updates')
-  expect([await read('stock'), await aws.events()]).toEqual([[{ sku: 'tea', available: 30 }], []])
-})
 
 it('only a key deduplicates a repeated call on a queue with ContentBasedDeduplication', async () => {
   const { aws } = await openPage(PAGE)

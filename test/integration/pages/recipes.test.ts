@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { PutItemCommand, type TransactWriteItemsInput } from '@aws-sdk/client-dynamodb'
+import { DynamoDBDocument } from '@aws-sdk/lib-dynamodb'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
 import { type Handler, on } from '../../../src/consumer/index.ts'
@@ -391,4 +392,31 @@ it('the sample alarm watches the HandlerFailed metric', async () => {
     alarmOnFailures(outbox.addConsumer('Mail', { handler: someFunction(stack), consumerName: 'mail' }))
   })
   template.hasResourceProperties('AWS::CloudWatch::Alarm', { MetricName: 'HandlerFailed', Threshold: 3 })
+})
+
+it('the recipe for ReturnValues publishes each result of 20 concurrent updates once', async () => {
+  const { aws, open, put, read } = await openPage(PAGE, { stock: ['sku'] })
+  await put('stock', { sku: 'tea', available: 18 })
+  const { takeStock } = await open('take-stock.ts')
+  const results = await Promise.all(Array.from({ length: 20 }, () => takeStock('tea', 1)))
+  const levels = Array.from({ length: 18 }, (_, available) => ({ sku: 'tea', available }))
+  expect(results.filter((result) => result === 'sold out')).toHaveLength(2)
+  expect(results).toEqual(expect.arrayContaining(levels))
+  expect(new Set((await aws.events()).map(({ data }) => data))).toEqual(new Set(levels))
+  expect(await read('stock')).toEqual([{ sku: 'tea', available: 0 }])
+  expect(await takeStock('coffee', 1)).toBe('not found')
+})
+
+it('the recipe for ReturnValues writes nothing if it loses 20 races', async () => {
+  const { aws, open, put, read } = await openPage(PAGE, { stock: ['sku'] })
+  const { takeStock } = await open('take-stock.ts')
+  let available = 50
+  vi.spyOn(Math, 'random').mockReturnValue(0)
+  vi.spyOn(DynamoDBDocument.prototype, 'get').mockImplementation(async () => {
+    const Item = { sku: 'tea', available }
+    await put('stock', { ...Item, available: --available })
+    return { Item }
+  })
+  await expect(takeStock('tea', 1)).rejects.toThrow('Too many concurrent updates')
+  expect([await read('stock'), await aws.events()]).toEqual([[{ sku: 'tea', available: 30 }], []])
 })
