@@ -32,15 +32,20 @@ export class ConsumerLogger extends Logger {
     if (effects.includes(value) || ArrayBuffer.isView(value)) return undefined
     const chain = [...effects, value]
     if (Array.isArray(value)) return value.filter(isObject).map((one) => this.describe(one, chain))
-    const { name, message, stack, cause, toJSON } = Object(value)
+    const { cause, toJSON } = Object(value)
     // An error's own `toJSON` may hide properties on purpose.
     const shown: unknown = typeof toJSON === 'function' ? toJSON.call(value) : value
     if (!isObject(shown)) return shown
     return {
-      ...(isError(value) && this.getLogFormatter().formatError({ name, message, stack })),
+      ...(isError(value) && this.formatBasics(value)),
       ...harmlessProperties(shown),
       cause: this.describe(cause, chain),
     }
+  }
+
+  /** Returns `name`, `message`, `location` and `stack` in the format of Powertools. */
+  private formatBasics({ name, message, stack }: Error): object {
+    return Object(super.getJsonReplacer()('', Object.assign(new Error(), { name, message, stack })))
   }
 }
 
