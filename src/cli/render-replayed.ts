@@ -14,7 +14,7 @@ export function describePlanned(events: readonly ListedEvent[], total: number): 
   const first = events.filter(({ outcome }) => outcome === 'planned').slice(0, LISTED)
   const more = total - first.length
   return [
-    first.map((event) => exact(`  ${nameOf(event)}`)),
+    first.map((event) => exact(`  ${nameOf(event)}${event.noFollowUp ? '  no follow-up' : ''}`)),
     first.length === LISTED &&
       more > 0 &&
       exact(`  … and ${more.toLocaleString('en')} more (--json lists up to 1,000)`),
@@ -41,26 +41,37 @@ const REASONS: Readonly<Record<NotSent, string>> = {
   'too-old': 'the ledger may have forgotten these, so --missing cannot tell whether they are finished',
 }
 
+const EXPECTED_FORM =
+  'these were not found. Give ids, or a source and then its keys, each as one argument or line, without quotes, commas or other columns'
+
 /** Lists the named events that were skipped or left out, by their reason. */
 export function describeNotSent(events: readonly ListedEvent[], { again }: { readonly again: boolean }): Block {
+  const headingOf = (event: ListedEvent): string =>
+    `${event.outcome === 'left' ? '! Left out' : 'Skipped'} for ${event.handlers.join(', ')}: ${reasonOf(event, again)}.`
   const notSent = events.filter(({ because }) => because !== undefined)
-  const lists = Map.groupBy(notSent, ({ because, handlers }) => `${because} ${handlers}`)
-  return [...lists.values()].map((same) => {
-    const [{ outcome, handlers, because } = {}] = same
-    const start = outcome === 'left' ? '! Left out' : 'Skipped'
-    const names = same.map(nameOf)
-    const hints = [
-      because === 'replayed' && !again && ' To run them once more, add --again.',
-      because === 'not-found' && names.some((name) => name.includes(',')) && ' For several, use spaces, not commas.',
-      because === 'not-found' && same.some(mayBeKey) && ' A key needs its source: replay <source> <key>...',
-      because === 'not-found' && names.some(isMisencoded) && ` A name ${MISENCODED}.`,
-    ]
-    return [
-      `${start} for ${handlers?.join(', ')}: ${because && REASONS[because]}.${hints.filter(Boolean).join('')}`,
-      firstOf(names, (first) => first.map((name) => exact(`  ${name}`)), outcome === 'left' ? names.length : LISTED),
-    ]
-  })
+  return Array.from(Map.groupBy(notSent, headingOf), ([heading, same]) => [
+    heading,
+    firstOf(
+      same,
+      (first) => first.map((one) => exact(`  ${nameOf(one)}`)),
+      same[0]?.outcome === 'left' ? same.length : LISTED,
+    ),
+  ])
 }
+
+function reasonOf(event: ListedEvent, again: boolean): string | undefined {
+  const { because, id, key = '' } = event
+  if (because === 'replayed' && !again) return `${REASONS.replayed}. To run them once more, add --again`
+  if (because !== 'not-found') return because && REASONS[because]
+  if (isMisencoded(nameOf(event))) return `these were not found. A name ${MISENCODED}`
+  if (mayBeKey(event) ? PASTED.test(id ?? '') : PASTED.test(key)) return EXPECTED_FORM
+  return mayBeKey(event)
+    ? 'these were not found as ids. A key needs its source: `replay <source> <key>...`'
+    : REASONS[because]
+}
+
+/** Matches the separators and quotes that a line of a spreadsheet or of JSON has. */
+const PASTED = /\S\s+\S|[,;|"'`“”„‘’]/
 
 const mayBeKey = ({ id }: ListedEvent): boolean =>
   id !== undefined &&

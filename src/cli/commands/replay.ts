@@ -1,19 +1,18 @@
 import type { Command } from 'commander'
 import { omitUndefined } from '../../base/options.ts'
 import { isSmallTable } from '../../ops/find/search.ts'
-import { type ReplayOptions, type ReplaySummary, replay } from '../../ops/replay/replay.ts'
+import { type ReplayOptions, replay } from '../../ops/replay/replay.ts'
 import { checkReplay } from '../../ops/replay/replay-options.ts'
 import type { ScanEstimate } from '../../ops/store/scan.ts'
 import { checkSystem } from '../../ops/system.ts'
 import { createTally } from '../../ops/tally.ts'
-import { count, scanText, time } from '../../ops/words.ts'
 import { addActOptions, operatorName, systemCommand } from '../command.ts'
 import { collect, perSecondOf } from '../flags.ts'
 import { type Io, showProgress } from '../io.ts'
 import { consentToScan } from '../render.ts'
-import { describeNotSent, describePlanned, nameOfReason } from '../render-replayed.ts'
 import { readReplayNames } from '../replay-names.ts'
-import { type Block, exact, notChecked, printToStderr } from '../report.ts'
+import { describeReplay, exactTimes, repeatWarning } from '../replay-report.ts'
+import { printToStderr } from '../report.ts'
 import { unmatchedHints } from '../selections.ts'
 import { announce, describeTarget, withTarget } from '../target.ts'
 import { timeOption } from '../time-option.ts'
@@ -33,6 +32,7 @@ type Options = {
   readonly again?: boolean
   readonly scan?: boolean
   readonly yes?: boolean
+  readonly json?: boolean
   readonly by?: string
   readonly reason?: string
 }
@@ -68,6 +68,7 @@ export function replayCommand(io: Io): Command {
       let estimate: ScanEstimate | undefined
       const progress = showProgress(io, 'rows read')
       const tally = createTally()
+      const said = new Set<string>()
       const request: ReplayOptions = {
         ...selection,
         by: operatorName(options.by, io),
@@ -87,7 +88,11 @@ export function replayCommand(io: Io): Command {
         signal: io.signal,
         onProgress: progress.seen,
         // With --yes, print warnings immediately, so that the operator can still abort with Ctrl-C.
-        onWarning: (warning) => yes && printToStderr(io, `! ${warning}`),
+        onWarning: (warning) => {
+          if (!yes) return
+          said.add(warning)
+          printToStderr(io, `! ${warning}`)
+        },
         onCounted: (repeated) => printToStderr(io, repeated > 0 && repeatWarning(repeated)),
         onSent: ({ handler, state }) => tally.add(handler, state === 'none' ? 'new' : state),
       }
@@ -98,16 +103,17 @@ export function replayCommand(io: Io): Command {
       const { whole, ended, tooOld, leftBecause, life, before, events } = summary
       const isLeft = leftBecause?.refused || events?.some(({ outcome }) => outcome === 'left')
       const isDone = whole && ended === undefined && !tooOld && !isLeft
-      const asked = { ...selection, yes, isNamed, again: options.again === true }
+      const hints = unmatchedHints(summary.unmatched ?? {}, 'repeat')
       return {
         json: { ...withTarget(summary, target, tally), life, before, events, estimate: plan },
-        text: [
-          plan === undefined ? describeSummary(summary, asked) : describePlan(plan, options),
-          summary.warnings?.map((warning) => `! ${warning}`),
-          describeTarget(target, tally),
-          notChecked(summary),
-        ],
-        hints: unmatchedHints(summary.unmatched ?? {}, 'repeat'),
+        text: describeReplay(summary, {
+          request,
+          plan,
+          said,
+          hints: options.json ? [] : hints,
+          target: describeTarget(target, yes ? createTally() : tally),
+        }),
+        hints: options.json && hints,
         ok: isDone || plan !== undefined,
       }
     },
@@ -135,102 +141,4 @@ function selectionOf(io: Io, { source, into, type, group, from, to, perSecond }:
     to: to === undefined ? undefined : timeOption(io, '--to', to),
   }
   return omitUndefined({ source, type, group, consumer: into, perSecond: perSecondOf(perSecond), ...times })
-}
-
-function describePlan(estimate: ScanEstimate, { missing }: Options): Block {
-  const costs = `${scanText(estimate)}, on demand ${priceOf(estimate)} in us-east-1`
-  const what = `A replay reads the whole table, and then the selected events${missing ? '' : ', once to count and once to send'}: ${costs}. This assumes that all rows are selected. DynamoDB updates the size of a table only every six hours.`
-  return [
-    what,
-    !missing && `! Events that a handler has finished will commit again. ${COUNTS_TWICE}`,
-    'Nothing was read yet, and nothing changed. Next, add:',
-    exact('  --scan   to read the table and count the events'),
-    exact('  --yes    to read the table and send the events'),
-  ]
-}
-
-const COUNTS_TWICE =
-  'A handler that adds, such as one that takes stock or charges, then counts twice. To send only what is not finished, use --missing.'
-
-function repeatWarning(repeated: number): string {
-  return `! ${count(repeated, 'finished event')} will commit again. ${COUNTS_TWICE}`
-}
-
-const DOLLARS_PER_MILLION_READ_UNITS = 0.125
-
-function priceOf({ readUnits }: ScanEstimate): string {
-  const dollars = (readUnits * DOLLARS_PER_MILLION_READ_UNITS) / 1e6
-  return dollars < 0.01 ? 'less than $0.01' : `$${dollars.toFixed(2)}`
-}
-
-type Asked = Pick<ReplayOptions, 'from' | 'to'> & Readonly<Record<'yes' | 'isNamed' | 'again', boolean>>
-
-function describeSummary(summary: ReplaySummary, asked: Asked): Block {
-  const {
-    replayed,
-    notTaken = 0,
-    repeated,
-    left,
-    leftBecause = {},
-    events = [],
-    tooOld = 0,
-    otherTypes,
-    mayRepeatEvents,
-    whole,
-    ended,
-  } = summary
-  if (ended !== undefined)
-    return `The same replay ended at ${time(ended)}. Add --again to repeat it: its events then run once more.`
-  const reasons = Object.entries(leftBecause).map(([reason, events]) => `${events} ${nameOfReason(reason)}`)
-  const skipped = new Set(events.flatMap(({ id, outcome }) => (outcome === 'skipped' ? [id] : []))).size
-  const parts = [
-    `${count(replayed - notTaken, 'event')} ${asked.yes ? 'replayed' : 'would be replayed'}`,
-    ...(skipped > 0 ? [`${skipped} skipped`] : []),
-    ...(left > 0 ? [`${left} left out: ${reasons.join(', ')}`] : []),
-    ...(tooOld > 0 ? [`${tooOld} left out: too old for the ledger`] : []),
-  ]
-  return [
-    !asked.yes && repeated && repeatWarning(repeated),
-    `${parts.join('; ')}.${asked.yes || (asked.isNamed && replayed === 0) ? '' : ' Add --yes to do it.'}`,
-    summary.resumed &&
-      `${count(summary.resumed, 'event has', 'events have')} unfinished pages. The handler continues with the next page, and does not write the earlier pages again.`,
-    notTaken > 0 &&
-      `Not counted: ${count(notTaken, 'event')} of types that the handlers did not take when they last ran. The consumer gets them too, and drops them. To send fewer, add --type.`,
-    describePlanned(events, replayed - notTaken),
-    asked.isNamed &&
-      !asked.yes &&
-      repeated &&
-      '`ctx.idempotencyKey` stays the same, so a provider that still remembers the key returns its old response.',
-    asked.isNamed ? describeNotSent(events, asked) : adviseOnLeft(summary),
-    otherTypes &&
-      `Skipped, because the handlers did not take these types when they last ran: ${otherTypes.map((type) => JSON.stringify(type)).join(', ')}. If they take one now, name it with --type.`,
-    mayRepeatEvents &&
-      `The ledger may have forgotten ${count(mayRepeatEvents, 'event')}. For these, the handlers write their follow-up events again.${asked.isNamed ? '' : ' To leave these events out, set a later --from.'}`,
-    !whole && `The replay is not complete. Run the command again${exactTimes(asked)} to continue.`,
-  ]
-}
-
-function adviseOnLeft({ discarded, leftBecause = {} }: ReplaySummary): Block {
-  return [
-    Object.entries(discarded ?? {}).map(
-      ([name, events]) => `${name} does not get ${count(events, 'discarded event')}.`,
-    ),
-    (discarded ?? leftBecause.discarded) && 'To send discarded events too, replay with --with-discarded.',
-    leftBecause.expired &&
-      'Expired events are left out at the start of a group: later ones may be deleted already, and the handler would end with an old state.',
-    leftBecause.dead && 'Send dead letters with `redrive`.',
-    leftBecause.pending && 'Pending events were left out, because they are not delivered yet. `status` shows why.',
-  ]
-}
-
-/**
- * Formats `--from` and `--to` as absolute times, for the command that resumes an interrupted replay. A replay resumes
- * only if its time range is the same. A relative time such as `2h` would give a different range in the next run, and so
- * start a new replay.
- */
-function exactTimes({ from, to }: Pick<Asked, 'from' | 'to'>): string {
-  const flags = Object.entries(omitUndefined({ from, to })).map(
-    ([name, at]) => `--${name} ${new Date(at).toISOString()}`,
-  )
-  return flags.length === 0 ? '' : ` with ${flags.join(' ')}`
 }

@@ -5,7 +5,7 @@ import { type FoundRow, type IndexedRow, readKeptId, readRowsWithoutData } from 
 import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../system.ts'
 import { count } from '../words.ts'
 import { type EventRef, eventIdOf, eventOfRow, findRow, onlyId, readKnown, rowKeyOf } from './find-event.ts'
-import { isIdPrefix, isOwnId, spellingsOf } from './pasted-id.ts'
+import { hasColumns, isIdPrefix, isOwnId, spellingsOf } from './pasted-id.ts'
 import { type Search, searchIndex, searchOutbox } from './search.ts'
 import { isFinished, isShortNumber, watchKeys } from './short-prefix.ts'
 
@@ -137,7 +137,8 @@ async function searchIds(
   }
   const places = new Map<string, Place | undefined>()
   for (const text of texts) places.set(text, await find(text))
-  const missed = scanned === undefined ? texts.filter((text) => places.get(text) === undefined).length : 0
+  const missed =
+    scanned === undefined ? texts.filter((text) => places.get(text) === undefined && !hasColumns(text)).length : 0
   if (missed > 0)
     search.unchecked.add(
       `whether the outbox table has ${count(missed, 'id')} that no ledger row leads to: that needs a scan (--scan, or \`onEstimate\`)`,

@@ -56,3 +56,10 @@ export function isOwnId(id: string): boolean {
 export function isIdPrefix(text: string): boolean {
   return /^[0-9a-f][0-9a-f-]{5,34}$/.test(text)
 }
+
+/** Whether `text` is a line of a table: it has a tab, or a UUID beside other values. */
+export function hasColumns(text: string): boolean {
+  if (spellingsOf(text).some(isOwnId)) return false
+  const cells = text.split(/[\s,;|]+/).filter((cell) => cell !== '')
+  return text.trim().includes('\t') || (cells.length > 1 && cells.some((cell) => spellingsOf(cell).some(isOwnId)))
+}

@@ -22,6 +22,6 @@ export function filterWarnings(consumer: WiredConsumer, { all }: Relays, options
   }
   if (!valuesOf(options.source).some((source) => types.some((type) => isIndirect(source, type)))) return []
   return [
-    `${consumer.name} seems to get these events through a bus or topic. A replay sends straight to its queue, and bypasses all rules and subscription filters. Select only the events that it should get, with --source, --type or --group.`,
+    `${consumer.name} seems to get these events through a bus or topic. A replay sends straight to its queue, and bypasses all rules and subscription filters. If there is a filter, name the events that it would pass: replay <id>...${options.missing ? ' Those that it has dropped always look missing.' : ''}`,
   ]
 }

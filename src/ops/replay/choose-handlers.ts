@@ -2,6 +2,7 @@ import { cursorOf, type State, stateOf, wasHandled } from '../../ledger/format/s
 import type { DeliveredRow } from '../store/row-event.ts'
 import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../system.ts'
 import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import { type FollowUps, followUpsOf } from './follow-ups.ts'
 import { type HandlerRow, readHandlers, staysDiscarded } from './read-handlers.ts'
 import type { ReplayOptions } from './replay-options.ts'
 import type { NotSent } from './replay-summary.ts'
@@ -16,6 +17,7 @@ export type HandlerChoice = {
     readonly name: string
     readonly state: State | 'unknown'
     readonly hasFinished?: boolean
+    readonly followUps?: FollowUps
     /** True if a paginated handler will resume from its saved cursor, instead of starting at its first page. */
     readonly hasCursor?: boolean
     /** The round of the handler's message. Default: that of the replay's record. */
@@ -34,10 +36,11 @@ export type HandlerChoice = {
 
 export type Choose = (row: DeliveredRow) => Promise<HandlerChoice>
 
-export const subscriberOf = ({ name, row }: HandlerRow): HandlerChoice['subscribers'][number] => ({
+export const subscriberOf = ({ name, own, row }: HandlerRow): HandlerChoice['subscribers'][number] => ({
   name,
   state: stateOf(row),
   hasFinished: wasHandled(row),
+  followUps: followUpsOf(own),
   hasCursor: cursorOf(row) !== undefined,
 })
 

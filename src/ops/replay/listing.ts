@@ -10,22 +10,28 @@ import type { ReplayOptions } from './replay-options.ts'
 import { isLeftOut, type ListedEvent, type NotSent } from './replay-summary.ts'
 
 type Listing = {
-  readonly sent: (row: DeliveredRow, handlers: readonly string[]) => void
+  readonly sent: (row: DeliveredRow, handlers: readonly string[], noFollowUp: boolean) => void
   readonly notSent: (row: DeliveredRow, handlers: readonly string[], because: NotSent) => void
   /** Lists a row that no handler can get. */
   readonly notDelivered: (image: RowImage, because: NotSent) => void
   readonly events: () => readonly ListedEvent[] | undefined
 }
 
-/** Collects the `events` of a replay's result: all named events, or else the first that a dry run would send. */
+/**
+ * Collects the `events` of a replay's result: all named events, or else the first that a dry run would send. A dry run
+ * lists those without a follow-up first.
+ */
 export function createListing({ events: named, dryRun, handlers: all = [] }: ReplayOptions): Listing {
   const events: ListedEvent[] = []
+  const marked: ListedEvent[] = []
   const notSent = (row: Row, handlers: readonly string[], because: NotSent): void => {
     if (named) events.push({ ...identify(row), handlers, outcome: isLeftOut(because) ? 'left' : 'skipped', because })
   }
   return {
-    sent: (row, handlers) => {
-      if (named || (dryRun && events.length < MAX_EVENTS))
+    sent: (row, handlers, noFollowUp) => {
+      if (dryRun && noFollowUp && marked.length < MAX_EVENTS)
+        marked.push({ ...identify(row), handlers, outcome: 'planned', noFollowUp })
+      else if (named || (dryRun && events.length < MAX_EVENTS))
         events.push({ ...identify(row), handlers, outcome: dryRun ? 'planned' : 'sent' })
     },
     notSent,
@@ -35,7 +41,7 @@ export function createListing({ events: named, dryRun, handlers: all = [] }: Rep
       const { id, type, body } = image
       notSent({ ...key, id: textOf(id), type: textOf(type), body: bodyOf(body) }, all, because)
     },
-    events: () => ifAny(events),
+    events: () => ifAny([...marked, ...events].slice(0, named ? undefined : MAX_EVENTS)),
   }
 }
 

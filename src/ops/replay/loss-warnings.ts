@@ -70,7 +70,7 @@ export function collectLossWarnings(
     const warnings = [
       ...Array.from(repeated, ([former, events]) => `${former} has already handled ${events} of these events.`),
       declined > 0 &&
-        `Not sent to a handler whose \`when\` was false: ${count(declined, 'event')}. To ask it again, replay without \`missing\` (--missing).`,
+        `Not sent to a handler whose \`when\` was false: ${count(declined, 'event')}. To ask it again, replay without --missing.`,
       redriven.events > 0 &&
         `Not sent: ${count(redriven.events, 'redriven dead letter')} without a run since then, such as ${shellWord(redriven.example)}. If the queue was purged, run \`redrive\` again.`,
       wasBehind &&

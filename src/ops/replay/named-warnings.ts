@@ -1,16 +1,16 @@
 import { forEachConcurrently } from '../../base/pool.ts'
 import { sha256 } from '../../event/event.ts'
-import { isDeclined, wasHandled } from '../../ledger/format/state.ts'
 import { keyText, type RowKey, rowNames } from '../../table/row.ts'
 import { asFlags } from '../command-line.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { createOrderCheck } from '../stored-messages/overtaken.ts'
 import type { CheckedSystem } from '../system.ts'
-import { lastWith, typesOfHandler } from '../wiring/handler-names.ts'
+import { typesOfHandler } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
-import { count, groupText, shellWord, time } from '../words.ts'
+import { groupText, shellWord, time } from '../words.ts'
 import type { Chosen } from './choose-named.ts'
 import type { ListedReplay } from './dynamo-replay-record.ts'
+import { someEvents } from './follow-ups.ts'
 import type { ReplayOptions } from './replay-options.ts'
 import { CONCURRENT_LANES } from './walk-table.ts'
 
@@ -36,43 +36,25 @@ export async function namedWarnings(
   options: ReplayOptions,
   { planned, others }: { readonly planned: readonly Planned[]; readonly others: readonly ListedReplay[] },
 ): Promise<readonly string[]> {
-  const { missing, again, withEvents } = options
+  const { missing, again } = options
   const since = system.clock.now() - QUEUED_MS
   const warnings: (string | false)[] = []
   for (const [handler, events] of Map.groupBy(planned, ({ name }) => name)) {
     // With `again`, an event of an earlier list runs once more, and then in its place.
     const recent = again ? [] : others.filter(({ round, named }) => round > since && named?.handlers.includes(handler))
     const sentBefore = new Set(recent.flatMap(({ named }) => named?.marks ?? []))
-    const silent = withEvents || !declaresEvents(consumer, handler) ? [] : events.filter(wroteNothing)
     const unseen = missing ? [] : events.filter(({ own, first }) => own === undefined && first > since)
     const replayed = again ? events.filter(({ wasReplayed }) => wasReplayed) : []
     warnings.push(
-      ...(await orderWarnings(system, consumer, events, sentBefore)),
-      silent.length > 0 &&
-        `${handler} declares \`emits\`, but wrote no follow-up event for ${some(silent)}. A replay does not write them either, unless you add \`withEvents\` (--with-events). Decide now: a second replay would run the handler again.`,
       unseen.length > 0 &&
-        `${handler} has not started ${some(unseen)}. If the first delivery is still queued, the handler runs twice. Take such events off the list, and replay them separately with \`missing\` (--missing).`,
+        `${handler} has not started ${someEvents(unseen)}. If the first delivery is still queued, the handler runs twice. Take such events off the list, and replay them separately with --missing.`,
       replayed.length > 0 &&
-        `An earlier replay has already run ${some(replayed)} in ${handler}. With \`again\` (--again), the handler runs once more.`,
+        `An earlier replay has already run ${someEvents(replayed)} in ${handler}. With --again, the handler runs once more.`,
       ...(missing ? [] : others.flatMap((other) => unfinishedWarning(other, handler) ?? [])),
+      ...(await orderWarnings(system, consumer, events, sentBefore)),
     )
   }
   return warnings.filter((text) => text !== false)
-}
-
-const some = ([first, ...more]: readonly Planned[]): string =>
-  more.length === 0
-    ? `the event ${shellWord(first?.id ?? '')}`
-    : `${count(more.length + 1, 'event')}, such as ${shellWord(first?.id ?? '')}`
-
-function declaresEvents(consumer: WiredConsumer, handler: string): boolean {
-  const manifest = lastWith(consumer, handler)
-  return manifest?.handlers.some(({ name, emits }) => `${manifest.name}/${name}` === handler && emits?.length) ?? false
-}
-
-/** The follow-up events of a paged handler are not in its ledger row. */
-function wroteNothing({ own }: Planned): boolean {
-  return wasHandled(own) && !isDeclined(own) && own?.paged === undefined && (own?.wrote ?? []).length === 0
 }
 
 /**

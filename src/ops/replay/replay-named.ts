@@ -12,6 +12,7 @@ import { type Chosen, chooseNamed } from './choose-named.ts'
 import { beginReplay, endReplay, listReplays } from './dynamo-replay-record.ts'
 import { readEventList } from './event-list.ts'
 import { chooseMissing } from './find-missing.ts'
+import { withEventsAdvice } from './follow-ups.ts'
 import { markOf, namedWarnings, type Planned } from './named-warnings.ts'
 import { refuseHeld } from './refuse-held.ts'
 import { nameOf, type ReplayOptions } from './replay-options.ts'
@@ -21,6 +22,9 @@ import { commandOf } from './unfinished.ts'
 import { walkNamed } from './walk-named.ts'
 
 type Target = Pick<Sending, 'consumer' | 'relays' | 'unchecked'>
+
+const ONLY_THE_REST =
+  'Repeat only the names that were left out, for the handlers that did not get them. The others were sent, and --again would run them once more.'
 
 /**
  * Replays the events that `options.events` names. It reads them twice: first to warn, and then to send. The second time
@@ -59,8 +63,10 @@ export async function replayNamed(
   const planning = dryRun ? options : { ...options, dryRun: true, onSent: () => {} }
   const plan = await sendAll(system, planning, { ...target, choose, walk })
   const others = records.filter((one) => one.name !== name)
+  const advice = withEventsAdvice(plan.events ?? [], options)
   const doubts = repair?.doubts()
   const warnings = [
+    ...(advice === undefined ? [] : [advice]),
     ...(plan.warnings ?? []),
     ...(doubts?.warnings ?? []),
     ...(consumer && plan.whole ? await namedWarnings(system, consumer, options, { planned, others }) : []),
@@ -89,7 +95,9 @@ export async function replayNamed(
   const thisRun = { ...record, name: `${name} ${system.clock.id()}` }
   const summary = await sendAll(system, options, { ...target, choose: chooseNow, walk, record: thisRun })
   if (summary.whole) await endReplay(system, record)
-  return finish({ ...summary, round: record.round })
+  const result = finish({ ...summary, round: record.round })
+  const isPartial = result.whole && result.replayed > 0 && result.events?.some(({ outcome }) => outcome === 'left')
+  return again && isPartial ? { ...result, warnings: [ONLY_THE_REST, ...warnings] } : result
 }
 
 function groupsAmong(keys: readonly RowKey[]): readonly { readonly source: string; readonly group: string }[] {

@@ -110,4 +110,6 @@ export type ListedEvent = Names & {
   readonly outcome: 'sent' | 'planned' | 'skipped' | 'left'
   /** Why the event was skipped or left out. */
   readonly because?: NotSent
+  /** Only in a dry run: a handler that declares `emits` has handled it, and wrote no follow-up event. */
+  readonly noFollowUp?: true
 }

@@ -2,6 +2,7 @@ import { OutboxError } from '../../base/errors.ts'
 import { withHidden } from '../../base/hidden-members.ts'
 import { omitUndefined } from '../../base/options.ts'
 import { historyEntry } from '../row-summary.ts'
+import { valuesOf } from '../several.ts'
 import { readTableSize } from '../store/dynamo-outbox-rows.ts'
 import { estimateScan, type ScanEstimate } from '../store/scan.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
@@ -9,6 +10,7 @@ import { ifAny, type Unchecked } from '../unchecked.ts'
 import { checkReceiver } from '../wiring/handler-names.ts'
 import { filterWarnings } from './bypassed-filters.ts'
 import { chooseUndiscarded } from './choose-handlers.ts'
+import { leftToNamesakes } from './choose-namesake.ts'
 import { beginReplay, endReplay, findFormerReplay } from './dynamo-replay-record.ts'
 import { findConsumer } from './find-consumer.ts'
 import { chooseMissing, renameWarnings } from './find-missing.ts'
@@ -61,6 +63,7 @@ async function runReplay(system: OutboxSystem, options: ReplayOptions): Promise<
   const unchecked: Unchecked = new Set()
   const consumer = handle ? undefined : await findConsumer(checked, options, unchecked)
   const warnings = consumer ? [...new Set(handlers)].flatMap((name) => checkReceiver([consumer], name, unchecked)) : []
+  if (consumer) warnings.push(...leftToNamesakes(consumer, handlers, valuesOf(options.type)))
   if (consumer && missing) warnings.push(...renameWarnings(consumer, options))
   const relays = consumer && (await readRelays(checked))
   if (consumer && relays) warnings.push(...filterWarnings(consumer, relays, options))

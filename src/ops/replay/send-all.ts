@@ -6,7 +6,9 @@ import { ifAny, type Unchecked } from '../unchecked.ts'
 import { typesOfHandler } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import type { Choose, HandlerChoice } from './choose-handlers.ts'
+import { runsElsewhere } from './choose-namesake.ts'
 import { noteProgress, type ReplayRecord } from './dynamo-replay-record.ts'
+import { declaresEmits, writtenAgainWarning } from './follow-ups.ts'
 import { type MayHaveExpired, readLedgerRetention } from './ledger-retention.ts'
 import { createListing } from './listing.ts'
 import { watchRetention } from './lowered-retention.ts'
@@ -50,14 +52,18 @@ export async function sendAll(system: CheckedSystem, options: ReplayOptions, sen
   const isNamed = options.events !== undefined
   const retention = watchRetention(isNamed)
   let sentElsewhere = 0
+  let writtenAgain = 0
 
   /**
    * Whether the handler may subscribe to this event type. If it does not, the consumer drops the replayed event. If the
    * operator set the `type` option, assume that it does: a subscription that was just deployed is not recorded in the
    * ledger yet.
    */
-  const mayTake = (name: string, type: string): boolean =>
-    options.type !== undefined || ((consumer && typesOfHandler(consumer, name))?.includes(type) ?? true)
+  const mayTake = (name: string, type: string): boolean => {
+    if (consumer === undefined) return true
+    if (options.type !== undefined) return !runsElsewhere(consumer, name, type)
+    return typesOfHandler(consumer, name)?.includes(type) ?? true
+  }
   const leave = (reason: LeftOut): void => {
     counts.left += 1
     leftBecause[reason] = (leftBecause[reason] ?? 0) + 1
@@ -90,11 +96,13 @@ export async function sendAll(system: CheckedSystem, options: ReplayOptions, sen
         listing.sent(
           row,
           running.map(({ name }) => name),
+          running.some(({ name, followUps }) => followUps === 'none' && consumer && declaresEmits(consumer, name)),
         )
       }
       if (consumer && relays && running.length > 0 && wasSentElsewhere(row, relays, consumer)) sentElsewhere += 1
       if (!missing && running.some(repeats)) counts.repeated += 1
       if (running.some(({ hasCursor }) => hasCursor)) counts.resumed += 1
+      if (withEvents && running.some(({ followUps }) => followUps === 'written')) writtenAgain += 1
       if (isOld && !withEvents && running.length > 0) counts.mayRepeatEvents += 1
       for (const { name, state } of running) onSent?.({ id, handler: name, state })
     }
@@ -133,6 +141,7 @@ export async function sendAll(system: CheckedSystem, options: ReplayOptions, sen
   })
   const { replayed, left, tooOld, mayRepeatEvents, notTaken, repeated, resumed } = counts
   const warnings = [
+    writtenAgain > 0 ? writtenAgainWarning(writtenAgain) : undefined,
     sentElsewhere > 0 ? otherRegionWarning(sentElsewhere, isNamed) : undefined,
     await retention.warning(async () => relays ?? readRelays(system), system.clock.now()),
   ]

@@ -38,8 +38,8 @@ it('seven events whose error was swallowed are repaired, first one and then all,
       'shop/send-confirmation': `shop/book-parcel${flags}`,
     })
   const { words } = await (await open(''))('replay', 0, 'dry')
-  expect(words).toContain(`1 event would be replayed. Add --yes to do it. ${ids[6]} order.placed shop order/7`)
-  expect(words).toMatch(/returns its old response\..* wrote no follow-up event .*--with-events/)
+  expect(words).toContain(`1 event would be replayed. ${ids[6]} order.placed shop order/7 no follow-up`)
+  expect(words).toMatch(/wrote no follow-up event .*--with-events.* may commit again.* returns its old response\./)
 
   const next = await open(' --with-events')
   await next('replay')

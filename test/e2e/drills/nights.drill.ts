@@ -69,7 +69,7 @@ it("`redrive` warns when later events of the dead letter's group were already ha
   await drill.run()
   expect(prices).toEqual([1, 3, 2])
   const [, replay = ''] = /dynamodb-outbox (replay .*) --outbox-table/.exec(out) ?? []
-  expect((await drill.type(replay)).words).toContain('3 finished events will commit again')
+  expect((await drill.type(replay)).words).toContain('3 finished events may commit again')
   await drill.type(`${replay} --yes`)
   await drill.run()
   expect(prices.at(-1)).toBe(3)

@@ -198,8 +198,7 @@ describe('commands that change something', () => {
   it('`replay` sends events only with --yes', async () => {
     const first = await run(...REPLAY)
     expect(first).toMatchObject({ code: EXIT.ok, err: '' })
-    const estimate = /reads the whole table, .*: about\s\d+\srows?,\s\d+\sKB,\s.*\sread\s+units?, [^$]*\$0\.01/s
-    expect(first.out).toMatch(estimate)
+    expect(first.out).not.toContain('read unit')
     expect(first.out).toMatch(/Nothing was read yet.*--scan .*--yes /s)
     const plan = { replayed: 0, whole: false, estimate: { readUnits: expect.any(Number) } }
     expect(await json(...REPLAY)).toMatchObject(plan)

@@ -145,11 +145,11 @@ it('`replay` warns how many already handled events will run again', async () => 
     const { out, err } = await runCommand(['replay', '--source=shop', '--handler=shop/pay', ...flags, ...shop.where])
     return { out: out.replace(/\s+/g, ' '), err: err.replace(/\s+/g, ' ') }
   }
-  const warning = /1 finished event will commit again\. A handler that adds.* counts twice/
+  const warning = /1 finished event may commit again\. A handler that adds.* counts twice/
   expect((await type()).out).toContain('counts twice')
   const { out } = await type('--scan')
   expect(out).toMatch(warning)
-  expect(out).toContain('2 events would be replayed. Add --yes to do it. Not counted: 2 events of types')
+  expect(out).toMatch(/^2 events would be replayed\..* Not counted: 2 events of types.* Add --yes to do it\. $/)
   expect(JSON.parse((await type('--scan', '--json')).out)).toMatchObject({ replayed: 4, notTaken: 2, repeated: 1 })
   expect((await type('--missing', '--scan')).out).not.toContain('twice')
   expect(await type('--yes')).toEqual({

@@ -17,10 +17,15 @@ afterAll(() => engine.stop())
 async function openShop(keys: readonly string[], source = 'shop') {
   const runs: string[] = []
   const handlers = ['pay', 'mail'].map((name) =>
-    on('order.placed', name, ({ key }) => {
-      if (key === 'bad') throw permanentError('refused')
-      runs.push(`${name} ${key}`)
-    }),
+    on(
+      'order.placed',
+      name,
+      ({ key }) => {
+        if (key === 'bad') throw permanentError('refused')
+        runs.push(`${name} ${key}`)
+      },
+      name === 'mail' ? { emits: ['mail.sent'] } : {},
+    ),
   )
   const world = await openCommanded(engine.client, { shop: { handlers } })
   const ids: string[] = []
@@ -128,7 +133,7 @@ it('`replay` lists what it leaves out, sends the rest, and exits with 1', async 
     expect(code).toBe(EXIT.incomplete)
     expect(said).toMatch(/1 event (would be )?replayed; 2 left out: 1 dead, 1 not found\./)
     expect(said).toContain(`Use \`redrive\`. ${ids[1]} order.placed shop bad`)
-    expect(said).toMatch(/not found\..* use spaces, not commas\. shop a,b/)
+    expect(said).toMatch(/not found\..* commas or other columns\. shop a,b/)
   }
   await run()
   expect(await type('shop', '1', ...PAY, '--yes')).toMatchObject({
@@ -154,6 +159,10 @@ it('`replay` scans a large table for an id only with --scan, even with --yes', a
     code: EXIT.incomplete,
     said: expect.stringMatching(/1 not found.* needs a scan \(--scan/),
   })
+  expect((await type('--source', 'shop', ...PAY)).said).toMatch(
+    /reads the whole table, .*: about .* read units, on demand \$0\.\d\d/,
+  )
+  expect((await type(`${lost},ann`, ...PAY)).said).not.toContain('scan')
   expect(await type(lost, ...PAY, '--yes', '--scan')).toMatchObject({ code: EXIT.ok })
   expect(queue.receive(10)).toHaveLength(1)
 })
@@ -166,4 +175,40 @@ it('a dry run of `replay` lists the first 20 events, and --json has the others',
     expect(out).toContain('… and 2 more')
     expect(await planned(...args, ...PAY)).toHaveLength(22)
   }
+})
+
+it('`replay` answers a list with a second column or with quoted keys with the expected form', async () => {
+  const { ids, type } = await openShop(['1', '2'])
+  const lists = [',', ';', '\t', ' ', ' | '].flatMap((between) => [
+    [ids.map((id) => `${id}${between}ann`).join('\r\n')],
+    ['shop', `1${between}ann\n2${between}bob`],
+  ])
+  for (const args of [...lists, ['shop', '"1"\n"2"'], ['shop', "'1'", '“2”']]) {
+    const { code, said } = await type(...args, ...PAY)
+    expect([code, said.match(/without quotes, commas or other columns/g)?.length], said).toEqual([EXIT.incomplete, 1])
+    expect(said).not.toMatch(/never written|needs its source|scan|--yes/)
+  }
+  expect((await type('shop', '3', ...PAY)).said).toContain('never written')
+})
+
+it('`replay --again` says to repeat only the names that it has left out', async () => {
+  const { type } = await openShop(['1'])
+  const says = async (...args: string[]) => (await type('shop', ...args, ...PAY)).said.includes('Repeat only the names')
+  expect(await says('1', 'typo', '--yes')).toBe(false)
+  expect(await says('1', 'typo', '--again')).toBe(false)
+  expect(await says('1', '--again', '--yes')).toBe(false)
+  expect(await says('typo', '--again', '--yes')).toBe(false)
+  expect(await says('1', 'typo', '--again', '--yes')).toBe(true)
+})
+
+it('`replay` prints the verdict, the list, each warning once, and last the next step', async () => {
+  const { type } = await openShop(['1'])
+  const dry = await type('shop', '1', '--handler', 'shop/mail')
+  expect(dry.said).toMatch(
+    /^1 event would be replayed\..* no follow-up [^!]*![^!]*--with-events.*counts twice.*Add --yes to do it\. $/,
+  )
+  const done = await type('shop', '1', '--handler', 'shop/mail', '--yes')
+  for (const { said } of [dry, done]) expect(said.match(/--with-events/g)).toHaveLength(1)
+  expect(done.out).not.toContain('handled')
+  expect((await type('--source', 'other', '--scan', ...PAY)).said).not.toContain('--yes')
 })

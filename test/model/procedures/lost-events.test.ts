@@ -107,7 +107,7 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
     await shop.pass(6 * MINUTE)
     const charges = () => shop.record.effects.filter(({ effect }) => effect === 'charge')
     const before = charges().map(({ text }) => text)
-    expect((await page.peek('replay', 'any')).words).toContain('will commit again')
+    expect((await page.peek('replay', 'any')).words).toContain('may commit again')
     // A group whose newest event is still pending stays unfinished.
     let { words } = await page.next('replay', 'any')
     while (words.includes('Run the command again')) {

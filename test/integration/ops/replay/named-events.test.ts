@@ -492,6 +492,31 @@ describe('a named replay warns', () => {
     expect(shop.outboxRows.items().map(({ pk }) => pk?.S)).toContain('K#mail/1')
   })
 
+  it('that `withEvents` repeats the follow-ups of other events, and lists those without one first', async () => {
+    const shop = await openHandled([], 'g', { handler: { emits: ['mail.asked'] }, ignore: ['mail.asked'] })
+    const mail = { source: 'mail', type: 'mail.asked', data: {} }
+    shop.handle = ({ event, ctx }) => ctx.commit([], { events: event.key === '3' ? [] : [mail] })
+    await shop.order([1, 2, 3], 'g')
+    // A replay without `withEvents` must not make an event look as if it had no follow-up.
+    await send(shop, [1])
+    await shop.run()
+    const whole = await sendAll(shop, { dryRun: true })
+    expect(whole.events?.map(({ key, noFollowUp }) => [key, noFollowUp])).toEqual([
+      ['3', true],
+      ['1', undefined],
+      ['2', undefined],
+    ])
+    expect(whole.warnings).toBeUndefined()
+    expect(await warningsOf(shop, [3])).toContain('unless you add --with-events')
+    expect(await warningsOf(shop, [2, 3])).toContain('separately, with --with-events')
+    expect(await warningsOf(shop, [2, 3], { withEvents: true })).toMatch(/^1 event has follow-up events already/)
+    const stop = new AbortController()
+    const onWarning = (text: string) => text.startsWith('2 events have follow-up events') && stop.abort()
+    expect(
+      await sendAll(shop, { withEvents: true, onWarning, onCounted: () => {}, signal: stop.signal }),
+    ).toMatchObject({ replayed: 0 })
+  })
+
   it('of no follow-up event if the handler has declined the event, or declares none', async () => {
     for (const handler of [{ emits: ['mail.asked'], when: () => false }, {}])
       expect(await warningsOf(await openHandled([1], undefined, { handler }), [1])).toBe('')

@@ -147,6 +147,34 @@ it('`replay` and `pause` find a consumer that has different names in the deploym
   expect(await pause(named, { ...ANN, name: 'shop/pay' })).toMatchObject({ confirmed: true, handlers: ['shop/pay'] })
 })
 
+it("`replay` sends to the named consumer if a namesake has the handler's other types, and names those", async () => {
+  const { order, write, changed, run, runs, skip } = await open()
+  await order('1')
+  await write({ key: '2', type: 'order.paid' })
+  await run()
+  const declaring = (type: string) => ({ handlers: ['shop/pay'], takes: { 'shop/pay': [type] } })
+  const one = changed(declaring('order.placed'))
+  const twins = one.consumers.map((own) => ({
+    ...own,
+    ...declaring('order.paid'),
+    name: 'Paid',
+    queueUrl: own.queueUrl.replace('shop', 'paid'),
+  }))
+  const pair = { ...one, consumers: [...one.consumers, ...twins] }
+  const warnings = [expect.stringMatching(/^Left out: order\.paid, .* --into Paid --type order\.paid\.$/)]
+  const named = { source: undefined as never, events: [{ source: 'shop', key: '1' }], again: true }
+  for (const more of [{}, { type: ['order.placed', 'order.paid'] }, named]) {
+    runs.length = 0
+    skip(1000)
+    const { replayed, notTaken = 0, ...result } = await replay(pair, { ...REPLAY, ...more })
+    expect([replayed - notTaken, result.warnings?.slice(0, 1)]).toEqual([1, warnings])
+    await run()
+    expect(runs).toEqual(['pay 1'])
+  }
+  for (const type of ['order.placed', 'order.paid'])
+    expect(await replay(pair, { ...REPLAY, type, dryRun: true })).not.toHaveProperty('warnings')
+})
+
 it("`pause` finds a handler by its ledger rows if the consumer's handler list is missing", async () => {
   const { order, deploy, handler, dropManifests, where } = await open()
   deploy({ handlers: [handler('pay'), handler('mail')] })

@@ -1,0 +1,138 @@
+import { omitUndefined } from '../base/options.ts'
+import { isSmallTable } from '../ops/find/search.ts'
+import { withEventsAdvice } from '../ops/replay/follow-ups.ts'
+import type { ReplayOptions, ReplaySummary } from '../ops/replay/replay.ts'
+import type { ScanEstimate } from '../ops/store/scan.ts'
+import { count, scanText, time } from '../ops/words.ts'
+import { describeNotSent, describePlanned, nameOfReason } from './render-replayed.ts'
+import { type Block, exact, finalReport, notChecked } from './report.ts'
+
+type Run = {
+  readonly request: ReplayOptions
+  /** Set if the command has only estimated the scan. */
+  readonly plan: ScanEstimate | undefined
+  /** The warnings that were printed before the first event was sent. */
+  readonly said: ReadonlySet<string>
+  readonly hints: readonly string[]
+  readonly target: Block
+}
+
+/** The final report of `replay`. */
+export function describeReplay(summary: ReplaySummary, { request, plan, said, hints, target }: Run): Block {
+  const { replayed, notTaken = 0, repeated, events = [], mayRepeatEvents } = summary
+  const { dryRun, missing, again = false } = request
+  const isNamed = request.events !== undefined
+  const advice = withEventsAdvice(events, request)
+  return finalReport({
+    verdict: plan === undefined ? verdictOf(summary, request) : describePlan(plan, request),
+    list: [
+      describePlanned(events, replayed - notTaken),
+      isNamed ? describeNotSent(events, { again }) : adviseOnLeft(summary),
+      target,
+    ],
+    dangers: [
+      advice && `! ${advice}`,
+      plan !== undefined && !missing && `! Events that a handler has finished may commit again. ${COUNTS_TWICE}`,
+      dryRun && repeated && repeatWarning(repeated),
+      mayRepeatEvents &&
+        `! The ledger may have forgotten ${count(mayRepeatEvents, 'event')}. For these, the handlers write their follow-up events again.${isNamed ? '' : ' To leave these events out, set a later --from.'}`,
+      ...(summary.warnings ?? []).map((warning) => !said.has(warning) && `! ${warning}`),
+    ],
+    warnings: [
+      ...hints,
+      isNamed &&
+        dryRun &&
+        repeated &&
+        '`ctx.idempotencyKey` stays the same, so a provider that still remembers the key returns its old response.',
+      ...notesOn(summary),
+      notChecked(summary),
+    ],
+    next: plan === undefined ? nextStep(summary, request) : AFTER_PLAN,
+  })
+}
+
+function describePlan(estimate: ScanEstimate, { missing }: ReplayOptions): Block {
+  const costs = `${scanText(estimate)}, on demand ${priceOf(estimate)} in us-east-1`
+  return [
+    'Nothing was read yet, and nothing changed.',
+    !isSmallTable(estimate) &&
+      `A replay reads the whole table, and then the selected events${missing ? '' : ', once to count and once to send'}: ${costs}. This assumes that all rows are selected. DynamoDB updates the size of a table only every six hours.`,
+  ]
+}
+
+const AFTER_PLAN: Block = [
+  'Next, add:',
+  exact('  --scan   to read the table and count the events'),
+  exact('  --yes    to read the table and send the events'),
+]
+
+const COUNTS_TWICE =
+  'A handler that adds, such as one that takes stock or charges, then counts twice. To send only what is not finished, use --missing.'
+
+/** The ledger does not tell whether a finished handler has committed, or has only returned. */
+export function repeatWarning(repeated: number): string {
+  return `! ${count(repeated, 'finished event')} may commit again. ${COUNTS_TWICE}`
+}
+
+const DOLLARS_PER_MILLION_READ_UNITS = 0.125
+
+function priceOf({ readUnits }: ScanEstimate): string {
+  const dollars = (readUnits * DOLLARS_PER_MILLION_READ_UNITS) / 1e6
+  return dollars < 0.01 ? 'less than $0.01' : `$${dollars.toFixed(2)}`
+}
+
+function verdictOf(summary: ReplaySummary, { dryRun }: ReplayOptions): string {
+  const { replayed, notTaken = 0, left, leftBecause = {}, events = [], tooOld = 0, ended } = summary
+  if (ended !== undefined) return `The same replay ended at ${time(ended)}.`
+  const reasons = Object.entries(leftBecause).map(([reason, events]) => `${events} ${nameOfReason(reason)}`)
+  const skipped = new Set(events.flatMap(({ id, outcome }) => (outcome === 'skipped' ? [id] : []))).size
+  const parts = [
+    `${count(replayed - notTaken, 'event')} ${dryRun ? 'would be replayed' : 'replayed'}`,
+    ...(skipped > 0 ? [`${skipped} skipped`] : []),
+    ...(left > 0 ? [`${left} left out: ${reasons.join(', ')}`] : []),
+    ...(tooOld > 0 ? [`${tooOld} left out: too old for the ledger`] : []),
+  ]
+  return `${parts.join('; ')}.`
+}
+
+function notesOn({ resumed, notTaken = 0, otherTypes }: ReplaySummary): readonly Block[] {
+  return [
+    resumed &&
+      `${count(resumed, 'event has', 'events have')} unfinished pages. The handler continues with the next page, and does not write the earlier pages again.`,
+    notTaken > 0 &&
+      `Not counted: ${count(notTaken, 'event')} of types that the handlers did not take when they last ran. The consumer gets them too, and drops them. To send fewer, add --type.`,
+    otherTypes &&
+      `Skipped, because the handlers did not take these types when they last ran: ${otherTypes.map((type) => JSON.stringify(type)).join(', ')}. If they take one now, name it with --type.`,
+  ]
+}
+
+function nextStep({ replayed, notTaken = 0, whole, ended }: ReplaySummary, request: ReplayOptions): Block {
+  if (ended !== undefined) return 'Add --again to repeat it: its events then run once more.'
+  if (!whole) return `The replay is not complete. Run the command again${exactTimes(request)} to continue.`
+  return request.dryRun && replayed > notTaken && 'Add --yes to do it.'
+}
+
+function adviseOnLeft({ discarded, leftBecause = {} }: ReplaySummary): Block {
+  return [
+    Object.entries(discarded ?? {}).map(
+      ([name, events]) => `${name} does not get ${count(events, 'discarded event')}.`,
+    ),
+    (discarded ?? leftBecause.discarded) && 'To send discarded events too, replay with --with-discarded.',
+    leftBecause.expired &&
+      'Expired events are left out at the start of a group: later ones may be deleted already, and the handler would end with an old state.',
+    leftBecause.dead && 'Send dead letters with `redrive`.',
+    leftBecause.pending && 'Pending events were left out, because they are not delivered yet. `status` shows why.',
+  ]
+}
+
+/**
+ * Formats `--from` and `--to` as absolute times, for the command that resumes an interrupted replay. A replay resumes
+ * only if its time range is the same. A relative time such as `2h` would give a different range in the next run, and so
+ * start a new replay.
+ */
+export function exactTimes({ from, to }: Pick<ReplayOptions, 'from' | 'to'>): string {
+  const flags = Object.entries(omitUndefined({ from, to })).map(
+    ([name, at]) => `--${name} ${new Date(at).toISOString()}`,
+  )
+  return flags.length === 0 ? '' : ` with ${flags.join(' ')}`
+}
