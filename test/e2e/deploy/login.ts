@@ -63,3 +63,11 @@ async function sts(args: readonly string[], env = process.env) {
   assert.equal(code, 0, err)
   return JSON.parse(out)
 }
+
+/** On a local endpoint, `install` ignores the profile and uses dummy keys, which this emulator rejects. */
+export async function environmentForInstall(): Promise<NodeJS.ProcessEnv> {
+  if (!process.env['AWS_ENDPOINT_URL']) return process.env
+  const { accessKeyId, secretAccessKey } = await new DynamoDBClient(TIME_LIMITS).config.credentials()
+  const keys = { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey }
+  return { ...process.env, ...keys, AWS_REGION: await currentRegion() }
+}

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { readBlocks, readCommands, readPages, withYes } from '../../support/pages.ts'
+import { environmentForInstall } from './login.ts'
 import { ROOT, type, typeUntil } from './shell.ts'
 
 /** Each command that was typed, after its folder. */
@@ -77,7 +78,8 @@ async function typeLine(line: string, folder: string): Promise<void> {
   const looks = /^(status|dead-letters|doctor|verify)$/.test(name) && (name === 'verify' || !line.includes('--yes'))
   // `logs tail` needs version 2 of the AWS CLI. The emulator has version 1.
   const older = line.replace(/^aws logs tail (.*) --since 30m$/, 'aws logs filter-log-events --log-group-name $1')
-  await type(looks ? `${line} || [ $? = 1 ]` : older, folder)
+  const env = name === 'install' ? await environmentForInstall() : process.env
+  await type(looks ? `${line} || [ $? = 1 ]` : older, folder, env)
 }
 
 /** What else CI runs. `npm run test:recipes` types the commands of CONTRIBUTING.md, and `test:install` those of its page. */
