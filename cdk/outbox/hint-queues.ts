@@ -31,7 +31,7 @@ export type HintQueue = { readonly variable: string; readonly queue: Queue; read
 /**
  * Creates two internal SQS queues that trigger the relay. Through `HandOvers`, the relay passes a group with many
  * unsent events to another invocation of itself, so that other groups are not delayed. `WakeUps` invokes the relay when
- * a timer is due.
+ * a timer or a retry is due.
  */
 export function createHintQueues(scope: Construct, props: HintQueuesProps): readonly HintQueue[] {
   const wakeUps = createHintQueue(scope, 'WakeUps', 'wakeUpQueueUrl', props)

@@ -67,7 +67,7 @@ export const METRICS = {
   newerRows: { name: 'NewerRows', unit: 'Count' },
   /** Rows that no route matches. They stay pending at first, and become dead after about an hour. */
   unroutedRows: { name: 'UnroutedRows', unit: 'Count' },
-  /** Rows that the relay left pending, for the sweeper to send later. */
+  /** Rows that the relay left for the sweeper. A row with retries counts after the last, and only some of a group's do. */
   leftToSweeper: { name: 'LeftToSweeper', unit: 'Count' },
   /** Rows that the sweeper relayed. */
   swept: { name: 'Swept', unit: 'Count' },

@@ -72,7 +72,7 @@ export async function relayRows(
   { readings, readAt }: { readonly readings: readonly RowReading[]; readonly readAt: number },
 ): Promise<boolean> {
   let open = readings.map((reading) => openRow(run, lane, reading)).filter((row) => row !== undefined)
-  const notAfter = readAt + READ_AGE_MS
+  const notAfter = Math.min(readAt + READ_AGE_MS, run.sendsUntil ?? Number.POSITIVE_INFINITY)
   while (open.length > 0 && !lane.blocked) {
     await sendToAll(
       run,

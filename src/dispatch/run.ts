@@ -16,7 +16,7 @@ export type Destination = {
    */
   readonly send: (row: PendingRow, notAfter: number) => Promise<DeliveryResult>
   /**
-   * True while the circuit breaker is open because the destination has stopped responding. With `event`, true only if
+   * True while the circuit breaker is open because the destination keeps failing. With `event`, true only if
    * the breaker would stop such an event.
    */
   readonly paused: (event?: Pick<PendingRow, 'source' | 'type' | 'due'>) => boolean
@@ -57,6 +57,8 @@ export type Run = {
   readonly keepSeconds: number
   /** Returns true once no new work may start, for example because the Lambda timeout is near. */
   readonly over: () => boolean
+  /** No send starts after this time, in epoch milliseconds. Default: no limit. */
+  readonly sendsUntil?: number
   readonly marker: Marker
   /** Whether the log names the destinations that have rejected an event. A worker's destination has no public name. */
   readonly logsDestinations?: boolean

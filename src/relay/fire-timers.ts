@@ -6,6 +6,7 @@ import type { ExpectedRow } from '../table/guard.ts'
 import { keyOf, numberOf, type RowImage, storedIdOf, textOf } from '../table/read-row.ts'
 import { isOrderedKey, type RowKey, rowState } from '../table/row.ts'
 import { pendingFrom } from '../table/transitions.ts'
+import { obstacleOf } from './arrange-retries.ts'
 import { createRowPages } from './row-pages.ts'
 import type { RelayRun } from './run.ts'
 
@@ -90,8 +91,13 @@ async function fire(run: RelayRun, timers: readonly Timer[], readAt: number): Pr
   // Send the fired events now, unless they belong to a group. The sweeper sends those, to keep the group's order. This
   // package never schedules an event in a group, but another program might.
   const fired = timers.filter((timer) => answers.get(timer) === 'written' && !isOrderedKey(timer))
-  const readings = fired.map((timer) => run.read({ ...timer.image, ...pendingFrom(timer, at) }))
-  await Promise.all(readings.map((reading) => relayRows(run, openLane(), { readings: [reading], readAt })))
+  const send = async ({ pk, sk, image }: Timer): Promise<void> => {
+    const key = { pk, sk }
+    const lane = openLane()
+    await relayRows(run, lane, { readings: [run.read({ ...image, ...pendingFrom(key, at) })], readAt })
+    if (lane.settled.size === 0) run.unsentTimers?.push({ key, obstacle: obstacleOf(run, lane.heldBack) })
+  }
+  await Promise.all(fired.map(send))
 }
 
 /** Waits until `due`, in epoch milliseconds. It loops because a sleep may end slightly early. */

@@ -6,7 +6,7 @@ import { keyText, type RowKey } from '../table/row.ts'
 export async function readImages(
   run: Run,
   keys: readonly RowKey[],
-  mode?: 'bare',
+  mode?: 'bare' | 'consistent',
 ): Promise<ReadonlyMap<string, RowImage>> {
   const images = await run.callStore((store, signal) => store.readRows(keys, signal, mode))
   return new Map(

@@ -1,62 +1,53 @@
-import { errorName } from '../base/errors.ts'
-import { relayGroup } from '../dispatch/groups/relay-group.ts'
-import { formatSequence } from '../event/event.ts'
-import { keyText } from '../table/row.ts'
+import { arrangeRetries, STREAM_HOP } from './arrange-retries.ts'
+import type { LeftRow } from './decide-retry.ts'
 import { fireTimers } from './fire-timers.ts'
-import { mergeHints, readHint } from './hints/hint.ts'
+import { type HandedGroup, mergeHints, type RetryMark, readHint } from './hints/hint.ts'
+import { retryRows } from './retry-rows.ts'
 import type { RelayRun } from './run.ts'
+import { takeOver } from './take-over.ts'
 
-/**
- * After an outage, the relay searches a group's older rows for events that a destination missed. If the destination is
- * still down, those reads are wasted. So after a search that leaves rows pending, the next long search waits this many
- * milliseconds per row read: 50 s after 1,000 rows. That caps wasted reads at 20 rows per second for each group and
- * process.
- */
-const WAIT_PER_ROW_MS = 50
+const REMEMBER_MS = 30_000
 
 /**
  * Processes messages from the relay's internal SQS queues. It sends the busy groups that a stream invocation has passed
- * on, and fires the timers that are due.
+ * on, fires the timers that are due, and retries rows after a brief fault.
  *
  * Never rejects, so that SQS does not redeliver a message. A failed message would block its message group for minutes,
  * and the sweeper finds any unsent rows anyway.
- *
- * It never sends to those queues itself. The relay would then invoke itself in a chain, which Lambda's recursive loop
- * detection would stop.
  */
 export async function receiveHints(run: RelayRun, bodies: readonly string[]): Promise<void> {
   const hints = bodies.flatMap((body) => readHint(body) ?? [])
   if (hints.length < bodies.length)
     run.logger.error('messages that are not hints were dropped', { messages: bodies.length - hints.length })
-  if (hints.length > 0) run.marker.outlastThrottling()
+  if (hints.length === 0) return
+  run.marker.outlastThrottling()
   for (const [pk, until] of run.hints.nearUntil) if (until <= run.clock.now()) run.hints.nearUntil.delete(pk)
-  const { groups, timers } = mergeHints(hints)
-  await Promise.all([fireTimers(run, timers), ...groups.map(({ pk, sequences }) => takeOver(run, pk, sequences))])
+  for (const [pk, at] of run.hints.failedAt) if (at < run.clock.now() - REMEMBER_MS) run.hints.failedAt.delete(pk)
+  const { groups, timers, retries } = mergeHints(hints)
+  // AWS does not say how it counts a batch whose messages come from different chains, so assume the longest.
+  const hop = 1 + Math.max(STREAM_HOP, ...hints.map(({ retry }) => retry?.hop ?? 0))
+  const sendTimersAndGroups = async (): Promise<void> => {
+    const unsentTimers: LeftRow[] = []
+    const [, ...left] = await Promise.all([
+      fireTimers({ ...run, unsentTimers }, timers),
+      ...groups.map((group) => receiveGroup(run, group)),
+    ])
+    const { sweeper } = await arrangeRetries(run, [...unsentTimers, ...left.flat()], hop)
+    if (sweeper !== undefined) run.telemetry.count('leftToSweeper', sweeper.length)
+  }
+  await Promise.all([sendTimersAndGroups(), retryRows(run, retries, hop)])
 }
 
-/**
- * Sends a busy group that a stream invocation has passed on through SQS. This invocation blocks no stream shard, so it
- * has time to search the group's older rows for events that a destination missed during an outage.
- *
- * If rows stay pending anyway, the destination is probably still down, and the long search is suspended for this group.
- * The more rows the search read, the longer the suspension.
- */
-async function takeOver(run: RelayRun, pk: string, sequences: readonly number[]): Promise<void> {
-  const { nearUntil } = run.hints
-  const looksFar = !nearUntil.has(pk)
-  let rowsRead = 0
-  const read: RelayRun['read'] = (image) => {
-    rowsRead += 1
-    return run.read(image)
-  }
-  let left = sequences
-  try {
-    const { settled } = await relayGroup({ ...run, read }, { pk, sequences, bounded: true, looksFar })
-    left = sequences.filter((sequence) => !settled.has(keyText({ pk, sk: formatSequence(sequence) })))
-  } catch (error) {
-    run.logger.warn('group could not be read', { reason: errorName(error) })
-  }
-  if (left.length === 0) return
-  run.telemetry.count('leftToSweeper', left.length)
-  if (looksFar) nearUntil.set(pk, run.clock.now() + rowsRead * WAIT_PER_ROW_MS)
+/** Sends a group, and returns the rows that stay pending and have not been given retries yet. */
+async function receiveGroup(run: RelayRun, { pk, sequences, marks }: HandedGroup): Promise<readonly LeftRow[]> {
+  const failedAt = run.hints.failedAt.get(pk) ?? 0
+  // If the group has failed while a retry was queued, that was its try. Otherwise slow errors would let retries pile up
+  // in front of the group's new events.
+  const wasTried = (mark: RetryMark | undefined): boolean => !mark?.isLast && failedAt > (mark?.sentAt ?? failedAt)
+  if ([...marks.values()].every(wasTried)) return []
+  const left = await takeOver(run, pk, sequences)
+  if (left.length > 0 && run.counted('sendFailed') > 0) run.hints.failedAt.set(pk, run.clock.now())
+  const givenUp = left.filter(({ key }) => marks.get(Number(key.sk))?.isLast)
+  if (givenUp.length > 0) run.telemetry.count('leftToSweeper', givenUp.length)
+  return left.filter(({ key }) => marks.get(Number(key.sk)) === undefined)
 }

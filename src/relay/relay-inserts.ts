@@ -7,10 +7,12 @@ import { openLane, relayRows } from '../dispatch/relay-rows.ts'
 import { formatSequence } from '../event/event.ts'
 import type { RowReading } from '../table/read-row.ts'
 import { keyText } from '../table/row.ts'
+import { arrangeRetries, obstacleOf, STREAM_HOP } from './arrange-retries.ts'
 import { checkReadiness, type KnownRows, type Readiness } from './check-readiness.ts'
-import { isDeniedByBus, isLasting } from './failure-reasons.ts'
+import type { LeftRow, Obstacle } from './decide-retry.ts'
 import { handOver } from './hints/send-hints.ts'
 import { readImages } from './read-images.ts'
+import { isNearlyDue } from './retry-rows.ts'
 import type { RelayRun } from './run.ts'
 import { type InsertedRow, readRecord, type StreamRecord } from './stream-record.ts'
 import { classOf, takeTurns } from './take-turns.ts'
@@ -26,18 +28,12 @@ const CONCURRENT_GROUPS = 100
  */
 const READ_BACK_ROWS = 25
 
-/**
- * A stream record whose row is still pending, and why. `unread`: the table could not be read. `unsent`: a destination
- * did not accept the event.
- */
-type LeftRecord = { readonly insert: InsertedRow; readonly why: 'unread' | 'unsent' | 'other' }
+/** A stream record whose row is still pending. */
+type LeftRecord = LeftRow & { readonly insert: InsertedRow }
 
 /**
  * Sends the new pending rows in a batch of stream records. Returns the `SequenceNumber`s of the records that Lambda
  * must retry.
- *
- * The sweeper picks up rows that stay pending. So a record normally needs a retry only if its row could not be read, or
- * if an outage kept every destination from responding. The event source mapping limits these retries.
  */
 export async function relayInserts(run: RelayRun, records: readonly StreamRecord[]): Promise<readonly string[]> {
   const readAt = run.clock.now()
@@ -68,7 +64,7 @@ export async function relayInserts(run: RelayRun, records: readonly StreamRecord
   // another program may write rows without that index's sort key, `due`. Pass such rows to `report`, which adds them to
   // the index.
   const hidden = all.filter(({ key, notInIndex }) => notInIndex !== undefined && run.marker.failed(key))
-  return report(run, [...left.flat(), ...hidden.map((insert) => ({ insert, why: 'other' as const }))])
+  return report(run, [...left.flat(), ...hidden.map((insert) => leave(run, insert, 'other'))])
 }
 
 async function relaySingle(
@@ -78,7 +74,7 @@ async function relaySingle(
 ): Promise<LeftRecord[]> {
   const lane = openLane()
   await relayRows(run, lane, { readings: [reading], readAt })
-  return lane.settled.size > 0 ? [] : [{ insert, why: lane.heldBack.size > 0 ? 'unsent' : 'other' }]
+  return lane.settled.size > 0 ? [] : [leave(run, insert, obstacleOf(run, lane.heldBack))]
 }
 
 /**
@@ -86,14 +82,14 @@ async function relaySingle(
  * mapping that starts at `TRIM_HORIZON` delivers a whole day of records, and most of those rows were relayed long ago.
  */
 async function readBack(run: RelayRun, page: readonly InsertedRow[]): Promise<LeftRecord[]> {
-  if (run.over()) return page.map((insert) => ({ insert, why: 'other' }))
+  if (run.over()) return page.map((insert) => leave(run, insert, 'other'))
   const readAt = run.clock.now()
   try {
     const keys = page.map(({ key }) => key)
     const images = await readImages(run, keys)
     const relay = async (insert: InsertedRow): Promise<LeftRecord[]> => {
       const image = images.get(keyText(insert.key))
-      if (image === undefined) return [{ insert, why: 'other' }]
+      if (image === undefined) return [leave(run, insert, 'other')]
       return relaySingle(run, insert, { reading: run.read(image), readAt })
     }
     return (await Promise.all(page.map(relay))).flat()
@@ -144,10 +140,10 @@ async function relayOrHandOver(
     if (await handOver(run, pk, sequences)) return []
     end = await relayGroup(run, { ...work, start: isBusy ? start : undefined })
   }
-  const { settled, unsent } = end
+  const { settled, heldBack } = end
   return records
     .filter(({ key }) => !settled.has(keyText(key)))
-    .map((insert) => ({ insert, why: unsent ? 'unsent' : 'other' }))
+    .map((insert) => leave(run, insert, obstacleOf(run, heldBack)))
 }
 
 /** The stream records of one group in a batch, sorted by the events' sequence numbers. */
@@ -183,32 +179,21 @@ function planGroup(pk: string, inserts: readonly InsertedRow[], readAt: number):
 
 function unread(run: RelayRun, inserts: readonly InsertedRow[], error: unknown): LeftRecord[] {
   run.logger.warn('table could not be read', { records: inserts.length, reason: errorName(error) })
-  return inserts.map((insert) => ({ insert, why: 'unread' }))
+  return inserts.map((insert) => leave(run, insert, 'unread'))
+}
+
+function leave(run: RelayRun, insert: InsertedRow, obstacle: Obstacle): LeftRecord {
+  const { key, reading } = insert
+  const isTooOld = reading?.kind !== 'pending' || isNearlyDue(reading.row, run.clock.now())
+  return { insert, key, obstacle: obstacle === 'brief-fault' && isTooOld ? 'unsent' : obstacle }
 }
 
 async function report(run: RelayRun, left: readonly LeftRecord[]): Promise<readonly string[]> {
   if (left.length === 0) return []
-  const retriesUnsent = isWorthRetrying(run)
-  const again = left.filter(({ why }) => why === 'unread' || (why === 'unsent' && retriesUnsent))
-  const notListed = await addRowsToIndex(
-    run,
-    left.filter((record) => !again.includes(record)),
-  )
-  const failures = [...again, ...notListed]
-  if (left.length > failures.length) run.telemetry.count('leftToSweeper', left.length - failures.length)
-  return failures.map(({ insert }) => insert.number)
-}
-
-/**
- * Whether Lambda should retry the records whose events no destination has accepted. After a short outage, that is much
- * faster than the sweeper. But the retries hold up all later records of the shard, for over a minute if they keep
- * failing. So a failure that lasts is left to the sweeper, unless the later records could only fail in the same way.
- */
-function isWorthRetrying({ senders }: RelayRun): boolean {
-  const tried = senders.filter((sender) => sender.tried())
-  if (tried.some((sender) => sender.answered())) return false
-  const wouldDelayOthers = senders.length > 1 ? isLasting : isDeniedByBus
-  return tried.some(({ failures }) => ![...failures].every(wouldDelayOthers))
+  const { lambda = [], sweeper = [] } = await arrangeRetries(run, left, STREAM_HOP)
+  const notListed = await addRowsToIndex(run, sweeper)
+  if (sweeper.length > notListed.length) run.telemetry.count('leftToSweeper', sweeper.length - notListed.length)
+  return [...lambda, ...notListed].map(({ insert }) => insert.number)
 }
 
 /**

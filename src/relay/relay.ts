@@ -26,7 +26,7 @@ export type Relay = (event: StreamEvent, context?: InvocationContext) => Promise
  * Creates the Lambda handler that sends new events. Connect it to the outbox table's stream, and to the queues in the
  * option `hints`.
  *
- * Events that it cannot send stay in the table for the sweeper. An invocation runs until the function's timeout, but
+ * Events that it cannot send stay in the table, and are retried. An invocation runs until the function's timeout, but
  * for at most 2 minutes, and starts no new work in its last 5 s. Invalid options throw immediately, when you create the
  * handler.
  *
@@ -45,7 +45,8 @@ export function createRelay(options: RelayOptions): Relay {
   const wire = wireRelay('createRelay', options)
   return async (event, context) => {
     const remaining = Math.min(timeLeftIn(context) ?? LONGEST_RUN_MS, LONGEST_RUN_MS)
-    return relayBatch(beginRun(await wire(), remaining), checkRecords('DynamoDB', event?.Records))
+    const deps = { ...(await wire()), probesEarly: true }
+    return relayBatch(beginRun(deps, remaining), checkRecords('DynamoDB', event?.Records))
   }
 }
 

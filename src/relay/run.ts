@@ -11,6 +11,7 @@ import { readRow } from '../table/read-row.ts'
 import { KEEP_RELAYED_SECONDS } from '../table/row.ts'
 import type { RowStore } from '../table/row-store.ts'
 import { type Breaker, createBreaker, probeIfAllOpen } from './breaker.ts'
+import type { LeftRow } from './decide-retry.ts'
 import {
   compileRoutes,
   createSentTo,
@@ -34,8 +35,8 @@ export type RelayOptions = {
   readonly routes: readonly Route[]
   /**
    * The SQS queues through which the relay passes work to its other invocations. Create them with `createSqsHints`.
-   * With these queues, a busy group does not delay other events, and timers fire within about a second. Default: no
-   * queues.
+   * With these queues, a busy group does not delay other events, timers fire within about a second, and a brief fault
+   * of one destination causes only a brief delay. Default: no queues.
    */
   readonly hints?: HintQueues
   /** Only events that were written in this Region are sent. Default: the client's Region. */
@@ -115,6 +116,7 @@ export type RelayDeps = {
    * process.
    */
   readonly breakers: Map<string, Breaker>
+  readonly probesEarly?: boolean
   readonly hints?: Hints
   readonly store: RowStore
   readonly routing: Routing
@@ -134,6 +136,8 @@ export type RelayDeps = {
 export type RelayRun = HintingRun & {
   readonly regions: ReadonlySet<string>
   readonly senders: readonly Sender[]
+  /** Collects the timers that were fired but not sent, for a caller that arranges their retries. */
+  readonly unsentTimers?: LeftRow[]
   /** The deployed routes as plain data, which the sweeper stores with its heartbeat. */
   readonly routes: Routing['outline']
   /** The deadline for starting new work, in epoch milliseconds. */
@@ -157,7 +161,7 @@ export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
   const destinations = new Map<string, Destination>()
   const [ownRegion] = regions
   const senders = routing.publishers.map((publisher) => {
-    const breaker = breakers.get(publisher.name) ?? createBreaker(clock)
+    const breaker = breakers.get(publisher.name) ?? createBreaker(clock, deps)
     breakers.set(publisher.name, breaker)
     const sender = createSender({ ...shared, publisher, breaker })
     destinations.set(publisher.name, {

@@ -3,7 +3,8 @@ import { type Clock, nextImmediate } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
 import type { Logger, Telemetry } from '../base/telemetry.ts'
 import type { TimeBudget } from '../base/time-budget.ts'
-import type { Breaker } from './breaker.ts'
+import { type Breaker, TIMEOUT } from './breaker.ts'
+import type { DestinationFacts } from './decide-retry.ts'
 import type { OutgoingMessage, Publisher, PublishOutcome } from './destinations.ts'
 
 /**
@@ -31,8 +32,6 @@ export type Sender = {
   readonly send: (message: OutgoingMessage, notAfter: number, eventClass?: string) => Promise<SendOutcome>
   /** True while the destination's circuit breaker is open. */
   readonly paused: () => boolean
-  /** Whether any request has been sent to the destination in this invocation. */
-  readonly tried: () => boolean
   /**
    * Whether the destination has accepted or permanently rejected any message in this invocation, which shows that it is
    * reachable.
@@ -40,6 +39,7 @@ export type Sender = {
   readonly answered: () => boolean
   /** The reasons for which messages have failed in this invocation. */
   readonly failures: ReadonlySet<string>
+  readonly facts: () => DestinationFacts
 }
 
 type SenderOptions = {
@@ -75,7 +75,6 @@ export function createSender({ publisher, breaker, clock, budget, telemetry, log
   let ready: QueuedMessage[] = []
   let inFlight = 0
   let scheduled = false
-  let tried = false
   let answered = false
 
   const schedule = (): void => {
@@ -104,7 +103,6 @@ export function createSender({ publisher, breaker, clock, budget, telemetry, log
   }
   const request = async (entries: readonly QueuedMessage[]): Promise<void> => {
     inFlight += 1
-    tried = true
     for (const { groupId } of entries) busy.add(groupId)
     const begun = clock.now()
     const outcomes = await publishAll(publisher, budget, entries)
@@ -125,14 +123,14 @@ export function createSender({ publisher, breaker, clock, budget, telemetry, log
       busy.delete(entry.groupId)
       entry.settle(outcome)
     }
-    if (breaker.stops() && !wasPaused) {
-      logger.warn('destination does not answer: paused for 30 seconds', {
-        destination: publisher.name,
-        reason: failed[0]?.reason,
-      })
-    }
+    if (breaker.stops() && !wasPaused) logPause(failed[0]?.reason)
     if (failed.length > 0) void retry(failed)
     schedule()
+  }
+  const logPause = (reason: string | undefined): void => {
+    const fields = { destination: publisher.name, reason }
+    if (reason === TIMEOUT) logger.warn('destination does not answer: paused for 30 seconds', fields)
+    else logger.warn('destination keeps failing: paused', { ...fields, seconds: breaker.pauseMs() / 1000 })
   }
   const retry = async (failed: readonly QueuedMessage[]): Promise<void> => {
     const again = breaker.stops() ? [] : failed.filter(({ failures }) => failures < SEND_TRIES)
@@ -157,9 +155,15 @@ export function createSender({ publisher, breaker, clock, budget, telemetry, log
   return {
     name: publisher.name,
     paused: breaker.stops,
-    tried: () => tried,
     answered: () => answered,
     failures,
+    facts: () => ({
+      isQueue: publisher.queueUrl !== undefined,
+      hasAnswered: answered,
+      failures: [...failures],
+      isDown: breaker.state() !== 'closed',
+      fault: breaker.fault(),
+    }),
     send: (message, notAfter, eventClass = '') =>
       new Promise((settle) => {
         const { groupId } = message

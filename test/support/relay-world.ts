@@ -52,8 +52,10 @@ export function createRelayWorld(
     telemetry: { count: (metric, value = 1) => counts.set(metric, (counts.get(metric) ?? 0) + value) },
     keepSeconds: 604_800,
     breakers: new Map(),
+    probesEarly: true,
     hints: openHints(options.hints),
   }
+  const sweeperDeps: RelayDeps = { ...deps, breakers: new Map(), probesEarly: false }
   const relayRecords: RelayWorld['relayRecords'] = async (records, { remainingMs = 120_000 } = {}) => {
     const { batchItemFailures } = await driven(clock, relayBatch(beginRun(deps, remainingMs), records))
     return batchItemFailures.map(({ itemIdentifier }) => itemIdentifier)
@@ -70,7 +72,7 @@ export function createRelayWorld(
       for (const image of images) store.put(image)
       return relayRecords(records(images), given)
     },
-    sweep: ({ remainingMs = 60_000 } = {}) => driven(clock, sweep(beginRun(deps, remainingMs), REGION, store)),
+    sweep: ({ remainingMs = 60_000 } = {}) => driven(clock, sweep(beginRun(sweeperDeps, remainingMs), REGION, store)),
   }
 }
 

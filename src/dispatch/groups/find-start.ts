@@ -67,6 +67,7 @@ export async function findStart(run: Run, search: Search, sequence: number): Pro
     await readAround(run, search, sequence, search.onlyIfNear ? MAX_INLINE_BACKLOG + 1 : 1),
     sequence,
   )
+  if (search.onlyIfNear && isPendingBeforeGap(rows, sequence)) return 'behind'
   const [first] = rows.readings
   if (first === undefined || needsNoRelay(first)) return rows
   const isEarlier = first.sequence < sequence
@@ -81,6 +82,15 @@ export async function findStart(run: Run, search: Search, sequence: number): Pro
   // caller not to check for missing rows before it.
   if (ahead !== undefined) return { ...start, ahead, below: lowest.sequence }
   return settled === undefined ? start : { ...start, readings: [settled, ...start.readings] }
+}
+
+/**
+ * Whether the previous row is pending, and its number is not the one just below. The relay could then not look it up by
+ * its key, and another invocation may be sending it.
+ */
+function isPendingBeforeGap({ readings }: GroupRows, sequence: number): boolean {
+  const previous = readings.findLast((reading) => reading.sequence < sequence)
+  return previous?.kind === 'pending' && previous.sequence < sequence - 1
 }
 
 function fromLastSettled(rows: GroupRows, sequence: number): GroupRows {

@@ -48,8 +48,8 @@ type GroupWork = {
 type GroupEnd = {
   /** The keys of the rows that are relayed or dead, formatted with `keyText`. */
   readonly settled: ReadonlySet<string>
-  /** True if some destination did not accept one of the rows. */
-  readonly unsent: boolean
+  /** The destinations that did not accept one of the rows, or still need an earlier one. */
+  readonly heldBack: ReadonlySet<string>
   /** True if the group was not sent because its backlog is too long. This happens only with the option `onlyIfNear`. */
   readonly behind: boolean
 }
@@ -65,21 +65,21 @@ export async function relayGroup(run: Run, work: GroupWork): Promise<GroupEnd> {
   const { sequences, bounded } = work
   const group = { ...work, last: bounded ? (sequences.at(-1) ?? 0) : Number.POSITIVE_INFINITY }
   const settled = new Set<string>()
-  let unsent = false
+  const heldBack = new Set<string>()
   let known = work.start
   let next = sequences[0]
   while (next !== undefined && (await mayRead(run))) {
     const start = known ?? (await findStart(run, group, next))
-    if (start === undefined || start === 'behind') return { settled, unsent, behind: start === 'behind' }
+    if (start === undefined || start === 'behind') return { settled, heldBack, behind: start === 'behind' }
     const lane = laneFrom(run, start, settled)
     const reached = await relayUpward(run, lane, group, start, next)
-    unsent ||= lane.heldBack.size > 0
+    for (const name of lane.heldBack) heldBack.add(name)
     if (reached === undefined) break
     const done = Math.max(reached, next)
     next = sequences.find((sequence) => sequence > done)
     known = undefined
   }
-  return { settled, unsent, behind: false }
+  return { settled, heldBack, behind: false }
 }
 
 /**

@@ -16,8 +16,8 @@ const EFFECTS = {
   },
   wakeUpQueueUrl: {
     without:
-      'Timers that are set less than a minute ahead are late, and you pay for a sweeper that waits for the others.',
-    unread: 'Only the sweeper fires timers, up to a minute late.',
+      'Timers that are set less than a minute ahead are late, and you pay for a sweeper that waits for the others. After a brief fault, events can be 3 minutes late.',
+    unread: 'Only the sweeper fires timers, up to a minute late. After a brief fault, events can be 3 minutes late.',
   },
 } satisfies Record<HintSetting, object>
 

@@ -16,7 +16,7 @@ export type HintQueues = {
     message: { readonly body: string; readonly groupId: string; readonly deduplicationId: string },
     signal: AbortSignal,
   ) => Promise<unknown>
-  /** Sends a message with a delay of 0–900 seconds, so that the relay is invoked when a timer is due. */
+  /** Sends a message with a delay of 0–900 seconds, so that the relay is invoked when a timer or a retry is due. */
   readonly wakeUp?: (
     message: { readonly body: string; readonly delaySeconds: number },
     signal: AbortSignal,
@@ -28,7 +28,7 @@ export type HintQueues = {
  * the queues fails, that queue is not used until its `pausedUntil` time (epoch milliseconds).
  */
 export type Hints = HintQueues & {
-  readonly pausedUntil: Record<Hint['kind'], number>
+  readonly pausedUntil: Record<Hint['kind'] | 'retry', number>
   /**
    * When this process was last throttled while marking rows as relayed, in epoch milliseconds. Recent throttling
    * suggests that the relay's SQS queue for busy groups is backed up.
@@ -42,6 +42,8 @@ export type Hints = HintQueues & {
    * a short search is made for that group.
    */
   readonly nearUntil: Map<string, number>
+  /** When a send last failed for each group that was handed over, in epoch milliseconds. */
+  readonly failedAt: Map<string, number>
 }
 
 const QUEUES = { handOver: true, wakeUp: true } satisfies Record<keyof HintQueues, true>
@@ -54,45 +56,79 @@ export function openHints(queues: HintQueues = {}): Hints {
   checkOptions('hints', queues, QUEUES)
   if (Object.values(queues).some((send) => typeof send !== 'function'))
     throw invalidSetting('hints', 'must be made by createSqsHints')
-  return { ...queues, pausedUntil: { 'hand-over': 0, 'wake-up': 0 }, nearUntil: new Map() }
+  return {
+    ...queues,
+    pausedUntil: { 'hand-over': 0, 'wake-up': 0, retry: 0 },
+    nearUntil: new Map(),
+    failedAt: new Map(),
+  }
+}
+
+/**
+ * Marks a hint whose rows have failed before. Releases without retries ignore the mark. They find no timer in such a
+ * wake-up, and treat such a hand-over like any other.
+ */
+export type RetryMark = {
+  /** The sender's position in its chain of invocations. */
+  readonly hop: number
+  /** A wake-up starts no send after this time (epoch milliseconds), so that it does not overlap the next one. */
+  readonly until: number
+  readonly isLast: boolean
+  /** When a hand-over was sent, in epoch milliseconds. */
+  readonly sentAt?: number
 }
 
 /** The JSON body of a message that the relay sends to itself. It contains only row keys, never event data. */
-export type Hint =
+export type Hint = { readonly retry?: RetryMark | undefined } & (
   | { readonly kind: 'hand-over'; readonly pk: string; readonly sequences: readonly number[] }
   | { readonly kind: 'wake-up'; readonly keys: readonly RowKey[] }
+)
+
+export type RetriedKey = RowKey & RetryMark
+
+export type HandedGroup = {
+  readonly pk: string
+  /** In ascending order. */
+  readonly sequences: readonly number[]
+  /** The mark of each sequence number that a retry has handed over. */
+  readonly marks: ReadonlyMap<number, RetryMark | undefined>
+}
 
 /** Parses a message from one of the relay's internal queues. Returns undefined if it is malformed. Never throws. */
 export function readHint(body: string): Hint | undefined {
   try {
-    const { kind, pk, sequences, keys } = JSON.parse(body)
-    if (kind === 'hand-over' && isText(pk) && sequences.every(isSequence)) return { kind, pk, sequences }
-    return kind === 'wake-up' && keys.every(isKey) ? { kind, keys } : undefined
+    const { kind, pk, sequences, keys, retry } = JSON.parse(body)
+    if (retry !== undefined && ![retry.hop, retry.until].every(Number.isFinite)) return undefined
+    if (kind === 'hand-over' && isText(pk) && sequences.every(isSequence)) return { kind, pk, sequences, retry }
+    return kind === 'wake-up' && keys.every(isKey) ? { kind, keys, retry } : undefined
   } catch {
     return undefined
   }
 }
 
-/**
- * Merges a batch of messages from the relay's internal queues. Each message names either a busy group's rows or some
- * due timers. Returns the sorted sequence numbers of each group, and the keys of the timers without duplicates.
- */
+/** Merges a batch of hints, and removes duplicates. Of several retries of one row, the latest counts. */
 export function mergeHints(hints: readonly Hint[]): {
-  readonly groups: readonly { readonly pk: string; readonly sequences: readonly number[] }[]
+  readonly groups: readonly HandedGroup[]
   readonly timers: readonly RowKey[]
+  readonly retries: readonly RetriedKey[]
 } {
-  const handOvers = Map.groupBy(
-    hints.filter((hint) => hint.kind === 'hand-over'),
-    ({ pk }) => pk,
-  )
-  const keys = hints.flatMap((hint) => (hint.kind === 'wake-up' ? hint.keys : []))
+  const sorted = hints.toSorted((a, b) => (a.retry?.until ?? 0) - (b.retry?.until ?? 0))
+  const handOvers = sorted.filter((hint) => hint.kind === 'hand-over')
+  const wakeUps = sorted.filter((hint) => hint.kind === 'wake-up')
   return {
-    groups: [...handOvers].map(([pk, some]) => ({
-      pk,
-      sequences: some.flatMap(({ sequences }) => sequences).sort((a, b) => a - b),
-    })),
-    timers: [...new Map(keys.map(({ pk, sk }) => [keyText({ pk, sk }), { pk, sk }])).values()],
+    groups: [...Map.groupBy(handOvers, ({ pk }) => pk)].map(([pk, some]) => {
+      const marks = new Map(some.flatMap(({ sequences, retry }) => sequences.map((one) => [one, retry] as const)))
+      return { pk, marks, sequences: [...marks.keys()].sort((a, b) => a - b) }
+    }),
+    timers: distinct(wakeUps.flatMap(({ keys, retry }) => (retry ? [] : keys.map(({ pk, sk }) => ({ pk, sk }))))),
+    retries: distinct(
+      wakeUps.flatMap(({ keys, retry }) => (retry ? keys.map(({ pk, sk }) => ({ ...retry, pk, sk })) : [])),
+    ),
   }
+}
+
+function distinct<Key extends RowKey>(keys: readonly Key[]): readonly Key[] {
+  return [...new Map(keys.map((key) => [keyText(key), key])).values()]
 }
 
 function isSequence(value: number): boolean {

@@ -1,11 +1,12 @@
 import { chunksOf } from '../../base/chunks.ts'
 import { errorName } from '../../base/errors.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
-import type { TimeBudget } from '../../base/time-budget.ts'
+import { FAST_FAILURE_MS, type TimeBudget } from '../../base/time-budget.ts'
 import type { Run } from '../../dispatch/run.ts'
 import { sha256 } from '../../event/event.ts'
 import type { IndexEntry } from '../../table/queries.ts'
-import type { Hint, Hints } from './hint.ts'
+import { GRACE_MS, type RowKey } from '../../table/row.ts'
+import type { Hint, Hints, RetryMark } from './hint.ts'
 
 /**
  * The context of a relay or sweeper invocation, plus the internal SQS queues for busy groups and timers (`hints`).
@@ -24,21 +25,34 @@ export const NEAR_MS = 70_000
  * every batch could have to wait for the send to time out.
  */
 const PAUSE_MS = 30_000
+/** Without a hand-over, the relay sends the group itself. But a timer or a row without a wake-up waits for the sweeper. */
+const PAUSE_AFTER_FAST_FAILURE_MS = { 'hand-over': PAUSE_MS, 'wake-up': 1_000, retry: 0 }
 /**
- * The maximum number of timer row keys in one of the delayed SQS messages that invoke the relay. With the longest
+ * The maximum number of row keys in one of the delayed SQS messages that invoke the relay. With the longest
  * possible keys, the message is about 200 KB.
  */
 const WAKE_UP_KEYS = 100
 const CONCURRENT_REQUESTS = 10
+/**
+ * The delays of a row's retries. Each is about twice the one before plus 5, so a fault of T seconds delays the row by
+ * about 2T + 5 at most.
+ */
+const RETRY_SECONDS = [2, 7, 18, 41, 88]
+const LAST_SCHEDULING_HOP = 10
 
 /**
  * Asks another relay invocation to send these rows of a group, through the relay's SQS queue for busy groups. Returns
  * false if that was not possible, and the caller must then send the rows itself.
  */
-export async function handOver(run: HintingRun, pk: string, sequences: readonly number[]): Promise<boolean> {
+export async function handOver(
+  run: HintingRun,
+  pk: string,
+  sequences: readonly number[],
+  retry?: RetryMark,
+): Promise<boolean> {
   const send = run.hints.handOver
   if (send === undefined) return false
-  return sendHint(run, { kind: 'hand-over', pk, sequences }, (body, signal) =>
+  return sendHint(run, { kind: 'hand-over', pk, sequences, retry }, (body, signal) =>
     send({ body, groupId: sha256(pk), deduplicationId: run.clock.id() }, signal),
   )
 }
@@ -65,20 +79,58 @@ export async function sendWakeUps(run: HintingRun, timers: readonly IndexEntry[]
   return left
 }
 
+/**
+ * Returns the delays of the retries that an invocation may schedule, in seconds. `hop` is its position in its chain.
+ *
+ * Lambda stops a chain of about 16 invocations as a recursive loop. Ours normally ends after four: stream, hand-over,
+ * retry, hand-over. It grows only if a timer or a hand-over fails in a batch that also has a retry. A long chain means
+ * that the fault is no longer new, so it leaves out the early retries. It then grows ever more slowly, and ends at 12.
+ */
+export function retryDelays(hop: number): readonly number[] {
+  return hop > LAST_SCHEDULING_HOP ? [] : RETRY_SECONDS.slice(Math.max(0, Math.floor((hop - 3) / 2)))
+}
+
+/**
+ * Schedules all retries of these rows at once. If each retry sent the next, the chain would grow with each. Returns
+ * false if none was scheduled.
+ */
+export async function sendRetries(run: HintingRun, keys: readonly RowKey[], hop: number): Promise<boolean> {
+  const { wakeUp } = run.hints
+  const [first, ...others] = retryDelays(hop).flatMap((delaySeconds, n, delays) =>
+    chunksOf(keys, WAKE_UP_KEYS).map((page) => ({ page, delaySeconds, nextSeconds: delays[n + 1] })),
+  )
+  if (wakeUp === undefined || first === undefined) return false
+  const send = ({ page, delaySeconds, nextSeconds }: typeof first): Promise<boolean> => {
+    const isLast = nextSeconds === undefined
+    // Stopping halfway to the next retry leaves time for the last requests and marks.
+    const until = run.clock.now() + (isLast ? GRACE_MS : ((delaySeconds + nextSeconds) / 2) * 1000)
+    const hint = { kind: 'wake-up', keys: page, retry: { hop, until, isLast } } as const
+    return sendHint(run, hint, (body, signal) => wakeUp({ body, delaySeconds }, signal))
+  }
+  // The first message goes alone. If it fails, Lambda may retry the rows, and no wake-up must send them too.
+  if (!(await send(first))) return false
+  await forEachConcurrently(others, CONCURRENT_REQUESTS, async (message) => void (await send(message)))
+  return true
+}
+
 async function sendHint(
   run: HintingRun,
   hint: Hint,
   send: (body: string, signal: AbortSignal) => Promise<unknown>,
 ): Promise<boolean> {
   const { pausedUntil } = run.hints
-  if (run.clock.now() < pausedUntil[hint.kind] || run.timeIsUp()) return false
+  // Retries have their own pause, so that their failure does not make timers late.
+  const kind = hint.kind === 'wake-up' && hint.retry !== undefined ? 'retry' : hint.kind
+  const begun = run.clock.now()
+  if (begun < pausedUntil[kind] || run.timeIsUp()) return false
   try {
     await run.call((signal) => send(JSON.stringify(hint), signal))
     return true
   } catch (error) {
-    pausedUntil[hint.kind] = run.clock.now() + PAUSE_MS
+    const now = run.clock.now()
+    pausedUntil[kind] = now + (now - begun > FAST_FAILURE_MS ? PAUSE_MS : PAUSE_AFTER_FAST_FAILURE_MS[kind])
     run.telemetry.count('hintFailed')
-    run.logger.warn('hint could not be sent; events may be late', { hint: hint.kind, reason: errorName(error) })
+    run.logger.warn('hint could not be sent; events may be late', { hint: kind, reason: errorName(error) })
     return false
   }
 }

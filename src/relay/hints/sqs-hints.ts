@@ -12,8 +12,8 @@ export type SqsHintsOptions = {
    */
   readonly handOverQueueUrl?: string | undefined
   /**
-   * The URL of a standard queue that invokes the relay when a timer is due. Default: none, so the sweeper fires all
-   * timers, and a timer with a short delay can be up to a minute late.
+   * The URL of a standard queue that invokes the relay when a timer or a retry is due. Default: none, so a timer with a
+   * short delay can be up to a minute late, and an event can wait for the sweeper after a brief fault.
    */
   readonly wakeUpQueueUrl?: string | undefined
 }

@@ -5,6 +5,9 @@ import { OutboxError } from '../../base/errors.ts'
 import { checkOptions, invalidSetting, omitUndefined } from '../../base/options.ts'
 import type { Event } from '../../event/event.ts'
 import { watchKeysOf } from '../../outbox/transact/local-watch.ts'
+import { arrangeRetries, STREAM_HOP } from '../../relay/arrange-retries.ts'
+import type { LeftRow } from '../../relay/decide-retry.ts'
+import { openHints } from '../../relay/hints/hint.ts'
 import { beginRun, type RelayOptions, wireRelay } from '../../relay/run.ts'
 import { sweepTimers } from '../../relay/sweep/sweep-timers.ts'
 import { WAITING } from '../../table/row.ts'
@@ -205,8 +208,12 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     const deps = await wireRelay('startRelay', relay)()
     clock.skipTo(next)
     const isSent = async (): Promise<boolean> => {
-      const run = { ...beginRun(deps, SENDING_MS * scale.speed), end: next }
-      return (await sweepTimers(run)).unread === 0 && (await nextDue()) > next
+      const run = beginRun(deps, SENDING_MS * scale.speed)
+      const unsentTimers: LeftRow[] = []
+      // Without hints, the sweep fires the timers itself. On AWS the relay would fire them, so they get its retries.
+      const { unread } = await sweepTimers({ ...run, hints: openHints(), end: next, unsentTimers })
+      await arrangeRetries(run, unsentTimers, STREAM_HOP + 1)
+      return unread === 0 && (await nextDue()) > next
     }
     await waitFor(isSent, {
       ...omitUndefined({ timeoutMs: wait?.timeoutMs }),
@@ -245,6 +252,7 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
       keep,
       lack,
       gaps,
+      findQueue: queue,
       hasSkipped: clock.hasSkipped,
       onRelay: (options) => {
         relay = options

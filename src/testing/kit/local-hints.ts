@@ -1,17 +1,17 @@
 import { HINT_QUEUES, HINT_VISIBILITY_SECONDS, type HintSetting, RELAY } from '../../deployment/deployed-settings.ts'
-import type { HintQueues } from '../../relay/hints/hint.ts'
+import { type HintQueues, readHint } from '../../relay/hints/hint.ts'
 import { createSqsHints } from '../../relay/hints/sqs-hints.ts'
 import type { Connections, FunctionCode } from '../lambda/connect-sources.ts'
 import type { LocalAwsConnection } from '../lambda/connection.ts'
 import type { SqsEvent } from '../lambda-events.ts'
-import { createQueue } from '../sqs/local-queue.ts'
+import { createQueue, type LocalQueue } from '../sqs/local-queue.ts'
 import type { Source } from '../wait.ts'
 
 export type HintUrls = Readonly<Record<HintSetting, string>>
 
 /**
  * Creates the two SQS queues through which the relay invokes itself. The hand-over queue passes a busy group to another
- * invocation. The wake-up queue invokes the relay when a timer is due. Both names begin with `prefix`.
+ * invocation. The wake-up queue invokes the relay for timers and retries. Both names begin with `prefix`.
  */
 export async function createHintQueues({ sqs }: Pick<LocalAwsConnection, 'sqs'>, prefix: string): Promise<HintUrls> {
   const create = async (setting: HintSetting): Promise<string> => {
@@ -44,13 +44,23 @@ export function connectHints(
  *
  * Those are dropped once the test has skipped the clock ahead. The app still computes times from the real `Date.now()`,
  * so after a skip of one day, a new timer for "in one hour" would look overdue and fire at once.
+ *
+ * Retries are always queued, even during `setSqsOutage`. Most tests run no sweeper, which would send those rows on AWS.
  */
-export function createRelayHints({ sqs }: LocalAwsConnection, urls: HintUrls, hasSkipped: () => boolean): HintQueues {
+export function createRelayHints(
+  { sqs }: LocalAwsConnection,
+  urls: HintUrls,
+  hasSkipped: () => boolean,
+  findQueue: (url: string) => LocalQueue,
+): HintQueues {
   const hints = createSqsHints({ client: sqs, ...urls })
   return {
     ...hints,
     wakeUp: async (message, signal) => {
-      if (!hasSkipped()) await hints.wakeUp?.(message, signal)
+      const { body: MessageBody, delaySeconds: DelaySeconds } = message
+      if (readHint(MessageBody)?.retry !== undefined)
+        findQueue(urls.wakeUpQueueUrl).accept({ MessageBody, DelaySeconds })
+      else if (!hasSkipped()) await hints.wakeUp?.(message, signal)
     },
   }
 }

@@ -35,7 +35,7 @@ import type { Schedule, ScheduledEvent } from '../lambda/schedule.ts'
 import type { StreamSettings } from '../lambda/stream-batches.ts'
 import type { StreamSource } from '../lambda/stream-source.ts'
 import { LOCAL_REGION, type SqsEvent, type StreamEvent } from '../lambda-events.ts'
-import { createQueue, type LocalQueueInfo } from '../sqs/local-queue.ts'
+import { createQueue, type LocalQueue, type LocalQueueInfo } from '../sqs/local-queue.ts'
 import { createTypeRouter, type TypeRouter } from '../type-router.ts'
 import type { Source } from '../wait.ts'
 import { sendDueRows } from './due-rows.ts'
@@ -181,6 +181,7 @@ type StarterDependencies = Connections & {
    */
   readonly lack: string | undefined
   readonly gaps: GapWatch
+  readonly findQueue: (url: string) => LocalQueue
   /** Whether `skipToNextEvent` has advanced the test kit's clock. */
   readonly hasSkipped: () => boolean
   /** Called with the relay's options when the relay starts. */
@@ -197,7 +198,7 @@ type StarterDependencies = Connections & {
  */
 export function createStarters(
   connection: LocalAwsConnection,
-  { keep, lack, gaps, hasSkipped, onRelay, onFunction, ...aws }: StarterDependencies,
+  { keep, lack, gaps, hasSkipped, findQueue, onRelay, onFunction, ...aws }: StarterDependencies,
 ): Starters {
   const { dynamo, sqs, clock, outboxTable, ledgerTable } = connection
 
@@ -264,7 +265,9 @@ export function createStarters(
   }
   const connectWithHints = async (options: RelayOptions, mapping: RelayStart['mapping']): Promise<StreamSource> => {
     const urls = await createHintQueues(connection, `relay-${++relays}`)
-    const relay = createRelay({ ...options, hints: createRelayHints(connection, urls, hasSkipped) })
+    const withHints = { ...options, hints: createRelayHints(connection, urls, hasSkipped, findQueue) }
+    const relay = createRelay(withHints)
+    onRelay(withHints)
     const stream = await connectRelay(relay, true, mapping)
     connectHints(aws, urls, relay)
     hintUrls = urls
@@ -326,8 +329,8 @@ export function createStarters(
       checkFor(handler)('startRelay', destinations, { ...RELAY_OPTIONS, queue: true, handler: true, mapping: true })
       if (handler !== undefined) return connectRelay(handler, false, mapping)
       const options = relayOptions(destinations)
-      onRelay({ ...options, hints: {} })
       if (options.hints === undefined) return connectWithHints(options, mapping)
+      onRelay(options)
       return connectRelay(createRelay(options), options.hints.wakeUp !== undefined, mapping)
     },
     startSweeper: ({ handler, everyMs = SWEEP_MS, timeoutMs = SWEEPER_TIMEOUT_MS, ...destinations } = {}) => {

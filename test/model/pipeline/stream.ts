@@ -1,6 +1,8 @@
+import { type HintQueues, readHint } from '../../../src/relay/hints/hint.ts'
 import { createRelay } from '../../../src/relay/relay.ts'
+import type { RelayOptions } from '../../../src/relay/run.ts'
 import type { StreamRecord } from '../../../src/relay/stream-record.ts'
-import { rowState } from '../../../src/table/row.ts'
+import { GRACE_MS, rowState } from '../../../src/table/row.ts'
 import { streamRecord } from '../../../src/testing/lambda-events.ts'
 import { type Item, keyOf } from '../stage/dynamo.ts'
 import type { Process } from '../stage/process.ts'
@@ -58,7 +60,8 @@ export function openStream(world: World): Stream {
   }
   const deliver = (shard: Shard, batch: readonly StreamRecord[], delivery: number): void => {
     const process = world.spawn('relay')
-    const relay = createRelay({ ...relayOptions(world, process), logger: silent })
+    const { options, seen } = watchRetries(relayOptions(world, process))
+    const relay = createRelay(options)
     const end = process.clock.now() + FUNCTION_MS
     let ended = false
     const finish = (left: readonly StreamRecord[]): void => {
@@ -79,7 +82,7 @@ export function openStream(world: World): Stream {
       ({ batchItemFailures }) => {
         const failed = new Set(batchItemFailures.map(({ itemIdentifier }) => itemIdentifier))
         const first = batch.findIndex((record) => failed.has(numberOf(record)))
-        checkReport(world, process, { batch, failed })
+        checkReport(world, process, { batch, failed, seen })
         world.ended(process)
         finish(first < 0 ? [] : batch.slice(first))
       },
@@ -96,20 +99,49 @@ export function openStream(world: World): Stream {
   }
 }
 
+type Seen = { hasRetries: boolean; longestPauseSeconds: number }
+
+/** Notes whether a relay has queued a retry, and for how long a breaker has opened. */
+function watchRetries(options: RelayOptions): { readonly options: RelayOptions; readonly seen: Seen } {
+  const seen = { hasRetries: false, longestPauseSeconds: 0 }
+  const wakeUp: HintQueues['wakeUp'] = async (message, signal) => {
+    await options.hints?.wakeUp?.(message, signal)
+    seen.hasRetries ||= readHint(message.body)?.retry !== undefined
+  }
+  const warn = (message: string, { seconds = 30 }: Record<string, unknown>): void => {
+    if (message.includes('paused')) seen.longestPauseSeconds = Math.max(seen.longestPauseSeconds, Number(seconds))
+  }
+  const hints = { ...options.hints, ...(options.hints?.wakeUp && { wakeUp }) }
+  return { options: { ...options, hints, logger: { ...silent, warn } }, seen }
+}
+
+/** Whether a retry would come well before the sweeper, by the clocks of both the producer and the stream. */
+function isYoung({ dynamodb }: StreamRecord, { clock }: Process): boolean {
+  const times = [Number(dynamodb?.NewImage?.due?.N) - GRACE_MS, 1000 * Number(dynamodb?.ApproximateCreationDateTime)]
+  return times.every((time) => Math.abs(clock.now() - time) < 100_000)
+}
+
 /**
- * A relay whom nobody has answered hands everything back: the mapping tries again sooner than the sweeper. It does not
- * if every request was denied, because the retries would hold up the events of the other queue.
+ * A relay whom nobody has answered has its rows retried, by wake-ups or by the mapping. Without wake-ups, it may leave
+ * them to the sweeper if every request was denied or a breaker has opened, because the mapping's retries would hold up
+ * the events of the other queue.
  */
 function checkReport(
-  { wire, books, outbox }: World,
+  { wire, books, outbox, plan }: World,
   process: Process,
-  { batch, failed }: { readonly batch: readonly StreamRecord[]; readonly failed: ReadonlySet<string> },
+  {
+    batch,
+    failed,
+    seen,
+  }: { readonly batch: readonly StreamRecord[]; readonly failed: ReadonlySet<string>; readonly seen: Seen },
 ): void {
   const { requests, denied, answered } = wire.tried(process)
   if (requests > MAX_SILENT_REQUESTS && !answered)
     books.breach(`${process.name} sent ${requests} requests into silence`)
   const isTroubled = wire.met(process).some((met) => !met.endsWith('SendMessageBatch') || met.startsWith('freeze'))
-  if (requests === denied || answered || failed.size > 0 || isTroubled) return
+  if (requests === denied || answered || failed.size > 0 || seen.hasRetries || isTroubled) return
+  const hasWakeUps = (plan.hints ?? 'none') !== 'none' && batch.every((record) => isYoung(record, process))
+  if (seen.longestPauseSeconds > (hasWakeUps ? 1 : 0)) return
   const left = batch.filter(({ eventName, dynamodb }) => {
     const item = outbox.at(keyOf(dynamodb?.Keys as Item))
     return eventName === 'INSERT' && dynamodb?.NewImage?.region?.S === REGION && rowState(item?.shard?.S) === 'pending'

@@ -74,15 +74,18 @@ describe('a bus that denies one type', () => {
   })
 })
 
-it('a bus that denies everything gets few requests, however many events wait', async () => {
+it.each([
+  ['without retries', false, 200],
+  ['with four retries in the first minute', true, 400],
+])('a bus that denies everything gets few requests %s, however many events wait', async (_, wakeUps, bound) => {
   const world = openRoutesWorld(1)
   const bus = world.service('bus', 'shop')
-  world.start([{ to: bus.named('bus') }])
+  world.start([{ to: bus.named('bus') }], { wakeUps })
   bus.failsRequest = () => 'AccessDeniedException'
   for (let n = 0; n < 2000; n += 1) world.write(`type-${n % 5}`)
   await world.pass(60)
   // A healthy bus would have got 200.
-  expect(bus.requests).toBeLessThan(200)
+  expect(bus.requests).toBeLessThan(bound)
   await world.pass(180)
   bus.requests = 0
   await world.pass(300)
@@ -126,18 +129,21 @@ it.each([
   ['one of two queues', 'InternalError', 2],
   ['one of two queues', 'RequestThrottled', 2],
   ['one of two queues', 'KmsThrottled', 2],
-])('after %s has failed with %s for 8 seconds, the event does not wait for the sweeper', async (_, code, queues) => {
-  const world = openRoutesWorld(1)
-  const queue = world.service('queue', 'orders')
-  const idle = { type: 'idle', to: world.service('queue', 'idle').named('idle') }
-  world.start([{ type: 'placed', to: queue.named('orders') }, idle].slice(0, queues))
-  queue.failsRequest = () => code
-  const event = world.write('placed')
-  await world.pass(8)
-  queue.failsRequest = () => undefined
-  await world.pass(200)
-  expect(longestDelay(queue, [event])).toBeLessThan(10)
-})
+])(
+  'after %s has failed with %s for 8 seconds, Lambda retries an event that gets no wake-up',
+  async (_, code, queues) => {
+    const world = openRoutesWorld(1)
+    const queue = world.service('queue', 'orders')
+    const idle = { type: 'idle', to: world.service('queue', 'idle').named('idle') }
+    world.start([{ type: 'placed', to: queue.named('orders') }, idle].slice(0, queues), { wakeUps: queues === 1 })
+    queue.failsRequest = () => code
+    const event = world.write('placed')
+    await world.pass(8)
+    queue.failsRequest = () => undefined
+    await world.pass(200)
+    expect(longestDelay(queue, [event])).toBeLessThan(10)
+  },
+)
 
 it.each(['another destination', 'the same destination'])(
   'a lasting failure at %s does not leave the events of a short outage to the sweeper',

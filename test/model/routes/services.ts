@@ -16,6 +16,10 @@ export type Service = {
   /** The events that it has accepted, in order and without duplicates. */
   readonly arrivals: readonly (Sent & { readonly at: number })[]
   requests: number
+  /** How many events it has accepted again. A standard queue would deliver them twice. */
+  duplicates: number
+  /** Returns the time that a request takes beyond the round trip. */
+  extraMs: () => number
   /** Returns the code with which a request fails as a whole, because of this event. */
   failsRequest: (event: Sent) => string | undefined
   /** Returns the code with which only this event's entry fails. */
@@ -35,12 +39,13 @@ export function createService(kind: Kind, resource: string, clock: Clock): Servi
   /** Returns the error code of each event, or undefined if it was accepted. */
   const request = async (bodies: readonly string[]): Promise<(string | undefined)[]> => {
     service.requests += 1
-    await clock.sleep(5 + clock.random() * 40)
+    await clock.sleep(5 + clock.random() * 40 + service.extraMs())
     const events = bodies.map((body): Sent => JSON.parse(body))
     const whole = events.map(service.failsRequest).find(Boolean)
     if (whole !== undefined) throw named(whole)
     const codes = events.map(service.failsEntry)
     for (const [index, event] of events.entries()) {
+      if (codes[index] === undefined && seen.has(event.n)) service.duplicates += 1
       if (codes[index] !== undefined || seen.has(event.n)) continue
       seen.add(event.n)
       arrivals.push({ ...event, at: clock.now() })
@@ -83,6 +88,8 @@ export function createService(kind: Kind, resource: string, clock: Clock): Servi
     named: publishers[kind],
     arrivals,
     requests: 0,
+    duplicates: 0,
+    extraMs: () => 0,
     failsRequest: () => undefined,
     failsEntry: () => undefined,
     losesAnswer: () => false,

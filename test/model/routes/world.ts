@@ -1,4 +1,4 @@
-import { createRelay, createSweeper, type HintQueues, type Route } from '../../../src/relay/index.ts'
+import { createSweeper, type Route } from '../../../src/relay/index.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { createStreamLane } from '../../../src/testing/lambda/stream-batches.ts'
 import { streamRecord } from '../../../src/testing/lambda-events.ts'
@@ -8,6 +8,7 @@ import { chance } from '../stage/chance.ts'
 import { createProcess } from '../stage/process.ts'
 import { createScheduler } from '../stage/scheduler.ts'
 import { START, silent } from '../stage/stage.ts'
+import { createRelayFunction, type RelaySetup } from './relay-function.ts'
 import { createService, type Kind, type Sent, type Service } from './services.ts'
 
 export type Written = Sent & { readonly at: number }
@@ -34,21 +35,16 @@ export function openRoutesWorld(seed: number) {
   const table = fake.table(fake.outboxTable)
   const sequences = new Map<string, number>()
   const written: Written[] = []
-  const counts = { handOvers: 0 }
+  const relays = createRelayFunction(clock)
+  const logged = { warnings: 0, errors: 0 }
+  const logger = { ...silent, warn: () => void logged.warnings++, error: () => void logged.errors++ }
   let push = (_: ReturnType<typeof streamRecord>): void => {}
 
-  const start = (routes: readonly Route[], { handOvers = true } = {}): void => {
-    const groups = new Map<string, Promise<unknown>>()
-    const handOver: HintQueues['handOver'] = async ({ body, groupId }) => {
-      counts.handOvers += 1
-      const receive = () => clock.sleep(random() * 200).then(() => receiver({ Records: [{ body }] }))
-      groups.set(groupId, (groups.get(groupId) ?? Promise.resolve()).then(receive))
-    }
-    const hints = handOvers ? { handOver } : {}
+  const start = (routes: readonly Route[], setup: RelaySetup = {}): void => {
     const client = fastClient(fake)
-    const options = { client, tableName: fake.outboxTable, routes, hints, region: REGION, clock, logger: silent }
-    const [relay, receiver, sweeper] = [createRelay(options), createRelay(options), createSweeper(options)]
-    const invoke = async (event: never) => ({ status: 'ok', response: await relay(event) })
+    const options = { client, tableName: fake.outboxTable, routes, region: REGION, clock, logger }
+    const sweeper = createSweeper({ ...options, hints: relays.start(options, setup) })
+    const invoke = async (event: never) => ({ status: 'ok', response: await relays.invoke(event) })
     push = createStreamLane(
       { batchSize: 1000, windowMs: 10, maxRetries: 10, bisect: true, reportBatchItemFailures: true },
       { clock, function: { invoke } as never, onActivity: nothing, stopped: new AbortController().signal },
@@ -60,23 +56,29 @@ export function openRoutesWorld(seed: number) {
     scheduler.in(random() * 60_000, sweep)
   }
 
-  /** Commits an event. If it `isMissed`, the relay gets no stream record. */
-  const write = (type: string, { group = '', isMissed = false } = {}): Written => {
+  /**
+   * Commits an event. If it `isMissed`, the relay gets no stream record. `step` is the distance to its group's previous
+   * sequence number. With `inSeconds`, it is a timer, and its delay counts from when it is due.
+   */
+  const write = (type: string, { group = '', isMissed = false, step = 1, inSeconds = 0 } = {}): Written => {
     const sent = { n: written.length + 1, type, ...(group && { group }) }
-    const options = { type, body: JSON.stringify(sent), created: clock.now() }
-    sequences.set(group, (sequences.get(group) ?? 0) + 1)
+    const at = clock.now() + inSeconds * 1000
+    const timer = inSeconds > 0 && { shard: `t#${sent.n % 8}`, due: Math.floor(at) }
+    const options = { type, body: JSON.stringify(sent), created: clock.now(), ...timer }
+    sequences.set(group, (sequences.get(group) ?? 0) + step)
     const row = group ? orderedRow(group, sequences.get(group) ?? 0, options) : unorderedRow(`k${sent.n}`, options)
     table.put(row as never)
     const record = streamRecord({ newImage: row as never, sequence: sent.n, createdAt: clock.now() })
     if (!isMissed) scheduler.in(0, () => push(record))
-    const event = { ...sent, at: clock.now() }
+    const event = { ...sent, at }
     written.push(event)
     return event
   }
 
   return {
     clock,
-    counts,
+    counts: relays.counts,
+    logged,
     written,
     start,
     write,

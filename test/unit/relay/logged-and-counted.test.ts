@@ -54,7 +54,8 @@ describe("the relay's metrics and logs", () => {
     expect(told(world)).toEqual({
       counts: { sendFailed: 3 },
       log: [
-        line('warn', 'destination does not answer: paused for 30 seconds', {
+        line('warn', 'destination keeps failing: paused', {
+          seconds: 1,
           destination: 'queue',
           reason: 'AccessDenied',
         }),

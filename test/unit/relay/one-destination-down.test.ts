@@ -100,8 +100,9 @@ describe('while one destination queue is down,', () => {
 
   it('the sweeper sends a deliverable event that is behind 600 blocked events of its group', async () => {
     const world = oneDown()
+    for (const n of range(1, 30)) world.store.put(unorderedRow(`k${n}`, { type: 'down', due: n }))
+    await world.sweep()
     for (const n of range(1, 601)) world.store.put(world.row(n, n === 601 ? 'healthy' : 'down', { due: n }))
-    await world.relay(range(1, 30).map((n) => unorderedRow(`k${n}`, { type: 'down' })))
     expect(await world.sweep()).toMatchObject({ paused: ['down'] })
     expect(arrivals(world.queue, 'shop/g')).toEqual([601])
   })

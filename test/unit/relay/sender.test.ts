@@ -120,7 +120,7 @@ describe("the relay's batch sender", () => {
     queue.outage = 'AccessDenied'
     const outcomes = await sendAll(Array.from({ length: 500 }, (_, n) => message(n)))
     expect(outcomes.filter(({ status }) => status === 'unsent').length).toBeGreaterThan(300)
-    expect([sender.paused(), sender.tried(), sender.answered()]).toEqual([true, true, false])
+    expect([sender.paused(), sender.answered()]).toEqual([true, false])
     expect(await sendAll([message(1)])).toEqual([{ status: 'unsent', reason: 'paused' }])
     const many = Array.from({ length: 50 }, (_, n) => message(1000 + n))
     const { length } = queue.requests

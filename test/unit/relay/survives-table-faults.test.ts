@@ -11,9 +11,10 @@ const DOWN = new Error('the table does not answer')
 type Hint = { body: string; deduplicationId?: string }
 
 function withHints() {
-  const hints = { sent: [] as Hint[], refuses: false }
+  const hints = { sent: [] as Hint[], refuses: false, hangs: false }
   const send = async (hint: Hint): Promise<void> => {
     if (hints.refuses) throw new Error('refused')
+    if (hints.hangs) await new Promise(() => {})
     hints.sent.push(hint)
   }
   const world = createRelayWorld({ hints: { handOver: send, wakeUp: send } })
@@ -85,11 +86,11 @@ describe('the sweeper', () => {
 })
 
 describe("the relay's SQS messages to itself", () => {
-  it('are suspended for 30 seconds after a failed send, but only on the queue that failed', async () => {
+  it('are suspended for 30 seconds after a timeout, but only on the queue that failed', async () => {
     const world = withHints()
-    world.hints.refuses = true
+    world.hints.hangs = true
     await world.relay([world.timer('a', 60_000)])
-    world.hints.refuses = false
+    world.hints.hangs = false
     await world.clock.advance(29_000)
     await world.relay([world.timer('b', 60_000), ...rows(1, 26)])
     await world.clock.advance(1000)

@@ -1,0 +1,153 @@
+import { describe, expect, it } from 'vitest'
+import { arrivals, createFakeQueue } from '../../support/fake-queue.ts'
+import { keyOfRow, orderedRow, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
+import { createRelayWorld } from '../../support/relay-world.ts'
+
+type Message = { readonly body: string; readonly delaySeconds?: number }
+
+/** A failing queue beside an idle one. */
+function setUp() {
+  const wakeUps: Message[] = []
+  const handOvers: Message[] = []
+  const sqs = { before: async (_: Message): Promise<unknown> => undefined }
+  const into = (queue: Message[]) => (message: Message) => sqs.before(message).then(() => queue.push(message))
+  const world = createRelayWorld({
+    hints: { wakeUp: into(wakeUps), handOver: into(handOvers) },
+    routes: (queue, clock) => [{ to: queue }, { type: 'idle', to: createFakeQueue('idle', clock) }],
+  })
+  world.queue.outage = 'RequestThrottled'
+  const recover = async (ms = 2000): Promise<void> => {
+    world.queue.outage = undefined
+    await world.clock.advance(ms)
+  }
+  const timer = (key: string) => unorderedRow(key, { shard: 't#1', due: world.clock.now() })
+  return { ...world, wakeUps, handOvers, sqs, recover, timer }
+}
+
+const refuse = (): Promise<never> => Promise.reject(new Error('refused'))
+
+describe('after a fast failure, the relay', () => {
+  it.each([
+    ['without a group', unorderedRow('a')],
+    ['in a group', orderedRow('g', 1)],
+  ])('retries a row %s five times, and only then counts it as left to the sweeper', async (_, row) => {
+    const { relay, relayRecords, wakeUps, handOvers, counts } = setUp()
+    expect(await relay([row])).toEqual([])
+    expect(wakeUps.map(({ delaySeconds }) => delaySeconds)).toEqual([2, 7, 18, 41, 88])
+    for (const message of wakeUps.splice(0)) {
+      expect(counts.get('leftToSweeper')).toBeUndefined()
+      await relayRecords([message])
+      await relayRecords(handOvers.splice(0))
+    }
+    expect([wakeUps, counts.get('sendFailed'), counts.get('leftToSweeper')]).toEqual([[], 6, 1])
+  })
+
+  it('sends a row once if its retries arrive together or twice', async () => {
+    const { relay, relayRecords, wakeUps, queue, recover } = setUp()
+    await relay([unorderedRow('a')])
+    await recover()
+    await relayRecords([...wakeUps, ...wakeUps])
+    await relayRecords(wakeUps)
+    expect(queue.accepted).toHaveLength(1)
+  })
+
+  it("does not take a timer's second wake-up for a retry", async () => {
+    const { relay, relayRecords, wakeUps, queue, recover, timer } = setUp()
+    await relay([timer('a')])
+    const first = wakeUps.splice(0)
+    await relayRecords(first)
+    await recover()
+    await relayRecords(first)
+    expect(queue.accepted).toHaveLength(0)
+    await relayRecords(wakeUps.slice(0, 1))
+    expect(queue.accepted).toHaveLength(1)
+  })
+
+  it.each([
+    ['the next one may run beside it', 0, 7000],
+    ['the sweeper may send the row', 4, 116_000],
+  ])('drops a retry that is so late that %s', async (_, n, ms) => {
+    const { relay, relayRecords, wakeUps, queue, recover } = setUp()
+    await relay([unorderedRow('a')])
+    await recover(ms)
+    await relayRecords(wakeUps.slice(n, n + 1))
+    expect(queue.accepted).toEqual([])
+  })
+
+  it('hands a group over, and sends it itself only if that fails', async () => {
+    const { relay, relayRecords, wakeUps, handOvers, queue, recover, sqs } = setUp()
+    await relay([1, 2, 3].map((n) => orderedRow('g', n)))
+    await recover()
+    await relayRecords(wakeUps.slice(0, 1))
+    expect([handOvers.length, queue.accepted]).toEqual([1, []])
+    sqs.before = refuse
+    await relayRecords(wakeUps.slice(1, 2))
+    expect(arrivals(queue, 'shop/g')).toEqual([1, 2, 3])
+  })
+
+  it("does not send beside a group's retry if the sequence numbers have gaps", async () => {
+    const { relay, handOvers, queue, recover, store } = setUp()
+    store.put(relayedRow(orderedRow('g', 2)))
+    await relay([orderedRow('g', 4)])
+    await recover()
+    await relay([orderedRow('g', 6)])
+    expect([handOvers.length, queue.accepted]).toEqual([1, []])
+  })
+
+  it('leaves a row to its next retry if the table cannot be read', async () => {
+    const { relay, relayRecords, wakeUps, store, recover } = setUp()
+    const row = unorderedRow('a')
+    await relay([row])
+    await recover()
+    store.fail('readRows')
+    expect(await relayRecords(wakeUps.slice(0, 1))).toEqual([])
+    store.fix()
+    await relayRecords(wakeUps.slice(1, 2))
+    expect(stateOf(store.get(keyOfRow(row)))).toBe('relayed')
+  })
+
+  it.each([
+    ['fails', refuse, 6],
+    ['hangs', () => new Promise(() => {}), 1],
+  ])('still wakes up timers after the queuing of a retry %s', async (_, fault, messages) => {
+    const { relay, wakeUps, sqs, timer, log } = setUp()
+    sqs.before = fault
+    await relay([unorderedRow('a')])
+    expect(log.at(-1)?.fields).toMatchObject({ hint: 'retry' })
+    sqs.before = async () => {}
+    await relay([timer('b'), unorderedRow('c')])
+    expect([wakeUps[0]?.delaySeconds, wakeUps.length]).toEqual([0, messages])
+  })
+})
+
+it.each([
+  ['a slow error', 1500, 'destination keeps failing: paused'],
+  ['a hang', 60_000, 'destination does not answer: paused for 30 seconds'],
+])('after %s, the relay pauses for 30 seconds, and leaves the rows to the sweeper', async (_, ms, message) => {
+  const { relay, wakeUps, queue, clock, log, counts } = setUp()
+  queue.before = () => clock.sleep(ms)
+  expect(await relay(['a', 'b', 'c'].map((key) => unorderedRow(key)))).toEqual([])
+  const { length } = queue.requests
+  await clock.advance(25_000)
+  await relay([unorderedRow('d')])
+  expect([wakeUps, queue.requests.length, counts.get('leftToSweeper')]).toEqual([[], length, 4])
+  expect(log[0]?.message).toBe(message)
+})
+
+it('timers get wake-ups again a second after SQS has refused one', async () => {
+  const { relay, wakeUps, sqs, timer, clock } = setUp()
+  sqs.before = refuse
+  await relay([timer('a')])
+  sqs.before = async () => {}
+  await clock.advance(1000)
+  await relay([timer('b')])
+  expect(wakeUps).toHaveLength(1)
+})
+
+it('the sweeper schedules no retries', async () => {
+  const { store, sweep, wakeUps, timer, clock, counts } = setUp()
+  for (const row of [unorderedRow('a'), timer('b')]) store.put(row)
+  await clock.advance(121_000)
+  await sweep()
+  expect([counts.get('sendFailed'), wakeUps]).toEqual([2, []])
+})
