@@ -219,6 +219,26 @@ describe.concurrent('after SIGTERM', () => {
   })
 })
 
+describe.runIf(process.platform === 'linux').concurrent('if the output cannot be written', () => {
+  const inShell = (line: string) =>
+    endOf(
+      spawn('sh', ['-c', line, 'sh', process.execPath, BIN], { cwd: mkdtempSync(join(inject('testFiles'), 'full-')) }),
+    )
+
+  it.for([
+    ['a full disk', '"$@" --help > /dev/full', 'ENOSPC'],
+    ['a file that takes only a part', 'ulimit -f 1; printf %510s x > out; "$@" --version >> out', 'EFBIG'],
+  ] as const)('the CLI fails for %s', async ([, line, code], { expect }) => {
+    expect(await inShell(line)).toMatchObject({ code: EXIT.incomplete, err: expect.stringContaining(code) })
+  })
+
+  it('a closed pipe does not change the exit code', async (context) => {
+    const { child } = await start(context, LIST, { answer: noItems, env: { SPEED: '1' } })
+    child.stdout.destroy()
+    context.expect(await once(child, 'exit')).toEqual([EXIT.ok, null])
+  })
+})
+
 it.concurrent('a slow pipe gets the whole output before the CLI exits', async (context) => {
   const fake = createFakeDynamo()
   for (let n = 1; n <= 3000; n++) fake.table('outbox').put(orderedRow('g'.repeat(120), n) as DynamoItem)
