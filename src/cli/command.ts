@@ -146,11 +146,11 @@ async function guarded(io: Io, work: () => Promise<ExitCode>): Promise<ExitCode>
   }
 }
 
+export const STOPPED = 'Stopped before the command had finished. What was done stays done, and you can run it again.'
+
 /** Says why a command has not finished. After a signal, the error is usually a request that the CLI has cut off. */
 export function describeEarlyEnd({ signal }: Io, error: unknown): string {
-  return signal.aborted
-    ? 'Stopped before the command had finished. What was done stays done, and you can run it again.'
-    : `error: ${explainError(error)}`
+  return signal.aborted ? STOPPED : `error: ${explainError(error)}`
 }
 
 /**

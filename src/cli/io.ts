@@ -14,7 +14,7 @@ export type Io = {
   readonly ask?: (question: string) => Promise<string>
   /** The width of the output. */
   readonly columns: number
-  /** Aborted by Ctrl-C or SIGTERM. The command then stops after its current AWS request, and within ten seconds. */
+  /** Aborted by Ctrl-C or SIGTERM. The command then stops after its current AWS request: see `request-limits.ts`. */
   readonly signal: AbortSignal
   /** Sets the exit code. */
   readonly finish: (code: ExitCode) => void

@@ -10,6 +10,7 @@ import { type ActFlags, operatorName } from '../command.ts'
 import { readEventName, searchOptions } from '../event-name.ts'
 import { explainError } from '../explain-error.ts'
 import type { FoundSystem } from '../find-system.ts'
+import { withResumption } from '../held-groups.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
 import { type Block, notChecked, type Report } from '../report.ts'
 import { announce, describeTarget, withTarget } from '../target.ts'
@@ -18,7 +19,7 @@ type Options = Filter & ActFlags & { readonly all?: true; readonly cause?: strin
 
 /** Runs `discard <id> --related`, which discards the unfinished work of an event and of all its follow-up events. */
 export async function discardRelatedReport(
-  { system, target }: Pick<FoundSystem, 'system' | 'target'>,
+  { system, target, systemFlags }: Pick<FoundSystem, 'system' | 'target' | 'systemFlags'>,
   args: readonly string[],
   options: Options,
   io: Io,
@@ -36,22 +37,23 @@ export async function discardRelatedReport(
   if (isGroup(ref)) throw usageError('--related needs one event, not a group.')
   if (yes) announce(io, target)
   const progress = showProgress(io, 'effects read')
-  const stopped = await stopFanOut(system, ref, {
+  const request = {
     ...search,
     by: operatorName(options.by, io),
     reason,
     dryRun: !yes,
     onProgress: progress.seen,
     ...omitUndefined({ handler: valuesOf(options.handler)[0] }),
+  }
+  const stopped = await withResumption(io, { systemFlags, takesParked: true }, (resumption) =>
+    stopFanOut(system, ref, request, resumption).finally(progress.end),
+  ).catch((error: unknown) => {
+    // Rethrowing makes the CLI exit with code 2, which means "nothing was changed". That is correct for a dry run or
+    // invalid input. After any other error with --yes, some events may already be discarded, so print the error here
+    // and exit with 1.
+    if (!yes || io.signal.aborted || isOutboxError(error, 'INVALID_SETTING')) throw error
+    io.err(`error: ${explainError(error)} The fan-out may not be stopped. Run the same command again.\n`)
   })
-    .finally(progress.end)
-    .catch((error: unknown) => {
-      // Rethrowing makes the CLI exit with code 2, which means "nothing was changed". That is correct for a dry run or
-      // invalid input. After any other error with --yes, some events may already be discarded, so print the error here
-      // and exit with 1.
-      if (!yes || io.signal.aborted || isOutboxError(error, 'INVALID_SETTING')) throw error
-      io.err(`error: ${explainError(error)} The fan-out may not be stopped. Run the same command again.\n`)
-    })
   if (stopped === undefined) return { ok: false }
   const { summary, work } = stopped
   return {

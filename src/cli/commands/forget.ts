@@ -7,8 +7,9 @@ import type { Unreachable } from '../../ops/forget/unreachable.ts'
 import { showEvent } from '../../ops/show/show-event.ts'
 import { createTally, type Tally } from '../../ops/tally.ts'
 import { count, shellWord, time } from '../../ops/words.ts'
-import { type ActFlags, addActOptions, operatorName, systemCommand } from '../command.ts'
+import { type ActFlags, addActOptions, operatorName, STOPPED, systemCommand } from '../command.ts'
 import { addEventName, type NameFlags, notFound, readEventName, searchOptions } from '../event-name.ts'
+import { withResumption } from '../held-groups.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
 import { namesText } from '../render-chain.ts'
 import { describeEvent } from '../render-event.ts'
@@ -27,56 +28,70 @@ export function forgetCommand(io: Io): Command {
       'forget shop --group customer-9 --related',
     ],
   }
-  const command = systemCommand<Options>({ ...about, changes: true }, io, async ({ system, target, options, args }) => {
-    const { yes = false, reason, undelivered, related } = options
-    const search = searchOptions(io, options)
-    const ref = await readEventName(system, args, options, search, 'change')
-    if (yes) announce(io, target)
-    const progress = showProgress(io, 'events and messages read')
-    const request = {
-      ...search,
-      ...omitUndefined({ reason, undelivered, related }),
-      by: operatorName(options.by, io),
-      dryRun: !yes,
-    }
-    const { report, trace, warnings } = await forgetAndTrace(system, ref, {
-      ...request,
-      listEvents: true,
-      onProgress: progress.seen,
-    }).finally(progress.end)
-    const unreachable = await trace()
-    const tally = tallyOf(report)
-    const hasLedger = system.consumers.length + (system.ledgerTables?.length ?? 0) > 0
-    const cautions = [describeUnreachable(unreachable), warnings.map((warning) => `! ${warning}`)]
-    if (options.json) printToStderr(io, cautions)
-    const queued = [hasLedger ? describeQueued(report, unreachable, options) : describeUnstoppable(report), cautions]
-    if (yes) {
-      // The CLI skips consumers that might belong to another outbox (`leftAlone`), and a skipped consumer may still
-      // have the data. So report success only if no consumer was skipped, or if the operator chose the consumers with
-      // --with-consumer.
-      const isChosen = target.leftAlone.length === 0 || options.withConsumer !== undefined
-      const isWhole = (report.remains ?? report.unchecked) === undefined && isChosen
-      const asked = { mayBeMany: isGroup(ref) || related === true, none: notFound(args, options) }
-      return {
-        json: withTarget(report, target, tally),
-        text: [describeTarget(target, tally), describeDone(report, asked), queued],
-        ok: isFound(report) && isWhole,
+  const command = systemCommand<Options>(
+    { ...about, changes: true },
+    io,
+    async ({ system, target, systemFlags, options, args }) => {
+      const { yes = false, reason, undelivered, related } = options
+      const search = searchOptions(io, options)
+      const ref = await readEventName(system, args, options, search, 'change')
+      if (yes) announce(io, target)
+      const progress = showProgress(io, 'events and messages read')
+      const request = {
+        ...search,
+        ...omitUndefined({ reason, undelivered, related }),
+        by: operatorName(options.by, io),
+        dryRun: !yes,
+        listEvents: true,
+        onProgress: progress.seen,
       }
-    }
-    if (report.events?.length === 0)
-      throw usageError([notFound(args, options), ...(report.unchecked ?? [])].join('\nNot checked: '))
-    const planned = isGroup(ref) ? undefined : await showEvent(system, ref, search)
-    const plan = omitUndefined({ planned, events: report.events, related: report.related, unchecked: report.unchecked })
-    return {
-      json: withTarget(plan, target, tally),
-      text: [
-        planned && [describeEvent(planned), exact('')],
-        describeTarget(target, tally),
-        describePlan(report, options, queued),
-      ],
-      ok: true,
-    }
-  })
+      const { report, unerased, trace, warnings } = await withResumption(
+        io,
+        { systemFlags, takesParked: undelivered === true },
+        (resumption) => forgetAndTrace(system, ref, request, resumption).finally(progress.end),
+      )
+      const unreachable = await trace()
+      const tally = tallyOf(report)
+      const hasLedger = system.consumers.length + (system.ledgerTables?.length ?? 0) > 0
+      const cautions = [describeUnreachable(unreachable), warnings.map((warning) => `! ${warning}`)]
+      if (options.json) printToStderr(io, cautions)
+      const queued = [hasLedger ? describeQueued(report, unreachable, options) : describeUnstoppable(report), cautions]
+      if (yes) {
+        // The CLI skips consumers that might belong to another outbox (`leftAlone`), and a skipped consumer may still
+        // have the data. So report success only if no consumer was skipped, or if the operator chose the consumers with
+        // --with-consumer.
+        const isChosen = target.leftAlone.length === 0 || options.withConsumer !== undefined
+        const isWhole = (report.remains ?? report.unchecked) === undefined && isChosen
+        const none = io.signal.aborted ? 'No erasure was completed.' : `Nothing was deleted. ${notFound(args, options)}`
+        const asked = { mayBeMany: isGroup(ref) || related === true, none }
+        const events = report.events?.filter(({ id }) => !unerased.has(id)) ?? []
+        return {
+          json: withTarget(report, target, tally),
+          text: [describeTarget(target, tally), describeDone({ ...report, events }, asked), queued],
+          remarks: io.signal.aborted && STOPPED,
+          ok: isFound(report) && isWhole,
+        }
+      }
+      if (report.events?.length === 0)
+        throw usageError([notFound(args, options), ...(report.unchecked ?? [])].join('\nNot checked: '))
+      const planned = isGroup(ref) ? undefined : await showEvent(system, ref, search)
+      const plan = omitUndefined({
+        planned,
+        events: report.events,
+        related: report.related,
+        unchecked: report.unchecked,
+      })
+      return {
+        json: withTarget(plan, target, tally),
+        text: [
+          planned && [describeEvent(planned), exact('')],
+          describeTarget(target, tally),
+          describePlan(report, options, queued),
+        ],
+        ok: true,
+      }
+    },
+  )
   addEventName(command)
     .option('--related', 'also all events that follow from it: those that its handlers wrote, and so on')
     .option('--undelivered', 'also events that are not finished, or only queued. They are then never handled')
@@ -168,7 +183,7 @@ function describePlan(report: ForgetReport, options: Options, queued: Block): Bl
 
 /**
  * Context for printing the result of `forget`. `mayBeMany` is true if the user selected a group or passed --related.
- * `none` is the message to print if no event was found.
+ * `none` is the message to print if no event was erased.
  */
 type Asked = { readonly mayBeMany: boolean; readonly none: string }
 
@@ -177,7 +192,7 @@ function describeDone(report: ForgetReport, { mayBeMany, none }: Asked): Block {
   const row = report.row === 'forgotten' ? 'Deleted the data in the row' : 'No row was found'
   const what = mayBeMany || events.length > 1 ? `Deleted the data of ${count(events.length, 'event')}` : row
   const others = `${count(entries, 'ledger row')} and ${count(messages, 'message')} in dead-letter queues`
-  const lines = isFound(report) ? [`${what}. Also cleared: ${others}.`, OUT_OF_REACH] : [`Nothing was deleted. ${none}`]
+  const lines = isFound(report) ? [`${what}. Also cleared: ${others}.`, OUT_OF_REACH] : [none]
   const dead = events.filter((event) => event.deadLetter)
   return [
     lines,

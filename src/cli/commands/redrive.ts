@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import { HANDLER, omitUndefined } from '../../base/options.ts'
 import { commandLine, pastable } from '../../ops/command-line.ts'
-import { discard, type RedriveOutcome, type RedriveSummary, redrive } from '../../ops/dead-letters/redrive.ts'
+import { actOnSelection, type RedriveOutcome, type RedriveSummary } from '../../ops/dead-letters/redrive.ts'
 import { resolveIdsToChange } from '../../ops/find/resolve-ids.ts'
 import { ambiguousText } from '../../ops/find/short-prefix.ts'
 import { readPauses } from '../../ops/pause/pause.ts'
@@ -12,9 +12,10 @@ import { checkSystem, covers, type OutboxSystem } from '../../ops/system.ts'
 import { addOne, createTally, type Tally } from '../../ops/tally.ts'
 import { matchConsumer } from '../../ops/wiring/consumer-of.ts'
 import { count, countsText, groupText, lettersText, shellWord } from '../../ops/words.ts'
-import { type ActFlags, addActOptions, describeEarlyEnd, operatorName, systemCommand } from '../command.ts'
+import { type ActFlags, addActOptions, describeEarlyEnd, operatorName, STOPPED, systemCommand } from '../command.ts'
 import { SCAN_HELP, searchOptions } from '../event-name.ts'
 import { perSecondOf } from '../flags.ts'
+import { withResumption } from '../held-groups.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
 import { type Block, entries, firstOf, notChecked, toPaste } from '../report.ts'
 import { addFilter, causeOption, filterHints, filterOf, lastOf, onlyQueuedNotes, readCause } from '../selections.ts'
@@ -36,7 +37,6 @@ type Options = Filter &
 
 const COMMANDS = {
   redrive: {
-    act: redrive,
     done: 'redriven',
     lists: 'repeat',
     summary: 'send dead letters again (needs --yes)',
@@ -47,7 +47,6 @@ const COMMANDS = {
     ],
   },
   discard: {
-    act: discard,
     done: 'discarded',
     lists: 'one-by-one',
     summary: 'give dead letters up, or stop a fan-out (needs --yes)',
@@ -63,12 +62,12 @@ const IDS_WITH_COMMA = 'A comma is part of an id. For several, put spaces betwee
 
 /** Creates the command `redrive` or `discard`. */
 export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
-  const { act, done, lists, ...about } = COMMANDS[name]
+  const { done, lists, ...about } = COMMANDS[name]
   const command = systemCommand<Options>(
     { name, ...about, changes: true },
     io,
     async ({ system, target, systemFlags, options, args }) => {
-      if (options.related) return discardRelatedReport({ system, target }, args, options, io)
+      if (options.related) return discardRelatedReport({ system, target, systemFlags }, args, options, io)
       const { all, as, retrying, parked, reason, yes = false } = options
       const renamed = as === undefined ? undefined : lastOf(io, 'handler', valuesOf(options.handler))
       if (as !== undefined && !(HANDLER.test(as) && HANDLER.test(renamed ?? '')))
@@ -95,17 +94,20 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
         io.err(`If it is interrupted, run it again with: ${ids.map(shellWord).join(' ')}\n`)
       const outcomes: RedriveOutcome[] = []
       const progress = showProgress(io, cause === undefined ? 'dead letters read' : 'effects and dead letters read')
-      const summary = await act(system, {
+      const request = {
         select: { ...filter, ...omitUndefined({ ids, cause, all }) },
         by: operatorName(options.by, io),
         ...omitUndefined({ reason, as, retrying, parked, perSecond }),
         dryRun: !yes,
         signal: io.signal,
         onProgress: progress.seen,
-        onOutcome: (outcome) => outcomes.push(outcome),
-      })
-        .finally(progress.end)
-        .catch((error: unknown) => reportPart(io, error, outcomes, done))
+        onOutcome: (outcome: RedriveOutcome) => outcomes.push(outcome),
+      }
+      const summary = await withResumption(
+        io,
+        { systemFlags, takesParked: parked === true || ids !== undefined },
+        (resumption) => actOnSelection(name, system, request, { resumption }).finally(progress.end),
+      ).catch((error: unknown) => reportPart(io, error, outcomes, done))
       if (summary === undefined) return { ok: false }
       const left = name === 'redrive' && !isNarrowed ? 'dead again' : 'not selected'
       // `left` counts the dead letters that did not match the selection. If the user gave ids, the other dead letters
@@ -154,7 +156,13 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
       const isWhole = ids === undefined ? summary.hidden === 0 : summary.missing === undefined
       const isElsewhere = outcomes.length === 0 && valuesOf(filter.handler).some((one) => isLeftAlone(target, one))
       const ok = isWhole && summary.kept === 0 && !isElsewhere && ambiguous.length === 0
-      return { json: { ...withTarget(summary, target, tally), outcomes }, text, hints, ok }
+      return {
+        json: { ...withTarget(summary, target, tally), outcomes },
+        text,
+        hints,
+        remarks: summary.aborted && STOPPED,
+        ok,
+      }
     },
   )
   addFilter(command.argument('[id...]', 'event ids, or their first characters'), lists)

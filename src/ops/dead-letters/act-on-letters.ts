@@ -14,6 +14,7 @@ import { type OnlyQueued, readOnlyQueued } from '../stored-messages/only-queued.
 import { createOrderCheck, type Overtaken } from '../stored-messages/overtaken.ts'
 import { readPagesAhead } from '../stored-messages/paged-letters.ts'
 import { createRedrive, REFUSED, type Resolution, type Target } from '../stored-messages/resolve-letters.ts'
+import type { Resumption } from '../stored-messages/resumption.ts'
 import { foreseeAttributeWarnings, isFull } from '../stored-messages/send-again.ts'
 import { type DeadLetter, readStored, type Stored, storedLetter } from '../stored-messages/stored-letters.ts'
 import type { createWaitCheck, WaitingEvent } from '../stored-messages/waiting-ahead.ts'
@@ -30,6 +31,7 @@ export type Pass = Choice & {
   readonly perSecond?: number
   readonly signal?: AbortSignal
   readonly pace: Pace
+  readonly resumption: Resumption
   readonly unchecked: Unchecked
   readonly warnings: Set<string>
   /**
@@ -54,11 +56,10 @@ export type Result = Resolution & {
 }
 
 /** The totals of a redrive or discard that are not reported per dead letter. */
-type Rest = {
+export type Rest = {
   readonly hidden: number
   readonly leftover: number
   readonly cleared?: number
-  readonly woken?: number
   readonly onlyQueued?: readonly OnlyQueued[]
 }
 
@@ -81,8 +82,11 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
   const onlyQueued = await findOnlyQueued(pass, stored)
   const canStore = !dryRun && !stored.isExact && pass.unchecked.size === 0
   const judge = createSelector(pass, stored)
+  const errors: unknown[] = []
   const resolve =
-    pass.action === 'redrive' ? createRedrive(system, act, pass.as, pass.warnings) : createDiscard(pass, act, judge)
+    pass.action === 'redrive'
+      ? createRedrive(system, act, pass.as, pass.warnings)
+      : createDiscard(pass, act, judge, (error) => errors.push(error))
   const { chosen = [], spared = [], other = [] } = Object.groupBy(stored.letters, judge)
   for (const { item } of spared) report([item], SPARED)
   for (const { item } of other) report([item], LEFT)
@@ -140,6 +144,7 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
         if (warning !== undefined) pass.warnings.add(warning)
       }
       const doubts = (await pass.calls?.ofLetters(free)) ?? []
+      if (pass.action === 'discard' && !dryRun) pass.resumption.add(free.map(({ letter }) => letter))
       const resolutions = dryRun ? [] : await resolve(free)
       for (const [n, target] of page.entries()) {
         const { letter, copy } = target
@@ -151,6 +156,7 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
         if (copy === undefined) report([letter.item], result)
         else ofCopies.set(copy, result)
       }
+      if (errors.length > 0) throw errors[0]
     }
     return ofCopies
   }
@@ -196,19 +202,28 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
     if (canStore) await Promise.all(open.filter((copy) => !results.has(copy)).map(storeCopy))
   }
 
+  /** Resumes the groups whose dead letters are already gone. The first error is the one to report. */
+  const giveUp = async (error: unknown): Promise<never> => {
+    const { resumption, warnings } = pass
+    const unremoved = chosen.filter(({ tag }) => !resolved.has(tag))
+    await wakeHolds(system, { resumption, warnings, left: resumption.remaining(), unremoved }).catch(() => {})
+    throw error
+  }
+
   if (foreseesAttributes) stored.named.forEach(warnOfAttributes)
   if (stored.isExact) await actOn(line.takeAll())
   if (stored.isExact && dryRun) return { hidden: 0, leftover: 0 }
-  const rest = await eachCopy(system, stored.letters, { ...pass, ...stored }, visit)
-  await actOn(line.takeAll())
+  const rest = await eachCopy(system, stored.letters, { ...pass, ...stored }, visit).catch(giveUp)
+  await actOn(line.takeAll()).catch(giveUp)
   if (dryRun) return { ...rest, onlyQueued }
-  const woken = pass.action === 'discard' ? await wakeSelected(pass, stored, [...resolved.values()]) : 0
+  // Resume the groups last. Otherwise their next events could fail in time for this command to discard them too.
+  if (pass.action === 'discard') await wakeSelected(pass, stored, [...resolved.values()])
   for (const { leave } of rest.queues) undeleted += await leave([...resolved.values()])
   await forEachConcurrently(signal?.aborted ? [] : stored.finished, CONCURRENCY, async (letter) => {
     const found = await readLedgerEntry(letter.ledger, letter)
     if (found !== undefined) await deleteStaleLetter(found)
   })
-  const counts = omitUndefined({ cleared: cleared || undefined, woken: woken || undefined })
+  const counts = omitUndefined({ cleared: cleared || undefined })
   return { hidden: rest.hidden, leftover: rest.leftover + undeleted, ...counts, onlyQueued }
 }
 
@@ -237,13 +252,15 @@ const NOT_DELETED: Result = { outcome: 'kept', note: 'it could not be deleted fr
  * `discard` may have been interrupted before this step, so selected groups that it left waiting are resumed too.
  */
 function wakeSelected(
-  { system, select, warnings }: Pass,
+  { system, select, warnings, resumption }: Pass,
   { letters, named }: Stored,
   left: readonly DeadLetter[],
-): Promise<number> {
-  if (select.ids === undefined) return wakeHolds(system, { left, warnings, stalled: stalledHolds(letters, select) })
+): Promise<void> {
+  if (select.ids === undefined)
+    return wakeHolds(system, { resumption, left, warnings, stalled: stalledHolds(letters, select) })
   const scope = omitUndefined({ handler: select.handler })
   return wakeHolds(system, {
+    resumption,
     left,
     warnings,
     named: named.filter((one) => isSelected(scope, storedLetter(system, one).item)),

@@ -13,7 +13,7 @@ export type Choice = {
   readonly select: Selection
   readonly retrying?: boolean
   readonly parked?: boolean
-  readonly as?: string
+  readonly as?: string | undefined
 }
 
 /**

@@ -21,12 +21,14 @@ const DENIED =
 
 /**
  * Creates the function that discards dead letters. A ledger row may have changed since it was listed, so right before
- * each write, the function asks `judge` whether the row is still selected.
+ * each write, the function asks `judge` whether the row is still selected. It passes errors to `onError`, so that
+ * the other writes of a batch are awaited and reported.
  */
 export function createDiscard(
   { system, unchecked }: Choice & { readonly unchecked: Unchecked },
   act: HistoryEntry,
   judge: Selector,
+  onError: (error: unknown) => void,
 ): Resolve {
   const samples = new Map<string, Promise<ReadonlySet<string>>>()
   const retentions = new Map<string, Promise<number>>()
@@ -101,7 +103,11 @@ export function createDiscard(
       outcome: found !== undefined && (await close(found, takes)) === 'closed' ? 'done' : 'left',
     }
   }
-  return (targets) => Promise.all(targets.map(discardOne))
+  const leave = (error: unknown): Resolution => {
+    onError(error)
+    return { outcome: 'left' }
+  }
+  return (targets) => Promise.all(targets.map((target) => discardOne(target).catch(leave)))
 }
 
 async function sampleConsumers(ledger: LedgerTable): Promise<ReadonlySet<string>> {

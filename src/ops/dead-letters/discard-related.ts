@@ -12,6 +12,7 @@ import { type HistoryEntry, historyEntry } from '../row-summary.ts'
 import { nameInListing } from '../state-names.ts'
 import type { StoredEvent } from '../store/read-event.ts'
 import { rowItem } from '../stored-messages/dead-item.ts'
+import { createResumption, type Resumption } from '../stored-messages/resumption.ts'
 import { checkSwitches } from '../switches.ts'
 import { type CheckedSystem, checkSystem, covers, type OutboxSystem } from '../system.ts'
 import { addOne, createTally } from '../tally.ts'
@@ -20,7 +21,7 @@ import { doubtText, hidesHandlers } from '../wiring/doubts.ts'
 import { handlerKey } from '../wiring/known-handlers.ts'
 import { deniedAmong, deniedText, readRecipients } from '../wiring/recipients.ts'
 import { NOT_IN_SOURCE, shellWord } from '../words.ts'
-import { discardInTree } from './redrive.ts'
+import { actOnSelection } from './redrive.ts'
 import { createLineRestarts } from './restart-lines.ts'
 import { createStopPlanner, type StopPlan } from './rows-to-close.ts'
 
@@ -126,6 +127,7 @@ export async function stopFanOut(
   outbox: OutboxSystem,
   ref: EventRef,
   options: DiscardRelatedOptions,
+  resumption: Resumption = createResumption(),
 ): Promise<Stopped> {
   checkOptions('discardRelated', options, OPTIONS)
   checkSwitches(options, ['dryRun', 'scanLedgers'])
@@ -141,7 +143,7 @@ export async function stopFanOut(
   signal?.throwIfAborted()
   if (event === undefined || (event.row === undefined && event.ledgerEntries.length === 0 && event.names === undefined))
     throw new OutboxError('INVALID_SETTING', 'id' in ref ? NOT_FOUND : `Event not found. ${NOT_IN_SOURCE}`)
-  return stop(system, event, act, options)
+  return stop(system, event, act, options, resumption)
 }
 
 const NOT_FOUND =
@@ -167,6 +169,7 @@ async function stop(
   first: FoundEvent,
   act: HistoryEntry,
   { by, reason, handler, dryRun = false, signal, onProgress }: DiscardRelatedOptions,
+  resumption: Resumption,
 ): Promise<Stopped> {
   const { id } = first
   const recipients = await readRecipients(system)
@@ -255,24 +258,28 @@ async function stop(
     return { ids, found, spared: spared.counts() }
   }
 
-  const rest = { woken: 0, leftover: 0 }
+  let leftover = 0
   /**
    * Runs the regular `discard` on the event and its follow-up events. That discards dead letters in the ledgers and in
    * the outbox, and deletes their DLQ messages. It also resumes groups that an interrupted command left waiting behind
    * a discarded dead letter.
    */
   const discardLetters = async (ids: ReadonlySet<string>): Promise<void> => {
-    const summary = await discardInTree(system, new Set([id, ...ids]), {
-      by,
-      reason,
-      retrying: true,
-      parked: true,
-      select: { cause: id, ...omitUndefined({ handler }) },
-      ...omitUndefined({ signal }),
-      onOutcome: (one) => one.outcome === 'done' && note(one.handler, nameInListing(one), one.type),
-    })
-    rest.woken += summary.woken ?? 0
-    rest.leftover = summary.hidden + (summary.leftover ?? 0)
+    const summary = await actOnSelection(
+      'discard',
+      system,
+      {
+        by,
+        reason,
+        retrying: true,
+        parked: true,
+        select: { cause: id, ...omitUndefined({ handler }) },
+        ...omitUndefined({ signal }),
+        onOutcome: (one) => one.outcome === 'done' && note(one.handler, nameInListing(one), one.type),
+      },
+      { tree: new Set([id, ...ids]), resumption },
+    )
+    leftover = summary.hidden + (summary.leftover ?? 0)
   }
 
   let last = await pass(first)
@@ -308,7 +315,7 @@ async function stop(
     types: Object.fromEntries(all.types),
     running: sum(Object.values(counts).map((states) => states['running'] ?? 0)),
     ...(Object.keys(last.spared).length > 0 && { spared: last.spared }),
-    ...omitUndefined({ woken: rest.woken || undefined, leftover: rest.leftover || undefined }),
+    ...omitUndefined({ woken: resumption.woken() || undefined, leftover: leftover || undefined }),
     ...omitUndefined({ withoutHandler: withoutHandler.size || undefined }),
     ...omitUndefined({ problems: ifAny(problems), unchecked: ifAny(unchecked) }),
     ...(signal?.aborted && { aborted: true }),

@@ -19,12 +19,14 @@ import { createRowRetention } from '../store/row-retention.ts'
 import { createCounts, type DeadItem, type HandlerCounts } from '../stored-messages/dead-item.ts'
 import type { OnlyQueued } from '../stored-messages/only-queued.ts'
 import { createOrderCheck } from '../stored-messages/overtaken.ts'
+import { createResumption, type Resumption, wasCutOff } from '../stored-messages/resumption.ts'
 import { createWaitCheck } from '../stored-messages/waiting-ahead.ts'
 import { checkSwitches } from '../switches.ts'
 import { checkSystem, type OutboxSystem } from '../system.ts'
 import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
 import type { MaybeWarned } from '../wiring/handler-names.ts'
-import { actOnLetters, type Pass, type Result } from './act-on-letters.ts'
+import { count } from '../words.ts'
+import { actOnLetters, type Pass, type Rest, type Result } from './act-on-letters.ts'
 import { checkNewName } from './check-new-name.ts'
 import { eachDeadRow } from './dead-rows.ts'
 import { discardRow } from './discard-row.ts'
@@ -170,8 +172,8 @@ export type RedriveSummary = MaybeUnchecked &
  */
 export async function redrive(system: OutboxSystem, options: RedriveOptions & RenameOptions): Promise<RedriveSummary> {
   checkOptions('redrive', options, { ...OPTIONS, as: true })
-  const { as, ...others } = options
-  if (as === undefined) return act('redrive', system, others)
+  const { as } = options
+  if (as === undefined) return actOnSelection('redrive', system, options)
   if (!HANDLER.test(as)) throw invalidSetting('as', 'must be the new name of a handler, as "consumer/handler"')
   const [handler = '', ...more] = valuesOf(options.select?.handler)
   if (!HANDLER.test(handler) || more.length > 0)
@@ -179,7 +181,7 @@ export async function redrive(system: OutboxSystem, options: RedriveOptions & Re
       'select.handler',
       'must be the old name of the handler, as "consumer/handler", if you set `as`',
     )
-  return act('redrive', system, as === handler ? others : options)
+  return actOnSelection('redrive', system, options)
 }
 
 /**
@@ -196,27 +198,22 @@ export async function redrive(system: OutboxSystem, options: RedriveOptions & Re
 export async function discard(system: OutboxSystem, options: RedriveOptions & DiscardOptions): Promise<RedriveSummary> {
   checkOptions('discard', options, { ...OPTIONS, retrying: true, parked: true })
   if (options.reason === undefined) throw invalidSetting('reason', 'must be set: say why you discard these events')
-  return act('discard', system, options)
+  return actOnSelection('discard', system, options)
 }
 
-/**
- * Discards the dead letters of an event and its follow-up events, like `discard` with `select.cause`. The caller passes
- * their ids in `tree`, so they are not looked up again.
- */
-export function discardInTree(
-  system: OutboxSystem,
-  tree: ReadonlySet<string>,
-  options: RedriveOptions & DiscardOptions,
-): Promise<RedriveSummary> {
-  return act('discard', system, options, tree)
+/** What the CLI and `discardRelated` pass in addition to the public options. */
+type Internals = {
+  /** The ids of `select.cause` and its follow-up events, so that they are not looked up again. */
+  readonly tree?: ReadonlySet<string>
+  readonly resumption?: Resumption
 }
 
 /** Runs a redrive or discard: first on the consumers' dead letters, then on dead outbox rows. */
-async function act(
+export async function actOnSelection(
   action: Pass['action'],
   outbox: OutboxSystem,
   options: RedriveOptions & RenameOptions & DiscardOptions,
-  tree?: ReadonlySet<string>,
+  { tree, resumption = createResumption() }: Internals = {},
 ): Promise<RedriveSummary> {
   const system = checkSystem(action, outbox)
   const { by, reason, dryRun, perSecond, signal, onOutcome, onProgress } = options
@@ -255,19 +252,35 @@ async function act(
   }
   const pace = createPace(system.clock, dryRun ? undefined : perSecond, signal)
   const checkWaits = createWaitCheck(system, select.ids !== undefined)
-  const { as } = options
   const [from = ''] = valuesOf(select.handler)
+  const as = options.as === from ? undefined : options.as
   const warnings = new Set(as === undefined ? [] : await checkNewName(system, { from, as }, unchecked))
-  const pass: Pass = { ...options, select, system, action, pace, report, checkWaits, calls, unchecked, warnings }
-  // Skip the DLQs if only outbox rows are selected, because receiving messages makes them invisible to other readers.
-  const {
-    hidden,
-    leftover,
-    cleared,
-    woken,
-    onlyQueued = [],
-  } = selectsRowsOnly(select) ? { hidden: 0, leftover: 0 } : await actOnLetters(pass, entry)
-  await actOnRows(pass, entry)
+  const pass: Pass = {
+    ...options,
+    as,
+    select,
+    system,
+    action,
+    pace,
+    resumption,
+    report,
+    checkWaits,
+    calls,
+    unchecked,
+    warnings,
+  }
+  let rest: Rest = { hidden: 0, leftover: 0 }
+  try {
+    // Skip the DLQs if only outbox rows are selected, because receiving messages makes them invisible to other readers.
+    if (!selectsRowsOnly(select)) rest = await actOnLetters(pass, entry)
+    if (!signal?.aborted) await actOnRows(pass, entry)
+  } catch (error) {
+    if (!wasCutOff(error, signal)) throw error
+    if (!dryRun) unchecked.add('whether the last requests took effect: they got no response in time')
+  }
+  const { hidden, leftover, cleared, onlyQueued = [] } = rest
+  const stillHeld = resumption.remaining().length
+  if (stillHeld > 0) unchecked.add(`whether ${count(stillHeld, 'held group goes', 'held groups go')} on`)
   if ([...missing].some(isMisencoded)) unchecked.add(`an id that ${MISENCODED}`)
   return {
     ...counts,
@@ -275,7 +288,7 @@ async function act(
     ...omitUndefined({
       counts: taken.read(),
       spared: spared.read(),
-      woken,
+      woken: resumption.woken() || undefined,
       warnings: ifAny([...warnings, ...(calls?.warnings() ?? [])]),
       notes: ifAny(followers?.notes() ?? []),
       onlyQueued: ifAny(onlyQueued),

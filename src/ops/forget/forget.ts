@@ -7,6 +7,8 @@ import { historyEntry } from '../row-summary.ts'
 import { NO_LEDGER } from '../show/list-retries.ts'
 import { createRowRetention } from '../store/row-retention.ts'
 import { wakeHolds } from '../stored-messages/holds.ts'
+import { createResumption, type Resumption, wasCutOff } from '../stored-messages/resumption.ts'
+import { type DeadLetter, storedLetter } from '../stored-messages/stored-letters.ts'
 import { checkSwitches } from '../switches.ts'
 import { checkSystem, ledgers, type OutboxSystem } from '../system.ts'
 import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
@@ -16,7 +18,16 @@ import { describe, type NamedEvent } from './describe.ts'
 import { type Erased, erase, isUndelivered, undeliveredError } from './erase.ts'
 import { reportOrphans } from './orphans.ts'
 import { findQueued, wasRelayed } from './queued.ts'
-import { eraseCopies, inEffects, inQueues, inRelay, inTables, type Remnant, unreachableData } from './remains.ts'
+import {
+  eraseCopies,
+  inEffects,
+  inQueues,
+  inRelay,
+  inTables,
+  notErased,
+  type Remnant,
+  unreachableData,
+} from './remains.ts'
 import { findNamed, findRelated, isGroup } from './select.ts'
 import { findUnreachable, type Unreachable } from './unreachable.ts'
 
@@ -113,6 +124,8 @@ export async function forget(
 
 type TracedReport = {
   readonly report: ForgetReport
+  /** The ids of the events that were not erased completely, because the call was aborted. */
+  readonly unerased: ReadonlySet<string>
   /** Finds the destinations that `forget` cannot reach. */
   readonly trace: () => Promise<readonly Unreachable[]>
   /** Names the attributes that a message lost when its group was resumed. */
@@ -124,6 +137,7 @@ export async function forgetAndTrace(
   system: OutboxSystem,
   ref: EventRef | GroupRef,
   options: ForgetOptions,
+  resumption: Resumption = createResumption(),
 ): Promise<TracedReport> {
   checkOptions('forget', options, OPTIONS)
   checkSwitches(options, ['undelivered', 'related', 'dryRun', 'listEvents', 'scanLedgers'])
@@ -158,25 +172,39 @@ export async function forgetAndTrace(
   // An unknown retention does not make the erasure incomplete.
   const retention = createRowRetention(checked, new Set())
   const erased: Erased[] = []
+  const unerased = new Map(dryRun ? [] : events.map((event) => [event.id, event]))
+  const lettersOf = ({ ledgerEntries }: FoundEvent): readonly DeadLetter[] =>
+    ledgerEntries.filter(({ parts }) => parts > 0).map((entry) => storedLetter(checked, entry))
+  // An error is thrown only after the held groups have been resumed.
+  const errors: unknown[] = []
+  const defer = (error: unknown): undefined => void errors.push(error)
   await forEachConcurrently(dryRun ? [] : events, CONCURRENCY, async (event) => {
-    if (!signal?.aborted) erased.push(await erase(checked, event, act, undelivered, retention))
-  })
+    if (signal?.aborted) return
+    resumption.add(lettersOf(event))
+    erased.push(await erase(checked, event, act, undelivered, retention))
+    unerased.delete(event.id)
+  }).catch(defer)
   const after = erased.map(({ event }) => event)
-  const copies = erased.length === 0 ? undefined : await eraseCopies(checked, events, erased, search, reused)
-  const queued = await inQueues(checked, after)
+  const goesOn = (): boolean => erased.length > 0 && errors.length === 0 && !signal?.aborted
+  const copies = goesOn() ? await eraseCopies(checked, events, erased, search, reused).catch(defer) : undefined
+  const queued = goesOn() ? await inQueues(checked, after).catch(defer) : undefined
   const warnings = new Set<string>()
   await wakeHolds(checked, {
+    resumption,
     warnings,
-    left: erased.flatMap(({ letters }) => letters),
+    left: [...resumption.remaining(), ...erased.flatMap(({ letters }) => letters)],
     named: erased.length === 0 ? [] : events.flatMap(({ ledgerEntries }) => ledgerEntries),
-  })
+    unremoved: [...unerased.values()].flatMap(lettersOf),
+  }).catch(defer)
+  for (const error of errors) if (!wasCutOff(error, signal)) throw error
   const unfound = named.filter((event) => !exists(event))
   const remains = [
+    ...[...unerased.values()].map((event) => notErased(checked, event)),
     ...[...after, ...unfound].flatMap((event) => inTables(checked, event)),
     ...after.flatMap((event) => inRelay(checked, event)),
-    ...(options.related ? await inEffects(checked, after) : []),
+    ...(options.related && goesOn() ? await inEffects(checked, after) : []),
     ...(copies?.remains ?? []),
-    ...queued,
+    ...(queued ?? []),
   ]
   if (signal?.aborted) search.unchecked.add('the rest: the call was aborted')
   const isListed =
@@ -200,7 +228,7 @@ export async function forgetAndTrace(
     const read = await readRecipients(checked).catch(() => undefined)
     return read === undefined ? [] : findUnreachable(read, events)
   }
-  return { report, trace, warnings: [...warnings] }
+  return { report, unerased: new Set(unerased.keys()), trace, warnings: [...warnings] }
 }
 
 const exists = ({ row, names, ledgerEntries, copies = [], forgotten }: FoundEvent): boolean =>

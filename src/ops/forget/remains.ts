@@ -52,6 +52,17 @@ export function* unreachableData(
     yield 'error texts in the ledger of its workers: name that table with --ledger-table'
 }
 
+/** Names an event that an aborted call has not reached, or has erased only in part. */
+export function notErased(
+  { outboxTable = '' }: CheckedSystem,
+  { id, row, ledgerEntries: [entry] }: FoundEvent,
+): Remnant {
+  const text = 'the erasure was stopped. Run `forget` again'
+  return row === undefined && entry !== undefined
+    ? { where: 'ledger', name: entry.ledger.tableName, id, text }
+    : { where: 'outbox', name: outboxTable, id, text }
+}
+
 export function inTables(
   { outboxTable }: CheckedSystem,
   { id, needsScan, ledgerEntries }: FoundEvent,

@@ -1,4 +1,4 @@
-import { OutboxError } from '../../base/errors.ts'
+import { errorName, OutboxError } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import { isClosed, isGivenUp } from '../../ledger/format/state.ts'
@@ -10,6 +10,7 @@ import { openEntries } from '../store/open-lists.ts'
 import { queueName, send } from '../store/sqs-queues.ts'
 import type { CheckedSystem } from '../system.ts'
 import { receiverOf } from '../wiring/namesakes.ts'
+import { holdKey, type Resumption } from './resumption.ts'
 import { attributeWarnings, messageFromLetter } from './send-again.ts'
 import { byHold, type DeadLetter, headOf, storedLetter } from './stored-letters.ts'
 
@@ -55,6 +56,7 @@ export function holdsBehind(heads: readonly DeadLetter[], rows: readonly LedgerE
 }
 
 type Waking = {
+  readonly resumption: Resumption
   /** Gets a warning if a message loses an attribute. */
   readonly warnings?: Set<string>
   /**
@@ -71,44 +73,68 @@ type Waking = {
    * More groups to resume, each given by its first waiting event. The dead letters that blocked them are already gone.
    */
   readonly stalled?: readonly DeadLetter[]
+  /** Events that the command should have removed, but has not. Their groups are not resumed, or they would run. */
+  readonly unremoved?: readonly DeadLetter[]
 }
 
 const CONCURRENCY = 8
 
 /**
  * Resumes the groups that were blocked by a dead letter that `discard` or `forget` has removed. It sends the first
- * waiting (parked) event of each group to the queue, and returns the number of groups resumed. If the process crashes
- * first, the waiting events stay listed, and repeating the command resumes them.
+ * waiting (parked) event of each group to the queue. If the process crashes first, the waiting events stay listed, and
+ * repeating the command resumes them.
  *
- * If a queue rejects a message, throws `UNAVAILABLE` after trying the other groups.
+ * After an error, it tries the other groups unless AWS has stopped responding, and then throws the first error. That is
+ * `UNAVAILABLE` if a queue rejects a message.
  */
 export async function wakeHolds(
   system: CheckedSystem,
-  { left, named = [], stalled = [], warnings }: Waking,
-): Promise<number> {
+  { resumption, left, named = [], stalled = [], unremoved = [], warnings }: Waking,
+): Promise<void> {
+  const errors: unknown[] = []
+  resumption.begin(left)
   // Also resume groups whose dead letter an earlier command removed without resuming them. Skip those with an unknown
   // consumer, because they may belong to another system that shares the ledger.
-  const others = [...stalled, ...(await findStalled(system, named))].filter(({ consumer }) => consumer !== undefined)
-  const holds = new Map([...others, ...left].map((letter) => [`${letter.ledger.tableName} ${letter.hold}`, letter]))
-  const unsent: string[] = []
-  let woken = 0
-  await forEachConcurrently(holds.values(), CONCURRENCY, async ({ hold, ledger, consumer: origin, name }) => {
-    if (hold === undefined) return
-    const { row, letter } = (await firstInHold(ledger, hold)) ?? {}
-    // No event of this group is waiting anymore, so clean up the ledger's list of its waiting events. A consumer
-    // normally does that, but never will if the handler was removed.
-    if (letter === undefined) return trimHold(ledger, hold)
-    if (row === undefined || isGivenUp(row)) return
-    const consumer = origin && receiverOf(system.consumers, origin, name, row.event?.type)
-    const rerun = { round: row.round, handlers: [row.name], attempts: row.attempts, id: row.id }
-    const { queueUrl = row.queue ?? '' } = consumer ?? {}
-    const message = messageFromLetter(letter, rerun, queueUrl, system.clock.id())
-    for (const warning of attributeWarnings(letter, message)) warnings?.add(warning)
-    if (consumer !== undefined && (await send({ ...consumer, client: system.sqs }, [message])).length > 0) woken += 1
-    else unsent.push(`A group of ${name} can go on, but its next event was not sent to queue ${queueName(queueUrl)}.`)
+  const found = await findStalled(system, named).catch((error: unknown) => void errors.push(error))
+  const others = [...stalled, ...(found ?? [])].filter(({ consumer }) => consumer !== undefined)
+  resumption.begin([...others, ...left])
+  const skipped = new Set(unremoved.filter(({ item }) => item.state === 'parked').map(holdKey))
+  let unanswered = 0
+  await forEachConcurrently(resumption.remaining(), CONCURRENCY, async (letter) => {
+    if (unanswered >= CONCURRENCY || skipped.has(holdKey(letter))) return
+    try {
+      resumption.finish(letter, await wakeHold(system, letter, warnings))
+      unanswered = 0
+    } catch (error) {
+      errors.push(error)
+      if (['TimeoutError', 'AbortError'].includes(errorName(error))) unanswered += 1
+    }
   })
-  if (unsent.length > 0) throw new OutboxError('UNAVAILABLE', `${unsent[0]} Redrive its parked events.`)
-  return woken
+  resumption.end()
+  if (errors.length > 0) throw errors[0]
+}
+
+/** Sends the first event of a hold to its queue. Returns false if the hold is empty, or begins with a dead letter. */
+async function wakeHold(
+  system: CheckedSystem,
+  { hold = '', ledger, consumer: origin, name }: DeadLetter,
+  warnings: Waking['warnings'],
+): Promise<boolean> {
+  const { row, letter } = (await firstInHold(ledger, hold)) ?? {}
+  // No event of this group is waiting anymore, so clean up the ledger's list of its waiting events. A consumer
+  // normally does that, but never will if the handler was removed.
+  if (letter === undefined) await trimHold(ledger, hold)
+  if (letter === undefined || row === undefined || isGivenUp(row)) return false
+  const consumer = origin && receiverOf(system.consumers, origin, name, row.event?.type)
+  const rerun = { round: row.round, handlers: [row.name], attempts: row.attempts, id: row.id }
+  const { queueUrl = row.queue ?? '' } = consumer ?? {}
+  const message = messageFromLetter(letter, rerun, queueUrl, system.clock.id())
+  for (const warning of attributeWarnings(letter, message)) warnings?.add(warning)
+  if (consumer !== undefined && (await send({ ...consumer, client: system.sqs }, [message])).length > 0) return true
+  throw new OutboxError(
+    'UNAVAILABLE',
+    `A group of ${name} can go on, but its next event was not sent to queue ${queueName(queueUrl)}. Redrive its parked events.`,
+  )
 }
 
 /**

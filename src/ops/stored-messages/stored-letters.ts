@@ -50,8 +50,10 @@ type LetterFacts = Omit<LedgerEntry, 'row' | 'letter'> & {
   readonly groupHash?: string
 }
 
+export const PARKED_REASON = 'parked behind a dead letter of its group'
+
 const REASONS: Readonly<Record<string, string>> = {
-  parked: 'parked behind a dead letter of its group',
+  parked: PARKED_REASON,
   unknown: 'outcome unknown: its ledger row is gone, so it may have been handled',
 }
 

@@ -1,0 +1,165 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished } from 'vitest'
+import { permanentError } from '../../../src/base/errors.ts'
+import { on } from '../../../src/consumer/index.ts'
+import { waitFor } from '../../../src/testing/wait.ts'
+import { EXIT, runCommand } from '../../support/command-line.ts'
+import { openCommanded } from '../../support/commanded.ts'
+import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
+import { openGate } from '../../support/slow-aws.ts'
+
+let engine: TestDynamo
+beforeAll(async () => {
+  engine = await startDynamo()
+})
+afterAll(() => engine.stop())
+
+const BIN = join(import.meta.dirname, '../../../src/cli/bin.ts')
+const TICK_MS = 250
+
+/** The CLI counts its time in ticks. Here the test sends them, so that the machine's speed does not matter. */
+const MANUAL_TICKS = `const real = setInterval
+  let tick
+  globalThis.setInterval = (call, ms) => ms === ${TICK_MS} && !tick ? ((tick = call), real(() => {}, 1e6)) : real(call, ms)
+  process.on('message', (ticks) => { while (ticks-- > 0) tick(); process.send('done') })`
+
+function start(argv: readonly string[]) {
+  const preload = `data:text/javascript,${encodeURIComponent(MANUAL_TICKS)}`
+  const child = spawn(process.execPath, ['--import', preload, BIN, ...argv], {
+    env: { ...process.env, NODE_COMPILE_CACHE: join(inject('testFiles'), 'exit-compiled') },
+    stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+  }).setMaxListeners(0)
+  onTestFinished(() => void child.kill('SIGKILL'))
+  const seen = { out: '', err: '', ms: 0 }
+  child.stdout?.on('data', (text) => (seen.out += text))
+  child.stderr?.on('data', (text) => (seen.err += text))
+  const ended = once(child, 'close').then(([code, signal]) => ({ ...seen, code, signal }))
+  const says = (text: string) => waitFor(() => seen.err.includes(text), { timeoutMs: 120_000 })
+  let interrupted: Promise<unknown> | undefined
+  return {
+    child,
+    seen,
+    ended,
+    says,
+    isInterrupted: () => interrupted !== undefined,
+    /** Presses Ctrl-C, but only once. */
+    interrupt: () => {
+      if (interrupted === undefined) child.kill('SIGINT')
+      interrupted ??= says('Stopping')
+      return interrupted
+    },
+    pass: async (ms: number): Promise<void> => {
+      seen.ms += ms
+      child.send(ms / TICK_MS, () => {})
+      await Promise.race([once(child, 'message'), ended])
+    },
+  }
+}
+
+/** Each group is held by a dead letter, and has one parked event. The handler is fixed by now. */
+async function openHeld(groups: number) {
+  const handled: unknown[] = []
+  let isFixed = false
+  const pay = ({ key }: { readonly key?: string }): void => {
+    if (key?.startsWith('dead') && !isFixed) throw permanentError('refused')
+    handled.push(key)
+  }
+  const world = await openCommanded(engine.client, {
+    shop: { handlers: [on('order.placed', 'pay', pay, { onDeadLetter: 'hold' })] },
+  })
+  for (let n = 0; n < groups; n++)
+    for (const key of [`dead-${n}`, `next-${n}`]) await world.write({ key, group: `g${n}` })
+  await world.run()
+  isFixed = true
+  const gate = await openGate()
+  const where = world.where.map((flag) => flag.replaceAll(world.sqsEndpoint, process.env['AWS_ENDPOINT_URL_SQS'] ?? ''))
+  const argv = (line: string) => [...line.split(' '), '--yes', ...where]
+  const run = async () => world.run().then(() => handled)
+  return { ...world, gate, argv, run }
+}
+
+const DISCARD = 'discard --all --reason test --json'
+const PARKED = 'parked behind a dead letter of its group'
+
+describe('Ctrl-C during `discard`', () => {
+  it('resumes all groups, even if that takes more than ten seconds', async () => {
+    const { gate, argv, run } = await openHeld(48)
+    const cli = start(argv(DISCARD))
+    gate.decide = async (action) => {
+      if (action === 'SendMessageBatch') await cli.interrupt().then(() => cli.pass(TICK_MS))
+      return 'answered' as const
+    }
+    const { code, out, err, ms } = await cli.ended
+    expect([code, ms]).toEqual([EXIT.interrupted, 12_000])
+    expect(err).toContain('48 held groups remain')
+    expect(JSON.parse(out)).toMatchObject({ done: 48, woken: 48, aborted: true })
+    expect(await run()).toHaveLength(48)
+  })
+
+  it('ends at a second Ctrl-C, and has printed a command that only resumes the groups', async () => {
+    const { gate, argv, run } = await openHeld(12)
+    const cli = start(argv(DISCARD))
+    gate.decide = (action) => (action === 'DeleteMessageBatch' ? cli.interrupt().then(() => 'silent') : 'answered')
+    await cli.says(`redrive --handler shop/pay --failure '${PARKED}'`)
+    cli.child.kill('SIGINT')
+    expect(await cli.ended).toMatchObject({ signal: 'SIGINT', err: expect.stringContaining('10 held groups remain') })
+    gate.decide = () => 'answered'
+    await runCommand([...argv('redrive --handler shop/pay'), '--failure', PARKED])
+    expect(await run()).toEqual(Array(10).fill(expect.stringContaining('next')))
+  })
+
+  it('resumes the groups although it has closed the pipe', async () => {
+    const { gate, argv, run } = await openHeld(3)
+    const { child, ended } = start(argv(DISCARD))
+    gate.decide = (action) => {
+      if (action !== 'DeleteMessageBatch') return 'answered'
+      child.stdout?.destroy()
+      child.stderr?.destroy()
+      child.kill('SIGINT')
+      return 'answered'
+    }
+    expect(await ended).toMatchObject({ code: EXIT.interrupted })
+    expect(await run()).toHaveLength(3)
+  })
+
+  it('does not wait for a silent SQS, and reports the remaining groups', async () => {
+    const { gate, argv } = await openHeld(10)
+    const cli = start(argv(DISCARD))
+    let sends = 0
+    gate.decide = async (action) => {
+      if (action !== 'SendMessageBatch') return 'answered'
+      if (++sends === 8) await cli.interrupt().then(() => cli.pass(8500))
+      return 'silent'
+    }
+    const { code, out, err } = await cli.ended
+    expect([code, JSON.parse(out).done]).toEqual([EXIT.interrupted, 10])
+    expect(err).toContain('10 held groups may not go on')
+  })
+})
+
+describe('after an error', () => {
+  it.for([DISCARD, 'forget shop dead-0'])('`%s` resumes the group of what it has removed', async (line) => {
+    const { gate, argv, run } = await openHeld(1)
+    gate.decide = (action) => (action === 'DeleteMessageBatch' ? 'denied' : 'answered')
+    expect((await runCommand(argv(line))).err).toContain('A permission is missing')
+    expect(await run()).toEqual(['next-0'])
+  })
+
+  it('`discard` tries each group, and reports the rest', async () => {
+    const { gate, argv, run } = await openHeld(12)
+    let sends = 0
+    gate.decide = (action) => (action === 'SendMessageBatch' && ++sends <= 9 ? 'denied' : 'answered')
+    const err = expect.stringContaining('9 held groups may not go on. 3 were resumed.')
+    expect(await runCommand(argv(DISCARD))).toMatchObject({ code: EXIT.incomplete, err })
+    expect(await run()).toHaveLength(3)
+  })
+
+  it('`discard --parked` does not resume events that it should have discarded', async () => {
+    const { gate, argv, run } = await openHeld(1)
+    gate.decide = (action) => (action === 'DeleteMessageBatch' ? 'denied' : 'answered')
+    expect((await runCommand(argv(`${DISCARD} --parked`))).err).toContain('run the same command again')
+    expect(await run()).toEqual([])
+  })
+})
