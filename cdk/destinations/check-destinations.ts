@@ -6,6 +6,7 @@ import { readBusArn } from '../../src/aws/bus-arn.ts'
 import { readTopicArn } from '../../src/aws/topic-arn.ts'
 import { isOutboxError } from '../../src/base/errors.ts'
 import { checkOptions, checkQueueUrl, invalidSetting, isFifo, isText } from '../../src/base/options.ts'
+import { overlappingNames } from '../../src/deployment/overlapping-routes.ts'
 import type { DestinationSetting, RouteSetting } from '../../src/deployment/settings.ts'
 import { checkEventOrData, checkField, readAttributeMapping } from '../../src/event/attribute-mapping.ts'
 import { mayBePlaceholder, warnOfPlaceholder } from '../lookups.ts'
@@ -108,6 +109,27 @@ export function warnOfSharedFifo(outbox: Construct, routes: readonly RouteSettin
     Annotations.of(outbox).addWarningV2(
       'dynamodb-outbox:shared-fifo-resource',
       `The destinations ${names.join(', ')} send to one queue or topic that is, or may be, FIFO. The relay cannot see where a custom destination sends, so a group whose events go to several of them can arrive out of order. Use one name, or only SqsDestination and SnsDestination.`,
+    )
+  }
+}
+
+/** Warns if one event can go to two built-in destinations that share a FIFO queue, a FIFO topic or a V2 bus. */
+export function warnOfOverlaps(outbox: Construct, routes: readonly RouteSetting[]): void {
+  const stack = Stack.of(outbox)
+  const resourceOf = (destination: DestinationSetting): unknown => {
+    const [setting = ''] = Object.keys(KINDS.get(destination.kind) ?? {})
+    const address = destination[setting]
+    const resource = destination.kind === 'event-bus-v2' ? address : fifoResourceIn(stack, setting, address)
+    // A name alone is not enough, because two accounts can use the same one.
+    return typeof resource === 'string' ? JSON.stringify(stack.resolve(address)) : resource
+  }
+  const destinations = routes.flatMap(({ to }) => to)
+  for (const [resource, sharing] of Map.groupBy(destinations, resourceOf)) {
+    const names = resource === undefined ? [] : overlappingNames(routes, [...new Set(sharing.map(({ name }) => name))])
+    if (names.length === 0) continue
+    Annotations.of(outbox).addWarningV2(
+      'dynamodb-outbox:overlapping-routes',
+      `The destinations ${names.join(', ')} send to one resource, and their routes overlap. Both messages of an event have the same deduplication id, so a FIFO queue, FIFO topic or V2 bus drops the second. Let each event match only one of these names.`,
     )
   }
 }

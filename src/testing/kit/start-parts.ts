@@ -17,6 +17,7 @@ import { nativeClient } from '../../outbox/dynamo-session.ts'
 import type { DocumentClient } from '../../outbox/item-forms.ts'
 import { createOutbox } from '../../outbox/transact/create-outbox.ts'
 import type { Route } from '../../relay/destinations.ts'
+import { logOverlaps } from '../../relay/log-overlaps.ts'
 import { createSqsPublisher } from '../../relay/publishers/sqs-publisher.ts'
 import { NO_ROUTES, readWrittenRoutes, type WrittenRoute } from '../../relay/publishers/written-routes.ts'
 import { createRelay } from '../../relay/relay.ts'
@@ -329,6 +330,7 @@ export function createStarters(
       checkFor(handler)('startRelay', destinations, { ...RELAY_OPTIONS, queue: true, handler: true, mapping: true })
       if (handler !== undefined) return connectRelay(handler, false, mapping)
       const options = relayOptions(destinations)
+      logOverlaps(options)
       if (options.hints === undefined) return connectWithHints(options, mapping)
       onRelay(options)
       return connectRelay(createRelay(options), options.hints.wakeUp !== undefined, mapping)

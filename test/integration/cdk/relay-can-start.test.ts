@@ -182,3 +182,23 @@ it.each<[number, string, (stack: Stack) => object[]]>([
   warnOfSharedFifo(stack, [{ to: settings(stack).map((setting, n) => ({ ...setting, kind: 'own', name: `n${n}` })) }])
   expect(Annotations.fromStack(stack).findWarning('*', Match.stringLikeRegexp('out of order'))).toHaveLength(warnings)
 })
+
+it.each([
+  ['overlapping routes to a FIFO queue and topic', true, 'a', 2],
+  ['separate routes to a FIFO queue and topic', true, 'b', 0],
+  ['overlapping routes to a standard queue and topic', false, 'a', 0],
+])('with two names each, synthesis warns of dropped messages only where needed: %s', (_, fifo, type, warnings) => {
+  const stack = new Stack(createApp(), 'Overlap')
+  const outbox = new TransactionalOutbox(stack, 'Outbox')
+  const queue = new Queue(stack, 'Queue', { fifo })
+  const topic = new Topic(stack, 'Topic', { fifo })
+  const both = (n: number) => [
+    new SqsDestination(queue, { name: `queue${n}` }),
+    new SnsDestination(topic, { name: `topic${n}` }),
+  ]
+  outbox.addRoute({ type: 'a', to: both(1) })
+  outbox.addRoute({ type, to: both(2) })
+  expect(Annotations.fromStack(stack).findWarning('*', Match.stringLikeRegexp('drops the second'))).toHaveLength(
+    warnings,
+  )
+})
