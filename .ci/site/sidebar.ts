@@ -8,13 +8,13 @@ type Section = { readonly text: string; readonly collapsed: boolean; readonly it
 const INDEX = 'docs/README.md'
 const REFERENCE = 'docs/reference/README.md'
 
-/** The sections of the manual's index with their links, and the pages of the API reference. Sections of tables start closed. */
+/** The sections of the manual's index with their links, and the pages of the API reference. The last three start closed. */
 export function readSidebar(): Section[] {
   const sections = sectionsOf(INDEX)
     .slice(1)
     .map((section) => ({
       text: section.slice(0, section.indexOf('\n')),
-      collapsed: section.includes('\n|'),
+      collapsed: /^(Look up|Internals)/.test(section),
       items: itemsOf(section, INDEX),
     }))
   const [entries = ''] = sectionsOf(REFERENCE)

@@ -1,8 +1,10 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { defineConfig, type MarkdownRenderer } from 'vitepress'
+import { defineConfig, type MarkdownRenderer, type Plugin } from 'vitepress'
 import { copyPages, ROOT } from '../copy-pages.ts'
+import { INDEXING } from '../search/terms.ts'
 import { readSidebar } from '../sidebar.ts'
+import { labelTables } from '../tables.ts'
 
 const { name, description, version, repository } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
 
@@ -21,23 +23,26 @@ function renderAsOnGitHub(markdown: MarkdownRenderer): void {
   rules['fence'] = (tokens, index, ...more) => {
     const { info, content = '' } = tokens[index] ?? {}
     if (info === 'mermaid') return `<MermaidDiagram source="${markdown.utils.escapeHtml(content)}" />`
-    return fence?.(tokens, index, ...more) ?? ''
+    const html = fence?.(tokens, index, ...more) ?? ''
+    // A block without a language is a drawing, and so is a table of the CLI.
+    if (info !== '' && !content.includes('┌')) return html
+    const columns = Math.max(...content.split('\n').map(({ length }) => length))
+    return `<div class="drawing" style="--columns: ${columns}">${html}</div>`
   }
   // Vue would evaluate {{ … }} in it.
-  rules['code_inline'] = (tokens, index) =>
-    `<code v-pre>${markdown.utils.escapeHtml(tokens[index]?.content ?? '')}</code>`
+  rules['code_inline'] = (tokens, index) => {
+    const { content = '' } = tokens[index] ?? {}
+    const kind = /\S{32}/.test(content) ? 'long' : /^--\S+$/.test(content) ? 'flag' : ''
+    return `<code v-pre class="${kind}">${markdown.utils.escapeHtml(content)}</code>`
+  }
 }
 
-/**
- * Ranks the manual above the API reference, and that above what contributors read. A page that is named after a word comes
- * first for it, and the list of errors for an error code. This function runs in the browser, without the rest of this file.
- */
-function boostDocument(id: string, word: string): number {
-  const named = id.replace(/^.*\/|\.html.*/g, '').includes(word) ? 2 : 1
-  if (/\/(internals\/|architecture|CONTRIBUTING|CHANGELOG)/.test(id)) return 0.3 * named
-  if (id.includes('/reference/errors.')) return word.includes('_') ? 5 : 2 * named
-  if (id.includes('/reference/guarantees.')) return 1.5 * named
-  return (/\/(reference|examples)\//.test(id) ? 0.5 : 1) * named
+/** VitePress has no option for a ranking that sees the whole question. So its search box gets ours in place of MiniSearch. */
+const ownRanking: Plugin = {
+  name: 'own-ranking',
+  enforce: 'pre',
+  resolveId: (id, importer) =>
+    id === 'minisearch' && importer?.includes('VPLocalSearchBox') ? join(ROOT, '.ci/site/search/rank.ts') : undefined,
 }
 
 export default defineConfig({
@@ -50,9 +55,13 @@ export default defineConfig({
   base: process.env['SITE_BASE'] ?? '/',
   // Without an icon, a browser asks for /favicon.ico.
   head: [['link', { rel: 'icon', href: 'data:,' }]],
-  markdown: { anchor: { slugify }, attrs: { disable: true }, config: renderAsOnGitHub },
+  markdown: {
+    anchor: { slugify },
+    attrs: { disable: true },
+    config: (markdown) => markdown.use(renderAsOnGitHub).use(labelTables),
+  },
   // Mermaid is large, and only pages with a diagram load it.
-  vite: { build: { chunkSizeWarningLimit: 3000 } },
+  vite: { build: { chunkSizeWarningLimit: 3000 }, plugins: [ownRanking] },
   themeConfig: {
     nav: [
       { text: 'Get started', link: '/docs/start/get-started' },
@@ -62,16 +71,6 @@ export default defineConfig({
     ],
     sidebar: readSidebar(),
     outline: [2, 3],
-    search: {
-      provider: 'local',
-      options: {
-        detailedView: true,
-        miniSearch: {
-          // An error code stays one word.
-          options: { tokenize: (text: string) => text.split(/[^\p{L}\p{N}_]+/u) },
-          searchOptions: { combineWith: 'AND', boostDocument },
-        },
-      },
-    },
+    search: { provider: 'local', options: { detailedView: true, miniSearch: { options: INDEXING } } },
   },
 })

@@ -7,6 +7,7 @@ import { serve } from '@hono/node-server'
 import { serveStatic } from '@hono/node-server/serve-static'
 import { Hono } from 'hono'
 import { chromium, type Page } from 'playwright-core'
+import { findCutOff } from './layout.ts'
 import { findBrokenLinks } from './links.ts'
 
 /** `npm run test:site`: the built site, served below a path as on GitHub Pages. `SCREENSHOTS` names a folder for pictures. */
@@ -17,12 +18,23 @@ const DESK = { width: 1400, height: 900 }
 const PHONE = { width: 375, height: 740 }
 /** Where the first result of each search must lead. */
 const SEARCHES = {
-  order: 'docs/reference/guarantees.html#order-within-a-group',
+  order: 'docs/guides/write-events.html#keep-events-in-order',
   'dead letter': 'docs/operate/dead-letters.html',
   rename: 'docs/guides/changes.html#rename-a-handler',
+  'delay a message for more than 15 minutes': 'docs/guides/timers.html',
+  'lambda runs twice for the same message': 'docs/guides/handle-events.html#duplicate-messages',
+  'skip retries for a permanent error': 'docs/guides/handle-events.html#skip-retries',
+  'How do I get a graceful shutdown?': 'docs/guides/workers.html',
+  'cron jobs': 'docs/concepts.html#what-the-package-does-not-do',
+  // A name from another library, an unfinished word, and a typo.
+  UnrecoverableError: 'docs/guides/handle-events.html#skip-retries',
+  debou: 'docs/guides/timers.html#debounce',
+  teraform: 'docs/guides/without-cdk.html#terraform',
   OUTCOME_UNKNOWN: 'docs/reference/errors.html',
   TRANSACTION_BUSY: 'docs/reference/errors.html',
 }
+
+const problems: string[] = []
 
 async function photograph(page: Page, name: string): Promise<void> {
   const folder = process.env['SCREENSHOTS']
@@ -30,11 +42,12 @@ async function photograph(page: Page, name: string): Promise<void> {
 }
 
 async function search(page: Page, home: string, words: string, wanted: string): Promise<void> {
-  await page.goto(home, { waitUntil: 'networkidle' })
-  await page.getByRole('button', { name: 'Search' }).click()
+  // Otherwise the box would first show the results of the last search.
+  await page.evaluate('sessionStorage.clear()')
+  await page.getByRole('button', { name: 'Search', exact: true }).click()
   await page.getByRole('searchbox').fill(words)
   const results = page.locator('a.result')
-  await results.first().waitFor()
+  await results.locator('.excerpt mark').first().waitFor({ state: 'attached' })
   await photograph(page, `search ${words} ${page.viewportSize()?.width}`)
   const found = await Promise.all((await results.all()).map((result) => result.getAttribute('href')))
   assert(found[0]?.startsWith(BASE + wanted), `"${words}" finds:\n${found.join('\n')}`)
@@ -42,14 +55,10 @@ async function search(page: Page, home: string, words: string, wanted: string): 
   await page.waitForURL((url) => url.href.startsWith(home + wanted))
 }
 
-/** Each diagram must be drawn, and nothing may be wider than the screen. */
-async function read(page: Page, home: string, file: string): Promise<void> {
-  await page.goto(home + file)
-  await page.locator('pre.diagram').last().waitFor({ state: 'detached' })
-  const [diagram] = await page.locator('.diagram svg').all()
-  await diagram?.scrollIntoViewIfNeeded()
-  await photograph(page, `${file} ${page.viewportSize()?.width}`)
-  assert(await page.evaluate('document.documentElement.scrollWidth <= innerWidth'), `${file} is wider than the screen`)
+async function checkLayout(page: Page, file: string): Promise<void> {
+  const width = page.viewportSize()?.width
+  await photograph(page, `${file} ${width}`)
+  for (const text of await findCutOff(page)) problems.push(`${file} is cut off at ${width} px: ${text}`)
 }
 
 const pages = globSync('**/*.html', { cwd: SITE })
@@ -66,7 +75,6 @@ const home = `http://127.0.0.1:${(server.address() as AddressInfo).port}${BASE}`
 await using browser = await chromium.launch({ executablePath: process.env['CHROMIUM'] ?? '/usr/bin/chromium' })
 const page = await browser.newPage({ viewport: DESK })
 page.setDefaultTimeout(120_000)
-const problems: string[] = []
 page.on('pageerror', (error) => problems.push(`${page.url()}: ${error}`))
 page.on('response', (response) => response.status() >= 400 && problems.push(`${response.url()} is missing`))
 await page.route(
@@ -77,11 +85,28 @@ await page.route(
   },
 )
 
-await read(page, home, 'index.html')
+await page.goto(home, { waitUntil: 'networkidle' })
 for (const [words, wanted] of Object.entries(SEARCHES)) await search(page, home, words, wanted)
-await read(page, home, 'docs/concepts.html')
 await page.setViewportSize(PHONE)
 await search(page, home, 'rename', SEARCHES.rename)
-for (const file of ['index.html', 'docs/reference/cdk.html', ...withDiagrams]) await read(page, home, file)
+for (const file of withDiagrams) {
+  await page.goto(home + file)
+  await page.locator('pre.diagram').last().waitFor({ state: 'detached' })
+  await checkLayout(page, `${file} with its diagrams`)
+}
+// Code and tables need no script, and a page loads much faster without.
+for (const viewport of [DESK, PHONE]) {
+  await using plain = await browser.newPage({ viewport, javaScriptEnabled: false })
+  for (const file of pages) {
+    await plain.goto(home + file, { timeout: 120_000 })
+    await checkLayout(plain, file)
+  }
+}
 assert.deepEqual(problems, [])
-console.log(`${pages.length} pages have no broken link. Search works, and ${withDiagrams.length} pages draw diagrams.`)
+
+await page.goto(home)
+await page.addStyleTag({ content: 'pre code { white-space: pre !important }' })
+assert.notDeepEqual(await findCutOff(page), [], 'The check notices a block that is cut off')
+console.log(
+  `${pages.length} pages have no broken link, and fit both screens. Search works, and ${withDiagrams.length} pages draw diagrams.`,
+)
