@@ -3,7 +3,7 @@ import { copyVersion, rewrite } from './files.ts'
 
 /**
  * `npm run first-release -- <owner>/<repository>` names the repository in package.json, and makes the manual and the examples
- * install the package by name. It publishes nothing.
+ * install the package by name. README also gets a link to the site. It publishes nothing.
  */
 
 const [named = '', ...more] = process.argv.slice(2)
@@ -32,3 +32,16 @@ rewrite(['README.md', 'docs/**/*.md', 'examples/README.md', 'examples/*/README.m
     .replace(/--allow-build="dynamodb-outbox@\$OUTBOX_PACKAGE" /g, '')
     .replace(/"\$\{OUTBOX_PACKAGE:\?\}"/g, 'dynamodb-outbox'),
 )
+
+// GitHub Pages serves the repository `<owner>.github.io` at the root, and any other below its name.
+const [owner = '', name = ''] = repository.split('/')
+const host = `${owner.toLowerCase()}.github.io`
+const site = `https://${host}/${name.toLowerCase() === host ? '' : `${name}/`}`
+
+rewrite('README.md', (text) => {
+  const [install] = /^npm install dynamodb-outbox .*/m.exec(text) ?? []
+  if (install === undefined) throw new Error('README.md has no line that installs the package')
+  const opening = `[Read and search the manual](${site}), or install the package:\n\n\`\`\`sh\n${install}\n\`\`\`\n\n`
+  // A second run replaces what the first has added. The opening goes above the paragraph that leads to the first block.
+  return text.replace(/^\[Read and search the manual\].*?^```\n\n/ms, '').replace(/^(?=(?:.+\n)+\n```)/m, opening)
+})

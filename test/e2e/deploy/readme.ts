@@ -44,7 +44,6 @@ export async function followFirstPages(shop: string): Promise<void> {
 /** Other steps deploy the sample. README's own app is only synthesized, because it sends a mail and retains its tables. */
 async function followReadme(folder: string): Promise<void> {
   await writeFiles('README.md', folder)
-  await follow('README.md#dynamodb-outbox', folder)
   await follow('README.md#install-it', folder)
   await follow('README.md#run-it', folder)
   await follow('README.md#when-you-are-on-call', folder)

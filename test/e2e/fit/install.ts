@@ -8,7 +8,7 @@ import { forEachConcurrently } from '../../../src/base/pool.ts'
 import { readCommands } from '../../support/pages.ts'
 import { pinVersions } from '../../support/pinned.ts'
 import { IS_PUBLISHED } from '../../support/tarball.ts'
-import { follow } from '../deploy/pages.ts'
+import { follow, writeFiles } from '../deploy/pages.ts'
 import { ROOT, type } from '../deploy/shell.ts'
 
 /**
@@ -104,7 +104,7 @@ async function tryOut(trial: Trial, OUTBOX_PACKAGE: string): Promise<void> {
   const notices = await readFile(join(project, 'node_modules/dynamodb-outbox/dist/THIRD-PARTY-NOTICES.txt'), 'utf8')
   for (const name of ['@aws-sdk/client-eventbridge', '@middy/core', 'commander', 'hono', 'preact'])
     assert(notices.includes(`\n${name} `), `the notices name ${name}`)
-  await follow('README.md#dynamodb-outbox', project)
+  await writeFiles('README.md#dynamodb-outbox', project)
   await follow('README.md#run-it', project)
   // The demo takes long, and all four have the same build.
   if (manager === 'npm' && from === 'tarball') await follow(`${PAGE}#check-it`, project)

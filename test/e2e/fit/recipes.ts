@@ -38,13 +38,16 @@ async function prepareRelease(guide: string): Promise<void> {
   const [version] = /npm version 1\.2\.3 [\w -]+/.exec(guide) ?? []
   assert(first !== undefined && version !== undefined, 'CONTRIBUTING.md has both commands')
   await assert.rejects(type(first, folder), /with your own account/)
+  await type(first.replace('OWNER', 'mistyped'), folder)
   // One day, 1.2.3 can be the real version.
   await type(`${first.replace('OWNER', 'example')} && ${version} --allow-same-version`, folder)
   await type(`sed -i '0,/^## \\[.*/s//## [1.2.3] - 2027-01-31/' CHANGELOG.md`, folder)
   await type('GITHUB_REPOSITORY=example/dynamodb-outbox node .github/release-notes.mjs v1.2.3', folder)
   await type('npx biome check package.json examples src/base/version.ts', folder)
 
-  assert.match(await readFile(join(folder, 'README.md'), 'utf8'), /^npm install dynamodb-outbox /m)
+  const firstScreen = (await readFile(join(folder, 'README.md'), 'utf8')).split('\n', 20).join('\n')
+  assert.match(firstScreen, /^npm install dynamodb-outbox /m)
+  assert.deepEqual(firstScreen.match(/https:\/\/\w+\.github\.io[^)]*/g), ['https://example.github.io/dynamodb-outbox/'])
   assert.match(await readFile(join(folder, 'examples/minimal/package.json'), 'utf8'), /"dynamodb-outbox": "\^1\.2\.3"/)
   assert.doesNotMatch(await readFile(join(folder, '.github/ISSUE_TEMPLATE/config.yml'), 'utf8'), /OWNER/)
   console.log('The first release: works as printed')
