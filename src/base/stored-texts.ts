@@ -5,6 +5,8 @@
 
 /** The prefix of the stored reason when an event is deferred because of an outage or a conflict. */
 export const WAITS_BECAUSE = 'waits because of '
+/** The suffix of such a reason if the handler has run, and its commit was denied. */
+export const AFTER_RUN = ', after the handler has run'
 /** The suffix of the error message for a handler timeout. */
 export const TIMEOUT_SUFFIX = '(timeoutSeconds)'
 /** Separates an error from its root cause. */

@@ -100,7 +100,8 @@ async function findSuspect(
   }
   const decisions = await Promise.all(asked.map(requestOf)).then((requests) => ledger.look(requests), unavailable)
   if ('status' in decisions) {
-    logger.warn('ledger unavailable', { reason: decisions.reason, table: ledger.tableName })
+    const { status: _, ...failure } = decisions
+    logger.warn('ledger unavailable', { ...failure, table: ledger.tableName })
     return { checkedForSuspects: false }
   }
   let suspect: Message | undefined

@@ -5,13 +5,13 @@ import { refusalReason } from '../aws/refused-statement.ts'
 import { BUSY, THROTTLING } from '../aws/throttling.ts'
 import { asStatement, RETURN_STORED } from '../aws/update.ts'
 import { type Clock, systemClock } from '../base/clock.ts'
-import { errorName } from '../base/errors.ts'
 import { watchProperties } from '../base/members.ts'
 import { checkOptions, inRange, invalidSetting, omitUndefined, type Range } from '../base/options.ts'
 import { markDefaultClient } from '../deployment/default-ledger.ts'
 import { withVariable } from '../deployment/first-use.ts'
 import { expandSettings, markConsumer, optionalNumber, VARIABLES } from '../deployment/settings.ts'
 import { chooseClient, createSession } from '../outbox/dynamo-session.ts'
+import { deniedAction } from '../outbox/failures/explain-refusal.ts'
 import type { ClientChoice } from '../outbox/item-forms.ts'
 import { commitTransaction } from '../outbox/transact/commit-transaction.ts'
 import { completionAction, pageActions } from './claim/commit-actions.ts'
@@ -34,6 +34,7 @@ import { createLimits } from './rate-limits/dynamo-limits.ts'
 import { coalesce } from './store/coalesce.ts'
 import { readItems, readRows } from './store/dynamo-reads.ts'
 import { marshalChange } from './store/dynamo-transactions.ts'
+import { unavailable } from './store/unavailable.ts'
 
 export type LedgerOptions = ClientChoice & {
   /** The ledger table. Default: the environment variable `LEDGER_TABLE`, which the constructs set. */
@@ -159,13 +160,15 @@ export function createDynamoStore(options: LedgerTable): LedgerStore {
         const { Code, Item } = responses[n]?.Error ?? {}
         return REFUSED.has(Code) && Item === undefined
       })
-      const rows = refused.length === 0 ? [] : await readItems(options, refused.map(rowKey)).catch(() => undefined)
-      return writes.map((write, n) =>
-        toAnswer(responses[n], Statements[n], rows === undefined ? 'not-read' : rows[refused.indexOf(write)]),
-      )
+      const rows = refused.length === 0 ? [] : await readItems(options, refused.map(rowKey)).catch(unavailable)
+      return writes.map((write, n): WriteAnswer => {
+        if (!refused.includes(write)) return toAnswer(responses[n], Statements[n], undefined)
+        if ('status' in rows) return { ...rows, status: 'failed', reason: 'RowNotRead', retryable: false }
+        return toAnswer(responses[n], Statements[n], rows[refused.indexOf(write)])
+      })
     } catch (error) {
       // The whole request failed, even after the SDK's retries. Each write may have been applied or not.
-      return writes.map(() => ({ status: 'failed', reason: errorName(error), retryable: false }))
+      return writes.map(() => ({ ...unavailable(error), status: 'failed', retryable: false }))
     }
   }
   return {
@@ -181,7 +184,7 @@ export function createDynamoStore(options: LedgerTable): LedgerStore {
 function toAnswer(
   response: BatchStatementResponse | undefined,
   statement: BatchStatementRequest | undefined,
-  read: Item | 'not-read' | undefined,
+  read: Item | undefined,
 ): WriteAnswer {
   if (response === undefined) return { status: 'failed', reason: 'NoAnswer', retryable: true }
   if (response.Error === undefined) return { status: 'applied' }
@@ -189,14 +192,21 @@ function toAnswer(
   const item = shown === undefined ? read : plainItem(shown)
   if (!REFUSED.has(reason)) {
     const detail = response.Error.Message ? refusalReason(response.Error, statement) : undefined
-    return { status: 'failed', reason, retryable: TRANSIENT_CODES.has(reason), ...omitUndefined({ detail }) }
+    const action = reason === 'AccessDenied' ? actionOf(response.Error.Message, statement) : undefined
+    return { status: 'failed', reason, retryable: TRANSIENT_CODES.has(reason), ...omitUndefined({ detail, action }) }
   }
-  if (item === 'not-read') return { status: 'failed', reason: 'RowNotRead', retryable: false }
   if (item === undefined) return { status: 'refused', entry: undefined }
   const entry = parseStoredRow(item)
   return entry === undefined
     ? { status: 'failed', reason: 'UnreadableRow', retryable: false }
     : { status: 'refused', entry }
+}
+
+/** Returns the IAM action that DynamoDB's message names, or else the one that the denied statement needs. */
+function actionOf(message: string | undefined, statement: BatchStatementRequest | undefined): string {
+  return (
+    deniedAction({ message }) ?? `dynamodb:PartiQL${statement?.Statement?.startsWith('INSERT') ? 'Insert' : 'Update'}`
+  )
 }
 
 /**

@@ -328,8 +328,8 @@ export function createClaims(options: ClaimsOptions): Claims {
         const isOurs = entry?.status === status && entry.token === token && entry.due === (due ?? entry.due)
         return isOurs ? { status: 'written' } : { status: 'stale', entry }
       }
-      if (!answer.retryable || tries === MAX_TRIES)
-        return { status: 'unavailable', reason: answer.reason, ...omitUndefined({ detail: answer.detail }) }
+      const { retryable, ...failure } = answer
+      if (!retryable || tries === MAX_TRIES) return { ...failure, status: 'unavailable' }
       await clock.sleep(jitter(tries, clock.random))
     }
   }

@@ -11,6 +11,7 @@ import {
 import { omitUndefined } from '../../base/options.ts'
 import { TIME_RAN_OUT, WAITS_BECAUSE } from '../../base/stored-texts.ts'
 import { describeThrown, thrownFields } from '../../base/thrown.ts'
+import { deniedCommitReason } from '../../ledger/format/denied-commit.ts'
 import { deniedAction } from '../../outbox/failures/explain-refusal.ts'
 import type { CommitState } from '../commit/commit-context.ts'
 import { isRetryLater, planWait } from '../define/retry-later.ts'
@@ -159,11 +160,15 @@ function decideWait(
     return { status: 'asked', ...asked }
   }
 
-  const trouble = transientFailureOf(commit.status === 'undecided' ? commit.error : (timeout?.error ?? thrown?.error))
+  const error = commit.status === 'undecided' ? commit.error : (timeout?.error ?? thrown?.error)
+  const trouble = transientFailureOf(error)
   if (trouble !== undefined) {
-    logger.warn(RESULT_LOGS.waits, trouble)
-    const where = trouble.table === undefined ? '' : ` (table ${trouble.table})`
-    const reason = failureReason(`${WAITS_BECAUSE}${trouble.reason}${where}`)
+    // After a request without a response, a denial has the code `OUTCOME_UNKNOWN`.
+    const isDenied =
+      (commit.status === 'undecided' && isOutboxError(error, 'UNAVAILABLE')) || DENIAL.test(trouble.reason)
+    logger.warn(RESULT_LOGS.waits, { ...trouble, ...(isDenied && { hint: REPEATS_CALLS }) })
+    const cause = trouble.reason + (trouble.table === undefined ? '' : ` (table ${trouble.table})`)
+    const reason = isDenied ? deniedCommitReason(cause) : failureReason(WAITS_BECAUSE + cause)
     return { status: 'waits', due: clock.now() + waitSeconds(number) * 1000, reason }
   }
 
@@ -173,6 +178,10 @@ function decideWait(
   logger.warn(RESULT_LOGS.waits, { reason })
   return { status: 'waits', due: clock.now(), reason }
 }
+
+const DENIAL = /^(AccessDenied|ResourceNotFound)/
+const REPEATS_CALLS =
+  'the handler has run, and each retry repeats its external calls. Stop that with `pause`. Before you fix the cause, save the output of `list --state retrying`, and check the calls of these events'
 
 /**
  * Error codes for failures that are not the handler's fault: a lost claim, a transaction conflict, throttling, an

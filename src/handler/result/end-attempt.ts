@@ -1,4 +1,5 @@
 import { retryBackoff } from '../../base/backoff.ts'
+import { omitUndefined } from '../../base/options.ts'
 import type { Failure } from '../../ledger/claim/decide-claim.ts'
 import { hasLetter } from '../../ledger/format/state.ts'
 import { failureOf } from '../../ledger/ledger.ts'
@@ -146,7 +147,11 @@ async function storeWait(dependencies: AttemptDependencies, attempt: Attempt, wa
     wait.status === 'asked' ? redactIfForgotten(wait, await readTombstoneAfterRun(dependencies, attempt)) : wait
   const written = await retryUntilDeadline(dependencies, time.deadline, async () => {
     const failed = pauseUntil && (await ledger.pauses.extend(claim.name, pauseUntil, claim.id).catch(unavailable))
-    if (failed) logger.warn('the pause was not stored; it only holds in this process', { reason: failed.reason })
+    if (failed)
+      logger.warn(
+        'the pause was not stored; it only holds in this process',
+        omitUndefined({ reason: failed.reason, action: failed.action }),
+      )
     return ledger.release(claim, { due, reason, ...call })
   })
   if (written.status !== 'written') return notWritten(dependencies, attempt, claim, written)

@@ -4,6 +4,7 @@ import { failureReason } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
 import { WAITS_BECAUSE } from '../../base/stored-texts.ts'
 import type { Claim, Exhausted } from '../../ledger/claim/decide-claim.ts'
+import { deniedCommitOf } from '../../ledger/format/denied-commit.ts'
 import type { LedgerKey } from '../../ledger/format/ledger-row.ts'
 import { committedBy, isDead, isDone, nextTry } from '../../ledger/format/state.ts'
 import type { LedgerWriteOutcome } from '../../ledger/ledger.ts'
@@ -31,7 +32,10 @@ export async function retryUntilDeadline<Outcome extends { readonly status: stri
   }
 }
 
-/** Releases a claim whose handler was never called. If the write fails, the claim expires with its lease. */
+/**
+ * Releases a claim whose handler was never called. If the write fails, the claim expires with its lease. The reason of
+ * an earlier denied commit stays, because it tells the operator whose calls were repeated.
+ */
 export async function releaseUnusedClaim(
   dependencies: AttemptDependencies,
   { time }: Task,
@@ -39,7 +43,8 @@ export async function releaseUnusedClaim(
   reason: string,
 ): Promise<void> {
   const { ledger, clock } = dependencies
-  await retryUntilDeadline(dependencies, time.deadline, () => ledger.release(claim, { due: clock.now(), reason }))
+  const kept = deniedCommitOf(claim.row) ?? reason
+  await retryUntilDeadline(dependencies, time.deadline, () => ledger.release(claim, { due: clock.now(), reason: kept }))
 }
 
 /**
@@ -123,7 +128,7 @@ const EMULATOR_HINTS: ReadonlyMap<string, string> = new Map([
 /** Logs a failed ledger request, and increments the `ledgerUnavailable` metric. */
 export function reportUnavailable(
   { telemetry, logger, ledger }: AttemptDependencies,
-  { reason, detail }: Unavailable,
+  { reason, action, detail }: Unavailable,
   about: { readonly eventId?: string; readonly handler?: string },
 ): void {
   telemetry.count('ledgerUnavailable')
@@ -131,6 +136,6 @@ export function reportUnavailable(
     ...about,
     table: ledger.tableName,
     reason,
-    ...omitUndefined({ detail, hint: EMULATOR_HINTS.get(reason) }),
+    ...omitUndefined({ action, detail, hint: EMULATOR_HINTS.get(reason) }),
   })
 }

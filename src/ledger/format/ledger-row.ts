@@ -401,9 +401,15 @@ export type WriteAnswer =
   | { readonly status: 'refused'; readonly entry: LedgerRow | undefined }
   /**
    * The response was missing or ambiguous, so the write may have been applied. `retryable` means that a retry may
-   * succeed. `detail` is DynamoDB's error message, with item values removed.
+   * succeed. `detail` is DynamoDB's error message, with item values removed. `action` is the denied IAM action.
    */
-  | { readonly status: 'failed'; readonly reason: string; readonly retryable: boolean; readonly detail?: string }
+  | {
+      readonly status: 'failed'
+      readonly reason: string
+      readonly retryable: boolean
+      readonly detail?: string
+      readonly action?: string
+    }
 
 /** The storage layer for ledger rows. `createClaims` implements leases and fencing on top of it. */
 export type LedgerStore = {

@@ -1,4 +1,6 @@
 import { errorName } from '../../base/errors.ts'
+import { omitUndefined } from '../../base/options.ts'
+import { deniedAction } from '../../outbox/failures/explain-refusal.ts'
 
 /**
  * A ledger request got no response, or an ambiguous one. A write may still have been applied, which only rereading the
@@ -8,12 +10,14 @@ export type Unavailable = {
   readonly status: 'unavailable'
   /** Name of the AWS error. */
   readonly reason: string
+  /** The IAM action that was denied, such as `dynamodb:PartiQLInsert`. */
+  readonly action?: string
   /** DynamoDB's error message for the statement. Item values are redacted, so it is safe to log. */
   readonly detail?: string
 }
 
 export function unavailable(error: unknown): Unavailable {
-  return { status: 'unavailable', reason: errorName(error) }
+  return { status: 'unavailable', reason: errorName(error), ...omitUndefined({ action: deniedAction(error) }) }
 }
 
 /** Whether IAM denied the request, in which case retrying does not help. */

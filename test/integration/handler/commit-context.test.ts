@@ -123,7 +123,9 @@ describe('ctx.commit', () => {
       const kit = await given(({ commit }) => commit([Put('orders'), Put('stock')]), { ...outcome, cause })
       await kit.invoke()
       expect(kit.lines).toMatchObject([{ level: 'warn', fields: { reason: 'AccessDeniedException', table } }])
-      expect(kit.row()?.failure).toBe(`waits because of AccessDeniedException (table ${table})`)
+      expect(kit.row()?.failure).toBe(
+        `waits because of AccessDeniedException (table ${table}), after the handler has run`,
+      )
     }
   })
 

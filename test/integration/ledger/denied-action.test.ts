@@ -1,0 +1,60 @@
+import { describe, expect, it } from 'vitest'
+import { processOnce } from '../../../src/consumer/index.ts'
+import { awsError } from '../../support/faults.ts'
+import { asks, type Trouble } from '../../support/wire.ts'
+import { openWiredShop } from '../../support/wired-shop.ts'
+import { openWiredWorkers } from '../../support/wired-workers.ts'
+
+const CLAIM = asks('BatchExecuteStatement', 'INSERT')
+const EVENT = { consumer: 'c', handler: 'pay', eventId: 'e-1' }
+
+const denial = (action: string): string => `User: secret-role is not authorized to perform: ${action} on resource: x`
+const requestDenied =
+  (action: string): Trouble =>
+  () =>
+    Promise.reject(awsError('AccessDeniedException', { message: denial(action) }))
+const statementDenied =
+  (Message?: string): Trouble =>
+  async () => ({ Responses: [{ Error: { Code: 'AccessDenied', Message } }] })
+const naming = (action: string): unknown => expect.objectContaining({ message: 'ledger unavailable', action })
+
+describe.each<[string, Trouble, action: string]>([
+  ['a request', requestDenied('dynamodb:PartiQLInsert'), 'dynamodb:PartiQLInsert'],
+  ['a statement', statementDenied(), 'dynamodb:PartiQLInsert'],
+  ["the table's key", statementDenied(denial('kms:Decrypt')), 'kms:Decrypt'],
+])('if IAM denies %s of the ledger, the log names the action', (_, trouble, action) => {
+  it('in `processOnce`', async () => {
+    const world = openWiredWorkers()
+    world.wire.always(CLAIM, trouble)
+    const { ledger, logger, clock } = world.wired()
+    await processOnce(ledger, { ...EVENT, logger, clock }, () => {})
+    expect(world.logs).toEqual([naming(action)])
+  })
+
+  it('in a consumer', async () => {
+    const shop = openWiredShop()
+    shop.consumer.always(CLAIM, trouble)
+    await shop.order([1])
+    expect(shop.logs).toContainEqual(naming(action))
+  })
+
+  it('in a worker', async () => {
+    const world = openWiredWorkers()
+    world.wire.always(CLAIM, trouble)
+    await world.write({})
+    const worker = world.start([world.handler('pay')])
+    await world.until(() => world.logs.length > 0)
+    await worker.stop()
+    expect(world.logs).toContainEqual(naming(action))
+  })
+})
+
+it("names the action, and nothing else of the message, if a duplicate's row may not be read", async () => {
+  const world = openWiredWorkers()
+  const { ledger, logger, clock } = world.wired()
+  await processOnce(ledger, { ...EVENT, logger, clock }, () => {})
+  world.wire.always(asks('BatchGetItem'), requestDenied('dynamodb:BatchGetItem'))
+  await processOnce(ledger, { ...EVENT, logger, clock }, () => {})
+  expect(world.logs).toEqual([naming('dynamodb:BatchGetItem')])
+  expect(JSON.stringify(world.logs)).not.toContain('secret')
+})
