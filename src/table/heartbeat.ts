@@ -1,5 +1,6 @@
 import type { AttributeValue, UpdateItemCommandInput } from '@aws-sdk/client-dynamodb'
 import { asUpdate } from '../aws/update.ts'
+import { failureReason } from '../base/errors.ts'
 import { omitUndefined } from '../base/options.ts'
 import { numberOf, type RowImage, textOf } from './read-row.ts'
 import { itemKey, type RowKey } from './row.ts'
@@ -37,6 +38,30 @@ export type Heartbeat = {
   readonly routesHash?: string
   /** The version of this package that the sweeper was running. Missing before 0.2.0. */
   readonly packageVersion?: string
+  /**
+   * Up to four destinations that the sweep could not send to. Missing if there were none, and before 0.9.0.
+   * @hidden
+   */
+  readonly failing?: readonly { readonly destination: string; readonly code: string }[]
+}
+
+/** These limits keep the item within one write unit. A code has at most 40 characters. */
+const MAX_FAILING = 4
+const MAX_NAME_BYTES = 140
+
+/** A destination's name as the heartbeat stores it: on one line, and truncated if it is very long. */
+export function nameInHeartbeat(destination: string): string {
+  return failureReason(destination, MAX_NAME_BYTES)
+}
+
+function failingText(failing: Heartbeat['failing'] = []): string | undefined {
+  const lines = failing.slice(0, MAX_FAILING).map(({ destination, code }) => `${code}=${nameInHeartbeat(destination)}`)
+  return lines.join('\n') || undefined
+}
+
+function readFailing(text: string | undefined): Heartbeat['failing'] {
+  if (text === undefined) return undefined
+  return Array.from(text.matchAll(/^(.*?)=(.*)$/gm), ([, code = '', destination = '']) => ({ destination, code }))
 }
 
 /**
@@ -45,14 +70,14 @@ export type Heartbeat = {
  * previous count is kept.
  */
 export function heartbeatUpdate(tableName: string, region: string, beat: Heartbeat): UpdateItemCommandInput {
-  const { routesHash, packageVersion, ...numbers } = beat
+  const { routesHash, packageVersion, failing, ...numbers } = beat
   const set: Record<string, AttributeValue> = {}
   for (const [name, value] of Object.entries(omitUndefined(numbers))) set[name] = { N: String(value) }
-  // Prefix the routes hash and the package version with the heartbeat's timestamp: `<at> <value>`. After a rollback, an
-  // older sweeper updates the attribute `at`, but not these two values. Readers then see that the prefix differs from
-  // `at`, and ignore the stale values.
-  for (const [name, text] of Object.entries(omitUndefined({ routes: routesHash, package: packageVersion })))
-    set[name] = { S: `${beat.at} ${text}` }
+  // Prefix each text with the heartbeat's timestamp: `<at> <value>`. A later sweep, such as that of an older release
+  // after a rollback, can update `at` without these values. Readers then see that the prefix differs from `at`, and
+  // ignore the stale values.
+  const texts = { routes: routesHash, package: packageVersion, failing: failingText(failing) }
+  for (const [name, text] of Object.entries(omitUndefined(texts))) set[name] = { S: `${beat.at} ${text}` }
   return asUpdate(tableName, itemKey(heartbeatKey(region)), { set })
 }
 
@@ -65,7 +90,7 @@ export function readHeartbeat(item: RowImage | undefined): Heartbeat | undefined
   const at = numberOf(item?.['at'])
   if (item === undefined || at === undefined) return undefined
   const ofThisRun = (name: string): string | undefined => {
-    const [time, text] = textOf(item[name])?.split(' ') ?? []
+    const [, time, text] = /^(\S+) (.*)$/s.exec(textOf(item[name]) ?? '') ?? []
     return Number(time) === at ? text : undefined
   }
   return {
@@ -78,6 +103,7 @@ export function readHeartbeat(item: RowImage | undefined): Heartbeat | undefined
       keepSeconds: numberOf(item['keepSeconds']),
       routesHash: ofThisRun('routes'),
       packageVersion: ofThisRun('package'),
+      failing: readFailing(ofThisRun('failing')),
     }),
   }
 }

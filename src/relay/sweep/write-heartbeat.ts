@@ -5,6 +5,7 @@ import { ALL_DEAD_SHARDS } from '../../table/row.ts'
 import { routesHash } from '../../table/stored-routes.ts'
 import type { RelayRun } from '../run.ts'
 import type { HeartbeatStore } from './dynamo-heartbeats.ts'
+import { failingDestinations } from './failing-destinations.ts'
 
 /**
  * Dead rows are counted only every 15 minutes, because their number rarely changes. The value is 30 seconds less than
@@ -29,7 +30,13 @@ export async function writeHeartbeat(
     const dead = at - (last?.deadCountedAt ?? 0) >= COUNT_DEAD_EVERY_MS ? await countDead(run, store) : undefined
     const counted = dead === undefined ? {} : { dead, deadCountedAt: at }
     const routes = omitUndefined({ routesHash: await storeRoutes(run, store, last?.routesHash) })
-    const own = { keepSeconds: run.keepSeconds, packageVersion: PACKAGE_VERSION, ...routes }
+    const failing = failingDestinations(run.senders, last?.failing)
+    const own = {
+      keepSeconds: run.keepSeconds,
+      packageVersion: PACKAGE_VERSION,
+      ...routes,
+      ...(failing.length > 0 && { failing }),
+    }
     await run.callStore((_, signal) => store.writeHeartbeat(region, { at, ...own, ...gauges, ...counted }, signal))
     return dead
   } catch (error) {

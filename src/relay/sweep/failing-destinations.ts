@@ -1,0 +1,31 @@
+import { type Heartbeat, nameInHeartbeat } from '../../table/heartbeat.ts'
+import { isLasting } from '../failure-reasons.ts'
+import type { Sender } from '../sender.ts'
+
+type Failing = NonNullable<Heartbeat['failing']>
+
+/** Returns the destinations that a sweep could not send to. `before` is the result of the previous sweep. */
+export function failingDestinations(senders: readonly Sender[], before: Failing = []): Failing {
+  return senders.flatMap(({ name, failures, answered, paused }): Failing => {
+    // A breaker that is still open from the previous sweep lets no request through.
+    if (failures.size === 0) return paused() ? before.filter((one) => one.destination === nameInHeartbeat(name)) : []
+    const hasRecovered = answered() && !paused()
+    const reason = [...failures].find(isLasting) ?? (hasRecovered ? undefined : [...failures].at(-1))
+    return reason === undefined ? [] : [{ destination: name, code: codeOf(reason) }]
+  })
+}
+
+const ONE_WORD = /^[A-Z][A-Za-z]{1,39}$/
+const ERROR_WORD =
+  /Error$|Exception$|Failure$|Unavailable$|Timeout$|Exceeded$|Limit$|Throttl|^Invalid|^ECONN|^ETIMEDOUT$/
+const HTTP_STATUS = /^(HTTP )?[45]\d\d$/
+
+/**
+ * Extracts the error code from a failure's reason. A custom publisher's reason can have customer data, and a single word
+ * can be a name. So the word must also look like an error.
+ */
+function codeOf(reason: string): string {
+  if (HTTP_STATUS.test(reason)) return reason
+  const word = reason.split(': ').at(-1) ?? ''
+  return ONE_WORD.test(word) && (isLasting(word) || ERROR_WORD.test(word)) ? word : 'Error'
+}
