@@ -50,15 +50,15 @@ export function outboxAlarms(watched: WatchedOutbox, options: OutboxAlarmOptions
       // alarm fires.
       missing: TreatMissingData.IGNORE,
       meaning: `An event has been pending for ${oldest.toMinutes()} minutes, or a scheduled one is that late. It is not lost. Perhaps a destination is down, the table is throttled, the relay has stopped, or a permission or route is missing.`,
-      next: `dynamodb-outbox doctor; ${tailLogs(relay)}`,
+      next: `dynamodb-outbox status; dynamodb-outbox doctor; ${tailLogs(relay)}`,
     },
     ...(watched.globalTable ? [replacedAlarm(watched)] : []),
     ...deadLetterAlarms('DeadRows', {
       added: outbox.metric('deadRows'),
       there: outbox.metricDead({ period: QUARTER }),
       meaning:
-        'A destination has refused events because of their content, or no route has matched them for an hour. They are dead in the outbox table, with the reason. Fix the cause, then redrive them.',
-      next: 'dynamodb-outbox dead-letters --handler relay',
+        'A destination has refused events because of their content, no route has matched them for an hour, or a worker has given them up. They are dead in the outbox table, with the reason. Fix the cause, then redrive them.',
+      next: 'dynamodb-outbox dead-letters --handler relay --handler worker',
     }),
     {
       id: 'SweeperNotRun',
