@@ -2,7 +2,7 @@ import { userInfo } from 'node:os'
 import { Command, Option } from 'commander'
 import { beginCommand } from './client-settings.ts'
 import { ownName, withDevNames } from './dev-names.ts'
-import { explainError } from './explain-error.ts'
+import { explainError, withFlagName } from './explain-error.ts'
 import { CONSUMER_SPEC, type FoundSystem, findSystem, type SystemOptions } from './find-system.ts'
 import { collect } from './flags.ts'
 import { EXIT, type ExitCode, type Io } from './io.ts'
@@ -87,7 +87,7 @@ export function systemCommand<Options extends object>(
       // The command may have failed because the CLI skipped a consumer that might belong to another outbox in this
       // account. So list the skipped consumers before the error.
       printToStderr(io, describeLeftAlone(found.target))
-      throw error
+      throw withFlagName(error, typed)
     })
     return { ...report, systemFlags: found.systemFlags }
   }

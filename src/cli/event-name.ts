@@ -21,18 +21,15 @@ export type NameFlags = {
 
 export const SCAN_HELP = 'search whole tables, if nothing else leads to the event'
 
-const NOT_FOUND =
-  'Event not found. It was never written, or it has expired, or only a scan finds it: add --scan, or use its source and key.'
-
 /**
  * Returns the "Event not found" message. Adds advice if the input is invalid UTF-8 or looks like a list of several
  * events.
  */
-export function notFound(args: readonly string[], { key = '', group = '' }: NameFlags): string {
+export function notFound(args: readonly string[], { key = '', group = '', scan }: NameFlags): string {
   const text =
     args.length > 1 || key + group !== ''
-      ? `Event not found. ${NOT_IN_SOURCE} If only a scan finds it, add --scan.`
-      : NOT_FOUND
+      ? `Event not found. ${NOT_IN_SOURCE}${scan ? '' : ' If only a scan finds it, add --scan.'}`
+      : `Event not found. It was never written, or it has expired${scan ? '. If this is a key, put its source before it' : ', or only a scan finds it: add --scan, or use its source and key'}.`
   const names = [...args, key, group]
   if (names.some(isMisencoded)) return `${text} The name ${MISENCODED}.`
   const hasComma = names.some((name) => name.includes(','))

@@ -1,6 +1,6 @@
 import { isClockSkew } from '../aws/clock-skew.ts'
 import { explainUnknownOperation, UNKNOWN_OPERATION } from '../aws/unknown-operation.ts'
-import { errorName, isOutboxError } from '../base/errors.ts'
+import { errorName, isOutboxError, OutboxError } from '../base/errors.ts'
 
 /**
  * Describes an error in one line: what is wrong, and what to do. The message of an AWS error can contain credentials,
@@ -26,6 +26,16 @@ export function explainError(error: unknown): string {
     return 'The table has no index `pending`, so it is not a complete outbox table. Check --outbox-table and --system, or run `doctor` with them.'
   if (name === UNKNOWN_OPERATION) return `${name}. ${explainUnknownOperation('a request of this command')}`
   return explainConnection(error) ?? explainFile(error) ?? otherwise(name)
+}
+
+/** The library names an invalid option as its callers pass it. If a flag in `typed` has set it, name that flag instead. */
+export function withFlagName(error: unknown, typed: object): unknown {
+  if (!isOutboxError(error, 'INVALID_SETTING')) return error
+  const path = String(error.details?.path)
+  const name = path.split('.').at(-1) ?? ''
+  if (!Object.hasOwn(typed, name) || !error.message.startsWith(`${path} `)) return error
+  const flag = `--${name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`
+  return new OutboxError('INVALID_SETTING', flag + error.message.slice(path.length))
 }
 
 /** Explains a file system error. Returns undefined for any other error. */

@@ -1,11 +1,13 @@
+import { systemClock } from '../base/clock.ts'
+import { WAITS_BECAUSE } from '../base/stored-texts.ts'
 import type { FailedAttempt } from '../ledger/format/ledger-row.ts'
-import { isDeclined, redrivenAt } from '../ledger/format/state.ts'
+import { hasWaited, isDeclined, isDone, redrivenAt } from '../ledger/format/state.ts'
 import type { HandlerState } from '../ledger/store/ledger-entries.ts'
 import { hasUnprovenRun } from '../ops/lapsed-claim.ts'
 import { failureBeforeTurn, headwayText, nameOfRow, nextRunOf } from '../ops/planned-waits.ts'
 import type { HistoryEntry, RowSummary } from '../ops/row-summary.ts'
 import type { EventNote } from '../ops/show/event-notes.ts'
-import { frameText } from '../ops/show/frame-text.ts'
+import { userFrames } from '../ops/show/frame-text.ts'
 import { type EventView, type NotedEvent, notSentText } from '../ops/show/show-event.ts'
 import type { Blocker } from '../ops/show/waits-behind.ts'
 import { nameInCounts, nameInHandler, nameInOutbox } from '../ops/state-names.ts'
@@ -20,12 +22,12 @@ import { describeChain, namesText } from './render-chain.ts'
 import { describeTotals } from './render-totals.ts'
 import { type Block, exact, fields, notChecked } from './report.ts'
 
-export function describeEvent(view: EventView | NotedEvent): Block {
+export function describeEvent(view: EventView | NotedEvent, { isScanned = false } = {}): Block {
   const { id, row, event, body, handlers, deadLetters, chain, totals, owedBy, waitsBehind = [], pauses = [] } = view
   const { source, key, group, sequence, type }: Names = event ?? { ...(row && rowNames(row)) }
   const head: readonly Field[] = [
     ['event', shellWord(id), 'exact'],
-    ['state', stateText(view)],
+    ['state', stateText(view, isScanned)],
     ...Object.entries({ source, key, group }).map(([name, value]): Field => [name, value && shellWord(value), 'exact']),
     ['sequence', sequence?.toString()],
     ['type', type || row?.type],
@@ -34,7 +36,7 @@ export function describeEvent(view: EventView | NotedEvent): Block {
     ['sent', view.lost?.sentAt === undefined ? undefined : time(view.lost.sentAt)],
     ['not finished by', owedBy.map(({ name }) => name).join(', ') || undefined],
     ...waitsBehind.map((blocker): Field => ['waits behind', blockerText(blocker)]),
-    ...pauses.map((pause): Field => ['pause', pauseText(pause)]),
+    ...pauses.map((pause): Field => ['pause', pauseText(pause, systemClock.now())]),
   ]
   const isUnseen =
     handlers.length + owedBy.length + deadLetters.length + waitsBehind.length === 0 && row?.state === 'relayed'
@@ -63,10 +65,11 @@ function describeNote(note: string | EventNote): Block {
   return typeof note === 'string' ? note : [note.text, note.shell !== undefined && exact(`  ${note.shell}`)]
 }
 
-function stateText({ row, forgotten, lost }: Omit<EventView, 'notes'>): string {
+function stateText({ row, forgotten, lost }: Omit<EventView, 'notes'>, isScanned: boolean): string {
   if (lost !== undefined) return 'lost'
+  const elsewhere = isScanned ? 'or is in another outbox' : 'is in another outbox, or needs --scan'
   if (row === undefined)
-    return `no row found: it has expired, is in another outbox, or needs --scan${forgotten ? '. The event was forgotten' : ''}`
+    return `no row found: it has expired, ${elsewhere}${forgotten ? '. The event was forgotten' : ''}`
   const state = nameInOutbox(row)
   return row.forgotten === undefined ? state : `${state}, data deleted ${time(row.forgotten)}`
 }
@@ -125,17 +128,23 @@ function handlerFields(row: HandlerState): readonly Field[] {
     turn === undefined ? ['  next try', isRetried ? next : undefined] : ['  its turn', time(turn.at)],
     ['  lease ends', state === 'running' ? next : undefined],
     ['  moved to', state === 'moved' ? row.movedTo : undefined],
-    ['  reason', isLastError || failed !== undefined ? undefined : failure],
+    reasonField(row, isLastError || failed !== undefined ? undefined : failure),
     ...errors.flatMap((error, n) => attemptFields(error, errors[n - 1])),
     ...history.map((act): Field => [`  ${act.action}`, actText(act)]),
   ]
+}
+
+/** A finished event keeps the reason of its last wait, which must not read as if it were still waiting. */
+function reasonField(row: HandlerState, reason: string | undefined): Field {
+  const isPast = isDone(row) && (hasWaited(row) || reason?.startsWith(WAITS_BECAUSE))
+  return isPast ? ['  last wait', reason?.replace(/^waits /, '')] : ['  reason', reason]
 }
 
 function attemptFields(error: FailedAttempt, before: FailedAttempt | undefined): readonly Field[] {
   const linesOf = (one: FailedAttempt): readonly Field[] =>
     [one, ...one.causes].flatMap(({ name, message, code, frames }, n): Field[] => [
       ['', `${n === 0 ? '' : 'caused by '}${name}${code === undefined ? '' : ` [${code}]`}: ${message}`],
-      ...frames.map((frame): Field => ['', `  at ${frameText(frame)}`, 'exact']),
+      ...userFrames({ name, message, frames }).map((frame): Field => ['', `  at ${frame}`, 'exact']),
     ])
   const isSame = before !== undefined && String(linesOf(before)) === String(linesOf(error))
   return [

@@ -47,6 +47,7 @@ const RENAMED: readonly string[] = [
     'long-running-handlers',
     'compensate-after-a-failure-sagas',
   ].map((anchor) => `docs/guides/handle-events.md#${anchor}`),
+  `${RUNBOOK}#a-deployment-was-rolled-back`,
   'docs/operate/restore.md#steps',
   'docs/operate/restore.md#what-is-handled-again',
   ...[
@@ -87,7 +88,7 @@ it('every docs section cited in a user-facing message is listed as a permanent l
 it.each(['docs/operate/troubleshooting.md', RUNBOOK])(
   'every message quoted in an operations page exists in the source code: %s',
   (page) => {
-    const prose = (pages.get(page) ?? '').replace(/^```.*?^```$/gms, '')
+    const prose = (pages.get(page) ?? '').replace(/^```.*?^```$|<a id=.*?>/gms, '')
     const quoted = [...prose.matchAll(/"([^"\n]+)"/g)].flatMap(([, text = '']) => text.toLowerCase().split('…'))
     const searched = source.toLowerCase()
     expect(quoted).not.toEqual([])

@@ -1,13 +1,15 @@
 import type { Command } from 'commander'
 import { omitUndefined } from '../../base/options.ts'
+import { aboutDeniedCommits, withDeniedCommit } from '../../ops/denied-commits.ts'
 import { failedBeforeTurn } from '../../ops/limit-words.ts'
+import { readPauses } from '../../ops/pause/pause.ts'
 import { headwayText } from '../../ops/planned-waits.ts'
 import { listRetries, type Retry, type RetryList } from '../../ops/show/list-retries.ts'
 import { LISTED_STATES, listRows, type RowList } from '../../ops/show/list-rows.ts'
 import { nameInListing, nameInOutbox } from '../../ops/state-names.ts'
 import { readRoutes } from '../../ops/store/dynamo-routes.ts'
 import type { Names } from '../../ops/stored-messages/dead-item.ts'
-import { readOnlyQueued } from '../../ops/stored-messages/only-queued.ts'
+import { type OnlyQueued, readOnlyQueued } from '../../ops/stored-messages/only-queued.ts'
 import { checkSystem, type OutboxSystem } from '../../ops/system.ts'
 import { ifAny } from '../../ops/unchecked.ts'
 import { lacksRoute, noRouteText } from '../../ops/wiring/unrouted.ts'
@@ -18,8 +20,8 @@ import { collect, wholeNumber } from '../flags.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
 import { consentToScan, renderEntries, renderTable, widthOf } from '../render.ts'
 import { namesText } from '../render-chain.ts'
-import { type Block, entries, nextPage, notChecked, printToStderr, toPaste } from '../report.ts'
-import { filterHints, onlyQueuedNotes, unmatchedHints, unmatchedIn } from '../selections.ts'
+import { type Block, entries, nextPage, notChecked, notice, printToStderr, toPaste } from '../report.ts'
+import { filterHints, unmatchedHints, unmatchedIn } from '../selections.ts'
 
 type Options = {
   readonly state: readonly string[]
@@ -86,6 +88,7 @@ export function listCommand(io: Io): Command {
       const routes =
         pending.length === 0 ? undefined : await readRoutes(checkSystem('list', system)).catch(() => undefined)
       const unrouted = pending.filter((row) => lacksRoute(row, routes))
+      const dangers = retries && (await warnOfDeniedCommits(system, retries))
       const unmatched = {
         'worker-source': lists.flatMap(([state, { rows, more }]) =>
           state === 'worker' && !more
@@ -103,7 +106,8 @@ export function listCommand(io: Io): Command {
           lists.map(([state, list]) => [title(flagValue(state)), describeRows(list)]),
           Array.from(new Set(unrouted.map(noRouteText)), (text) => `! ${text}`),
           retries && [title('retrying'), describeRetries(retries)],
-          onlyQueuedNotes(onlyQueued),
+          dangers,
+          describeOnlyQueued(onlyQueued),
           states.has('dead') && toPaste('dead-letters', 'For events that a handler has given up: '),
         ],
         hints: [isWhole && filterHints(options, retries.items, 'repeat'), unmatchedHints(unmatched, 'repeat')],
@@ -120,6 +124,19 @@ export function listCommand(io: Io): Command {
     .option('--handler <consumer/handler>', 'only the retries of this handler; can be repeated', collect)
     .option('--after <cursor>', 'the next page of retries')
     .option('--scan', 'read the whole table, if the state needs it')
+}
+
+async function warnOfDeniedCommits(system: OutboxSystem, { items }: RetryList): Promise<Block> {
+  const checked = checkSystem('list', system)
+  const denied = withDeniedCommit(checked, items)
+  // The pauses only decide whether to offer one, so a failure to read them is ignored.
+  const pauses = denied.length === 0 ? [] : await readPauses(checked, new Set()).catch(() => [])
+  return aboutDeniedCommits(denied, pauses).map((one) => notice({ ...one, text: `! ${one.text}` }))
+}
+
+function describeOnlyQueued(queues: readonly OnlyQueued[]): Block {
+  const amounts = queues.map(({ consumer, messages }) => `${count(messages, 'more message')} for ${consumer}`)
+  return queues.length > 0 && `This command cannot see events that are only queued: about ${amounts.join(', ')}.`
 }
 
 type RowState = (typeof ROW_STATES)[number]

@@ -1,9 +1,10 @@
 import type { Command } from 'commander'
+import { systemClock } from '../../base/clock.ts'
 import { errorName } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
 import { commandLine } from '../../ops/command-line.ts'
 import { pause, resume } from '../../ops/pause/pause.ts'
-import { pauseText } from '../../ops/status/concerns.ts'
+import { pauseText, pauseWithDeadline } from '../../ops/status/concerns.ts'
 import { readFailures } from '../../ops/status/failures.ts'
 import { checkSystem, covers, type OutboxSystem } from '../../ops/system.ts'
 import { createTally, type Tally } from '../../ops/tally.ts'
@@ -44,7 +45,7 @@ export function pauseCommand(io: Io): Command {
       const report = await pause(system, { ...request, dryRun: !yes })
       const { pauses, confirmed, handlers, warnings = [] } = report
       const lines = [
-        ...pauses.map((one) => `${yes ? '' : 'After this: '}${pauseText(one)}.`),
+        ...pauses.map((one) => `${yes ? '' : 'After this: '}${pauseWithDeadline(one)}.`),
         ...warnings.map((warning) => `! ${warning}`),
         yes ? 'The pause takes effect within 10 seconds. To end it:' : 'Add --yes to do it.',
       ]
@@ -86,7 +87,7 @@ export function resumeCommand(io: Io): Command {
       const none = isElsewhere
         ? `! ${name} is paused in a consumer that may belong to another outbox.`
         : `There is no pause of ${name}.`
-      const lines = [wasPaused ? ended : none, ...others.map((one) => `! ${pauseText(one)}.`)]
+      const lines = [wasPaused ? ended : none, ...others.map((one) => `! ${pauseText(one, systemClock.now())}.`)]
       const { tally, open } = await countOpen(system, name)
       return {
         json: withTarget({ ...report, ...open }, target, tally),

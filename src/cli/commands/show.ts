@@ -66,7 +66,7 @@ export function showCommand(io: Io): Command {
     }
     const view = await showNotedEvent(system, ref, request, functionsOf(found)).finally(progress.end)
     if (view === undefined) throw usageError(timer === undefined ? notFound(args, options) : TIMER_ENDED)
-    return { json: asEventView(view), text: describeEvent(view), ok: true }
+    return { json: asEventView(view), text: describeEvent(view, { isScanned: options.scan === true }), ok: true }
   })
   return addEventName(command, { onlyReads: true })
     .option('--timer <name>', 'after a source: the last event of this timer', withoutLineEnd)

@@ -1,10 +1,10 @@
 import type { Command } from 'commander'
 import { systemClock } from '../../base/clock.ts'
 import { DEV_VARIABLE } from '../../deployment/settings.ts'
-import { pastable } from '../../ops/command-line.ts'
 import { backlogText, endText, rateText } from '../../ops/limit-words.ts'
-import type { Concern } from '../../ops/notice.ts'
+import type { Notice } from '../../ops/notice.ts'
 import { COUNT_NAMES, nameInOutbox } from '../../ops/state-names.ts'
+import { isDanger, isWarning, worstFirst } from '../../ops/status/severity.ts'
 import { asResult, type NotedStatus, type RowCount, readNotedStatus } from '../../ops/status/status.ts'
 import type { Verified } from '../../ops/status/verified.ts'
 import { type QueueDepth, queueName } from '../../ops/store/sqs-queues.ts'
@@ -14,13 +14,12 @@ import { type Io, usageError } from '../io.ts'
 import {
   type Block,
   entries,
-  exact,
   fields,
+  finalReport,
   notChecked,
   notice,
   printReport,
   type Report,
-  render,
   table,
   toPaste,
 } from '../report.ts'
@@ -59,7 +58,28 @@ function interval(given: string | true): number {
   throw usageError('--watch must be a number of seconds, at least 1.')
 }
 
+type Warning = Pick<Notice, 'text' | 'command'>
+
 export function describeStatus(status: NotedStatus, outboxTable: string | undefined): Block {
+  const notes = status.notes.filter((note) => !note.isGuess && !isDanger(note))
+  const problems = [
+    ...status.notes.filter(isDanger),
+    ...worstFirst(status.concerns).map((concern) => ({ ...concern, text: `${concern.text}.` })),
+  ]
+  const next = problems.find(({ command }) => command !== undefined)?.command
+  const describe = ({ text, command }: Warning, n: number): Block => {
+    const comesLater = command === next || command === problems[n + 1]?.command
+    return [`! ${text}`, command !== undefined && !comesLater && toPaste(command)]
+  }
+  return finalReport({
+    verdict: verdictOf(status),
+    list: describeCounts(status, outboxTable),
+    warnings: [...problems.map(describe), ...notes.map(notice), notChecked(status)],
+    next: next && toPaste(next, 'Next: '),
+  })
+}
+
+function describeCounts(status: NotedStatus, outboxTable: string | undefined): Block {
   const { at, pending, waiting, workers, dead, sweepers, consumers, verified } = status
   const outbox: readonly (readonly [string, string])[] = [
     ['outbox table', outboxTable ?? ''],
@@ -86,13 +106,7 @@ export function describeStatus(status: NotedStatus, outboxTable: string | undefi
     { head: 'consumer', wide: true as const },
     ...[COUNT_NAMES.visible, 'in flight', 'dead-letter queue'].map((head) => ({ head, right: true as const })),
   ]
-  return [
-    fields(head),
-    queues.length > 0 && table(columns, queues),
-    describeLimits(status),
-    describeHandlers(status),
-    describeVerdict(status),
-  ]
+  return [fields(head), queues.length > 0 && table(columns, queues), describeLimits(status), describeHandlers(status)]
 }
 
 function rows({ count: amount, capped, oldestMs }: RowCount): string {
@@ -131,23 +145,11 @@ function describeHandlers({ handlers, at }: NotedStatus): Block {
   return entries(['handler', 'retrying', 'waiting', 'dead', 'parked'], lines)
 }
 
-function describeVerdict(status: NotedStatus): Block {
-  const { concerns, notes, handlers, planned = [], unchecked } = status
-  const calm =
-    handlers.length > 0 || planned.some(({ failed, putOff }) => failed ?? putOff)
-      ? 'Events are retrying or waiting. None is overdue yet.'
-      : unchecked
-        ? 'Nothing that was checked needs attention.'
-        : 'Nothing needs attention.'
-  const shown = notes.filter(({ isGuess }) => !isGuess)
-  return [concerns.length === 0 ? calm : concerns.map(describeConcern), shown.map(notice), notChecked(status)]
-}
-
-/** Prints a problem and the command that investigates it, on one line if both fit. */
-function describeConcern({ text, command }: Concern): Block {
-  if (command === undefined) return `! ${text}`
-  return (layout) => {
-    const line = `! ${text}: see \`${pastable(command, layout.systemFlags)}\``
-    return render(line.length <= layout.width ? exact(line) : [`! ${text}:`, toPaste(command)], layout)
-  }
+function verdictOf({ concerns, notes, handlers, planned = [], unchecked }: NotedStatus): string {
+  if (notes.some(isDanger)) return 'A handler cannot commit, so its calls may have been repeated.'
+  if (concerns.length > 0) return `${count(concerns.length, 'problem needs', 'problems need')} attention.`
+  if (handlers.length > 0 || planned.some(({ failed, putOff }) => failed ?? putOff))
+    return 'Events are retrying or waiting. None is overdue yet.'
+  if (notes.some(isWarning)) return 'No event is overdue or dead, but read the notes below.'
+  return unchecked ? 'Nothing that was checked needs attention.' : 'Nothing needs attention.'
 }

@@ -204,7 +204,11 @@ export type { MapConsumer, MapHandler, SystemMap }
 export type Answers = {
   readonly about: About
   readonly pulse: Pulse
-  readonly status: OutboxStatus & { readonly causes: readonly Cause[] }
+  readonly status: OutboxStatus & {
+    readonly causes: readonly Cause[]
+    /** Set if one of the `notes` may need the operator to act. */
+    readonly hasWarnings?: boolean
+  }
   readonly map: SystemMap
   readonly events: EventList
   readonly event: EventDetails

@@ -4,6 +4,7 @@ import type { Concern, NotedConcern } from '../../ops/notice.ts'
 import type { PauseState } from '../../ops/pause/pause.ts'
 import { holdText, pauseText } from '../../ops/status/concerns.ts'
 import type { HandlerStatus } from '../../ops/status/failures.ts'
+import { WORST_FIRST } from '../../ops/status/severity.ts'
 import type { NotedStatus } from '../../ops/status/status.ts'
 import { messagesIn } from '../../ops/status/status-facts.ts'
 import { type ConsumerResources, covers } from '../../ops/system.ts'
@@ -29,30 +30,8 @@ export type Cause = {
 export type Screen = '/verify' | '/dead-letters' | '/retries'
 type Status = Pick<
   NotedStatus,
-  'concerns' | 'handlers' | 'holds' | 'pauses' | 'consumers' | 'dead' | 'verified' | 'planned'
+  'at' | 'concerns' | 'handlers' | 'holds' | 'pauses' | 'consumers' | 'dead' | 'verified' | 'planned'
 >
-
-/**
- * The order of problems in the status banner, most severe first: event loss, a full outage, a partial outage, and
- * problems that may resolve themselves.
- */
-const WORST_FIRST = [
-  'unaccounted',
-  'filling',
-  'no-sweeper',
-  'sweeper',
-  'overdue',
-  'stuck',
-  'late',
-  'held',
-  'dead',
-  'queue',
-  'retrying',
-  'paused',
-  'unread',
-  'verifier',
-  'young',
-] as const
 
 type Ranked = Cause & {
   readonly rank: (typeof WORST_FIRST)[number]
@@ -186,7 +165,7 @@ type Failing = HandlerStatus & { readonly only?: 'letters' | 'retries' }
  * Builds one banner line per error. Handlers that fail with the same error probably share a cause, such as a service
  * outage.
  */
-function aboutFailures({ handlers, holds, pauses }: Status): readonly Ranked[] {
+function aboutFailures({ at, handlers, holds, pauses }: Status): readonly Ranked[] {
   const failing = handlers.flatMap((handler): readonly Failing[] => {
     const { name, failure, ofDead, dead, parked } = handler
     // Pick the error to show for the handler's dead letters. Prefer their own error (`ofDead`), and fall back to the
@@ -219,7 +198,7 @@ function aboutFailures({ handlers, holds, pauses }: Status): readonly Ranked[] {
       ...(first?.failure && { failure: { text: first.failure, example: first.example } }),
       details: [
         ...(some.length > 1 ? some.map((one) => `${one.name}: ${countsOf([one])}`) : []),
-        ...resting.map(pauseText),
+        ...resting.map((pause) => pauseText(pause, at)),
         ...held.slice(0, NAMED_HOLDS).map(holdText),
       ],
       next: { screen: isDead ? '/dead-letters' : '/retries' },
@@ -260,7 +239,7 @@ function isOwnPause(pause: PauseState, handlers: readonly HandlerStatus[]): bool
 }
 
 /** Builds the banner lines for pauses, merging those with the same operator and reason. */
-function aboutPauses({ pauses, handlers }: Status): readonly Ranked[] {
+function aboutPauses({ at, pauses, handlers }: Status): readonly Ranked[] {
   const isToldAbove = (pause: PauseState): boolean =>
     isOwnPause(pause, handlers) && !pauses.some((other) => other.operator && covers(other.name, pause.name))
   const why = ({ operator, reason }: PauseState): string =>
@@ -270,7 +249,7 @@ function aboutPauses({ pauses, handlers }: Status): readonly Ranked[] {
     why,
   )
   return Array.from(causes, ([who, some]): Ranked => {
-    const texts = some.map(pauseText)
+    const texts = some.map((pause) => pauseText(pause, at))
     const open = handlers.filter((one) => openOf(one) > 0 && some.some(({ name }) => covers(name, one.name)))
     return {
       rank: 'paused',

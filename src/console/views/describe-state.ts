@@ -7,7 +7,7 @@ import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { isDeclined } from '../../ledger/format/state.ts'
 import type { HandlerState } from '../../ledger/store/ledger-entries.ts'
 import { failureBeforeTurn, headwayOf, nameOfRow, plannedWait } from '../../ops/planned-waits.ts'
-import { frameText } from '../../ops/show/frame-text.ts'
+import { userFrames } from '../../ops/show/frame-text.ts'
 import type { NameInHandler } from '../../ops/state-names.ts'
 import { count } from '../../ops/words.ts'
 import { limitText } from './limit-text.ts'
@@ -159,9 +159,6 @@ export function failureOf(results: readonly HandlerResult[], stateName: string):
   return isFailed(stateName) ? results.find((one) => one.stateName === stateName)?.failure : undefined
 }
 
-/** Matches the stack frame in which this package calls a handler. It does not match in bundled code. */
-const CALLS_HANDLER = /Object\.run \(.*(dynamodb-outbox.dist|src.handler.define.handler\.ts)/
-
 /**
  * Formats an error's stack trace and causes as lines for display. Omits this package's frames below the handler, and
  * makes paths relative to the working directory.
@@ -170,12 +167,10 @@ export function stackOf(thrown: Thrown | undefined): readonly string[] {
   // Omit the stack of a timeout error, because it shows the timer and not the handler.
   if (thrown === undefined || thrown.message.endsWith(TIMEOUT_SUFFIX)) return []
   const here = pathToFileURL('./').href
-  const at = (frame: string): string => `at ${frameText(frame).replace(here, '')}`
-  const causes = thrown.causes.flatMap(({ name, message, frames }) => [
-    `caused by ${name}: ${message}`,
-    ...frames.map(at),
+  const at = (frame: string): string => `at ${frame.replace(here, '')}`
+  const causes = thrown.causes.flatMap((cause) => [
+    `caused by ${cause.name}: ${cause.message}`,
+    ...userFrames(cause).map(at),
   ])
-  const consumer = thrown.frames.findIndex((frame) => CALLS_HANDLER.test(frame))
-  const own = consumer > 0 ? thrown.frames.slice(0, consumer) : thrown.frames
-  return [...own.map(at), ...causes]
+  return [...userFrames(thrown).map(at), ...causes]
 }

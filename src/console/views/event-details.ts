@@ -65,7 +65,11 @@ export async function readEventDetails(
     runs: dev?.runs(id) ?? [],
     timeline,
     isFanOut: handlers.some((one) => one.paged !== undefined || (isLong && (one.wrote?.length ?? 0) > 0)),
-    notes: [notSentText(view) ?? [], pauses.map((one) => `${pauseText(one)}.`), notes.map(({ text }) => text)].flat(),
+    notes: [
+      notSentText(view) ?? [],
+      pauses.map((one) => `${pauseText(one, system.clock.now())}.`),
+      notes.map(({ text }) => text),
+    ].flat(),
     logCommands: notes.flatMap(({ shell }) => shell ?? []),
     ...(dev && { unchecked: view.unchecked ?? [] }),
   }

@@ -1,4 +1,5 @@
-import { type Concern, noticeText } from '../../ops/notice.ts'
+import { type Concern, type Notice, noticeText } from '../../ops/notice.ts'
+import { isDanger, isWarning } from '../../ops/status/severity.ts'
 import { asResult, readNotedStatus } from '../../ops/status/status.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { deliveries } from '../../ops/verify/words.ts'
@@ -30,9 +31,16 @@ export async function readHealth(
   // Some of the informational messages (`notes`) suggest a CLI command. Append flags such as `--system` and `--region`
   // to those commands here. The browser appends them to all other commands, but it cannot find a command inside a
   // message's plain text.
-  const named = status.notes.filter(({ isGuess }) => !isGuess).map((note) => noticeText(note, systemFlags))
-  if (dev === undefined)
-    return { ...asResult(status), notes: named, causes: findCauses({ ...status, handlers }, system.consumers) }
+  const named = status.notes
+    .filter((note) => !note.isGuess && !isDanger(note))
+    .map((note) => noticeText(note, systemFlags))
+  if (dev === undefined) {
+    const causes = [
+      ...status.notes.filter(isDanger).map(asCause),
+      ...findCauses({ ...status, handlers }, system.consumers),
+    ]
+    return { ...asResult(status), notes: named, causes, hasWarnings: status.notes.some(isWarning) }
+  }
   const broken = dev
     .files()
     .flatMap(({ file, error }) => (error === undefined ? [] : `${file} does not load: ${error}`))
@@ -54,5 +62,15 @@ export async function readHealth(
     ),
   ]
   const all = [...broken.map((text): Concern => ({ kind: 'late', text })), ...concerns]
-  return { ...asResult({ ...status, concerns: all }), causes, notes: [...planned, ...notes], unchecked: [] }
+  return {
+    ...asResult({ ...status, concerns: all }),
+    causes,
+    notes: [...planned, ...notes],
+    hasWarnings: notes.length > 0,
+    unchecked: [],
+  }
+}
+
+function asCause({ text, command }: Notice): Cause {
+  return { mood: 'bad', text, details: [], next: command === undefined ? { screen: '/retries' } : { command } }
 }

@@ -65,7 +65,8 @@ export async function readBacklogs(
     })
     const isExplained = explained.some(({ queueUrl }) => queueUrl === queue.queueUrl)
     const what = `how long the messages of ${name} have waited`
-    if (ageMs === undefined) unchecked.add(`${what}: ${why}`)
+    const advice = queue.inFlight === 0 ? '. None is in flight. If that lasts, run `doctor`' : ''
+    if (ageMs === undefined) unchecked.add(`${what}: ${why}${advice}`)
     else if (!isFifo(queue.queueUrl) && queue.inFlight > 0 && !isExplained && ageMs <= OLD_MESSAGE_MS)
       unchecked.add(`${what}: the age of a standard queue leaves out those that were received three times`)
     const own = planned.filter((one) => consumersOf(one).some(({ queueUrl }) => queueUrl === queue.queueUrl))
@@ -78,6 +79,8 @@ export async function readBacklogs(
 const SWEEPER_LATE_MS = 180_000
 const OLD_MESSAGE_MS = 300_000
 const NAMED_HOLDS = 5
+/** The end of SQS retention is mentioned only once it is this near. */
+const NEAR_DEADLINE_MS = 7 * 86_400_000
 
 /**
  * Turns the data that `status` has collected into problems that need attention (`concerns`) and informational notes.
@@ -106,6 +109,7 @@ export function judgeStatus(
     ],
     notes: [
       ...unrouted.map((row) => ({ kind: 'no-route', text: noRouteText(row) })),
+      ...aboutUnpolled(backlogs),
       ...planned.notes,
       ...aboutLongQueues(facts),
       ...aboutLeftovers(leftover),
@@ -157,14 +161,18 @@ function* aboutOutbox(
   const names = unrouted.map(({ source = '', type = '' }) => `${shellWord(type)} of ${shellWord(source)}`)
   const noRoute = names.length === 0 ? '' : `. No route takes ${names.join(', or ')}`
   for (const concern of overdue(pending, 'a pending event', 'pending'))
-    yield { ...concern, text: concern.text + noRoute }
+    yield { ...concern, text: concern.text + failingText(sweepers) + noRoute }
   yield* overdue(waiting, 'a scheduled event', 'scheduled')
   for (const rows of workers)
     yield* overdue(
       rows,
       `an event for the workers of ${shellWord(rows.source)}`,
       `worker --worker-source=${shellWord(rows.source)}`,
-    ).map((concern) => ({ ...concern, about: 'workers' as const }))
+    ).map((concern) => ({
+      ...concern,
+      text: `${concern.text}. Check whether a worker is running for this source`,
+      about: 'workers' as const,
+    }))
   if (dead.count > 0)
     yield {
       kind: 'dead',
@@ -172,6 +180,13 @@ function* aboutOutbox(
       since: at - (dead.oldestMs ?? 0),
       command: 'dead-letters',
     }
+}
+
+/** Names the destinations that the latest sweeps could not send to. What a stopped sweeper saw may no longer hold. */
+function failingText(sweepers: StatusFacts['sweepers']): string {
+  const current = sweepers.flatMap(({ agoMs, failing = [] }) => (agoMs > SWEEPER_LATE_MS ? [] : failing))
+  const names = new Set(current.map(({ destination, code }) => `${destination} (${code})`))
+  return names.size === 0 ? '' : `. The sweeper could not send to ${[...names].join(', or to ')}`
 }
 
 function* aboutLeftovers(leftover: number): Generator<Notice> {
@@ -186,7 +201,7 @@ function* aboutLeftovers(leftover: number): Generator<Notice> {
 function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts, leftover: number): Generator<Concern> {
   for (const pause of pauses) {
     const command = pause.operator && commandLine('resume', [pause.name])
-    yield { kind: 'paused', text: pauseText(pause), ...omitUndefined({ since: pause.operator?.since, command }) }
+    yield { kind: 'paused', text: pauseText(pause, at), ...omitUndefined({ since: pause.operator?.since, command }) }
   }
   for (const { name, retrying, waiting, overdue, late, since, nextAt = at } of handlers) {
     const command = commandLine('list', [], { state: 'retrying', handler: name })
@@ -244,17 +259,34 @@ function drainsInTime({ planned = [], ageMs = 0, retentionMs = LONGEST_RETENTION
   return planned.length > 0 && planned.every(({ late }) => late === 0) && ageMs < 0.9 * retentionMs
 }
 
+const NOT_POLLED = 'and none is in flight, so its event source mapping may have stopped'
+
+/**
+ * Notes the queues that nothing seems to poll, until their age makes them a problem. A sound queue looks the same for a
+ * moment, so the note needs a message that is over a minute old.
+ */
+function aboutUnpolled(backlogs: readonly Backlog[]): readonly Notice[] {
+  return backlogs
+    .filter(({ inFlight, ageMs = 0 }) => inFlight === 0 && ageMs > 60_000 && ageMs <= OLD_MESSAGE_MS)
+    .map(({ name, visible }) => ({
+      kind: 'unpolled',
+      text: `${name} has ${count(visible, 'message')} queued, and none in flight. If that lasts, check its event source mapping:`,
+      command: 'doctor',
+    }))
+}
+
 function* aboutQueues({ at, consumers }: StatusFacts, backlogs: readonly Backlog[]): Generator<Concern> {
-  for (const { name, queueUrl, ageMs = 0, retentionMs } of backlogs.filter((one) => !drainsInTime(one))) {
+  for (const { name, queueUrl, inFlight, ageMs = 0, retentionMs } of backlogs.filter((one) => !drainsInTime(one))) {
     const orEarlier = isFifo(queueUrl) ? '' : ', or earlier'
     const end =
-      retentionMs === undefined
+      retentionMs === undefined || retentionMs - ageMs > NEAR_DEADLINE_MS
         ? ''
         : `. If the consumer does not receive it again, SQS deletes it at ${time(at - ageMs + retentionMs)}${orEarlier}`
     if (ageMs > OLD_MESSAGE_MS)
       yield {
         kind: 'queue',
-        text: `a message of ${name} has waited for ${duration(ageMs)}${end}`,
+        text: `a message of ${name} has waited for ${duration(ageMs)}${inFlight === 0 ? `, ${NOT_POLLED}` : ''}${end}`,
+        ...(inFlight === 0 && { command: 'doctor' }),
         consumer: name,
         since: at - ageMs,
       }
@@ -265,7 +297,13 @@ function* aboutQueues({ at, consumers }: StatusFacts, backlogs: readonly Backlog
   }
 }
 
-export function pauseText({ name, operator, until = 0, reason, deadline }: PauseState): string {
+/** Describes a pause, with the end of SQS retention only if that is near. */
+export function pauseText(pause: PauseState, now: number): string {
+  const { deadline = now, ...withoutDeadline } = pause
+  return pauseWithDeadline(deadline - now > NEAR_DEADLINE_MS ? withoutDeadline : pause)
+}
+
+export function pauseWithDeadline({ name, operator, until = 0, reason, deadline }: PauseState): string {
   const because = (text?: string): string => (text === undefined ? '' : ` (${text})`)
   const end = operator?.until === undefined ? '' : `, until ${time(operator.until)}`
   const what =

@@ -1,4 +1,5 @@
 import { omitUndefined } from '../../base/options.ts'
+import { type Unfinished, withDeniedCommit } from '../denied-commits.ts'
 import { failureKind } from '../failure-kind.ts'
 import { NO_LEDGER, type Retry } from '../show/list-retries.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
@@ -65,7 +66,9 @@ export type WaitingOf = (waits: PlannedWaits) => readonly OpenEvent[]
 export async function readFailures(
   system: CheckedSystem,
   unchecked: Unchecked,
-): Promise<Failures & { readonly explains: Explains; readonly waitingOf: WaitingOf }> {
+): Promise<
+  Failures & { readonly explains: Explains; readonly waitingOf: WaitingOf; readonly denied: readonly Unfinished[] }
+> {
   if (ledgers(system).length === 0) unchecked.add(NO_LEDGER)
   const [{ letters }, ...open] = await Promise.all([
     readStored(system, { unchecked }),
@@ -86,7 +89,11 @@ export async function readFailures(
   )
   const names = [...new Set([...retries.keys(), ...dead.keys()])].sort()
   const now = system.clock.now()
+  const inBacklogs = open
+    .flatMap((one) => [...one.planned.values()].flat())
+    .map(({ entry, row, error }) => ({ handler: entry.name, reason: error ?? row.failure ?? '' }))
   return {
+    denied: withDeniedCommit(system, [...lists.flat(), ...inBacklogs]),
     handlers: names.map((name) => summarize(name, retries.get(name) ?? [], dead.get(name) ?? [], now)),
     holds: heldGroups(letters),
     explains: (source, row) => open.some(({ explains }) => explains(source, row)),

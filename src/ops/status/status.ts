@@ -3,6 +3,7 @@ import { omitUndefined } from '../../base/options.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS, GRACE_MS, workerShards } from '../../table/row.ts'
 import { inSystem } from '../command-line.ts'
+import { aboutDeniedCommits } from '../denied-commits.ts'
 import { noticeText } from '../notice.ts'
 import { readPauses } from '../pause/pause.ts'
 import { findWorkerSources, type IndexedRow, indexedRows, readHeartbeats } from '../store/dynamo-outbox-rows.ts'
@@ -89,7 +90,7 @@ export async function readNotedStatus(system: OutboxSystem): Promise<NotedStatus
     waiting,
     { workers, waitingGroups },
     { overdueMs: _, ...dead },
-    { explains, waitingOf, ...failures },
+    { explains, waitingOf, denied, ...failures },
     pauses,
     verified,
     wiring,
@@ -127,7 +128,7 @@ export async function readNotedStatus(system: OutboxSystem): Promise<NotedStatus
   return {
     ...facts,
     concerns: [...verdict.concerns, ...aboutWaitingGroups(waitingGroups, verdict.concerns, facts.at), ...stuck],
-    notes: [...verdict.notes, ...shared, ...wiringNotes],
+    notes: [...aboutDeniedCommits(denied, pauses), ...verdict.notes, ...shared, ...wiringNotes],
     ...omitUndefined({ unchecked: ifAny(unchecked) }),
   }
 }

@@ -61,7 +61,7 @@ const ABOUT_EVENT = {
     'which consumers get an event that is not sent yet: no sweeper has stored the routes. All that take its type are named',
   'no-trace': 'where some events were sent: their outbox rows were not found, and no known handler takes them',
   'no-worker':
-    'handlers of workers that have not started: no known ledger has a worker for this type. It has not run yet, or you need to name its ledger (--ledger-table), with dynamodb:Query on it',
+    'handlers of workers that have not started: no known ledger has a worker for this type. If one has run, name its ledger (--ledger-table), with dynamodb:Query on it',
 }
 
 export function doubtText(doubt: Doubt): string {

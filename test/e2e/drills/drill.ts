@@ -41,11 +41,12 @@ export async function openDrill(services: Record<string, Service>, options?: { f
   }
 
   const swept: { routesHash?: string } = {}
+  let hasOwnSweeper = false
 
   /** Types what follows `dynamodb-outbox`, and checks the exit code, and that `grantOperate` allows every request. */
   const type = async (line: string, code = 0): Promise<Typed> => {
     const beat = { at: world.clock.now(), pending: 0, oldestPendingMs: 0, ...swept }
-    await engine.client.send(new UpdateItemCommand(heartbeatUpdate(outboxTable, region, beat)))
+    if (!hasOwnSweeper) await engine.client.send(new UpdateItemCommand(heartbeatUpdate(outboxTable, region, beat)))
     const script = `${COMMAND.map(shellWord).join(' ')} ${line} --outbox-table ${outboxTable} --consumer ${specs.join(' ')}`
     const options = { env: { ...env, DRILL_SKIPPED_MS: String(world.clock.now() - Date.now()) }, maxBuffer: 2 ** 26 }
     const { printed, ...typed } = await new Promise<Typed & { printed: string }>((resolve) =>
@@ -73,6 +74,10 @@ export async function openDrill(services: Record<string, Service>, options?: { f
     ...world,
     env,
     type,
+    /** Leaves the heartbeat to a sweeper that the drill runs. */
+    useOwnSweeper: (): void => {
+      hasOwnSweeper = true
+    },
     /** Stores the routes of the consumers, as the sweeper does. */
     storeRoutes: async (): Promise<void> => {
       const routes = consumers.flatMap(({ name, queueUrl }) =>

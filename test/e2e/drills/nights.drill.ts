@@ -6,6 +6,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
 import { shellWord } from '../../../src/ops/words.ts'
 import { DAY, MINUTE } from '../../support/on-call.ts'
+import { readPages } from '../../support/pages.ts'
 import { upTo } from '../../support/up-to.ts'
 import { openDrill } from './drill.ts'
 import { createProvider } from './provider.ts'
@@ -18,15 +19,13 @@ it('a handler paused for three hours catches up in order after `resume`', async 
   await drill.run(2 * MINUTE)
   expect((await drill.type('pause shop/pya', 1)).words).toMatch(/No sign that shop\/pya .* shop\/pay/)
   const next = await drill.read('operate/runbook.md#a-service-is-down', { 'shop/send-confirmation': 'shop/pay' })
-  await next('pause')
+  expect((await next('pause')).words).toContain('Its oldest event becomes a dead letter')
   drill.deploy()
   const { calls } = provider
   await drill.run(180 * MINUTE)
   expect(provider.calls).toBe(calls)
   const { pauses, concerns } = await drill.json('status', 1)
-  expect(concerns[0].text).toMatch(
-    /shop\/pay is paused by ann .*provider is down.* Its oldest event becomes a dead letter/,
-  )
+  expect(concerns[0].text).toMatch(/shop\/pay is paused by ann .*provider is down\)$/)
   expect(pauses[0].deadline).toBeGreaterThanOrEqual(start + 14 * DAY)
   expect(pauses[0].deadline).toBeLessThan(pauses[0].operator.since + 14 * DAY)
   expect((await drill.type('resume shop --yes', 1)).words).toMatch(/no pause of shop\. ! shop\/pay is paused/)
@@ -63,12 +62,14 @@ async function openPrices(onDeadLetter: 'hold' | 'continue') {
 
 it("`redrive` warns when later events of the dead letter's group were already handled", async () => {
   const { drill, prices, next } = await openPrices('continue')
-  const { out, words } = await next('redrive')
+  const { words } = await next('redrive')
   expect(words).toMatch(/Later events of group .* were handled/)
   await next('redrive')
   await drill.run()
   expect(prices).toEqual([1, 3, 2])
-  const [, replay = ''] = /dynamodb-outbox (replay .*) --outbox-table/.exec(out) ?? []
+  const runbook = (await readPages()).get('docs/operate/runbook.md') ?? ''
+  const [, recipe = ''] = /## Later events[^#]*`(replay .*?)`/.exec(runbook) ?? []
+  const replay = recipe.replace('customer-9', () => shellWord(GROUP))
   expect((await drill.type(replay)).words).toContain('3 finished events may commit again')
   await drill.type(`${replay} --yes`)
   await drill.run()
@@ -99,7 +100,7 @@ it('after a deployment that crashed at startup, `status` explains that messages 
   await drill.run(10 * MINUTE)
   expect(provider.done).toEqual([])
   const explanation = /after a bad deployment.* visibility timeout \(30 min\)/
-  expect((await drill.type('status')).words).toMatch(/needs attention\. Not checked: how long the messages of shop/)
+  expect((await drill.type('status')).words).toMatch(/needs attention\. .* Not checked: how long the messages of shop/)
 
   const cloudWatch = createServer(async (request, response) => {
     const { Namespace, MetricName, Dimensions } = (await json(request)) as Record<string, unknown>
@@ -111,7 +112,7 @@ it('after a deployment that crashed at startup, `status` explains that messages 
   onTestFinished(() => void cloudWatch.close())
   await once(cloudWatch, 'listening')
   drill.env['AWS_ENDPOINT_URL_CLOUDWATCH'] = `http://127.0.0.1:${(cloudWatch.address() as AddressInfo).port}`
-  const { words } = await (await drill.read('operate/runbook.md#a-deployment-was-rolled-back'))('status', 1)
+  const { words } = await (await drill.read('operate/runbook.md#a-batch-is-stuck-in-flight'))('status', 1)
   expect(words).toMatch(/! a message of shop has waited for 1\d min/)
   expect(words).toMatch(explanation)
   await drill.run(21 * MINUTE)

@@ -36,7 +36,8 @@ it("`list` shows a failed event's error while a rate limit delays the retry", as
   const { code, words } = await (await openBacklog())('list --state retrying')
   expect(code).toBe(0)
   expect(words).toMatch(/shop\/send, failed: Error: no credit. Its retry is waiting .* 1 of them has failed/)
-  expect(words).toMatch(/only queued.* about 3 more messages for shop.*--related/)
+  expect(words).toMatch(/only queued.* about 3 more messages for shop/)
+  expect(words).not.toContain('--related')
 })
 
 it('`discard --related` exits with 1 when a DynamoDB write is denied', async () => {

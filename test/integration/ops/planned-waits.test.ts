@@ -41,7 +41,7 @@ describe('the backlog of a rate-limited handler', () => {
     expect([status.concerns, status.handlers, status.unchecked]).toEqual([[], [], undefined])
     expect(status.planned).toMatchObject([{ name: 'c/pay', limit: LIMIT, count: 30 - shop.done.length, late: 0 }])
     expect(textOf(describeStatus(status, undefined))).toMatch(
-      /Nothing needs attention.\nc\/pay has 20 events waiting for a turn under the rate limit provider \(1 run in 1 min\).* The last turn is at about .*, in 20 min \d+ s\.\n/,
+      /^Nothing needs attention.\n[^!]*\nc\/pay has 20 events waiting for a turn under the rate limit provider \(1 run in 1 min\).* The last turn is at about .*, in 20 min \d+ s\.\n/,
     )
     expect(await readHealth(system, undefined)).toMatchObject({
       causes: [],

@@ -25,7 +25,7 @@ it.each([
   ['five seconds old', 5000],
   ['two minutes old', 120_000],
 ])('`status` reports no problem for a busy queue whose oldest message is %s', (_, age) => {
-  expect(render(describeStatus(busy(age), undefined), LAYOUT)).toMatch(/┘\nNothing needs attention\.\n$/)
+  expect(render(describeStatus(busy(age), undefined), LAYOUT)).toMatch(/^Nothing needs attention\.\n.*┘\n$/s)
 })
 
 it('`status` suggests a bad deployment as a possible cause of old SQS messages', () => {

@@ -37,7 +37,7 @@ describe('`status` for a failing, rate-limited handler', () => {
     await shop.run(2.5 * MINUTE)
     expect(await statusOf(shop)).toMatchObject({
       concerns: [],
-      text: expect.stringMatching(/None is overdue yet.\nc\/pay: 3 events have failed, .*: Error: refused/),
+      text: expect.stringMatching(/None is overdue yet.\n[^!]*\nc\/pay: 3 events have failed, .*: Error: refused/),
     })
     await shop.run(2 * MINUTE)
     for (const _ of upTo(5)) {
@@ -123,7 +123,7 @@ describe('`status` for a failing, rate-limited handler', () => {
     shop.handle = () => Promise.reject(retryLater())
     await shop.order(upTo(20))
     await shop.run(10 * MINUTE)
-    expect((await statusOf(shop)).text).toMatch(/None is overdue yet.\nc\/pay has put off 10 events/)
+    expect((await statusOf(shop)).text).toMatch(/None is overdue yet.\n[^!]*\nc\/pay has put off 10 events/)
     await shop.run(29 * MINUTE)
     expect((await statusOf(shop)).concerns).toEqual([])
     while (shop.runs.length <= 40) await shop.run(MINUTE)

@@ -1,0 +1,38 @@
+import type { NotedConcern, Notice } from '../notice.ts'
+
+/**
+ * The order of problems in `status` and the console, most severe first: event loss, a full outage, a partial outage,
+ * and problems that may resolve themselves.
+ */
+export const WORST_FIRST = [
+  'unaccounted',
+  'filling',
+  'no-sweeper',
+  'sweeper',
+  'overdue',
+  'stuck',
+  'late',
+  'held',
+  'dead',
+  'queue',
+  'retrying',
+  'paused',
+  'unread',
+  'verifier',
+  'young',
+] as const
+
+export function worstFirst(concerns: readonly NotedConcern[]): readonly NotedConcern[] {
+  const rank = ({ kind, about }: NotedConcern): number => WORST_FIRST.indexOf(about === 'verifier' ? about : kind)
+  return concerns.toSorted((a, b) => rank(a) - rank(b))
+}
+
+/** Whether a note warns of repeated effects, and so comes before every problem. */
+export function isDanger({ kind }: Notice): boolean {
+  return kind === 'denied-commit'
+}
+
+/** Whether a note may need the operator to act, so that "Nothing needs attention" would contradict it. */
+export function isWarning({ kind, isGuess }: Notice): boolean {
+  return !isGuess && kind !== 'planned'
+}

@@ -1,0 +1,92 @@
+import { mkdtemp, readFile, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { CreateTableCommand } from '@aws-sdk/client-dynamodb'
+import { SNSClient } from '@aws-sdk/client-sns'
+import { expect, it, onTestFinished } from 'vitest'
+import { on } from '../../../src/consumer/index.ts'
+import type { RetryList } from '../../../src/ops/index.ts'
+import { createSweeper } from '../../../src/relay/index.ts'
+import { createSnsPublisher } from '../../../src/relay/publishers/sns-publisher.ts'
+import { createTableInput, LEDGER_TABLE } from '../../../src/table/definition.ts'
+import { awsError } from '../../support/faults.ts'
+import { MINUTE } from '../../support/on-call.ts'
+import { upTo } from '../../support/up-to.ts'
+import { openDrill } from './drill.ts'
+import { createProvider } from './provider.ts'
+
+const NAMES = { 'shop/send-confirmation': 'shop/charge' }
+
+it('after a denied commit, `status` warns of repeated calls, and the saved list says whom to refund', async () => {
+  const charges: unknown[] = []
+  const charge = on('order.placed', 'charge', async ({ id, key }, { commit }) => {
+    charges.push(key)
+    await commit([{ Put: { TableName: 'payments', Item: { pk: { S: id }, sk: { S: '-' } } } }])
+  })
+  const drill = await openDrill({ shop: { handlers: [charge] } })
+  const { dynamo } = drill.system
+  await dynamo.send(new CreateTableCommand(createTableInput('payments', LEDGER_TABLE)))
+  dynamo.middlewareStack.add(
+    (next) => (args) =>
+      JSON.stringify(args.input).includes('"TableName":"payments"')
+        ? Promise.reject(awsError('AccessDeniedException'))
+        : next(args),
+    { name: 'deny' },
+  )
+  const keys = upTo(9).map((n) => `order/${n}`)
+  for (const key of keys) await drill.write({ key, group: key })
+  await drill.run(20 * MINUTE)
+  expect(charges.length).toBeGreaterThan(2 * keys.length)
+
+  const danger = /! shop\/charge has run for 9 events, but could not commit.* save the list/
+  const { words } = await (await drill.read('operate/runbook.md#oldestmessage'))('status', 1)
+  expect(words).toMatch(/^A handler cannot commit.* Next: dynamodb-outbox pause shop\/charge/)
+  expect(words).toMatch(danger)
+  const service = await drill.read('operate/runbook.md#a-service-is-down', NAMES)
+  expect((await service('list')).words).toMatch(danger)
+  await service('pause')
+  charges.length = 0
+  drill.skip(MINUTE)
+  await drill.run(20 * MINUTE)
+  expect(charges).toEqual([])
+
+  const folder = await mkdtemp(join(tmpdir(), 'drill-'))
+  onTestFinished(() => rm(folder, { recursive: true }))
+  const file = join(folder, 'saved.json')
+  await (await drill.read('operate/runbook.md#a-commit-is-denied', { ...NAMES, 'denied.json': file }))('list')
+  const { items }: RetryList = JSON.parse(await readFile(file, 'utf8'))
+  expect(items.map(({ key }) => key).sort()).toEqual(keys)
+  await drill.type(`discard ${items[0]?.id} --handler shop/charge --retrying --reason charged --yes`)
+  dynamo.middlewareStack.remove('deny')
+  await service('resume')
+  await drill.run(15 * MINUTE)
+  expect(charges.sort()).toEqual(keys.filter((key) => key !== items[0]?.key))
+  await drill.type('status')
+  await (await drill.read('operate/runbook.md#check-for-lost-events'))('verify')
+})
+
+it('`status` names a topic whose KMS key denies the relay', async () => {
+  const drill = await openDrill({ shop: { handlers: [createProvider().handler('pay')] } })
+  let isDenied = true
+  const sns = Object.assign(new SNSClient({ region: 'eu-central-1' }), {
+    send: async ({ input }: { readonly input: { readonly PublishBatchRequestEntries: readonly object[] } }) =>
+      isDenied
+        ? Promise.reject(awsError('KMSAccessDeniedException'))
+        : { Successful: input.PublishBatchRequestEntries },
+  })
+  const to = createSnsPublisher({ client: sns, topicArn: 'arn:aws:sns:eu-central-1:123456789012:orders' })
+  const { dynamo: client, outboxTable: tableName } = drill.system
+  const logger = { info: () => {}, warn: () => {}, error: () => {} }
+  const sweep = createSweeper({ client, tableName, routes: [{ to }], clock: drill.clock, logger })
+  drill.useOwnSweeper()
+  for (const n of upTo(5)) await drill.write({ key: `order/${n}` })
+  drill.skip(13 * MINUTE)
+  await sweep({}, { getRemainingTimeInMillis: () => MINUTE })
+  const { words } = await (await drill.read('operate/runbook.md#oldestpending'))('status', 1)
+  expect(words).toMatch(/! a pending event is overdue .* could not send to \S*orders \(KMSAccessDenied\)/)
+
+  isDenied = false
+  drill.skip(MINUTE)
+  await sweep({}, { getRemainingTimeInMillis: () => MINUTE })
+  expect((await drill.type('status')).words).not.toContain('KMS')
+})

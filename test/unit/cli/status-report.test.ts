@@ -1,0 +1,51 @@
+import { expect, it } from 'vitest'
+import { describeStatus } from '../../../src/cli/commands/status.ts'
+import { render } from '../../../src/cli/report.ts'
+import type { Notice } from '../../../src/ops/notice.ts'
+import { judgeStatus } from '../../../src/ops/status/concerns.ts'
+import type { StatusFacts } from '../../../src/ops/status/status-facts.ts'
+
+const DAY = 86_400_000
+const NONE = { count: 0, capped: false }
+const LISTS = { consumers: [], sweepers: [], workers: [], handlers: [], holds: [], pauses: [] }
+
+function print(more: Partial<StatusFacts>, queues: Parameters<typeof judgeStatus>[1] = [], extra: Notice[] = []) {
+  const facts = { at: 0, pending: NONE, waiting: NONE, dead: NONE, ...LISTS, ...more }
+  const { concerns, notes } = judgeStatus(facts, queues, {})
+  const status = { ...facts, concerns, notes: [...notes, ...extra] }
+  return render(describeStatus(status, undefined), { width: 999, systemFlags: '' })
+}
+
+const queued = (ageMs: number | undefined, inFlight = 0): string =>
+  print({}, [
+    { name: 'shop', queueUrl: 'a.fifo', visible: 5, inFlight, ageMs, retentionMs: 14 * DAY, isExplained: true },
+  ])
+
+it('prints the verdict first, then the worst problem, and last its command', () => {
+  const pauses = [{ name: 'shop/pay', ledgerTable: 'ledger', operator: { by: 'ann', since: 0 } }]
+  const queue = { name: 'shop', queueUrl: 'a.fifo', visible: 5, inFlight: 0, ageMs: DAY, isExplained: true }
+  expect(print({ pauses }, [queue])).toMatch(
+    /^2 problems need attention\.\nat .*\n! a message.*\n! shop\/pay is paused.*\n.* resume shop\/pay\nNext: .* doctor\n$/,
+  )
+})
+
+it.each(['no-route', 'unrouted', 'unfinished-replay', 'leftover', 'different-limits', 'long-queue'])(
+  'does not say that nothing needs attention beside a note of the kind %s',
+  (kind) => expect(print({}, [], [{ kind, text: 'Look.' }])).toMatch(/^No event is overdue or dead, but.*Look\.\n$/s),
+)
+
+it('names `doctor` for a queue with nothing in flight, once a message is known to be a minute old', () => {
+  for (const age of [120_000, DAY]) expect(queued(age)).toMatch(/in flight.*doctor\n$/s)
+  for (const text of [queued(undefined), queued(5000), queued(DAY, 1)]) expect(text).not.toContain('doctor')
+})
+
+it('mentions the end of SQS retention only in its last week', () => {
+  const paused = (deadline: number): string =>
+    print({ pauses: [{ name: 'shop', ledgerTable: 'ledger', operator: { by: 'ann', since: 0 }, deadline }] })
+  for (const text of [queued(6 * DAY), paused(8 * DAY)]) expect(text).not.toContain('SQS')
+  for (const text of [queued(8 * DAY), paused(6 * DAY)]) expect(text).toMatch(/SQS.* 1970-01-07/)
+})
+
+it('asks whether a worker is running if its rows are overdue', () => {
+  expect(print({ workers: [{ ...NONE, source: 'jobs', overdueMs: DAY }] })).toContain('whether a worker is running')
+})
