@@ -1,5 +1,5 @@
 import { commandLine, type Flags } from '../ops/command-line.ts'
-import { MAX_EVENTS, type OvertakenGroup, type UnaccountedEvent } from '../ops/verify/findings.ts'
+import type { OvertakenGroup, UnaccountedEvent } from '../ops/verify/findings.ts'
 import type { VerifyResult } from '../ops/verify/verify.ts'
 import {
   countTexts,
@@ -8,18 +8,23 @@ import {
   expiredText,
   groupNotice,
   headline,
+  judge,
+  lookedUp,
   orderWarning,
   REPLAY_WARNING,
   repairTexts,
   worstFirst,
 } from '../ops/verify/words.ts'
-import { type Block, exact, firstOf, notChecked, notice, table, toPaste } from './report.ts'
+import { shellWord } from '../ops/words.ts'
+import { type Block, exact, finalReport, firstOf, notChecked, notice, table, toPaste } from './report.ts'
 
 type Asked = {
   readonly action: 'repair' | 'accept' | undefined
   readonly afterSeconds: number
   /** The flags that select what `verify` checks. Suggested commands repeat them, so that they cover the same events. */
   readonly flags: Flags
+  /** Names the system that an action changes. */
+  readonly target: Block
 }
 
 const MAX_LISTED = 50
@@ -27,57 +32,81 @@ const MAX_GROUPS = 10
 
 export function describeVerified(result: VerifyResult, asked: Asked): Block {
   const { unaccounted, events, noted, notes = [], warnings = [] } = result
-  const all = noted?.count ?? unaccounted
-  return [
-    headline(result),
-    describeEvents(noted?.events ?? events, all),
-    countTexts(result, asked.afterSeconds),
-    notes.map((note) => `Note: ${note}`),
-    notChecked(result),
-    asked.action === 'repair' && describeOvertaken(result.overtaken ?? []),
-    warnings.map((warning) => `! ${warning}`),
-    asked.action === 'repair' ? describeRepair(result, asked) : describeVerdict(result, asked),
-    describePurge(result, asked),
-    all > MAX_EVENTS && asked.action !== undefined && 'The numbers for each handler below cover only the first 1,000.',
-  ]
+  const isRepair = asked.action === 'repair'
+  const isDone = (noted ?? result.repaired) !== undefined
+  return finalReport({
+    verdict: describeVerdict(result, asked),
+    list: [
+      describeEvents(noted?.events ?? events, noted?.count ?? unaccounted),
+      unaccounted > 0 && !isDone && DOUBT,
+      countTexts(result, asked.afterSeconds),
+      asked.target,
+    ],
+    dangers: [isRepair && describeOvertaken(result.overtaken ?? []), ...warnings.map((warning) => `! ${warning}`)],
+    warnings: [...notes.map((note) => `Note: ${note}`), notChecked(result)],
+    next: [describeNext(result, asked), describePurge(result, asked)],
+  })
 }
 
 const verifyLine = ({ flags }: Asked, more: Flags = {}): string => commandLine('verify', [], { ...flags, ...more })
 
+const DOUBT = 'An unaccounted event may only be late: `status` shows whether its queue has a backlog.'
+
+function describeVerdict(result: VerifyResult, { action }: Asked): Block {
+  const { unaccounted, noted, planned, repaired = 0 } = result
+  const counts = planned ?? { ...result, repaired }
+  if (noted?.count) return `${deliveries(noted.count)} accepted. An event that is still in its queue runs as usual.`
+  if (action === 'repair' && (unaccounted > 0 || (counts.resent ?? counts.notResent) !== undefined))
+    return [planned && headline(result), repairTexts(counts, planned === undefined)]
+  if (unaccounted === 0) return [`${judge(result).text}.`, lookedUp(result) > 0 && headline(result)]
+  return [
+    headline(result),
+    action === 'accept' && `${deliveries(unaccounted)} would be accepted, and never sent again.`,
+  ]
+}
+
 function describeEvents(events: readonly UnaccountedEvent[], all: number): Block {
   if (events.length === 0) return ''
   const listed = events.slice(0, MAX_LISTED)
+  const hasKeys = listed.some(({ key }) => key !== undefined)
   const hasExpired = listed.some(({ expired }) => expired !== undefined)
   const columns = [
     { head: 'event' },
-    { head: 'consumer' },
+    ...(hasKeys ? [{ head: 'key' }] : []),
     { head: 'not finished by', wide: true as const },
     ...(hasExpired ? [{ head: 'row has expired', wide: true as const }] : []),
   ]
-  const rows = listed.map(({ id, consumer, handlers, expired }) =>
-    [id, consumer, handlers.join(', ') || '?', expired ? expiredText(expired) : ''].slice(0, columns.length),
-  )
+  const rows = listed.map((event) => [
+    event.id,
+    ...(hasKeys ? [event.key === undefined ? '' : shellWord(event.key)] : []),
+    handlersText(event),
+    ...(hasExpired ? [event.expired ? expiredText(event.expired) : ''] : []),
+  ])
   const more = `… and ${(all - rows.length).toLocaleString('en')} more (--json lists ${all > events.length ? `the first ${events.length.toLocaleString('en')}` : 'all'})`
   return [table(columns, rows), all > rows.length && exact(more)]
 }
 
-const DOUBT =
-  'Unaccounted means that a handler should have finished the event, and has not. It may only be late: `status` shows whether its queue has a backlog.'
+/** Lists the handlers, and their consumer unless their names already say it. */
+function handlersText({ consumer, handlers }: UnaccountedEvent): string {
+  if (handlers.length === 0) return `${consumer} (no known handler)`
+  return handlers.join(', ') + (handlers.every((name) => name.startsWith(`${consumer}/`)) ? '' : ` (in ${consumer})`)
+}
 
-function describeVerdict(result: VerifyResult, asked: Asked): Block {
-  const { unaccounted, noted } = result
-  if (noted !== undefined && noted.count > 0)
-    return `${deliveries(noted.count)} accepted. An event that is still in its queue runs as usual.`
-  const repair = toPaste(verifyLine(asked, { repair: true }))
-  if (unaccounted === 0) return withoutLoss(result)
-  if (asked.action === 'accept')
-    return [DOUBT, `${deliveries(unaccounted)} would be accepted, and never sent again. Add --yes to do it.`]
+function describeNext(result: VerifyResult, asked: Asked): Block {
+  const { repaired = 0, resent = 0 } = result.planned ?? result
+  if (asked.action === 'repair') {
+    if (repaired + resent === 0) return ''
+    return result.planned
+      ? 'Add --yes to do it.'
+      : ['Check again when the handlers have run:', toPaste(verifyLine(asked))]
+  }
+  if (result.unaccounted === 0) return ''
+  if (asked.action === 'accept') return 'Add --yes to do it.'
   return [
-    DOUBT,
-    'To send them again, start with this dry run:',
-    repair,
-    'Or give them up, so that no repair sends them. This is a dry run too:',
+    'To give the unaccounted events up, start with this dry run:',
     toPaste(verifyLine(asked, { accept: true, reason: 'not needed' })),
+    'To send them again, start with this one:',
+    toPaste(verifyLine(asked, { repair: true })),
   ]
 }
 
@@ -92,25 +121,6 @@ function describePurge(result: VerifyResult, asked: Asked): Block {
     return ['If a queue was purged, start with this dry run:', toPaste(verifyLine(asked, { ...all, repair: true }))]
   const next = verifyLine(asked, { ...all, repair: asked.action === 'repair' })
   return young && ['To look up the newest events too, as after a purge:', toPaste(next)]
-}
-
-function withoutLoss({ ok, waiting, unknown }: VerifyResult): string {
-  if (!ok) return 'No loss was found, but not everything could be checked.'
-  return waiting + unknown === 0
-    ? 'Every event is accounted for.'
-    : 'No event is unaccounted, among those that were looked up.'
-}
-
-function describeRepair(result: VerifyResult, asked: Asked): Block {
-  const { planned, repaired = 0, unaccounted } = result
-  const counts = planned ?? { ...result, repaired }
-  if (unaccounted === 0 && counts.resent === undefined && counts.notResent === undefined) return withoutLoss(result)
-  const next = planned ? 'Add --yes to do it.' : ['Check again when the handlers have run:', toPaste(verifyLine(asked))]
-  return [
-    planned && unaccounted > 0 && DOUBT,
-    repairTexts(counts, planned === undefined),
-    counts.repaired + (counts.resent ?? 0) > 0 && next,
-  ]
 }
 
 function describeOvertaken(groups: readonly OvertakenGroup[]): Block {

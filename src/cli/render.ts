@@ -2,7 +2,7 @@ import Table from 'cli-table3'
 import { chunksOf } from '../base/chunks.ts'
 import { escapeBidi } from '../ops/printable.ts'
 import type { ScanEstimate } from '../ops/store/scan.ts'
-import { scanText } from '../ops/words.ts'
+import { isTinyScan, scanText } from '../ops/words.ts'
 import type { Io } from './io.ts'
 
 /** Breaks text into lines between words. A word that is longer than a line stays whole, so that you can copy it and search for it. */
@@ -154,12 +154,12 @@ function together(rows: readonly Row[]): Table.Cell[][] {
 }
 
 /**
- * Returns an `onEstimate` callback that prints the size of a table scan and approves it. It does not prompt, because
- * the user has already asked for the scan.
+ * Returns an `onEstimate` callback that approves a table scan, and prints its size unless it is tiny. It does not
+ * prompt, because the user has already asked for the scan.
  */
 export function consentToScan(io: Io): (estimate: ScanEstimate) => boolean {
   return (estimate) => {
-    io.err(`Reading the whole table: ${scanText(estimate)}.\n`)
+    if (!isTinyScan(estimate)) io.err(`Reading the whole table: ${scanText(estimate)}.\n`)
     return !io.signal.aborted
   }
 }

@@ -52,6 +52,11 @@ export function groupText({ source = '', group }: { readonly source?: string; re
   return group === undefined ? 'a group' : `group ${shellWord(group)} of ${shellWord(source)}`
 }
 
+/** Whether a scan is too cheap to mention. */
+export function isTinyScan({ readUnits }: { readonly readUnits: number }): boolean {
+  return readUnits <= 2000
+}
+
 /** Formats the size and cost of a table scan, for example `about 1,200 rows, 1.4 MB, 180 read units`. */
 export function scanText({ rows, bytes, readUnits }: Readonly<Record<'rows' | 'bytes' | 'readUnits', number>>): string {
   return `about ${count(rows, 'row')}, ${size(bytes)}, ${count(readUnits, 'read unit')}`

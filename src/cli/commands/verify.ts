@@ -39,6 +39,9 @@ export function verifyCommand(io: Io): Command {
   const command = systemCommand<Options>(about, io, async ({ system, target, options }) => {
     const { yes = false } = options
     const action = actionOf(options)
+    const names = system.consumers.map(({ name }) => name)
+    if (options.except?.some((name) => !names.includes(name)))
+      throw usageError(`--except must name one of the system's consumers: ${names.join(', ') || 'none'}.`)
     const progress = showProgress(io, 'rows read')
     const request: VerifyOptions = {
       ...settingsOf(options),
@@ -51,17 +54,26 @@ export function verifyCommand(io: Io): Command {
     }
     checkVerify(checkSystem('verify', system), { ...request, ...act })
     if (yes) announce(io, target)
-    const asking = action === 'repair' ? { ...act, dryRun: !yes } : yes && act
+    const { afterSeconds = AFTER_SECONDS.default } = request
+    // The dry run of --accept is a plain check. With `afterSeconds`, it leaves out recent events, as --yes will.
+    const asking = action === 'repair' ? { ...act, dryRun: !yes } : action && { afterSeconds, ...(yes && act) }
     const found = await verify(system, { ...request, ...asking }).finally(progress.end)
     const result = { ...found, ok: found.ok && target.leftAlone.length === 0 }
     const tally = createTally()
     for (const { consumer, handlers } of result.noted?.events ?? result.events)
       for (const handler of handlers.length === 0 ? [consumer] : handlers) tally.add(handler, 'unaccounted')
-    const { afterSeconds = AFTER_SECONDS.default } = request
-    const asked = { action, afterSeconds, flags: { 'after-seconds': request.afterSeconds, except: request.except } }
+    const flags = { 'after-seconds': request.afterSeconds, except: request.except }
+    // The counts are from before the action, and cover only the listed events.
+    const hasCounts = !yes && result.events.length === result.unaccounted
+    const asked = {
+      action,
+      afterSeconds,
+      flags,
+      target: action && describeTarget(target, hasCounts ? tally : createTally()),
+    }
     return {
       json: action === undefined ? result : withTarget(result, target, tally),
-      text: [describeVerified(result, asked), action && describeTarget(target, tally)],
+      text: describeVerified(result, asked),
       ok: result.ok,
     }
   })

@@ -48,7 +48,7 @@ export function createVerifyRuns(
 ): VerifyRuns {
   let latest: { run: VerifyRun; readonly stop: AbortController } | undefined
 
-  const run = async (afterSeconds: number, act: VerifyOptions = {}): Promise<VerifyResult> => {
+  const run = async (afterSeconds: number, act?: VerifyOptions): Promise<VerifyResult> => {
     const own: NonNullable<typeof latest> = {
       run: { afterSeconds, began: system.clock.now(), seen: 0 },
       stop: new AbortController(),
@@ -60,7 +60,9 @@ export function createVerifyRuns(
     const signal = AbortSignal.any([closed, own.stop.signal])
     const onProgress = (seen: number): void => note({ seen })
     try {
-      const result = await verify(system, { afterSeconds, signal, onProgress, onEstimate: () => true, ...act })
+      // Like the command without --after-seconds, the default check compares recent events with their queues.
+      const age = act === undefined && afterSeconds === AFTER_SECONDS.default ? {} : { afterSeconds }
+      const result = await verify(system, { ...age, signal, onProgress, onEstimate: () => true, ...act })
       note({ result, ended: system.clock.now() })
       return result
     } catch (error) {

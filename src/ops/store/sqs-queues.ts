@@ -134,6 +134,18 @@ export async function readQueueDepth(client: SQSClient, queueUrl: string): Promi
   }
 }
 
+/** Adds up a queue's visible, in-flight and delayed messages. Rejects with the AWS SDK's errors. */
+export async function countAllMessages(client: SQSClient, queueUrl: string): Promise<number> {
+  const names = [
+    'ApproximateNumberOfMessages',
+    'ApproximateNumberOfMessagesNotVisible',
+    'ApproximateNumberOfMessagesDelayed',
+  ] as const
+  const request = new GetQueueAttributesCommand({ QueueUrl: queueUrl, AttributeNames: [...names] })
+  const { Attributes = {} } = await client.send(request)
+  return names.reduce((sum, name) => sum + Number(Attributes[name] ?? 0), 0)
+}
+
 /**
  * Polls a dead-letter queue that SQS reports as empty, because SQS's counts can be a minute old. Returns the number of
  * messages seen, at most ten, and leaves them visible. AWS SDK errors are passed through.

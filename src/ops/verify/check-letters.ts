@@ -65,7 +65,9 @@ export function createLetterCheck(check: Check, ledger: LedgerTable): (entry: Op
       if (isExcused) tally.waiting += 1
       else if (accepted) tally.accepted += 1
       else addUnaccounted(tally, found)
-      return accepted ? [] : [{ found, isExcused, recipient, names: event, traces, lane: entry.groupHash }]
+      return accepted
+        ? []
+        : [{ found, isExcused, recipient, names: event, key: event?.key, traces, lane: entry.groupHash }]
     }
   }
 

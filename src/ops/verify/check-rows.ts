@@ -191,7 +191,7 @@ function countSeen(counting: Counting, recipient: Recipient, event: KeptEvent, s
   if (!isExcused) addUnaccounted(tally, found)
   const { source, group } = event
   const lane = group === undefined ? key.pk : groupHash({ source, group })
-  return { found, isExcused, recipient, event, names: event, traces: seen.traces, lane }
+  return { found, isExcused, recipient, event, names: event, key: event.eventKey, traces: seen.traces, lane }
 }
 
 /** Classifies an event, and records in `lane` whether it delays the later events of its FIFO group. */

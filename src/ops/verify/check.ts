@@ -12,7 +12,8 @@ export const AFTER_SECONDS = { min: 0, max: 14 * 86_400, default: OVERDUE_MS / 1
 export type CheckOptions = {
   /**
    * Events that were sent less than this many seconds ago are not checked, because they may still be on their way. From
-   * 0 to 14 days. Default: 21600, which is six hours.
+   * 0 to 14 days. Default: 21600, which is six hours. Without this option, `repair` and `accept`, the result has a
+   * warning if a consumer has far more unfinished recent events than its queue has messages.
    */
   readonly afterSeconds?: number
   /** Consumers to skip, by their `name` in the system. Their events count as `unknown`. Default: none. */
@@ -45,6 +46,8 @@ export type Loss = {
   readonly event?: KeptEvent
   /** The event's source, type, group and sequence number. Undefined if the message is not a valid event. */
   readonly names: Pick<EventNames, 'source' | 'type' | 'group' | 'sequence'> | undefined
+  /** The event's key. It is not part of `found`, which the verifier stores and logs. */
+  readonly key: string | undefined
   /** The consumer's ledger records for this event, one per handler. */
   readonly traces: readonly ConsistentRecord[]
   /** Ordering key: events with the same value must be resent in order. */

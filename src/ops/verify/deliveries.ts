@@ -17,6 +17,8 @@ export type KeptEvent = SentEvent &
     /** The id in the event's body. It differs from the ledger id only for events written by another program. */
     readonly ownId: string
     readonly key: RowKey
+    /** The key that the producer gave the event. It may be personal data, so the verifier must not store it. */
+    readonly eventKey?: string
     /** When the relay marked the event's row as relayed, in epoch milliseconds. */
     readonly sentAt: number
     /**
@@ -105,6 +107,6 @@ export function keptEvent(image: RowImage): KeptEvent | undefined {
     sentAt: row.sent?.at ?? 0,
     wasRedriven: (numberOf(image['redrives']) ?? 0) > 0,
     expires: row.expiresAt ?? Number.POSITIVE_INFINITY,
-    ...omitUndefined({ group, sequence, life }),
+    ...omitUndefined({ group, sequence, life, eventKey: event.key }),
   }
 }

@@ -5,6 +5,8 @@ import type { UnknownReason } from '../wiring/recipients.ts'
 /** A possibly lost event: a consumer's handlers should have finished it, but have not. */
 export type UnaccountedEvent = {
   readonly id: string
+  /** The event's key. Absent if it has none, and in the daily verifier's records, which store no keys. */
+  readonly key?: string
   /** The consumer's `name` in the system's `consumers`. */
   readonly consumer: string
   /**

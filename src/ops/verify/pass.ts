@@ -50,7 +50,7 @@ export type Visit = ProgressOptions & {
    */
   readonly onLosses?: (losses: readonly Loss[]) => unknown
   /** Called with each batch of scanned outbox items, after `onLosses`. */
-  readonly onRows?: (images: readonly RowImage[]) => void
+  readonly onRows?: (images: readonly RowImage[]) => unknown
 }
 
 /** Maximum number of outbox rows to check and count in one step. */
@@ -94,14 +94,14 @@ export async function continuePass(check: Check, pass: Pass, visit: Visit = {}):
     pass.letters[name] = true
   }
 
-  if (system.outboxTable === undefined) unchecked.add('which events were sent: the system has no `outboxTable`')
+  if (system.outboxTable === undefined) unchecked.add('which events were sent: the system has no outbox table')
   const checkRows = createRowCheck(check)
   for await (const images of pass.whole ? [] : stepsOf(system, pass.after)) {
     if (signal?.aborted) return
     const count = await checkRows(images)
     pass.after = keyOf(images.at(-1))
     await endStep(images.length, count(pass.tally, pass.lane))
-    onRows?.(images)
+    await onRows?.(images)
   }
   noteUnchecked()
   pass.whole = true

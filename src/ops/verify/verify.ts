@@ -23,6 +23,7 @@ import { eventOf, hasExpired, type KeptLosses, noLosses, totalOf } from './kept-
 import { CONCURRENT_READS } from './look-up.ts'
 import { createOrderWatch } from './overtaken-groups.ts'
 import { beginPass, continuePass, type Pass, type Visit } from './pass.ts'
+import { watchRecentEvents } from './recent-losses.ts'
 import { createOutcomes, createRepair, type RepairCounts } from './repair.ts'
 
 type Signed = {
@@ -110,7 +111,7 @@ export async function verify(outbox: OutboxSystem, options: VerifyOptions): Prom
   if (system.outboxTable !== undefined) {
     if (onEstimate === undefined) throw new OutboxError('INVALID_USE', NEEDS_SCAN)
     if (!(await onEstimate(await estimateVerify(system)))) {
-      addUnchecked(tally, 'all events: `onEstimate` has not agreed to read the table')
+      addUnchecked(tally, 'all events: the scan of the table was declined')
       return findingsOf(tally)
     }
   }
@@ -137,6 +138,7 @@ async function findLosses({ check, pass, earlier, options }: Run, visit: Visit):
   const { tally } = pass
   const onLosses = (losses: readonly Loss[]): unknown => {
     earlier?.note(losses)
+    addKeys(tally.events, losses)
     return visit.onLosses?.(losses)
   }
   await continuePass(check, pass, { ...visit, ...omitUndefined({ signal, onProgress }), onLosses })
@@ -149,6 +151,14 @@ async function findLosses({ check, pass, earlier, options }: Run, visit: Visit):
   tally.events.push(...rest.listed.slice(0, MAX_EVENTS - tally.events.length).map((loss) => eventOf(loss, now)))
   for (const note of earlier.notes) addNote(tally, note)
   return rest
+}
+
+/** Adds their keys to the listed events. The verifier shares the scan, but not this step, so it stores no key. */
+function addKeys(events: UnaccountedEvent[], losses: readonly Loss[]): void {
+  for (const { found, key } of losses) {
+    const at = events.indexOf(found)
+    if (at >= 0 && key !== undefined && key !== found.id) events[at] = { ...found, key }
+  }
 }
 
 function countGone({ listed, counted }: KeptLosses, now: number): number {
@@ -180,14 +190,21 @@ async function findAndRepair(run: Run): Promise<VerifyResult> {
     }
     if (send) await send(losses)
   }
-  const rest = await findLosses(run, { onLosses, onRows: order.noteRows })
+  const isDefault = repair === undefined && options.afterSeconds === undefined
+  const recent = isDefault ? await watchRecentEvents(check) : undefined
+  const onRows: Visit['onRows'] = (images) => {
+    order.noteRows(images)
+    return recent?.noteRows(images)
+  }
+  const rest = await findLosses(run, { onLosses, onRows })
+  for (const note of recent?.notes() ?? []) addNote(pass.tally, note)
   const gone = countGone(rest, check.times().now)
   outcomes.add('gone', { amount: gone })
   outcomes.add('unknown', { amount: totalOf(rest) - gone })
   if (gone > 0 && repair === undefined)
     addNote(pass.tally, `A repair cannot send ${gone} of these events, because the outbox table no longer has them.`)
   const findings = { ...findingsOf(pass.tally), ...omitUndefined({ overtaken: ifAny(await order.groups()) }) }
-  if (repair === undefined) return findings
+  if (repair === undefined) return { ...findings, ...omitUndefined({ warnings: ifAny(recent?.warnings() ?? []) }) }
   if (!dryRun) return { ...findings, ...outcomes.counts(), ...omitUndefined({ warnings: ifAny(warnings) }) }
   const crowded = await Promise.all(
     Array.from(messages, async ([{ name, queueUrl }, more]) => {

@@ -1,6 +1,7 @@
 import { commandLine } from '../command-line.ts'
 import type { Notice } from '../notice.ts'
 import { COUNT_NAMES } from '../state-names.ts'
+import type { MaybeWarned } from '../wiring/handler-names.ts'
 import type { UnknownReason } from '../wiring/recipients.ts'
 import type { Rename } from '../wiring/renames.ts'
 import { count, duration, groupText, shellWord, time } from '../words.ts'
@@ -48,8 +49,24 @@ export function excused({ waiting, young = 0 }: Findings): number {
   return waiting - young
 }
 
+/** The verdict of a check, without a final period. It is `good` only if events were looked up, and all seems well. */
+export function judge(result: Findings & MaybeWarned): {
+  readonly mood: 'good' | 'warning' | 'bad'
+  readonly text: string
+} {
+  const { ok, unaccounted, waiting, unknown, warnings = [] } = result
+  if (unaccounted > 0) return { mood: 'bad', text: `${deliveries(unaccounted)} unaccounted` }
+  if (lookedUp(result) === 0) return { mood: 'warning', text: 'Nothing was looked up, so a loss cannot be ruled out' }
+  if (warnings.length > 0) return { mood: 'warning', text: 'Some events need a closer look' }
+  if (!ok) return { mood: 'warning', text: 'No loss was found, but not everything could be checked' }
+  if (waiting + unknown > 0) return { mood: 'good', text: 'No event is unaccounted, among those that were looked up' }
+  return { mood: 'good', text: 'Every event is accounted for' }
+}
+
 export function headline(findings: Findings): string {
-  return `Looked up ${number(lookedUp(findings))} of ${deliveries(findings.checked)}: ${number(findings.unaccounted)} unaccounted.`
+  const { checked, unaccounted } = findings
+  const found = unaccounted > 0 ? `: ${number(unaccounted)} unaccounted` : ''
+  return `Looked up ${number(lookedUp(findings))} of ${deliveries(checked)}${found}.`
 }
 
 /** Formats one sentence for each nonzero count that the headline does not include. */

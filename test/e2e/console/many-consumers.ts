@@ -78,7 +78,8 @@ export async function showManyConsumers(page: Page): Promise<void> {
 
     await open(page, 'Verify')
     await shows(page, 'The daily check: 2 deliveries unaccounted')
-    await shows(page, 'read unit')
+    await shows(page, 'Check now')
+    assert.equal(await page.getByText('read unit').count(), 0, 'the cost of a tiny scan is shown')
     await checkAll(page, 'verify --repair --after-seconds 0 --system Shop/Outbox')
     assert.equal(await page.getByRole('button', { name: 'Repair' }).count(), 0)
     await examine(page, 'verify')

@@ -40,6 +40,31 @@ it('`verify` finds and resends the events that were lost when a queue was purged
   await drill.expectOk()
 })
 
+it('a plain `verify` notices a purge that nobody knows of, and its last command leads to the repair', async () => {
+  const { handler, runs } = createRecorder()
+  const drill = await open([handler('pay')], runs)
+  const lastCommand = ({ out }: { readonly out: string }): string =>
+    /dynamodb-outbox (.*?) --outbox-table.*\n$/.exec(out)?.[1] ?? expect.fail(out)
+  await drill.send('before')
+  await drill.run()
+  const keys = Array.from({ length: 6 }, (_, n) => `order/${n}`)
+  for (const key of keys) await drill.send(key)
+  drill.skip(10 * MINUTE)
+  expect((await drill.type('verify')).words).not.toContain('may be lost')
+  drill.queue.purge()
+
+  const first = await drill.type('verify')
+  expect(first.words).toMatch(
+    /^Nothing was looked up.* ! shop has not finished 6 recent events, but its queue has 0 messages/,
+  )
+  const listed = await drill.type(lastCommand(first), 1)
+  for (const key of keys) expect(listed.words).toContain(key)
+  const repaired = await drill.type(`${lastCommand(listed)} --yes`, 1)
+  await drill.run()
+  expect(runs.toSorted()).toEqual(['before', ...keys].map((key) => `pay ${key}`))
+  expect((await drill.type(lastCommand(repaired))).words).toMatch(/^Every event is accounted for/)
+})
+
 it('`verify` finds and resends a redriven dead letter that was lost in a queue purge', async () => {
   const { handler, runs, refusing } = createRecorder()
   const drill = await open([handler('pay'), handler('mail')], runs)

@@ -111,7 +111,7 @@ describe('commands that only read', () => {
     const refused = await run('list', '--state', 'relayed')
     expect(refused).toMatchObject({ code: EXIT.refused, err: expect.stringContaining('--scan') })
     const scanned = await run('list', '--state', 'relayed', '--scan')
-    expect(scanned.err).toMatch(/Reading the whole table: about/)
+    expect(scanned.err).toBe('')
     expect(scanned.out).toContain('k1')
     expect(await json('list', '--state', 'dead')).toMatchObject({ rows: [{ key: 'k4' }], more: false })
   })
@@ -203,7 +203,7 @@ describe('commands that change something', () => {
     const plan = { replayed: 0, whole: false, estimate: { readUnits: expect.any(Number) } }
     expect(await json(...REPLAY)).toMatchObject(plan)
     const counted = await run(...REPLAY, '--scan')
-    expect(counted.err).toMatch(/^Reading the whole table: about \d+ rows?, .*\.\n$/)
+    expect(counted.err).toBe('')
     expect(counted.out).toContain('2 events would be replayed')
     for (const more of ['--type nothing', '--from 2030-01-01 --to 2031-01-01'])
       expect(await json(...REPLAY, '--scan', ...more.split(' '))).toMatchObject({ replayed: 0, left: 0 })

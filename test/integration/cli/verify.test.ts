@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
+import { consentToScan } from '../../../src/cli/render.ts'
 import { runCommand } from '../../support/command-line.ts'
 import { openCommanded } from '../../support/commanded.ts'
 import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
@@ -29,17 +30,17 @@ async function open() {
 it('`verify` resends a lost event only with --repair --yes', async () => {
   const { type, id, run, runs, where } = await open()
   const young = await runCommand(['verify', ...where])
-  expect(young).toMatchObject({ code: 0, out: expect.stringMatching(/^Looked up 0 of 2 deliveries: 0 unaccounted.\n/) })
+  expect(young).toMatchObject({ code: 0, out: expect.stringMatching(/^Nothing was looked up/) })
   expect(young.out).toContain('Not looked up: 2 (sent in the last 6 h)')
   expect(young.out).not.toMatch(/Every event|on the way/)
   expect(young.out).toContain('  dynamodb-outbox verify --after-seconds 0 --outbox-table')
   const found = await type()
-  expect(found).toMatchObject({ code: 1, words: expect.stringContaining(`${id} shop shop/pay`) })
-  expect(found.words).toContain('It may only be late')
+  expect(found).toMatchObject({ code: 1, words: expect.stringContaining(`${id} 1 shop/pay`) })
+  expect(found.words).toContain('may only be late')
   expect(JSON.parse((await type('--json')).out)).toMatchObject({ ok: false, checked: 2, events: [{ id }] })
 
   const plan = await type('--repair')
-  expect(plan.words).toContain('1 delivery would be sent again. Add --yes')
+  expect(plan.words).toMatch(/^Looked up .* 1 delivery would be sent again\. .* Add --yes to do it\. $/)
   expect(plan.words).toMatch(
     /overwrite a newer state, or set a timer .* suits only handlers that keep the latest state/,
   )
@@ -50,7 +51,12 @@ it('`verify` resends a lost event only with --repair --yes', async () => {
   expect(plan.words).toMatch(/System: .* Region: eu-central-1. shop\/pay: 1 unaccounted/)
   await run()
   expect(runs).toEqual(['pay 2'])
-  expect(await type('--repair', '--yes')).toMatchObject({ code: 1, words: expect.stringContaining('1 delivery sent') })
+  const sent = await type('--repair', '--yes')
+  expect(sent).toMatchObject({
+    code: 1,
+    out: expect.stringMatching(/^1 delivery sent.*\n {2}dynamodb-outbox verify [^\n]*\n$/s),
+  })
+  expect(sent.out).not.toContain('unaccounted')
   await run()
   expect(runs).toEqual(['pay 2', 'pay 1'])
   expect(await type()).toMatchObject({ code: 0, words: expect.stringContaining('Every event is accounted for.') })
@@ -109,6 +115,13 @@ it('`verify --accept` acknowledges a lost event only when run with --reason and 
   expect(await type()).toMatchObject({ code: 0, words: expect.stringContaining('Accepted: 1.') })
 })
 
+it('the cost of a scan is printed unless it is tiny', () => {
+  const printed: string[] = []
+  const consent = consentToScan({ err: (text: string) => printed.push(text), signal: AbortSignal.any([]) } as never)
+  for (const rows of [200, 1_000_000]) expect(consent({ rows, bytes: rows * 1024, readUnits: rows / 8 })).toBe(true)
+  expect(printed).toEqual(['Reading the whole table: about 1,000,000 rows, 976.6 MB, 125,000 read units.\n'])
+})
+
 it('`verify` rejects invalid flags before scanning the outbox table', async () => {
   const { type } = await open()
   for (const [flags, message] of [
@@ -116,10 +129,10 @@ it('`verify` rejects invalid flags before scanning the outbox table', async () =
     ['--accept --yes', '--accept needs --reason'],
     ['--repair --accept', 'not both'],
     ['--after-seconds 6h', '--after-seconds must be a whole number'],
-    ['--except shp', "the system's consumers: shop"],
+    ['--except shp', "--except must name one of the system's consumers: shop"],
   ] as const) {
-    const { code, err } = await type(...flags.split(' '))
+    const { code, err, out } = await type(...flags.split(' '))
     expect([code, err], flags).toEqual([2, expect.stringContaining(message)])
-    expect(err).not.toContain('Reading')
+    expect(out).toBe('')
   }
 })

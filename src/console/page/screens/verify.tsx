@@ -1,7 +1,7 @@
 import { useSignal } from '@preact/signals'
 import { useContext, useEffect } from 'preact/hooks'
 import type { ScanEstimate } from '../../../ops/store/scan.ts'
-import { count, duration, scanText } from '../../../ops/words.ts'
+import { count, duration, isTinyScan, scanText } from '../../../ops/words.ts'
 import type { VerifyRun } from '../../views/verify-runs.ts'
 import { ActionButton, Failure, useAbout } from '../parts.tsx'
 import { act, useAnswer } from '../server.ts'
@@ -34,7 +34,7 @@ export function VerifyScreen() {
         <h2>Has each event reached each of its handlers?</h2>
         <p>
           A check reads the whole outbox table, and changes nothing.
-          {!isDev && estimate && ` That is ${scanText(estimate)}.`}
+          {!isDev && estimate && !isTinyScan(estimate) && ` That is ${scanText(estimate)}.`}
         </p>
         <Failure text={error.value ?? price.error.value} />
         {run !== undefined && run.ended === undefined ? (

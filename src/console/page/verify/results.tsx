@@ -1,14 +1,22 @@
 import type { Verified } from '../../../ops/status/verified.ts'
 import type { UnaccountedEvent } from '../../../ops/verify/findings.ts'
 import type { VerifyResult } from '../../../ops/verify/verify.ts'
-import { countTexts, deliveries, excused, expiredText, headline, repairTexts } from '../../../ops/verify/words.ts'
+import {
+  countTexts,
+  deliveries,
+  excused,
+  expiredText,
+  headline,
+  judge,
+  repairTexts,
+} from '../../../ops/verify/words.ts'
 import type { VerifyRun } from '../../views/verify-runs.ts'
 import { eventAddress, Failure, NameList, Table, Time, Unchecked } from '../parts.tsx'
 import { Overtaken, Settle } from './settle.tsx'
 
 export function RunResult({ run, again }: { readonly run: VerifyRun; readonly again: () => Promise<void> }) {
   const { result, error, ended, afterSeconds } = run
-  const [mood, verdict] = result === undefined ? ['bad', 'The check has failed'] : judge(result)
+  const { mood, text: verdict } = result === undefined ? { mood: 'bad', text: 'The check has failed' } : judge(result)
   return (
     <section class={`verdict ${mood}`}>
       <div class="line">
@@ -18,6 +26,11 @@ export function RunResult({ run, again }: { readonly run: VerifyRun; readonly ag
         </small>
       </div>
       <Failure text={error} />
+      {result?.warnings?.map((warning) => (
+        <p key={warning} class="failure">
+          {warning}
+        </p>
+      ))}
       {result && <Counts result={result} afterSeconds={afterSeconds} />}
       {result?.repaired !== undefined && (
         <>
@@ -43,23 +56,13 @@ export function RunResult({ run, again }: { readonly run: VerifyRun; readonly ag
   )
 }
 
-/**
- * Chooses the color and headline of a `verify` result. It is green only if no event appears to be lost (unaccounted)
- * and everything could be checked.
- */
-function judge({ ok, unaccounted, waiting, unknown }: VerifyResult): readonly [mood: string, headline: string] {
-  if (unaccounted > 0) return ['bad', `${deliveries(unaccounted)} unaccounted`]
-  if (!ok) return ['warning', 'No loss was found, but not everything could be checked']
-  if (waiting + unknown > 0) return ['good', 'No event is unaccounted, among those that were looked up']
-  return ['good', 'Every event is accounted for']
-}
-
 function Counts({ result, afterSeconds }: { readonly result: VerifyResult; readonly afterSeconds: number }) {
   const { notes = [], unchecked } = result
   const lines = [
     `${headline(result)} A delivery is one event for one consumer.`,
     ...countTexts(result, afterSeconds),
     ...notes,
+    ...(result.young ? ['To look up the newest events too, as after a purge, check events of any age.'] : []),
   ]
   return (
     <>
@@ -74,8 +77,9 @@ function Counts({ result, afterSeconds }: { readonly result: VerifyResult; reado
 /** Shows the stored result of the verifier, which has fewer details than a manual run. */
 export function StoredResult({ verified }: { readonly verified: Verified }) {
   const { at, checked, lookedUp, unaccounted, unknown, unchecked, isLate } = verified
-  const isWhole = at !== undefined && !isLate && unchecked.length === 0
-  const found = at === undefined ? 'it has not finished yet' : 'no loss was found'
+  const isWhole = at !== undefined && !isLate && lookedUp !== 0 && unchecked.length === 0
+  const outcome = lookedUp === 0 ? 'nothing was looked up' : 'no loss was found'
+  const found = at === undefined ? 'it has not finished yet' : outcome
   return (
     <section class={`verdict ${unaccounted > 0 ? 'bad' : isWhole ? 'good' : 'warning'}`}>
       <div class="line">
@@ -128,6 +132,7 @@ function LossTable({ events }: { readonly events: readonly UnaccountedEvent[] })
       empty="Their ids are not stored."
       columns={{
         Event: ({ id }) => <a href={eventAddress(id)}>{id}</a>,
+        ...(events.some(({ key }) => key) && { Key: ({ key }: UnaccountedEvent) => key }),
         Consumer: ({ consumer }) => consumer,
         'Not finished by': ({ handlers }) =>
           handlers.length === 0 ? 'no known handler' : <NameList names={handlers} />,

@@ -94,7 +94,7 @@ describe('a handler whose ledger row has expired is not blamed', () => {
     await redrive(shop.system, ALL)
     shop.skip(7 * HOUR)
     expect(await invokeVerifier(shop)).toMatchObject({ unaccounted: 1 })
-    expect((await check(shop)).events).toEqual([{ id, consumer: 'c', handlers: ['c/pay'] }])
+    expect((await check(shop)).events).toEqual([{ id, key: 'dead', consumer: 'c', handlers: ['c/pay'] }])
     expect(await owedBy(shop, { id })).toEqual(['c/pay'])
     await shop.run(HOUR)
     expect(await check(shop)).toMatchObject({ ok: true })

@@ -20,7 +20,7 @@ describe('`verify`', () => {
     expect(await world.check()).toEqual({ ...CLEAN, checked: 4, waiting: 4, young: 4 })
     world.skip(LATER)
     const before = await world.scan(world.ledger.tableName)
-    const events = [lost(id, 'shop/mail', 'shop/pay')]
+    const events = [{ ...lost(id, 'shop/mail', 'shop/pay'), key: 'lost' }]
     expect(await world.check()).toEqual({ ...CLEAN, ok: false, checked: 4, unaccounted: 1, events })
     expect(await world.scan(world.ledger.tableName)).toEqual(before)
     world.skip(4 * DAY)

@@ -100,7 +100,7 @@ describe('`verify` still reports a lost event', () => {
     await world.run()
     world.queue.purge()
     world.skip(4 * HOUR + LATER)
-    expect((await world.check()).events).toEqual([lost(id, 'shop/pay')])
+    expect((await world.check()).events).toEqual([{ ...lost(id, 'shop/pay'), key: '1' }])
   })
 
   it('if an earlier event of its group was redriven and has not run yet', async () => {
@@ -137,7 +137,7 @@ describe('`verify` still reports a lost event', () => {
     await discard(world.system, ALL)
     world.queue.purge()
     world.skip(LATER)
-    expect((await world.check()).events).toEqual([lost(id, 'shop/pay')])
+    expect((await world.check()).events).toEqual([{ ...lost(id, 'shop/pay'), key: '2' }])
   })
 })
 

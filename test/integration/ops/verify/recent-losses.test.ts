@@ -1,0 +1,147 @@
+import { describe, expect, it } from 'vitest'
+import { createVerifyRuns } from '../../../../src/console/views/verify-runs.ts'
+import { retryLater } from '../../../../src/consumer/index.ts'
+import { type OutboxSystem, pause, redrive, type VerifyOptions, verify } from '../../../../src/ops/index.ts'
+import { checkSystem } from '../../../../src/ops/system.ts'
+import { judge } from '../../../../src/ops/verify/words.ts'
+import { waitFor } from '../../../../src/testing/wait.ts'
+import { awsError } from '../../../support/faults.ts'
+import { through } from '../../../support/through.ts'
+import { LATER, openWatched } from '../../../support/verified.ts'
+import { ANN, contains, fail, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/wired-shop.ts'
+
+const WARNING = expect.stringContaining('c has not finished 6 recent events, but its queue has 0 messages.')
+
+/** A consumer that has run once, and has six events of two groups in its queue. */
+async function open(options: Parameters<typeof openWiredShop>[0] = {}) {
+  const shop = openWiredShop(options)
+  shop.fix()
+  await shop.order(['first'])
+  for (let n = 0; n < 6; n++) await shop.write({ key: String(n), group: `g${n % 2}` })
+  await shop.relayPending()
+  shop.skip(6 * MINUTE)
+  const check = (more: VerifyOptions = {}, change: Partial<OutboxSystem> = {}) =>
+    verify({ ...shop.direct, ...change }, { onEstimate: () => true, ...more })
+  const before = (request: string, act: () => unknown) => ({
+    dynamo: through(shop.direct.dynamo, async ({ name }, send) => {
+      if (name === request) await act()
+      return send()
+    }),
+  })
+  return { shop, check, before }
+}
+
+describe('after a purge of recent events', () => {
+  it.for([true, false])('`verify` warns, and keeps its counts and `ok` (FIFO: %s)', async (fifo) => {
+    const { shop, check } = await open({ fifo, consumers: ['c', 'busy'], names: ['pay', 'mail'] })
+    shop.queue.purge()
+    const result = await check()
+    expect(result).toEqual({ ...(await check({ afterSeconds: 21_600 })), ok: true, warnings: [WARNING] })
+    expect(judge(result)).toEqual({ mood: 'warning', text: expect.stringMatching(/^Nothing was looked up/) })
+    expect(judge({ ...result, young: 6 }).mood).toBe('warning')
+  })
+
+  it("the console's default check warns too", async () => {
+    const { shop } = await open()
+    shop.queue.purge()
+    const runs = createVerifyRuns(checkSystem('test', shop.direct), String)
+    runs.start({ afterSeconds: 21_600 })
+    await waitFor(() => runs.latest()?.ended !== undefined)
+    expect(runs.latest()?.result?.warnings).toEqual([WARNING])
+  })
+
+  it('only the default check warns, until the loss is accepted', async () => {
+    const { shop, check } = await open()
+    shop.queue.purge()
+    for (const options of [{ afterSeconds: 3600 }, { except: ['c'] }, { repair: WHY }, { accept: WHY }])
+      expect((await check(options)).warnings).toBeUndefined()
+    expect((await check()).warnings).toEqual([WARNING])
+    await check({ afterSeconds: 0, accept: WHY })
+    expect((await check()).warnings).toBeUndefined()
+  })
+
+  it('`verify` warns only above twice the count, and skips a long queue with a note', async () => {
+    const { shop, check } = await open()
+    shop.queue.purge()
+    for (const body of 'ab') shop.send(body)
+    expect((await check()).warnings).toEqual([expect.stringContaining('has 2 messages')])
+    shop.send('c')
+    expect((await check()).warnings).toBeUndefined()
+    for (let n = 0; n < 998; n++) shop.send('more')
+    expect(await check()).toMatchObject({ ok: true, notes: [expect.stringContaining('over 1,000 messages')] })
+  })
+
+  it('a queue or ledger that cannot be read gives only a note', async () => {
+    const { shop, check, before } = await open()
+    shop.queue.purge()
+    const refuse = () => Promise.reject(awsError('InternalError'))
+    for (const change of [{ sqs: through(shop.direct.sqs, refuse) }, before('BatchGetItem', refuse)]) {
+      const { ok, warnings, notes } = await check({}, change)
+      expect([ok, warnings, notes]).toEqual([true, undefined, [expect.stringContaining('could not be read')]])
+    }
+  })
+})
+
+describe('`verify` does not warn', () => {
+  const handleWith = (handle: WiredShop['handle']) => (shop: WiredShop) => {
+    shop.handle = handle
+  }
+  const wait = (): never => {
+    throw retryLater(3600)
+  }
+  it.for([
+    ['retries', { maxAttempts: 100 }, handleWith(fail)],
+    ['waits', {}, handleWith(wait)],
+    ['dead and parked events', { onDeadLetter: 'hold' }, handleWith(fail)],
+    ['a rate limit', { rateLimit: { runs: 1, perSeconds: 3600 } }, () => {}],
+    ['a pause', {}, (shop: WiredShop) => pause(shop.direct, { ...ANN, name: 'c' })],
+  ] as const)('about a backlog, or %s', async ([, handler, prepare]) => {
+    const { shop, check } = await open({ handler })
+    await prepare(shop)
+    for (let checks = 0; checks < 5; checks++) {
+      const { warnings, notes } = await check()
+      expect([warnings, notes]).toEqual([undefined, undefined])
+      await shop.run(7 * MINUTE)
+    }
+  })
+
+  it('about delayed messages', async () => {
+    const { shop, check } = await open({ fifo: false })
+    shop.queue.purge()
+    for (const MessageBody of 'abc') shop.queue.accept({ MessageBody, DelaySeconds: 900 })
+    expect((await check()).warnings).toBeUndefined()
+  })
+
+  it('about events that SQS may not have counted yet', async () => {
+    const { shop, check } = await open()
+    await shop.run()
+    await shop.write({ key: 'new' })
+    await shop.relayPending()
+    shop.queue.purge()
+    shop.skip(4 * MINUTE)
+    expect((await check()).warnings).toBeUndefined()
+  })
+
+  it('about dead letters that are redriven after the count', async () => {
+    const { shop, check, before } = await open()
+    shop.handle = fail
+    await shop.run()
+    const redriving = before('Scan', () => redrive(shop.direct, { ...ANN, select: { handler: 'c/pay' } }))
+    expect((await check({}, redriving)).warnings).toBeUndefined()
+    shop.queue.purge()
+    shop.skip(6 * MINUTE)
+    expect((await check()).warnings).toEqual([WARNING])
+  })
+})
+
+it('`verify` returns the key of a lost event, but the daily verifier neither stores nor reports it', async () => {
+  const world = await openWatched()
+  const id = await world.lose({ key: 'ann@example.com', group: 'g' })
+  world.skip(LATER)
+  const report = await world.invoke()
+  const stored = (await world.scan(world.system.outboxTable)).filter(({ pk }) => pk?.S?.startsWith('H#'))
+  const { verified } = await world.status()
+  expect(verified?.events).toMatchObject([{ id }])
+  expect(contains([report, stored, verified], 'ann@')).toBe(false)
+  expect((await world.check()).events).toMatchObject([{ id, key: 'ann@example.com' }])
+})
