@@ -60,10 +60,10 @@ export function doctorCommand(io: Io): Command {
         text: [
           options.fix && describeTarget(target, createTally()),
           describeVersions(versions, checked.clock.now()),
-          findings.length === 0 ? 'No problems found.' : shown.map(describeFinding),
+          shown.map(describeFinding),
           fixes.map(describeFix),
-          nextStep(findings, options),
           notes,
+          options.fix && options.yes && findings.length > 0 ? afterFix(fixes) : nextStep(findings, options),
         ],
         ok: open.every(({ advice, note }) => note || (advice && !options.strict)),
       }
@@ -103,16 +103,26 @@ function describeFix({ finding: { resource, wrong, ownFunction }, outcome, reaso
   return `changed, but AWS does not show it yet: ${resource} ${wrong}. Run \`doctor\` again in a minute.`
 }
 
-function nextStep(findings: readonly Finding[], { fix, yes, strict }: Options): Block {
-  if (findings.length === 0 || (fix && yes)) return ''
+const CHANGE_THE_CODE = "Check your stack's code, and change it too, or a later deployment can undo the fix."
+
+function afterFix(fixes: readonly AppliedFix[]): Block {
+  return fixes.some(({ outcome, finding }) => outcome !== 'refused' && !finding.ownFunction) && CHANGE_THE_CODE
+}
+
+function nextStep(findings: readonly Finding[], { fix, strict }: Options): Block {
   const fixable = findings.filter((finding) => finding.fix !== undefined).length
   const advice = findings.filter((finding) => finding.advice && !finding.note).length
   const problems = findings.filter((finding) => !finding.advice).length
   const sentences = [
-    `${problems === 0 ? 'No problems' : count(problems, 'problem')} found.`,
+    `${problems === 0 ? 'No problems' : count(problems, 'problem')} found${problems === 0 ? ' in the configuration' : ''}.`,
     advice > 0 && `${count(advice, 'finding is', 'findings are')} advice.`,
     problems === 0 && advice > 0 && !strict && 'To exit with 1 for advice, add --strict.',
   ]
-  const fixAll = [`This fixes ${fixable} of them, and changes nothing else:`, toPaste('doctor --fix --yes')]
-  return [sentences.filter(Boolean).join(' '), fixable > 0 && fixAll]
+  const fixAll = [
+    fix && CHANGE_THE_CODE,
+    `This fixes ${fixable} of them, and changes nothing else:`,
+    toPaste('doctor --fix --yes'),
+  ]
+  const seeEvents = ['To see whether events are being handled, run:', toPaste('status')]
+  return [sentences.filter(Boolean).join(' '), problems === 0 && seeEvents, fixable > 0 && fixAll]
 }

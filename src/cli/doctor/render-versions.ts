@@ -8,7 +8,7 @@ const UNKNOWN = { older: `older than ${FIRST_RECORDED}`, 'no-record': 'no record
 /**
  * Prints each deployed version of this package, with the components (relay, sweeper, consumers) that run it. A consumer
  * records its version only when it receives events, so a note follows if a consumer's version is missing or may be out
- * of date.
+ * of date. If all records agree, it prints one line.
  */
 export function describeVersions(versions: readonly PartVersion[], now: number): Block {
   const isOld = ({ lastSeen = now }: PartVersion): boolean => now - lastSeen >= RECENT_MS
@@ -18,6 +18,12 @@ export function describeVersions(versions: readonly PartVersion[], now: number):
     const detail = isOld(one) || hasTwo ? `seen ${duration(now - lastSeen)} ago` : reason
     const what = part === 'command' ? 'this command' : [part, name].filter(Boolean).join(' ')
     return detail === undefined ? what : `${what} (${detail})`
+  }
+  const isKnown = (one: PartVersion): boolean => one.version !== undefined && !isOld(one)
+  if (!isMixed(versions) && versions.every(({ unknown }) => unknown !== 'unread')) {
+    const doubted = versions.filter((one) => !isKnown(one)).map(partText)
+    const but = doubted.length === 0 ? '' : ` No recent record: ${doubted.join(', ')}.`
+    return `All recorded package versions are ${versions[0]?.version}.${but}`
   }
   const groups = Map.groupBy(versions, ({ version, unknown = 'no-record' }) => version ?? UNKNOWN[unknown])
   const lines = Array.from(groups, ([version, parts]): Field => [`  ${version}`, parts.map(partText).join(', ')])

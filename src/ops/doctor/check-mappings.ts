@@ -17,6 +17,7 @@ const MAX_AGE_SECONDS = 82_800
 const DAY_SECONDS = 86_400
 
 const ONLY_SWEEPER = 'Only the sweeper delivers events, up to 3 minutes late.'
+const MAY_BE_MOVING = 'A move of a handler disables a mapping on purpose: keep it disabled until the move is done.'
 const NOT_HANDLED = 'No event is handled. Messages stay in the queue until they expire.'
 const DELETES =
   'Events are lost: Lambda deletes the whole batch, also the messages that must be retried or must wait. `verify` finds them.'
@@ -80,7 +81,7 @@ export function checkQueueMappings(consumer: ConsumerFacts): readonly Finding[] 
   }
   return [first, ...others.filter(isEnabled)].flatMap((mapping) => {
     const resource = `mapping of consumer ${name} (${mapping.id})`
-    const settings = commonSettings(mapping, NOT_HANDLED, effectOf(mapping))
+    const settings = commonSettings(mapping, `${NOT_HANDLED} ${MAY_BE_MOVING}`, effectOf(mapping))
     return [
       ...findWrong(resource, mapping.id, settings),
       ...checkNoFilter(resource, mapping, ownFunction),

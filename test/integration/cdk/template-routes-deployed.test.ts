@@ -107,6 +107,6 @@ it('`doctor --strict` finds no problem', async ({ onTestFinished }) => {
   }))
 
   const { code, out, err } = await runCommand(['doctor', '--strict'])
-  expect([code, out]).toEqual([EXIT.ok, expect.stringContaining('No problems found.')])
+  expect([code, out]).toEqual([EXIT.ok, expect.stringContaining('No problems found')])
   expect(err.replaceAll(/\s+/g, ' ')).toContain(`Looked at the outbox ${aws.outboxTable} and 0 consumers.`)
 })

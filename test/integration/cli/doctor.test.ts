@@ -156,7 +156,9 @@ it('`doctor` fails on advisory findings only with --strict', async () => {
   const { code, out } = await doctor()
   expect([code, out.replaceAll(/\s+/g, ' ')]).toEqual([
     EXIT.ok,
-    expect.stringMatching(/notifies no one.*\(advice\).*No problems found. 1 finding is advice.*--strict/),
+    expect.stringMatching(
+      /notifies no one.*\(advice\).*No problems found in the configuration. 1 finding is advice.*--strict.*dynamodb-outbox status/,
+    ),
   ])
   const strict = await doctor('--strict', '--json')
   expect(strict.code).toBe(EXIT.incomplete)
@@ -439,11 +441,7 @@ it('`doctor` prints a note when components run different package versions', asyn
   }
   const same = await beat({ packageVersion: PACKAGE_VERSION })
   expect(String(same.notes)).not.toContain('versions')
-  expect((await doctor()).out).toMatch(
-    new RegExp(
-      `^Versions of dynamodb-outbox, except in code that only writes events:\\n +${PACKAGE_VERSION} +this command, sweeper`,
-    ),
-  )
+  expect((await doctor()).out).toContain(`All recorded package versions are ${PACKAGE_VERSION}.`)
   const mixed = await beat({ packageVersion: '9.0.0' })
   expect(mixed).toMatchObject({ code: same.code, findings: same.findings })
   expect(mixed.versions).toContainEqual(expect.objectContaining({ part: 'sweeper', version: '9.0.0' }))
@@ -465,7 +463,7 @@ it('`doctor --strict` passes even if a consumer runs a different package version
   await createManifests({ client, tableName, clock }, 86_400, '9.0.0')({ outline, version: 'canary', queueUrl })
   expect(await doctor('--strict')).toMatchObject({
     code: EXIT.ok,
-    out: expect.stringMatching(/9\.0\.0 +consumer c0.*No problems found.*Several versions/s),
+    out: expect.stringMatching(/9\.0\.0 +consumer c0.*Several versions.*No problems found/s),
   })
 })
 
@@ -475,6 +473,14 @@ it("`doctor` checks 25 consumers without exceeding the Lambda API's rate limit",
   const { code, out } = await doctor('--json')
   expect([code, lambda.refused, lambda.accepted.length]).toEqual([EXIT.incomplete, 0, 75])
   expect(JSON.parse(out).findings).toMatchObject([{ resource: expect.stringContaining('c24') }, { advice: true }])
+})
+
+it("`doctor --fix` says that a move disables a mapping on purpose, and to change the stack's code", async () => {
+  const { lambda } = await deploy(1)
+  lambda.disabled.add('function-0')
+  for (const flags of [['--fix'], ['--fix', '--yes']])
+    expect((await doctor(...flags)).out.replace(/\s+/g, ' ')).toMatch(/disables a mapping on purpose.*stack's code/)
+  expect(lambda.disabled.size).toBe(0)
 })
 
 it("two concurrent readDeployment calls together stay under the Lambda API's rate limit", async () => {

@@ -12,7 +12,7 @@ export function Findings() {
     <section>
       <h2>Deployment</h2>
       <Failure text={error.value} />
-      {findings?.length === 0 && <p>No problems found.</p>}
+      {findings?.length === 0 && <p>No problems found in the configuration. The status above shows the events.</p>}
       <Bounded items={findings ?? []} noun="findings" isUrgent={({ severity }) => severity === 'error'}>
         {(shown) =>
           shown.map(({ severity, resource, wrong, effect, property, ...fix }) => (

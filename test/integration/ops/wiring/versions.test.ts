@@ -71,7 +71,7 @@ it('consumers and the sweeper record their package version when they run', async
     { part: 'consumer', name: 'shop', version: PACKAGE_VERSION },
     { part: 'consumer', name: 'mail', unknown: 'no-record' },
   ])
-  expect(await text()).toContain('no record consumer mail\nA consumer without a record is older than 0.2.0, or has not')
+  expect(await text()).toMatch(/^All recorded package versions .* No recent record: .*consumer mail\.\n$/)
   expect(mixNotes(await read())).toEqual([])
 })
 
@@ -89,7 +89,7 @@ it('readVersions lists both package versions of a consumer during a canary deplo
 
   skip(3 * DAY)
   expect(await of('consumer', 'shop')).toEqual([PACKAGE_VERSION])
-  expect(await text()).toMatch(/consumer shop \(seen 3 d ago\).*may have changed since/s)
+  expect(await text()).toMatch(/No recent record: .*consumer shop \(seen 3 d ago\)/)
   expect(mixNotes(await read())).toEqual([])
 })
 
