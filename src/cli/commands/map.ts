@@ -66,18 +66,23 @@ function isModule(arg: string): boolean {
 }
 
 async function readFiles(files: readonly string[], io: Io): Promise<MapFacts> {
-  const consumers = new Map<string, MappedConsumer>()
+  const found = new Map<string, { readonly consumer: MappedConsumer; readonly file: string }>()
   const unchecked: string[] = []
   for (const file of new Map(files.map((one) => [resolve(one), one])).values()) {
     const { outlines, mayHaveMore } = await readOutlines(file, io)
     if (mayHaveMore)
       unchecked.push(`whether other functions of ${shellWord(file)} are consumers: if so, export the options of each`)
     for (const consumer of outlines.length === 0 ? [withOwnLoop(file)] : outlines.map(outlined)) {
-      // An identical duplicate is allowed, because an index file may re-export another file's consumer.
-      if (JSON.stringify(consumers.get(consumer.name) ?? consumer) !== JSON.stringify(consumer))
-        throw usageError(`Two consumers have the name ${consumer.name}. Give each its own name.`)
-      consumers.set(consumer.name, consumer)
+      // An identical duplicate counts once, because an index file may re-export another file's consumer.
+      const content = JSON.stringify(consumer)
+      if (!found.has(content)) found.set(content, { consumer, file })
     }
+  }
+  // Two consumers can have one name, as after a handler has moved. The second is listed under its file.
+  const consumers = new Map<string, MappedConsumer>()
+  for (const { consumer, file } of found.values()) {
+    const name = [consumer.name, file].find((one) => !consumers.has(one)) ?? `${file}#${consumers.size + 1}`
+    consumers.set(name, { ...consumer, name })
   }
   return { ...deriveMap([...consumers.values()]), unchecked }
 }

@@ -4,6 +4,7 @@ import { consumerEnvironment, DEV_VARIABLE, VARIABLES } from '../../deployment/s
 import { describeRunning } from '../../handler/define/manifest.ts'
 import { createLedger } from '../../ledger/dynamo-ledger.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
+import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { readManifests } from '../../ledger/manifests/dynamo-manifests.ts'
 import { makeDue } from '../../ledger/operations/change-ledger-entry.ts'
 import { readEvent } from '../../ledger/store/ledger-entries.ts'
@@ -45,8 +46,8 @@ type Entry = {
   readonly ledgerTable: string
   /** Extra environment variables for the consumer. */
   readonly variables: Readonly<Record<string, string>>
-  /** Returns another file's consumer that is listed under this name, if there is one. */
-  readonly namesakeOf: (name: string) => DevConsumer | undefined
+  /** Returns the consumers of the other files. */
+  readonly others: () => readonly DevConsumer[]
   /** Called with the path of each file that the consumer's code loads. */
   readonly onLoad: (file: string) => void
   readonly gaps: GapWatch
@@ -59,7 +60,7 @@ type Entry = {
 export async function startDevConsumer(
   aws: LocalAws,
   router: TypeRouter,
-  { file, name, ledgerTable, variables, namesakeOf, onLoad, gaps }: Entry,
+  { file, name, ledgerTable, variables, others, onLoad, gaps }: Entry,
   terminal: Terminal,
 ): Promise<DevConsumer> {
   const { print } = terminal
@@ -67,7 +68,11 @@ export async function startDevConsumer(
   const resources = { name, ledgerTable, queueUrl: queue.url, deadLetterQueueUrl: queue.deadLetterUrl ?? '' }
   const env = { ...variables, ...environmentOf(aws, resources) }
   const ledger = { client: aws.dynamo, tableName: ledgerTable, clock: aws.clock }
-  const journal = createJournal(ledger, terminal, gaps.reporter(onlyInDev(env)))
+  const namesakeOf = (own: string): DevConsumer | undefined =>
+    others().find((other) => other.describe().outline?.name === own && other.resources.name === own)
+  const isShared = (row: LedgerRow): boolean =>
+    others().some((other) => other.resources.ledgerTable === ledger.tableName && mayHaveRun(other.outline(), row))
+  const journal = createJournal(ledger, terminal, { onReport: gaps.reporter(onlyInDev(env)), isShared })
   for (const warning of decoratorWarnings(file)) print(`dev: ${warning}\n`)
   const code = createDevCode(aws, { file, env, onLoad, onOutput: journal.addOutput, print })
   const observe = (one: Runner<SqsEvent>): Runner<SqsEvent> => ({
@@ -109,7 +114,9 @@ export async function startDevConsumer(
       if (other !== undefined && other.resources.ledgerTable !== resources.ledgerTable) {
         // On one ledger, only one of two handlers with the same name would run an event.
         if (!shareHandler(outline, other.outline())) return await joinLedger(other.resources.ledgerTable)
-        print(`${file}: another file also has a consumer named ${outline?.name}. Give each its own name.\n`)
+        print(
+          `${file}: another file also has a consumer named ${outline?.name}, with the same handler. Here each has its own ledger, so both run it. Deployed with one ledger, only one does.\n`,
+        )
       }
       resources.name = outline === undefined || other !== undefined ? name : outline.name
       described = { name: resources.name, file, ...(outline && !outline.decodeFirst && { outline }) }
@@ -125,6 +132,11 @@ export async function startDevConsumer(
     }
   }
   return { resources, env, runs: journal.runs, describe: () => described, outline: () => loaded, load, retry }
+}
+
+function mayHaveRun(outline: ConsumerOutline | undefined, { name, event }: LedgerRow): boolean {
+  const type = event?.type ?? ''
+  return outline?.handlers.some((one) => `${outline.name}/${one.name}` === name && one.types.includes(type)) ?? false
 }
 
 /** Whether both consumers have a handler with the same name and type. */

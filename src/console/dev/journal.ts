@@ -56,6 +56,13 @@ export type Journal = {
   readonly crashed: () => readonly string[]
 }
 
+type JournalOptions = {
+  readonly onReport?: Reporter
+  /** Whether another consumer on this ledger has the row's handler. Its result counts here only if it ran here. */
+  readonly isShared?: (row: LedgerRow) => boolean
+  readonly maxRequests?: number | undefined
+}
+
 /**
  * Records what the handlers of one consumer did with each event. Each invocation has only one event, so all its output
  * belongs to that event. It keeps only the latest `maxRequests` invocations.
@@ -63,8 +70,7 @@ export type Journal = {
 export function createJournal(
   ledger: LedgerTable,
   terminal: Terminal,
-  onReport?: Reporter,
-  maxRequests = MAX_REQUESTS,
+  { onReport, isShared, maxRequests = MAX_REQUESTS }: JournalOptions = {},
 ): Journal {
   const requests = new Map<string, Request>()
   /** When the latest invocation that was dropped from `requests` had ended, in epoch milliseconds. */
@@ -170,7 +176,9 @@ export function createJournal(
       // committing. If the process crashes at that point, the next handler has not really started, so do not report it
       // as crashed.
       const hasStarted = (row: LedgerRow): boolean => !isFirstClaim(row) || row.name === (committer ?? row.name)
-      const handlers = (await changedRows(requestId, request, hasAnswered)).filter(hasStarted).map((row) => {
+      const isOwn = (row: LedgerRow): boolean => times.has(row.name) || !isShared?.(row)
+      const rows = (await changedRows(requestId, request, hasAnswered)).filter(hasStarted).filter(isOwn)
+      const handlers = rows.map((row) => {
         const result = describeState(row, { timedOut, threwAfterCommit: threw.has(row.name) })
         const failure = result.failure && withHint(result.failure)
         const own = (times.get(row.name) ?? 0) + (nameOfRow(row) === 'running' ? rest : 0)

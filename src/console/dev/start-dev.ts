@@ -91,15 +91,12 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
         addedLedgers.push(ledgerTable)
         await createTables({ client: aws.dynamo, ledgerTable })
       }
-      const namesakeOf = (name: string): DevConsumer | undefined =>
-        consumers.find(
-          (other, at) => at !== n && other.describe().outline?.name === name && other.resources.name === name,
-        )
+      const others = (): readonly DevConsumer[] => consumers.filter((_, at) => at !== n)
       consumers.push(
         await startDevConsumer(
           aws,
           router,
-          { file, name: nameOf(file, files), ledgerTable, variables, namesakeOf, onLoad: watcher.add, gaps },
+          { file, name: nameOf(file, files), ledgerTable, variables, others, onLoad: watcher.add, gaps },
           terminal,
         ),
       )

@@ -187,8 +187,18 @@ it('`map` hides AWS credentials from the source files that it imports', async ()
   const withKey = file('key.cjs', code("process.env.AWS_ACCESS_KEY_ID ?? 'none'"))
   expect(process.env['AWS_ACCESS_KEY_ID']).toBeDefined()
   expect(rowsIn((await runCommand(['map', withKey])).out)).toEqual(['none | from any source | pay/charge'])
-  const twice = await runCommand(['map', withKey, file('again.cjs', code("'b'"))])
-  expect(twice).toMatchObject({ code: 2, err: expect.stringContaining('Two consumers have the name pay') })
+})
+
+it('`map` accepts two consumers with one name, and lists the second under its file', async () => {
+  const files = ['charge', 'refund'].map((name) =>
+    file(`${name}.cjs`, `exports.pay = { name: 'pay', handlers: [{ name: '${name}', types: ['a'] }] }`),
+  )
+  const { code, out } = await runCommand(['map', ...files, '--json'])
+  expect(code).toBe(0)
+  expect(JSON.parse(out).types[0].receivers).toMatchObject([
+    { name: 'pay', status: 'handled', handlers: ['pay/charge'] },
+    { name: files[1], status: 'handled', handlers: ['pay/refund'] },
+  ])
 })
 
 it('`map` cannot tell which event types are handled if the consumer sets `decodeFirst`', () => {

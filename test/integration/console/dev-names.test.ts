@@ -32,17 +32,18 @@ async function openTwo(second: string) {
   await waitFor(() => printed.join('').includes('sh has ended'))
   const logged = await readFile(log, 'utf8')
   expect(logged).toMatch(/^0 (shipping=\S+ copy|ship-order=\S+ shipping)=/)
-  return { dev, printed: printed.join(''), ledgers: new Set(logged.match(/=[^,]+/g)).size }
+  return { dev, printed: printed.join(''), lines: printed, ledgers: new Set(logged.match(/=[^,]+/g)).size }
 }
 
 it('`dev` keeps two ledgers for consumers with one name and the same handler, so that both run', async () => {
   const { printed, ledgers } = await openTwo('ship')
   expect(ledgers).toBe(2)
-  expect(printed).toContain('another file also has a consumer named shipping. Give each its own name')
+  expect(printed).toContain('another file also has a consumer named shipping, with the same handler.')
+  expect(printed).not.toContain('own name')
 })
 
 it('`dev` gives two consumers with one name one ledger, and lists the second under its file name', async () => {
-  const { dev, printed, ledgers } = await openTwo('label')
+  const { dev, printed, lines, ledgers } = await openTwo('label')
   expect(ledgers).toBe(1)
   expect(printed).not.toContain('was not a handler')
   expect(printed).toContain('another file also has a consumer named shipping, so they share a ledger')
@@ -52,4 +53,16 @@ it('`dev` gives two consumers with one name one ledger, and lists the second und
     ['shipping/ship'],
     ['shipping/label'],
   ])
+
+  const headers = { authorization: `Bearer ${token}`, origin: new URL(address).origin }
+  const body = JSON.stringify({ source: 'shop', type: 'order.placed', data: {} })
+  expect((await fetch(new URL('send', address), { method: 'POST', headers, body })).status).toBe(200)
+  const results = (): string[] =>
+    lines
+      .join('')
+      .slice(printed.length)
+      .match(/shipping\/\w+(?=.*done)/g) ?? []
+  await waitFor(() => new Set(results()).size === 2)
+  await dev.stop()
+  expect(results().sort()).toEqual(['shipping/label', 'shipping/ship'])
 })

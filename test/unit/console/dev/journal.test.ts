@@ -16,7 +16,7 @@ function open(maxRequests?: number) {
   const kit = createFailureKit({ handlers: [on('order.placed', 'pay', () => {})] })
   const lines: string[] = []
   const terminal = createTerminal(kit.clock, (text) => lines.push(text.slice(9).trim()), false)
-  const journal = createJournal(kit.table, terminal, undefined, maxRequests)
+  const journal = createJournal(kit.table, terminal, { maxRequests })
   const ledger = kit.newLedger()
   const claim = async (): Promise<Claim> => {
     const rules = { round: 0, lease: kit.clock.now() + 1000, alone: false, maxAttempts: 3, backoff: DEFAULT_BACKOFF }
