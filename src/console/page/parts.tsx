@@ -216,11 +216,13 @@ type TableProps<Row> = Bounds<Row> & {
   /** Undefined while the rows are loading. */
   readonly rows: readonly Row[] | undefined
   readonly columns: Readonly<Record<string, (row: Row) => ComponentChildren>>
+  /** Identifies a row, so that a refresh never turns the link that a user is pressing into another row's. */
+  readonly keyOf: (row: Row) => string
   /** What to say if there are no rows. */
   readonly empty: string
 }
 
-export function Table<Row>({ rows, columns, empty, ...bounds }: TableProps<Row>) {
+export function Table<Row>({ rows, keyOf, columns, empty, ...bounds }: TableProps<Row>) {
   if (rows === undefined) return null
   if (rows.length === 0) return <p class="empty">{empty}</p>
   return (
@@ -236,8 +238,8 @@ export function Table<Row>({ rows, columns, empty, ...bounds }: TableProps<Row>)
               </tr>
             </thead>
             <tbody>
-              {shown.map((row, n) => (
-                <tr key={n}>
+              {shown.map((row) => (
+                <tr key={keyOf(row)}>
                   {Object.entries(columns).map(([head, cell]) => (
                     <td key={head} data-head={head}>
                       <div>{cell(row)}</div>

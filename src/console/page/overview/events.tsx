@@ -73,6 +73,7 @@ function Found({ find }: { readonly find: string }) {
       )}
       <Table
         rows={events}
+        keyOf={({ id }) => id}
         empty={find === '' && isDev ? 'No events yet.' : 'No events found.'}
         columns={{
           Type: EventLink,

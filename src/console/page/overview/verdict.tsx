@@ -58,8 +58,8 @@ function Causes({ causes }: { readonly causes: readonly Cause[] }) {
   if (causes.length === 0) return null
   return (
     <ol class="causes">
-      {causes.map(({ mood, text, failure, since, details, next }, n) => (
-        <li key={n} class={mood}>
+      {causes.map(({ mood, text, failure, since, details, next }) => (
+        <li key={JSON.stringify([next, failure?.example])} class={mood}>
           <div>
             {text}{' '}
             {failure && (

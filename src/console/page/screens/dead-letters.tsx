@@ -61,6 +61,7 @@ function DeadLetters() {
           <h2>Held groups</h2>
           <Table
             rows={status.holds}
+            keyOf={({ id, handler }) => `${handler} ${id}`}
             empty=""
             columns={{
               Group: ({ id, group }) => <a href={eventAddress(id)}>{group ?? id}</a>,
@@ -75,6 +76,7 @@ function DeadLetters() {
         {items === undefined && error.value === undefined && <p class="empty">Loading …</p>}
         <Table
           rows={items}
+          keyOf={({ id, handler }) => `${handler} ${id}`}
           empty={hidden > 0 || unchecked !== undefined ? 'None could be listed.' : 'No dead letters.'}
           columns={{
             Type: EventLink,

@@ -42,6 +42,7 @@ function GroupOf() {
       <section>
         <Table
           rows={events}
+          keyOf={({ id }) => id}
           isUrgent={({ state, handlers }) => state === 'dead' || handlers.some(isFailing)}
           empty={
             after === undefined

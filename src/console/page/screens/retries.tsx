@@ -99,6 +99,7 @@ function Totals() {
       <h2>All pages</h2>
       <Table
         rows={rows}
+        keyOf={({ name, state, example }) => `${name} ${state} ${example}`}
         empty="Loading …"
         isUrgent={({ state }) => state === 'retrying'}
         columns={{
@@ -138,6 +139,7 @@ function Alike({ first, all }: { readonly first: Retry; readonly all: readonly R
       {turn && !isPlanned && <p>Each retry waits for its turn, because {limitText(turn)}.</p>}
       <Table
         rows={all}
+        keyOf={({ id }) => id}
         empty=""
         most={3}
         columns={{

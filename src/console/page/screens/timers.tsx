@@ -12,6 +12,7 @@ export function TimersScreen() {
       <section>
         <Table
           rows={data.value?.events}
+          keyOf={({ id }) => id}
           empty="No event is scheduled."
           columns={{
             Type: EventLink,

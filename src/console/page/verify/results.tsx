@@ -129,6 +129,7 @@ function LossTable({ events }: { readonly events: readonly UnaccountedEvent[] })
   return (
     <Table
       rows={events}
+      keyOf={({ id, consumer }) => `${consumer} ${id}`}
       empty="Their ids are not stored."
       columns={{
         Event: ({ id }) => <a href={eventAddress(id)}>{id}</a>,

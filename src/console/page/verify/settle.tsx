@@ -133,8 +133,8 @@ export function Overtaken({ groups = [] }: { readonly groups: VerifyResult['over
   if (groups.length === 0) return null
   const lines = worstFirst(groups)
     .map(groupNotice)
-    .map(({ text, command }, n) => (
-      <div key={n}>
+    .map(({ text, command }) => (
+      <div key={text}>
         <p>{text}</p>
         {command && <Command args={command} />}
       </div>
