@@ -79,9 +79,10 @@ const FILTER_FLAGS: Readonly<Record<keyof Filter, readonly [value: string, help:
   failure: ['text', 'only those with this text in the failure'],
   source: ['source', 'only events of this source'],
   group: ['group', 'only events of this group'],
+  type: ['type', 'only events of this type'],
 }
 
-/** Adds the filter flags in `names` to a command. The default is `--handler`, `--failure`, `--source` and `--group`. */
+/** Adds the filter flags in `names` to a command. The default is all of them. */
 export function addFilter(command: Command, lists: Lists = 'repeat', names = FILTER_NAMES): Command {
   for (const name of names) {
     const [value, help] = FILTER_FLAGS[name]
@@ -91,13 +92,13 @@ export function addFilter(command: Command, lists: Lists = 'repeat', names = FIL
   return command
 }
 
-/** Picks the filters (`--handler`, `--failure`, `--source`, `--group`) from a command's parsed options. */
+/** Picks the filters, such as `--handler`, from a command's parsed options. */
 export function filterOf(flags: Filter): Filter {
   return omitUndefined(Object.fromEntries(FILTER_NAMES.map((name) => [name, flags[name]])))
 }
 
 /**
- * Returns a warning for each value of `--handler`, `--failure`, `--source` or `--group` that matches none of the
+ * Returns a warning for each value of a filter flag that matches none of the
  * `items`. A flag with a single value needs no warning, because the empty result speaks for itself. But a value such as
  * `a,b` gets one, because the user probably meant it as a list.
  */

@@ -35,5 +35,5 @@ export async function readPage<Item>(
 }
 
 export function wrongCursor(): Error {
-  return invalidSetting('after', 'must be `next` of an earlier page of the same listing')
+  return invalidSetting('after', 'must be the cursor of an earlier page of the same listing')
 }

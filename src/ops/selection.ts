@@ -25,6 +25,8 @@ export type Selection = {
   readonly source?: string | readonly string[]
   /** The group of the events. */
   readonly group?: string | readonly string[]
+  /** The type of the events. `redrive` does not accept it, because it would reorder the events of a group. */
+  readonly type?: string | readonly string[]
   /**
    * The full id of an event. Selects that event and all its direct and indirect follow-up events. Finding them takes
    * about one request per 100 events.
@@ -68,6 +70,7 @@ const FILTERS: Readonly<Record<keyof Filter, FilterRule>> = {
   },
   source: { rule: 'must be a name', fits: ({ source }, name) => source === name },
   group: { rule: 'must be a name', fits: ({ group }, name) => group === name },
+  type: { rule: 'must be a name', fits: ({ type }, name) => type === name },
 }
 
 export const FILTER_NAMES = Object.keys(FILTERS) as readonly (keyof Filter)[]

@@ -11,7 +11,7 @@ import { count, shellWord, time } from '../../ops/words.ts'
 import { systemCommand } from '../command.ts'
 import { wholeNumber } from '../flags.ts'
 import { type Io, showProgress } from '../io.ts'
-import { namesText } from '../render-chain.ts'
+import { deadNames } from '../render-redriven.ts'
 import { type Block, entries, firstOf, nextPage, notChecked, toPaste } from '../report.ts'
 import { addFilter, causeOption, filterHints, filterOf, readCause } from '../selections.ts'
 
@@ -79,7 +79,7 @@ function describeEach({ items }: DeadLetters): Block {
     .map((item) => ({
       cells: [shellWord(item.id), time(item.since), nameInListing(item)],
       text: `${item.handler}: ${item.reason}${destinationsText([item])}`,
-      ...omitUndefined({ exact: item.body === undefined ? undefined : dataLine(item) }),
+      exact: item.body === undefined ? deadNames(item) : dataLine(item),
     }))
   return entries(['event', 'since', 'state'], lines)
 }
@@ -95,7 +95,7 @@ function destinationsText(items: DeadLetters['items'] = []): string {
  */
 function dataLine({ body, ...names }: DeadLetters['items'][number]): string {
   const event = eventIn(body)
-  return [namesText(names), JSON.stringify((event === undefined ? body : event.data) ?? null)].filter(Boolean).join(' ')
+  return [deadNames(names), JSON.stringify((event === undefined ? body : event.data) ?? null)].filter(Boolean).join(' ')
 }
 
 export const SEE_ALL = '`dead-letters` without a selection shows the names and failures of all.'

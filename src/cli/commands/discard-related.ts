@@ -58,7 +58,7 @@ export async function discardRelatedReport(
   const { summary, work } = stopped
   return {
     json: withTarget(summary, target, tallyOf(summary)),
-    text: [describeTarget(target, tallyOf(work)), describeStop(stopped, yes)],
+    text: [describeTarget(target, yes ? createTally() : tallyOf(work)), describeStop(stopped, yes)],
     ok: summary.stopped,
   }
 }
@@ -83,7 +83,6 @@ function describeStop({ summary, work }: Stopped, isDone: boolean): Block {
       : `${count(rows, 'row')} ${would}discarded, one for each event and handler.`,
     precautions > 0 &&
       `${count(precautions, rows > 0 ? 'more row' : 'row')} ${would}closed only as a precaution, for handlers that could still get these events, as after a deployment.`,
-    !isDone && summary.rows > 0 && 'Add --yes to do it.',
   ]
   return [
     rows > 0 && `Types: ${countsText(work.types)}.`,
@@ -102,5 +101,6 @@ function describeStop({ summary, work }: Stopped, isDone: boolean): Block {
       `! ${count(withoutHandler, 'unfinished event has', 'unfinished events have')} no known handler. A new handler that is not declared can still run such an event. Pause its consumer, and run this again after that consumer has received a message.`,
     notChecked(summary),
     problems.map((problem) => `! ${problem}`),
+    !isDone && summary.rows > 0 && 'Add --yes to do it.',
   ]
 }

@@ -67,7 +67,7 @@ export function forgetCommand(io: Io): Command {
         const events = report.events?.filter(({ id }) => !unerased.has(id)) ?? []
         return {
           json: withTarget(report, target, tally),
-          text: [describeTarget(target, tally), describeDone({ ...report, events }, asked), queued],
+          text: [describeTarget(target, createTally()), describeDone({ ...report, events }, asked), queued],
           remarks: io.signal.aborted && STOPPED,
           ok: isFound(report) && isWhole,
         }

@@ -1,25 +1,32 @@
 import type { Command } from 'commander'
 import { HANDLER, omitUndefined } from '../../base/options.ts'
-import { commandLine, pastable } from '../../ops/command-line.ts'
-import { actOnSelection, type RedriveOutcome, type RedriveSummary } from '../../ops/dead-letters/redrive.ts'
+import { pastable } from '../../ops/command-line.ts'
+import { actOnSelection, type RedriveOutcome } from '../../ops/dead-letters/redrive.ts'
 import { resolveIdsToChange } from '../../ops/find/resolve-ids.ts'
 import { ambiguousText } from '../../ops/find/short-prefix.ts'
 import { readPauses } from '../../ops/pause/pause.ts'
-import type { Filter } from '../../ops/selection.ts'
+import { FILTER_NAMES, type Filter } from '../../ops/selection.ts'
 import { valuesOf } from '../../ops/several.ts'
-import { type HandlerCounts, itemState } from '../../ops/stored-messages/dead-item.ts'
+import { type DeadItem, type HandlerCounts, itemState } from '../../ops/stored-messages/dead-item.ts'
 import { checkSystem, covers, type OutboxSystem } from '../../ops/system.ts'
-import { addOne, createTally, type Tally } from '../../ops/tally.ts'
-import { matchConsumer } from '../../ops/wiring/consumer-of.ts'
-import { count, countsText, groupText, lettersText, shellWord } from '../../ops/words.ts'
+import { createTally, type Tally } from '../../ops/tally.ts'
+import { lettersText, shellWord } from '../../ops/words.ts'
 import { type ActFlags, addActOptions, describeEarlyEnd, operatorName, STOPPED, systemCommand } from '../command.ts'
 import { SCAN_HELP, searchOptions } from '../event-name.ts'
 import { perSecondOf } from '../flags.ts'
 import { withResumption } from '../held-groups.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
-import { type Block, entries, firstOf, notChecked, toPaste } from '../report.ts'
+import {
+  deadNames,
+  describeOutcomes,
+  describeTypes,
+  describeVerdict,
+  orderWarnings,
+  sparedNotes,
+} from '../render-redriven.ts'
+import { finalReport, notChecked, printToStderr, toPaste } from '../report.ts'
 import { addFilter, causeOption, filterHints, filterOf, lastOf, onlyQueuedNotes, readCause } from '../selections.ts'
-import { announce, describeTarget, isLeftAlone, withTarget } from '../target.ts'
+import { announce, describeLeftAlone, describeTarget, isLeftAlone, withTarget } from '../target.ts'
 import { queueNotes, SEE_ALL } from './dead-letters.ts'
 import { discardRelatedReport, NEEDS_REASON } from './discard-related.ts'
 
@@ -106,66 +113,75 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
       const summary = await withResumption(
         io,
         { systemFlags, takesParked: parked === true || ids !== undefined },
-        (resumption) => actOnSelection(name, system, request, { resumption }).finally(progress.end),
+        (resumption) =>
+          actOnSelection(name, system, request, { resumption, ...(yes && { onUncertain: warnOfRepeats(io) }) }).finally(
+            progress.end,
+          ),
       ).catch((error: unknown) => reportPart(io, error, outcomes, done))
       if (summary === undefined) return { ok: false }
       const left = name === 'redrive' && !isNarrowed ? 'dead again' : 'not selected'
       // `left` counts the dead letters that did not match the selection. If the user gave ids, the other dead letters
       // were never read, so there is nothing to count: report 0.
       const counts = { ...summary, left: ids === undefined ? summary.left - totalOf(summary.spared) : 0 }
-      const advice = [
-        ...(summary.warnings ?? []).map((warning) => `! ${warning}`),
-        summary.notes,
-        outcomes.length === 0 && counts.left > 0 && `Nothing matches. ${SEE_ALL}`,
-        name === 'discard' &&
-          !retrying &&
-          !summary.spared &&
-          summary.missing &&
-          'For an event that is retrying or waiting, add --retrying.',
-        name === 'discard' &&
-          !summary.spared &&
-          summary.missing &&
-          'For an event that is only queued, or to stop its effects, add --related.',
-        onlyQueuedNotes(summary.onlyQueued),
-        ...sparedNotes(summary.spared, ids !== undefined),
-        summary.woken !== undefined && `${count(summary.woken, 'held group goes', 'held groups go')} on.`,
-        ...(name === 'redrive'
-          ? await pauseNotes(
-              system,
-              outcomes.map(({ handler }) => as ?? handler),
-            )
-          : []),
-      ]
-      const tally = tallyOf(outcomes)
-      const text = [
-        firstOf(outcomes, (first) => describeOutcomes(first, done)),
-        name === 'redrive' && describeOrder(outcomes, { as, consumers: system.consumers }),
-        !yes && describeTypes(outcomes),
-        describeTarget(target, tally),
-        sentence(counts, yes ? done : `would be ${done}`, left),
-        queueNotes(summary),
-        summary.missing?.map((id) => `! No selected dead letter has the id ${shellWord(id)}.`),
-        advice,
-        notChecked(summary),
-      ]
+      const isRedrive = name === 'redrive'
+      const missing = summary.missing ?? []
       const hints = [
-        ambiguous.map((text) => `! ${ambiguousText(text)}`),
+        ...ambiguous.map((text) => `! ${ambiguousText(text)}`),
         !summary.aborted && filterHints(filter, outcomes, lists),
-        summary.missing?.some((id) => id.includes(',')) && IDS_WITH_COMMA,
+        missing.some((id) => id.includes(',')) && IDS_WITH_COMMA,
       ]
+      const handlers = outcomes.map(({ handler }) => as ?? handler)
+      const tally = tallyOf(outcomes)
+      const text = finalReport({
+        verdict: describeVerdict(counts, yes ? done : `would be ${done}`, left),
+        list: [
+          describeOutcomes(outcomes, done),
+          describeTypes(outcomes),
+          describeTarget({ ...target, leftAlone: [] }, yes ? createTally() : tally),
+          summary.notes,
+        ],
+        dangers: [
+          ...(summary.warnings ?? []).map((warning) => `! ${warning}`),
+          ...(isRedrive ? orderWarnings(outcomes) : []),
+        ],
+        warnings: [
+          describeLeftAlone(target),
+          onlyQueuedNotes(summary.onlyQueued),
+          ...(isRedrive && !summary.aborted ? await pauseNotes(system, handlers) : []),
+          missing.map(
+            (id) => `! ${summary.aborted ? 'Stopped before' : 'No selected dead letter has the id'} ${shellWord(id)}.`,
+          ),
+          !options.json && hints,
+          queueNotes(summary),
+          notChecked(summary),
+          sparedNotes(summary.spared, ids !== undefined),
+        ],
+        next: !summary.aborted && [
+          outcomes.length === 0 && counts.left > 0 && `Nothing matches. ${SEE_ALL}`,
+          !isRedrive &&
+            !summary.spared &&
+            missing.length > 0 && [
+              !retrying && 'For an event that is retrying or waiting, add --retrying.',
+              'For an event that is only queued, or to stop its effects, add --related.',
+            ],
+          summary.planned > 0 && 'Add --yes to do it.',
+          isRedrive && summary.done > 0 && toPaste('dead-letters', 'Next: '),
+        ],
+      })
       const isWhole = ids === undefined ? summary.hidden === 0 : summary.missing === undefined
       const isElsewhere = outcomes.length === 0 && valuesOf(filter.handler).some((one) => isLeftAlone(target, one))
       const ok = isWhole && summary.kept === 0 && !isElsewhere && ambiguous.length === 0
       return {
         json: { ...withTarget(summary, target, tally), outcomes },
         text,
-        hints,
+        hints: options.json && hints,
         remarks: summary.aborted && STOPPED,
         ok,
       }
     },
   )
-  addFilter(command.argument('[id...]', 'event ids, or their first characters'), lists)
+  const filters = FILTER_NAMES.filter((flag) => name === 'discard' || flag !== 'type')
+  addFilter(command.argument('[id...]', 'event ids, or their first characters'), lists, filters)
     .addOption(causeOption(command))
     .option('--all', 'all dead letters')
     .option('--scan', SCAN_HELP)
@@ -199,44 +215,20 @@ function tallyOf(outcomes: readonly RedriveOutcome[]): Tally {
   return tally
 }
 
-/**
- * For a dry run, counts the selected events by type. The list of events is cut off after 50, so without these counts
- * the operator could miss that the filter matches more than intended.
- */
-function describeTypes(outcomes: readonly RedriveOutcome[]): Block {
-  const types = new Map<string, number>()
-  for (const { type = 'unknown', outcome } of outcomes) if (outcome === 'planned') addOne(types, type)
-  return types.size > 0 && `Types: ${countsText(Object.fromEntries(types))}.`
-}
-
 function totalOf(counts: HandlerCounts = {}): number {
   return Object.values(counts)
     .flatMap((states) => Object.values(states))
     .reduce((sum, events) => sum + events, 0)
 }
 
-/**
- * Describes the events that matched the selection but that `discard` skipped, because they are not dead letters (for
- * example, they are still being retried). Also names the flag that would discard them too.
- */
-function sparedNotes(spared: HandlerCounts = {}, byId: boolean): readonly string[] {
-  return Object.entries(spared).flatMap(([handler, states]) =>
-    Object.entries(states).map(([state, events]) => {
-      const forParked = byId ? `--handler ${shellWord(handler)}` : '--parked'
-      return `Left alone in ${handler}: ${count(events, `${state} event`)}. To discard ${events === 1 ? 'it' : 'them'} too, add ${state === 'parked' ? forParked : '--retrying'}.`
-    }),
-  )
-}
-
-function describeOutcomes(outcomes: readonly RedriveOutcome[], done: string): Block {
-  const lines = outcomes.map(({ id, handler, reason, outcome, note, pages }) => {
-    const failure = pages === undefined ? reason : `goes on with page ${pages + 1}, after: ${reason}`
-    return {
-      cells: [shellWord(id), handler, outcome === 'done' ? done : outcome],
-      text: note === undefined ? failure : outcome === 'kept' ? note : `${note}. Last failure: ${failure}`,
-    }
-  })
-  return entries(['event', 'handler', 'outcome'], lines)
+/** Names each event whose call may have succeeded, before it is sent. The final report lists only the first events. */
+function warnOfRepeats(io: Io): (item: DeadItem) => void {
+  let isFirst = true
+  return (item) => {
+    if (isFirst) printToStderr(io, '! About to send these again, although an earlier call may have succeeded:')
+    isFirst = false
+    io.err(`  ${shellWord(item.id)}  ${deadNames(item)}\n`)
+  }
 }
 
 /**
@@ -248,79 +240,4 @@ async function pauseNotes(system: OutboxSystem, handlers: readonly string[]): Pr
   return pauses
     .filter(({ name }) => handlers.some((handler) => covers(name, handler)))
     .map(({ name }) => `! ${name} is paused. Redriven events wait until the pause ends.`)
-}
-
-/**
- * What is needed to suggest a `replay` command after a redrive: the consumers, and the handler's new name from `--as`,
- * if any.
- */
-type Repair = Pick<OutboxSystem, 'consumers'> & { readonly as: string | undefined }
-
-const NAMED_GROUPS = 5
-
-export function describeOrder(outcomes: readonly RedriveOutcome[], repair: Repair): Block {
-  const late = outcomes.filter(({ overtaken }) => overtaken !== undefined)
-  const groups = new Map(late.toReversed().map((one) => [JSON.stringify([one.handler, one.source, one.group]), one]))
-  const sent = new Set(outcomes.map(({ id }) => id))
-  const heads = new Set(outcomes.flatMap(({ behind }) => (behind === undefined || sent.has(behind) ? [] : [behind])))
-  const stillParked = (id: string): string =>
-    `! Parked events do not run before ${shellWord(id)}. Redrive or discard that dead letter.`
-  const blocked = new Map(outcomes.flatMap((one) => (one.queuedBehind ? [[one.queuedBehind.id, one] as const] : [])))
-  const behindWaiting = ({ queuedBehind, ...one }: RedriveOutcome): string =>
-    `! ${shellWord(one.id)} goes to the end of its group, behind ${shellWord(queuedBehind?.id ?? '')}, which is waiting in ${queuedBehind?.handler}. If that event waits for this one, neither runs. See "A redrive waits behind a later event" in the runbook.`
-  return [
-    firstOf([...blocked.values()], (first) => first.map(behindWaiting), NAMED_GROUPS),
-    firstOf([...groups.values()], (first) => describeOvertaken(first, repair), NAMED_GROUPS),
-    firstOf([...heads], (first) => first.map(stillParked), NAMED_GROUPS),
-  ]
-}
-
-/**
- * Warns that a redriven event runs after newer events of its group, and so may overwrite newer state. Returns one
- * warning per group, followed by advice on how to repair that state.
- */
-function describeOvertaken(outcomes: readonly RedriveOutcome[], repair: Repair): Block {
-  if (outcomes.length === 0) return ''
-  const warning = (one: RedriveOutcome): string =>
-    `! Later events of ${groupText(one)} ${one.overtaken === 'yes' ? 'were handled or are on their way' : 'may have been handled'}, so this redrive can overwrite a newer state.`
-  const advice = 'If the handler keeps only the latest state, discard the dead letter instead'
-  const replayable = outcomes.filter((one) => one.overtaken !== 'unknown' && (repair.as ?? one.handler) !== 'worker')
-  if (replayable.length === 0) return [outcomes.map(warning), `${advice}, or write that state again afterwards.`]
-  const replays = replayable.flatMap((one) => replayOf(one, repair) ?? [])
-  const sentences = [
-    `${advice}. Do not replay for a handler that charges, sends or adds: a replay runs finished events again, so it would do that twice.`,
-    replayable.length < outcomes.length &&
-      'For a worker, and for events that only may have been handled, do not replay: write that state again.',
-    `Only for a handler that keeps the latest state, you can also redrive and then replay the group${replays.length > 0 ? ':' : '.'}`,
-  ]
-  return [outcomes.map(warning), sentences.filter(Boolean).join(' '), replays.map((replay) => toPaste(replay))]
-}
-
-/**
- * Builds the `replay` command for the group of a redriven event. `replay` needs a handler name, so this returns
- * undefined if the dead letter has none. Examples are an event that the relay could not send, and a message that SQS
- * itself moved to the DLQ.
- */
-function replayOf(outcome: RedriveOutcome, { as, consumers }: Repair): string | undefined {
-  const { source = '', group = '' } = outcome
-  const handler = as ?? outcome.handler
-  if (!HANDLER.test(handler)) return undefined
-  const own = consumers.find(({ deadLetterQueueUrl }) => deadLetterQueueUrl === outcome.queueUrl)
-  const into = matchConsumer(consumers, { name: handler }).status === 'unknown' ? own?.name : undefined
-  return commandLine('replay', [], { source, group, handler, into, again: true })
-}
-
-function sentence(
-  { done, planned, counts, kept, left, cleared, aborted }: RedriveSummary,
-  word: string,
-  leftWord: string,
-): string {
-  const parts = [
-    `${lettersText(done + planned, counts)} ${word}`,
-    kept > 0 && `${kept} kept`,
-    left > 0 && `${left} ${leftWord}`,
-    cleared !== undefined && `${count(cleared, 'copy', 'copies')} of resolved ones deleted`,
-    aborted && 'stopped before the end',
-  ]
-  return `${parts.filter(Boolean).join('; ')}.${planned > 0 ? ' Add --yes to do it.' : ''}`
 }

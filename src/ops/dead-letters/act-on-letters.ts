@@ -39,7 +39,7 @@ export type Pass = Choice & {
    * that waiting event.
    */
   readonly checkWaits: ReturnType<typeof createWaitCheck>
-  /** Finds attempts whose external call may have succeeded. Only the dry run of a redrive has it. */
+  /** Finds attempts whose external call may have succeeded. Only a redrive has it. */
   readonly calls: CallCheck | undefined
   /**
    * Reports the result for one outbox row or message, whether or not the operator selected it. One message can be a

@@ -81,7 +81,7 @@ export type RedriveOutcome = DeadItem & {
   /** `done`: redriven or discarded. `planned`: selected in a dry run. `kept`: selected, but could not be processed. */
   readonly outcome: 'done' | 'kept' | 'planned'
   /**
-   * The reason, if `outcome` is `kept`. In the dry run of a redrive, it is also set if an attempt timed out or crashed,
+   * The reason, if `outcome` is `kept`. In a redrive, it is also set if an attempt timed out or crashed,
    * so that its external call may have succeeded.
    */
   readonly note?: string
@@ -206,6 +206,8 @@ type Internals = {
   /** The ids of `select.cause` and its follow-up events, so that they are not looked up again. */
   readonly tree?: ReadonlySet<string>
   readonly resumption?: Resumption
+  /** Called before a dead letter is sent whose external call may have succeeded. */
+  readonly onUncertain?: (item: DeadItem) => void
 }
 
 /** Runs a redrive or discard: first on the consumers' dead letters, then on dead outbox rows. */
@@ -213,12 +215,14 @@ export async function actOnSelection(
   action: Pass['action'],
   outbox: OutboxSystem,
   options: RedriveOptions & RenameOptions & DiscardOptions,
-  { tree, resumption = createResumption() }: Internals = {},
+  { tree, onUncertain, resumption = createResumption() }: Internals = {},
 ): Promise<RedriveSummary> {
   const system = checkSystem(action, outbox)
   const { by, reason, dryRun, perSecond, signal, onOutcome, onProgress } = options
   checkSelection(`${action}.select`, options.select)
   if (action === 'discard') refuseLists('discard.select', options.select)
+  else if (options.select.type !== undefined)
+    throw invalidSetting('redrive.select.type', 'is not supported, because it would reorder the events of a group')
   inRange('perSecond', perSecond, PER_SECOND)
   checkSwitches(options, ['dryRun', 'retrying', 'parked'])
   const entry = historyEntry(action, { by, reason, at: system.clock.now() })
@@ -237,7 +241,8 @@ export async function actOnSelection(
   const spared = createCounts()
   const missing = new Set(select.ids)
   const followers = action === 'redrive' ? createFollowers() : undefined
-  const calls = action === 'redrive' && dryRun ? createCallCheck(system, unchecked) : undefined
+  const calls =
+    action === 'redrive' ? createCallCheck(system, unchecked, omitUndefined({ dryRun, onUncertain })) : undefined
   const report: Pass['report'] = (items, { outcome, ...more }) => {
     counts[outcome === 'spared' ? 'left' : outcome] += 1
     for (const item of items) {
@@ -289,7 +294,7 @@ export async function actOnSelection(
       counts: taken.read(),
       spared: spared.read(),
       woken: resumption.woken() || undefined,
-      warnings: ifAny([...warnings, ...(calls?.warnings() ?? [])]),
+      warnings: ifAny([...(calls?.warnings() ?? []), ...warnings]),
       notes: ifAny(followers?.notes() ?? []),
       onlyQueued: ifAny(onlyQueued),
     }),
@@ -319,6 +324,7 @@ async function actOnRows(
     action === 'redrive' ? redriveDeadRow(system, row, entry) : discardRow(system, row, entry, await retention())
   const checkOrder = createOrderCheck(system, [])
   const doRow = async (row: RowSummary): Promise<void> => {
+    if (signal?.aborted) return
     const { item, isShared } = await nameRow({ system, select, unchecked }, row)
     if (!isSelected(select, item)) return report([item], { outcome: 'left' })
     if (action === 'discard' && isShared) return report([item], SHARED)
@@ -328,7 +334,7 @@ async function actOnRows(
     await pace()
     if (signal?.aborted) return
     if (dryRun) return report([item], { outcome: 'planned', ...warning, ...doubt })
-    report([item], (await change(row)) === 'written' ? { outcome: 'done', ...warning } : CHANGED)
+    report([item], (await change(row)) === 'written' ? { outcome: 'done', ...warning, ...doubt } : CHANGED)
   }
   const doGroup = async (rows: readonly RowSummary[]): Promise<void> => {
     for (const row of rows) await doRow(row)

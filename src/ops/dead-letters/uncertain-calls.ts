@@ -13,7 +13,7 @@ import { count, duration, time } from '../words.ts'
 
 /*
  * An attempt that timed out or crashed has not seen the response to its external call, so that call may have
- * succeeded. A redrive repeats it, perhaps after the called service has forgotten the idempotency key. The dry run of
+ * succeeded. A redrive repeats it, perhaps after the called service has forgotten the idempotency key.
  * `redrive` warns about such attempts.
  */
 
@@ -84,9 +84,15 @@ function whyUnread(error: unknown): string {
   return `whether earlier attempts timed out or crashed: ${why}`
 }
 
-export function createCallCheck(system: CheckedSystem, unchecked: Unchecked): CallCheck {
+type Checking = { readonly dryRun?: boolean; readonly onUncertain?: (item: DeadItem) => void }
+
+export function createCallCheck(
+  system: CheckedSystem,
+  unchecked: Unchecked,
+  { dryRun, onUncertain }: Checking,
+): CallCheck {
   const found = new Map<string, UncertainRun[]>()
-  /** These reads only add warnings, so their failure must not fail the dry run. */
+  /** These reads only add warnings, so their failure must not fail the redrive. */
   const skip = (error: unknown): undefined => void unchecked.add(whyUnread(error))
   const ago = (at: number): string => `${duration(system.clock.now() - at)} ago`
   const judge = (item: DeadItem, rows: readonly (LedgerRow | undefined)[]): string | undefined => {
@@ -96,12 +102,13 @@ export function createCallCheck(system: CheckedSystem, unchecked: Unchecked): Ca
       // A dead outbox row does not store when it failed.
       fromReason(item.reason, item.where === 'row' ? undefined : item.since)
     if (run === undefined) {
-      if (all.length > 0)
+      if (dryRun && all.length > 0)
         unchecked.add(`whether the first attempts of ${item.handler} timed out: the ledger keeps only the last errors`)
       return undefined
     }
     const runs = found.get(item.handler) ?? []
     runs.push(run)
+    onUncertain?.(item)
     found.set(item.handler, runs)
     return `An attempt ${run.how}${run.at === undefined ? '' : ` ${ago(run.at)}`}, so its call may have succeeded`
   }
@@ -109,7 +116,10 @@ export function createCallCheck(system: CheckedSystem, unchecked: Unchecked): Ca
     const hows = [...new Set(runs.map(({ how }) => how))].join(', or ')
     const { at } = earliest(runs) ?? {}
     const when = at === undefined ? '' : ` The first was ${ago(at)}, at ${time(at)}.`
-    return `In ${handler}, ${count(runs.length, 'event has', 'events have')} an attempt that ${hows}.${when} Its call may have succeeded, and a redrive repeats it. Before you redrive, check with the called service which calls took effect, and whether it still keeps their idempotency keys. See "A call may have succeeded" in the runbook.`
+    const advice = dryRun
+      ? 'Before you redrive, check with the called service which calls took effect, and whether it still keeps their idempotency keys.'
+      : 'Check with the called service which calls took effect twice.'
+    return `In ${handler}, ${count(runs.length, 'event has', 'events have')} an attempt that ${hows}.${when} Its call may have succeeded, and a redrive repeats it. ${advice} See "A call may have succeeded" in the runbook.`
   }
   return {
     ofLetters: async (targets) => {

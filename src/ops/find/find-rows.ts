@@ -141,7 +141,7 @@ async function searchIds(
     scanned === undefined ? texts.filter((text) => places.get(text) === undefined && !hasColumns(text)).length : 0
   if (missed > 0)
     search.unchecked.add(
-      `whether the outbox table has ${count(missed, 'id')} that no ledger row leads to: that needs a scan (--scan, or \`onEstimate\`)`,
+      `whether the outbox table has ${count(missed, 'id')} that no ledger row leads to: that needs a scan (--scan)`,
     )
   return places
 }

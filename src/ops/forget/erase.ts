@@ -27,7 +27,7 @@ export function isUndelivered({ row, ledgerEntries }: FoundEvent): boolean {
 
 export function undeliveredError(what: string): OutboxError {
   const advice =
-    'Wait until it is handled. Or set `undelivered` (--undelivered) to forget it now: then it is not sent or tried again, unless it is already on its way.'
+    'Wait until it is handled. Or set --undelivered to forget it now: then it is not sent or tried again, unless it is already on its way.'
   return new OutboxError(
     'INVALID_USE',
     `${what} has not been delivered yet, or a handler has not finished it. ${advice}`,

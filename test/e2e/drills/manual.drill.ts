@@ -93,11 +93,6 @@ const SCENES: Record<string, Scene> = {
     await shop.run(MINUTE)
     expect(shop.runs).toHaveLength(6)
   },
-  'docs/operate/forget.md': async (shop, next) => {
-    for (const n of [17, 18]) await shop.order(n)
-    await shop.run(10 * MINUTE)
-    await next('forget shop --group')
-  },
 }
 
 const PAGES = [...(await readPages())].filter(([, text]) => text.search(PRINTED) >= 0).map(([page]) => page)

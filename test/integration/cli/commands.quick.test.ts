@@ -183,7 +183,7 @@ it('--version prints the version', async () => {
 describe('commands that change something', () => {
   it('`redrive` and `discard` change only the selected dead letters', async () => {
     const dry = await run('redrive', '--handler', MAIL)
-    expect(dry.out).toContain('2 dead letters would be redriven; 2 not selected. Add --yes to do it.')
+    expect(dry.out).toMatch(/^2 dead letters would be redriven; 2 not selected\..*\nAdd --yes to do it\.\n$/s)
     expect(world.depths().queue.visible).toBe(0)
     const done = await run('redrive', '--handler', MAIL, '--yes', '--by', 'ann')
     expect(done).toMatchObject({ code: EXIT.ok, out: expect.stringContaining('2 dead letters redriven; 2 not') })

@@ -31,7 +31,7 @@ it('`discard --all` reports the events it skips, and the flag that would include
   expect(await type('dead-letters --each')).toMatch(/ redriven .*1 was redriven, and has not run yet/)
   expect(await type(`show ${dead}`)).toMatch(/handler c\/pay status redriven since /)
   const plan = await type('discard --all --reason test')
-  expect(plan).toMatch(/c\/hold: 1 dead 1 dead letter would be discarded\. .*exit 0/)
+  expect(plan).toMatch(/1 dead letter would be discarded\. .*c\/hold: 1 dead .*exit 0/)
   expect(plan).toContain('Left alone in c/hold: 2 parked events. To discard them too, add --parked.')
   expect(plan).toContain('Left alone in c/pay: 1 redriven event. To discard it too, add --retrying.')
   expect(await type('discard --handler c/pay --retrying --reason test')).toContain('c/pay: 1 redriven, 1 waiting')

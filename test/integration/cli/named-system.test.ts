@@ -59,7 +59,7 @@ describe('two stages in one AWS account', () => {
       const { code, out } = await type(discard + yes)
       expect(code).toBe(EXIT.ok)
       expect(out).toContain(
-        `System: Blue-Depot/Outbox. Region: ${region}.\n  shop/run: 1 dead\n! Consumer blue is left`,
+        `System: Blue-Depot/Outbox. Region: ${region}.\n${yes ? '' : '  shop/run: 1 dead\n'}! Consumer blue is left`,
       )
       expect(out).toContain(`\n  ${WITH_BLUE}\n`)
       expect(out).toContain(`\n  ${WITH_GREEN}\n`)
@@ -151,7 +151,7 @@ it('`discard --all` covers every consumer in an account that has only one outbox
   const { dead } = await openAccount({ stages: ['Blue'] })
   const { code, out } = await type('discard --all --reason test --yes')
   expect([code, await dead()]).toEqual([EXIT.ok, []])
-  expect(out).toContain('  blue/run: 1 dead\n  green/run: 1 dead\n  shop/run: 1 dead\n3 dead letters discarded')
+  expect(out).toMatch(/^3 dead letters discarded/)
 })
 
 describe('environment variables such as OUTBOX_TABLE', () => {

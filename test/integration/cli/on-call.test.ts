@@ -1,6 +1,7 @@
 import { afterAll, expect, it } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/consumer/index.ts'
+import { redrive } from '../../../src/ops/index.ts'
 import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
 import { runCommand } from '../../support/command-line.ts'
@@ -22,7 +23,7 @@ async function open(services: Record<string, Service>) {
   return { ...world, type }
 }
 
-it('the dry run of a timed-out charge says what to check, and offers a replay only with its condition', async () => {
+it('the redrive of a timed-out charge names its key, puts that danger first, and offers no replay', async () => {
   const timeout = Object.assign(new Error('no answer'), { name: 'TimeoutError' })
   const charge = on('order.placed', 'charge', ({ key }) => key === '1' && Promise.reject(timeout), { maxAttempts: 1 })
   const { write, run, type } = await open({ billing: { handlers: [charge] } })
@@ -31,7 +32,40 @@ it('the dry run of a timed-out charge says what to check, and offers a replay on
   const plan = await type('redrive --all')
   expect(plan).toMatch(/An attempt timed out .* ago, so its call may have succeeded\. Last failure: TimeoutError/)
   expect(plan).toMatch(/! In billing\/charge, 1 event has an attempt that timed out.* idempotency keys.* exit 0$/)
-  expect(plan).toMatch(/Only for a handler that keeps the latest state, [^.]*: dynamodb-outbox replay/)
+  expect(plan).toMatch(
+    /^1 dead letter would be.* order.placed shop 1 .*! In billing.*! Later events.* Add --yes to do it. exit 0$/,
+  )
+  expect(await type('dead-letters --each')).toContain('order.placed shop 1 ')
+  const done = await type('redrive --all --yes')
+  expect(done).toMatch(/^1 dead letter redriven.*! In billing.*! Later events.* Next: dynamodb-outbox dead-letters/)
+  expect(done).toMatch(/! About to send .* may have succeeded: \S+ order.placed shop 1 exit 0$/)
+  expect(done).not.toContain('charge: 1 dead')
+  expect(plan + done).not.toContain('replay')
+})
+
+it('`dead-letters` and `discard` select by type, and `redrive` does not', async () => {
+  const pay = on(['order.placed', 'order.canceled'], 'pay', () => Promise.reject(permanentError('refused')))
+  const { write, run, type, system } = await open({ c: { handlers: [pay] } })
+  const placed = await write({ group: 'g' })
+  const canceled = await write({ group: 'g', type: 'order.canceled' })
+  await run()
+  const listed = async (flags: string) =>
+    (await type(`dead-letters ${flags}`)).match(new RegExp(`${placed}|${canceled}`, 'g'))
+  expect(await listed('--each --type order.placed')).toEqual([placed])
+  expect(await listed('--limit 5 --type order.canceled --type other')).toEqual([canceled])
+  for (const line of ['redrive --all', 'discard --type other', `discard ${placed} --related`])
+    expect(await type(`${line} --type order.canceled --reason test --yes`)).toMatch(/--type.* exit 2$/)
+  await expect(redrive(system, { select: { type: 'order.canceled' }, by: 'ann' })).rejects.toThrow('would reorder')
+  expect(await type('discard --type order.canceled --reason test --yes')).toContain('1 dead letter discarded')
+  expect(await listed('--each')).toEqual([placed])
+})
+
+it('errors name the flags, and not the options of the library', async () => {
+  const { write, type } = await open({ c: { handlers: [on('order.placed', 'pay', () => {})] } })
+  expect(await type('discard --group= --reason test')).toContain('error: --group must be')
+  expect(await type('redrive --all --reason=')).toContain('error: --reason must be')
+  expect(await type('dead-letters --after x')).toContain('error: --after must be the cursor of an earlier page')
+  expect(await type(`forget ${await write({})} --yes`)).toContain('Or set --undelivered to')
 })
 
 it('`show`, `dead-letters` and `redrive` agree on a group with one dead and three parked events', async () => {

@@ -116,7 +116,7 @@ it.each(sweep(NAMINGS, 2))(
       collect(await runCommand([...argv, ...flags], env))
 
     const names = new Set(Array.from(printed, (line) => line.split(' ')[0]))
-    expect([...names]).toEqual(expect.arrayContaining(['dead-letters', 'show', 'replay', 'resume', 'verify']))
+    expect([...names]).toEqual(expect.arrayContaining(['dead-letters', 'show', 'resume', 'verify']))
     for (const line of printed) {
       const argv = wordsOf(line)
       if (HARMFUL.test(line)) expect(argv, line).not.toContain('--yes')

@@ -102,15 +102,9 @@ describe.each(SEEDS)('seed %i', (seed) => {
 
   it('a removed handler leaves nothing behind, and its namesake keeps its events', async () => {
     const shop = await removeNamesake(seed)
-    const read = (discard: string) => shop.read(`${PAGE}#remove-a-handler`, { discard })
-    const page = await read('discard --json')
-    page.says('add the ids of the removed type as arguments')
-    const { outcomes }: { outcomes: { id: string; type: string }[] } = JSON.parse(
-      (await page.peek('discard', 'any')).out,
-    )
-    const ids = outcomes.filter(({ type }) => type === 'order.reminder').map(({ id }) => id)
-    expect(ids).toHaveLength(2)
-    await (await read(`discard ${ids.join(' ')}`)).next('discard')
+    const page = await shop.read(`${PAGE}#remove-a-handler`, { discard: 'discard --type order.reminder' })
+    page.says('add `--type` with the removed type')
+    expect((await page.next('discard')).words.match(/order\.reminder/g)).toHaveLength(2)
     expect(await shop.redriveAndFinish()).toEqual({})
   })
 

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
 import { describeThrown } from '../../../src/base/thrown.ts'
-import { describeOrder } from '../../../src/cli/commands/redrive.ts'
 import { describeStatus } from '../../../src/cli/commands/status.ts'
 import { renderEntries, renderFields, renderTable, wrap } from '../../../src/cli/render.ts'
+import { orderWarnings } from '../../../src/cli/render-redriven.ts'
 import { notChecked, render } from '../../../src/cli/report.ts'
 import { frameText } from '../../../src/ops/show/frame-text.ts'
 import { judgeStatus } from '../../../src/ops/status/concerns.ts'
@@ -49,22 +49,15 @@ it('the CLI merges similar "Not checked" notices about several consumers or tabl
   ])
 })
 
-it('`redrive` suggests a replay only for groups known to have been handled out of order', () => {
+it('`redrive` warns of the order once, and suggests no replay', () => {
   const outcomes = [
     { id: '1', source: 'shop', group: 'sure', handler: 'shop/pay', overtaken: 'yes' },
     { id: '2', source: 'shop', group: 'unsure', handler: 'shop/pay', overtaken: 'unknown' },
     { id: '3', source: 'shop', group: 'pulled', handler: 'worker', overtaken: 'yes' },
   ] as never[]
-  const print = (some: never[]) =>
-    render(describeOrder(some, { as: undefined, consumers: [] }), { ...LAYOUT, width: 999 })
-  const out = print(outcomes)
-  expect(
-    [/^! Later events/gm, /do that twice.*do not replay.*Only for a handler that keeps the latest state/g].map(
-      (one) => out.match(one)?.length,
-    ),
-  ).toEqual([3, 1])
-  expect(out.match(/outbox replay .*/g)).toEqual([expect.stringMatching(/--group.sure (?!.*--yes)/)])
-  expect(print(outcomes.slice(1))).not.toContain('replay')
+  expect(render(orderWarnings(outcomes), { ...LAYOUT, width: 999 })).toBe(
+    '! Later events of group sure of shop, group pulled of shop were handled or are on their way, and those of group unsure of shop may have been handled, so this redrive can overwrite a newer state. See "Later events" in the runbook.\n',
+  )
 })
 
 it.each(['/', '\\'])('a long stack frame is truncated at the path separator "%s"', (slash) => {

@@ -1,6 +1,8 @@
 import { expect, it } from 'vitest'
 import { retryLater } from '../../../../src/consumer/index.ts'
+import { actOnSelection } from '../../../../src/ops/dead-letters/redrive.ts'
 import { type RedriveOutcome, redrive } from '../../../../src/ops/index.ts'
+import { through } from '../../../support/through.ts'
 import { asks, refused } from '../../../support/wire.ts'
 import { ANN, MINUTE, openWiredShop, type WiredShop } from '../../../support/wired-shop.ts'
 import { openWiredWorkers } from '../../../support/wired-workers.ts'
@@ -59,7 +61,7 @@ it.each([false, true])('the dry run warns if every attempt crashed (only in the 
 
 it('the dry run still warns after a redrive has failed in another way', async () => {
   const shop = await openFailed(() => Promise.reject(named('TimeoutError')))
-  expect((await dryRun(shop, { dryRun: false })).warnings).toBeUndefined()
+  expect((await dryRun(shop, { dryRun: false })).warnings).toEqual([expect.stringContaining('took effect twice')])
   await shop.run(20 * MINUTE)
   expect((await dryRun(shop)).notes).toEqual({ a: expect.stringContaining('timed out 2 h ago'), b: undefined })
 })
@@ -99,6 +101,25 @@ it('the dry run warns of a timeout in a worker, also if only the outbox row can 
     { ...ANN, select: { handler: 'worker' }, dryRun: true },
   )
   expect([warnings?.length, unchecked]).toEqual([1, [expect.stringContaining('the ledger could not be read')]])
+})
+
+it('a redrive names such an event before it sends it, even if it cannot read the ledger rows', async () => {
+  const shop = openWiredShop()
+  shop.handle = () => Promise.reject(named('TimeoutError'))
+  await shop.order(['a'])
+  shop.operator.always(asks('BatchGetItem'), refused('AccessDeniedException'))
+  const story: unknown[] = []
+  const sqs = through(shop.system.sqs, ({ name }, send) => {
+    if (name.startsWith('SendMessage')) story.push('sent')
+    return send()
+  })
+  const { done } = await actOnSelection(
+    'redrive',
+    { ...shop.system, sqs },
+    { ...ANN, select: { all: true } },
+    { onUncertain: ({ key }) => story.push(key) },
+  )
+  expect([done, story]).toEqual([1, ['a', 'sent']])
 })
 
 it('the dry run judges by the last failure if it may not read the ledger rows', async () => {

@@ -1,0 +1,106 @@
+import { omitUndefined } from '../base/options.ts'
+import type { RedriveOutcome, RedriveSummary } from '../ops/dead-letters/redrive.ts'
+import type { DeadItem, HandlerCounts } from '../ops/stored-messages/dead-item.ts'
+import { addOne } from '../ops/tally.ts'
+import { count, countsText, groupText, lettersText, shellWord } from '../ops/words.ts'
+import { namesText } from './render-chain.ts'
+import { type Block, entries, firstOf } from './report.ts'
+
+/* The parts of the report of `redrive` and `discard`. */
+
+/** Formats a dead letter's type, source and key. An outbox row without a key is stored under its id, which is left out. */
+export function deadNames({ key, ...item }: DeadItem): string {
+  return namesText({ ...item, ...(key !== item.id && omitUndefined({ key })) })
+}
+
+export function describeVerdict(
+  { done, planned, counts, kept, left, cleared, aborted, woken }: RedriveSummary,
+  word: string,
+  leftWord: string,
+): Block {
+  const parts = [
+    `${lettersText(done + planned, counts)} ${word}`,
+    kept > 0 && `${kept} kept`,
+    left > 0 && `${left} ${leftWord}`,
+    cleared !== undefined && `${count(cleared, 'copy', 'copies')} of resolved ones deleted`,
+    aborted && 'stopped before the end',
+  ]
+  return [
+    `${parts.filter(Boolean).join('; ')}.`,
+    woken !== undefined && `${count(woken, 'held group goes', 'held groups go')} on.`,
+  ]
+}
+
+/** Lists the events. Those with a note come first, because a long list is cut off. */
+export function describeOutcomes(outcomes: readonly RedriveOutcome[], done: string): Block {
+  const line = (one: RedriveOutcome) => {
+    const { id, handler, reason, outcome, note, pages } = one
+    const failure = pages === undefined ? reason : `goes on with page ${pages + 1}, after: ${reason}`
+    return {
+      cells: [shellWord(id), handler, outcome === 'done' ? done : outcome],
+      text: note === undefined ? failure : outcome === 'kept' ? note : `${note}. Last failure: ${failure}`,
+      exact: deadNames(one),
+    }
+  }
+  const sorted = outcomes.toSorted((a, b) => Number(a.note === undefined) - Number(b.note === undefined))
+  return firstOf(sorted, (first) => entries(['event', 'handler', 'outcome'], first.map(line)))
+}
+
+/**
+ * For a dry run, counts the selected events by type. The list of events is cut off after 50, so without these counts
+ * the operator could miss that the filter matches more than intended.
+ */
+export function describeTypes(outcomes: readonly RedriveOutcome[]): Block {
+  const types = new Map<string, number>()
+  for (const { type = 'unknown', outcome } of outcomes) if (outcome === 'planned') addOne(types, type)
+  return types.size > 0 && `Types: ${countsText(Object.fromEntries(types))}.`
+}
+
+/**
+ * Describes the events that matched the selection but that `discard` skipped, because they are not dead letters (for
+ * example, they are still being retried). Also names the flag that would discard them too.
+ */
+export function sparedNotes(spared: HandlerCounts = {}, byId: boolean): readonly string[] {
+  return Object.entries(spared).flatMap(([handler, states]) =>
+    Object.entries(states).map(([state, events]) => {
+      const forParked = byId ? `--handler ${shellWord(handler)}` : '--parked'
+      return `Left alone in ${handler}: ${count(events, `${state} event`)}. To discard ${events === 1 ? 'it' : 'them'} too, add ${state === 'parked' ? forParked : '--retrying'}.`
+    }),
+  )
+}
+
+const NAMED_GROUPS = 5
+
+/** Returns the warnings about the order in which redriven events run, the worst first. */
+export function orderWarnings(outcomes: readonly RedriveOutcome[]): readonly Block[] {
+  const sent = new Set(outcomes.map(({ id }) => id))
+  const heads = new Set(outcomes.flatMap(({ behind }) => (behind === undefined || sent.has(behind) ? [] : [behind])))
+  const stillParked = (id: string): string =>
+    `! Parked events do not run before ${shellWord(id)}. Redrive or discard that dead letter.`
+  const blocked = new Map(outcomes.flatMap((one) => (one.queuedBehind ? [[one.queuedBehind.id, one] as const] : [])))
+  const behindWaiting = ({ queuedBehind, ...one }: RedriveOutcome): string =>
+    `! ${shellWord(one.id)} goes to the end of its group, behind ${shellWord(queuedBehind?.id ?? '')}, which is waiting in ${queuedBehind?.handler}. If that event waits for this one, neither runs. See "A redrive waits behind a later event" in the runbook.`
+  return [
+    describeOvertaken(outcomes),
+    firstOf([...blocked.values()], (first) => first.map(behindWaiting), NAMED_GROUPS),
+    firstOf([...heads], (first) => first.map(stillParked), NAMED_GROUPS),
+  ]
+}
+
+const OVERTAKEN = { yes: 'were handled or are on their way', unknown: 'may have been handled' } as const
+
+/**
+ * Warns that redriven events run after newer events of their groups. It offers no `replay` to paste, because that
+ * would repeat the calls of a handler that charges or sends.
+ */
+function describeOvertaken(outcomes: readonly RedriveOutcome[]): Block {
+  const clauses = Object.entries(OVERTAKEN).flatMap(([kind, verb]) => {
+    const groups = [...new Set(outcomes.filter(({ overtaken }) => overtaken === kind).map(groupText))]
+    const more = groups.length > NAMED_GROUPS ? ` and ${groups.length - NAMED_GROUPS} more (--json lists all)` : ''
+    return groups.length === 0 ? [] : `of ${groups.slice(0, NAMED_GROUPS).join(', ')}${more} ${verb}`
+  })
+  return (
+    clauses.length > 0 &&
+    `! Later events ${clauses.join(', and those ')}, so this redrive can overwrite a newer state. See "Later events" in the runbook.`
+  )
+}
