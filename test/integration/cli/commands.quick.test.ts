@@ -61,7 +61,7 @@ describe('commands that only read', () => {
     expect(code).toBe(EXIT.incomplete)
     expect(out).toMatch(/pending +1 row, the oldest 10 min/)
     expect(out).toMatch(/dead +1 row/)
-    expect(out).toContain('! 3 dead letters:\n  dynamodb-outbox dead-letters --outbox-table')
+    expect(out).toContain('! 1 dead row.\n! 3 dead letters.\n  dynamodb-outbox dead-letters --outbox-table')
     expect(out).toContain('! the sweeper has never run')
     expect(await json('status', '--worker-source', 'test')).toMatchObject({ pending: { count: 1 }, dead: { count: 1 } })
   })
@@ -154,6 +154,9 @@ it.each<[string, readonly string[], RegExp]>([
   ['an invalid --watch interval', ['status', '--watch', 'often'], /--watch/],
   ['`replay` without --handler', ['replay', '--source', 'old'], /--handler/],
   ['a handler name without its consumer prefix', [...REPLAY, '--handler', 'count', '--yes'], /consumer\/handler/],
+  ['an invalid cursor', ['list', '--state', 'retrying', '--after', 'x'], /--after must be/],
+  ['an unknown event after a scan', ['show', 'o-4112', '--scan'], /Event not found(?!.*--scan)/s],
+  ['an unknown key after a scan', ['show', 'shop', 'o-4112', '--scan'], /Event not found(?!.*--scan)/s],
   ['an invalid --from date', [...REPLAY, '--from', 'yesterday'], /--from must be a date/],
   ['an invalid --per-second rate', [...REPLAY, '--per-second', '0'], /--per-second must be/],
 ])('the CLI prints a one-line error for %s', async (_, argv, message) => {

@@ -98,7 +98,7 @@ function judge(status: Answers['status']): readonly [mood: string, headline: str
   const { concerns, causes, unchecked = [] } = status
   const first = Math.min(...causes.flatMap(({ since }) => since ?? []))
   const lasting = Number.isFinite(first) ? `, for ${duration(now.value - first)}` : ''
-  if (concerns.length > 0) return ['bad', `Something is wrong${lasting}`]
+  if (concerns.length > 0 || causes.some(({ mood }) => mood === 'bad')) return ['bad', `Something is wrong${lasting}`]
   // Do not count events that wait by design (`planned`), such as for a rate limit, because they need no attention.
   const { retrying, waiting } = totalsOf({ ...status, planned: [] })
   const open = [
@@ -106,6 +106,7 @@ function judge(status: Answers['status']): readonly [mood: string, headline: str
     waiting > 0 && `${count(waiting, 'event is', 'events are')} waiting`,
   ].filter(Boolean)
   if (open.length > 0) return ['warning', `${open.join(' and ')}${lasting}`]
+  if (status.hasWarnings) return ['warning', 'No event is overdue or dead, but read the notes']
   return unchecked.length > 0
     ? ['warning', 'Nothing found, but not everything was checked']
     : ['good', 'Nothing needs attention']
