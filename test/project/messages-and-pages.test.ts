@@ -29,6 +29,7 @@ const REFERENCED: readonly string[] = [
   'docs/operate/upgrading.md',
   `${RUNBOOK}#a-call-may-have-succeeded`,
   `${RUNBOOK}#a-redrive-waits-behind-a-later-event`,
+  `${RUNBOOK}#later-events`,
   `${RUNBOOK}#verifierlate`,
   'docs/reference/deployment.md#renames-and-moves',
   'docs/reference/deployment.md#split-a-handlers-events-by-time',
