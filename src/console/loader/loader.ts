@@ -1,14 +1,13 @@
 import { realpathSync } from 'node:fs'
 import module, { createRequire } from 'node:module'
-import { dirname, extname, join, resolve } from 'node:path'
+import { dirname, extname, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { readTextFile } from '../../base/text-file.ts'
 import { isTypeScript, nearestConfig, tsconfigOf } from './tsconfig-of.ts'
 
 type NodeArguments = readonly string[]
 
-const urlOf = (name: string): string =>
-  pathToFileURL(join(import.meta.dirname, name + extname(import.meta.filename))).href
+const urlOf = (name: string): string => new URL(name + extname(new URL(import.meta.url).pathname), import.meta.url).href
 const TEXT = urlOf('register-text')
 /** Outside a bundle, Handlebars makes `require` return a function for these files. Code that expects text then fails. */
 const HANDLEBARS_AS_TEXT = `${TEXT}?always=.hbs&always=.handlebars`
