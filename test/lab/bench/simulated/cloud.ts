@@ -55,6 +55,7 @@ export function createCloud(wiring: Pick<Wiring, 'queues'>, throttling?: Throttl
   const sent: Sent[] = []
   /** The names of the queues that never answer a request. */
   const hanging = new Set<string>()
+  const throttled = new Set<string>()
 
   /** One request to a queue. `apply` runs after half of its time. */
   const askQueue = async ({ fifo }: LocalQueue, apply = ignore): Promise<void> => {
@@ -75,6 +76,10 @@ export function createCloud(wiring: Pick<Wiring, 'queues'>, throttling?: Throttl
     const { QueueUrl, Entries = [] } = input
     const target = queue(QueueUrl)
     if (hanging.has(target.name)) return new Promise(() => {})
+    if (throttled.has(target.name)) {
+      await askQueue(target)
+      throw Object.assign(new Error('throttled'), { name: 'RequestThrottled' })
+    }
     await askQueue(target, () => {
       if (action === 'SendMessage') target.accept(input)
       for (const entry of Entries) apply(target, action, entry)
@@ -104,6 +109,7 @@ export function createCloud(wiring: Pick<Wiring, 'queues'>, throttling?: Throttl
     sqsRequests,
     sent,
     hanging,
+    throttled,
     queue,
     askQueue,
     clients,

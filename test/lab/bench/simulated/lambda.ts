@@ -29,6 +29,8 @@ export type LambdaOptions = {
   readonly scaling?: boolean
   /** Whether a consumer may leave messages in its queue. Default: that ends the scenario. */
   readonly mayKeep?: boolean
+  /** Whether a stream batch that throws is retried, with the test kit's pauses. Default: that ends the scenario. */
+  readonly retriesStream?: boolean
 }
 
 /** Functions and their triggers. `start` creates the handler of a new instance. `queue` is that of a consumer. */
@@ -36,7 +38,7 @@ export function createLambda(
   cloud: Cloud,
   wiring: Wiring,
   start: (role: Role, clients: Clients, queue?: string) => Handler,
-  { cpuMs = 0, requestCpuMs = 0, scaling = false, mayKeep = false }: LambdaOptions,
+  { cpuMs = 0, requestCpuMs = 0, scaling = false, mayKeep = false, retriesStream = false }: LambdaOptions,
 ) {
   const { scheduler, clock } = cloud
   const invocations: Invocation[] = []
@@ -84,11 +86,17 @@ export function createLambda(
       offset: (n * STREAM_POLL_MS) / count,
       isRead: false,
     }))
+    const deliver = (Records: readonly StreamRecord[], retries = 0): Promise<unknown> =>
+      invoke(role, { Records }).catch(async (error: unknown) => {
+        if (!retriesStream) throw error
+        await clock.sleep(Math.min(30_000, 100 * 2 ** retries))
+        return deliver(Records, retries + 1)
+      })
     const read = async (shard: (typeof shards)[number]): Promise<void> => {
       shard.isRead = true
       await clock.sleep(STREAM_POLL_MS - ((scheduler.now() + shard.offset) % STREAM_POLL_MS))
       while (shard.records.length > 0)
-        await Promise.all([invoke(role, { Records: shard.records.splice(0, batchSize) }), clock.sleep(STREAM_POLL_MS)])
+        await Promise.all([deliver(shard.records.splice(0, batchSize)), clock.sleep(STREAM_POLL_MS)])
       shard.isRead = false
     }
     let sequence = 0

@@ -1,5 +1,6 @@
 import { PRICES } from '../bill.ts'
 import type { Figure, Part } from '../figure.ts'
+import { briefFault } from './brief-fault.ts'
 import { perMillion, perMonth } from './dollars.ts'
 import { batchRequests, busyGroup, groupLimits, timerLateness, writers } from './speed.ts'
 import { readWiring } from './wiring.ts'
@@ -85,6 +86,25 @@ export const measureScenarios: Part = async (say) => {
       await timerLateness(ours, seconds * 1000),
       { atMost: 2000 },
     )
+
+  say('a brief fault')
+  for (const seconds of [0.5, 5, 25]) {
+    const fault = await briefFault(ours, seconds)
+    const peerFault = await briefFault(peer, seconds)
+    add(
+      `fault${seconds}sSeconds`,
+      `one of two queues throttles for ${seconds} s: longest delay, s`,
+      fault.failingSeconds,
+      {
+        peer: peerFault.failingSeconds,
+        atMost: 2 * seconds + 5,
+      },
+    )
+    add(`fault${seconds}sOtherSeconds`, '  at the other queue', fault.healthySeconds, {
+      peer: peerFault.healthySeconds,
+      atMost: 5,
+    })
+  }
 
   say('dollars')
   for (const rate of [1, 50, 2000]) {

@@ -98,9 +98,9 @@ export function ourSide(cloud: Cloud, { functions, mappings }: Wiring, handle: H
 }
 
 /** A relay that marks nothing, and Powertools in the consumer. It has no numbers, no timers and no sweeper. */
-export function peerSide(cloud: Cloud, { functions, mappings }: Wiring, handle: Handle): Side {
+export function peerSide(cloud: Cloud, { mappings }: Wiring, handle: Handle): Side {
   const { clock } = cloud
-  const queueUrl = cloud.queue(functions.consumer.variables[VARIABLES.queueUrl]).url
+  const queueUrls = consumerQueues({ mappings }).map((name) => cloud.queue(name).url)
   const putOf = (event: NewEvent) => {
     const id = clock.id()
     const pk = event.group === undefined ? id : `${event.source}/${event.group}`
@@ -124,6 +124,11 @@ export function peerSide(cloud: Cloud, { functions, mappings }: Wiring, handle: 
     start: (role, clients) =>
       role === 'consumer'
         ? powertoolsConsumer(clients.dynamo, TABLES.idempotency, (event) => handle(event, 'peer'))
-        : ({ Records }: StreamEvent) => relayByHand({ ...clients, queueUrl, tableName: TABLES.peer }, Records, 'none'),
+        : ({ Records }: StreamEvent) =>
+            Promise.all(
+              queueUrls.map((queueUrl) =>
+                relayByHand({ ...clients, queueUrl, tableName: TABLES.peer }, Records, 'none'),
+              ),
+            ),
   }
 }
