@@ -34,6 +34,10 @@ export const PARTS = {
     about: 'a consumer that retries 20 times, hangs, is throttled, and exits. On the emulator only with --only',
     creates: [stacks('OutboxRetries')],
   },
+  denial: {
+    about: 'IAM denies one of two queues for a few seconds. Only on the emulator',
+    creates: [stacks('OutboxDenial')],
+  },
   deployments: { about: 'docs/guides/without-cdk.md. Only on the emulator', creates: [] },
   routes: { about: 'template --routes, nested in a SAM stack. Only on the emulator', creates: [] },
   sam: {

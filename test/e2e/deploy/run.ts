@@ -11,6 +11,7 @@ import { pinVersions } from '../../support/pinned.ts'
 import { hearAlarm } from './alarms.ts'
 import { checkLimitsAndPages, checkRepeatedTransaction, checkStatements } from './assumptions.ts'
 import { TIME_LIMITS } from './clients.ts'
+import { DENIAL_STACK, denyBriefly } from './denial.ts'
 import { findNothing, findWhatNeedsDeployment, fixDrifts } from './doctor.ts'
 import { installEmulator, PYTHON, startEmulator } from './emulator/start.ts'
 import { currentRegion, logInWithProfile } from './login.ts'
@@ -79,7 +80,7 @@ if (onAws) Object.assign(pace, AWS_PACE)
 const ALL = Object.keys(PARTS) as readonly Part[]
 const SAMPLE: readonly Part[] = ['alarms', 'doctor', 'sweeper', 'operators']
 /** They need an emulator that this run has started. The protected tables of a template end only with it. */
-const LOCAL: readonly Part[] = ['deployments', 'routes', 'sam', 'tools', 'rehearsal']
+const LOCAL: readonly Part[] = ['denial', 'deployments', 'routes', 'sam', 'tools', 'rehearsal']
 const USUAL = ALL.filter((part) => part !== 'sam' && part !== 'tools' && (onAws || part !== 'retries'))
 const wanted = ALL.filter((part) => (only ?? USUAL).includes(part) && (target === 'emulator' || !LOCAL.includes(part)))
 if (wanted.length === 0) {
@@ -159,8 +160,9 @@ async function checkAssumptions(): Promise<string> {
 /** The emulator writes down which permissions the functions used, and which of them they lacked. */
 async function checkPermissions(log: string): Promise<string> {
   const lines = (await readFile(log, 'utf8')).match(/^IAM (allowed|refused) .*assumed-role.*$/gm) ?? []
+  const isIntended = (line: string): boolean => line.includes('sqs:SendMessage') && line.includes(DENIAL_STACK)
   assert.deepEqual(
-    lines.filter((line) => line.startsWith('IAM refused')),
+    lines.filter((line) => line.startsWith('IAM refused') && !isIntended(line)),
     [],
   )
   assert(lines.length > 0)
@@ -171,6 +173,7 @@ async function checkPermissions(log: string): Promise<string> {
 async function deployOthers(): Promise<void> {
   await step(['migration'], 'an existing consumer gets the same bodies, in order', () => migrateProducer(folder))
   await step(['topics'], 'filtered subscribers get the same messages', () => moveToTopics(folder))
+  await step(['denial'], 'a brief denial causes only a brief delay', () => denyBriefly(folder))
   await step(['move'], 'a handler moves to another consumer', () => moveHandler(folder))
   await step(['stacks'], 'two teams, each with a consumer in another stack', () => deployTwoStacksTwice(folder))
   await step(['deployments'], 'docs/guides/without-cdk.md, word by word', () =>
@@ -202,7 +205,7 @@ async function runSteps(): Promise<void> {
     mockPulumi(join(shop, 'pulumi')),
   )
   await step(
-    [...SAMPLE, 'migration', 'topics', 'move', 'stacks', 'retries'],
+    [...SAMPLE, 'denial', 'migration', 'topics', 'move', 'stacks', 'retries'],
     'cdk bootstrap, as in README',
     async () => void (await typeForSample('npx cdk bootstrap')),
   )

@@ -19,6 +19,7 @@ import { type Call, watchProducers } from './producers.ts'
 const FUNCTION_MS = 58_000
 const NO_TROUBLES = { seed: 0, faults: [], outages: [] }
 const REJECTION = { code: 'InvalidMessageContents', message: 'not these characters', senderFault: true }
+const THROTTLING = { code: 'RequestThrottled', message: 'slow down', senderFault: false }
 
 type Group = {
   /** The events of one group. They are so old that the sweeper may send them too. */
@@ -28,19 +29,24 @@ type Group = {
   readonly hints?: HintPlan
   /** The second queue rejects this event until it is redriven. */
   readonly rejects?: number
+  /** The second queue throttles for this long. The events are then new, so that wake-ups retry them. */
+  readonly throttledMs?: number
 }
 
 /** Relays and sweepers that race for a group, under the row and queue rules of the pipeline model. */
-export function relays({ types, acts, hints = 'none', rejects }: Group): Setting {
+export function relays({ types, acts, hints = 'none', rejects, throttledMs }: Group): Setting {
   const refuses = (queue: string, body: string): boolean => queue === 'q2.fifo' && body.includes('reject-me')
   const stage: Stage = openStage({
     ...NO_TROUBLES,
-    refuses: (queue, { MessageBody, MessageDeduplicationId = '' }) =>
-      refuses(queue, MessageBody) && !/-r\d$/.test(MessageDeduplicationId) ? REJECTION : undefined,
+    refuses: (queue, { MessageBody, MessageDeduplicationId = '' }) => {
+      if (queue === 'q2.fifo' && stage.scheduler.now() < throttledUntil) return THROTTLING
+      return refuses(queue, MessageBody) && !/-r\d$/.test(MessageDeduplicationId) ? REJECTION : undefined
+    },
     onTwice: (queue) => stage.breach(`reordered: two events of one group in one request to ${queue}`),
     onAccept: (accepted) => HINT_QUEUES.includes(accepted.queue) || queues.accepted(accepted),
   })
   const { outbox, ledger, story, scheduler, breach } = stage
+  const throttledUntil = scheduler.now() + (throttledMs ?? 0)
   const books = createBooks(stage)
   const queues = watchQueues({ rows: outbox, ledger, books, nameOf: story.nameOf })
   watchRows(outbox, books, { has: queues.has, refuses })
@@ -52,7 +58,7 @@ export function relays({ types, acts, hints = 'none', rejects }: Group): Setting
   const rows = types.map((type, n) => {
     const names = { source: 'shop', group: 'g', sequence: n + 1 }
     const body = bodyFor(names, { type, data: n + 1 === rejects ? 'reject-me' : null })
-    const created = scheduler.now() - GRACE_MS
+    const created = scheduler.now() - (throttledMs === undefined ? GRACE_MS : 0)
     return row(rowKey(names), { body, type, created, region: REGION, extra: { prev: { N: String(n) } } }) as Item
   })
   for (const item of rows) outbox.put(item)

@@ -66,6 +66,9 @@ export const SCENARIOS: readonly Scenario[] = [
   scenario('hand-overs/next-batch', 1, () =>
     relays({ types: ['one', 'one', 'one'], hints: 'working', acts: [[2], [3]] }),
   ),
+  scenario('hand-overs/retry', 1, () =>
+    relays({ types: ['both', 'both'], hints: 'working', throttledMs: 1500, acts: [[1], [2]] }),
+  ),
   scenario('hand-overs/sweeper', 1, () => relays({ types: ['one', 'one'], hints: 'working', acts: [[2], 'sweep'] })),
 
   scenario('consumer/one-event', 2, () => handlers(ONE)),
