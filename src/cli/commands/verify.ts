@@ -4,7 +4,7 @@ import { checkSystem } from '../../ops/system.ts'
 import { createTally } from '../../ops/tally.ts'
 import { AFTER_SECONDS } from '../../ops/verify/check.ts'
 import { checkVerify, type VerifyOptions, verify } from '../../ops/verify/verify.ts'
-import { type ActFlags, addActOptions, operatorName, systemCommand } from '../command.ts'
+import { type ActFlags, addActOptions, operatorName, STOPPED, systemCommand } from '../command.ts'
 import { collect, perSecondOf, wholeNumber } from '../flags.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
 import { consentToScan } from '../render.ts'
@@ -74,6 +74,7 @@ export function verifyCommand(io: Io): Command {
     return {
       json: action === undefined ? result : withTarget(result, target, tally),
       text: describeVerified(result, asked),
+      remarks: io.signal.aborted && !result.ok && STOPPED,
       ok: result.ok,
     }
   })

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/consumer/index.ts'
+import { readStatus, verify } from '../../../src/ops/index.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 import { openCommanded } from '../../support/commanded.ts'
@@ -161,5 +162,48 @@ describe('after an error', () => {
     gate.decide = (action) => (action === 'DeleteMessageBatch' ? 'denied' : 'answered')
     expect((await runCommand(argv(`${DISCARD} --parked`))).err).toContain('run the same command again')
     expect(await run()).toEqual([])
+  })
+})
+
+const WRITE = /^(Put|Update|Delete|TransactWrite|BatchWrite|Send|(Batch)?Execute)/
+
+/** Each command, and what it has changed once it is complete. Before, one event is lost, and `shop/other` is paused. */
+const CHANGES: [string, { runs?: string[]; pauses?: string[]; lost?: number }][] = [
+  ['redrive --all', { runs: ['dead-0', 'next-0'] }],
+  ['discard --all --reason test', { runs: ['next-0'] }],
+  ['discard shop dead-0 --related --reason test', { runs: ['next-0'] }],
+  ['forget shop dead-0', { runs: ['next-0'] }],
+  ['replay shop lost --handler shop/pay', { runs: ['lost'], lost: 0 }],
+  ['verify --repair --after-seconds 0', { runs: ['lost'], lost: 0 }],
+  ['verify --accept --reason test --after-seconds 0', { lost: 0 }],
+  ['pause shop/mail', { pauses: ['shop/mail', 'shop/other'] }],
+  ['resume shop/other', { pauses: [] }],
+]
+
+describe.for(CHANGES)('`%s`', ([line, expected]) => {
+  it.for([
+    ['its first request', /./, 'answered'],
+    ['its first write', WRITE, 'answered'],
+    ['a write that gets no response', WRITE, 'silent'],
+  ] as const)('finishes, or says that it has not, after Ctrl-C at %s', async ([, point, fate]) => {
+    const { gate, argv, run, write, relayPending, queue, system } = await openHeld(1)
+    await write({ key: 'lost' })
+    await relayPending()
+    queue.purge()
+    await runCommand(argv('pause shop/other'))
+    const cli = start(argv(line))
+    gate.decide = async (action) => {
+      if (cli.isInterrupted() || !point.test(action)) return 'answered'
+      await cli.interrupt()
+      await cli.pass(fate === 'silent' ? 3000 : 2500)
+      return fate
+    }
+    const { code, out, err } = await cli.ended
+    expect(code).toBe(EXIT.interrupted)
+    if (/stopped before|not complete/i.test(out + err)) await runCommand(argv(line))
+    expect(await run()).toEqual(expected.runs ?? [])
+    const { pauses = [] } = await readStatus(system)
+    expect(pauses.map(({ name }) => name).sort()).toEqual(expected.pauses ?? ['shop/other'])
+    expect((await verify(system, { afterSeconds: 0, onEstimate: () => true })).events).toHaveLength(expected.lost ?? 1)
   })
 })
