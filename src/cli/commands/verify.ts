@@ -39,9 +39,6 @@ export function verifyCommand(io: Io): Command {
   const command = systemCommand<Options>(about, io, async ({ system, target, options }) => {
     const { yes = false } = options
     const action = actionOf(options)
-    const names = system.consumers.map(({ name }) => name)
-    if (options.except?.some((name) => !names.includes(name)))
-      throw usageError(`--except must name one of the system's consumers: ${names.join(', ') || 'none'}.`)
     const progress = showProgress(io, 'rows read')
     const request: VerifyOptions = {
       ...settingsOf(options),

@@ -129,7 +129,7 @@ it('`verify` rejects invalid flags before scanning the outbox table', async () =
     ['--accept --yes', '--accept needs --reason'],
     ['--repair --accept', 'not both'],
     ['--after-seconds 6h', '--after-seconds must be a whole number'],
-    ['--except shp', "--except must name one of the system's consumers: shop"],
+    ['--except shp', "--except must be a list of the system's consumers: shop"],
   ] as const) {
     const { code, err, out } = await type(...flags.split(' '))
     expect([code, err], flags).toEqual([2, expect.stringContaining(message)])

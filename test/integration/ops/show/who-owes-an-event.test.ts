@@ -41,7 +41,9 @@ it('`show` and `verify` agree on which handlers have not finished a lost event',
   expect(await shop.owed('first')).toEqual([])
   shop.skip(LATER)
   expect(await shop.owed('lost')).toEqual(BOTH)
-  expect((await shop.check()).events).toEqual([{ id, consumer: 'shop', handlers: ['shop/mail', 'shop/pay'] }])
+  expect((await shop.check()).events).toEqual([
+    { id, key: 'lost', consumer: 'shop', handlers: ['shop/mail', 'shop/pay'] },
+  ])
 })
 
 it('`show` lists retrying and paused handlers as unfinished', async () => {

@@ -87,7 +87,7 @@ describe('`verify` does not warn', () => {
     shop.handle = handle
   }
   const wait = (): never => {
-    throw retryLater(3600)
+    throw retryLater({ seconds: 3600 })
   }
   it.for([
     ['retries', { maxAttempts: 100 }, handleWith(fail)],
