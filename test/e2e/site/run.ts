@@ -47,7 +47,7 @@ async function search(page: Page, home: string, words: string, wanted: string): 
   await page.getByRole('button', { name: 'Search', exact: true }).click()
   await page.getByRole('searchbox').fill(words)
   const results = page.locator('a.result')
-  await results.locator('.excerpt mark').first().waitFor({ state: 'attached' })
+  await results.locator('mark').first().waitFor({ state: 'attached' })
   await photograph(page, `search ${words} ${page.viewportSize()?.width}`)
   const found = await Promise.all((await results.all()).map((result) => result.getAttribute('href')))
   assert(found[0]?.startsWith(BASE + wanted), `"${words}" finds:\n${found.join('\n')}`)
