@@ -48,15 +48,16 @@ export async function readHealth(
     Map.groupBy(dev.unhandled(), ({ type }) => type),
     ([type, { length }]) => `No handler takes the type ${type} (${count(length, 'event')}). Add one, and it gets them.`,
   )
-  const planned = status.notes
-    .filter(({ kind }) => ['planned', 'put-off', 'different-limits', 'shared-limit'].includes(kind))
-    .map((note) => noticeText(note, systemFlags))
+  const planned = status.notes.filter(({ kind }) =>
+    ['planned', 'put-off', 'different-limits', 'shared-limit'].includes(kind),
+  )
   // Under `dev`, do not warn about a missing sweeper heartbeat. `dev` always runs a sweeper itself.
   const concerns = status.concerns.filter(({ kind }) => kind !== 'no-sweeper')
   const causes = [
     ...broken.map(
       (text): Cause => ({ mood: 'bad', text, details: [], next: { advice: 'Fix the file, and save it.' } }),
     ),
+    ...(status.notes.some(isDanger) ? [DENIED_UNDER_DEV] : []),
     ...findCauses({ ...status, handlers, concerns }, system.consumers).map((cause) =>
       'command' in cause.next ? { ...cause, next: { advice: 'Look at the output of dev.' } } : cause,
     ),
@@ -65,10 +66,17 @@ export async function readHealth(
   return {
     ...asResult({ ...status, concerns: all }),
     causes,
-    notes: [...planned, ...notes],
-    hasWarnings: notes.length > 0,
+    notes: [...planned.map((note) => noticeText(note, systemFlags)), ...notes],
+    hasWarnings: notes.length > 0 || planned.some(isWarning),
     unchecked: [],
   }
+}
+
+const DENIED_UNDER_DEV: Cause = {
+  mood: 'bad',
+  text: 'A handler has run, but could not commit. Each retry repeats its external calls, and uses up no attempt.',
+  details: [],
+  next: { advice: 'If its table is missing, start dev with --table name=key.' },
 }
 
 function asCause({ text, command }: Notice): Cause {

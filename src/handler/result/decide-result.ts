@@ -12,6 +12,7 @@ import { omitUndefined } from '../../base/options.ts'
 import { TIME_RAN_OUT, WAITS_BECAUSE } from '../../base/stored-texts.ts'
 import { describeThrown, thrownFields } from '../../base/thrown.ts'
 import { deniedCommitReason } from '../../ledger/format/denied-commit.ts'
+import { classifyError } from '../../outbox/failures/classify-error.ts'
 import { deniedAction } from '../../outbox/failures/explain-refusal.ts'
 import type { CommitState } from '../commit/commit-context.ts'
 import { isRetryLater, planWait } from '../define/retry-later.ts'
@@ -163,9 +164,8 @@ function decideWait(
   const error = commit.status === 'undecided' ? commit.error : (timeout?.error ?? thrown?.error)
   const trouble = transientFailureOf(error)
   if (trouble !== undefined) {
-    // After a request without a response, a denial has the code `OUTCOME_UNKNOWN`.
-    const isDenied =
-      (commit.status === 'undecided' && isOutboxError(error, 'UNAVAILABLE')) || DENIAL.test(trouble.reason)
+    // The code does not tell: a server error can be `UNAVAILABLE`, and a denial after a lost response `OUTCOME_UNKNOWN`.
+    const isDenied = classifyError(propertyOf(error, 'cause'), 0).kind === 'unavailable' || DENIAL.test(trouble.reason)
     logger.warn(RESULT_LOGS.waits, { ...trouble, ...(isDenied && { hint: REPEATS_CALLS }) })
     const cause = trouble.reason + (trouble.table === undefined ? '' : ` (table ${trouble.table})`)
     const reason = isDenied ? deniedCommitReason(cause) : failureReason(WAITS_BECAUSE + cause)

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { describeStatus } from '../../../../src/cli/commands/status.ts'
 import { describeEvent } from '../../../../src/cli/render-event.ts'
 import { render } from '../../../../src/cli/report.ts'
+import type { DevTools } from '../../../../src/console/views/api.ts'
 import { readHealth } from '../../../../src/console/views/health.ts'
 import { retryLater } from '../../../../src/consumer/index.ts'
 import { deniedCommitReason, isDeniedCommit } from '../../../../src/ledger/format/denied-commit.ts'
@@ -15,6 +16,7 @@ import { openWiredWorkers } from '../../../support/wired-workers.ts'
 
 const LAYOUT = { width: 999, systemFlags: '' }
 const PAYMENT = [{ Put: { TableName: 'payments', Item: { id: { S: '1' } } } }]
+const LIMITED = { rateLimit: { runs: 1, perSeconds: 60 } }
 const COMMIT = asks('TransactWriteItems', 'payments')
 
 const statusOf = async (system: OutboxSystem): Promise<string> =>
@@ -45,13 +47,13 @@ describe.each(['AccessDeniedException', 'ResourceNotFoundException', 'ExpiredTok
       expect(shop.logs[0]).toMatchObject({ reason: error, hint: expect.stringMatching(/has run.*`pause`.*save/) })
     })
 
-    it("survives the pause of a worker's handler", async () => {
+    it.each([{}, LIMITED])("survives the pause of a worker's handler with the options %j", async (options) => {
       const world = openWiredWorkers()
       world.wire.always(COMMIT, refused(error))
       await world.write({ data: 'a' }, { data: 'b' }, { data: 'c' })
-      const handlers = [world.handler('pay', (_, { commit }) => commit(PAYMENT))]
+      const handlers = [world.handler('pay', (_, { commit }) => commit(PAYMENT), options)]
       const worker = world.start(handlers)
-      await world.pass(2 * MINUTE)
+      await world.pass(3 * MINUTE)
       await pause(world.system, { name: 'shop/pay', ...ANN })
       await world.pass(6 * MINUTE)
       await worker.stop()
@@ -62,7 +64,7 @@ describe.each(['AccessDeniedException', 'ResourceNotFoundException', 'ExpiredTok
   },
 )
 
-it.each([{}, { rateLimit: { runs: 1, perSeconds: 60 } }])(
+it.each([{}, LIMITED])(
   'the warning counts all denied events before and after a pause, with the options %j',
   async (handler) => {
     const { shop } = await openRefused('AccessDeniedException', { handler })
@@ -73,6 +75,8 @@ it.each([{}, { rateLimit: { runs: 1, perSeconds: 60 } }])(
     const text = await statusOf(shop.direct)
     expect(text).toContain('has run for 3 events')
     expect(text).not.toMatch(/outbox pause|retention/)
+    const system = checkSystem('test', shop.direct)
+    expect(withDeniedCommit(system, (await listRetries(shop.direct)).items)).toHaveLength(3)
   },
 )
 
@@ -83,6 +87,39 @@ it('throttling and `retryLater` get no such warning', async () => {
   await shop.run(5 * MINUTE)
   expect(await statusOf(shop.direct)).not.toContain('commit')
   expect(shop.logs.filter(({ hint }) => hint)).toEqual([])
+})
+
+it.each([
+  ['InternalServerError', false],
+  ['AccessDeniedException', true],
+])('%s in the read before a commit counts as a denial: %s', async (error, isDenied) => {
+  const shop = openWiredShop()
+  shop.handle = ({ ctx }) => ctx.commit([], { events: [{ source: 'mail', type: 'asked', group: 'g', data: {} }] })
+  shop.consumer.always(asks('Query', shop.direct.outboxTable), refused(error))
+  await shop.order([1])
+  const text = await statusOf(shop.direct)
+  expect(text).toContain(`waits because of ${error}`)
+  expect(text.includes('could not commit')).toBe(isDenied)
+})
+
+it('a denial counts also if it follows a request without a response', async () => {
+  const shop = openWiredShop()
+  shop.handle = ({ ctx }) => ctx.commit(PAYMENT)
+  const errors = ['InternalServerError']
+  shop.consumer.always(COMMIT, (...args) => refused(errors.pop() ?? 'AccessDeniedException')(...args))
+  await shop.order([1])
+  expect(await statusOf(shop.direct)).toContain('has run for 1 event')
+})
+
+it('the console of `dev` warns of the repeated calls, and says how to get the table', async () => {
+  const { shop } = await openRefused('ResourceNotFoundException')
+  const dev = { files: () => [], unhandled: () => [] } as unknown as DevTools
+  const { causes } = await readHealth(checkSystem('test', shop.direct), dev)
+  expect(causes[0]).toMatchObject({
+    mood: 'bad',
+    text: expect.stringContaining('repeats its external calls'),
+    next: { advice: expect.stringContaining('--table') },
+  })
 })
 
 it('after the fix, the warning ends, and `show` puts the wait in the past', async () => {
