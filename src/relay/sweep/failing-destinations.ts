@@ -15,7 +15,8 @@ export function failingDestinations(senders: readonly Sender[], before: Failing 
   })
 }
 
-const ONE_WORD = /^[A-Z][A-Za-z]{1,39}$/
+/** Some codes of SQS have a prefix, as in `KMS.DisabledException`. */
+const ONE_WORD = /^(?=.{2,40}$)(KMS\.|AWS\.\w+\.)?[A-Z][A-Za-z]+$/
 const ERROR_WORD =
   /Error$|Exception$|Failure$|Unavailable$|Timeout$|Exceeded$|Limit$|Throttl|^Invalid|^ECONN|^ETIMEDOUT$/
 const HTTP_STATUS = /^(HTTP )?[45]\d\d$/

@@ -42,6 +42,9 @@ async function openFailing(reason: string, names = ['my topic'], requests = Numb
 it.each([
   ['KMSAccessDenied', 'KMSAccessDenied'],
   ['the bus of Alice is missing: ResourceNotFoundException', 'ResourceNotFoundException'],
+  ['KMS.AccessDeniedException', 'KMS.AccessDeniedException'],
+  ['AWS.SimpleQueueService.NonExistentQueue', 'AWS.SimpleQueueService.NonExistentQueue'],
+  ['Alice.NotFound', 'Error'],
   ['TimeoutError', 'TimeoutError'],
   ['HTTP 503', 'HTTP 503'],
   ['no account for Alice Smith', 'Error'],
