@@ -148,6 +148,13 @@ export function on<const What extends Handled>(
   const typed = (event: Event, data: unknown) => ({ ...event, data }) as HandledEvent<What>
   const hasSchema = kinds.some(({ schema }) => schema)
   const keyOf = async (event: Event): Promise<unknown> => key?.(typed(event, await validated(kinds, event)))
+  // A minifier keeps the name of a property. By this one, `show` finds where the user's stack frames end.
+  const named = {
+    runOutboxHandler: async (event: Event, context: HandlerContext): Promise<void> => {
+      const data = hasSchema ? await validated(kinds, event) : event.data
+      checkResult(await handle(typed(event, data), context), context?.logger)
+    },
+  }
   return {
     types,
     type: types[0],
@@ -156,10 +163,7 @@ export function on<const What extends Handled>(
     ...checked,
     ...omitUndefined({ timeoutSeconds, rateLimit: rateLimit && { ...rate, ...(key && { key: keyOf }) } }),
     ...(when && { when: async (event: Event) => checkWhenResult(when(typed(event, await validated(kinds, event)))) }),
-    run: async (event, context) => {
-      const data = hasSchema ? await validated(kinds, event) : event.data
-      checkResult(await handle(typed(event, data), context), context?.logger)
-    },
+    run: named.runOutboxHandler,
   }
 }
 

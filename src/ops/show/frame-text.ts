@@ -12,8 +12,8 @@ export function frameText(frame: string): string {
 /** Matches a frame of this package, whether it is installed or runs from its source. */
 const OWN_FRAME =
   /dynamodb-outbox.dist[/\\]|src.handler.(define.handler|task.jobs|call-handler|attempt)\.ts|^(permanentError|commitError) \(/
-/** In a bundle, only the functions' names show where this package calls a handler. */
-const CALLERS = /^Object\.run handle( Object\.run)?( run)?( callHandler|$)/
+/** In a bundle, only the functions' names show where this package calls a handler. The second form is that of 0.8.0. */
+const CALLERS = /^(Object\.)?runOutboxHandler|^Object\.run handle( Object\.run)?( run)?( callHandler|$)/
 
 /** Formats the stack frames of a handler's error, without those of this package. */
 export function userFrames({ message, frames }: Omit<Thrown, 'causes'>): readonly string[] {

@@ -26,3 +26,11 @@ it("keeps a user's own functions named `run` and `handle`", () => {
   const frames = ['charge', 'Object.run', 'handle', 'pay'].map((name) => `${name} (/var/task/index.js:1:1)`)
   expect(userFrames({ name: 'Error', message: 'no', frames })).toEqual(frames)
 })
+
+it.each([
+  ['a minified bundle', ['_k', 'async Object.runOutboxHandler [as run]', 'async v', 'async y', 'async Fm']],
+  ['a bundle of 0.8.0', ['charge', 'Object.run', 'handle', 'Object.run', 'run']],
+])('omits the frames below the handler in %s', (_, names) => {
+  const frames = names.map((name) => `${name} (/var/task/index.js:1:1)`)
+  expect(userFrames({ name: 'Error', message: 'no', frames })).toEqual([frames[0]])
+})
