@@ -1,6 +1,6 @@
 import { omitUndefined } from '../base/options.ts'
 import { isSmallTable } from '../ops/find/search.ts'
-import { withEventsAdvice } from '../ops/replay/follow-ups.ts'
+import { isWithEventsAdvice, WRITTEN_AGAIN } from '../ops/replay/follow-ups.ts'
 import type { ReplayOptions, ReplaySummary } from '../ops/replay/replay.ts'
 import type { ScanEstimate } from '../ops/store/scan.ts'
 import { count, scanText, time } from '../ops/words.ts'
@@ -22,7 +22,7 @@ export function describeReplay(summary: ReplaySummary, { request, plan, said, hi
   const { replayed, notTaken = 0, repeated, events = [], mayRepeatEvents } = summary
   const { dryRun, missing, again = false } = request
   const isNamed = request.events !== undefined
-  const advice = withEventsAdvice(events, request)
+  const unsaid = (summary.warnings ?? []).filter((warning) => !said.has(warning)).map((warning) => `! ${warning}`)
   return finalReport({
     verdict: plan === undefined ? verdictOf(summary, request) : describePlan(plan, request),
     list: [
@@ -31,12 +31,16 @@ export function describeReplay(summary: ReplaySummary, { request, plan, said, hi
       target,
     ],
     dangers: [
-      advice && `! ${advice}`,
+      ...unsaid.filter(isWithEventsAdvice),
       plan !== undefined && !missing && `! Events that a handler has finished may commit again. ${COUNTS_TWICE}`,
+      plan !== undefined &&
+        !missing &&
+        request.withEvents &&
+        `! They may have follow-up events already. ${WRITTEN_AGAIN}`,
       dryRun && repeated && repeatWarning(repeated),
       mayRepeatEvents &&
         `! The ledger may have forgotten ${count(mayRepeatEvents, 'event')}. For these, the handlers write their follow-up events again.${isNamed ? '' : ' To leave these events out, set a later --from.'}`,
-      ...(summary.warnings ?? []).map((warning) => !said.has(warning) && `! ${warning}`),
+      ...unsaid,
     ],
     warnings: [
       ...hints,

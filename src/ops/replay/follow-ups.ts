@@ -3,8 +3,7 @@ import { isDeclined, wasHandled } from '../../ledger/format/state.ts'
 import { lastWith } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import { count, shellWord } from '../words.ts'
-import type { ReplayOptions } from './replay-options.ts'
-import type { ListedEvent } from './replay-summary.ts'
+import type { HandlerRow } from './read-handlers.ts'
 
 /* A replay skips follow-up events unless `withEvents` is set. So each choice is wrong for some events. */
 
@@ -22,23 +21,38 @@ export function declaresEmits(consumer: WiredConsumer, handler: string): boolean
   return manifest?.handlers.some(({ name, emits }) => `${manifest.name}/${name}` === handler && emits?.length) ?? false
 }
 
+const DECIDE_NOW = '--with-events. Decide now: a second replay would run the handler again.'
+
 /**
- * Advises `withEvents` for the named events of a dry run that have no follow-up. A whole source gets no such advice,
- * because most of its events have theirs.
+ * Advises `withEvents` for each handler that wrote no follow-up for some of the named events in `planned`. A whole
+ * source gets no such advice, because most of its events have theirs.
  */
 export function withEventsAdvice(
-  listed: readonly ListedEvent[],
-  { events: named, withEvents }: Pick<ReplayOptions, 'events' | 'withEvents'>,
-): string | undefined {
-  const planned = listed.filter(({ outcome }) => outcome === 'planned')
-  const silent = planned.filter(({ noFollowUp }) => noFollowUp)
-  if (named === undefined || withEvents || silent.length === 0) return undefined
-  const cure = silent.length < planned.length ? 'replay such events separately, with' : 'add'
-  return `A handler with \`emits\` wrote no follow-up event for ${someEvents(silent)}. A replay writes none either, unless you ${cure} --with-events. Decide now: a second replay would run the handler again.`
+  consumer: WiredConsumer,
+  planned: readonly (HandlerRow & { readonly id: string })[],
+): readonly string[] {
+  const writers = planned.filter(({ own }) => followUpsOf(own) === 'written')
+  return [...Map.groupBy(planned, ({ name }) => name)].flatMap(([handler, events]) => {
+    const silent = events.filter(({ own }) => followUpsOf(own) === 'none')
+    if (silent.length === 0 || !declaresEmits(consumer, handler)) return []
+    const alone = writers.some(({ name }) => name !== handler) ? ' for this handler' : ''
+    const cure = alone || silent.length < events.length ? `replay such events${alone} separately, with` : 'add'
+    return `${handler} wrote no follow-up event for ${someEvents(silent)}. A replay writes none either, unless you ${cure} ${DECIDE_NOW}`
+  })
 }
 
-export function writtenAgainWarning(events: number): string {
-  return `${count(events, 'event has', 'events have')} follow-up events already. With --with-events, these are written again, and can take effect twice. Name only the events that have none.`
+export function isWithEventsAdvice(warning: string): boolean {
+  return warning.endsWith(DECIDE_NOW)
+}
+
+export const WRITTEN_AGAIN =
+  'With --with-events, these are written again, and can take effect twice. Name only the events that have none.'
+
+/** `unknown` counts the events whose ledger rows have expired, or could not be read. */
+export function writtenAgainWarning({ known, unknown }: Record<'known' | 'unknown', number>): string | undefined {
+  if (known + unknown === 0) return undefined
+  const events = unknown > 0 ? `${count(known + unknown, 'event')} may have` : count(known, 'event has', 'events have')
+  return `${events} follow-up events already. ${WRITTEN_AGAIN}`
 }
 
 /** Names one event, or counts several and names the first. */

@@ -63,10 +63,9 @@ export async function replayNamed(
   const planning = dryRun ? options : { ...options, dryRun: true, onSent: () => {} }
   const plan = await sendAll(system, planning, { ...target, choose, walk })
   const others = records.filter((one) => one.name !== name)
-  const advice = withEventsAdvice(plan.events ?? [], options)
   const doubts = repair?.doubts()
   const warnings = [
-    ...(advice === undefined ? [] : [advice]),
+    ...(consumer && !options.withEvents ? withEventsAdvice(consumer, planned) : []),
     ...(plan.warnings ?? []),
     ...(doubts?.warnings ?? []),
     ...(consumer && plan.whole ? await namedWarnings(system, consumer, options, { planned, others }) : []),

@@ -52,7 +52,7 @@ export async function sendAll(system: CheckedSystem, options: ReplayOptions, sen
   const isNamed = options.events !== undefined
   const retention = watchRetention(isNamed)
   let sentElsewhere = 0
-  let writtenAgain = 0
+  const writtenAgain = { known: 0, unknown: 0 }
 
   /**
    * Whether the handler may subscribe to this event type. If it does not, the consumer drops the replayed event. If the
@@ -88,8 +88,7 @@ export async function sendAll(system: CheckedSystem, options: ReplayOptions, sen
       const { id, type } = identityOf(row)
       const running = subscribers.filter(({ name }) => mayTake(name, type))
       const isOld = isForgotten?.(row.first) === true
-      const repeats = ({ state, hasFinished }: HandlerChoice['subscribers'][number]): boolean =>
-        hasFinished || state === 'unknown' || (state === 'none' && isOld)
+      const isUnknown = running.some(({ state }) => state === 'unknown' || (state === 'none' && isOld))
       if (running.length === 0 && subscribers.length > 0) counts.notTaken += 1
       else {
         retention.notice(row)
@@ -100,9 +99,10 @@ export async function sendAll(system: CheckedSystem, options: ReplayOptions, sen
         )
       }
       if (consumer && relays && running.length > 0 && wasSentElsewhere(row, relays, consumer)) sentElsewhere += 1
-      if (!missing && running.some(repeats)) counts.repeated += 1
+      if (!missing && (isUnknown || running.some(({ hasFinished }) => hasFinished))) counts.repeated += 1
       if (running.some(({ hasCursor }) => hasCursor)) counts.resumed += 1
-      if (withEvents && running.some(({ followUps }) => followUps === 'written')) writtenAgain += 1
+      if (withEvents && running.some(({ followUps }) => followUps === 'written')) writtenAgain.known += 1
+      else if (withEvents && isUnknown) writtenAgain.unknown += 1
       if (isOld && !withEvents && running.length > 0) counts.mayRepeatEvents += 1
       for (const { name, state } of running) onSent?.({ id, handler: name, state })
     }
@@ -141,7 +141,7 @@ export async function sendAll(system: CheckedSystem, options: ReplayOptions, sen
   })
   const { replayed, left, tooOld, mayRepeatEvents, notTaken, repeated, resumed } = counts
   const warnings = [
-    writtenAgain > 0 ? writtenAgainWarning(writtenAgain) : undefined,
+    writtenAgainWarning(writtenAgain),
     sentElsewhere > 0 ? otherRegionWarning(sentElsewhere, isNamed) : undefined,
     await retention.warning(async () => relays ?? readRelays(system), system.clock.now()),
   ]

@@ -212,3 +212,9 @@ it('`replay` prints the verdict, the list, each warning once, and last the next 
   expect(done.out).not.toContain('handled')
   expect((await type('--source', 'other', '--scan', ...PAY)).said).not.toContain('--yes')
 })
+
+it('`replay --with-events` warns before it offers --yes for a source that it has not read', async () => {
+  const { type } = await openShop(['1'])
+  expect((await type('--source', 'shop', ...PAY, '--with-events')).said).toMatch(/written again.* --yes/)
+  expect((await type('--source', 'shop', ...PAY)).said).not.toContain('written again')
+})

@@ -517,6 +517,24 @@ describe('a named replay warns', () => {
     ).toMatchObject({ replayed: 0 })
   })
 
+  it('to use `withEvents` for one handler only, if another one has written its follow-ups', async () => {
+    const options = { names: ['pay', 'mail'], handler: { emits: ['mail.asked'] }, ignore: ['mail.asked'] }
+    const shop = await openHandled([], undefined, options)
+    const events = [{ source: 'mail', type: 'mail.asked', data: {} }]
+    shop.handle = ({ handler, ctx }) => handler === 'mail' && ctx.commit([], { events })
+    await shop.order([1])
+    expect(await warningsOf(shop, [1], { handlers: ['c/pay', 'c/mail'] })).toMatch(
+      /^c\/pay [^\n]* for this handler separately, with --with-events[^\n]*$/,
+    )
+  })
+
+  it('that `withEvents` may repeat follow-ups, also for a source whose ledger rows cannot be read', async () => {
+    const shop = await openHandled([1])
+    shop.operator.always(asks('BatchGetItem', shop.ledgerTable), refused('AccessDeniedException'))
+    const { warnings } = await sendAll(shop, { dryRun: true, withEvents: true })
+    expect(warnings).toEqual([expect.stringMatching(/^1 event may have follow-up events already/)])
+  })
+
   it('of no follow-up event if the handler has declined the event, or declares none', async () => {
     for (const handler of [{ emits: ['mail.asked'], when: () => false }, {}])
       expect(await warningsOf(await openHandled([1], undefined, { handler }), [1])).toBe('')

@@ -148,13 +148,15 @@ it('`replay` and `pause` find a consumer that has different names in the deploym
 })
 
 it("`replay` sends to the named consumer if a namesake has the handler's other types, and names those", async () => {
-  const { order, write, changed, run, runs, skip } = await open()
+  // Without a route, the event of the other type would stay pending.
+  const audit = { handlers: [on('order.paid', 'log', () => {})] }
+  const { order, write, changed, run, runs, skip } = await open({}, { audit })
   await order('1')
   await write({ key: '2', type: 'order.paid' })
   await run()
   const declaring = (type: string) => ({ handlers: ['shop/pay'], takes: { 'shop/pay': [type] } })
   const one = changed(declaring('order.placed'))
-  const twins = one.consumers.map((own) => ({
+  const twins = one.consumers.slice(0, 1).map((own) => ({
     ...own,
     ...declaring('order.paid'),
     name: 'Paid',
@@ -171,6 +173,12 @@ it("`replay` sends to the named consumer if a namesake has the handler's other t
     await run()
     expect(runs).toEqual(['pay 1'])
   }
+  const paid = { ...REPLAY, ...named, events: [{ source: 'shop', key: '2' }], dryRun: true }
+  for (const [more, because] of [
+    [{}, 'other-type'],
+    [{ type: 'order.placed' }, 'not-selected'],
+  ] as const)
+    expect((await replay(pair, { ...paid, ...more })).events).toMatchObject([{ key: '2', because }])
   for (const type of ['order.placed', 'order.paid'])
     expect(await replay(pair, { ...REPLAY, type, dryRun: true })).not.toHaveProperty('warnings')
 })
