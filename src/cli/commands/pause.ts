@@ -4,7 +4,7 @@ import { errorName } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
 import { commandLine } from '../../ops/command-line.ts'
 import { pause, resume } from '../../ops/pause/pause.ts'
-import { pauseText, pauseWithDeadline } from '../../ops/status/concerns.ts'
+import { pauseText } from '../../ops/status/concerns.ts'
 import { readFailures } from '../../ops/status/failures.ts'
 import { checkSystem, covers, type OutboxSystem } from '../../ops/system.ts'
 import { createTally, type Tally } from '../../ops/tally.ts'
@@ -45,7 +45,7 @@ export function pauseCommand(io: Io): Command {
       const report = await pause(system, { ...request, dryRun: !yes })
       const { pauses, confirmed, handlers, warnings = [] } = report
       const lines = [
-        ...pauses.map((one) => `${yes ? '' : 'After this: '}${pauseWithDeadline(one)}.`),
+        ...pauses.map((one) => `${yes ? '' : 'After this: '}${pauseText(one, systemClock.now())}.`),
         ...warnings.map((warning) => `! ${warning}`),
         yes ? 'The pause takes effect within 10 seconds. To end it:' : 'Add --yes to do it.',
       ]

@@ -297,20 +297,15 @@ function* aboutQueues({ at, consumers }: StatusFacts, backlogs: readonly Backlog
   }
 }
 
-/** Describes a pause, with the end of SQS retention only if that is near. */
-export function pauseText(pause: PauseState, now: number): string {
-  const { deadline = now, ...withoutDeadline } = pause
-  return pauseWithDeadline(deadline - now > NEAR_DEADLINE_MS ? withoutDeadline : pause)
-}
-
-export function pauseWithDeadline({ name, operator, until = 0, reason, deadline }: PauseState): string {
+/** Describes a pause, with the end of SQS retention only if that is near, or will be when the pause ends. */
+export function pauseText({ name, operator, until = 0, reason, deadline }: PauseState, now: number): string {
   const because = (text?: string): string => (text === undefined ? '' : ` (${text})`)
   const end = operator?.until === undefined ? '' : `, until ${time(operator.until)}`
   const what =
     operator === undefined
       ? `has paused itself until ${time(until)}${because(reason)}`
       : `is paused by ${operator.by} since ${time(operator.since)}${end}${because(operator.reason)}`
-  if (deadline === undefined) return `${name} ${what}`
+  if (deadline === undefined || deadline - (operator?.until ?? now) > NEAR_DEADLINE_MS) return `${name} ${what}`
   return `${name} ${what}. Its oldest event becomes a dead letter before SQS retention ends at about ${time(deadline)}, and is lost only if the consumer is stopped or too slow`
 }
 

@@ -34,5 +34,5 @@ export function isDanger({ kind }: Notice): boolean {
 
 /** Whether a note may need the operator to act, so that "Nothing needs attention" would contradict it. */
 export function isWarning({ kind, isGuess }: Notice): boolean {
-  return !isGuess && kind !== 'planned'
+  return !isGuess && kind !== 'planned' && kind !== 'shared-limit'
 }

@@ -19,7 +19,7 @@ it('a handler paused for three hours catches up in order after `resume`', async 
   await drill.run(2 * MINUTE)
   expect((await drill.type('pause shop/pya', 1)).words).toMatch(/No sign that shop\/pya .* shop\/pay/)
   const next = await drill.read('operate/runbook.md#a-service-is-down', { 'shop/send-confirmation': 'shop/pay' })
-  expect((await next('pause')).words).toContain('Its oldest event becomes a dead letter')
+  expect((await next('pause')).words).not.toContain('SQS')
   drill.deploy()
   const { calls } = provider
   await drill.run(180 * MINUTE)

@@ -92,6 +92,17 @@ describe('the CloudWatch alarms', () => {
     }
   })
 
+  it.each([
+    ['OutboxAlarmsOldestPending', /Next: dynamodb-outbox status /],
+    ['OutboxAlarmsNewDeadRows', /Next: dynamodb-outbox dead-letters --handler relay --handler worker /],
+    ['OutboxAlarmsDeadRows', /Next: dynamodb-outbox dead-letters --handler relay --handler worker /],
+    ['OutboxOrdersAlarmsOldestMessage', /no message is in flight.*; dynamodb-outbox doctor /],
+    ['OutboxOrdersAlarmsNewDeadLetters', /^(?!.*14 days).*two rare kinds/],
+    ['OutboxOrdersAlarmsDeadLetters', /^(?!.*14 days).*two rare kinds/],
+  ])('give the advice that fits: %s', (id, advice) => {
+    expect(textOf(alarms[id]?.Properties['AlarmDescription'])).toMatch(advice)
+  })
+
   it('suggest CLI commands in their descriptions, with --system and --region already filled in', () => {
     for (const { Properties } of Object.values(alarms))
       for (const command of textOf(Properties['AlarmDescription']).split(' Next: ')[1]?.split('; ') ?? [''])

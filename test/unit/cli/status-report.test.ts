@@ -34,6 +34,10 @@ it.each(['no-route', 'unrouted', 'unfinished-replay', 'leftover', 'different-lim
   (kind) => expect(print({}, [], [{ kind, text: 'Look.' }])).toMatch(/^No event is overdue or dead, but.*Look\.\n$/s),
 )
 
+it.each(['planned', 'shared-limit'])('stays calm beside a note of the kind %s, which a sound system has', (kind) => {
+  expect(print({}, [], [{ kind, text: 'Look.' }])).toMatch(/^Nothing needs attention/)
+})
+
 it('names `doctor` for a queue with nothing in flight, once a message is known to be a minute old', () => {
   for (const age of [120_000, DAY]) expect(queued(age)).toMatch(/in flight.*doctor\n$/s)
   for (const text of [queued(undefined), queued(5000), queued(DAY, 1)]) expect(text).not.toContain('doctor')
@@ -44,6 +48,13 @@ it('mentions the end of SQS retention only in its last week', () => {
     print({ pauses: [{ name: 'shop', ledgerTable: 'ledger', operator: { by: 'ann', since: 0 }, deadline }] })
   for (const text of [queued(6 * DAY), paused(8 * DAY)]) expect(text).not.toContain('SQS')
   for (const text of [queued(8 * DAY), paused(6 * DAY)]) expect(text).toMatch(/SQS.* 1970-01-07/)
+})
+
+it('mentions a distant end of SQS retention if a pause is set to last until its last week', () => {
+  const paused = (until: number): string =>
+    print({ pauses: [{ name: 'a', ledgerTable: 'b', operator: { by: 'ann', since: 0, until }, deadline: 14 * DAY }] })
+  expect(paused(DAY)).not.toContain('SQS')
+  expect(paused(20 * DAY)).toMatch(/SQS.* 1970-01-15/)
 })
 
 it('asks whether a worker is running if its rows are overdue', () => {

@@ -120,7 +120,9 @@ it('`show` lists the unfinished handlers of a polling worker', async () => {
   const { dynamo: client, outboxTable: tableName } = shop.system
   const outbox = createOutbox({ client, tableName, delivery: 'worker' })
   await outbox.transact({ events: [{ source: 'shop', type: 'order.placed', key: 'job', data: {} }] })
-  expect(await shop.owed('job')).toEqual([expect.stringContaining('--ledger-table')])
+  expect(await shop.owed('job')).toEqual([
+    expect.stringContaining('type. If one has run, name its ledger (--ledger-table)'),
+  ])
   const ledger = createLedger({ client, tableName: shop.ledger.tableName })
   await ledger.noteManifest?.(describeRunning({ name: 'jobs', handlers: [shop.mail, shop.pay] }))
   await ledger.noteManifest?.(describeRunning({ name: 'other', handlers: [shop.handler('x', 'item.sold')] }))

@@ -296,3 +296,11 @@ test.each([
     notes,
   )
 })
+
+test('`status` names `doctor` for a queue of unknown age only while nothing is in flight', async () => {
+  const shop = openWiredShop()
+  for (const body of ['a', 'b']) shop.send(body)
+  expect((await statusOf(shop)).text).toContain('None is in flight. If that lasts, run `doctor`')
+  shop.queue.receive(1)
+  expect((await statusOf(shop)).text).not.toContain('doctor')
+})
