@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs'
 import module, { type LoadHookSync } from 'node:module'
 import { extname } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { compileFunction } from 'node:vm'
 
 const MODULE_EXTENSION = /^(\.([cm]?[jt]sx?|json|node|wasm))?$/
 /** What text throws when it is run as JavaScript. `{{name}}` is valid syntax. */
@@ -19,6 +20,17 @@ const readText = (file: string): string => new TextDecoder().decode(readFileSync
 
 function requireText(loaded: NodeJS.Module, file: string): void {
   loaded.exports = readText(file)
+}
+
+/** Whether the file is a CommonJS module with an unusual extension, whose errors must stay visible. */
+function isScript(file: string): boolean {
+  const text = readText(file)
+  try {
+    compileFunction(text)
+    return /\b(exports|require)\b/.test(text)
+  } catch {
+    return false
+  }
 }
 
 const importText: LoadHookSync = (url, context, next) => {
@@ -49,7 +61,7 @@ extensions['.js'] = (loaded, file): unknown => {
   try {
     return requireScript(loaded, file)
   } catch (error) {
-    if (!NOT_JAVASCRIPT.includes(Object(error).name)) throw error
+    if (!NOT_JAVASCRIPT.includes(Object(error).name) || isScript(file)) throw error
     return requireText(loaded, file)
   }
 }

@@ -193,7 +193,7 @@ describe.each(['module', 'commonjs'])('in a workspace of the type %s', (type) =>
       'app/c.md': 'You can\nexport your data, or\nimport it.',
       'app/d.sql': 'SELECT 1',
       'app/e.cjs': "module.exports = require('./e.txt')",
-      'app/e.txt': 'Thank you',
+      'app/e.txt': 'We require a signature',
       'app/main.ts': `import a from './a.hbs'
         import b from '@mails/b.hbs'
         import c from './c.md'
@@ -210,12 +210,15 @@ describe.each(['module', 'commonjs'])('in a workspace of the type %s', (type) =>
       'lib/b.tpl': 'Dear customer',
       'lib/c.json': '3',
       'lib/d.conf': "throw new Error('unset')",
+      'lib/e.conf': 'module.exports = typo',
+      'lib/f.conf': "require('./f.js')",
+      'lib/f.js': 'missing()',
       'lib/index.js': `require.extensions['.tpl'] = (loaded) => { loaded.exports = 2 }
         console.log(require('./a.conf') + require('./b.tpl') + require('./c.json'))
-        try { require('./d.conf') } catch (error) { console.log(error.message) }`,
+        for (const name of 'def') try { require('./' + name + '.conf') } catch (error) { console.log(error.message) }`,
       'main.ts': "import './lib/index.js'",
     })
-    expect(await load(workspace, 'main.ts')).toBe('6\nunset')
+    expect(await load(workspace, 'main.ts')).toBe('6\nunset\ntypo is not defined\nmissing is not defined')
   })
 
   it('a syntax error names its file and line', async () => {
@@ -259,6 +262,20 @@ it('a file gets its own tsconfig although the cache cannot be written', async ()
 it('a tsx that does not use esbuild is loaded as it is', async () => {
   const workspace = openWorkspace({ 'app/node_modules/tsx/index.js': "console.log('other tsx')", 'app/main.js': '' })
   expect(await load(workspace, 'app/main.js')).toBe('other tsx')
+})
+
+it("the user's own load hook keeps its results and its errors", async () => {
+  const workspace = openWorkspace({
+    'a.yaml': 'port: 1',
+    'b.yaml': 'port: [',
+    'main.mjs': `import { registerHooks } from 'node:module'
+      registerHooks({ load(url) {
+        if (url.endsWith('b.yaml')) throw new Error('invalid')
+        return { format: 'module', source: 'export default 1', shortCircuit: true }
+      } })
+      console.log((await import('./a.yaml')).default, await import('./b.yaml').catch(String))`,
+  })
+  expect(await load(workspace, 'main.mjs')).toBe('1 Error: invalid')
 })
 
 const MAIL = "export const mail = { name: 'mail', handlers: [{ name: text, types: ['order.placed'] }] }"
