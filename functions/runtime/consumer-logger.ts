@@ -28,14 +28,14 @@ export class ConsumerLogger extends Logger {
 
   /** Describes an error or a cause, which can be any value. `effects` are the errors that it has caused. */
   private describe(value: unknown, effects: readonly unknown[]): unknown {
-    if (isScalar(value)) return value
+    if (isScalar(value)) return hideInUrl(value)
     if (effects.includes(value) || ArrayBuffer.isView(value)) return undefined
     const chain = [...effects, value]
     if (Array.isArray(value)) return value.filter(isObject).map((one) => this.describe(one, chain))
     const { cause, toJSON } = Object(value)
     // An error's own `toJSON` may hide properties on purpose.
     const shown: unknown = typeof toJSON === 'function' ? toJSON.call(value) : value
-    if (!isObject(shown)) return shown
+    if (!isObject(shown)) return hideInUrl(shown)
     return {
       ...(isError(value) && this.formatBasics(value)),
       ...harmlessProperties(shown),
@@ -45,7 +45,9 @@ export class ConsumerLogger extends Logger {
 
   /** Returns `name`, `message`, `location` and `stack` in the format of Powertools. */
   private formatBasics({ name, message, stack }: Error): object {
-    return Object(super.getJsonReplacer()('', Object.assign(new Error(), { name, message, stack })))
+    // got and ky put the request's URL into the message.
+    const basics = { name, message: hideInUrl(message), stack: hideInUrl(stack) }
+    return Object(super.getJsonReplacer()('', Object.assign(new Error(), basics)))
   }
 }
 
@@ -55,14 +57,15 @@ function harmlessProperties(owner: object): Record<string, unknown> {
   const kept = Object.entries(owner).filter(
     ([name, value]) => typeof value === 'boolean' || (isScalar(value) && !isCredential(name) && !BODY.test(name)),
   )
-  return Object.fromEntries(kept.map(([name, value]) => [name, typeof value === 'string' ? hideInUrl(value) : value]))
+  return Object.fromEntries(kept.map(([name, value]) => [name, hideInUrl(value)]))
 }
 
 /** Hides the user and password of a URL, and the credentials in its query. */
-function hideInUrl(text: string): string {
-  return text
+function hideInUrl(value: unknown): unknown {
+  if (typeof value !== 'string') return value
+  return value
     .replace(/:\/\/[^\s/?#@]+@/g, '://[hidden]@')
-    .replace(/(?<=[?&])([\w-]+)=[^\s&#]*/g, (pair, name: string) =>
+    .replace(/(?<=[?&])([\w-]+)=[^\s&#"]*/g, (pair, name: string) =>
       name === 'key' || isCredential(name) ? `${name}=[hidden]` : pair,
     )
 }

@@ -20,6 +20,7 @@ async function logged(fields: object) {
 }
 
 const config = { headers: { Authorization: 'Bearer SECRET' }, data: '{"card":"SECRET"}' }
+const url = 'https://me:SECRET@pay.example/v1?key=SECRET&access_token=SECRET'
 const failure = (more: object) => Object.assign(new Error('status 502'), { code: 'E_BAD', ...more })
 const likeAxios = () => failure({ config, toJSON: () => ({ config, code: 'E_BAD', status: 502 }) })
 
@@ -33,7 +34,9 @@ it.each<[string, () => object]>([
   ['a place deep in the fields', () => ({ results: [{ status: 'rejected', reason: likeAxios() }] })],
   ["a place in another value's toJSON", () => ({ result: { toJSON: () => failure({ config }) } })],
   ['another realm', () => ({ error: Object.assign(runInNewContext('new Error()'), { code: 'E_BAD', config }) })],
-  ['a URL', () => ({ error: failure({ url: 'https://me:SECRET@pay.example/v1?key=SECRET&access_token=SECRET' }) })],
+  ['a URL', () => ({ error: failure({ url }) })],
+  ['a URL in its message', () => ({ error: failure({ cause: new Error(`Request failed: POST ${url}`) }) })],
+  ['a URL as its cause', () => ({ error: failure({ cause: url }), other: failure({ cause: new URL(url) }) })],
   ...'authorization accessToken apiKey jwt body requestBody responseText rawResponse data payload _header'
     .split(' ')
     .map((name): [string, () => object] => [`the text ${name}`, () => ({ error: failure({ [name]: 'SECRET' }) })]),
