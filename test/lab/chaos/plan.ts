@@ -43,6 +43,9 @@ export const TYPES: Readonly<Record<string, TypeRule>> = {
   task: { to: [], handlers: ['desk/file', 'desk/copy'] },
 }
 
+/** The keys and groups of the events that only a retry or the sweeper can send begin with this. */
+export const RETRIED = 'retried-'
+
 /** Events of this source are of the type `task`, and go to the workers, which have the same name. */
 export const WORKER_SOURCE = 'desk'
 /** This handler holds a group behind its dead letter. */

@@ -167,6 +167,8 @@ export async function openRig({ spares, counts, seed, speed, folder }: RigOption
     hold: async () => writers[0]?.('hold', undefined),
     /** Writes an event that blocks the event loop, and a neighbor for it. */
     block: async () => writers[1]?.('block', undefined),
+    /** Writes events that the relay has to retry. */
+    retry: async () => writers[0]?.('retry', undefined),
     /** Gives `plain` the same mapping as the other consumers. */
     tighten: async (): Promise<void> => {
       await consumers.plain.stop()

@@ -13,6 +13,7 @@ import { openRig, type Rig, type RigOptions } from './rig.ts'
 const REPLAY_EVERY_MS = 300_000
 const REDRIVE_EVERY_MS = 40_000
 const INTERVENE_EVERY_MS = 5000
+const RETRY_EVERY_MS = 20_000
 const BLOCK_EVERY_MS = 90_000
 /** How long a replay of the stream lasts, ms of real time. */
 const REPLAY_MS = 2500
@@ -24,7 +25,7 @@ const PATIENCE_MS = 20 * 60_000
 const TRIES = 10
 /** The faults begin when so many events are parked, one is worn out and one blocked, or after so many writes. */
 const PARKED_AT_FIRST = 3
-const MOST_WRITES = { hold: 240, block: 40 }
+const MOST_WRITES = { hold: 240, block: 40, retry: 40 }
 const POLL_MS = 1000
 /** How many breaches are traced. */
 const TRACED = 5
@@ -42,7 +43,7 @@ export type RoundResult = {
 export async function runRound(options: RigOptions, seconds: number): Promise<RoundResult> {
   const rig = await openRig(options)
   try {
-    await Promise.all([holdGroups(rig), blockNeighbor(rig)])
+    await Promise.all([holdGroups(rig), blockNeighbor(rig), retryEvents(rig)])
     await rig.tighten()
     await rage(rig, seconds)
     await rig.layer.quiet()
@@ -112,12 +113,21 @@ async function blockNeighbor({ aws, block, journal }: Rig): Promise<void> {
   }
 }
 
+/** Writes events that fail at first, until a retry has sent one. More of them follow under faults. */
+async function retryEvents({ aws, retry, journal }: Rig): Promise<void> {
+  for (let writes = 0; writes < MOST_WRITES.retry; writes += 1) {
+    await retry()
+    await aws.clock.sleep(RETRY_EVERY_MS)
+    if ((await countLines(journal, 'retried')) > 0) return
+  }
+}
+
 async function countLines(journal: string, kind: JournalLine['kind']): Promise<number> {
   return (await readJournal(journal)).filter((line) => line.kind === kind).length
 }
 
 async function rage(
-  { aws: { clock, address }, layer, write, redrive, intervene, replayStream }: Rig,
+  { aws: { clock, address }, layer, write, retry, redrive, intervene, replayStream }: Rig,
   seconds: number,
 ): Promise<void> {
   const over = AbortSignal.timeout(seconds * 1000)
@@ -131,7 +141,13 @@ async function rage(
   const redriving = every(REDRIVE_EVERY_MS, () => redrive(0.5))
   const replay = () => replayStream(AbortSignal.any([over, AbortSignal.timeout(REPLAY_MS)]))
   const replaying = every(Math.min(REPLAY_EVERY_MS, (seconds * 1000 * address.scale.speed) / 3), replay)
-  await Promise.all([write(over), redriving, replaying, every(INTERVENE_EVERY_MS, intervene)])
+  await Promise.all([
+    write(over),
+    redriving,
+    replaying,
+    every(RETRY_EVERY_MS, retry),
+    every(INTERVENE_EVERY_MS, intervene),
+  ])
 }
 
 /** Redrives dead letters, and waits until everything is done or nothing changes any more. */

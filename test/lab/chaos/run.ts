@@ -18,7 +18,8 @@ import { type RoundResult, runRound } from './round.ts'
  * stored data is checked. The seed gives the random numbers, but not the order of the processes: no run repeats.
  *
  * The exit code is 1 if an event was lost, doubled, reordered, stuck, or dead before its last attempt, or if forgotten
- * data has reappeared. It is also 1 if no event was written, parked, blocked or worn out, or no process was killed.
+ * data has reappeared. It is also 1 if no event was written, parked, blocked, worn out or retried by a wake-up, or if
+ * no process was killed.
  */
 
 /** Each round has its own engines, because the local DynamoDB gets slower the more records its streams have. */
@@ -89,6 +90,7 @@ async function main(): Promise<void> {
     stopped: noted('stopped'),
     forgotten: noted('forgotten'),
     paused: noted('paused'),
+    retried: noted('retried'),
     verified: rounds.reduce((sum, { verified }) => sum + verified, 0),
     lost: broken('lost'),
     doubled: broken('doubled'),
@@ -101,7 +103,9 @@ async function main(): Promise<void> {
   process.stdout.write(values.json ? `${JSON.stringify(figures)}\n` : renderTables(figures, counts))
   if (breaches.length > 0) process.stderr.write(renderBreaches(breaches, seed))
   // A run in which nothing happened proves nothing.
-  const missing = (['events', 'kills', 'parked', 'blocked', 'wornOut'] as const).filter((name) => figures[name] === 0)
+  const missing = (['events', 'kills', 'parked', 'blocked', 'wornOut', 'retried'] as const).filter(
+    (name) => figures[name] === 0,
+  )
   if (missing.length > 0) process.stderr.write(`FAILED: these figures must not be 0: ${missing.join(', ')}.\n`)
   process.exitCode = breaches.length === 0 && missing.length === 0 ? 0 : 1
 }

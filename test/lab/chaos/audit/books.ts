@@ -45,6 +45,8 @@ export type JournalLine =
   | { readonly kind: 'forgotten'; readonly id: string }
   | { readonly kind: 'stopped'; readonly id: string }
   | { readonly kind: 'paused' }
+  /** An invocation of the relay that had only retries has sent an event. */
+  | { readonly kind: 'retried' }
   /** An event was put behind a dead letter of its group. */
   | { readonly kind: 'parked'; readonly id: string }
   /** An invocation is about to claim the event at the head of a hold. Its batch need not have that event. */

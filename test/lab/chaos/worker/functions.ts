@@ -10,7 +10,7 @@ import {
 } from '../../../../src/consumer/index.ts'
 import { type DocumentWrite, type Event, isOutboxError, type NewEvent, permanentError } from '../../../../src/index.ts'
 import { allowEarlyClaims, earlyClaimWritesOf } from '../../../../src/ledger/dynamo-ledger.ts'
-import { createRelay, createSqsHints, createSqsPublisher, createSweeper } from '../../../../src/relay/index.ts'
+import { createSqsHints, createSqsPublisher, createSweeper } from '../../../../src/relay/index.ts'
 import type { LambdaContext } from '../../../../src/testing/index.ts'
 import { runWorker } from '../../../../src/worker/index.ts'
 import {
@@ -29,6 +29,7 @@ import {
   TYPES,
   WORKER_SOURCE,
 } from '../plan.ts'
+import { createRetryingRelay } from './retries.ts'
 import type { Station } from './station.ts'
 import { notingUnstored } from './unstored.ts'
 import { wearingOut } from './worn.ts'
@@ -52,7 +53,7 @@ export function functionOf(station: Station): AnyFunction | undefined {
       })
     const hints = createSqsHints({ client: sqs, ...station.hints })
     const options = { client: dynamo, tableName: outboxTable, routes, hints, clock, logger }
-    return role === 'relay' ? createRelay(options) : createSweeper(options)
+    return role === 'relay' ? createRetryingRelay(station, options) : createSweeper(options)
   }
   const shared = { clock, outbox, logger, ledger: createLedger({ documentClient, tableName: ledgerTable, clock }) }
   if (role === 'worker') {

@@ -4,7 +4,7 @@ import type { Act } from '../plan.ts'
 import { functionOf } from './functions.ts'
 import { finish, intervene, redrive } from './operator.ts'
 import { type Assignment, openStation, type Station } from './station.ts'
-import { planBlock, planHolds, writeOne } from './writer.ts'
+import { planBlock, planHolds, writeOne, writeRetried } from './writer.ts'
 
 /** One invocation of a function. `deadline`: ms of the clock. */
 export type Invoke = {
@@ -36,6 +36,7 @@ const METHODS = {
   write: async (): Promise<void> => station && writeOne(station),
   hold: async (): Promise<void> => station && writeOne(station, planHolds),
   block: async (): Promise<void> => station && writeOne(station, planBlock),
+  retry: async (): Promise<void> => station && writeRetried(station),
   redrive: async (share: number): Promise<void> => station && redrive(station, share),
   intervene: async (act: Act) => station && intervene(station, act).then(() => 'ended', String),
   finish: async () => station && finish(station).then(() => 'ended', String),

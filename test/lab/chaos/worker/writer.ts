@@ -1,11 +1,12 @@
 import { GetCommand } from '@aws-sdk/lib-dynamodb'
-import { type DocumentWrite, isOutboxError, type NewEvent } from '../../../../src/index.ts'
+import { createOutbox, type DocumentWrite, isOutboxError, type NewEvent } from '../../../../src/index.ts'
 import { between, type Random } from '../faults/decide-fault.ts'
 import {
   EFFECTS_TABLE,
   type EventData,
   FAR_MS,
   HOLDING,
+  RETRIED,
   SIDE_MAX_BYTES,
   TROUBLES,
   type Trouble,
@@ -147,6 +148,16 @@ export function planBlock(tx: string): Plan {
     return { source: 'shop', type: 'note', data: { tx, trouble } }
   })
   return { kind: 'plain', events }
+}
+
+/** Writes events with and without a group that need a retry. It uses the true time, so that their rows are not due. */
+export function writeRetried(station: Station): Promise<void> {
+  const { documentClient, outboxTable: tableName, trueClock: clock } = station
+  return writeOne({ ...station, outbox: createOutbox({ documentClient, tableName, clock }) }, (tx) => {
+    const name = RETRIED + tx
+    const names = [{ key: name }, { group: name }, { group: name }]
+    return { kind: 'plain', events: names.map((one) => ({ source: 'shop', type: 'both', data: { tx }, ...one })) }
+  })
 }
 
 let count = 0
