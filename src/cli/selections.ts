@@ -103,12 +103,18 @@ export function filterOf(flags: Filter): Filter {
  * `a,b` gets one, because the user probably meant it as a list.
  */
 export function filterHints(flags: Filter, items: readonly Selectable[], lists: Lists): readonly string[] {
+  // The alarms on dead rows name both kinds, although most systems have only one.
+  const kinds = ROW_HANDLERS.every((name) => valuesOf(flags.handler).includes(name)) ? ROW_HANDLERS : []
   const unmatched = FILTER_NAMES.map((flag) => [
     flag,
-    unmatchedIn(items, valuesOf(flags[flag]), (item, name) => isSelected({ [flag]: name }, item)),
+    unmatchedIn(items, valuesOf(flags[flag]), (item, name) => isSelected({ [flag]: name }, item)).filter(
+      (name) => flag !== 'handler' || !kinds.includes(name),
+    ),
   ])
   return unmatchedHints(Object.fromEntries(unmatched), lists)
 }
+
+const ROW_HANDLERS: readonly string[] = ['relay', 'worker']
 
 /** Creates the flag `--cause <id>`, which selects an event and all its follow-up events. */
 export function causeOption(command: Command): Option {

@@ -4,6 +4,7 @@ import { describeStatus } from '../../../src/cli/commands/status.ts'
 import { renderEntries, renderFields, renderTable, wrap } from '../../../src/cli/render.ts'
 import { orderWarnings } from '../../../src/cli/render-redriven.ts'
 import { notChecked, render } from '../../../src/cli/report.ts'
+import { filterHints } from '../../../src/cli/selections.ts'
 import { frameText } from '../../../src/ops/show/frame-text.ts'
 import { judgeStatus } from '../../../src/ops/status/concerns.ts'
 import { asResult } from '../../../src/ops/status/status.ts'
@@ -114,3 +115,9 @@ it.each(Object.entries(SHOWN_IN))(
     expect(offering.join(' ')).toBe(names)
   },
 )
+
+it('the command of the alarms on dead rows does not warn that one kind has no match', () => {
+  const hints = (...handler: string[]) => filterHints({ handler }, [], 'repeat')
+  expect(hints('relay', 'worker', 'a/b')).toEqual(['! Nothing matches --handler a/b.'])
+  expect(hints('worker', 'a/b')).toHaveLength(2)
+})
