@@ -536,8 +536,28 @@ describe('a named replay warns', () => {
   })
 
   it('of no follow-up event if the handler has declined the event, or declares none', async () => {
-    for (const handler of [{ emits: ['mail.asked'], when: () => false }, {}])
-      expect(await warningsOf(await openHandled([1], undefined, { handler }), [1])).toBe('')
+    for (const handler of [{ emits: ['mail.asked'], when: () => false }, {}]) {
+      const { warnings, events } = await send(await openHandled([1], undefined, { handler }), [1], { dryRun: true })
+      expect([warnings, events?.map(({ noFollowUp }) => noFollowUp)]).toEqual([undefined, [undefined]])
+    }
+  })
+
+  it('of no follow-up event if the handler has declined the event in a replay', async () => {
+    const shop = await openHandled([1])
+    shop.deploy({ handler: { emits: ['mail.asked'], when: () => false } })
+    await send(shop, [1])
+    await shop.run()
+    expect(await warningsOf(shop, [1], { again: true })).toMatch(/^An earlier replay[^\n]*$/)
+  })
+
+  it('that `withEvents` repeats the follow-ups of earlier pages', async () => {
+    const shop = await openHandled([], undefined, { handler: { emits: ['mail.asked'] }, ignore: ['mail.asked'] })
+    const events = [{ source: 'mail', type: 'mail.asked', data: {} }]
+    shop.handle = ({ ctx }) => ctx.commit([], ctx.cursor === undefined ? { events, next: 2 } : {})
+    await shop.order([1])
+    await shop.run(MINUTE)
+    expect(await warningsOf(shop, [1])).toBe('')
+    expect(await warningsOf(shop, [1], { withEvents: true })).toMatch(/^1 event has follow-up events already/)
   })
 
   it('of an unfinished whole replay of its handler', async () => {

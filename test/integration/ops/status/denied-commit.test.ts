@@ -5,8 +5,9 @@ import { render } from '../../../../src/cli/report.ts'
 import type { DevTools } from '../../../../src/console/views/api.ts'
 import { readHealth } from '../../../../src/console/views/health.ts'
 import { retryLater } from '../../../../src/consumer/index.ts'
-import { deniedCommitReason, isDeniedCommit } from '../../../../src/ledger/format/denied-commit.ts'
-import { withDeniedCommit } from '../../../../src/ops/denied-commits.ts'
+import { deniedCommitOf, deniedCommitReason, isDeniedCommit } from '../../../../src/ledger/format/denied-commit.ts'
+import type { LedgerRow } from '../../../../src/ledger/format/ledger-row.ts'
+import { aboutDeniedCommits, withDeniedCommit } from '../../../../src/ops/denied-commits.ts'
 import { listRetries, type OutboxSystem, pause, showEvent } from '../../../../src/ops/index.ts'
 import { readNotedStatus } from '../../../../src/ops/status/status.ts'
 import { checkSystem } from '../../../../src/ops/system.ts'
@@ -145,4 +146,24 @@ it("recognizes an older release's denied commit, but not a denied read of the le
 it('recognizes a denied commit whose cause is too long to store', () => {
   const reason = deniedCommitReason('x'.repeat(600))
   expect([isDeniedCommit(reason), reason.length <= 512]).toEqual([true, true])
+})
+
+it('recognizes a denial whose error has no HTTP status', async () => {
+  const shop = openWiredShop()
+  shop.handle = ({ ctx }) => ctx.commit(PAYMENT)
+  shop.consumer.always(COMMIT, () => Promise.reject(Object.assign(new Error('no'), { name: 'AccessDeniedException' })))
+  await shop.order([1])
+  expect(await statusOf(shop.direct)).toContain('has run for 1 event')
+})
+
+it('keeps a denial only while the event waits', () => {
+  const failure = deniedCommitReason('AccessDeniedException')
+  expect([{ failure, waits: true }, { failure }].map((row) => deniedCommitOf(row as LedgerRow))).toEqual([
+    failure,
+    undefined,
+  ])
+})
+
+it("offers `pause` for a denial during the handler's own pause, which ends by itself", () => {
+  expect(aboutDeniedCommits([{ handler: 'c/pay', reason: '' }], [{ name: 'c/pay' }])[0]?.command).toBe('pause c/pay')
 })
