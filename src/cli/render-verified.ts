@@ -24,7 +24,7 @@ type Asked = {
   /** The flags that select what `verify` checks. Suggested commands repeat them, so that they cover the same events. */
   readonly flags: Flags
   /** Names the system that an action changes. */
-  readonly target: Block
+  readonly target?: Block
 }
 
 const MAX_LISTED = 50
@@ -103,9 +103,9 @@ function describeNext(result: VerifyResult, asked: Asked): Block {
   if (result.unaccounted === 0) return ''
   if (asked.action === 'accept') return 'Add --yes to do it.'
   return [
-    'To give the unaccounted events up, start with this dry run:',
+    'Only if you do not need these events, give them up. This is a dry run:',
     toPaste(verifyLine(asked, { accept: true, reason: 'not needed' })),
-    'To send them again, start with this one:',
+    'To send them again, start with this dry run:',
     toPaste(verifyLine(asked, { repair: true })),
   ]
 }

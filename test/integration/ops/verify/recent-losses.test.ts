@@ -75,7 +75,10 @@ describe('after a purge of recent events', () => {
     const { shop, check, before } = await open()
     shop.queue.purge()
     const refuse = () => Promise.reject(awsError('InternalError'))
-    for (const change of [{ sqs: through(shop.direct.sqs, refuse) }, before('BatchGetItem', refuse)]) {
+    for (const change of [
+      { sqs: Object.create(shop.direct.sqs, { send: { value: refuse } }) },
+      before('BatchGetItem', refuse),
+    ]) {
       const { ok, warnings, notes } = await check({}, change)
       expect([ok, warnings, notes]).toEqual([true, undefined, [expect.stringContaining('could not be read')]])
     }
