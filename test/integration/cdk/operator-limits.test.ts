@@ -1,9 +1,10 @@
 import { Stack } from 'aws-cdk-lib'
 import { Annotations, Match, Template } from 'aws-cdk-lib/assertions'
-import { AccountRootPrincipal, Group, type IGrantable, Role, User } from 'aws-cdk-lib/aws-iam'
+import { AccountRootPrincipal, Grant, Group, type IGrantable, Role, User } from 'aws-cdk-lib/aws-iam'
 import { Alias, Key } from 'aws-cdk-lib/aws-kms'
 import { describe, expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
+import { withinPolicyLimits } from '../../../cdk/operator-policies.ts'
 import { createApp, type Resource, someFunction, statementsIn, textOf } from '../../support/cdk.ts'
 
 const env = { account: '111111111111', region: 'ap-southeast-2' }
@@ -132,4 +133,18 @@ it('grantOperate restricts access to a KMS key imported by alias with an IAM con
   const onKeys = statements.filter(({ Action }) => String(Action).includes('kms:'))
   const aliases = onKeys.map(({ Condition }) => /alias\/\w/.exec(JSON.stringify(Condition))?.[0])
   expect(new Set(aliases)).toEqual(new Set(['alias/a', 'alias/b']))
+})
+
+it('reading reserved concurrency moves no grant out of the policy in which earlier releases have deployed it', () => {
+  const overflowWith = (actions: string[]) => {
+    const stack = new Stack(createApp({ context: false }), 'Shop', { env })
+    const grantee = withinPolicyLimits(new User(stack, 'Ann'))
+    Grant.addToPrincipal({ grantee, actions: ['lambda:GetAccountSettings', ...actions], resourceArns: ['*'] })
+    const resourceArns = Array.from({ length: 100 }, (_, n) => `arn:aws:sqs:::${n}`)
+    Grant.addToPrincipal({ grantee, actions: ['sqs:SendMessage'], resourceArns })
+    return policiesOf(Template.fromStack(stack), 'Ann').managed
+  }
+  const released = overflowWith([])
+  expect(released).toHaveLength(1)
+  expect(overflowWith(['lambda:GetFunctionConcurrency'])).toEqual(released)
 })
