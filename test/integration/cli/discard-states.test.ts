@@ -37,6 +37,6 @@ it('`discard --all` reports the events it skips, and the flag that would include
   expect(await type('discard --handler c/pay --retrying --reason test')).toContain('c/pay: 1 redriven, 1 waiting')
   expect(await type('discard --all --reason test --yes')).toContain('1 held group goes on.')
   expect(await type('discard --all --parked --reason test --yes')).toMatch(
-    /c\/hold │ discarded │.*c\/hold: 2 parked .*exit 0/,
+    /^2 parked events discarded.*c\/hold │ discarded │.*exit 0/,
   )
 })

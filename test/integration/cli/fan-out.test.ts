@@ -86,11 +86,7 @@ it.each([
     0,
     /Region: \S+ The event has 2 effects\. No unfinished work .* 6 rows closed only as a precaution[^.]*\. $/,
   ],
-  [
-    'unfinished',
-    1,
-    /\. shop\/send: 1 retrying Types: 1 mail\..* 1 row discarded.* 6 more rows closed only as a precaution/,
-  ],
+  ['unfinished', 1, /Region: \S+ Types: 1 mail\..* 1 row discarded.* 6 more rows closed only as a precaution/],
 ])('`discard --related` does not present precautions as stopped work if the fan-out is %s', async (_, open, says) => {
   const events = [0, 1].map((data) => ({ source: 'mail', type: 'mail', data }))
   const handlers = [

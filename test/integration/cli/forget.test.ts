@@ -40,7 +40,10 @@ it('`forget --related` warns before erasing a follow-up event that is a dead let
   expect(events).toContainEqual(expect.objectContaining({ key: 'r-1', deadLetter: true }))
 
   const done = await forget('--yes')
-  expect(done).toMatchObject({ code: EXIT.ok, out: expect.stringMatching(counts) })
+  expect(done).toMatchObject({
+    code: EXIT.ok,
+    out: expect.stringMatching(/Region: \S+\nDeleted the data of 33 events/),
+  })
   expect(done.out).toMatch(/can no longer be redriven:\n.*r-1/)
 })
 

@@ -325,7 +325,8 @@ it.each([
     entries: 1,
     messages: 1,
   })
-  expect(await redrive(shop.system, ALL)).toMatchObject({ done: 2, unchecked })
+  const calls = refusal.includes('Denied') ? [expect.stringContaining('whether earlier attempts timed out')] : []
+  expect(await redrive(shop.system, ALL)).toMatchObject({ done: 2, unchecked: [...unchecked, ...calls] })
   allow()
   shop.fix()
   await shop.run()
