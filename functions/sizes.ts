@@ -1,11 +1,11 @@
 /** The sizes of the bundles in the last release, in bytes. */
 const RELEASED = {
-  relay: 507_545,
-  sweeper: 506_485,
-  'all-destinations': 576_872,
-  verifier: 572_145,
-  relayAboveClients: 46_349,
-  consumerAboveClients: 199_250,
+  relay: 510_137,
+  sweeper: 508_728,
+  'all-destinations': 579_725,
+  verifier: 579_320,
+  relayAboveClients: 47_406,
+  consumerAboveClients: 201_149,
 }
 
 /** How many bytes this package may add to the relay's gzipped bundle, on top of the AWS SDK clients. */
