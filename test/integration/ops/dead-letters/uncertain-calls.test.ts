@@ -2,7 +2,6 @@ import { expect, it } from 'vitest'
 import { retryLater } from '../../../../src/consumer/index.ts'
 import { actOnSelection } from '../../../../src/ops/dead-letters/redrive.ts'
 import { type RedriveOutcome, redrive } from '../../../../src/ops/index.ts'
-import { through } from '../../../support/through.ts'
 import { asks, refused } from '../../../support/wire.ts'
 import { ANN, MINUTE, openWiredShop, type WiredShop } from '../../../support/wired-shop.ts'
 import { openWiredWorkers } from '../../../support/wired-workers.ts'
@@ -109,13 +108,13 @@ it('a redrive names such an event before it sends it, even if it cannot read the
   await shop.order(['a'])
   shop.operator.always(asks('BatchGetItem'), refused('AccessDeniedException'))
   const story: unknown[] = []
-  const sqs = through(shop.system.sqs, ({ name }, send) => {
-    if (name.startsWith('SendMessage')) story.push('sent')
+  shop.operator.always(asks('SendMessageBatch'), (send) => {
+    story.push('sent')
     return send()
   })
   const { done } = await actOnSelection(
     'redrive',
-    { ...shop.system, sqs },
+    shop.system,
     { ...ANN, select: { all: true } },
     { onUncertain: ({ key }) => story.push(key) },
   )
