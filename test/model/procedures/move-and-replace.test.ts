@@ -331,7 +331,7 @@ describe('after a partial move', () => {
     shop.queuesOf(consumer).queue.purge()
     await shop.deploy({ consumers: { [consumer]: { isEnabled: true } } })
     const { events, notes, skipped } = await verify(shop)
-    expect(events.filter((one) => one.id === id)).toEqual([{ id, consumer, handlers: [handler] }])
+    expect(events.filter((one) => one.id === id)).toEqual([{ id, key: 'purged', consumer, handlers: [handler] }])
     expect([notes, skipped]).toEqual([undefined, {}])
     await shop.type('verify --after-seconds 0 --repair --yes', 'any')
     expect(await shop.redriveAndFinish()).toEqual({})
