@@ -109,7 +109,7 @@ it('a denial counts also if it follows a request without a response', async () =
   const errors = ['InternalServerError']
   shop.consumer.always(COMMIT, (...args) => refused(errors.pop() ?? 'AccessDeniedException')(...args))
   await shop.order([1])
-  expect(await statusOf(shop.direct)).toContain('has run for 1 event')
+  expect(await statusOf(shop.direct)).toMatch(/after the handler has run.*has run for 1 event/s)
 })
 
 it('the console of `dev` warns of the repeated calls, and says how to get the table', async () => {
@@ -153,7 +153,7 @@ it('recognizes a denial whose error has no HTTP status', async () => {
   shop.handle = ({ ctx }) => ctx.commit(PAYMENT)
   shop.consumer.always(COMMIT, () => Promise.reject(Object.assign(new Error('no'), { name: 'AccessDeniedException' })))
   await shop.order([1])
-  expect(await statusOf(shop.direct)).toContain('has run for 1 event')
+  expect(await statusOf(shop.direct)).toMatch(/after the handler has run.*has run for 1 event/s)
 })
 
 it('keeps a denial only while the event waits', () => {
