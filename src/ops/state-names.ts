@@ -46,15 +46,23 @@ export function nameInOutbox({ state, history, forgotten }: Row): NameInOutbox {
   return state === 'relayed' && history?.at(-1)?.action === 'discard' ? 'discarded' : IN_OUTBOX[state]
 }
 
+/** A symbol, so that the mark does not become a field of `--json`. */
+const DISCARDED: unique symbol = Symbol('discarded')
+
+type DiscardMark = { readonly [DISCARDED]?: true }
+
+/** Lets {@link nameInChain} recognize a discarded outbox row, whose `state` is `relayed`. */
+export function discardMark(row: Row | undefined): DiscardMark {
+  return row !== undefined && nameInOutbox(row) === 'discarded' ? { [DISCARDED]: true } : {}
+}
+
 /** Like {@link nameInOutbox}, for an event in a tree of causes and effects. Undefined if it has no outbox row. */
-export function nameInChain(event: {
-  readonly state?: RowState
-  readonly discarded?: true
-  readonly forgotten?: true
-}): NameInOutbox | undefined {
+export function nameInChain(
+  event: DiscardMark & { readonly state?: RowState; readonly forgotten?: true },
+): NameInOutbox | undefined {
   if (event.state === undefined) return undefined
   if (event.forgotten) return 'forgotten'
-  return event.discarded ? 'discarded' : IN_OUTBOX[event.state]
+  return event[DISCARDED] ? 'discarded' : IN_OUTBOX[event.state]
 }
 
 /** Returns the display name of an event's state in a handler. Pass `stateOf(row)`. */

@@ -5,7 +5,7 @@ import { isSmallTable, type SearchOptions } from '../../ops/find/search.ts'
 import type { FindFunction } from '../../ops/show/event-notes.ts'
 import { NO_TOTALS, notSentText, showEvent, showNotedEvent } from '../../ops/show/show-event.ts'
 import { readTotals } from '../../ops/show/totals.ts'
-import { nameInOutbox } from '../../ops/state-names.ts'
+import { discardMark } from '../../ops/state-names.ts'
 import { pauseText } from '../../ops/status/concerns.ts'
 import { namesOf } from '../../ops/stored-messages/dead-item.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
@@ -43,7 +43,6 @@ export async function readEventDetails(
   const notes = all.filter(({ shell }) => dev === undefined || shell === undefined)
   const { id, event, row, handlers, pauses = [] } = facts
   const whole = chain && isFolded ? await readWholeChain(system, await readKnown(system, id, event), dev) : undefined
-  const inOutbox = row && nameInOutbox(row)
   const alone = {
     id,
     depth: 0,
@@ -52,8 +51,8 @@ export async function readEventDetails(
     ...omitUndefined({ skippedBy: view.skippedBy }),
     ...namesOf(event ?? row),
     ...omitUndefined({ state: row?.state, created: row?.created }),
-    ...(inOutbox === 'discarded' && { discarded: true as const }),
-    ...(inOutbox === 'forgotten' && { forgotten: true as const }),
+    ...discardMark(row),
+    ...(row?.forgotten !== undefined && { forgotten: true as const }),
   }
   const timeline = ((whole ?? chain)?.events ?? [alone]).map((one) =>
     one.id === id ? storyOf({ ...one, handlers }, ownSteps(facts), dev) : storyOf(one, [], dev),

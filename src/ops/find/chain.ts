@@ -4,7 +4,7 @@ import { readEffects } from '../../ledger/operations/dynamo-pages.ts'
 import type { HandlerState, LedgerEntry, LedgerEvent } from '../../ledger/store/ledger-entries.ts'
 import type { RowState } from '../../table/row.ts'
 import { shownRow } from '../planned-waits.ts'
-import { nameInOutbox } from '../state-names.ts'
+import { discardMark } from '../state-names.ts'
 import { readEverywhere } from '../store/read-event.ts'
 import { type Names, namesOf } from '../stored-messages/dead-item.ts'
 import type { CheckedSystem } from '../system.ts'
@@ -28,11 +28,6 @@ export type ChainEvent = Names &
     /** When the event was created, in epoch milliseconds. */
     readonly created?: number
     readonly forgotten?: true
-    /**
-     * Set if an operator has discarded the outbox row, whose `state` is then `relayed`.
-     * @hidden
-     */
-    readonly discarded?: true
     readonly handlers: readonly HandlerState[]
   }
 
@@ -183,12 +178,12 @@ export function describeInChain(step: Omit<Step, 'names'>, found: FoundEvent, fi
     state: row?.summary.state,
     created: row?.summary.created,
     forgotten: forgotten || undefined,
-    discarded: (row && nameInOutbox(row.summary) === 'discarded') || undefined,
   })
   return {
     ...step,
     ...namesOf(names),
     ...facts,
+    ...discardMark(row?.summary),
     ...findProgress(found),
     handlers: ledgerEntries.flatMap(({ row }) => (row === undefined ? [] : shownRow(row))),
   }
