@@ -61,12 +61,12 @@ function declaredSubscribers(
  * that a repair would not help. Unless the deployment declares its handlers, this relies on the consumer's last run.
  */
 export function removedHandlers({ found, isExcused, recipient, event, names }: Loss): readonly string[] {
-  const { name, lastRun, hasUnknownTypes, share } = recipient
+  const { name, lastRun, nextVersion, hasUnknownTypes, share } = recipient
   const deployed = handlersOf(recipient)
   if (isExcused || (recipient.handlers ?? lastRun) === undefined) return []
   if (found.handlers.length === 0 && event !== undefined && lastRun?.ignore.includes(event.type) === false)
     return [
-      hasUnknownTypes
+      hasUnknownTypes || nextVersion?.decodeFirst
         ? `The deployed version of ${name} has not run yet, so its handlers for the type ${shellWord(event.type)} are not known. Check that its function can start.`
         : `The newest known version of ${name} has no handler for the type ${shellWord(event.type)}. Deploy one before you repair, or accept these events.`,
     ]

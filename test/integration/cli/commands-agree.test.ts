@@ -171,6 +171,18 @@ describe('before the new version has run', () => {
     })
   })
 
+  it('`verify` does not advise accepting an event that a new `decodeFirst` may convert', async () => {
+    const world = await open(PAY)
+    await world.deliver({ type: 'b' })
+    await world.lose({ type: 'b' })
+    await world.deploy({ pay: ['decoded'] }, PAY)
+    world.system.consumers = world.system.consumers.map((one) => ({ ...one, decodeFirst: true }))
+    expect(await world.check({ afterSeconds: 0, repair: ANN })).toMatchObject({
+      repaired: 1,
+      notes: [expect.stringContaining('its handlers for the type b are not known')],
+    })
+  })
+
   it.for([true, false])('an added handler does not owe a discarded event (the old one has run: %s)', async (hasRun) => {
     const world = await open(PAY)
     if (hasRun) await world.deliver({ type: 'b' })
@@ -210,6 +222,7 @@ describe("the console's search and timeline give an event one state", () => {
     await world.sweep()
     expect(await discard(world.system, { ...ANN, select: { ids: [id] } })).toMatchObject({ done: 1 })
     expect(await statesOf(world.checked(), id, 'shop dropped')).toEqual(['discarded', 'discarded'])
+    expect((await readEventDetails(world.checked(), { id }, undefined))?.timeline[0]).not.toHaveProperty('discarded')
     for (const text of [handled, 'shop done'])
       expect(await statesOf(world.checked(), handled, text)).toEqual(['handled', 'handled'])
   })

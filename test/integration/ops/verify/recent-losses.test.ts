@@ -7,7 +7,7 @@ import { judge } from '../../../../src/ops/verify/words.ts'
 import { waitFor } from '../../../../src/testing/wait.ts'
 import { awsError } from '../../../support/faults.ts'
 import { through } from '../../../support/through.ts'
-import { LATER, openWatched } from '../../../support/verified.ts'
+import { createRecorder, LATER, openVerified, openWatched } from '../../../support/verified.ts'
 import { ANN, contains, fail, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/wired-shop.ts'
 
 const WARNING = expect.stringContaining('c has not finished 6 recent events, but its queue has 0 messages.')
@@ -22,13 +22,13 @@ async function open(options: Parameters<typeof openWiredShop>[0] = {}) {
   shop.skip(6 * MINUTE)
   const check = (more: VerifyOptions = {}, change: Partial<OutboxSystem> = {}) =>
     verify({ ...shop.direct, ...change }, { onEstimate: () => true, ...more })
-  const before = (request: string, act: () => unknown) => ({
+  const aheadOf = (request: string, act: () => unknown) => ({
     dynamo: through(shop.direct.dynamo, async ({ name }, send) => {
       if (name === request) await act()
       return send()
     }),
   })
-  return { shop, check, before }
+  return { shop, check, aheadOf }
 }
 
 describe('after a purge of recent events', () => {
@@ -72,12 +72,12 @@ describe('after a purge of recent events', () => {
   })
 
   it('a queue or ledger that cannot be read gives only a note', async () => {
-    const { shop, check, before } = await open()
+    const { shop, check, aheadOf } = await open()
     shop.queue.purge()
     const refuse = () => Promise.reject(awsError('InternalError'))
     for (const change of [
       { sqs: Object.create(shop.direct.sqs, { send: { value: refuse } }) },
-      before('BatchGetItem', refuse),
+      aheadOf('BatchGetItem', refuse),
     ]) {
       const { ok, warnings, notes } = await check({}, change)
       expect([ok, warnings, notes]).toEqual([true, undefined, [expect.stringContaining('could not be read')]])
@@ -125,11 +125,38 @@ describe('`verify` does not warn', () => {
     expect((await check()).warnings).toBeUndefined()
   })
 
+  it('about a queue that empties during the scan', async () => {
+    const { shop, check, aheadOf } = await open()
+    const emptying = aheadOf('Scan', () => shop.queue.purge())
+    expect((await check({}, emptying)).warnings).toBeUndefined()
+    expect((await check()).warnings).toEqual([WARNING])
+  })
+
+  it('about events of a group that are repaired after the count', async () => {
+    const { shop, check, aheadOf } = await open()
+    shop.queue.purge()
+    const repairing = aheadOf('Scan', () => check({ afterSeconds: 0, repair: WHY }))
+    expect((await check({}, repairing)).warnings).toBeUndefined()
+  })
+
+  it('about a consumer that has never stored its handlers, and may have ignored the event', async () => {
+    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
+    world.system.consumers = world.system.consumers.map((one) => ({
+      ...one,
+      handlers: ['shop/pay'],
+      takes: { 'shop/pay': ['another'] },
+    }))
+    await world.lose({ key: '1' })
+    world.skip(6 * MINUTE)
+    const { young, warnings } = await verify(world.system, { onEstimate: () => true })
+    expect([young, warnings]).toEqual([1, undefined])
+  })
+
   it('about dead letters that are redriven after the count', async () => {
-    const { shop, check, before } = await open()
+    const { shop, check, aheadOf } = await open()
     shop.handle = fail
     await shop.run()
-    const redriving = before('Scan', () => redrive(shop.direct, { ...ANN, select: { handler: 'c/pay' } }))
+    const redriving = aheadOf('Scan', () => redrive(shop.direct, { ...ANN, select: { handler: 'c/pay' } }))
     expect((await check({}, redriving)).warnings).toBeUndefined()
     shop.queue.purge()
     shop.skip(6 * MINUTE)
