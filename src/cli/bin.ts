@@ -1,5 +1,6 @@
 import { createInterface } from 'node:readline'
 import { setFlagsFromString } from 'node:v8'
+import { startTimer, systemClock } from '../base/clock.ts'
 import { PACKAGE_VERSION } from '../base/version.ts'
 import { currentLimits } from './client-settings.ts'
 import { EXIT } from './io.ts'
@@ -18,10 +19,19 @@ const out = createOutput(process.stdout, () => interrupted.signal.aborted || set
 const err = createOutput(process.stderr)
 let isExiting = false
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const
-const interrupt = (): void => {
-  // Remove the listeners, so that a second signal kills the process immediately. Commands are safe to kill at any
-  // point.
+/**
+ * `npx` and `npm run` forward signals. Where `sh` is Bash, as on macOS, one Ctrl-C therefore arrives twice: from the
+ * terminal, and then from npm. A signal within this time of the first is taken for that echo.
+ */
+const ECHO_MS = 400
+/** Lets the next signal kill the process immediately. Commands are safe to kill at any point. */
+const stopListening = (): void => {
   for (const signal of SIGNALS) process.off(signal, interrupt)
+}
+const interrupt = (): void => {
+  if (interrupted.signal.aborted) return
+  if (process.env['npm_lifecycle_script']?.includes('dynamodb-outbox')) startTimer(systemClock, ECHO_MS, stopListening)
+  else stopListening()
   err.write('Stopping after the current request …\n')
   interrupted.abort()
 }
@@ -62,7 +72,7 @@ async function exit(): Promise<void> {
   if (isExiting) return
   isExiting = true
   currentLimits()?.close()
-  for (const signal of SIGNALS) process.off(signal, interrupt)
+  if (!interrupted.signal.aborted) stopListening()
   const failure = await out.flush()
   if (failure !== undefined)
     err.write(`error: The output could not be written (${failure}). What was done stays done.\n`)
