@@ -153,6 +153,8 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
         const doubt = omitUndefined({ note: doubts[free.indexOf(target)] })
         const result: Result = { ...doubt, ...resolution, ...warnings[n], ...omitUndefined({ pages }) }
         if (result.outcome === 'done') resolved.set(letter.tag, letter)
+        // A failed write may still have taken effect, so it has no outcome.
+        if (result.outcome === 'left' && errors.length > 0) continue
         if (copy === undefined) report([letter.item], result)
         else ofCopies.set(copy, result)
       }
@@ -202,11 +204,13 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
     if (canStore) await Promise.all(open.filter((copy) => !results.has(copy)).map(storeCopy))
   }
 
+  const unresolved = (): readonly DeadLetter[] => chosen.filter(({ tag }) => !resolved.has(tag))
   /** Resumes the groups whose dead letters are already gone. The first error is the one to report. */
   const giveUp = async (error: unknown): Promise<never> => {
     const { resumption, warnings } = pass
-    const unremoved = chosen.filter(({ tag }) => !resolved.has(tag))
-    await wakeHolds(system, { resumption, warnings, left: resumption.remaining(), unremoved }).catch(() => {})
+    await wakeHolds(system, { resumption, warnings, left: resumption.remaining(), unremoved: unresolved() }).catch(
+      () => {},
+    )
     throw error
   }
 
@@ -217,7 +221,8 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
   await actOn(line.takeAll()).catch(giveUp)
   if (dryRun) return { ...rest, onlyQueued }
   // Resume the groups last. Otherwise their next events could fail in time for this command to discard them too.
-  if (pass.action === 'discard') await wakeSelected(pass, stored, [...resolved.values()])
+  if (pass.action === 'discard')
+    await wakeSelected(pass, stored, [...resolved.values()], signal?.aborted ? unresolved() : [])
   for (const { leave } of rest.queues) undeleted += await leave([...resolved.values()])
   await forEachConcurrently(signal?.aborted ? [] : stored.finished, CONCURRENCY, async (letter) => {
     const found = await readLedgerEntry(letter.ledger, letter)
@@ -255,14 +260,13 @@ function wakeSelected(
   { system, select, warnings, resumption }: Pass,
   { letters, named }: Stored,
   left: readonly DeadLetter[],
+  unremoved: readonly DeadLetter[],
 ): Promise<void> {
-  if (select.ids === undefined)
-    return wakeHolds(system, { resumption, left, warnings, stalled: stalledHolds(letters, select) })
+  const waking = { resumption, left, unremoved, warnings }
+  if (select.ids === undefined) return wakeHolds(system, { ...waking, stalled: stalledHolds(letters, select) })
   const scope = omitUndefined({ handler: select.handler })
   return wakeHolds(system, {
-    resumption,
-    left,
-    warnings,
+    ...waking,
     named: named.filter((one) => isSelected(scope, storedLetter(system, one).item)),
   })
 }

@@ -22,8 +22,8 @@ import { byHold, type DeadLetter, headOf, storedLetter } from './stored-letters.
 
 /**
  * Finds groups whose events are still waiting behind a dead letter that no longer exists, for example after an
- * interrupted `discard`. Returns the first waiting event of each group. The selection's `failure` and `ids` filters are
- * ignored, because they could match only the dead letter that is gone.
+ * interrupted `discard`. Returns the first waiting event of each group. The selection's `failure`, `type` and `ids`
+ * filters are ignored, because they could match only the dead letter that is gone.
  */
 export function stalledHolds(
   letters: readonly DeadLetter[],

@@ -4,12 +4,12 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/consumer/index.ts'
-import { readStatus, verify } from '../../../src/ops/index.ts'
+import { discard, listDeadLetters, readStatus, verify } from '../../../src/ops/index.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 import { openCommanded } from '../../support/commanded.ts'
 import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
-import { openGate } from '../../support/slow-aws.ts'
+import { type Fate, openGate } from '../../support/slow-aws.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {
@@ -26,8 +26,13 @@ const MANUAL_TICKS = `const real = setInterval
   globalThis.setInterval = (call, ms) => ms === ${TICK_MS} && !tick ? ((tick = call), real(() => {}, 1e6)) : real(call, ms)
   process.on('message', (ticks) => { while (ticks-- > 0) tick(); process.send('done') })`
 
-function start(argv: readonly string[]) {
-  const preload = `data:text/javascript,${encodeURIComponent(MANUAL_TICKS)}`
+/** As under `npx`. The time in which the CLI expects npm's echo of a signal ends with the next tick. */
+const UNDER_NPX = `process.env.npm_lifecycle_script = 'dynamodb-outbox'
+  const later = setTimeout
+  globalThis.setTimeout = (call, ms, ...args) => ms === 400 ? process.prependOnceListener('message', call) : later(call, ms, ...args)`
+
+function start(argv: readonly string[], setup = '') {
+  const preload = `data:text/javascript,${encodeURIComponent(`${MANUAL_TICKS};${setup}`)}`
   const child = spawn(process.execPath, ['--import', preload, BIN, ...argv], {
     env: { ...process.env, NODE_COMPILE_CACHE: join(inject('testFiles'), 'exit-compiled') },
     stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
@@ -82,15 +87,22 @@ async function openHeld(groups: number) {
 }
 
 const DISCARD = 'discard --all --reason test --json'
+const WRITE = /^(Put|Update|Delete|TransactWrite|BatchWrite|Send|(Batch)?Execute)/
 const PARKED = 'parked behind a dead letter of its group'
 
 describe('Ctrl-C during `discard`', () => {
   it('resumes all groups, even if that takes more than ten seconds', async () => {
     const { gate, argv, run } = await openHeld(48)
     const cli = start(argv(DISCARD))
+    // Time passes only while all eight concurrent sends wait here, so that a slow engine cannot make a request time out.
+    const waiting: ((fate: Fate) => void)[] = []
     gate.decide = async (action) => {
-      if (action === 'SendMessageBatch') await cli.interrupt().then(() => cli.pass(TICK_MS))
-      return 'answered' as const
+      if (action !== 'SendMessageBatch') return 'answered'
+      if (waiting.length < 7) return new Promise<Fate>((resolve) => waiting.push(resolve))
+      await cli.interrupt()
+      await cli.pass(2000)
+      for (const release of waiting.splice(0)) release('answered')
+      return 'answered'
     }
     const { code, out, err, ms } = await cli.ended
     expect([code, ms]).toEqual([EXIT.interrupted, 12_000])
@@ -111,6 +123,18 @@ describe('Ctrl-C during `discard`', () => {
     expect(await run()).toEqual(Array(10).fill(expect.stringContaining('next')))
   })
 
+  it('survives the echo that npx forwards, but not a later Ctrl-C', async () => {
+    const { gate, argv } = await openHeld(1)
+    const cli = start(argv(DISCARD), UNDER_NPX)
+    gate.decide = (action) => (action === 'SendMessageBatch' ? cli.interrupt().then(() => 'silent') : 'answered')
+    await cli.says('Stopping')
+    cli.child.kill('SIGINT')
+    await cli.pass(TICK_MS)
+    expect(cli.child.signalCode).toBeNull()
+    cli.child.kill('SIGINT')
+    expect(await cli.ended).toMatchObject({ signal: 'SIGINT' })
+  })
+
   it('resumes the groups although it has closed the pipe', async () => {
     const { gate, argv, run } = await openHeld(3)
     const { child, ended } = start(argv(DISCARD))
@@ -123,6 +147,29 @@ describe('Ctrl-C during `discard`', () => {
     }
     expect(await ended).toMatchObject({ code: EXIT.interrupted })
     expect(await run()).toHaveLength(3)
+  })
+
+  it('does not resume parked events that it should have discarded', async () => {
+    const { system, run } = await openHeld(1)
+    const stop = new AbortController()
+    const request = { select: { all: true }, parked: true, by: 'test', reason: 'test' } as const
+    const summary = await discard(system, { ...request, signal: stop.signal, onOutcome: () => stop.abort() })
+    expect(await run()).toEqual([])
+    expect(summary).toMatchObject({ done: 1, unchecked: ['whether 1 held group goes on'] })
+    expect(await discard(system, request)).toMatchObject({ done: 1 })
+  })
+
+  it('does not count a write without a response as "not selected"', async () => {
+    const { gate, argv } = await openHeld(1)
+    const cli = start(argv(DISCARD))
+    gate.decide = async (action) => {
+      if (cli.isInterrupted() || !WRITE.test(action)) return 'answered'
+      await cli.interrupt().then(() => cli.pass(3000))
+      return 'silent'
+    }
+    const unchecked = [expect.stringContaining('whether the last requests took effect')]
+    // Only the parked event is left.
+    expect(JSON.parse((await cli.ended).out)).toMatchObject({ done: 0, left: 1, unchecked })
   })
 
   it('does not wait for a silent SQS, and reports the remaining groups', async () => {
@@ -140,12 +187,36 @@ describe('Ctrl-C during `discard`', () => {
   })
 })
 
+it('an interrupted `forget` names the parked event that it has not erased, and does not run it', async () => {
+  const { gate, argv, run, write } = await openHeld(1)
+  // It erases eight events at a time, so the ninth is not begun.
+  for (let n = 3; n <= 9; n++) await write({ key: `later-${n}`, group: 'g0' })
+  await run()
+  const cli = start(argv('forget shop --group g0 --undelivered --json'))
+  gate.decide = (action) => (WRITE.test(action) ? cli.interrupt().then(() => 'answered') : 'answered')
+  const { out, err } = await cli.ended
+  expect(await run()).toEqual([])
+  const { events, remains } = JSON.parse(out)
+  expect(remains).toContainEqual(expect.objectContaining({ id: events[8].id }))
+  expect(err).toContain('1 held group may not go on')
+})
+
 describe('after an error', () => {
   it.for([DISCARD, 'forget shop dead-0'])('`%s` resumes the group of what it has removed', async (line) => {
     const { gate, argv, run } = await openHeld(1)
     gate.decide = (action) => (action === 'DeleteMessageBatch' ? 'denied' : 'answered')
     expect((await runCommand(argv(line))).err).toContain('A permission is missing')
     expect(await run()).toEqual(['next-0'])
+  })
+
+  it('`discard` by id resumes the groups of the other ids', async () => {
+    const { gate, argv, run, system } = await openHeld(3)
+    const { items } = await listDeadLetters(system, { select: { failure: 'refused' } })
+    let writes = 0
+    gate.decide = (action) => (WRITE.test(action) && ++writes === 1 ? 'denied' : 'answered')
+    const { code, err } = await runCommand(argv(`discard ${items.map(({ id }) => id).join(' ')} --reason test`))
+    expect([code, err]).toEqual([EXIT.incomplete, expect.stringContaining('2 dead letters discarded')])
+    expect(await run()).toHaveLength(2)
   })
 
   it('`discard` tries each group, and reports the rest', async () => {
@@ -164,8 +235,6 @@ describe('after an error', () => {
     expect(await run()).toEqual([])
   })
 })
-
-const WRITE = /^(Put|Update|Delete|TransactWrite|BatchWrite|Send|(Batch)?Execute)/
 
 /** Each command, and what it has changed once it is complete. Before, one event is lost, and `shop/other` is paused. */
 const CHANGES: [string, { runs?: string[]; pauses?: string[]; lost?: number }][] = [

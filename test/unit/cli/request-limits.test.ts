@@ -77,3 +77,13 @@ it('reads do not prolong the resuming while its sends get no response', async ()
   expect(await send(3000, 'SendMessageBatch')).toBe(false)
   expect(await secondsLeft()).toBe(5)
 })
+
+it('after a request was cut off, a resumed group gives the same action new time', async () => {
+  const { limits, send, secondsLeft } = interrupted()
+  limits.follow('resuming')
+  expect(await send(3000, 'SendMessageBatch')).toBe(false)
+  expect([await send(2500), await send(2500)]).toEqual([true, true])
+  limits.follow('resumed')
+  expect(await send(2500, 'SendMessageBatch')).toBe(true)
+  expect(await secondsLeft()).toBe(60)
+})
