@@ -1,11 +1,20 @@
+import { createPool } from '../../base/pool.ts'
 import { HINT_QUEUES, HINT_VISIBILITY_SECONDS, type HintSetting, RELAY } from '../../deployment/deployed-settings.ts'
+import { STREAM_HOP } from '../../relay/arrange-retries.ts'
 import { type HintQueues, readHint } from '../../relay/hints/hint.ts'
 import { createSqsHints } from '../../relay/hints/sqs-hints.ts'
+import type { Relay } from '../../relay/relay.ts'
 import type { Connections, FunctionCode } from '../lambda/connect-sources.ts'
 import type { LocalAwsConnection } from '../lambda/connection.ts'
 import type { SqsEvent } from '../lambda-events.ts'
 import { createQueue, type LocalQueue } from '../sqs/local-queue.ts'
 import type { Source } from '../wait.ts'
+
+/**
+ * The test kit also retries a new row after these delays, and so about as often as Lambda retries a stream batch.
+ * Otherwise a test whose publisher fails its first ten calls would wait 18 seconds, and `idle` would time out.
+ */
+const EXTRA_RETRY_SECONDS = [0, 1, 3, 4, 12]
 
 export type HintUrls = Readonly<Record<HintSetting, string>>
 
@@ -57,11 +66,25 @@ export function createRelayHints(
   return {
     ...hints,
     wakeUp: async (message, signal) => {
-      const { body: MessageBody, delaySeconds: DelaySeconds } = message
-      if (readHint(MessageBody)?.retry !== undefined)
-        findQueue(urls.wakeUpQueueUrl).accept({ MessageBody, DelaySeconds })
-      else if (!hasSkipped()) await hints.wakeUp?.(message, signal)
+      const hint = readHint(message.body)
+      if (hint?.retry === undefined) return hasSkipped() ? undefined : hints.wakeUp?.(message, signal)
+      const queue = findQueue(urls.wakeUpQueueUrl)
+      if (hint.retry.isLast && hint.retry.hop === STREAM_HOP) {
+        const MessageBody = JSON.stringify({ ...hint, retry: { ...hint.retry, isLast: false } })
+        for (const DelaySeconds of EXTRA_RETRY_SECONDS) queue.accept({ MessageBody, DelaySeconds })
+      }
+      return queue.accept({ MessageBody: message.body, DelaySeconds: message.delaySeconds })
     },
+  }
+}
+
+/** The test kit's retries are so close together that two of them could otherwise send the same row. */
+export function oneRetryAtATime(relay: Relay): Relay {
+  const pool = createPool(1)
+  return (event, context) => {
+    const hints = event.Records.map(({ body = '' }) => readHint(body))
+    const hasRetry = hints.some((hint) => hint?.kind === 'wake-up' && hint.retry !== undefined)
+    return hasRetry ? pool.run(() => relay(event, context)) : relay(event, context)
   }
 }
 

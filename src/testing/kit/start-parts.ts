@@ -41,7 +41,14 @@ import { createTypeRouter, type TypeRouter } from '../type-router.ts'
 import type { Source } from '../wait.ts'
 import { sendDueRows } from './due-rows.ts'
 import { createLocalDestinations, type SentMessage } from './local-destinations.ts'
-import { connectHints, createHintQueues, createRelayHints, createSweeperHints, type HintUrls } from './local-hints.ts'
+import {
+  connectHints,
+  createHintQueues,
+  createRelayHints,
+  createSweeperHints,
+  type HintUrls,
+  oneRetryAtATime,
+} from './local-hints.ts'
 import { type RunHandlerOptions, runOneHandler, type TestEvent } from './run-handler.ts'
 
 /**
@@ -270,7 +277,7 @@ export function createStarters(
     const relay = createRelay(withHints)
     onRelay(withHints)
     const stream = await connectRelay(relay, true, mapping)
-    connectHints(aws, urls, relay)
+    connectHints(aws, urls, oneRetryAtATime(relay))
     hintUrls = urls
     return stream
   }

@@ -41,6 +41,9 @@ async function start() {
     const acted = act()
     await waitFor(() => fault.failures > 0, WAIT)
     await meanwhile?.()
+    // A retry that is still running may have read its row before `meanwhile` changed it.
+    for (const name of ['wake-ups', 'hand-overs.fifo'])
+      await waitFor(() => aws.queue(`relay-1-${name}`).depth().invisible === 0, WAIT)
     fault.isOn = false
     await acted
     await aws.idle(WAIT)
@@ -92,4 +95,22 @@ it.each([
   await write('last', more)
   await aws.idle(WAIT)
   expect(handled).toEqual(['first', 'last'])
+})
+
+it("a slow webhook that fails its first ten calls gets the event once, and before the relay's third retry", async () => {
+  const aws = await startLocalAws()
+  onTestFinished(() => aws.stop())
+  let calls = 0
+  const send = async (): Promise<{ status: 'accepted' }> => {
+    if (++calls <= 10) throw new Error('unavailable')
+    await aws.clock.sleep(1500)
+    return { status: 'accepted' }
+  }
+  const routes = ['placed', 'idle'].map((type) => ({ type, to: createPublisher({ name: type, send }) }))
+  await aws.startRelay({ routes, logger: silent })
+  const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })
+  await outbox.transact({ events: [{ source: 'shop', type: 'placed', data: {} }] })
+  await aws.idle(WAIT)
+  expect(calls).toBe(11)
+  expect(aws.queue('relay-1-wake-ups').depth().delayed).toBeGreaterThanOrEqual(3)
 })
