@@ -14,7 +14,10 @@ import { takeOver } from './take-over.ts'
 
 const CONCURRENT_GROUPS = 100
 
-/** Whether the sweeper may send a row before a request that starts now has ended. A retry leaves such a row alone. */
+/**
+ * Whether the sweeper may send a row before a request that starts now has ended. A retry leaves such a row alone. A row
+ * without `due` must count too, because the relay adds it to the GSI only if it leaves it to the sweeper.
+ */
 export function isNearlyDue({ due = 0 }: PendingRow, now: number): boolean {
   return isDueAt(due, now + LONGEST_CALL_MS)
 }

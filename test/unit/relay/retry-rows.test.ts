@@ -1,5 +1,5 @@
-import { describe, expect, it } from 'vitest'
-import { arrivals, createFakeQueue } from '../../support/fake-queue.ts'
+import { describe, expect, it, vi } from 'vitest'
+import { arrivals, createFakeQueue, type FakeQueue } from '../../support/fake-queue.ts'
 import { keyOfRow, orderedRow, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
 import { createRelayWorld } from '../../support/relay-world.ts'
 
@@ -11,9 +11,13 @@ function setUp() {
   const handOvers: Message[] = []
   const sqs = { before: async (_: Message): Promise<unknown> => undefined }
   const into = (queue: Message[]) => (message: Message) => sqs.before(message).then(() => queue.push(message))
+  let other!: FakeQueue
   const world = createRelayWorld({
     hints: { wakeUp: into(wakeUps), handOver: into(handOvers) },
-    routes: (queue, clock) => [{ to: queue }, { type: 'idle', to: createFakeQueue('idle', clock) }],
+    routes: (queue, clock) => {
+      other = createFakeQueue('idle', clock)
+      return [{ to: queue }, { type: 'idle', to: other }]
+    },
   })
   world.queue.outage = 'RequestThrottled'
   const recover = async (ms = 2000): Promise<void> => {
@@ -21,7 +25,7 @@ function setUp() {
     await world.clock.advance(ms)
   }
   const timer = (key: string) => unorderedRow(key, { shard: 't#1', due: world.clock.now() })
-  return { ...world, wakeUps, handOvers, sqs, recover, timer }
+  return { ...world, other, wakeUps, handOvers, sqs, recover, timer }
 }
 
 const refuse = (): Promise<never> => Promise.reject(new Error('refused'))
@@ -40,6 +44,103 @@ describe('after a fast failure, the relay', () => {
       await relayRecords(handOvers.splice(0))
     }
     expect([wakeUps, counts.get('sendFailed'), counts.get('leftToSweeper')]).toEqual([[], 6, 1])
+  })
+
+  it.each([
+    ['without a group', unorderedRow('a')],
+    ['in a group', orderedRow('g', 1)],
+  ])("adds another program's row %s to the index, because all its retries could fail", async (_, { due, ...row }) => {
+    const { relay, sweep, store, recover } = setUp()
+    expect(await relay([row, unorderedRow('own')])).toEqual([])
+    await recover(180_000)
+    await sweep()
+    expect(stateOf(store.get(keyOfRow(row)))).toBe('relayed')
+  })
+
+  it('reads the rows of a retry consistently', async () => {
+    const { relay, relayRecords, wakeUps, store } = setUp()
+    await relay([unorderedRow('a')])
+    const readRows = vi.spyOn(store, 'readRows')
+    await relayRecords(wakeUps.slice(0, 1))
+    expect(readRows.mock.calls.map(([, , mode]) => mode)).toEqual(['consistent'])
+  })
+
+  it('queues no later retry if the first is refused, because Lambda may then retry the row', async () => {
+    const { relay, wakeUps, sqs } = setUp()
+    sqs.before = async ({ delaySeconds }) => delaySeconds === 2 && refuse()
+    await relay([unorderedRow('a')])
+    expect(wakeUps).toEqual([])
+  })
+
+  it.each([
+    ['without a group', unorderedRow('a')],
+    ['in a group that cannot be handed over', orderedRow('g', 1)],
+  ])('does not send a row %s if reading it has taken until the next retry is near', async (_, row) => {
+    const { relay, relayRecords, wakeUps, store, queue, clock, recover, sqs } = setUp()
+    await relay([row])
+    await recover()
+    sqs.before = refuse
+    const { readRows } = store
+    vi.spyOn(store, 'readRows').mockImplementationOnce((...args) => clock.sleep(3000).then(() => readRows(...args)))
+    await relayRecords(wakeUps.slice(0, 1))
+    expect(queue.accepted).toEqual([])
+  })
+
+  it('does not hand over a group that the sweeper may send', async () => {
+    const { relay, relayRecords, wakeUps, handOvers, recover } = setUp()
+    await relay([orderedRow('g', 1)])
+    await recover(116_000)
+    await relayRecords(wakeUps.slice(-1))
+    expect(handOvers).toEqual([])
+  })
+
+  it('forgets after 30 seconds that a group has failed', async () => {
+    const { relay, relayRecords, wakeUps, handOvers, recover, deps } = setUp()
+    await relay([orderedRow('g', 1)])
+    await relayRecords(wakeUps.slice(0, 1))
+    await relayRecords(handOvers)
+    expect(deps.hints?.failedAt.size).toBe(1)
+    await recover(31_000)
+    await relayRecords(wakeUps.slice(0, 1))
+    expect(deps.hints?.failedAt.size).toBe(0)
+  })
+
+  it('does not hand over a group while the breaker is open', async () => {
+    const { relay, relayRecords, wakeUps, handOvers } = setUp()
+    await relay(['a', 'b', 'c'].map((group) => orderedRow(group, 1)))
+    await relayRecords(wakeUps.slice(0, 1))
+    expect([wakeUps.length, handOvers]).toEqual([5, []])
+  })
+
+  it('marks a retried row while another row of the batch is still being sent', async () => {
+    const { relay, relayRecords, wakeUps, store, other, clock, recover } = setUp()
+    const row = unorderedRow('a')
+    other.outage = 'RequestThrottled'
+    await relay([row, unorderedRow('b', { type: 'idle' })])
+    other.outage = undefined
+    await recover()
+    const states: unknown[] = []
+    other.before = () => clock.sleep(200).then(() => void states.push(stateOf(store.get(keyOfRow(row)))))
+    await relayRecords(wakeUps.slice(0, 1))
+    expect(states).toEqual(['relayed'])
+  })
+
+  it('schedules no retry of a row that a hanging destination needs too', async () => {
+    const { relay, wakeUps, other, clock } = setUp()
+    other.before = () => clock.sleep(60_000)
+    await relay([unorderedRow('a', { type: 'idle' })])
+    expect(wakeUps).toEqual([])
+  })
+
+  it.each([
+    [10, [41, 88]],
+    [11, []],
+  ])('as invocation %d of a chain, schedules the retries %j', async (hop, delays) => {
+    const { relay, relayRecords, wakeUps, timer } = setUp()
+    await relay([timer('a')])
+    const body = JSON.stringify({ kind: 'wake-up', keys: [], retry: { hop: hop - 1, until: 0, isLast: false } })
+    await relayRecords([...wakeUps.splice(0), { body }])
+    expect(wakeUps.map(({ delaySeconds }) => delaySeconds)).toEqual(delays)
   })
 
   it('sends a row once if its retries arrive together or twice', async () => {
