@@ -1,3 +1,4 @@
+import { withTimeLimit } from '../../aws/time-limit.ts'
 import { errorName } from '../../base/errors.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import type { RowImage } from '../../table/read-row.ts'
@@ -81,7 +82,8 @@ export async function watchRecentEvents(check: Check): Promise<RecentWatch> {
 
 async function countQueue({ system }: Check, { queueUrl }: Recipient): Promise<QueueCount> {
   try {
-    const messages = await countAllMessages(system.sqs, queueUrl)
+    // Nothing else in a plain check needs SQS, so it may run in a network that reaches only DynamoDB.
+    const messages = await countAllMessages(withTimeLimit(system.sqs), queueUrl)
     if (messages > MAX_MESSAGES) return { status: 'skipped', why: `it has over ${count(MAX_MESSAGES, 'message')}` }
     return { status: 'counted', messages, unfinished: 0 }
   } catch (error) {

@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { createVerifyRuns } from '../../../../src/console/views/verify-runs.ts'
 import { retryLater } from '../../../../src/consumer/index.ts'
 import { type OutboxSystem, pause, redrive, type VerifyOptions, verify } from '../../../../src/ops/index.ts'
@@ -69,6 +69,16 @@ describe('after a purge of recent events', () => {
     expect((await check()).warnings).toBeUndefined()
     for (let n = 0; n < 998; n++) shop.send('more')
     expect(await check()).toMatchObject({ ok: true, notes: [expect.stringContaining('over 1,000 messages')] })
+  })
+
+  it('a queue that never answers gives only a note', async () => {
+    const { shop, check } = await open()
+    shop.queue.purge()
+    vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] })
+    onTestFinished(() => void vi.useRealTimers())
+    const hang = () => new Promise(() => vi.advanceTimersByTime(6000))
+    const { ok, warnings, notes } = await check({}, { sqs: Object.create(shop.direct.sqs, { send: { value: hang } }) })
+    expect([ok, warnings, notes]).toEqual([true, undefined, [expect.stringContaining('(TimeoutError)')]])
   })
 
   it('a queue or ledger that cannot be read gives only a note', async () => {
