@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
+import { SendMessageBatchCommand } from '@aws-sdk/client-sqs'
 import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/consumer/index.ts'
@@ -219,13 +220,23 @@ describe('after an error', () => {
     expect(await run()).toHaveLength(2)
   })
 
-  it('`discard` tries each group, and reports the rest', async () => {
-    const { gate, argv, run } = await openHeld(12)
+  it('`discard` tries each group unless SQS is silent, and reports the rest', async () => {
+    const { gate, argv, run, system } = await openHeld(18)
     let sends = 0
-    gate.decide = (action) => (action === 'SendMessageBatch' && ++sends <= 9 ? 'denied' : 'answered')
-    const err = expect.stringContaining('9 held groups may not go on. 3 were resumed.')
+    gate.decide = (action) => (action === 'SendMessageBatch' && ++sends <= 16 ? 'denied' : 'answered')
+    const err = expect.stringContaining('16 held groups may not go on. 2 were resumed.')
     expect(await runCommand(argv(DISCARD))).toMatchObject({ code: EXIT.incomplete, err })
-    expect(await run()).toHaveLength(3)
+    expect(await run()).toHaveLength(2)
+
+    let timeouts = 0
+    const send = (command: object): Promise<unknown> => {
+      if (!(command instanceof SendMessageBatchCommand)) return system.sqs.send(command as never)
+      timeouts += 1
+      return Promise.reject(Object.assign(new Error('no response'), { name: 'TimeoutError' }))
+    }
+    const silent = { ...system, sqs: Object.create(system.sqs, { send: { value: send } }) }
+    await expect(discard(silent, { select: { all: true }, by: 'test', reason: 'test' })).rejects.toThrow('no response')
+    expect(timeouts).toBeLessThan(16)
   })
 
   it('`discard --parked` does not resume events that it should have discarded', async () => {
