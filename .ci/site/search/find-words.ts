@@ -6,6 +6,8 @@ import { partsOf, STOP_WORDS, termOf, wordsOf } from './terms.ts'
 /** What a word adds in a heading of three words, and in a heading above the section. In the text, it adds at most 1. */
 const IN_HEADING = 1
 const IN_PARENT_HEADING = 0.3
+/** A synonym is only a guess at what the user means. */
+const SYNONYM_WEIGHT = 0.8
 
 const PHRASES = Object.entries(SYNONYMS).flatMap(([ours, theirs]) =>
   theirs.split(', ').map((phrase) => ({ ours, phrase: wordsOf(phrase).map(termOf) })),
@@ -16,9 +18,7 @@ const isStopWord = (word: string): boolean => STOP_WORDS.has(word.toLowerCase())
 /** For each word of the question that matters, the sections that have it or a synonym. */
 export function findWords(index: MiniSearch, question: string): SearchResult[][] {
   const isKnown = (word: string): boolean => index.search(word, { prefix: true }).length > 0
-  const words = wordsOf(question.replace(/\w+n['’]t\b/g, 'not')).flatMap((word) =>
-    isKnown(word) ? word : partsOf(word),
-  )
+  const words = wordsOf(question).flatMap((word) => (isKnown(word) ? word : partsOf(word)))
   const terms = words.map(termOf)
   const synonyms = terms.flatMap((_, start) => {
     const starting = PHRASES.filter(({ phrase }) => phrase.every((term, n) => term === terms[start + n]))
@@ -27,8 +27,11 @@ export function findWords(index: MiniSearch, question: string): SearchResult[][]
   return words.map((word, at) => {
     // Alone, the stop words `when` and `on` are names of the API.
     if (terms.indexOf(termOf(word)) < at || (isStopWord(word) && !words.every(isStopWord))) return []
-    const meanings = [word, ...synonyms.filter(({ start, end }) => start <= at && at < end).map(({ ours }) => ours)]
-    const exact = meanings.flatMap((meaning) => lookUp(index, meaning))
+    const guessed = synonyms
+      .filter(({ start, end }) => start <= at && at < end)
+      .flatMap(({ ours }) => lookUp(index, ours))
+      .map((hit) => ({ ...hit, score: hit.score * SYNONYM_WEIGHT }))
+    const exact = [...lookUp(index, word), ...guessed]
     const unfinishedOrMistyped = { prefix: at === words.length - 1, fuzzy: word.length > 5 && 0.2 }
     return byRarity(index, exact.length > 0 ? exact : lookUp(index, word, unfinishedOrMistyped))
   })

@@ -26,6 +26,9 @@ const SEARCHES = {
   'skip retries for a permanent error': 'docs/guides/handle-events.html#skip-retries',
   'How do I get a graceful shutdown?': 'docs/guides/workers.html',
   'cron jobs': 'docs/concepts.html#what-the-package-does-not-do',
+  // A topic in other words, and one that the testing guide also has in a heading.
+  'my messages vanish': 'docs/operate/lost-events.html',
+  'retries and timeouts': 'docs/guides/handle-events.html',
   // A name from another library, an unfinished word, and a typo.
   UnrecoverableError: 'docs/guides/handle-events.html#skip-retries',
   debou: 'docs/guides/timers.html#debounce',
