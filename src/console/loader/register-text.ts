@@ -70,6 +70,12 @@ extensions['.js'] = (loaded, file): unknown => {
 for (const extension of new URL(import.meta.url).searchParams.getAll('always'))
   Object.defineProperty(extensions, extension, { get: () => requireText, set: () => {} })
 
+/**
+ * Whether `import.meta.resolve` is asking, which only the stack tells. No load follows, so our hook would stay, and on
+ * Node 22.15 imported CommonJS would then lack `require.cache`.
+ */
+const isOnlyResolving = (): boolean => String(new Error().stack).includes('esm/initialize_import_meta')
+
 // A `load` hook changes how Node loads CommonJS, so ours exists only while a file needs it.
 const seen = new Set<string>()
 module.registerHooks?.({
@@ -78,6 +84,7 @@ module.registerHooks?.({
     const { url } = resolved
     const isImport = [...context.conditions].includes('import')
     if (!isImport || seen.has(url) || !url.startsWith('file:') || !mayBeText(fileURLToPath(url))) return resolved
+    if (isOnlyResolving()) return resolved
     seen.add(url)
     const hooks = module.registerHooks({
       load: (loading, loadContext, nextLoad) => {
