@@ -3,6 +3,7 @@ import type { RedriveOutcome, RedriveSummary } from '../ops/dead-letters/redrive
 import type { DeadItem, HandlerCounts } from '../ops/stored-messages/dead-item.ts'
 import { addOne } from '../ops/tally.ts'
 import { count, countsText, groupText, lettersText, shellWord } from '../ops/words.ts'
+import type { TextEntry } from './render.ts'
 import { namesText } from './render-chain.ts'
 import { type Block, entries, firstOf } from './report.ts'
 
@@ -33,7 +34,7 @@ export function describeVerdict(
 
 /** Lists the events. Those with a note come first, because a long list is cut off. */
 export function describeOutcomes(outcomes: readonly RedriveOutcome[], done: string): Block {
-  const line = (one: RedriveOutcome) => {
+  const line = (one: RedriveOutcome): TextEntry => {
     const { id, handler, reason, outcome, note, pages } = one
     const failure = pages === undefined ? reason : `goes on with page ${pages + 1}, after: ${reason}`
     return {
@@ -43,7 +44,12 @@ export function describeOutcomes(outcomes: readonly RedriveOutcome[], done: stri
     }
   }
   const sorted = outcomes.toSorted((a, b) => Number(a.note === undefined) - Number(b.note === undefined))
-  return firstOf(sorted, (first) => entries(['event', 'handler', 'outcome'], first.map(line)))
+  return firstOf(sorted, (first) => {
+    const lines = first.map(line)
+    const shared = lines.length > 1 && lines.every(({ text }) => text === lines[0]?.text) && lines[0]?.text
+    const shown = shared ? lines.map((one) => ({ ...one, text: '' })) : lines
+    return [entries(['event', 'handler', 'outcome'], shown), shared && `For each of these: ${shared}`]
+  })
 }
 
 /**

@@ -121,7 +121,7 @@ export function judgeStatus(
         text:
           `${name} has ${count(inFlight, 'message')} in flight, and no handler has reported a failure. If its function could ` +
           `not start, because Lambda throttles it or after a bad deployment, they and their groups wait for the queue's visibility timeout` +
-          `${visibilityMs === undefined ? '' : ` (${duration(visibilityMs)})`}, even after a rollback. \`doctor\` reports a reserved concurrency of 0. If the function cannot use its ledger, its log says "ledger unavailable".`,
+          `${visibilityMs === undefined ? '' : ` (${duration(visibilityMs)})`}, even after a rollback. Run \`doctor\` to check its concurrency. If the function cannot use its ledger, its log says "ledger unavailable".`,
       })),
     ],
   }

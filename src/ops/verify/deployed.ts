@@ -75,7 +75,7 @@ export function removedHandlers({ found, isExcused, recipient, event, names }: L
     .filter((handler) => !handler.endsWith('/-') && !share?.isElsewhere(handler, type))
     .flatMap((handler) => {
       if (!deployed.includes(handler))
-        return `${handler} is not in the newest known version of ${name}. Deploy it again before you repair, or accept its events. If it was renamed, and the new name has handled them, accept them: a repair would run them twice.`
+        return `${handler} is not in the newest known version of ${name}. If it was renamed, and the new name has handled its events, accept them: a repair would run them twice. Otherwise deploy it again, because repaired events need it, or accept them.`
       if (type === undefined || hasUnknownTypes || typesOfHandler(recipient, handler)?.includes(type) !== false)
         return []
       return `${handler} no longer takes ${shellWord(type)} in the newest known version of ${name}. Deploy it with that type again before you repair, or accept these events.`

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { describeThrown } from '../../../src/base/thrown.ts'
 import { describeStatus } from '../../../src/cli/commands/status.ts'
 import { renderEntries, renderFields, renderTable, wrap } from '../../../src/cli/render.ts'
-import { orderWarnings } from '../../../src/cli/render-redriven.ts'
+import { describeOutcomes, orderWarnings } from '../../../src/cli/render-redriven.ts'
 import { notChecked, render } from '../../../src/cli/report.ts'
 import { filterHints } from '../../../src/cli/selections.ts'
 import { frameText } from '../../../src/ops/show/frame-text.ts'
@@ -120,4 +120,20 @@ it('the command of the alarms on dead rows does not warn that one kind has no ma
   const hints = (...handler: string[]) => filterHints({ handler }, [], 'repeat')
   expect(hints('relay', 'worker', 'a/b')).toEqual(['! Nothing matches --handler a/b.'])
   expect(hints('worker', 'a/b')).toHaveLength(2)
+})
+
+it('`redrive` and `discard` print a failure that all events share once, and each key', () => {
+  const print = (...reasons: string[]) => {
+    const outcomes = reasons.map((reason, n) => ({
+      id: `e${n}`,
+      handler: 'a/b',
+      source: 'shop',
+      key: `k${n}`,
+      reason,
+      outcome: 'done',
+    }))
+    return render(describeOutcomes(outcomes as never, 'sent'), { width: 80, systemFlags: '' }).match(/k\d|50\d/g)
+  }
+  expect(print('503', '503')).toEqual(['k0', 'k1', '503'])
+  expect(print('503', '504')).toEqual(['503', 'k0', '504', 'k1'])
 })
