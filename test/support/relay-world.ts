@@ -55,7 +55,7 @@ export function createRelayWorld(
     probesEarly: true,
     hints: openHints(options.hints),
   }
-  const sweeperDeps: RelayDeps = { ...deps, breakers: new Map(), probesEarly: false }
+  const ofSweeper = { breakers: new Map(), probesEarly: false }
   const relayRecords: RelayWorld['relayRecords'] = async (records, { remainingMs = 120_000 } = {}) => {
     const { batchItemFailures } = await driven(clock, relayBatch(beginRun(deps, remainingMs), records))
     return batchItemFailures.map(({ itemIdentifier }) => itemIdentifier)
@@ -72,7 +72,8 @@ export function createRelayWorld(
       for (const image of images) store.put(image)
       return relayRecords(records(images), given)
     },
-    sweep: ({ remainingMs = 60_000 } = {}) => driven(clock, sweep(beginRun(sweeperDeps, remainingMs), REGION, store)),
+    sweep: ({ remainingMs = 60_000 } = {}) =>
+      driven(clock, sweep(beginRun({ ...deps, ...ofSweeper }, remainingMs), REGION, store)),
   }
 }
 

@@ -43,7 +43,11 @@ const MISTAKES = [
     'Import createConsumer, on and permanentError',
   ],
   ['an event type is misspelled', consumer(FAIL).replace('placed', 'palced'), 'No handler takes the type order.placed'],
-  ['a table is missing', consumer(SAVE), '(table shipments)\nA table is missing. Start this command with --table'],
+  [
+    'a table is missing',
+    consumer(SAVE),
+    '(table shipments), after the handler has run\nA table is missing. Start this command with --table',
+  ],
   ['a handler lacks an await', consumer(FAIL_LATER), 'Is an await missing in your handler?'],
   [
     'a handler crashes the process',
