@@ -1,5 +1,5 @@
 /*
- * Lets a user's code import a file that is no module, such as a mail template, as esbuild's `text` loader does. Node,
+ * Lets a user's code import a file that is not code, such as a mail template, as esbuild's `text` loader does. Node,
  * tsx and the user's own hooks get each file first, so a file that they can load keeps its meaning.
  */
 import { readFileSync } from 'node:fs'
