@@ -7,6 +7,10 @@ import { upTo } from '../../support/up-to.ts'
 
 const ROOT = process.cwd()
 const LOCAL = 'TemplateURL: infra/template.json'
+const INCLUDE = { Name: 'AWS::Include', Parameters: { Location: 's3://my-code/part.yaml' } }
+const MACRO = `Fn::Transform: ${JSON.stringify(INCLUDE)}`
+const API = `  Api:\n    Properties:\n      DefinitionBody:\n        ${MACRO}\n`
+const DECLARED = 'Parameters:\n  CodeBucket:\n    Type: String\n'
 
 beforeAll(() => ensureTemplates())
 beforeEach(async () => process.chdir(await mkdtemp(join(inject('testFiles'), 'nested-'))))
@@ -60,6 +64,9 @@ it.each([
   ['comments', 'template.yaml', yaml(`${LOCAL}  # generated`, '# CodeBucket: my-code'), './infra'],
   ['the line ends of Windows', 'template.yaml', yaml(LOCAL).replaceAll('\n', '\r\n'), 'infra'],
   ['another bucket', 'template.yaml', `${yaml(LOCAL)}  SourceCodeBucket: { Type: AWS::S3::Bucket }`, 'infra'],
+  ['a left-over parameter', 'template.yaml', DECLARED + yaml(LOCAL), 'infra'],
+  ['a resource named CodeBucket', 'template.yaml', `${yaml(LOCAL)}  CodeBucket: { Type: AWS::S3::Bucket }`, 'infra'],
+  ['an included OpenAPI file', 'template.yaml', yaml(LOCAL) + API, 'infra'],
   ['flow style', 'template.yaml', yaml(`{ ${LOCAL} }`), 'infra'],
   ['a serverless application', 'shop.template', yaml('Location: infra/template.json'), 'infra'],
   ['JSON', 'template.json', json({}), 'infra'],
@@ -78,6 +85,18 @@ it.each<[string, Record<string, string>]>([
   ['its parent passes a bucket', { 'template.yaml': yaml(LOCAL, 'Parameters:', '  CodeBucket: my-code') }],
   ['its parent passes a bucket in JSON', { 'template.json': json({ CodeBucket: 'my-code' }) }],
   ['the bucket follows a # in a string', { 'template.json': json({ Note: 'see #1', CodeBucket: 'my-code' }) }],
+  [
+    'its parent passes on a parameter',
+    { 'a.yaml': DECLARED + yaml(LOCAL, 'Parameters:', '  CodeBucket:', '    Ref: CodeBucket') },
+  ],
+  ['its parent includes the parameters', { 'template.yaml': yaml(LOCAL, 'Parameters:', `  ${MACRO}`) + API }],
+  ['its parent includes them in JSON', { 'template.json': json({ 'Fn::Transform': INCLUDE }) }],
+  [
+    'its parent includes them with a tag',
+    { 'a.yaml': yaml(LOCAL, `Parameters: !Transform ${JSON.stringify(INCLUDE)}`) },
+  ],
+  ['the first of two parents passes a bucket', { 'a.json': json({ CodeBucket: 'my-code' }), 'b.json': json({}) }],
+  ['the second of two parents passes a bucket', { 'a.json': json({}), 'b.json': json({ CodeBucket: 'my-code' }) }],
   ['its parent takes it from S3', { 'template.yaml': yaml('TemplateURL: https://s3.example/infra/template.json') }],
   ['another template is nested', { 'template.yaml': yaml('TemplateURL: other/infra/template.json') }],
   ['only a comment nests it', { 'template.yaml': yaml(`# ${LOCAL}`) }],
@@ -108,4 +127,9 @@ it('files that cannot be read do not hide the parent template', async () => {
   await symlink('gone', 'a.yaml', 'junction')
   await mkdir('b.json')
   expect((await write({ 'template.yaml': yaml(LOCAL) })).err).toContain('template.yaml nests this template')
+})
+
+it('a bucket in a template that does not nest the outbox does not count', async () => {
+  const other = yaml('TemplateURL: other.json', 'Parameters:', '  CodeBucket: my-code')
+  expect((await write({ 'a.yaml': other, 'b.yaml': yaml(LOCAL) })).err).toContain('b.yaml nests this template')
 })
