@@ -16,7 +16,13 @@ export const wordsOf = (text: string): string[] => text.match(/[\p{L}\p{N}_]+/gu
 /** Splits a name such as `maxAttempts` or `max_attempts`. */
 export const partsOf = (word: string): string[] => word.split(/(?<=\p{Ll})(?=\p{Lu})|_/u).filter((part) => part !== '')
 
-export const termOf = (word: string): string => stemmer(word.toLowerCase())
+/** The stemmer would confuse these with "serially" and "live". */
+const OWN_STEM = /^(?:seriali(?=[sz])|liveness)/
+
+export function termOf(word: string): string {
+  const lower = word.toLowerCase()
+  return OWN_STEM.exec(lower)?.[0] ?? stemmer(lower)
+}
 
 /** How a page is indexed. A name is found as a whole, and by its parts. */
 export const INDEXING = {

@@ -29,6 +29,11 @@ const SEARCHES = {
   // A topic in other words, and one that the testing guide also has in a heading.
   'my messages vanish': 'docs/operate/lost-events.html',
   'retries and timeouts': 'docs/guides/handle-events.html',
+  'use my own SQS client': 'docs/reference/consumer.html#createsqsqueue',
+  // Words that the stemmer would merge with others.
+  'custom serializer': 'docs/reference/event-rules.html#payload-serialization',
+  'process events serially': 'docs/guides/write-events.html#keep-events-in-order',
+  liveness: 'docs/guides/workers.html#run-workers-in-production',
   // A name from another library, an unfinished word, and a typo.
   UnrecoverableError: 'docs/guides/handle-events.html#skip-retries',
   debou: 'docs/guides/timers.html#debounce',
