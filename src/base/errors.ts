@@ -112,7 +112,8 @@ export class OutboxError extends Error {
 }
 
 /**
- * Returns whether an error comes from this package, and has this `code` if you give one.
+ * Returns whether an error comes from this package, and has this `code` if you give one. Unlike `instanceof`, it
+ * also works if your bundle has two copies of the package.
  *
  * @example
  * import { createOutbox, isOutboxError } from 'dynamodb-outbox'

@@ -11,6 +11,7 @@ export const SYNONYMS: Readonly<Record<string, string>> = {
   ledger: 'inbox, idempotency table, idempotency record, persistence layer, persistence store',
   console: 'dashboard, ui, gui, web interface, admin panel, bull board',
   payload: 'body, argument',
+  acknowledge: 'ack',
   run: 'execute, invoke, process',
 
   // Writing

@@ -17,7 +17,8 @@ export const TOPICS: Readonly<Record<string, string>> = {
     keep completed/finished/history`,
 
   'guides/write-events.html#write-events': `atomic/same-transaction/one-transaction/dual-write, without/rollback/rolled-back transaction,
-    add/enqueue/publish/send/insert bulk/many/multiple/several/batch, add/set/custom/attach/pass header/metadata`,
+    add/enqueue/publish/send/insert bulk/many/multiple/several/batch, add/set/custom/attach/pass header/metadata,
+    enqueue/publish/send from api/endpoint/controller`,
   'guides/write-events.html#schema-validation-and-serialization': `validate/serialize/deserialize/zod,
     type payload/safe/safety/typescript/strongly, date/bigint/buffer/binary/class string/payload/json`,
   'guides/write-events.html#idempotent-writes-with-a-key': `idempotency/deduplicate/dedupe/dedup/singleton/unique,
@@ -27,7 +28,7 @@ export const TOPICS: Readonly<Record<string, string>> = {
   'guides/write-events.html#keep-events-in-order': `ordering/sequential/serially/fifo, one at-a-time,
     one-by-one/one-after, message-group/group-id,
     in-order/in-sequence/partition-key/mutex, same user/customer/entity/aggregate/key parallel/concurrently/time`,
-  'guides/write-events.html#build-one-transaction-in-several-functions-unit-of-work': `unit-of-work,
+  'guides/write-events.html#build-one-transaction-in-several-functions-unit-of-work': `unit-of-work/clean-architecture,
     share/pass/nested/across transaction, aggregate/repository event/transaction`,
   'guides/write-events.html#use-electrodb-dynamodb-toolbox-or-onetable': `existing/single/own/same/separate table,
     enable/turn/need/existing stream, orm/dynamoose, existing/own transaction`,
@@ -99,7 +100,8 @@ export const TOPICS: Readonly<Record<string, string>> = {
   'guides/other-sources.html#consume-events-from-eventbridge-sns-s3-and-other-sources': `
     just-the-consumer/only-the-consumer/consumer-only/standalone, consumer/inbox/idempotency without outbox,
     consume/receive/handle/unwrap sns/s3/eventbridge`,
-  'guides/other-sources.html#custom-message-formats': 'raw/plain/foreign/legacy/non message/json, without envelope',
+  'guides/other-sources.html#custom-message-formats': `raw/plain/foreign/legacy/non message/json, without envelope,
+    consume/receive/read another/other/external library/system/producer`,
   'guides/changes.html#schema-evolution-and-event-versioning': `version/change/evolve schema/payload/contract,
     add/remove/rename field`,
   'guides/logs-and-traces.html#structured-logging': 'log/logger',
@@ -154,6 +156,8 @@ export const TOPICS: Readonly<Record<string, string>> = {
   'reference/event-rules.html#names': 'wildcard/glob/regex, allowed/special/invalid character, key/name/id length',
   'reference/event-rules.html#payload-serialization':
     'custom serializer, undefined/null payload/field/value, protobuf/avro',
+  'reference/handler-rules.html#wrapping-the-consumer': 'deleted/acknowledged before finish/done/processed',
+  'reference/outbox.html#isoutboxerror': 'instanceof',
   'reference/handler-rules.html#sqs-batches-and-custom-pollers': 'slow message/record/event batch/next/poll',
   'reference/local-aws.html#more-ways-to-test': 'simulate/inject failure/fault/outage/error, in-memory test/fake',
   'reference/cdk.html#transactionaloutbox': `existing/own/import/reuse table/role cdk/construct/stack,
