@@ -61,13 +61,14 @@ export function templateCommand(io: Io): Command {
       const routes = routesOf(consumers, written)
       const { stack, archives } = await render(consumers, written, { verify, ownFunctions })
       const parent = await findParent(path)
-      const template = formatTemplate(parent === undefined ? stack : withLocalCode(stack, Object.keys(archives)))
+      const template = formatTemplate(parent?.uploads ? withLocalCode(stack, Object.keys(archives)) : stack)
       const contents = { 'template.json': template, ...archives }
       const warnings = [
         ...(existsSync(path) ? describeLosses(path, JSON.parse(template), routes) : []),
         ...patternsInRoutes(written.routes).map(describePattern),
         ...describe(consumers, routes, template),
-        ...(parent === undefined ? [] : describeMissingCode(parent, JSON.parse(template))),
+        ...(parent?.uploads ? describeMissingCode(JSON.parse(template)) : []),
+        ...(parent?.warning === undefined ? [] : [parent.warning]),
       ]
       await mkdir(out, { recursive: true })
       for (const [name, content] of Object.entries(contents)) await writeFile(join(out, name), content)
@@ -79,7 +80,9 @@ export function templateCommand(io: Io): Command {
         ...(ownFunctions ? { outputs: outputsOf(one) } : { code: join(out, one.archive) }),
       }))
       const next = [
-        ...(parent === undefined ? [] : [`${parent} nests this template, so SAM uploads the outbox's code.`]),
+        ...(parent?.uploads
+          ? [`${parent.file} nests this template as an asset, so SAM uploads the outbox's code.`]
+          : []),
         ...describeCode(consumers, out, ownFunctions),
         ...describeParameters(written),
       ]

@@ -6,37 +6,46 @@ const TEMPLATE_FILE = /\.(ya?ml|json|template)$/
 const MAX_TEMPLATE_BYTES = 1024 * 1024
 /** A `#` in a string starts no comment. In minified JSON, it would hide the rest of the file. */
 const STRING_OR_COMMENT = /("(?:[^"\\\n]|\\.)*")|(?:^|\s)#.*/g
-/** The template of an `AWS::CloudFormation::Stack` or an `AWS::Serverless::Application`, in YAML or JSON. */
-const NESTED_PATH = /\b(?:TemplateURL|Location)["']?\s*:\s*["']?([^"'\r\n,}]+)/g
-/** A value for `CodeBucket`, but not the declaration of a parameter, resource or output with that name. */
-const PASSED_BUCKET = /\bCodeBucket["']?\s*:(?![\s{"']*(?:Type|Default|Description|Properties|Value)["']?\s*:)/
-/** A macro such as `AWS::Include` can add a bucket, unless it stands for an API's definition. */
-const MACRO = /(?:Fn::|!)Transform\b(?<!\bDefinitionBody["']?\s*:[\s{"']*(?:Fn::|!)Transform)/
+/** The template of an `AWS::CloudFormation::Stack` or an `AWS::Serverless::Application`, or an asset, in YAML or JSON. */
+const LOCAL_PATH = /\b(TemplateURL|Location|aws:asset:path)["']?\s*:\s*["']?([^"'\r\n,}]+)/g
+
+type Parent = {
+  readonly file: string
+  /**
+   * Whether the parent declares the nested template as an asset, and so asks SAM to upload its code. A missing
+   * `CodeBucket` does not prove that, because a macro or a script can supply one.
+   */
+  readonly uploads: boolean
+  readonly warning?: string
+}
 
 /**
- * Finds a SAM template that nests the file `path` and passes no `CodeBucket`, which means that SAM must upload the code.
- * Finds none if any parent may pass a bucket, because the upload would override it.
+ * Finds a SAM template that nests the file `path`, and either asks for the upload or seems to need it.
  * Looks in the current folder, in the file's folder, and in the one above that. Skips what it cannot read.
  */
-export async function findParent(path: string): Promise<string | undefined> {
-  let parent: string | undefined
+export async function findParent(path: string): Promise<Parent | undefined> {
+  let withoutCode: Parent | undefined
   for (const folder of new Set(['.', dirname(path), join(dirname(path), '..')])) {
     const names = await readdir(folder).catch(() => [])
     for (const file of names.filter((name) => TEMPLATE_FILE.test(name)).map((name) => join(folder, name))) {
-      const text = await readIfParent(file, path).catch(() => undefined)
-      if (text === undefined) continue
-      if (PASSED_BUCKET.test(text) || MACRO.test(text)) return undefined
-      parent ??= file
+      const parent = await readParent(file, path).catch(() => undefined)
+      if (parent?.uploads) return parent
+      withoutCode ??= parent
     }
   }
-  return parent
+  return withoutCode
 }
 
-/** Returns the text of `file` without comments, if it nests `path`. */
-async function readIfParent(file: string, path: string): Promise<string | undefined> {
+async function readParent(file: string, path: string): Promise<Parent | undefined> {
   const found = await stat(file)
   if (!found.isFile() || found.size > MAX_TEMPLATE_BYTES) return undefined
   const text = (await readFile(file, 'utf8')).replace(STRING_OR_COMMENT, '$1')
-  const nested = Array.from(text.matchAll(NESTED_PATH), ([, written = '']) => resolve(dirname(file), written.trim()))
-  return nested.includes(resolve(path)) ? text : undefined
+  const paths = Array.from(text.matchAll(LOCAL_PATH), ([, key, value = '']) => ({ key, value: value.trim() }))
+  const mentions = paths.filter(({ value }) => resolve(dirname(file), value) === resolve(path))
+  if (mentions.some(({ key }) => key === 'aws:asset:path')) return { file, uploads: true }
+  const [nested] = mentions
+  if (nested === undefined || /\bCodeBucket\b/.test(text)) return undefined
+  const metadata = JSON.stringify({ 'aws:asset:path': nested.value, 'aws:asset:property': nested.key })
+  const warning = `${file} passes no CodeBucket. To let SAM upload the outbox's code, give the nested stack this Metadata, and run this command again: ${metadata}`
+  return { file, uploads: false, warning }
 }

@@ -10,7 +10,7 @@ const DEFAULTS = { CodeBucket: 'amzn-s3-demo-set-codebucket', CodeFolder: 'unset
  * Returns the template with metadata that tells the SAM CLI to upload `archives` from the template's folder.
  *
  * SAM then ignores `CodeBucket`, and fails unless it has these files and a bucket of its own. So only a template whose
- * parent stack relies on the upload may get the metadata: see `find-parent.ts`.
+ * parent stack asks for the upload may get the metadata: see `find-parent.ts`.
  */
 export function withLocalCode(template: Template, archives: readonly string[]): Template {
   const local = structuredClone(template)
@@ -25,10 +25,10 @@ export function withLocalCode(template: Template, archives: readonly string[]): 
   return local
 }
 
-/** Warns if a result of `withLocalCode` has a function whose code would come from the default bucket, which cannot exist. */
-export function describeMissingCode(parent: string, { Resources }: Template): readonly string[] {
+/** Warns if a result of `withLocalCode` has a function whose code still comes from `CodeBucket`. */
+export function describeMissingCode({ Resources }: Template): readonly string[] {
   if (Object.values(Resources).every(({ Type, Metadata }) => Type !== 'AWS::Lambda::Function' || Metadata)) return []
   return [
-    `${parent} passes no CodeBucket, and SAM does not upload the code of consumers, so the deployment will fail. Add --own-functions, or upload the zip files and pass CodeBucket and CodeFolder.`,
+    'SAM does not upload the code of consumers. Add --own-functions, or upload their zip files and pass CodeBucket and CodeFolder. Otherwise the deployment fails.',
   ]
 }

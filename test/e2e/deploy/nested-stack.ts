@@ -44,7 +44,8 @@ const UPLOADED = `TemplateURL: !Sub https://s3.\${AWS::Region}.\${AWS::URLSuffix
 /** Uploads the files and passes their location, which releases up to 0.8.0 require. */
 export async function deployFromBucket(folder: string): Promise<void> {
   const path = join(folder, 'template.yaml')
-  await writeFile(path, (await readFile(path, 'utf8')).replace(/TemplateURL: .*\n +Parameters:/, UPLOADED))
+  const parent = (await readFile(path, 'utf8')).replace(/.*aws:asset:path.*\n/, '')
+  await writeFile(path, parent.replace(/TemplateURL: .*\n +Parameters:/, UPLOADED))
   await type('aws s3 cp infra/ s3://my-code/nested/ --recursive', folder)
   await typeCommands(NESTED, folder, WITHOUT_SAM)
 }

@@ -7,10 +7,6 @@ import { upTo } from '../../support/up-to.ts'
 
 const ROOT = process.cwd()
 const LOCAL = 'TemplateURL: infra/template.json'
-const INCLUDE = { Name: 'AWS::Include', Parameters: { Location: 's3://my-code/part.yaml' } }
-const MACRO = `Fn::Transform: ${JSON.stringify(INCLUDE)}`
-const API = `  Api:\n    Properties:\n      DefinitionBody:\n        ${MACRO}\n`
-const DECLARED = 'Parameters:\n  CodeBucket:\n    Type: String\n'
 
 beforeAll(() => ensureTemplates())
 beforeEach(async () => process.chdir(await mkdtemp(join(inject('testFiles'), 'nested-'))))
@@ -18,8 +14,12 @@ afterEach(() => process.chdir(ROOT))
 
 const yaml = (...lines: string[]) =>
   `Resources:\n  Outbox:\n    Properties:\n${lines.map((line) => `      ${line}\n`).join('')}`
-const json = (Parameters: object) =>
-  JSON.stringify({ Resources: { Outbox: { Properties: { TemplateURL: 'infra/template.json', Parameters } } } })
+const asset = (path = 'infra/template.json') =>
+  `${yaml(`TemplateURL: ${path}`)}    Metadata:\n      aws:asset:path: ${path}\n      aws:asset:property: TemplateURL\n`
+const json = (Parameters: object, Metadata?: object) =>
+  JSON.stringify({
+    Resources: { Outbox: { Properties: { TemplateURL: 'infra/template.json', Parameters }, Metadata } },
+  })
 const upload = (file: string, property = 'Code') => ({ 'aws:asset:path': file, 'aws:asset:property': property })
 
 async function write(files: Record<string, string>, folder = 'infra/', args: string[] = []) {
@@ -37,7 +37,7 @@ async function write(files: Record<string, string>, folder = 'infra/', args: str
 }
 
 it("SAM is told to upload the package's code but not the consumer's, and nobody can own the default bucket", async () => {
-  const { uploads, defaults } = await write({ 'template.yaml': yaml(LOCAL) }, 'infra/', ['--verify'])
+  const { uploads, defaults } = await write({ 'template.yaml': asset() }, 'infra/', ['--verify'])
   expect(defaults).toEqual([expect.stringMatching(/^amzn-s3-demo-/), 'unset'])
   expect(uploads).toEqual({
     OutboxRelay: upload('relay.zip'),
@@ -51,7 +51,7 @@ it("SAM uploads the layer with the routes, but no consumer whose name is like on
   const code = ['relay', 'mail-relay'].map(
     (name, n) => `export const consumer${n} = ${JSON.stringify({ name, handlers: [{ name: 'all', types }] })}`,
   )
-  const { uploads, out } = await write({ 'template.yaml': yaml(LOCAL), 'c.mjs': code.join('\n') }, 'infra/', ['c.mjs'])
+  const { uploads, out } = await write({ 'template.yaml': asset(), 'c.mjs': code.join('\n') }, 'infra/', ['c.mjs'])
   expect(uploads).toEqual({
     OutboxRelay: upload('relay.zip'),
     OutboxSweeper: upload('sweeper.zip'),
@@ -60,20 +60,16 @@ it("SAM uploads the layer with the routes, but no consumer whose name is like on
 })
 
 it.each([
-  ['quotes', 'template.yml', yaml("TemplateURL: './infra/template.json'"), 'infra'],
-  ['comments', 'template.yaml', yaml(`${LOCAL}  # generated`, '# CodeBucket: my-code'), './infra'],
-  ['the line ends of Windows', 'template.yaml', yaml(LOCAL).replaceAll('\n', '\r\n'), 'infra'],
-  ['another bucket', 'template.yaml', `${yaml(LOCAL)}  SourceCodeBucket: { Type: AWS::S3::Bucket }`, 'infra'],
-  ['a left-over parameter', 'template.yaml', DECLARED + yaml(LOCAL), 'infra'],
-  ['a resource named CodeBucket', 'template.yaml', `${yaml(LOCAL)}  CodeBucket: { Type: AWS::S3::Bucket }`, 'infra'],
-  ['an included OpenAPI file', 'template.yaml', yaml(LOCAL) + API, 'infra'],
-  ['flow style', 'template.yaml', yaml(`{ ${LOCAL} }`), 'infra'],
-  ['a serverless application', 'shop.template', yaml('Location: infra/template.json'), 'infra'],
-  ['JSON', 'template.json', json({}), 'infra'],
-  ['a # in a string', 'template.json', json({}).replace('{', '{"Description":"Shop #1",'), 'infra'],
-  ['a deep output folder', 'sam.yaml', yaml('TemplateURL: build/my outbox/template.json'), 'build/my outbox'],
-  ['a folder of its own', join('shop', 'template.yaml'), yaml(LOCAL), 'shop/infra'],
-  ['the same folder', join('infra', 'app.yaml'), yaml('TemplateURL: template.json'), 'infra'],
+  ['quotes', 'template.yml', asset("'./infra/template.json'"), 'infra'],
+  ['comments', 'template.yaml', asset('infra/template.json  # generated'), './infra'],
+  ['the line ends of Windows', 'template.yaml', asset().replaceAll('\n', '\r\n'), 'infra'],
+  ['a left-over parameter', 'template.yaml', `${asset()}Parameters:\n  CodeBucket: { Type: String }`, 'infra'],
+  ['flow style', 'shop.template', `${yaml(LOCAL)}    Metadata: { 'aws:asset:path': infra/template.json }`, 'infra'],
+  ['JSON', 'template.json', json({}, upload('infra/template.json', 'TemplateURL')), 'infra'],
+  ['a # in a string', 'template.json', json({ Note: 'see #1' }, upload('infra/template.json', 'TemplateURL')), 'infra'],
+  ['a deep output folder', 'sam.yaml', asset('build/my outbox/template.json'), 'build/my outbox'],
+  ['a folder of its own', join('shop', 'template.yaml'), asset(), 'shop/infra'],
+  ['the same folder', join('infra', 'app.yaml'), asset('template.json'), 'infra'],
 ])('a parent template with %s is found', async (_, file, text, folder) => {
   const { uploads, err } = await write({ [file]: text }, folder)
   expect(Object.keys(uploads)).toEqual(['OutboxRelay', 'OutboxSweeper'])
@@ -85,26 +81,35 @@ it.each<[string, Record<string, string>]>([
   ['its parent passes a bucket', { 'template.yaml': yaml(LOCAL, 'Parameters:', '  CodeBucket: my-code') }],
   ['its parent passes a bucket in JSON', { 'template.json': json({ CodeBucket: 'my-code' }) }],
   ['the bucket follows a # in a string', { 'template.json': json({ Note: 'see #1', CodeBucket: 'my-code' }) }],
-  [
-    'its parent passes on a parameter',
-    { 'a.yaml': DECLARED + yaml(LOCAL, 'Parameters:', '  CodeBucket:', '    Ref: CodeBucket') },
-  ],
-  ['its parent includes the parameters', { 'template.yaml': yaml(LOCAL, 'Parameters:', `  ${MACRO}`) + API }],
-  ['its parent includes them in JSON', { 'template.json': json({ 'Fn::Transform': INCLUDE }) }],
-  [
-    'its parent includes them with a tag',
-    { 'a.yaml': yaml(LOCAL, `Parameters: !Transform ${JSON.stringify(INCLUDE)}`) },
-  ],
-  ['the first of two parents passes a bucket', { 'a.json': json({ CodeBucket: 'my-code' }), 'b.json': json({}) }],
-  ['the second of two parents passes a bucket', { 'a.json': json({}), 'b.json': json({ CodeBucket: 'my-code' }) }],
   ['its parent takes it from S3', { 'template.yaml': yaml('TemplateURL: https://s3.example/infra/template.json') }],
-  ['another template is nested', { 'template.yaml': yaml('TemplateURL: other/infra/template.json') }],
-  ['only a comment nests it', { 'template.yaml': yaml(`# ${LOCAL}`) }],
-  ['only a file that is too large for a template nests it', { 'data.yaml': yaml(LOCAL).padEnd(2 ** 20 + 1) }],
-  ['only a manual nests it', { 'README.md': yaml(LOCAL) }],
+  ['another template is nested', { 'template.yaml': asset('other/infra/template.json') }],
+  ['only a comment nests it', { 'template.yaml': asset().replace(/^/gm, '# ') }],
+  ['only a file that is too large for a template nests it', { 'data.yaml': asset().padEnd(2 ** 20 + 1) }],
+  ['only a manual nests it', { 'README.md': asset() }],
 ])('a template takes its code from CodeBucket, which is required, if %s', async (_, files) => {
   const { uploads, defaults, err } = await write(files)
   expect({ uploads, defaults, err }).toEqual({ uploads: {}, defaults: [undefined, undefined], err: '' })
+})
+
+it.each([
+  ['no parameters', yaml(LOCAL), 'TemplateURL'],
+  ['included parameters', yaml(LOCAL, 'Parameters: !Transform { Name: AWS::Include }'), 'TemplateURL'],
+  ['another bucket', yaml(LOCAL, 'Parameters: { SourceCodeBucket: b }', '# CodeBucket: b'), 'TemplateURL'],
+  ['a serverless application', yaml('Location: infra/template.json'), 'Location'],
+])('a parent with %s gets the upload only after it follows the warning', async (_, parent, property) => {
+  const { uploads, defaults, err } = await write({ 'a.yaml': parent, 'b.json': '{}' }, 'infra', ['--json'])
+  expect({ uploads, defaults }).toEqual({ uploads: {}, defaults: [undefined, undefined] })
+  const [, metadata = ''] = /^warning: a.yaml passes no CodeBucket.*?(\{.*\})\n$/.exec(err) ?? []
+  expect(JSON.parse(metadata)).toEqual(upload('infra/template.json', property))
+
+  const again = await write({ 'a.yaml': `${parent}    Metadata: ${metadata}` }, 'infra', ['--yes'])
+  expect(Object.keys(again.uploads)).toEqual(['OutboxRelay', 'OutboxSweeper'])
+  expect(again.err).not.toContain('passes no CodeBucket')
+})
+
+it('an old copy of the parent does not hide the one that asks for the upload', async () => {
+  const { err } = await write({ 'old.yaml': yaml(LOCAL), 'infra/app.yaml': asset('template.json') })
+  expect(err).toContain('app.yaml nests this template')
 })
 
 it.each([
@@ -115,21 +120,16 @@ it.each([
   [['--routes', 'routes.json'], false],
 ])("with %j, there is a warning that SAM does not upload a consumer's code: %s", async (args, warns) => {
   const files = {
-    'template.yaml': yaml(LOCAL),
+    'template.yaml': asset(),
     'c.mjs': "export const mail = { name: 'mail', handlers: [{ name: 'all', types: ['order.placed'] }] }",
     'routes.json': JSON.stringify([{ to: [{ kind: 'sqs', name: 'jobs' }] }]),
   }
   const { err } = await write(files, 'infra/', [...args, '--json'])
-  expect(err.includes('warning: template.yaml passes no CodeBucket')).toBe(warns)
+  expect(err.includes('warning: SAM does not upload the code of consumers')).toBe(warns)
 })
 
 it('files that cannot be read do not hide the parent template', async () => {
   await symlink('gone', 'a.yaml', 'junction')
   await mkdir('b.json')
-  expect((await write({ 'template.yaml': yaml(LOCAL) })).err).toContain('template.yaml nests this template')
-})
-
-it('a bucket in a template that does not nest the outbox does not count', async () => {
-  const other = yaml('TemplateURL: other.json', 'Parameters:', '  CodeBucket: my-code')
-  expect((await write({ 'a.yaml': other, 'b.yaml': yaml(LOCAL) })).err).toContain('b.yaml nests this template')
+  expect((await write({ 'template.yaml': asset() })).err).toContain('template.yaml nests this template')
 })
