@@ -42,10 +42,12 @@ async function readParent(file: string, path: string): Promise<Parent | undefine
   const text = (await readFile(file, 'utf8')).replace(STRING_OR_COMMENT, '$1')
   const paths = Array.from(text.matchAll(LOCAL_PATH), ([, key, value = '']) => ({ key, value: value.trim() }))
   const mentions = paths.filter(({ value }) => resolve(dirname(file), value) === resolve(path))
+  // The output of `sam package` keeps the asset's path, but nests a URL.
+  const nested = mentions.find(({ key }) => key !== 'aws:asset:path')
+  if (nested === undefined) return undefined
   if (mentions.some(({ key }) => key === 'aws:asset:path')) return { file, uploads: true }
-  const [nested] = mentions
-  if (nested === undefined || /\bCodeBucket\b/.test(text)) return undefined
+  if (/\bCodeBucket\b/.test(text)) return undefined
   const metadata = JSON.stringify({ 'aws:asset:path': nested.value, 'aws:asset:property': nested.key })
-  const warning = `${file} passes no CodeBucket. To let SAM upload the outbox's code, give the nested stack this Metadata, and run this command again: ${metadata}`
+  const warning = `${file} passes no CodeBucket. Unless a script or macro supplies it, SAM must upload the outbox's code. For that, give the nested stack this Metadata, and run this command again: ${metadata}`
   return { file, uploads: false, warning }
 }

@@ -83,6 +83,7 @@ it.each<[string, Record<string, string>]>([
   ['the bucket follows a # in a string', { 'template.json': json({ Note: 'see #1', CodeBucket: 'my-code' }) }],
   ['its parent takes it from S3', { 'template.yaml': yaml('TemplateURL: https://s3.example/infra/template.json') }],
   ['another template is nested', { 'template.yaml': asset('other/infra/template.json') }],
+  ['only a packaged template names it', { 'packaged.yaml': asset().replace('URL: ', 'URL: https://s3.example/') }],
   ['only a comment nests it', { 'template.yaml': asset().replace(/^/gm, '# ') }],
   ['only a file that is too large for a template nests it', { 'data.yaml': asset().padEnd(2 ** 20 + 1) }],
   ['only a manual nests it', { 'README.md': asset() }],
@@ -94,15 +95,19 @@ it.each<[string, Record<string, string>]>([
 it.each([
   ['no parameters', yaml(LOCAL), 'TemplateURL'],
   ['included parameters', yaml(LOCAL, 'Parameters: !Transform { Name: AWS::Include }'), 'TemplateURL'],
-  ['another bucket', yaml(LOCAL, 'Parameters: { SourceCodeBucket: b }', '# CodeBucket: b'), 'TemplateURL'],
+  [
+    'another bucket',
+    yaml(LOCAL, 'Parameters: { SourceCodeBucket: b, CodeBucketName: b }', '# CodeBucket: b'),
+    'TemplateURL',
+  ],
   ['a serverless application', yaml('Location: infra/template.json'), 'Location'],
 ])('a parent with %s gets the upload only after it follows the warning', async (_, parent, property) => {
-  const { uploads, defaults, err } = await write({ 'a.yaml': parent, 'b.json': '{}' }, 'infra', ['--json'])
+  const { uploads, defaults, err } = await write({ 'shop/a.yaml': parent, 'shop/b.json': '{}' }, 'shop/infra')
   expect({ uploads, defaults }).toEqual({ uploads: {}, defaults: [undefined, undefined] })
-  const [, metadata = ''] = /^warning: a.yaml passes no CodeBucket.*?(\{.*\})\n$/.exec(err) ?? []
+  const [, metadata = ''] = /^warning: shop.a.yaml passes no CodeBucket.*?(\{.*\})\n$/.exec(err) ?? []
   expect(JSON.parse(metadata)).toEqual(upload('infra/template.json', property))
 
-  const again = await write({ 'a.yaml': `${parent}    Metadata: ${metadata}` }, 'infra', ['--yes'])
+  const again = await write({ 'shop/a.yaml': `${parent}    Metadata: ${metadata}` }, 'shop/infra', ['--yes'])
   expect(Object.keys(again.uploads)).toEqual(['OutboxRelay', 'OutboxSweeper'])
   expect(again.err).not.toContain('passes no CodeBucket')
 })
@@ -125,7 +130,7 @@ it.each([
     'routes.json': JSON.stringify([{ to: [{ kind: 'sqs', name: 'jobs' }] }]),
   }
   const { err } = await write(files, 'infra/', [...args, '--json'])
-  expect(err.includes('warning: SAM does not upload the code of consumers')).toBe(warns)
+  expect(err).toMatch(warns ? /^warning: SAM does not upload the code of consumers.*\n$/ : /^$/)
 })
 
 it('files that cannot be read do not hide the parent template', async () => {
