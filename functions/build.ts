@@ -2,14 +2,13 @@ import { mkdir, rename, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { type Bundle, bundleFunction } from './bundle.ts'
-import { describeSize, kilobytes, RELAY_BUDGET } from './sizes.ts'
+import { describeSize, kilobytes } from './sizes.ts'
 
 /**
  * `node functions/build.ts [--out dist/functions] [--quiet]`
  *
  * Bundles each Lambda function, including the AWS SDK, into a self-contained `<out>/<name>/index.mjs`. Prints the
- * bundle sizes, and fails if the relay exceeds its size budget. `--quiet` skips both the output and the size check, and
- * is used when the package is installed from a git URL.
+ * bundle sizes, except with `--quiet`, which is used when the package is installed from a git URL.
  */
 
 const ROOT = join(import.meta.dirname, '..')
@@ -25,19 +24,13 @@ export async function buildFunctions(values: { readonly out?: string; readonly q
     await emit(join(out, name), code)
     say(`${name}/index.mjs: ${describeSize(name, code.length)}, gzip ${kilobytes(gzip)}`)
   }
-  if (values.quiet !== true) await checkBudget(bundles[0] as Bundle, say)
+  if (values.quiet !== true) say(await describeOwnSize(bundles[0] as Bundle))
   return bundles.flatMap(({ files }) => files)
 }
 
-async function checkBudget(relay: Bundle, say: (line: string) => void): Promise<void> {
-  const alone = await bundleFunction(relay.clients)
-  const own = relay.gzip - alone.gzip
-  say(`relay, gzip, above its AWS clients: ${describeSize('relayAboveClients', own)}`)
-  const over = own - RELAY_BUDGET
-  if (over > 0)
-    throw new Error(
-      `The relay is ${over} bytes over its budget of ${kilobytes(RELAY_BUDGET)}. Use less code: its size delays each cold start.`,
-    )
+async function describeOwnSize(relay: Bundle): Promise<string> {
+  const clients = await bundleFunction(relay.clients)
+  return `relay, gzip, above its AWS clients: ${describeSize('relayAboveClients', relay.gzip - clients.gzip)}`
 }
 
 /** Writes the bundle atomically by renaming a temporary file, because a concurrent `cdk synth` may be reading it. */

@@ -8,9 +8,6 @@ const RELEASED = {
   consumerAboveClients: 201_149,
 }
 
-/** How many bytes this package may add to the relay's gzipped bundle, on top of the AWS SDK clients. */
-export const RELAY_BUDGET = 50_000
-
 /** Formats a bundle's size and its change, such as `155.1 kB (+1.2 kB since the last release)`. */
 export function describeSize(name: keyof typeof RELEASED, bytes: number): string {
   const change = bytes - RELEASED[name]

@@ -86,13 +86,20 @@ it('every docs section cited in a user-facing message is listed as a permanent l
   expect(sections.filter((section) => !REFERENCED.includes(section))).toEqual([])
 })
 
+/** A quotation that the page attributes to AWS, such as `Lambda says "Rate exceeded"`. */
+const QUOTED_FROM_AWS =
+  /\b(AWS|CDK|CloudFormation|CloudWatch|DynamoDB|EventBridge|IAM|KMS|Lambda|S3|SAM|SNS|SQS) (says|reports|returns|fails with):? "[^"\n]+"/g
+
 it.each(['docs/operate/troubleshooting.md', RUNBOOK])(
   'every message quoted in an operations page exists in the source code: %s',
   (page) => {
-    const prose = (pages.get(page) ?? '').replace(/^```.*?^```$|<a id=.*?>/gms, '')
+    const prose = (pages.get(page) ?? '').replace(/^```.*?^```$|<a id=.*?>/gms, '').replace(QUOTED_FROM_AWS, '')
     const quoted = [...prose.matchAll(/"([^"\n]+)"/g)].flatMap(([, text = '']) => text.toLowerCase().split('…'))
     const searched = source.toLowerCase()
     expect(quoted).not.toEqual([])
-    expect(quoted.filter((part) => !searched.includes(part.trim()))).toEqual([])
+    expect(
+      quoted.filter((part) => !searched.includes(part.trim())),
+      'Quote the message as the source has it, with … for its variable parts. If AWS prints it, name the service: Lambda says "…"',
+    ).toEqual([])
   },
 )

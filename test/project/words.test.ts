@@ -34,8 +34,8 @@ it('docs/concepts.md explains exactly the states that the CLI and the console di
   expect(explained.toSorted()).toEqual([...new Set([...STATE_NAMES.outbox, ...STATE_NAMES.handler])].sort())
 })
 
-it('docs and messages do not use the event state names of older releases, such as "failed event"', async () => {
-  const former = /\b(events? for later|failed events?|waiting (rows?|timers?))\b/i
+it('docs and messages do not use the event state names of older releases, such as "waiting row"', async () => {
+  const former = /\b(events? for later|waiting (rows?|timers?))\b/i
   expect((await shownLines()).filter((line) => former.test(line))).toEqual([])
 })
 

@@ -96,11 +96,14 @@ export async function findNoOthers(): Promise<string> {
   return `${new Set(commands).size} commands`
 }
 
-/** The commands of README and docs that are not among these, and that CI does not type elsewhere. */
+/** One `aws` command that changes nothing. A page may show it even if the emulator cannot run it. */
+const ONLY_READS = /^aws [\w-]+ ((describe|filter|get|list|lookup)-[\w-]+|query|scan|tail)( ('[^']*'|[^';&|`(])*)?$/
+
+/** The commands of README and docs that need a test, but are not among these, and that CI does not type elsewhere. */
 export async function commandsBeside(commands: readonly string[]): Promise<readonly string[]> {
   const known = new Set(commands)
   const others = (await Promise.all(OTHERS.map((file) => readFile(join(ROOT, file), 'utf8')))).join()
   const pages = [...(await readPages()).keys()].filter((page) => page !== 'CONTRIBUTING.md')
-  const lines = (await Promise.all(pages.map(readCommands))).flat()
+  const lines = (await Promise.all(pages.map(readCommands))).flat().filter((line) => !ONLY_READS.test(line))
   return lines.filter((line) => !known.has(line) && !line.split(' && ').every((part) => others.includes(part)))
 }

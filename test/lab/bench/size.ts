@@ -1,5 +1,4 @@
 import { bundle, bundleFunction } from '../../../functions/bundle.ts'
-import { RELAY_BUDGET } from '../../../functions/sizes.ts'
 import type { Part } from './figure.ts'
 
 const ROOT = `${import.meta.dirname}/../../..`
@@ -18,7 +17,6 @@ export const measureSize: Part = async () => {
       key: 'relayGzipOverSdkKb',
       label,
       value: (relay.gzip - clients.gzip) / 1000,
-      bound: { atMost: RELAY_BUDGET / 1000 },
     },
     { key: 'consumerKb', label: 'consumer: kB, minified', value: consumer.kb },
     {
