@@ -28,18 +28,17 @@ export function describeVerdict(
   ]
   return [
     `${parts.filter(Boolean).join('; ')}.`,
-    woken !== undefined && `${count(woken, 'held group goes', 'held groups go')} on.`,
+    woken !== undefined && `${count(woken, 'held group continues', 'held groups continue')}.`,
   ]
 }
 
 /** Lists the events. Those with a note come first, because a long list is cut off. */
 export function describeOutcomes(outcomes: readonly RedriveOutcome[], done: string): Block {
   const line = (one: RedriveOutcome): TextEntry => {
-    const { id, handler, reason, outcome, note, pages } = one
-    const failure = pages === undefined ? reason : `goes on with page ${pages + 1}, after: ${reason}`
+    const { id, handler, outcome } = one
     return {
       cells: [shellWord(id), handler, outcome === 'done' ? done : outcome],
-      text: note === undefined ? failure : outcome === 'kept' ? note : `${note}. Last failure: ${failure}`,
+      text: outcomeText(one),
       exact: deadNames(one),
     }
   }
@@ -50,6 +49,15 @@ export function describeOutcomes(outcomes: readonly RedriveOutcome[], done: stri
     const shown = shared ? lines.map((one) => ({ ...one, text: '' })) : lines
     return [entries(['event', 'handler', 'outcome'], shown), shared && `For each of these: ${shared}`]
   })
+}
+
+/** Only a dry run shows the last failure. Below "redriven", it would read as a new one. */
+function outcomeText({ reason, outcome, note, pages }: RedriveOutcome): string {
+  if (outcome === 'kept') return note ?? reason
+  const nextPage = pages === undefined ? undefined : `continues with page ${pages + 1}`
+  if (outcome === 'done') return [note, nextPage].filter(Boolean).join('; ')
+  const failure = nextPage === undefined ? reason : `${nextPage}, after: ${reason}`
+  return note === undefined ? failure : `${note}. Last failure: ${failure}`
 }
 
 /**

@@ -56,7 +56,7 @@ const COMMANDS = {
   discard: {
     done: 'discarded',
     lists: 'one-by-one',
-    summary: 'give dead letters up, or stop a fan-out (needs --yes)',
+    summary: 'discard dead letters, or stop a fan-out (needs --yes)',
     examples: [
       'discard 3fa9c1 --reason "a test"',
       'discard --handler shop/mail --reason "a test"',
@@ -183,18 +183,18 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
   const filters = FILTER_NAMES.filter((flag) => name === 'discard' || flag !== 'type')
   addFilter(command.argument('[id...]', 'event ids, or their first characters'), lists, filters)
     .addOption(causeOption(command))
-    .option('--all', 'all dead letters')
+    .option('--all', 'select all dead letters')
     .option('--scan', SCAN_HELP)
   if (name === 'discard') {
     command
-      .option('--related', 'one event and all its effects, also those that are queued or scheduled')
-      .option('--retrying', 'also events that are running, retrying, waiting or redriven')
-      .option('--parked', 'also events that are parked in a held group')
+      .option('--related', 'discard one event and all its effects, including queued and scheduled ones')
+      .option('--retrying', 'also discard events that are running, retrying, waiting or redriven')
+      .option('--parked', 'also discard events that are parked in a held group')
     return addActOptions(command)
   }
   command
     .option('--as <consumer/handler>', 'the new name of --handler, if it was renamed')
-    .option('--per-second <events>', 'at most this many events per second')
+    .option('--per-second <events>', 'send at most this many events per second')
   return addActOptions(command)
 }
 

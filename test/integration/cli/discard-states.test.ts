@@ -35,7 +35,7 @@ it('`discard --all` reports the events it skips, and the flag that would include
   expect(plan).toContain('Left alone in c/hold: 2 parked events. To discard them too, add --parked.')
   expect(plan).toContain('Left alone in c/pay: 1 redriven event. To discard it too, add --retrying.')
   expect(await type('discard --handler c/pay --retrying --reason test')).toContain('c/pay: 1 redriven, 1 waiting')
-  expect(await type('discard --all --reason test --yes')).toContain('1 held group goes on.')
+  expect(await type('discard --all --reason test --yes')).toContain('1 held group continues.')
   expect(await type('discard --all --parked --reason test --yes')).toMatch(
     /^2 parked events discarded.*c\/hold │ discarded │.*exit 0/,
   )

@@ -39,6 +39,8 @@ it('the redrive of a timed-out charge names its key, puts that danger first, and
   const done = await type('redrive --all --yes')
   expect(done).toMatch(/^1 dead letter redriven.*! In billing.*! Later events.* Next: dynamodb-outbox dead-letters/)
   expect(done).toMatch(/! About to send .* may have succeeded: \S+ order.placed shop 1 exit 0$/)
+  expect(done).toMatch(/An attempt timed out .* ago, so its call may have succeeded/)
+  expect(done).not.toContain('TimeoutError')
   expect(done).not.toContain('charge: 1 dead')
   expect(plan + done).not.toContain('replay')
 })

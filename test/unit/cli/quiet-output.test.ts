@@ -122,7 +122,7 @@ it('the command of the alarms on dead rows does not warn that one kind has no ma
   expect(hints('worker', 'a/b')).toHaveLength(2)
 })
 
-it('`redrive` and `discard` print a failure that all events share once, and each key', () => {
+it('a dry run prints a failure that all events share once, and each key', () => {
   const print = (...reasons: string[]) => {
     const outcomes = reasons.map((reason, n) => ({
       id: `e${n}`,
@@ -130,10 +130,21 @@ it('`redrive` and `discard` print a failure that all events share once, and each
       source: 'shop',
       key: `k${n}`,
       reason,
-      outcome: 'done',
+      outcome: 'planned',
     }))
     return render(describeOutcomes(outcomes as never, 'sent'), { width: 80, systemFlags: '' }).match(/k\d|50\d/g)
   }
   expect(print('503', '503')).toEqual(['k0', 'k1', '503'])
   expect(print('503', '504')).toEqual(['503', 'k0', '504', 'k1'])
+})
+
+it('leaves out the old failure of an event that was redriven, but keeps its warning and its next page', () => {
+  const print = (more: object) => {
+    const outcome = { id: 'e', handler: 'a/b', reason: 'HTTP 503', outcome: 'done', ...more }
+    return render(describeOutcomes([outcome] as never, 'redriven'), { width: 120, systemFlags: '' })
+  }
+  const warned = print({ note: 'its call may have succeeded', pages: 2 })
+  expect(warned).toContain('its call may have succeeded; continues with page 3')
+  expect(warned + print({})).not.toContain('503')
+  expect(print({ outcome: 'planned', pages: 2 })).toContain('continues with page 3, after: HTTP 503')
 })
