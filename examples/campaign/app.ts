@@ -25,6 +25,6 @@ const send = new NodejsFunction(stack, 'Mail', { ...settings, entry: 'mail.ts' }
 for (const writer of [addRecipients, startCampaign, send]) campaigns.grant(writer, 'dynamodb:PutItem')
 campaigns.grant(send, 'dynamodb:Query')
 
-const outbox = new TransactionalOutbox(stack, 'Outbox')
+const outbox = new TransactionalOutbox(stack, 'Outbox', { memorySize: 512 })
 outbox.addProducer(startCampaign)
 outbox.addConsumer('Mail', { handler: send, consumer: mail })

@@ -22,7 +22,7 @@ const createInvoice = new NodejsFunction(stack, 'CreateInvoice', { ...settings, 
 for (const writer of [placeOrder, shipOrder, createInvoice]) shop.grantReadWriteData(writer)
 
 const eventBus = new EventBus(stack, 'Bus')
-const outbox = new TransactionalOutbox(stack, 'Outbox')
+const outbox = new TransactionalOutbox(stack, 'Outbox', { memorySize: 512 })
 outbox.addProducer(placeOrder)
 outbox.addRoute({ source: 'shop', to: new EventBridgeDestination(eventBus, { detail: 'data' }) })
 

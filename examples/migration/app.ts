@@ -28,7 +28,7 @@ const producers = [
 for (const producer of producers) table.grantWriteData(producer)
 
 // The migration adds the rest.
-const outbox = new TransactionalOutbox(stack, 'Outbox')
+const outbox = new TransactionalOutbox(stack, 'Outbox', { memorySize: 512 })
 for (const producer of producers) outbox.addProducer(producer)
 outbox.addRoute({ ...orders.filter, to: new SqsDestination(queue, orders.format) })
 outbox.addRoute({ ...tasks.filter, to: new SnsDestination(topic, tasks.format) })

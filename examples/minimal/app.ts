@@ -18,6 +18,6 @@ const shipOrder = new NodejsFunction(stack, 'ShipOrder', { ...settings, entry: '
 shop.grantReadWriteData(placeOrder)
 shop.grantReadWriteData(shipOrder)
 
-const outbox = new TransactionalOutbox(stack, 'Outbox')
+const outbox = new TransactionalOutbox(stack, 'Outbox', { memorySize: 512 })
 outbox.addProducer(placeOrder)
 outbox.addConsumer('Shipping', { handler: shipOrder, consumer: shipping })

@@ -18,6 +18,6 @@ const updateCatalog = new NodejsFunction(stack, 'UpdateCatalog', { ...settings, 
 shop.grantReadWriteData(changePrice)
 shop.grantReadWriteData(updateCatalog)
 
-const outbox = new TransactionalOutbox(stack, 'Outbox')
+const outbox = new TransactionalOutbox(stack, 'Outbox', { memorySize: 512 })
 outbox.addProducer(changePrice)
 outbox.addConsumer('Catalog', { handler: updateCatalog, consumer: catalog })

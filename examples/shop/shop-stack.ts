@@ -21,7 +21,7 @@ export class ShopStack extends Stack {
   constructor(scope: Construct, id: string, props: ShopStackProps = {}) {
     super(scope, id, props)
     const { keepRelayed } = props
-    // Deletes all data with the stack. Leave this out in production.
+    // Deletes the tables and queues with the stack. Leave this out in production.
     const removalPolicy = RemovalPolicy.DESTROY
     const shopTable = new TableV2(this, 'Shop', {
       partitionKey: { name: 'pk', type: AttributeType.STRING },
@@ -32,6 +32,8 @@ export class ShopStack extends Stack {
     const bus = new EventBus(this, 'Bus', { description: 'Results of orders' }) as IEventBus
     const alarms = { topic: new Topic(this, 'Alarms', { enforceSSL: true }) as ITopic }
     const outbox = new TransactionalOutbox(this, 'Outbox', {
+      // Some new AWS accounts allow no more. With the default, the sweeper drains a backlog faster.
+      memorySize: 512,
       removalPolicy,
       alarms,
       ...(keepRelayed && { keepRelayed }),

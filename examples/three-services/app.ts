@@ -21,7 +21,7 @@ const ship = new NodejsFunction(stack, 'Shipping', { ...settings, entry: 'shippi
 const notify = new NodejsFunction(stack, 'Mail', { ...settings, entry: 'mail.ts' })
 for (const writer of [placeOrder, charge, ship, notify]) shop.grantReadWriteData(writer)
 
-const outbox = new TransactionalOutbox(stack, 'Outbox')
+const outbox = new TransactionalOutbox(stack, 'Outbox', { memorySize: 512 })
 outbox.addProducer(placeOrder)
 outbox.addConsumer('Payment', { handler: charge, consumer: payment })
 outbox.addConsumer('Shipping', { handler: ship, consumer: shipping })

@@ -19,7 +19,7 @@ const extendDeadline = new NodejsFunction(stack, 'ExtendDeadline', { ...settings
 const cancelOrder = new NodejsFunction(stack, 'CancelOrder', { ...settings, entry: 'cancel-order.ts' })
 for (const writer of [placeOrder, payOrder, extendDeadline, cancelOrder]) shop.grantReadWriteData(writer)
 
-const outbox = new TransactionalOutbox(stack, 'Outbox')
+const outbox = new TransactionalOutbox(stack, 'Outbox', { memorySize: 512 })
 outbox.addProducer(placeOrder)
 outbox.addProducer(payOrder)
 outbox.addProducer(extendDeadline)

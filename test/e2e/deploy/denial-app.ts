@@ -4,7 +4,7 @@ import { SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
 
 /** An outbox that sends every event to two standard queues, which would show any duplicate. */
 const stack = new Stack(new App(), 'OutboxDenial')
-const outbox = new TransactionalOutbox(stack, 'Outbox', { removalPolicy: RemovalPolicy.DESTROY })
+const outbox = new TransactionalOutbox(stack, 'Outbox', { memorySize: 512, removalPolicy: RemovalPolicy.DESTROY })
 const denied = new Queue(stack, 'Denied')
 const healthy = new Queue(stack, 'Healthy')
 outbox.addRoute({ to: [new SqsDestination(denied), new SqsDestination(healthy)] })

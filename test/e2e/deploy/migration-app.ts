@@ -60,7 +60,7 @@ if (time === 'before') {
   producer.addEnvironment('QUEUE_URL', queue.queueUrl)
   queue.grantSendMessages(producer)
 } else {
-  const outbox = new TransactionalOutbox(stack, 'Outbox', { removalPolicy })
+  const outbox = new TransactionalOutbox(stack, 'Outbox', { memorySize: 512, removalPolicy })
   outbox.addProducer(producer)
   outbox.addRoute({ type: 'order.placed', to: new SqsDestination(queue, { body: 'data' }) })
 }

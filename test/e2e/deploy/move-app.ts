@@ -9,7 +9,12 @@ import { consumerWith } from './move-handlers.ts'
 const stack = new Stack(new App(), 'OutboxMove')
 const stage: string = stack.node.tryGetContext('stage')
 const removalPolicy = RemovalPolicy.DESTROY
-const outbox = new TransactionalOutbox(stack, 'Outbox', { removalPolicy, alarms: false, dashboard: false })
+const outbox = new TransactionalOutbox(stack, 'Outbox', {
+  memorySize: 512,
+  removalPolicy,
+  alarms: false,
+  dashboard: false,
+})
 const table = new TableV2(stack, 'Seen', { partitionKey: { name: 'id', type: AttributeType.STRING }, removalPolicy })
 
 function addConsumer(id: string, handlers: string, props: { readonly ledgerTable?: ITable } = {}) {

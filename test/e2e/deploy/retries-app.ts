@@ -18,7 +18,7 @@ const handler = createFunction(stack, 'Handler', {
 const resource = handler.node.defaultChild as CfnFunction
 resource.runtime = Runtime.NODEJS_22_X.name
 effects.grantWriteData(handler)
-new TransactionalOutbox(stack, 'Outbox', { removalPolicy }).addConsumer('Check', {
+new TransactionalOutbox(stack, 'Outbox', { memorySize: 512, removalPolicy }).addConsumer('Check', {
   handler,
   consumerName: 'check',
   // A throttled batch may stay hidden this long, and the test cannot wait for the default of 30 minutes.

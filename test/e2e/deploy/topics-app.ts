@@ -9,7 +9,12 @@ import { createFunction } from '../../../examples/shop/create-function.ts'
 /** A standard topic with six filtered queues, and a FIFO topic with one of this package's consumers. */
 const stack = new Stack(new App(), 'OutboxTopics')
 const removalPolicy = RemovalPolicy.DESTROY
-const outbox = new TransactionalOutbox(stack, 'Outbox', { removalPolicy, alarms: false, dashboard: false })
+const outbox = new TransactionalOutbox(stack, 'Outbox', {
+  memorySize: 512,
+  removalPolicy,
+  alarms: false,
+  dashboard: false,
+})
 
 const tasks = new Topic(stack, 'Tasks')
 const only = (value: string) => SubscriptionFilter.stringFilter({ allowlist: [value] })

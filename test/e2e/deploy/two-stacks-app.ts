@@ -18,6 +18,7 @@ function createTeam(name: string) {
     environment: {},
   })
   const outbox = new TransactionalOutbox(name === 'Blue' ? new NestedStack(shop, 'Events') : shop, 'Outbox', {
+    memorySize: 512,
     removalPolicy,
     verify: name === 'Green',
   })

@@ -31,7 +31,7 @@ const handler = new LambdaFunction(stack, 'Handler', {
   environment: { EFFECTS_TABLE: effects.tableName },
 })
 effects.grantWriteData(handler)
-const outbox = new TransactionalOutbox(stack, 'Outbox', { removalPolicy })
+const outbox = new TransactionalOutbox(stack, 'Outbox', { memorySize: 512, removalPolicy })
 outbox.addConsumer('Shop', { handler, consumerName: 'shop', removalPolicy })
 new CfnOutput(stack, 'OutboxTable', { value: outbox.table.tableName })
 new CfnOutput(stack, 'EffectsTable', { value: effects.tableName })
