@@ -16,6 +16,9 @@ const ID = '3fa9c1d2-0000-4000-8000-000000000000'
 /** Makes the event of an order too long for the queue, when that takes only 1024 bytes. */
 const LONG = 'long'.repeat(200)
 
+/** The sample's names for the event and the handler of the runbook's fan-out. */
+const FAN_OUT = { 'campaigns spring': 'shop order/20', 'mail/send': 'shop/send-confirmation' }
+
 /** Follows the pages for operators, each section when something is wrong that it is about. */
 export async function followPagesForOperators(shop: string): Promise<void> {
   await followAboutDeadLetters(shop)
@@ -32,7 +35,7 @@ export async function followPagesForOperators(shop: string): Promise<void> {
   })
   await follow('docs/operate/restore.md', shop, names)
   await tableNamed('restored').remove()
-  await follow('docs/operate/runbook.md', shop, names)
+  await follow('docs/operate/runbook.md', shop, { ...names, ...FAN_OUT })
   await tableNamed('ledger').remove()
 
   await follow('docs/operate/status.md', shop)
@@ -96,7 +99,7 @@ async function followAboutDeadRows(shop: string): Promise<void> {
 async function followAboutFanOut(shop: string): Promise<void> {
   await putShopItem('BLOCKED#order/20')
   await requestMails('order/20', ['order/20'])
-  await follow('docs/operate/runbook.md#stop-a-fan-out', shop, { 'campaigns spring': 'shop order/20' })
+  await follow('docs/operate/runbook.md#stop-a-fan-out', shop, FAN_OUT)
   await deleteShopItem('BLOCKED#order/20')
   const { handlers, owedBy } = (await outbox<EventView>('show', 'shop', 'order/20')).json
   assert.deepEqual(

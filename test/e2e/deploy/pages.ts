@@ -48,7 +48,8 @@ async function write(path: string, text: string): Promise<void> {
 async function typeBlock(lines: readonly string[], folder: string, names: Names): Promise<void> {
   const variables = lines.filter((line) => line.startsWith('export '))
   for (const line of lines) {
-    if (typed.has(`${folder} ${line}`)) continue
+    // Several sections end with the same `resume`, and a pause can come between them.
+    if (typed.has(`${folder} ${line}`) && !line.includes('dynamodb-outbox resume ')) continue
     typed.add(`${folder} ${line}`)
     const named = Object.entries(names).reduce((text, [printed, name]) => text.replaceAll(printed, name), line)
     for (const one of [named, ...withYes(named)]) await typeLine([...variables, one].join('\n'), folder)

@@ -225,7 +225,7 @@ describe('restoring a ledger', () => {
     await shop.pass(2 * MINUTE, 0)
     await shop.place('own', 'queued')
     await untilSent(shop)
-    page.says('Restore the tables that the handlers write to the same point in time')
+    page.says("Restore your handlers' own tables to that same point in time")
     shop.table('restored', 'ledger', backup.items)
     const since = record.effects.splice(backup.effects)
     record.effects.push(...since.filter(({ effect }) => effect === 'prepare-parcel'))

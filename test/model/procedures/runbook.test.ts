@@ -85,6 +85,7 @@ describe.each(FEW_SEEDS)('the pages for operators (seed %i)', (seed) => {
     await shop.pass(20 * MINUTE, 2)
     expect(shop.record.compare().never).not.toContain('charge behind')
 
+    page.says('remove those types from `ignore`')
     page.says('deploy the handler again, `resume` it, and [replay the missing events]')
     const handlers = [...others, app.confirm(), app.remind()]
     await shop.deploy({ consumers: { shop: { handlers, ignore: [] } } }, { orders: 2 })
