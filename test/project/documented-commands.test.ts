@@ -8,5 +8,8 @@ it('the docs never show --yes on a CLI command that can rerun or drop events', a
   )
   const harmful = commands.filter(({ line }) => HARMFUL.test(line))
   expect(harmful.length).toBeGreaterThan(5)
-  expect(harmful.filter(({ line }) => line.includes('--yes'))).toEqual([])
+  expect(
+    harmful.filter(({ line }) => line.includes('--yes')),
+    'Show the dry run, and say in the text that --yes applies it',
+  ).toEqual([])
 })

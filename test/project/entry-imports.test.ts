@@ -24,7 +24,10 @@ const POWERTOOLS = ['@aws-lambda-powertools/logger', '@aws-lambda-powertools/met
 
 // All peers are optional. So a new import in a released entry breaks each project that has not installed that package.
 it('each entry loads only the packages that it was released with', () => {
-  expect(Object.fromEntries(Object.entries(entry).map(([name, file]) => [name, packagesOf(file)]))).toEqual({
+  expect(
+    Object.fromEntries(Object.entries(entry).map(([name, file]) => [name, packagesOf(file)])),
+    'Move the code that needs the new package to an entry of its own',
+  ).toEqual({
     index: [DYNAMODB],
     relay: [DYNAMODB, SQS],
     'event-bridge': [EVENT_BRIDGE],
@@ -42,10 +45,16 @@ it('each entry loads only the packages that it was released with', () => {
 
 // The build keeps such an import in the declarations, even if no public type needs it.
 it('the test kit imports no type from the clients of SNS and EventBridge', () => {
-  expect(packagesOf('src/testing/index.ts', true).filter((name) => /client-(sns|eventbridge)/.test(name))).toEqual([])
+  expect(
+    packagesOf('src/testing/index.ts', true).filter((name) => /client-(sns|eventbridge)/.test(name)),
+    'Declare the fields that the kit needs instead',
+  ).toEqual([])
 })
 
 // npm checks the range of an optional peer even in a project that never imports its entry.
 it('a project can keep any version 3 of the SNS client', () => {
-  expect(JSON.parse(readFileSync('package.json', 'utf8')).peerDependencies['@aws-sdk/client-sns']).toBe('^3.0.0')
+  expect(
+    JSON.parse(readFileSync('package.json', 'utf8')).peerDependencies['@aws-sdk/client-sns'],
+    'Keep the range in peerDependencies',
+  ).toBe('^3.0.0')
 })

@@ -24,7 +24,10 @@ it('every npm script mentioned in the docs exists', async () => {
   const text = [...(await readPages()).values()].join('\n')
   const scripts = new Set([...text.matchAll(/npm run ([a-z][\w:-]*)/g)].map(([, script = '']) => script))
   expect(scripts).toContain('check')
-  expect([...scripts].filter((script) => !(script in manifest.scripts))).toEqual([])
+  expect(
+    [...scripts].filter((script) => !(script in manifest.scripts)),
+    'Name a script of package.json',
+  ).toEqual([])
 })
 
 /** Reads the documentation pages and the READMEs of the examples, as pairs of path and content. */
@@ -51,7 +54,10 @@ it('every relative link in the docs resolves, including in the installed package
       if (!shipped.some((path) => target.startsWith(path))) broken.push(`${page}: ${target} is not in the package`)
     }
   }
-  expect(broken).toEqual([])
+  expect(
+    broken,
+    'Correct the link, or keep the old anchor with <a id>. Name a file outside the package in backticks, without a link',
+  ).toEqual([])
 })
 
 it('every repository path mentioned in the docs exists', async () => {
@@ -61,7 +67,10 @@ it('every repository path mentioned in the docs exists', async () => {
   )
   expect(named).not.toEqual([])
   const found = await Promise.all(named.map(readIfThere))
-  expect(named.filter((_, index) => found[index] === undefined)).toEqual([])
+  expect(
+    named.filter((_, index) => found[index] === undefined),
+    'Update the path in the page that names it',
+  ).toEqual([])
 })
 
 it('every docs page is linked from the index or the API reference', async () => {
@@ -70,7 +79,7 @@ it('every docs page is linked from the index or the API reference', async () => 
   const isListed = (page: string): boolean =>
     index.includes(`(${relative('docs', page)})`) || reference.includes(`(${relative('docs/reference', page)})`)
   const unlisted = [...(await readPages()).keys()].filter((page) => !isListed(page) && !FORWARDING.includes(page))
-  expect(unlisted.toSorted()).toEqual(['README.md', 'docs/README.md'])
+  expect(unlisted.toSorted(), 'Add the page to docs/README.md').toEqual(['README.md', 'docs/README.md'])
   expect(await read('README.md')).toContain('(docs/README.md)')
 })
 
@@ -84,7 +93,10 @@ it('no docs page links to the redirect stub of a moved page', async () => {
   const links = [...(await readPages())].flatMap(([page, text]) =>
     Array.from(text.matchAll(/\]\(([^)#\s]+)/g), ([, file = '']) => ({ page, target: join(dirname(page), file) })),
   )
-  expect(links.filter(({ target }) => FORWARDING.includes(target))).toEqual([])
+  expect(
+    links.filter(({ target }) => FORWARDING.includes(target)),
+    'Link to the page that the stub names',
+  ).toEqual([])
 })
 
 it('every docs page mentioned in the source code exists', async () => {
@@ -92,7 +104,10 @@ it('every docs page mentioned in the source code exists', async () => {
   const named = /docs\/[\w/-]+\.md/g
   const lines = await linesLike('{src,functions,cdk}/**/*.{ts,tsx}', new RegExp(named.source))
   expect(lines).not.toEqual([])
-  expect(lines.filter((line) => line.match(named)?.some((page) => !pages.has(page)))).toEqual([])
+  expect(
+    lines.filter((line) => line.match(named)?.some((page) => !pages.has(page))),
+    'Name an existing page. If you moved one, leave a stub',
+  ).toEqual([])
 })
 
 it('docs/architecture.md lists exactly the folders that exist in the repository', async () => {
@@ -110,23 +125,28 @@ it('docs/architecture.md lists exactly the folders that exist in the repository'
     const [, path] = /^test\/(?:unit|integration)\/(.+)/.exec(folder) ?? []
     return path !== undefined && (found.has(`src/${path}`) || found.has(path))
   }
-  expect(listed.toSorted()).toEqual([...found].filter((folder) => !mirrors(folder)).sort())
+  expect(listed.toSorted(), 'Update the tables of folders in docs/architecture.md').toEqual(
+    [...found].filter((folder) => !mirrors(folder)).sort(),
+  )
 })
 
 it('every export in package.json is built from an existing source file', async () => {
   const entries = Object.keys(manifest.exports).filter((entry) => entry !== './package.json')
   const built = Object.entries(config.entry).map(([name]) => (name === 'index' ? '.' : `./${name}`))
-  expect(entries.toSorted()).toEqual(built.toSorted())
+  expect(entries.toSorted(), 'List the same entries in package.json and tsdown.config.ts').toEqual(built.toSorted())
   await expect(Promise.all(Object.values(config.entry).map(read))).resolves.toHaveLength(entries.length)
 })
 
 it('the changelog has a section for the current version', async () => {
-  expect(await read('CHANGELOG.md')).toContain(`## [${manifest.version}]`)
+  expect(await read('CHANGELOG.md'), 'Add the section to CHANGELOG.md').toContain(`## [${manifest.version}]`)
 })
 
 it('package-lock.json contains no registry URLs', async () => {
   const places = (await read('package-lock.json')).matchAll(/"resolved": "(.*)"/g)
-  expect(Array.from(places, ([, place]) => place)).toEqual(['test/support/sources', 'test/support/dynoxide'])
+  expect(
+    Array.from(places, ([, place]) => place),
+    "Regenerate the lock file with this repository's .npmrc",
+  ).toEqual(['test/support/sources', 'test/support/dynoxide'])
 })
 
 it('users install the package by name if package.json has a repository, and never before', async () => {
@@ -135,23 +155,32 @@ it('users install the package by name if package.json has a repository, and neve
     /OUTBOX_PACKAGE|"dynamodb-outbox": "file:|until published|not (?:in|published to) the npm registry/
   const [wanted, wrong] = IS_PUBLISHED ? [byName, unpublished] : [unpublished, byName]
   const files = '{*.md,docs/**/*.md,examples/README.md,examples/*/{README.md,package.json},src/**/*.ts}'
-  expect(await linesLike(files, wrong)).toEqual([])
+  expect(await linesLike(files, wrong), 'Install the package in the same way as README does').toEqual([])
   expect(await read('README.md')).toMatch(wanted)
 })
 
 it('each SDK client of the deployment test has time limits', async () => {
   const clients = await linesLike('test/e2e/{deploy,fit}/*.ts', /new \w+Client\((?!.*TIME_LIMITS)/)
   // The deployed functions end with Lambda's timeout.
-  expect(clients.filter((line) => !line.includes('-function.ts:'))).toEqual([])
+  expect(
+    clients.filter((line) => !line.includes('-function.ts:')),
+    'Pass TIME_LIMITS to the client',
+  ).toEqual([])
 })
 
 it('no test sleeps for a hard-coded 100 ms or more', async () => {
   const fixedTime = /setTimeout\(\w+, *\d{3,}\)|(?<![.\w])(?:sleep|delay|setTimeout)\(\d{3,}\)/
-  expect(await linesLike('test/**/*.ts', fixedTime)).toEqual([])
+  expect(
+    await linesLike('test/**/*.ts', fixedTime),
+    'Wait for the outcome with expect.poll, or use a virtual clock',
+  ).toEqual([])
 })
 
 it('the shipped source contains no TODO, FIXME or similar marker', async () => {
-  expect(await linesLike('{src,functions,cdk}/**/*.ts', /\b(?:TODO|FIXME|XXX)\b|not implemented/i)).toEqual([])
+  expect(
+    await linesLike('{src,functions,cdk}/**/*.ts', /\b(?:TODO|FIXME|XXX)\b|not implemented/i),
+    'Finish the work, or state the limit in the manual',
+  ).toEqual([])
 })
 
 async function linesLike(files: string, pattern: RegExp): Promise<string[]> {

@@ -66,24 +66,37 @@ const linesOf = (imports: readonly Import[]) => imports.map(({ from, to }) => `$
 it('every folder in src, except deprecated/, is assigned to an architecture layer', async () => {
   const names = (await readdir(new URL('../../src', import.meta.url))).map((name) => `src/${name}`)
   const expected = ['src/index.ts', DEPRECATED, ...LAYERS.filter((layer) => layer.startsWith('src/'))]
-  expect(names.sort()).toEqual(expected.sort())
+  expect(
+    names.sort(),
+    'Add the folder to LAYERS in this file',
+    'Import the replacement of the deprecated name',
+  ).toEqual(expected.sort())
 })
 
 it('no folder imports from a higher architecture layer', () => {
   const layered = inner.filter(({ from }) => layerOf(from) !== DEPRECATED)
   expect(new Set(layered.map(({ from }) => layerOf(from)))).toEqual(new Set(LAYERS))
   const place = (file: string): number => LAYERS.indexOf(layerOf(file))
-  expect(linesOf(layered.filter(({ from, to }) => place(from) < place(to)))).toEqual([])
+  expect(
+    linesOf(layered.filter(({ from, to }) => place(from) < place(to))),
+    'Move the shared code to a lower layer, or pass it as an argument',
+  ).toEqual([])
 })
 
 it('within src/ops, no subfolder imports from a higher layer', () => {
   const place = (file: string): number => OPS.indexOf(file.split('/')[2] ?? '')
   const within = inner.filter(({ from, to }) => layerOf(from) === 'src/ops' && layerOf(to) === 'src/ops')
-  expect(linesOf(within.filter(({ from, to }) => place(from) < place(to)))).toEqual([])
+  expect(
+    linesOf(within.filter(({ from, to }) => place(from) < place(to))),
+    'Move the shared code to an earlier subfolder in OPS',
+  ).toEqual([])
 })
 
 it('consumers and workers never import relay code, and workers never import consumer code', () => {
-  expect(linesOf(inner.filter(({ from, to }) => APART[layerOf(from)]?.includes(layerOf(to))))).toEqual([])
+  expect(
+    linesOf(inner.filter(({ from, to }) => APART[layerOf(from)]?.includes(layerOf(to)))),
+    'Move the shared code to src/dispatch or src/handler',
+  ).toEqual([])
 })
 
 it("only the package's entry points import from src/deprecated", () => {
@@ -92,7 +105,10 @@ it("only the package's entry points import from src/deprecated", () => {
 })
 
 it('src has no circular imports between folders', () => {
-  expect(findCircle(inner.filter(({ from }) => from.startsWith('src/')))).toEqual([])
+  expect(
+    findCircle(inner.filter(({ from }) => from.startsWith('src/'))),
+    'Move the shared code to a folder that imports none of these',
+  ).toEqual([])
 })
 
 it('the circular import check detects a cycle across three folders', () => {
@@ -105,7 +121,7 @@ it('the worker entry point does not load the SQS client', () => {
   const loaded = new Set(['src/worker/index.ts'])
   for (const file of loaded) for (const { from, to, onlyTypes } of all) if (from === file && !onlyTypes) loaded.add(to)
   expect(loaded).toContain('@aws-sdk/client-dynamodb')
-  expect(loaded).not.toContain('@aws-sdk/client-sqs')
+  expect(loaded, 'Use `import type`, or move the code to src/consumer').not.toContain('@aws-sdk/client-sqs')
 })
 
 /** Returns a file's layer: `src/relay` for `src/relay/sweep/sweeper.ts`, and `cdk` for `cdk/outbox/tables.ts`. */

@@ -61,10 +61,16 @@ it('docs/internals/ledger.md documents every ledger state', async () => {
   const source = await readFile(join(ROOT, 'src/ledger/format/state.ts'), 'utf8')
   const page = await readFile(join(ROOT, 'docs/internals/ledger.md'), 'utf8')
   const named = [...source.matchAll(/^ {2}\| '(\w+)'$/gm)].map(([, state]) => state)
-  expect(new Set([...drawnEdges()].flatMap((edge) => edge.split(' -> ')))).toEqual(new Set(named))
+  expect(
+    new Set([...drawnEdges()].flatMap((edge) => edge.split(' -> '))),
+    "Add the state to the page's diagram",
+  ).toEqual(new Set(named))
   for (const command of ['redrive', 'replay']) {
     const table = page.slice(page.indexOf(`| state | \`${command}\``)).split('\n\n', 1)[0] ?? ''
     const firstColumn = table.replace(/^\|(.*?)\|.*$/gm, '$1')
-    expect(named.filter((state) => !firstColumn.includes(`\`${state}\``))).toEqual([])
+    expect(
+      named.filter((state) => !firstColumn.includes(`\`${state}\``)),
+      "Add the state to the page's tables of redrive and replay",
+    ).toEqual([])
   }
 })

@@ -73,7 +73,10 @@ const RENAMED: readonly string[] = [
 
 it('docs links printed by current and past releases still resolve', () => {
   const existing = [...pages].flatMap(([page, text]) => [page, ...anchorsOf(text).map((anchor) => `${page}#${anchor}`)])
-  expect([...REFERENCED, ...RENAMED].filter((target) => !existing.includes(target))).toEqual([])
+  expect(
+    [...REFERENCED, ...RENAMED].filter((target) => !existing.includes(target)),
+    'Keep the old anchor with <a id="…"></a>, or the old page as a stub',
+  ).toEqual([])
 })
 
 it('every docs section cited in a user-facing message is listed as a permanent link', () => {
@@ -83,7 +86,10 @@ it('every docs section cited in a user-facing message is listed as a permanent l
     ([, heading, page = RUNBOOK]) => `${page}#${anchorsOf(`# ${heading}`)[0]}`,
   )
   expect(sections).not.toEqual([])
-  expect(sections.filter((section) => !REFERENCED.includes(section))).toEqual([])
+  expect(
+    sections.filter((section) => !REFERENCED.includes(section)),
+    'Add the section to REFERENCED in this file',
+  ).toEqual([])
 })
 
 /** A quotation that the page attributes to AWS, such as `Lambda says "Rate exceeded"`. */

@@ -36,8 +36,9 @@ it('the generated API reference is up to date', async () => {
 })
 
 it('every option, and every property of the main types, has a doc comment', () => {
-  expect(renewed.match(/^.*\| +(?:required )?\| +\|$/gm) ?? []).toEqual([])
-  for (const name of MAIN_TYPES) expect(sectionOf(name)?.match(/^.*\| +\|$/gm), name).toBeNull()
+  expect(renewed.match(/^.*\| +(?:required )?\| +\|$/gm) ?? [], 'Add a doc comment in the source').toEqual([])
+  for (const name of MAIN_TYPES)
+    expect(sectionOf(name)?.match(/^.*\| +\|$/gm), `Add a doc comment to each property of ${name}`).toBeNull()
 })
 
 it('the API reference includes return types and metric names', () => {
@@ -59,19 +60,24 @@ it('every main function and construct has an @example', () => {
   const main = ENTRY_PAGES.flatMap(({ first }) => first.map(([name]) => name))
   const callable = main.filter((name) => /^[a-z]/.test(name) || sources.includes(`export class ${name} `))
   expect(callable.length).toBeGreaterThan(20)
-  for (const name of callable) expect(sectionOf(name), name).toMatch(new RegExp(`^import .*\\b${name}\\b`, 'm'))
+  for (const name of callable)
+    expect(sectionOf(name), `Add an @example that imports ${name}`).toMatch(new RegExp(`^import .*\\b${name}\\b`, 'm'))
 })
 
 it.each(['transact', 'commit', 'addConsumer', 'runHandler'])(
   'the method %s has an @example in the API reference',
   (name) => {
-    expect(found(renewed, /^Example of `(\w+)`:\n\n```typescript$/gm)).toContain(name)
+    expect(
+      found(renewed, /^Example of `(\w+)`:\n\n```typescript$/gm),
+      "Add an @example to the method's doc comment",
+    ).toContain(name)
   },
 )
 
 it('every entry point of the package is imported by at least one @example', () => {
   const imported = found(renewed, /^import .* from '(.*)'$/gm)
-  for (const entry of ENTRY_PAGES.flatMap(({ entries }) => entries)) expect(imported).toContain(importName(entry))
+  for (const entry of ENTRY_PAGES.flatMap(({ entries }) => entries))
+    expect(imported, 'Add an @example that imports this entry').toContain(importName(entry))
 })
 
 it('the API reference lists required options first', () => {
@@ -97,7 +103,10 @@ it('the API reference documents every package type used in a signature or table'
   // `Metric` in the reference is the CDK's class, not this package's type of the same name.
   named.delete('Metric')
   expect(named).toContain('Backoff')
-  expect([...named].filter((name) => declared.has(name) && !described.has(name))).toEqual([])
+  expect(
+    [...named].filter((name) => declared.has(name) && !described.has(name)),
+    'Export the type, or mark the member that uses it as @hidden',
+  ).toEqual([])
 })
 
 it('the API reference omits deprecated functions, constants and properties', () => {
@@ -107,6 +116,7 @@ it('the API reference omits deprecated functions, constants and properties', () 
     others.match(
       /runPullWorker|redriveMessages|RELAY_FILTER|PlainDestination|Pulling|FormerMembers|^\| `(?:pull|note)\??` /gm,
     ),
+    'Mark the name as @deprecated, and remove it from other comments',
   ).toBeNull()
 })
 
@@ -123,10 +133,16 @@ it('the permissions page lists every IAM action that the constructs grant, excep
   const actions = Object.values(ACTIONS)
     .flat()
     .filter((action) => !action.startsWith('kms:'))
-  expect(actions.filter((action) => !page.includes(`\`${action}\``))).toEqual([])
+  expect(
+    actions.filter((action) => !page.includes(`\`${action}\``)),
+    'Add the action to docs/reference/permissions.md',
+  ).toEqual([])
 })
 
 it('the API reference mentions no internal types or commit hashes', () => {
-  expect(renewed.match(/\b(?:Internal[A-Z]\w+|CommitRequest|ClaimRequest)\b/g)).toBeNull()
-  expect([...built.values()].join().match(/\bcommit `?[0-9a-f]{7}\b/g)).toBeNull()
+  expect(
+    renewed.match(/\b(?:Internal[A-Z]\w+|CommitRequest|ClaimRequest)\b/g),
+    'Mark the member that uses this type as @hidden',
+  ).toBeNull()
+  expect([...built.values()].join().match(/\bcommit `?[0-9a-f]{7}\b/g), 'Name the version instead').toBeNull()
 })

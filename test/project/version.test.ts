@@ -11,14 +11,18 @@ const readJson = async (path: string) => JSON.parse(await readFile(join(ROOT, pa
 
 it('src/base/version.ts, package.json and the lock file have the same version', async () => {
   const [{ version }, lock] = await Promise.all([readJson('package.json'), readJson('package-lock.json')])
-  expect([PACKAGE_VERSION, lock.version, lock.packages[''].version]).toEqual([version, version, version])
+  expect([PACKAGE_VERSION, lock.version, lock.packages[''].version], 'Set the version with `npm version`').toEqual([
+    version,
+    version,
+    version,
+  ])
 })
 
 it('each example installs this version', async () => {
   const files = globSync('examples/*/package.json', { cwd: ROOT })
   expect(files).not.toEqual([])
   for (const file of files)
-    expect((await readJson(file)).dependencies['dynamodb-outbox'], file).toBe(
+    expect((await readJson(file)).dependencies['dynamodb-outbox'], `Run \`npm run version\` to update ${file}`).toBe(
       IS_PUBLISHED ? `^${PACKAGE_VERSION}` : `file:../../dynamodb-outbox-${PACKAGE_VERSION}.tgz`,
     )
 })
@@ -33,5 +37,8 @@ it('the consumer bundle inlines the package version instead of reading package.j
     write: false,
   })
   const code = outputFiles[0]?.text ?? ''
-  expect([code.includes(`"${PACKAGE_VERSION}"`), code.includes('package.json')]).toEqual([true, false])
+  expect([code.includes(`"${PACKAGE_VERSION}"`), code.includes('package.json')], 'Use PACKAGE_VERSION').toEqual([
+    true,
+    false,
+  ])
 })

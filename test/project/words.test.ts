@@ -31,12 +31,17 @@ async function shownLines(): Promise<readonly string[]> {
 it('docs/concepts.md explains exactly the states that the CLI and the console display', () => {
   const [, section = ''] = read('docs/concepts.md').split('## The states of an event')
   const explained = Array.from(section.matchAll(/^\| ([a-z ]+) \|/gm), ([, name]) => name).slice(1)
-  expect(explained.toSorted()).toEqual([...new Set([...STATE_NAMES.outbox, ...STATE_NAMES.handler])].sort())
+  expect(explained.toSorted(), 'List each name of src/ops/state-names.ts under "The states of an event"').toEqual(
+    [...new Set([...STATE_NAMES.outbox, ...STATE_NAMES.handler])].sort(),
+  )
 })
 
 it('docs and messages do not use the event state names of older releases, such as "waiting row"', async () => {
   const former = /\b(events? for later|waiting (rows?|timers?))\b/i
-  expect((await shownLines()).filter((line) => former.test(line))).toEqual([])
+  expect(
+    (await shownLines()).filter((line) => former.test(line)),
+    'Use a state of docs/concepts.md, such as "scheduled" or "pending"',
+  ).toEqual([])
 })
 
 it('only the upgrade guide mentions commit hashes', async () => {
@@ -48,5 +53,5 @@ it('only the upgrade guide mentions commit hashes', async () => {
     naming.filter((line) => line.startsWith('docs/operate/upgrading.md') === is),
   )
   expect(allowed).not.toEqual([])
-  expect(others).toEqual([])
+  expect(others, 'Name the version instead').toEqual([])
 })
