@@ -1,9 +1,10 @@
+import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { bundle, bundleFunction } from '../../../functions/bundle.ts'
+import { bundleFunction } from '../../../functions/bundle.ts'
 import { consumerEnvironment, relayEnvironment, VARIABLES } from '../../../src/deployment/settings.ts'
 import { CONSUMER, PEER_CONSUMER, PEER_PRODUCER, PEER_RELAY, PRODUCER, RUNTIME } from './cold-programs.ts'
 import { pendingRow, REGION, SOURCE, streamBatch } from './events.ts'
@@ -16,34 +17,53 @@ const run = promisify(execFile)
 const ROOT = `${import.meta.dirname}/../../..`
 const ROUNDS = 81
 
-const ofUser = (contents: string) => bundle({ stdin: { contents, resolveDir: ROOT } })
+/** All sides are built like the shipped relay, because the build alone changes a cold start by a sixth. */
+const ofUser = (contents: string) => bundleFunction({ stdin: { contents, resolveDir: ROOT } })
 const row = () => pendingRow({ source: SOURCE, key: 'order-1' })
 
-/** `done`: what proves that both sides have done their work. It is a request, or a line of the handler. */
+/**
+ * `done`: what proves that both sides have done their work. It is a request, or a line of the handler.
+ * `traffic`: what our side and the peer send. Unlike CPU time it has no noise, so it must match exactly.
+ */
 const PAIRS = [
   {
     key: 'coldProducerVsPeer',
     name: 'producer',
-    atMost: 1.1,
+    atMost: 1.2,
     sides: () => [ofUser(PRODUCER), ofUser(PEER_PRODUCER)],
     event: () => ({ orderId: 'order-1' }),
     done: 'TransactWriteItems',
+    traffic: [
+      { connections: 1, requests: { TransactWriteItems: 1 } },
+      { connections: 1, requests: { TransactWriteItems: 1 } },
+    ],
   },
   {
     key: 'coldConsumerVsPeer',
     name: 'consumer',
-    atMost: 1.25,
+    atMost: 1.45,
     sides: () => [ofUser(CONSUMER), ofUser(PEER_CONSUMER)],
     event: () => ({ Records: [messageOf(row(), 0)] }),
     done: 'handled',
+    traffic: [
+      {
+        connections: 2,
+        requests: { UpdateItem: 1, BatchGetItem: 1, ChangeMessageVisibilityBatch: 1, BatchExecuteStatement: 2 },
+      },
+      { connections: 1, requests: { PutItem: 1, UpdateItem: 1 } },
+    ],
   },
   {
     key: 'coldRelayVsPeer',
     name: 'relay',
-    atMost: 1.5,
+    atMost: 1.55,
     sides: () => [bundleFunction('relay'), ofUser(PEER_RELAY)],
     event: () => ({ Records: streamBatch([row()]) }),
     done: 'SendMessageBatch',
+    traffic: [
+      { connections: 2, requests: { SendMessageBatch: 1, BatchExecuteStatement: 1 } },
+      { connections: 1, requests: { SendMessageBatch: 1 } },
+    ],
   },
 ]
 
@@ -58,16 +78,18 @@ export const measureColdStart: Part = async (say) => {
   const options = { cwd: folder, env: { ...environment(stub), NODE_EXTRA_CA_CERTS: pem } }
   const figures: Figure[] = []
   try {
-    for (const { key, name, atMost, sides, event, done } of PAIRS) {
+    for (const { key, name, atMost, sides, event, done, traffic } of PAIRS) {
+      say(`${name}: ${ROUNDS} pairs of runs`)
       const all = (await Promise.all(sides())).map(({ code }, n) => ({
         code,
         file: `./${name}-${n}.mjs`,
+        expected: traffic[n],
         samples: [] as Sample[],
       }))
       for (const { code, file } of all) await writeFile(join(folder, file), code)
       // The first round is not counted. Every second one has the reverse order.
       for (let round = 0; round <= ROUNDS; round++) {
-        for (const { file, samples } of round % 2 === 0 ? all : all.toReversed()) {
+        for (const { file, expected, samples } of round % 2 === 0 ? all : all.toReversed()) {
           const { stdout, stderr } = await run(
             process.execPath,
             ['runtime.mjs', file, JSON.stringify(event())],
@@ -79,11 +101,8 @@ export const measureColdStart: Part = async (say) => {
           refuseFailures({ batchItemFailures: [], ...answer })
           if (!(lines.includes(done) || done in requests) || /"level":"(warn|error)"/i.test(stdout + stderr))
             throw new Error(`${file} has not done its work: ${stdout}${stderr}`)
+          assert.deepEqual({ file, connections, requests }, { file, ...expected })
           if (round > 0) samples.push({ cpu, time: 0 })
-          else
-            say(
-              `${name}, ${file.includes('-0') ? 'ours' : 'peer'}: ${connections} connections for ${JSON.stringify(requests)}`,
-            )
         }
       }
       const ratio = compare({ unit: 'ms', of: ({ cpu }) => cpu * 1000 }, all[0]?.samples, all[1]?.samples)
