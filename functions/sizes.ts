@@ -1,11 +1,11 @@
 /** The sizes of the bundles in the last release, in bytes. */
 const RELEASED = {
-  relay: 510_137,
-  sweeper: 508_728,
-  'all-destinations': 579_725,
-  verifier: 579_320,
-  relayAboveClients: 47_406,
-  consumerAboveClients: 201_149,
+  relay: 516_260,
+  sweeper: 512_501,
+  'all-destinations': 587_381,
+  verifier: 580_705,
+  relayAboveClients: 49_749,
+  consumerAboveClients: 202_017,
 }
 
 /** Formats a bundle's size and its change, such as `155.1 kB (+1.2 kB since the last release)`. */

@@ -19,6 +19,7 @@ const COMMITS = new Map([
   ['8a120234', '8a120234446956cc48fa4c8fd75cfa23e9a4c043'],
   ['b1071db1', 'b1071db17606be646e114c4c95b2d5062fd467db'],
   ['215d6e04', '215d6e04703414ed60438e1410e03b7c1e12b2b6'],
+  ['5cf58866', '5cf58866f885b5e1b6197cc64f3a5f37865d3fd1'],
 ] as const)
 export const RELEASES = [...COMMITS.keys()]
 export type Release = (typeof RELEASES)[number]

@@ -9,6 +9,7 @@ export const DIFFERENCES: Record<Release, string[]> = {
   '8a120234': [],
   b1071db1: [],
   '215d6e04': [],
+  '5cf58866': [],
   '4c754112': [],
   fdd27bdf: [],
   '4fcef0a': [],
