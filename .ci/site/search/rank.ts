@@ -1,8 +1,6 @@
 import MiniSearch, { type SearchResult } from 'minisearch'
 import { findWords } from './find-words.ts'
-import { countMentions } from './mentions.ts'
 import { termOf, wordsOf } from './terms.ts'
-import { SITUATIONS, TOPICS } from './topics.ts'
 
 /** The first pattern that matches a section's URL gives its weight. All other sections have 1. */
 const WEIGHTS: readonly (readonly [RegExp, number])[] = [
@@ -24,10 +22,6 @@ const WEIGHTS: readonly (readonly [RegExp, number])[] = [
 const ELSEWHERE_WEIGHT = 0.4
 /** Lowers each further section of a page, so that the first hits offer several pages. */
 const SAME_PAGE_WEIGHT = 0.55
-/** Lowers a section about a situation that the question does not mention. */
-const OTHER_SITUATION_WEIGHT = 0.55
-/** What a topic's main section gains for one matching word, as a share of the best score. */
-const TOPIC_BONUS = 0.7
 /** Raises a section that has every word as it was typed, stop words too. That finds a pasted message. */
 const LITERAL_WEIGHT = 1.5
 const ERROR_CODE = /\b[A-Z]+_[A-Z_]+\b/
@@ -48,15 +42,13 @@ function weightOf(id: string, question: string): number {
 function search(index: MiniSearch, question: string): SearchResult[] {
   const found = findWords(index, question)
   const words = found.map((hits) => ({ sections: bestScores(hits, String), pages: bestScores(hits, pageOf) }))
-  const otherSituations = SITUATIONS.filter(([, entries]) => countMentions(question, entries) === 0)
   const literal = new Set(index.search(question).map(({ id }) => id))
   const scoreOf = (id: string): number => {
     const sum = words
       .map(({ sections, pages }) => Math.max(sections.get(id) ?? 0, ELSEWHERE_WEIGHT * (pages.get(pageOf(id)) ?? 0)))
       .reduce((total, score) => total + score, 0)
     const matched = words.filter(({ sections }) => sections.has(id)).length
-    const situation = otherSituations.some(([pattern]) => pattern.test(id)) ? OTHER_SITUATION_WEIGHT : 1
-    return sum * Math.sqrt(matched) * weightOf(id, question) * situation * (literal.has(id) ? LITERAL_WEIGHT : 1)
+    return sum * Math.sqrt(matched) * weightOf(id, question) * (literal.has(id) ? LITERAL_WEIGHT : 1)
   }
 
   const typed = new Map(wordsOf(question).map((word) => [termOf(word), word]))
@@ -67,19 +59,7 @@ function search(index: MiniSearch, question: string): SearchResult[] {
     for (const term of hit.terms) section.match[typed.get(term) ?? term.replace(/(?<=...)i$/, '')] = []
     sections.set(hit.id, section)
   }
-  return spreadPages(withTopics(index, question, sections))
-}
-
-/** Raises the main section of each topic in the question, even if it has none of the question's words. */
-function withTopics(index: MiniSearch, question: string, hits: ReadonlyMap<string, SearchResult>): SearchResult[] {
-  const best = Math.max(1, ...Array.from(hits.values(), ({ score }) => score))
-  return index.search(MiniSearch.wildcard).flatMap((section) => {
-    const hit = hits.get(section.id) ?? { ...section, score: 0 }
-    const entries = TOPICS[section.id.replace(/.*\/docs\//, '')]
-    const mentions = entries === undefined ? 0 : countMentions(question, entries)
-    const score = hit.score + best * TOPIC_BONUS * Math.sqrt(mentions)
-    return score > 0 ? { ...hit, score } : []
-  })
+  return spreadPages([...sections.values()])
 }
 
 function spreadPages(hits: readonly SearchResult[]): SearchResult[] {
