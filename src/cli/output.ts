@@ -11,7 +11,7 @@ export type Output = {
  * `onEnd` is called if the stream takes no more output, for either reason.
  */
 export function createOutput(stream: NodeJS.WriteStream & { readonly fd: number }, onEnd?: () => void): Output {
-  const isFile = fstatSync(stream.fd).isFile()
+  const isFile = isKnownFile(stream.fd)
   let failure: string | undefined
   let written: Promise<unknown> = Promise.resolve()
   const note = (error: unknown): void => {
@@ -37,5 +37,14 @@ export function createOutput(stream: NodeJS.WriteStream & { readonly fd: number 
       if (stream.writableLength > 0) await new Promise((resolve) => stream.write('', resolve))
       return failure === 'EPIPE' ? undefined : failure
     },
+  }
+}
+
+/** False if `fstat` fails, as it does for redirected output with Node for Windows under Wine. The stream still works. */
+function isKnownFile(fd: number): boolean {
+  try {
+    return fstatSync(fd).isFile()
+  } catch {
+    return false
   }
 }
