@@ -1,8 +1,8 @@
 import { type Command, Option } from 'commander'
 import { omitUndefined } from '../base/options.ts'
 import { isMisencoded, MISENCODED } from '../ops/find/pasted-id.ts'
-import { oneId, resolveIds, resolveIdsToChange } from '../ops/find/resolve-ids.ts'
-import { isSmallTable } from '../ops/find/search.ts'
+import { oneId, resolveIds } from '../ops/find/resolve-ids.ts'
+import { isSmallTable, type SearchOptions } from '../ops/find/search.ts'
 import { FILTER_NAMES, type Filter, isSelected, type Selectable } from '../ops/selection.ts'
 import { valuesOf } from '../ops/several.ts'
 import type { OnlyQueued } from '../ops/stored-messages/only-queued.ts'
@@ -121,17 +121,22 @@ export function causeOption(command: Command): Option {
   return new Option('--cause <id>', 'only this event and all its effects').argParser(onlyOnce(command, 'cause'))
 }
 
+export type ResolveIds = (
+  system: OutboxSystem,
+  typed: readonly string[],
+  options: SearchOptions,
+) => Promise<readonly string[]>
+
 /** Resolves `--cause`, which may be an id prefix, to a full event id. */
 export async function readCause(
   system: OutboxSystem,
   flags: { readonly cause?: string; readonly scan?: boolean },
   io: Io,
-  purpose: 'read' | 'change' = 'read',
+  resolve: ResolveIds = resolveIds,
 ): Promise<string | undefined> {
   if (flags.cause === undefined) return undefined
   if (flags.cause.trim() === '') throw usageError('--cause needs the id of an event.')
   const options = { signal: io.signal, scanLedgers: flags.scan ?? false, onEstimate: isSmallTable }
-  const resolve = purpose === 'change' ? resolveIdsToChange : resolveIds
   return oneId(await resolve(system, [flags.cause], options))
 }
 

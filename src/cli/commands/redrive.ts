@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import { HANDLER, omitUndefined } from '../../base/options.ts'
 import { pastable } from '../../ops/command-line.ts'
 import { actOnSelection, type RedriveOutcome } from '../../ops/dead-letters/redrive.ts'
-import { resolveIdsToChange } from '../../ops/find/resolve-ids.ts'
+import { resolveCausesToRedrive, resolveIdsToChange } from '../../ops/find/resolve-ids.ts'
 import { ambiguousText } from '../../ops/find/short-prefix.ts'
 import { readPauses } from '../../ops/pause/pause.ts'
 import { FILTER_NAMES, type Filter } from '../../ops/selection.ts'
@@ -92,7 +92,12 @@ export function redriveCommand(io: Io, name: keyof typeof COMMANDS): Command {
         args.length === 0
           ? undefined
           : await resolveIdsToChange(system, args, searchOptions(io, options), (text) => ambiguous.push(text))
-      const cause = await readCause(system, options, io, 'change')
+      const cause = await readCause(
+        system,
+        options,
+        io,
+        name === 'redrive' ? resolveCausesToRedrive : resolveIdsToChange,
+      )
       if (yes) announce(io, target)
       // If the user typed id prefixes, print the full ids in case the command must be run again. An interrupted
       // `discard` may have discarded a dead letter without releasing the events that wait behind it. A second run

@@ -65,6 +65,23 @@ export async function resolveIdsToChange(
 }
 
 /**
+ * Like {@link resolveIdsToChange}, for the cause of the dead letters to redrive. A cause is normally finished, so its
+ * prefix is ambiguous only if the search meets another event with that key.
+ */
+export async function resolveCausesToRedrive(
+  system: OutboxSystem,
+  typed: readonly string[],
+  options: SearchOptions,
+): Promise<readonly string[]> {
+  const checked = checkSystem('resolveIds', system)
+  return resolveEach(checked, typed, async (text) => {
+    const id = await resolveId(checked, text, { ...options, unchecked: new Set() }, 'unless-key')
+    if (id === undefined) throw new OutboxError('INVALID_SETTING', ambiguousText(text))
+    return id
+  })
+}
+
+/**
  * Removes copy-and-paste artifacts, such as quotes, from full ids. It does not expand prefixes, and makes no request
  * for a clean id.
  */
@@ -132,8 +149,11 @@ export async function isInLedger(system: CheckedSystem, id: string): Promise<boo
   return (await readEverywhere(system, id)).ledgerEntries.length > 0
 }
 
-/** Which prefixes are expanded to a full id. */
-type Prefixes = 'none' | 'any' | 'unambiguous'
+/**
+ * Which prefixes are expanded to a full id. `unless-key` leaves out a short one that the search meets as another event's
+ * key. `unambiguous` also leaves out a short number whose event is finished.
+ */
+type Prefixes = 'none' | 'any' | 'unless-key' | 'unambiguous'
 
 /** `isOpen` is set if the event was found among the unsent rows, or as an unresolved message in a DLQ. */
 type Match = Known & { readonly isOpen?: boolean; readonly row?: FoundRow }
@@ -152,7 +172,7 @@ async function resolveId(
   if (uuid !== undefined && isOwnId(uuid)) return uuid
   for (const id of spellings) if (await isInLedger(system, id)) return id
   const beginning = prefixes === 'none' ? undefined : spellings.find(isIdPrefix)
-  const mayBeKey = prefixes === 'unambiguous' && shortPrefixIn(text) !== undefined
+  const mayBeKey = (prefixes === 'unless-key' || prefixes === 'unambiguous') && shortPrefixIn(text) !== undefined
   const keys = watchKeys(mayBeKey ? [text] : [])
   const isNamed =
     (name: string) =>
@@ -199,7 +219,7 @@ async function resolveId(
       if (more?.some((one) => one.id === id && one.isOpen)) return keys.isKeyOfOther(text, id)
       if (isShortNumber(text)) break
     }
-    return isShortNumber(text) || keys.isKeyOfOther(text, id)
+    return (prefixes === 'unambiguous' && isShortNumber(text)) || keys.isKeyOfOther(text, id)
   }
   for (const [n, place] of places.entries()) {
     const found = await place()

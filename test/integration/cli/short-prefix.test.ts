@@ -15,7 +15,8 @@ beforeAll(async () => {
 afterAll(() => engine.stop())
 
 async function openShop() {
-  const pay = on('order.placed', 'pay', ({ data }) => {
+  const pay = on('order.placed', 'pay', async ({ data }, ctx) => {
+    if (data === 'cause') await ctx.commit([], { events: [{ source: 'shop', type: 'order.placed', data: 'bad' }] })
     if (data === 'bad') throw permanentError('refused')
   })
   const world = await openCommanded(engine.client, { shop: { handlers: [pay] } })
@@ -96,4 +97,19 @@ it('the other names of a list still count', async () => {
     { events, handlers: ['shop/pay'], by: 'test', onEstimate: () => true },
   )
   expect(summary).toMatchObject({ replayed: 1, leftBecause: { ambiguous: 1 } })
+})
+
+it.each(['', ' --scan'])('redrive%s takes a number for a finished cause, unless it is a key', async (scan) => {
+  const shop = await openShop()
+  await shop.writeAs('4829137', { data: 'cause' })
+  await shop.run()
+  await shop.run()
+  const refused = { code: EXIT.refused, err: expect.stringContaining('4829137 is ambiguous') }
+  expect(await shop.cli(`discard --cause 4829137 --reason test --yes${scan}`)).toMatchObject(refused)
+  const { code, out } = await shop.cli(`redrive --cause 4829137 --yes --json${scan}`)
+  expect([code, JSON.parse(out).done]).toEqual([EXIT.ok, 1])
+
+  await shop.write({ key: '4829137' })
+  await shop.run()
+  expect(await shop.cli(`redrive --cause 4829137 --yes${scan}`)).toMatchObject(refused)
 })
