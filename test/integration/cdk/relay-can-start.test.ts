@@ -202,3 +202,26 @@ it.each([
     warnings,
   )
 })
+
+const toTopic = (arn: string) => (stack: Stack, name: string) =>
+  new SnsDestination(Topic.fromTopicArn(stack, name, arn), { name })
+const toQueue = (fifo: boolean) => (stack: Stack, name: string) =>
+  new SqsDestination(Queue.fromQueueAttributes(stack, name, { queueArn: Fn.importValue('queue'), fifo }), { name })
+
+it.each<[string, 'info' | 'warning', (stack: Stack, name: string) => OutboxDestination]>([
+  ['topic of an unknown kind', 'info', toTopic(Fn.importValue('topic'))],
+  ['queue that is not declared as FIFO', 'info', toQueue(false)],
+  ['FIFO topic', 'warning', toTopic('arn:aws:sns:us-east-1:111111111111:orders.fifo')],
+  ['FIFO queue', 'warning', toQueue(true)],
+  ['V2 bus', 'warning', (_, name) => new EventBridgeV2Destination(Fn.importValue('bus'), { name })],
+])('overlapping routes to an imported %s give one %s', (_, level, destination) => {
+  const stack = new Stack(createApp(), 'Overlap')
+  new TransactionalOutbox(stack, 'Outbox').addRoute({
+    type: 'a',
+    to: [destination(stack, 'one'), destination(stack, 'two')],
+  })
+  const annotations = Annotations.fromStack(stack)
+  const text = Match.stringLikeRegexp('drops the second')
+  const found = [...annotations.findInfo('*', text), ...annotations.findWarning('*', text)]
+  expect(found.map((one) => one.level)).toEqual([level])
+})
