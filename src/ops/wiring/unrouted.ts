@@ -52,11 +52,14 @@ export function typesToRoute(consumer: WiredConsumer): readonly string[] | undef
   return handledTypes({ ...nextVersion, handlers })
 }
 
+/** The CLI reads the routes that the last sweep has stored. */
+const NEW_ROUTE = 'A new route shows here within a minute.'
+
 /** Formats a CLI note for each consumer that is missing a route. */
 export function unroutedNotes(wiring: Wiring): readonly string[] {
   return findUnrouted(wiring).map(({ consumer, types }) => {
     const them = types.length === 1 ? 'it' : 'them'
-    return `${consumer} handles ${types.map(shellWord).join(', ')}, but no route of this outbox sends ${them} to its queue. Add a route, unless these events come from somewhere else.`
+    return `${consumer} handles ${types.map(shellWord).join(', ')}, but no route of this outbox sends ${them} to its queue. ${NEW_ROUTE} If you have deployed none, add one, unless these events come from somewhere else.`
   })
 }
 
@@ -79,5 +82,5 @@ export function lacksRoute(row: RowSummary, routes: readonly RouteOutline[] | un
 
 /** Formats the warning for a pending row that matches no route. See {@link lacksRoute}. */
 export function noRouteText({ source = '', type = '' }: Pick<RowSummary, 'source' | 'type'>): string {
-  return `No route takes ${shellWord(type)} of ${shellWord(source)}. Such an event stops its group, and becomes a dead letter after an hour. Deploy a route or a handler for it, or list its type in \`ignore\`.`
+  return `No route takes ${shellWord(type)} of ${shellWord(source)}. Such an event stops its group, and becomes a dead letter after an hour. Deploy a route or a handler for it, or list its type in \`ignore\`. ${NEW_ROUTE}`
 }

@@ -287,7 +287,9 @@ it('`status` lists unrouted event types and interrupted replays', async () => {
   expect((await checkRoutes(system)).skipped).toContain('the sweeper has not stored them yet')
   const routes = [{ type: 'other', to: createSqsPublisher({ client: system.sqs, queueUrl: queue.url }) }]
   await createSweeper({ client: system.dynamo, tableName: system.outboxTable, routes, clock })()
-  const forgotten = expect.stringContaining('shop handles order.placed, but no route')
+  const forgotten = expect.stringMatching(
+    /shop handles order.placed, but no route.* new route shows here within a minute/s,
+  )
   expect(await checkRoutes(system)).toEqual({ notes: [forgotten] })
   const verified = await runCommand(['verify', '--after-seconds', '0', ...where])
   expect([verified.code, verified.out]).toEqual([0, forgotten])
