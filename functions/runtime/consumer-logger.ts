@@ -1,15 +1,14 @@
-import { Logger } from '@aws-lambda-powertools/logger'
+import { Logger, type LogItem } from '@aws-lambda-powertools/logger'
+import type { LogItemExtraInput, LogItemMessage } from '@aws-lambda-powertools/logger/types'
+import { hideInUrl, isCredential } from '../../src/base/credentials.ts'
+import { isOutboxError } from '../../src/base/errors.ts'
 import { isObject } from '../../src/base/members.ts'
 import { isError } from '../../src/base/thrown.ts'
-import { CREDENTIAL } from '../../src/base/writable.ts'
+import { createReplacer, writableFields } from '../../src/base/writable.ts'
 
-/** More names under which an error or a URL's query has credentials. */
-const SECRET = /(?:credentials?|pass(?:wd|phrase)|^pass|pwd|jwt|bearer|signature|^sig|(?:access|private)[-_]?key)$/i
 /** The names under which HTTP clients attach a part of a request or response as text. */
 const BODY =
   /(?:body|payload|headers?|request|response)[-_]?(?:text|string|json|xml|data|content)?$|^_?(?:raw)?_?(?:data|text|json|xml|form|content|raw)$/i
-
-const isCredential = (name: string): boolean => CREDENTIAL.test(name) || SECRET.test(name)
 
 /**
  * The Powertools logger of `instrumentConsumer`. Powertools writes all properties of an error, and the error of an HTTP
@@ -18,54 +17,72 @@ const isCredential = (name: string): boolean => CREDENTIAL.test(name) || SECRET.
 export class ConsumerLogger extends Logger {
   protected override getJsonReplacer(): (key: string, value: unknown) => unknown {
     const replace = super.getJsonReplacer()
-    const describe = (error: Error): unknown => this.describe(error, [])
+    const readable = createReplacer((error) => this.describe(error, []))
     return function (this: Readonly<Record<string, unknown>>, key: string, value: unknown): unknown {
-      // If an error has a `toJSON`, as that of Axios does, `value` is its result and no longer an error.
-      const error = [this[key], value].find(isError)
-      return replace.call(this, key, error === undefined ? value : describe(error))
+      return replace.call(this, key, readable.call(this, key, value))
+    }
+  }
+
+  protected override createAndPopulateLogItem(level: number, input: LogItemMessage, extra: LogItemExtraInput): LogItem {
+    return super.createAndPopulateLogItem(level, input, extra.map((one) => this.writable(one)) as LogItemExtraInput)
+  }
+
+  /**
+   * Treats an HTTP request or response, and any circular field, as the default logger does. Powertools would only cut
+   * the cycles, and write all the headers.
+   */
+  private writable(fields: unknown): unknown {
+    try {
+      JSON.stringify(
+        fields,
+        createReplacer(() => undefined),
+      )
+      return fields
+    } catch {
+      return writableFields(Object(fields), (error) => this.describe(error, []))
     }
   }
 
   /** Describes an error or a cause, which can be any value. `effects` are the errors that it has caused. */
   private describe(value: unknown, effects: readonly unknown[]): unknown {
-    if (isScalar(value)) return hideInUrl(value)
+    if (isScalar(value)) return hideIfText(value)
     if (effects.includes(value) || ArrayBuffer.isView(value)) return undefined
     const chain = [...effects, value]
     if (Array.isArray(value)) return value.filter(isObject).map((one) => this.describe(one, chain))
     const { cause, toJSON } = Object(value)
     // An error's own `toJSON` may hide properties on purpose.
     const shown: unknown = typeof toJSON === 'function' ? toJSON.call(value) : value
-    if (!isObject(shown)) return hideInUrl(shown)
+    if (!isObject(shown)) return hideIfText(shown)
     return {
       ...(isError(value) && this.formatBasics(value)),
       ...harmlessProperties(shown),
+      ...knownDetails(shown),
       cause: this.describe(cause, chain),
     }
   }
 
   /** Returns `name`, `message`, `location` and `stack` in the format of Powertools. */
   private formatBasics({ name, message, stack }: Error): object {
-    // got and ky put the request's URL into the message.
-    const basics = { name, message: hideInUrl(message), stack: hideInUrl(stack) }
+    const basics = { name, message: hideIfText(message), stack: hideIfText(stack) }
     return Object(super.getJsonReplacer()('', Object.assign(new Error(), basics)))
   }
 }
 
+const hideIfText = (value: unknown): unknown => (typeof value === 'string' ? hideInUrl(value) : value)
 const isScalar = (value: unknown): boolean => Object(value) !== value || value instanceof Date
 
 function harmlessProperties(owner: object): Record<string, unknown> {
   const kept = Object.entries(owner).filter(
     ([name, value]) => typeof value === 'boolean' || (isScalar(value) && !isCredential(name) && !BODY.test(name)),
   )
-  return Object.fromEntries(kept.map(([name, value]) => [name, hideInUrl(value)]))
+  return Object.fromEntries(kept.map(([name, value]) => [name, hideIfText(value)]))
 }
 
-/** Hides the user and password of a URL, and the credentials in its query. */
-function hideInUrl(value: unknown): unknown {
-  if (typeof value !== 'string') return value
-  return value
-    .replace(/:\/\/[^\s/?#@]+@/g, '://[hidden]@')
-    .replace(/(?<=[?&])([\w-]+)=[^\s&#"]*/g, (pair, name: string) =>
-      name === 'key' || isCredential(name) ? `${name}=[hidden]` : pair,
-    )
+/** Returns `$metadata` of an AWS SDK error, and `details` of an `OutboxError` without the user's `item`. */
+function knownDetails(error: object): object {
+  const { $metadata, details } = Object(error)
+  return {
+    ...(isObject($metadata) && { $metadata: harmlessProperties($metadata) }),
+    ...(isOutboxError(error) && { details: harmlessProperties({ ...details, item: undefined }) }),
+  }
 }

@@ -1,3 +1,4 @@
+import { hideInUrl } from './credentials.ts'
 import { isObject } from './members.ts'
 import { CAUSED_BY, SHORTENED } from './stored-texts.ts'
 
@@ -172,11 +173,16 @@ export function errorName(error: unknown): string {
 /** The maximum size of a stored failure reason, in UTF-8 bytes. */
 const MAX_REASON_BYTES = 512
 
-/**
- * Sanitizes a failure reason for storage: replaces control characters with spaces, and truncates it to 512 UTF-8 bytes
- * by default. The result is never empty.
- */
+/** Sanitizes a failure reason for storage. It hides credentials first, because a truncated URL may not be recognized. */
 export function failureReason(text: string, maxBytes = MAX_REASON_BYTES): string {
+  return storableText(hideInUrl(text), maxBytes)
+}
+
+/**
+ * Replaces control characters with spaces, and truncates the text to 512 UTF-8 bytes by default. The result is never
+ * empty.
+ */
+export function storableText(text: string, maxBytes = MAX_REASON_BYTES): string {
   const clean = text
     .toWellFormed()
     .replace(/[^ -~\xa0-\uffff]/g, ' ')

@@ -1,7 +1,7 @@
 import { propertyOf } from './errors.ts'
 import { isObject, mapProperties } from './members.ts'
 import { describeThrown, isError } from './thrown.ts'
-import { readable, writableFields } from './writable.ts'
+import { createReplacer, writableFields } from './writable.ts'
 
 /** The CloudWatch namespace of all metrics. */
 export const METRICS_NAMESPACE = 'DynamoDBOutbox'
@@ -165,7 +165,7 @@ export const consoleLogger: Logger = {
 
 function line(level: string, message: string, fields: Record<string, unknown>): string {
   try {
-    return JSON.stringify({ level, message, ...fields }, readable)
+    return JSON.stringify({ level, message, ...fields }, createReplacer())
   } catch {
     return JSON.stringify({ level, message: String(message), ...writableFields(fields), toJSON: undefined })
   }

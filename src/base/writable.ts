@@ -1,3 +1,5 @@
+import { CREDENTIAL, hideInUrl } from './credentials.ts'
+import { propertyOf } from './errors.ts'
 import { isObject } from './members.ts'
 import { describeThrown, isError } from './thrown.ts'
 
@@ -11,20 +13,26 @@ const MAX_DEPTH = 8
  * cannot crowd out the other fields.
  */
 const MAX_VALUES = 1000
-/**
- * Matches the names of properties to redact in logs. An HTTP client's response object also contains the request,
- * including its credentials.
- */
-export const CREDENTIAL: RegExp = /^auth$|authorization|cookie|api[-_]?key|password|secret|token$/i
+
+type Describe = (error: Error) => unknown
+type Replacer = (this: Readonly<Record<string, unknown>>, name: string, value: unknown) => unknown
+
+const isStream = (value: unknown): boolean => typeof propertyOf(value, 'pipe') === 'function' && 'emit' in Object(value)
+const isFetchRequest = (value: unknown): boolean => Object.prototype.toString.call(value) === '[object Request]'
 
 /**
- * A `JSON.stringify` replacer for Errors and bigints. Without it, an Error would be serialized as `{}`, and a bigint
- * would throw.
+ * Creates a `JSON.stringify` replacer for Errors and bigints. Without it, an Error would be serialized as `{}`, and a
+ * bigint would throw. It throws on an HTTP request, which is not always circular, so that the caller falls back to
+ * {@link writableFields}.
  */
-export function readable(this: Record<string, unknown>, name: string, value: unknown): unknown {
-  const original = this[name]
-  if (isError(original)) return describeThrown(original)
-  return typeof value === 'bigint' ? String(value) : value
+export function createReplacer(describe: Describe = describeThrown): Replacer {
+  return function (name, value) {
+    // If an error has a `toJSON`, as that of Axios does, `value` is its result and no longer an error.
+    const error = [this[name], value].find(isError)
+    if (error !== undefined) return describe(error)
+    if (isStream(value) || isFetchRequest(value)) throw new TypeError('A request may contain credentials')
+    return typeof value === 'bigint' ? String(value) : value
+  }
 }
 
 /**
@@ -32,7 +40,8 @@ export function readable(this: Record<string, unknown>, name: string, value: unk
  * In the others, placeholders such as `[circular]` replace circular references, throwing getters, credentials and
  * oversized parts.
  */
-export function writableFields(fields: object): Record<string, unknown> {
+export function writableFields(fields: object, describe: Describe = describeThrown): Record<string, unknown> {
+  const readable = createReplacer(describe)
   const ancestors: object[] = []
   let room = 0
   const copyMember = (owner: object, name: string): unknown => {
@@ -43,18 +52,20 @@ export function writableFields(fields: object): Record<string, unknown> {
     }
   }
   const copy = (given: unknown): unknown => {
-    if (isError(given)) return describeThrown(given)
+    if (isError(given)) return describe(given)
     const { toJSON } = Object(given)
     const value: unknown = typeof toJSON === 'function' ? toJSON.call(given) : given
+    if (isError(value)) return describe(value)
+    if (typeof value === 'string') return hideInUrl(value)
     if (!isObject(value)) return typeof value === 'bigint' ? String(value) : value
     if (ancestors.includes(value)) return '[circular]'
     if (ancestors.length >= MAX_DEPTH || room <= 0) return '[cut]'
     // For a stream, such as an HTTP request or a socket, copy only public properties with primitive values. Its nested
     // objects lead to most other objects in the process, and its private `_header` contains the raw HTTP headers, which
-    // may include credentials.
-    const isStream = 'pipe' in value && 'emit' in value
+    // may include credentials. The response of got is a stream too, with its parsed data in `body`.
     const names = Object.keys(value).filter(
-      (name) => !isStream || (name[0] !== '_' && typeof Reflect.get(value, name) !== 'object'),
+      (name) =>
+        !isStream(value) || name === 'body' || (name[0] !== '_' && typeof Reflect.get(value, name) !== 'object'),
     )
     const kept = names.slice(0, room)
     room -= kept.length

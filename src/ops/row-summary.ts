@@ -1,4 +1,4 @@
-import { failureReason } from '../base/errors.ts'
+import { storableText } from '../base/errors.ts'
 import { invalidSetting, omitUndefined } from '../base/options.ts'
 import { type PulledRow, readPulledRow } from '../old-formats/pull/pulled-row.ts'
 import { type HistoryEntry, type OperatorAction, readHistory } from '../table/history.ts'
@@ -144,7 +144,7 @@ export function signature({
     throw invalidSetting('by', 'must be your name, in 1–64 printable ASCII characters')
   if (reason !== undefined && !isReason(reason))
     throw invalidSetting('reason', `must be text with 1–${MAX_REASON_BYTES} bytes`)
-  return { at, by, ...(reason === undefined ? {} : { reason: failureReason(reason) }) }
+  return { at, by, ...(reason === undefined ? {} : { reason: storableText(reason) }) }
 }
 
 function isReason(reason: unknown): boolean {

@@ -1,6 +1,6 @@
 import type { AttributeValue, UpdateItemCommandInput } from '@aws-sdk/client-dynamodb'
 import { asUpdate } from '../aws/update.ts'
-import { failureReason } from '../base/errors.ts'
+import { storableText } from '../base/errors.ts'
 import { omitUndefined } from '../base/options.ts'
 import { numberOf, type RowImage, textOf } from './read-row.ts'
 import { itemKey, type RowKey } from './row.ts'
@@ -51,7 +51,7 @@ const MAX_NAME_BYTES = 140
 
 /** A destination's name as the heartbeat stores it: on one line, and truncated if it is very long. */
 export function nameInHeartbeat(destination: string): string {
-  return failureReason(destination, MAX_NAME_BYTES)
+  return storableText(destination, MAX_NAME_BYTES)
 }
 
 function failingText(failing: Heartbeat['failing'] = []): string | undefined {

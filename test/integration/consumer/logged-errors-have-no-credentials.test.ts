@@ -1,8 +1,12 @@
+import { PassThrough } from 'node:stream'
 import { runInNewContext } from 'node:vm'
+import { InternalServerError } from '@aws-sdk/client-dynamodb'
 import middy from '@middy/core'
 import { afterEach, expect, it, vi } from 'vitest'
 import { instrumentConsumer } from '../../../functions/middleware.ts'
-import { createConsumer, on } from '../../../src/consumer/index.ts'
+import { OutboxError } from '../../../src/base/errors.ts'
+import { consoleLogger } from '../../../src/base/telemetry.ts'
+import { createConsumer, on, permanentError, retryLater } from '../../../src/consumer/index.ts'
 import { createConsumerKit } from '../../support/consumer-kit.ts'
 import { listenToOutput } from '../../support/output.ts'
 
@@ -64,4 +68,94 @@ it('leaves out a cause that is the error itself, or bytes', async () => {
   const line = await logged({ error, other: failure({ cause: new Uint8Array(2) }) })
   for (const one of [line.error, line.other])
     expect(Object.keys(one).sort()).toEqual(['code', 'location', 'message', 'name', 'stack'])
+})
+
+function loggedByDefault(fields: Record<string, unknown>) {
+  const info = vi.spyOn(console, 'info').mockImplementation(() => {})
+  consoleLogger.info('failed', fields)
+  return JSON.parse(info.mock.lastCall?.[0])
+}
+
+it.each([
+  ['instrumentConsumer', logged],
+  ['the default logger', loggedByDefault],
+])('%s hides the credentials of a request or response, and keeps its status and data', async (_, log) => {
+  const data = { problem: 'no funds' }
+  const request = Object.assign(new PassThrough(), { method: 'GET', path: '/?key=SECRET', _header: 'Cookie: SECRET' })
+  const got = Object.assign(new PassThrough(), { statusCode: 402, body: data, rawHeaders: ['SECRET'], request })
+  Object.assign(request, { res: got })
+  const axios = {
+    status: 402,
+    headers: { 'set-cookie': ['SECRET'] },
+    config: { headers: config.headers, url },
+    request,
+    data,
+  }
+  const own = { nextToken: 'page-2', link: '/orders?key=o-1' }
+  const line = await log({ request, got, axios, own, result: { toJSON: () => failure({ config }) } })
+  expect(JSON.stringify(line)).not.toContain('SECRET')
+  expect(line).toMatchObject({
+    request: { method: 'GET' },
+    got: { statusCode: 402, body: data },
+    axios: { status: 402, data },
+    own,
+  })
+})
+
+it.each([
+  ['a request of got that has no response', Object.assign(new PassThrough(), { options: config })],
+  [
+    "a response of axios's fetch adapter",
+    { config: { headers: config.headers }, request: new Request('https://pay.example') },
+  ],
+])('both loggers hide the credentials of %s, which is not circular', async (_, field) => {
+  expect(JSON.stringify(field)).toContain('SECRET')
+  expect(JSON.stringify([await logged({ field }), loggedByDefault({ field })])).not.toContain('SECRET')
+})
+
+it('an error has the same fields beside and inside a circular field', async () => {
+  const error = likeAxios()
+  const job = { error, self: {} }
+  job.self = job
+  const line = await logged({ error, job })
+  for (const one of [line.error, line.job.error]) expect(one).toMatchObject({ status: 502, stack: error.stack })
+})
+
+it('keeps the metadata of an AWS error, and the details of an OutboxError without its item', async () => {
+  const $metadata = { requestId: 'r-1', httpStatusCode: 500, attempts: 3 }
+  const cause = new InternalServerError({ message: 'down', $metadata })
+  const details = { index: 0, table: 'orders', item: { card: 'SECRET' } }
+  const error = new OutboxError('CONDITION_FAILED', 'failed', { details, cause })
+  const line = await logged({ error, aws: cause, other: failure({ details: { card: 'SECRET' } }) })
+  expect(line).toMatchObject({
+    error: { details: { index: 0, table: 'orders' }, cause: { $metadata } },
+    aws: { $metadata },
+  })
+  expect(JSON.stringify(line)).not.toContain('SECRET')
+})
+
+const message = `POST ${url}&page=2 failed`
+const hidden = 'POST https://[hidden]@pay.example/v1?key=[hidden]&access_token=[hidden]&page=2 failed'
+
+it('both loggers hide the credentials in the message of an error', async () => {
+  expect((await logged(new Error(message))).error.message).toBe(hidden)
+  expect(loggedByDefault({ error: new Error(message) }).error.message).toBe(hidden)
+})
+
+it.each<[string, unknown, number]>([
+  ['an error', new Error(message), 1],
+  ['a cause', new Error('outer', { cause: new Error(message) }), 1],
+  ['a string', message, 1],
+  ['permanentError', permanentError(message), 1],
+  ['retryLater', retryLater({ reason: message, all: true }), 0],
+])('the credentials in a URL of %s are neither stored nor logged', async (_, thrown, deadLetters) => {
+  const handlers = [on('order.placed', 'ship', () => Promise.reject(thrown))]
+  const kit = createConsumerKit({ handlers, consumer: { logErrorMessages: true } })
+  await kit.send({ n: 1 })
+  await kit.drain()
+  const copies = kit.deadLetters()
+  const stored = [kit.row({ n: 1 }, 'ship'), ...copies]
+  expect(copies).toHaveLength(deadLetters)
+  for (const one of stored) expect(JSON.stringify(one)).toContain(hidden)
+  expect(JSON.stringify([stored, kit.lines])).not.toContain('SECRET')
 })

@@ -45,6 +45,12 @@ describe("the relay's batch sender", () => {
     expect(queue.concurrent()).toBe(10)
   })
 
+  it("hides the credentials in a URL of a publisher's reason", async () => {
+    const { queue, sendAll } = setUp()
+    queue.fails = () => 'POST /hook?token=abc: Timeout'
+    expect(await sendAll([message(0)])).toEqual([{ status: 'failed', reason: 'POST /hook?token=[hidden]: Timeout' }])
+  })
+
   it('keeps batches full when many groups each send one message at a time', async () => {
     const { queue, sender, clock } = setUp()
     const lane = async (group: string) => {
