@@ -58,8 +58,9 @@ type IfName<Name, Then, Else> = [Then, Else][Name extends string ? 0 : 1]
  * import { createOutbox, defineEvent } from 'dynamodb-outbox'
  * import { z } from 'zod'
  *
+ * const outbox = createOutbox() // once for each process
  * const OrderPlaced = defineEvent({ type: 'order.placed', schema: z.object({ total: z.number() }) })
- * await createOutbox().transact({ events: [OrderPlaced.create({ source: 'shop', data: { total: 20 } })] })
+ * await outbox.transact({ events: [OrderPlaced.create({ source: 'shop', key: 'placed/o-1', data: { total: 20 } })] })
  */
 export function defineEvent<
   Data = unknown,

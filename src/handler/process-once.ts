@@ -137,8 +137,9 @@ export type OnceOutcome<Result> =
  * @example
  * import { createLedger, processOnce } from 'dynamodb-outbox/consumer'
  *
+ * const ledger = createLedger() // once for each process
  * const options = { consumer: 'webhooks', handler: 'record-payment', eventId: 'evt-17' }
- * const { status } = await processOnce(createLedger(), options, (ctx) =>
+ * const { status } = await processOnce(ledger, options, (ctx) =>
  *   ctx.commit([{ Put: { TableName: 'payments', Item: { id: 'evt-17' } } }]),
  * )
  * export const mayAcknowledge = status === 'handled' || status === 'duplicate'

@@ -248,10 +248,13 @@ export type HandlerContext = {
    *
    * Pass plain values, as with `DynamoDBDocumentClient`. If you gave `createLedger` a `client`, pass AttributeValues.
    * Transaction conflicts are retried until shortly before the timeout. A new event that already exists with the same
-   * content is skipped. A handler can commit successfully only once, and calls must not overlap.
+   * content is skipped, but your items are still written. You can commit again after a failure. Only one commit can
+   * succeed, and calls must not overlap.
    *
    * Throws:
-   * - `CONDITION_FAILED` if one of your conditions fails. The handler may then commit again, or return.
+   * - `CONDITION_FAILED` if one of your conditions fails. If you catch it and return, the event counts as handled with
+   *   nothing written. That is right only if the failure is final, such as "already paid". After a lost race, such as
+   *   a changed version, sleep for a random time, read with `ConsistentRead`, and commit again. Rethrow after ten tries.
    * - `EVENT_CONFLICT` if a new event conflicts with one that already exists.
    * - `CLAIM_LOST`, `TRANSACTION_BUSY`, `UNAVAILABLE` or `OUTCOME_UNKNOWN` if the handler is not at fault. The event is
    *   then retried later, and no attempt is used up.

@@ -104,10 +104,14 @@ export type Outbox<Write = ClientWrite> = Committer & {
    * `EVENT_CONFLICT`, `CONDITION_FAILED`, `TRANSACTION_BUSY` and `UNAVAILABLE`, nothing was written. After
    * `OUTCOME_UNKNOWN`, it may have been.
    *
+   * It never joins a handler's transaction, so a retry of the handler repeats it. There, use `ctx.commit`, or give an
+   * event a `key` that is the same in every attempt.
+   *
    * @example
    * import { createOutbox } from 'dynamodb-outbox'
    *
-   * const { duplicate } = await createOutbox().transact({
+   * const outbox = createOutbox() // once for each process
+   * const { duplicate } = await outbox.transact({
    *   writes: [{ Put: { TableName: 'orders', Item: { id: 'o-1' } } }],
    *   // `key` makes a repeated call write nothing. `group` keeps one customer's events in order.
    *   events: [{ source: 'shop', type: 'order.placed', key: 'placed/o-1', group: 'c-7', data: {} }],
@@ -158,13 +162,15 @@ const TABLE = { option: 'tableName', example: 'outbox-table', synchronous: ['pul
  * environment variable `OUTBOX_TABLE` is not set yet, the outbox reads it on first use, and fails if it is still
  * missing.
  *
+ * Create it once, outside your function. Unless you pass a client, each outbox keeps its own connections open.
+ *
  * @example
  * import { createOutbox } from 'dynamodb-outbox'
  *
  * const outbox = createOutbox() // reads the table name from OUTBOX_TABLE
  * await outbox.transact({
  *   writes: [{ Put: { TableName: 'orders', Item: { id: 'o-1' } } }],
- *   events: [{ source: 'shop', type: 'order.placed', data: { orderId: 'o-1' } }],
+ *   events: [{ source: 'shop', type: 'order.placed', key: 'placed/o-1', data: { orderId: 'o-1' } }],
  * })
  */
 export function createOutbox(options: OutboxOptions & { readonly client: object }): Outbox<AttributeWrite> & Pulling

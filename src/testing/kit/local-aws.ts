@@ -124,8 +124,9 @@ const OPTIONS = {
  *
  * const aws = await startLocalAws()
  * Object.assign(process.env, aws.env)
+ * const outbox = createOutbox()
  * await aws.deliverTo({ name: 'shipping', handlers: [on('order.placed', 'ship', () => console.log('Shipped'))] })
- * await createOutbox().transact({ events: [{ source: 'shop', type: 'order.placed', data: {} }] })
+ * await outbox.transact({ events: [{ source: 'shop', type: 'order.placed', data: {} }] })
  * await aws.idle()
  * await aws.stop()
  */

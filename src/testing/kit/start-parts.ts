@@ -113,8 +113,9 @@ export type Starters = {
    *
    * const aws = await startLocalAws()
    * Object.assign(process.env, aws.env)
+   * const outbox = createOutbox()
    * await aws.deliverTo([{ type: 'order.placed', to: [{ kind: 'sns-topic', name: 'orders', body: 'data' }] }])
-   * await createOutbox().transact({ events: [{ source: 'shop', type: 'order.placed', data: { id: 'o-1' } }] })
+   * await outbox.transact({ events: [{ source: 'shop', type: 'order.placed', data: { id: 'o-1' } }] })
    * await aws.idle()
    * console.log(aws.sent('orders')) // [{ Message: '{"id":"o-1"}' }]
    * await aws.stop()

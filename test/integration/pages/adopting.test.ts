@@ -4,7 +4,7 @@ import { CreateQueueCommand } from '@aws-sdk/client-sqs'
 import { expect, it, onTestFinished } from 'vitest'
 import { createOutbox, isOutboxError } from '../../../src/index.ts'
 import { createSqsPublisher } from '../../../src/relay/index.ts'
-import { describeTestsOf, openPage, writePage } from './open-page.ts'
+import { describeTestsOf, openPage, repeat, writePage } from './open-page.ts'
 
 const PAGE = 'docs/start/adopting.md'
 
@@ -42,6 +42,13 @@ it.each([
   await import(join(folder, 'place-order.test.ts'))
   const { run } = await import(join(folder, 'runner.js'))
   await expect(run()).rejects.toThrow(failure)
+})
+
+it('the migrated producer writes one event, even if the call is repeated', async () => {
+  const { aws, open } = await openPage(PAGE, { orders: ['orderId'] })
+  const { placeOrder } = await open('place-order.ts')
+  await repeat(() => placeOrder({ orderId: 'o-1', customerId: 'c-1' }))
+  expect(await aws.events()).toHaveLength(1)
 })
 
 it('marshalled items are written only if the outbox has the client', async () => {

@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest'
 import { environmentOf } from '../cdk/kit.ts'
-import { openPage } from './open-page.ts'
+import { openPage, repeat } from './open-page.ts'
 import { expectShop, synthesizeApp } from './synthesize-app.ts'
 
 const PAGE = 'docs/start/get-started.md'
@@ -11,8 +11,8 @@ it('the sample app ships an order once even if the order is placed twice', async
   await aws.deliverTo((await open('ship-order.ts')).handler, (await open('send-mail.ts')).handler)
   const { handler: placeOrder } = await open('place-order.ts')
   const order = { orderId: 'order-1', customerId: 'customer-1', item: 'tea' }
-  expect(await placeOrder(order)).toMatchObject({ duplicate: false })
-  expect(await placeOrder(order)).toMatchObject({ duplicate: true })
+  const duplicates = await repeat(async () => (await placeOrder(order)).duplicate)
+  expect(duplicates.toSorted()).toEqual([false, true, true])
   await aws.idle()
   const items = await read('shop')
   expect(items).toHaveLength(2)

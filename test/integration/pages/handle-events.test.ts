@@ -1,14 +1,15 @@
 import { join } from 'node:path'
 import { DynamoDBDocumentClient } from '@aws-sdk/lib-dynamodb'
-import { expect, it, onTestFinished, vi } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { createConsumer, createLedger, on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { createSqsPublisher } from '../../../src/relay/index.ts'
 import { createConsumerKit } from '../../support/consumer-kit.ts'
 import { peakOf } from '../../support/starts.ts'
 import { upTo } from '../../support/up-to.ts'
-import { MINUTE, openWiredShop } from '../../support/wired-shop.ts'
+import { DAY, MINUTE, openWiredShop } from '../../support/wired-shop.ts'
 import { openPage, writePage } from './open-page.ts'
+import { failProvider, UNCERTAIN } from './provider-outage.ts'
 
 const PAGE = 'docs/guides/handle-events.md'
 
@@ -42,6 +43,55 @@ it("`ctx.commit` marshals a class instance with the options of the ledger's docu
   await createOutbox().transact({ events: [{ source: 'shop', type: 'order.placed', data: {} }] })
   await aws.idle()
   expect(await read('shipments')).toEqual([{ orderId: 'o-1', parcel: { grams: 200 } }])
+})
+
+it('a handler runs although an earlier handler of its event has thrown', async () => {
+  const shop = openWiredShop({ names: ['fraud', 'pay'], handler: { maxAttempts: 8 } })
+  shop.failOnly('fraud 1')
+  await shop.order([1])
+  expect(shop.done).toEqual(['pay 1'])
+})
+
+it('concurrent withdrawals neither overdraw a wallet nor create one, and each gets a result', async () => {
+  const { aws, open, put, read } = await openPage(PAGE, { wallets: ['walletId'] })
+  const { withdraw } = await open('withdraw.ts')
+  await put('wallets', { walletId: 'w', balance: 75 })
+  const wallets = [...Array(10).fill('w'), 'typo']
+  await Promise.all(wallets.map((walletId) => aws.runHandler(withdraw, { data: { walletId, cents: 10 } })))
+  expect(await read('wallets')).toEqual([{ walletId: 'w', balance: 5 }])
+  expect((await aws.events()).map(({ type }) => type).toSorted()).toEqual([
+    ...Array(7).fill('withdrawal.approved'),
+    ...Array(4).fill('withdrawal.declined'),
+  ])
+})
+
+it("the price sample keeps the product's other attributes", async () => {
+  const { aws, open, put, read } = await openPage(PAGE, { catalog: ['pk'] })
+  await put('catalog', { pk: 'tea', title: 'Sencha' })
+  await aws.runHandler((await open('update-price.ts')).updatePrice, { group: 'tea', data: 3 })
+  expect(await read('catalog')).toEqual([{ pk: 'tea', title: 'Sencha', price: 3 }])
+})
+
+describe.each(UNCERTAIN)('the payment sample, if each call ends in a %s,', (fault) => {
+  async function chargeDuring(outageMs: number) {
+    const { chargeCard } = await import(join(await writePage(PAGE), 'charge-card.ts'))
+    const shop = openWiredShop({ handlers: [chargeCard] })
+    const calls = failProvider(shop, fault, outageMs)
+    await shop.order([1])
+    await shop.run(2 * DAY)
+    return { calls, dead: await shop.listed() }
+  }
+
+  it.each([15, 65])('outlasts an outage of %i minutes', async (minutes) => {
+    const { calls, dead } = await chargeDuring(minutes * MINUTE)
+    expect([calls.filter(({ ok }) => ok).length, dead]).toEqual([1, []])
+  })
+
+  it('stops after about 70 minutes, long before a provider forgets the key', async () => {
+    const { calls, dead } = await chargeDuring(DAY)
+    expect([calls.length, dead.length]).toEqual([20, 1])
+    expect((calls.at(-1)?.at ?? 0) / MINUTE).toBeCloseTo(70, -1)
+  })
 })
 
 async function openWith(file: string, provider: (url: string, init: RequestInit) => Promise<Response>) {
@@ -102,7 +152,9 @@ it.each([
   await kit.send(...[1, 2, 3].map((n) => ({ group: 'tea', n, type: 'price.changed', data: n })))
   for (const price of expected) {
     await kit.drain()
-    expect(kit.committer.requests.at(-1)?.writes).toMatchObject([{ Put: { Item: { pk: 'tea', price } } }])
+    expect(kit.committer.requests.at(-1)?.writes).toMatchObject([
+      { Update: { Key: { pk: 'tea' }, ExpressionAttributeValues: { ':price': price } } },
+    ])
     await kit.redriveAll()
   }
 })

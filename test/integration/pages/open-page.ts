@@ -1,6 +1,7 @@
 import { mkdir, mkdtemp, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb'
+import { DynamoDBDocument } from '@aws-sdk/lib-dynamodb'
 import { marshall, unmarshall } from '@aws-sdk/util-dynamodb'
 import { afterAll, beforeAll, describe, expect, inject, onTestFinished, vi } from 'vitest'
 import { type LocalAwsOptions, startLocalAws } from '../../../src/testing/kit/local-aws.ts'
@@ -26,6 +27,21 @@ export async function writePage(page: string): Promise<string> {
   return folder
 }
 
+/** Calls a producer as a client that retries does: twice concurrently, and then once more. Returns the three results. */
+export async function repeat<Result>(call: () => Promise<Result>): Promise<Result[]> {
+  return [...(await Promise.all([call(), call()])), await call()]
+}
+
+/** Engines never return stale data. From now on, a sample's read without `ConsistentRead` sees an empty table. */
+function makeReadsStale(): void {
+  for (const method of ['get', 'query', 'scan'] as const) {
+    const read = DynamoDBDocument.prototype[method]
+    vi.spyOn(DynamoDBDocument.prototype, method).mockImplementation(async function (this: unknown, ...given) {
+      return given[0].ConsistentRead ? Reflect.apply(read, this, given) : {}
+    })
+  }
+}
+
 /**
  * Starts the local AWS emulation for the code samples of a documentation page. The returned `open` imports one sample
  * file.
@@ -45,6 +61,7 @@ export async function openPage(page: string, tables: NonNullable<LocalAwsOptions
     await aws.stop()
     expect(gaps).toEqual([])
   })
+  makeReadsStale()
   for (const [name, value] of Object.entries(aws.env)) vi.stubEnv(name, value)
   const folder = await writePage(page)
   return {

@@ -1,16 +1,19 @@
 import { expect, it, vi } from 'vitest'
 import { resourcesOf, textOf } from '../../support/cdk.ts'
-import { openPage } from './open-page.ts'
+import { DAY, MINUTE, openWiredShop } from '../../support/wired-shop.ts'
+import { openPage, repeat } from './open-page.ts'
+import { failProvider } from './provider-outage.ts'
 import { expectShop, synthesizeApp } from './synthesize-app.ts'
 
 const PAGE = 'README.md'
 
-it('the README sample saves an order and delivers its event to the handler', async () => {
+it('the README sample saves and ships an order once, even if the call is repeated', async () => {
   const { aws, open, read } = await openPage(PAGE, { orders: ['id'] })
   const log = vi.spyOn(console, 'log').mockReturnValue()
   const { handler, placeOrder } = await open('shop.ts')
   await aws.deliverTo(handler)
-  await placeOrder({ id: '17' })
+  await repeat(() => placeOrder({ id: '17' }))
+  await expect(placeOrder({ id: '17', item: 'tea' })).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
   await aws.idle()
   expect([await read('orders'), log.mock.calls]).toEqual([[{ id: '17' }], [['Shipped', { id: '17' }]]])
 })
@@ -20,13 +23,23 @@ it('the sample saves a payment only after the provider accepts the charge', asyn
   const { chargeCard } = await open('charge.ts')
   const answered = (status: number) => {
     vi.stubGlobal('fetch', async () => new Response('', { status }))
-    return aws.runHandler(chargeCard, { data: {} })
+    return aws.runHandler(chargeCard, { data: { id: '17' } })
   }
   await expect(answered(503)).rejects.toThrow()
   await expect(answered(500)).rejects.toThrow('answered 500')
   expect(await read('payments')).toEqual([])
   await answered(200)
-  expect(await read('payments')).toHaveLength(1)
+  expect(await read('payments')).toEqual([{ id: '17' }])
+  await expect(aws.runHandler(chargeCard, { data: {} })).rejects.toThrow('schema')
+})
+
+it('the sample retries a charge for about 70 minutes', async () => {
+  const { chargeCard } = await (await openPage(PAGE)).open('charge.ts')
+  const shop = openWiredShop({ handlers: [chargeCard] })
+  const calls = failProvider(shop, 502, DAY)
+  await shop.write({ data: { id: '17' } })
+  await shop.run(DAY)
+  expect((calls.at(-1)?.at ?? 0) / MINUTE).toBeCloseTo(70, -1)
 })
 
 it('the sample CDK app wires up the producer, the consumer and the alarm topic', async () => {

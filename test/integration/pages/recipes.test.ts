@@ -8,7 +8,7 @@ import { PutItemCommand, type TransactWriteItemsInput } from '@aws-sdk/client-dy
 import { DynamoDBDocument } from '@aws-sdk/lib-dynamodb'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
-import { type Handler, on } from '../../../src/consumer/index.ts'
+import { createConsumer, type Handler, on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { forget, redrive } from '../../../src/ops/index.ts'
@@ -20,14 +20,136 @@ import { orderedRow } from '../../support/outbox-rows.ts'
 import { createRelayWorld } from '../../support/relay-world.ts'
 import { deployedRoutes } from '../../support/routed-functions.ts'
 import { upTo } from '../../support/up-to.ts'
-import { asks, atEachRequest, followedBy, refused, type Trouble, unanswered } from '../../support/wire.ts'
+import {
+  asks,
+  atEachRequest,
+  createWire,
+  followedBy,
+  precededBy,
+  refused,
+  type Trouble,
+  unanswered,
+} from '../../support/wire.ts'
 import { ANN, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../support/wired-shop.ts'
-import { openPage, writePage } from './open-page.ts'
+import { openPage, repeat, writePage } from './open-page.ts'
+import { failProvider, UNCERTAIN } from './provider-outage.ts'
 
 const PAGE = 'docs/guides/recipes.md'
 
 /** Imports a fresh copy of a sample file, so that tests share no module state. */
 const load = async (file: string) => import(join(await writePage(PAGE), file))
+
+describe('the read-modify-write recipe', () => {
+  const commits = asks('TransactWriteItems', 'wallets')
+
+  async function openWallet() {
+    const page = await openPage(PAGE, { wallets: ['walletId'], entries: ['id'] })
+    const { aws } = page
+    const { bookEntry } = await page.open('book-entry.ts')
+    const wire = createWire()
+    const documentClient = nativeClient(wire.tap(aws.dynamo))
+    const outbox = createOutbox({ documentClient })
+    const attempts: number[] = []
+    await aws.deliverTo(
+      createConsumer({
+        name: 'wallets',
+        handlers: [{ ...bookEntry, backoff: { firstSeconds: 1, capSeconds: 1 } }],
+        ledger: createLedger({ documentClient }),
+        outbox,
+        around: (_, { attempt }, next) => {
+          attempts.push(attempt)
+          return next()
+        },
+      }),
+    )
+    const book = async (amounts: readonly number[]): Promise<void> => {
+      const events = amounts.map((cents) => ({
+        source: 'api',
+        type: 'entry.requested',
+        data: { walletId: 'w', cents },
+      }))
+      await outbox.transact({ events })
+      await aws.idle({ timeoutMs: 2 * MINUTE })
+    }
+    return { ...page, wire, book, attempts }
+  }
+
+  describe.each([2, 10, 50])('with %i writers of one item', (writers) => {
+    it.each(['exists', 'is missing', 'loses responses'])('books each entry once if the wallet %s', async (state) => {
+      const { put, read, wire, book } = await openWallet()
+      const owner = state === 'exists' ? { owner: 'ann' } : undefined
+      if (owner) await put('wallets', { walletId: 'w', balance: 0, ...owner })
+      // All writers have read the wallet before the first one commits.
+      const allHaveRead = Promise.withResolvers<void>()
+      let sent = 0
+      wire.always(commits, async (send, request) => {
+        const n = ++sent
+        if (n === writers) allHaveRead.resolve()
+        await allHaveRead.promise
+        return state === 'loses responses' && (n <= writers || n % 5 === 0) ? unanswered(send, request) : send()
+      })
+      await book(Array(writers).fill(1))
+      expect(await read('wallets')).toEqual([{ walletId: 'w', balance: writers, version: writers, ...owner }])
+      expect((await read('entries')).map(({ balance }) => balance).sort((a, b) => a - b)).toEqual(upTo(writers))
+    })
+  })
+
+  it('declines the debits that would overdraw the wallet', async () => {
+    const { read, book } = await openWallet()
+    await book([35])
+    await book(Array(5).fill(-10))
+    expect(await read('wallets')).toMatchObject([{ balance: 5 }])
+    expect((await read('entries')).filter(({ declined }) => declined)).toHaveLength(2)
+  })
+
+  it('books the entry in the next attempt after ten lost races', async () => {
+    const { put, read, wire, book, attempts } = await openWallet()
+    vi.spyOn(Math, 'random').mockReturnValue(0)
+    for (const n of upTo(10))
+      wire.once(
+        commits,
+        precededBy(() => put('wallets', { walletId: 'w', balance: n, version: n })),
+      )
+    await book([100])
+    expect([attempts, await read('wallets')]).toMatchObject([[1, 2], [{ balance: 110 }]])
+  })
+})
+
+describe('one service for an API and a handler', () => {
+  it('books a credit once, whether the API or the handler gets it first', async () => {
+    const { aws, open, read } = await openPage(PAGE, { wallets: ['walletId'], credits: ['creditId'] })
+    const { postCredit, creditRefund } = await open('credits.ts')
+    const credit = (creditId: string) => ({ creditId, walletId: 'w', cents: 100 })
+    const byApi = (id: string) => repeat(() => postCredit(credit(id)))
+    const byHandler = (id: string) => repeat(() => aws.runHandler(creditRefund, { data: credit(id) }))
+    for (const call of [byApi, byHandler]) await call('a')
+    for (const call of [byHandler, byApi]) await call('b')
+    await Promise.all([byApi('c'), byHandler('c')])
+    expect(await read('wallets')).toMatchObject([{ balance: 300 }])
+    expect(await aws.events()).toHaveLength(3)
+  })
+
+  it('writes one invoice if the handler fails after its call of the service', async () => {
+    const { aws, open, read } = await openPage(PAGE, { invoices: ['invoiceId'] })
+    const { billOrder, createInvoice } = await open('invoices.ts')
+    const attempts: number[] = []
+    await aws.deliverTo({
+      name: 'billing',
+      handlers: [{ ...billOrder, backoff: { firstSeconds: 0, capSeconds: 0 } }],
+      ignore: ['invoice.created'],
+      around: async (_, { attempt }, next) => {
+        await next()
+        if (attempts.push(attempt) === 1) throw new Error('a later step has failed')
+      },
+    })
+    await createOutbox().transact({ events: [{ source: 'shop', type: 'order.shipped', data: { orderId: 'o-1' } }] })
+    await repeat(() => createInvoice('request-1', 'o-2'))
+    await aws.idle()
+    expect(attempts).toEqual([1, 2])
+    expect((await read('invoices')).map(({ orderId }) => orderId).sort()).toEqual(['o-1', 'o-2'])
+    expect((await aws.events()).filter(({ type }) => type === 'invoice.created')).toHaveLength(2)
+  })
+})
 
 describe('the sharded counter recipe', () => {
   /**
@@ -179,6 +301,27 @@ describe('the recipe that combines many events into one API call', () => {
     expect(calls).toEqual([[1, 2], [3, 4], [1], [2]])
   })
 
+  it.each([
+    ['a retry', 1],
+    ['a redrive', 8],
+  ])('leaves the newest value in the index after %s', async (_, failures) => {
+    const indexed: unknown[] = []
+    const { shop, calls } = await openIndex(async (documents) => {
+      if (calls.length <= failures) return new Response('', { status: 500 })
+      indexed.push(...documents)
+      return new Response()
+    })
+    const { productChanged } = await load('update-index.ts')
+    for (const price of [1, 2]) {
+      await shop.write(productChanged({ id: 'tea', price }))
+      await shop.run()
+    }
+    await shop.run(HOUR)
+    await redrive(shop.direct, { ...ANN, select: { handler: 'c/update-index' } })
+    await shop.run(HOUR)
+    expect(indexed).toMatchObject([{ price: 1 }, { price: 2 }])
+  })
+
   it('makes one call per event if the events are in the same group', async () => {
     const { shop, calls, change } = await openIndex(accept)
     await change(upTo(3), 'catalog')
@@ -276,8 +419,8 @@ describe('the recipe for large payloads in S3 (claim check)', () => {
     expect(await aws.events()).toEqual([])
     s3.isDenied = false
 
-    expect(await saveScan('s-1', Buffer.from(scan))).toMatchObject({ duplicate: false })
-    expect(await saveScan('s-1', Buffer.from(scan))).toMatchObject({ duplicate: true })
+    const duplicates = await repeat(async () => (await saveScan('s-1', Buffer.from(scan))).duplicate)
+    expect(duplicates.toSorted()).toEqual([false, true, true])
     await expect(write({ Bucket: 'scans', Key: crypto.randomUUID() })).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
     await expect(saveScan('s-1', Buffer.from('other'))).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
 
@@ -340,31 +483,37 @@ describe('an event type that has no handler yet', () => {
   })
 })
 
-async function prepareWarehouse(status: number) {
+async function openWarehouse(fault: Parameters<typeof failProvider>[1], ms = Number.POSITIVE_INFINITY) {
   const { reserveStock } = await load('reserve-stock.ts')
-  const warehouse = vi.fn(async () => new Response('', { status }))
-  vi.stubGlobal('fetch', warehouse)
-  onTestFinished(() => void vi.unstubAllGlobals())
-  const open = async () => {
-    const shop = openWiredShop({ handler: { maxAttempts: reserveStock.maxAttempts }, ignore: ['reservation.failed'] })
-    shop.handle = ({ event, ctx }) => reserveStock.run(event, ctx)
-    await shop.write({ key: 'k' })
-    return shop
-  }
-  return { open, warehouse }
+  const shop = openWiredShop({ handlers: [reserveStock], ignore: ['reservation.failed'] })
+  await shop.write({ key: 'k' })
+  return Object.assign(shop, { calls: failProvider(shop, fault, ms) })
 }
 
 const failures = ({ outboxRows }: WiredShop) =>
   outboxRows.items().filter(({ type }) => type?.S === 'reservation.failed').length
 
-it.each([
-  ['emits no failure event if the warehouse API succeeds', 200, 1, 0],
-  ['emits `reservation.failed` if the warehouse API keeps failing', 500, 2, 1],
-])('the saga sample %s', async (_, status, calls, failed) => {
-  const { open, warehouse } = await prepareWarehouse(status)
-  const shop = await open()
-  await shop.run(HOUR)
-  expect([warehouse.mock.calls.length, failures(shop), await shop.listed()]).toEqual([calls, failed, []])
+it.each([...UNCERTAIN.flatMap((fault) => [[fault, 6] as const, [fault, 540] as const]), [429, 1800] as const])(
+  'the saga sample reserves the stock after a %s that lasts %i seconds',
+  async (fault, seconds) => {
+    const shop = await openWarehouse(fault, seconds * 1000)
+    await shop.run(HOUR)
+    expect([shop.calls.filter(({ ok }) => ok).length, failures(shop), await shop.listed()]).toEqual([1, 0, []])
+  },
+)
+
+it.each(UNCERTAIN)('the saga sample compensates after about ten minutes of a %s', async (fault) => {
+  const shop = await openWarehouse(fault)
+  await shop.run(10 * MINUTE)
+  expect(failures(shop)).toBe(0)
+  await shop.run(3 * MINUTE)
+  expect([failures(shop), await shop.listed()]).toEqual([1, []])
+})
+
+it('the saga sample compensates immediately after a definite rejection', async () => {
+  const shop = await openWarehouse(422)
+  await shop.run()
+  expect([shop.calls.length, failures(shop), await shop.listed()]).toEqual([1, 1, []])
 })
 
 it.each<[string, (shop: WiredShop) => Trouble]>([
@@ -372,9 +521,8 @@ it.each<[string, (shop: WiredShop) => Trouble]>([
   ['loses its response', () => unanswered],
   ['is followed by a crash', (shop) => followedBy(shop.crash)],
 ])('the saga sample emits `reservation.failed` exactly once, even if any single AWS request %s', async (_, trouble) => {
-  const { open } = await prepareWarehouse(500)
   await atEachRequest(
-    open,
+    () => openWarehouse(500),
     (shop) => shop.consumer,
     (shop) => shop.run(HOUR),
     async (shop, match, where) => {
@@ -419,4 +567,21 @@ it('the recipe for ReturnValues writes nothing if it loses 20 races', async () =
   })
   await expect(takeStock('tea', 1)).rejects.toThrow('Too many concurrent updates')
   expect([await read('stock'), await aws.events()]).toEqual([[{ sku: 'tea', available: 30 }], []])
+})
+
+it('the recipe for ReturnValues takes stock in each call, and its results stay in order after a retry', async () => {
+  const { aws, open, put } = await openPage(PAGE, { stock: ['sku'] })
+  await put('stock', { sku: 'tea', available: 3 })
+  const { takeStock } = await open('take-stock.ts')
+  await repeat(() => takeStock('tea', 1))
+  const seen: number[] = []
+  const note = on('stock.taken', 'note', ({ data }, { attempt }) => {
+    const { available } = data as { available: number }
+    if (available === 2 && attempt === 1) throw new Error('not now')
+    seen.push(available)
+  })
+  const shop = openWiredShop({ handlers: [note] })
+  for (const { type, group, data } of await aws.events()) await shop.write({ type, group, data })
+  await shop.run(HOUR)
+  expect(seen).toEqual([2, 1, 0])
 })

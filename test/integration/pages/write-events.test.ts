@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { z } from 'zod'
 import { createConsumer, on } from '../../../src/consumer/index.ts'
 import { defineEvent } from '../../../src/index.ts'
-import { openPage } from './open-page.ts'
+import { openPage, repeat } from './open-page.ts'
 
 /** Loads the page's code samples, and starts a consumer that records each event in `delivered`. */
 async function openNoting(tables: Readonly<Record<string, readonly string[]>>) {
@@ -20,13 +20,21 @@ it("the guide's samples deliver exactly one event for each successful write", as
   const { checkout } = await open('checkout.ts')
   const { payInvoice } = await open('pay-invoice.ts')
 
-  for (const _ of ['call', 'retry']) await placeOrder('o-1', 42)
-  await checkout('o-3', 7)
-  expect(await payInvoice('o-3')).toBe('paid')
+  await repeat(() => placeOrder('o-1', 42))
+  await repeat(() => checkout('o-3', 7))
+  expect(await repeat(() => payInvoice('o-3'))).toEqual(['paid', 'paid', 'paid'])
   await put('invoices', { orderId: 'o-4', canceled: true })
   expect(await payInvoice('o-4')).toBe('canceled')
   await aws.idle()
   expect(delivered.toSorted()).toEqual(['invoice.paid o-3', 'order.placed o-1', 'order.placed o-3'])
+})
+
+it('paying an unknown invoice writes nothing, and does not use up the key', async () => {
+  const { aws, open, put, read } = await openNoting({ invoices: ['orderId'] })
+  const { payInvoice } = await open('pay-invoice.ts')
+  expect([await payInvoice('typo'), await read('invoices'), await aws.events()]).toEqual(['not found', [], []])
+  await put('invoices', { orderId: 'typo' })
+  expect([await payInvoice('typo'), await read('invoices')]).toEqual(['paid', [{ orderId: 'typo', paid: true }]])
 })
 
 it('a Zod schema restores Date, BigInt and Buffer values for the handler', async () => {
