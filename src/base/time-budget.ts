@@ -2,8 +2,11 @@ import type { Clock } from './clock.ts'
 
 /** The timeout of one AWS call in milliseconds, including the SDK's own retries. */
 export const LONGEST_CALL_MS = 5_000
-/** A call that fails within this time has failed fast. Repeating it hardly delays a batch. */
-export const FAST_FAILURE_MS = 1_000
+/**
+ * A call that fails within this time has failed fast, so repeating it delays a batch only a little. Throttling must
+ * count as fast, and the SDK pauses for up to a second between a throttled call's two requests.
+ */
+export const FAST_FAILURE_MS = 1_500
 /**
  * The milliseconds reserved at the end of an invocation, for awaiting outstanding responses and marking rows as
  * relayed.

@@ -48,6 +48,8 @@ export type Breaker = {
   readonly state: () => BreakerState
   /** True while the breaker is open. With `eventClass`, true only if it stops that class. */
   readonly stops: (eventClass?: string) => boolean
+  /** Whether more requests in a row have failed fast than would open the breaker if their messages differed. */
+  readonly keepsFailing: () => boolean
   readonly fault: () => Fault
   /** How long the latest failure pauses the destination if the breaker is open. */
   readonly pauseMs: () => number
@@ -97,6 +99,7 @@ export function createBreaker({ now }: Pick<Clock, 'now'>, { probesEarly = false
   return {
     state,
     pauseMs,
+    keepsFailing: () => history.fault() === 'brief' && (streak?.requests ?? 0) > OPEN_AFTER,
     fault: history.fault,
     stops: (eventClass) => {
       if (streak === undefined || state() !== 'open') return false

@@ -8,7 +8,7 @@ const FORGET_MS = 60_000
 /**
  * How a destination has failed in the last minute.
  *
- * - `slow`: its latest failure was a timeout, or took over a second.
+ * - `slow`: its latest failure was a timeout, or took longer than `FAST_FAILURE_MS`.
  * - `brief`: it fails fast, and has done so for less than two minutes.
  * - `lasting`: it has failed for longer, either as a whole or for each class of events that fails.
  */

@@ -24,6 +24,9 @@ export async function receiveHints(run: RelayRun, bodies: readonly string[]): Pr
   for (const [pk, until] of run.hints.nearUntil) if (until <= run.clock.now()) run.hints.nearUntil.delete(pk)
   for (const [pk, at] of run.hints.failedAt) if (at < run.clock.now() - REMEMBER_MS) run.hints.failedAt.delete(pk)
   const { groups, timers, retries } = mergeHints(hints)
+  // One group cannot open a breaker, because it always fails with the same event. If each of its hand-overs tried that
+  // event three times, they would queue up, and delay the group at the healthy destinations.
+  if (groups.length > 0) for (const sender of run.senders) sender.giveUpEarly()
   // AWS does not say how it counts a batch whose messages come from different chains, so assume the longest.
   const hop = 1 + Math.max(STREAM_HOP, ...hints.map(({ retry }) => retry?.hop ?? 0))
   const sendTimersAndGroups = async (): Promise<void> => {

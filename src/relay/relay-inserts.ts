@@ -185,7 +185,9 @@ function unread(run: RelayRun, inserts: readonly InsertedRow[], error: unknown):
 function leave(run: RelayRun, insert: InsertedRow, obstacle: Obstacle): LeftRecord {
   const { key, reading } = insert
   const isTooOld = reading?.kind !== 'pending' || isNearlyDue(reading.row, run.clock.now())
-  return { insert, key, obstacle: obstacle === 'brief-fault' && isTooOld ? 'unsent' : obstacle }
+  // The retry of a group only hands it over.
+  const lacksQueue = insert.kind === 'group' && run.hints.handOver === undefined
+  return { insert, key, obstacle: obstacle === 'brief-fault' && (isTooOld || lacksQueue) ? 'unsent' : obstacle }
 }
 
 async function report(run: RelayRun, left: readonly LeftRecord[]): Promise<readonly string[]> {

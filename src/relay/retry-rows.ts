@@ -10,7 +10,6 @@ import { handOver } from './hints/send-hints.ts'
 import { readImages } from './read-images.ts'
 import { createRowPages } from './row-pages.ts'
 import type { RelayRun } from './run.ts'
-import { takeOver } from './take-over.ts'
 
 const CONCURRENT_GROUPS = 100
 
@@ -58,15 +57,16 @@ export async function retryRows(run: RelayRun, keys: readonly RetriedKey[], hop:
   await forEachConcurrently([...groups], CONCURRENT_GROUPS, ([pk, rows]) => retryGroup(run, pk, rows, hop))
 }
 
-/** Hands the group over, so that only one invocation sends it. Sends it here only if that is not possible. */
+/**
+ * Hands the group over, so that only one invocation sends it. If that fails, the group waits: a busy group has many
+ * retries at once, and each of them would send its whole backlog.
+ */
 async function retryGroup(run: RelayRun, pk: string, rows: readonly RetriedKey[], hop: number): Promise<void> {
   const sequences = rows.map(({ sk }) => Number(sk)).sort((a, b) => a - b)
   const until = Math.max(...rows.map((row) => row.until))
   const isLast = rows.some((row) => row.isLast)
-  if (await handOver(run, pk, sequences, { hop, until, isLast, sentAt: run.clock.now() })) return
-  const left = await takeOver({ ...run, sendsUntil: until }, pk, sequences)
-  if (left.length > 0) countIfLast(run, { isLast })
-  await run.marker.flush()
+  const isHandedOver = await handOver(run, pk, sequences, { hop, until, isLast, sentAt: run.clock.now() })
+  if (!isHandedOver) countIfLast(run, { isLast })
 }
 
 /** Whether breakers stop every destination that still needs the row. */

@@ -33,6 +33,8 @@ export type Sender = {
   readonly send: (message: OutgoingMessage, notAfter: number, eventClass?: string) => Promise<SendOutcome>
   /** True while the destination's circuit breaker is open. */
   readonly paused: () => boolean
+  /** From now on, tries each message only once while the destination keeps failing. */
+  readonly giveUpEarly: () => void
   /**
    * Whether the destination has accepted or permanently rejected any message in this invocation, which shows that it is
    * reachable.
@@ -77,6 +79,7 @@ export function createSender({ publisher, breaker, clock, budget, telemetry, log
   let inFlight = 0
   let scheduled = false
   let answered = false
+  let givesUpEarly = false
 
   const schedule = (): void => {
     if (!scheduled) void nextImmediate().then(flush)
@@ -134,7 +137,8 @@ export function createSender({ publisher, breaker, clock, budget, telemetry, log
     else logger.warn('destination keeps failing: paused', { ...fields, seconds: breaker.pauseMs() / 1000 })
   }
   const retry = async (failed: readonly QueuedMessage[]): Promise<void> => {
-    const again = breaker.stops() ? [] : failed.filter(({ failures }) => failures < SEND_TRIES)
+    const isFutile = breaker.stops() || (givesUpEarly && breaker.keepsFailing())
+    const again = isFutile ? [] : failed.filter(({ failures }) => failures < SEND_TRIES)
     giveUp(failed.filter((entry) => !again.includes(entry)))
     if (again.length === 0) return
     const tries = Math.max(...again.map(({ failures }) => failures))
@@ -156,6 +160,9 @@ export function createSender({ publisher, breaker, clock, budget, telemetry, log
   return {
     name: publisher.name,
     paused: breaker.stops,
+    giveUpEarly: () => {
+      givesUpEarly = true
+    },
     answered: () => answered,
     failures,
     facts: () => ({

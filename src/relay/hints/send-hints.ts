@@ -25,7 +25,7 @@ export const NEAR_MS = 70_000
  * every batch could have to wait for the send to time out.
  */
 const PAUSE_MS = 30_000
-/** Without a hand-over, the relay sends the group itself. But a timer or a row without a wake-up waits for the sweeper. */
+/** Without a hand-over, a stream invocation sends the group itself. But a timer or a retry needs its hint. */
 const PAUSE_AFTER_FAST_FAILURE_MS = { 'hand-over': PAUSE_MS, 'wake-up': 1_000, retry: 0 }
 /**
  * The maximum number of row keys in one of the delayed SQS messages that invoke the relay. With the longest
@@ -42,7 +42,7 @@ const LAST_SCHEDULING_HOP = 10
 
 /**
  * Asks another relay invocation to send these rows of a group, through the relay's SQS queue for busy groups. Returns
- * false if that was not possible, and the caller must then send the rows itself.
+ * false if that was not possible.
  */
 export async function handOver(
   run: HintingRun,

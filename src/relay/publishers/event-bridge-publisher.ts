@@ -64,7 +64,7 @@ const OPTIONS = {
  * import { EventBridgeClient } from '@aws-sdk/client-eventbridge'
  * import { createEventBridgePublisher } from 'dynamodb-outbox/event-bridge'
  *
- * const bus = createEventBridgePublisher({ client: new EventBridgeClient(), busName: 'shop' })
+ * const bus = createEventBridgePublisher({ client: new EventBridgeClient({ maxAttempts: 2 }), busName: 'shop' })
  * export const route = { source: 'shop', type: ['order.placed'], to: bus }
  */
 export function createEventBridgePublisher(options: EventBridgePublisherOptions): Publisher {

@@ -70,7 +70,8 @@ const OPTIONS = { client: true, queueUrl: true, name: true, body: true, attribut
  * import { createSqsPublisher } from 'dynamodb-outbox/relay'
  *
  * const queueUrl = 'https://sqs.us-east-1.amazonaws.com/111111111111/shipping.fifo'
- * export const route = { source: 'shop', to: createSqsPublisher({ client: new SQSClient(), queueUrl }) }
+ * const client = new SQSClient({ maxAttempts: 2 })
+ * export const route = { source: 'shop', to: createSqsPublisher({ client, queueUrl }) }
  */
 export function createSqsPublisher(options: SqsPublisherOptions): Publisher {
   checkOptions('createSqsPublisher', options, OPTIONS)

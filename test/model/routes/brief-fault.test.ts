@@ -84,6 +84,15 @@ it("retries do not pile up in front of a group's new events if each error takes 
   expect(otherSeconds).toBeLessThan(12)
 })
 
+it.each<[string, Partial<FaultPlan>]>([
+  ['do not exist', { handOvers: false }],
+  ['always fail', { refusesHandOvers: () => true }],
+  ['fail during the fault', { alsoFails: 'hand-overs' }],
+])('the retries of a busy group send no duplicates if hand-overs %s', async (_, more) => {
+  const plan = { seed, shape: 'busy groups', seconds: 25, rate: 20, code: 'InternalError', ...more } as const
+  expect(await playFault(plan)).toMatchObject(SOUND)
+})
+
 it('a healthy relay sends no hints', async () => {
   const result = await playFault({ seconds: 0, rate: 20, shape: 'quiet groups' })
   expect(result).toMatchObject({ ...SOUND, wakeUps: 0, handOvers: 0 })

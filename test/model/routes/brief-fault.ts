@@ -25,7 +25,7 @@ export type FaultPlan = RelaySetup & {
   readonly kinds?: readonly [Kind, Kind]
   /** Which events the other destination gets. With `own`, it gets every second one, and the first gets the rest. */
   readonly otherGets?: 'all' | 'own' | 'none'
-  readonly alsoFails?: 'other' | 'sqs'
+  readonly alsoFails?: 'other' | 'sqs' | 'hand-overs'
   /** How long a request to the failing destination takes, during the fault and outside it. */
   readonly errorMs?: number
   readonly successMs?: number
@@ -53,7 +53,8 @@ export async function playFault(plan: FaultPlan) {
     { type: 'placed', to: failing.named('failing') },
     { type: otherType, to: other.named('other') },
   ]
-  world.start(routes, { ...plan, isSqsDown: () => alsoFails === 'sqs' && isDown() })
+  const refusesHandOvers = (): boolean => alsoFails === 'hand-overs' && isDown()
+  world.start(routes, { refusesHandOvers, ...plan, isSqsDown: () => alsoFails === 'sqs' && isDown() })
 
   // Lambda reads a shard about four times a second.
   const perBatch = Math.ceil(rate / 4)

@@ -12,6 +12,8 @@ export type RelaySetup = {
   readonly wakeUps?: boolean
   /** Whether SQS neither accepts nor delivers hints at the moment. */
   readonly isSqsDown?: () => boolean
+  /** Whether the hand-over queue alone refuses messages at the moment. */
+  readonly refusesHandOvers?: () => boolean
   /** The longest time for which a mapping gathers messages. The longer, the more batches are mixed. Default: 100. */
   readonly gatherMs?: number
   /** The limit of each queue's mapping. With one, hand-overs come ten at a time. */
@@ -85,7 +87,8 @@ export function createRelayFunction(clock: Clock) {
     const toWakeUps = connect(10, setup)
     const request = async (queue: 'handOvers' | 'wakeUps'): Promise<void> => {
       await clock.sleep(10)
-      if (setup.isSqsDown?.()) throw Object.assign(new Error('SQS is down'), { name: 'InternalError' })
+      const isDown = setup.isSqsDown?.() || (queue === 'handOvers' && setup.refusesHandOvers?.())
+      if (isDown) throw Object.assign(new Error('SQS is down'), { name: 'InternalError' })
       counts[queue] += 1
     }
     const hintsOf = (sender: { readonly hop: number }): HintQueues => {

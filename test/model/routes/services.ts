@@ -3,6 +3,7 @@ import { createPublisher, createSqsPublisher, type Publisher } from '../../../sr
 import { createEventBridgePublisher } from '../../../src/relay/publishers/event-bridge-publisher.ts'
 import { createEventBridgeV2Publisher } from '../../../src/relay/publishers/event-bridge-v2-publisher.ts'
 import { createSnsPublisher } from '../../../src/relay/publishers/sns-publisher.ts'
+import { retryThrottled } from '../../support/sdk-retry.ts'
 
 export type Kind = 'queue' | 'topic' | 'bus' | 'bus-v2' | 'webhook'
 
@@ -65,7 +66,7 @@ export function createService(kind: Kind, resource: string, clock: Clock): Servi
       Entries: codes.map((ErrorCode) => (ErrorCode === undefined ? { EventId: 'e' } : { ErrorCode })),
     }
   }
-  const client = { send } as never
+  const client = { send: (command: Command) => retryThrottled(clock, () => send(command)) } as never
   const account = 'us-east-1:111111111111'
   const publishers: Record<Kind, Service['named']> = {
     queue: (name) => createSqsPublisher({ client, name, queueUrl: `http://127.0.0.1/111111111111/${resource}.fifo` }),

@@ -6,14 +6,14 @@ import { createRelayWorld } from '../../support/relay-world.ts'
 type Message = { readonly body: string; readonly delaySeconds?: number }
 
 /** A failing queue beside an idle one. */
-function setUp() {
+function setUp({ hasHandOvers = true } = {}) {
   const wakeUps: Message[] = []
   const handOvers: Message[] = []
   const sqs = { before: async (_: Message): Promise<unknown> => undefined }
   const into = (queue: Message[]) => (message: Message) => sqs.before(message).then(() => queue.push(message))
   let other!: FakeQueue
   const world = createRelayWorld({
-    hints: { wakeUp: into(wakeUps), handOver: into(handOvers) },
+    hints: { wakeUp: into(wakeUps), ...(hasHandOvers && { handOver: into(handOvers) }) },
     routes: (queue, clock) => {
       other = createFakeQueue('idle', clock)
       return [{ to: queue }, { type: 'idle', to: other }]
@@ -72,14 +72,25 @@ describe('after a fast failure, the relay', () => {
     expect(wakeUps).toEqual([])
   })
 
-  it.each([
-    ['without a group', unorderedRow('a')],
-    ['in a group that cannot be handed over', orderedRow('g', 1)],
-  ])('does not send a row %s if reading it has taken until the next retry is near', async (_, row) => {
-    const { relay, relayRecords, wakeUps, store, queue, clock, recover, sqs } = setUp()
-    await relay([row])
+  it('counts a group as left to the sweeper if its last retry cannot hand it over', async () => {
+    const { relay, relayRecords, wakeUps, counts, recover, sqs } = setUp()
+    await relay([orderedRow('g', 1)])
     await recover()
     sqs.before = refuse
+    for (const message of wakeUps) await relayRecords([message])
+    expect(counts.get('leftToSweeper')).toBe(1)
+  })
+
+  it('schedules no retry of a group if there is no hand-over queue', async () => {
+    const { relay, wakeUps } = setUp({ hasHandOvers: false })
+    expect(await relay([orderedRow('g', 1)])).toHaveLength(1)
+    expect(wakeUps).toEqual([])
+  })
+
+  it('does not send a row if reading it has taken until the next retry is near', async () => {
+    const { relay, relayRecords, wakeUps, store, queue, clock, recover } = setUp()
+    await relay([unorderedRow('a')])
+    await recover()
     const { readRows } = store
     vi.spyOn(store, 'readRows').mockImplementationOnce((...args) => clock.sleep(3000).then(() => readRows(...args)))
     await relayRecords(wakeUps.slice(0, 1))
@@ -175,7 +186,7 @@ describe('after a fast failure, the relay', () => {
     expect(queue.accepted).toEqual([])
   })
 
-  it('hands a group over, and sends it itself only if that fails', async () => {
+  it('hands a group over, and does not send it itself if that fails', async () => {
     const { relay, relayRecords, wakeUps, handOvers, queue, recover, sqs } = setUp()
     await relay([1, 2, 3].map((n) => orderedRow('g', n)))
     await recover()
@@ -183,6 +194,8 @@ describe('after a fast failure, the relay', () => {
     expect([handOvers.length, queue.accepted]).toEqual([1, []])
     sqs.before = refuse
     await relayRecords(wakeUps.slice(1, 2))
+    expect(queue.accepted).toEqual([])
+    await relayRecords(handOvers)
     expect(arrivals(queue, 'shop/g')).toEqual([1, 2, 3])
   })
 
@@ -222,7 +235,7 @@ describe('after a fast failure, the relay', () => {
 })
 
 it.each([
-  ['a slow error', 1500, 'destination keeps failing: paused'],
+  ['a slow error', 1600, 'destination keeps failing: paused'],
   ['a hang', 60_000, 'destination does not answer: paused for 30 seconds'],
 ])('after %s, the relay pauses for 30 seconds, and leaves the rows to the sweeper', async (_, ms, message) => {
   const { relay, wakeUps, queue, clock, log, counts } = setUp()
