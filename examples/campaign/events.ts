@@ -4,4 +4,7 @@ import * as z from 'zod'
 const campaign = z.object({ campaignId: z.string(), subject: z.string() })
 
 export const CampaignStarted = defineEvent({ type: 'campaign.started', schema: campaign })
-export const MailRequested = defineEvent({ type: 'mail.requested', schema: campaign.extend({ to: z.string() }) })
+export const MailRequested = defineEvent({
+  type: 'mail.requested',
+  schema: campaign.extend({ recipientId: z.string(), to: z.string() }),
+})

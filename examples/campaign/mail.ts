@@ -6,8 +6,9 @@ import { CampaignStarted, MailRequested } from './events.ts'
 const db = DynamoDBDocument.from(new DynamoDBClient())
 const TableName = process.env.CAMPAIGNS_TABLE
 
-const putMail = (campaignId: string, to: string, state: 'queued' | 'sent') => ({
-  Put: { TableName, Item: { pk: `mails/${campaignId}`, sk: to, state } },
+// Keyed by the recipient's id, because two recipients can share an address, and a transaction cannot write an item twice.
+const putMail = (campaignId: string, recipientId: string, state: 'queued' | 'sent') => ({
+  Put: { TableName, Item: { pk: `mails/${campaignId}`, sk: recipientId, state } },
 })
 
 export const fanOut = on(
@@ -24,11 +25,15 @@ export const fanOut = on(
       Limit: 40,
     })
     await ctx.commit(
-      Items.map(({ email }) => putMail(data.campaignId, email, 'queued')),
+      Items.map(({ sk }) => putMail(data.campaignId, sk, 'queued')),
       {
         // The key finds one recipient's mail. Commands print it, so it has an id and no address.
         events: Items.map(({ sk, email }) =>
-          MailRequested.create({ source: 'mail', key: `${data.campaignId}/${sk}`, data: { ...data, to: email } }),
+          MailRequested.create({
+            source: 'mail',
+            key: `${data.campaignId}/${sk}`,
+            data: { ...data, recipientId: sk, to: email },
+          }),
         ),
         next: LastEvaluatedKey,
       },
@@ -50,7 +55,7 @@ export const send = on(
     // The limit counts starts. A slow network can still bring calls closer together.
     if (response.status === 429) throw retryLater({ seconds: response.headers.get('Retry-After') })
     if (!response.ok) throw new Error(`The provider answered ${response.status}`)
-    await ctx.commit([putMail(data.campaignId, data.to, 'sent')])
+    await ctx.commit([putMail(data.campaignId, data.recipientId, 'sent')])
   },
   // A tenth below the provider's quota of 50.
   { timeoutSeconds: 3, rateLimit: { runs: 45, perSeconds: 1 } },

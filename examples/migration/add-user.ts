@@ -11,6 +11,6 @@ const outbox = createOutbox({ client: new DynamoDBClient() })
 export async function handler(user: { userId: string }) {
   await outbox.transact({
     writes: [{ Put: { TableName: process.env.APP_TABLE, Item: { pk: { S: `user/${user.userId}` } } } }],
-    events: [{ source: 'app.users', type: 'User Added', data: user }],
+    events: [{ source: 'app.users', type: 'User Added', key: `added/${user.userId}`, data: user }],
   })
 }

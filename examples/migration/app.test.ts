@@ -25,7 +25,7 @@ test('the queue gets the same message as before', async () => {
 })
 
 test('the topic gets the same message as before', async () => {
-  await createTask.handler({ taskId: 't-1', tenantId: 'blue', priority: 5 })
+  for (const _ of ['call', 'retry']) await createTask.handler({ taskId: 't-1', tenantId: 'blue', priority: 5 })
   await aws.idle()
 
   assert.deepEqual(aws.sent('tasks'), [
@@ -41,7 +41,7 @@ test('the topic gets the same message as before', async () => {
 })
 
 test('the bus gets the same event as before', async () => {
-  await addUser.handler({ userId: 'u-1' })
+  for (const _ of ['call', 'retry']) await addUser.handler({ userId: 'u-1' })
   await aws.idle()
 
   const entries = aws.sent('users').map(({ Source, DetailType, Detail }) => ({ Source, DetailType, Detail }))

@@ -17,6 +17,6 @@ export async function handler({ priority, ...task }: { taskId: string; tenantId:
   const headers = { title: 'New task', priority: String(priority) }
   await outbox.transact({
     writes: [{ Put: { TableName: process.env.APP_TABLE, Item: { pk: `task/${task.taskId}`, ...task } } }],
-    events: [{ source: 'tasks', type: 'task.created', data: task, headers }],
+    events: [{ source: 'tasks', type: 'task.created', key: `created/${task.taskId}`, data: task, headers }],
   })
 }

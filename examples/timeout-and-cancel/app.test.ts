@@ -34,3 +34,13 @@ test('an order is canceled if it is not paid in 30 minutes', async () => {
   await aws.skipToNextEvent()
   assert.equal(await isCanceled('extended'), true)
 })
+
+test('a timer that has already fired does not cancel an extended order, or create a deleted one', async () => {
+  await placeOrder.handler({ orderId: 'late', item: 'tea' })
+  await extendDeadline.handler({ orderId: 'late', minutes: 600 })
+
+  for (const orderId of ['late', 'deleted']) {
+    await aws.runHandler(cancelOrder.cancelOrder, { data: { orderId } })
+    assert.equal(await isCanceled(orderId), false)
+  }
+})

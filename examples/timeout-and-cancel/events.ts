@@ -1,4 +1,7 @@
 import { defineEvent } from 'dynamodb-outbox'
 import * as z from 'zod'
 
-export const OrderUnpaid = defineEvent({ type: 'order.unpaid', schema: z.object({ orderId: z.string() }) })
+export const OrderUnpaid = defineEvent({
+  type: 'order.unpaid',
+  schema: z.object({ orderId: z.string(), extendedTo: z.number().optional() }),
+})

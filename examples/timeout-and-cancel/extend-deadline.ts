@@ -3,18 +3,23 @@ import { OrderUnpaid } from './events.ts'
 
 const outbox = createOutbox()
 
+/**
+ * Moves the deadline to `minutes` from now. The last call wins, so a repeated call moves it again. Throws
+ * `CONDITION_FAILED` if the order is unknown, paid or canceled.
+ */
 export async function handler({ orderId, minutes }: { orderId: string; minutes: number }) {
-  const deadline = { timer: `unpaid/${orderId}`, deliverAt: Date.now() + minutes * 60_000 }
+  const extendedTo = Date.now() + minutes * 60_000
+  const deadline = { timer: `unpaid/${orderId}`, deliverAt: extendedTo }
   const extend = {
     TableName: process.env.SHOP_TABLE,
     Key: { pk: orderId },
-    UpdateExpression: 'ADD requestedExtensions :one',
+    UpdateExpression: 'SET extendedTo = :extendedTo',
     ConditionExpression: 'attribute_exists(pk) AND attribute_not_exists(paid) AND attribute_not_exists(canceled)',
-    ExpressionAttributeValues: { ':one': 1 },
+    ExpressionAttributeValues: { ':extendedTo': extendedTo },
   }
-  const { events } = await outbox.transact({
+  await outbox.transact({
     writes: [{ Update: extend }],
-    events: [OrderUnpaid.create({ source: 'shop', data: { orderId }, ...deadline })],
+    events: [OrderUnpaid.create({ source: 'shop', data: { orderId, extendedTo }, ...deadline })],
   })
-  return events[0]?.previous === 'canceled' ? 'extended' : 'too late'
+  return 'extended'
 }

@@ -37,7 +37,7 @@ export function createPayOrder({ outbox, shopTable, now }: Payments & { readonly
   }
 }
 
-/** Cancels an order, unless it was paid in the meantime. */
+/** Cancels an order, unless it was paid or deleted in the meantime. */
 export function createCancelUnpaid({ shopTable, now }: Payments) {
   return async ({ data: { orderId } }: Event<{ orderId: string }>, ctx: HandlerContext): Promise<void> => {
     const cancel = {
@@ -45,7 +45,7 @@ export function createCancelUnpaid({ shopTable, now }: Payments) {
         TableName: shopTable,
         Key: { pk: `ORDER#${orderId}` },
         UpdateExpression: 'SET canceled = :now',
-        ConditionExpression: 'attribute_not_exists(paid)',
+        ConditionExpression: 'attribute_exists(pk) AND attribute_not_exists(paid)',
         ExpressionAttributeValues: { ':now': now() },
       },
     }
