@@ -10,7 +10,7 @@ import { type CancelState, cancelStateOf } from '../cancel-row.ts'
 import { checkActionCount, checkTransaction } from '../check-transaction.ts'
 import type { CommitOutcome, CommitRequest, Session } from '../commit.ts'
 import { afterFailure, type Failed, giveUp, type Resend } from '../failures/after-failure.ts'
-import { classifyError } from '../failures/classify-error.ts'
+import { classifyError, type SendFailure } from '../failures/classify-error.ts'
 import { createDoubt, type Doubt } from '../failures/doubt.ts'
 import { explainRefusal } from '../failures/explain-refusal.ts'
 import { resendReplaced } from '../failures/replaced-requests.ts'
@@ -186,6 +186,14 @@ function inClientForm({ kind }: Session, { writes }: CommitRequest, attempt: Wri
   return [...writes, ...(kind === 'client' ? own.map(marshalAction) : (own as readonly ClientWrite[]))]
 }
 
+/** How a failed read is retried. `aborted` means that the transactional read of a timer has conflicted with a write. */
+const READ_PACES: Partial<Record<SendFailure['kind'], Resend['pace']>> = {
+  aborted: 'busy',
+  busy: 'refused',
+  refused: 'refused',
+  unanswered: 'refused',
+}
+
 /**
  * Reads the current sequence numbers and timers, and plans the call's outbox actions. The new numbers are optimistic:
  * if another producer takes them first, the conditional writes fail.
@@ -208,11 +216,10 @@ async function plan(
   } catch (error) {
     if (isOutboxError(error)) throw error
     const { kind, name: reason } = classifyError(error, 0)
-    // The transactional read of a timer conflicted with another transaction's write, so back off and retry.
-    if (kind === 'aborted' && (await wait('busy'))) return plan(deps, call, findings, wait, token)
+    // The SDK also throws a `TimeoutError` for a connection that is dropped in the middle of any response.
+    const pace = reason === 'TimeoutError' ? 'refused' : READ_PACES[kind]
+    if (pace !== undefined && (await wait(pace))) return plan(deps, call, findings, wait, token)
     if (kind === 'busy' || kind === 'aborted') return { status: 'busy', reason, cause: error }
-    // Retry after a `TimeoutError`, which the SDK also throws for a dropped connection.
-    if (reason === 'TimeoutError' && (await wait('refused'))) return plan(deps, call, findings, wait, token)
     const advice = await explainRefusal(error, { session, tables: [call.tableName] })
     return { status: 'unavailable', reason, advice, cause: error }
   }
@@ -297,7 +304,7 @@ function marshalWrite(session: Session, write: ClientWrite, n: number): Attribut
  * - `unanswered`: no response. The retries span at least 6.5 s, because DynamoDB completes a stalled transaction when a
  * retry arrives at least 5 s after the first request. They all use the same `ClientRequestToken`, which is valid for 10
  * minutes.
- * - `refused`: the connection failed, or was dropped during a read. The retries take about 1 s in total.
+ * - `refused`: the connection failed, or a read had a transient error. The retries take about 1 s in total.
  */
 export const MAX_TRIES: Readonly<Record<Resend['pace'], number>> = { busy: 25, unanswered: 8, refused: 4 }
 
