@@ -9,7 +9,13 @@ import { readByLongId } from './long-id.ts'
 import { pageLimitReason } from './pages/pages.ts'
 import { isTurnLost, scheduleRecheck } from './rate-limit.ts'
 import { outageBackoff } from './result/handler-outage.ts'
-import { dropLetter, releaseUnchecked, releaseUnusedClaim, waitForLedger } from './result/ledger-writes.ts'
+import {
+  dropLetter,
+  releaseFailedClaim,
+  releaseUnchecked,
+  releaseUnusedClaim,
+  waitForLedger,
+} from './result/ledger-writes.ts'
 import { readTombstoneBeforeRun } from './result/tombstone.ts'
 import { backoffStep } from './result/waits.ts'
 import { deadLetterJob } from './task/jobs.ts'
@@ -62,6 +68,8 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
     early?.tombstone ?? readTombstoneBeforeRun(dependencies, task, id),
     refreshed,
   ])
+  // The consumer withdraws an early claim itself.
+  if (claimed.status === 'unavailable' && early === undefined) await releaseFailedClaim(dependencies, task, claimed)
   if (claimed.status !== 'claimed') return notClaimed(dependencies, task, claimed)
   const { claim, takenOver } = claimed
   if (takenOver !== undefined) telemetry.count('takenOver')
@@ -156,15 +164,7 @@ async function notClaimed(
     case 'exhausted':
       if (outcome.crashed || outcome.exhausted.status === 'alone') telemetry.count('crashed')
       return outcome
-    case 'unavailable': {
-      const { claim, reason } = outcome
-      // DynamoDB may have written the claim although we got no response. Usually we let its lease expire, but two cases
-      // need an explicit release:
-      // - The event is being retried in isolation after a crash. An expired lease would count as another crash.
-      // - The caller is `createClaimer`, whose user retries immediately and would find the event locked.
-      if (claim !== undefined && (claim.status === 'alone' || task.job.kind === 'own-loop'))
-        await releaseUnusedClaim(dependencies, task, claim, reason)
+    case 'unavailable':
       return waitForLedger(dependencies, task, outcome)
-    }
   }
 }

@@ -3,12 +3,13 @@ import { jitter, waitSeconds } from '../../base/backoff.ts'
 import { failureReason } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
 import { WAITS_BECAUSE } from '../../base/stored-texts.ts'
+import { LONGEST_CALL_MS } from '../../base/time-budget.ts'
 import type { Claim, Exhausted } from '../../ledger/claim/decide-claim.ts'
 import { deniedCommitOf } from '../../ledger/format/denied-commit.ts'
 import type { LedgerKey } from '../../ledger/format/ledger-row.ts'
 import { committedBy, isDead, isDone, nextTry } from '../../ledger/format/state.ts'
-import type { LedgerWriteOutcome } from '../../ledger/ledger.ts'
-import { type Unavailable, unavailable } from '../../ledger/store/unavailable.ts'
+import type { ClaimOutcome, LedgerWriteOutcome } from '../../ledger/ledger.ts'
+import { isInDoubt, type Unavailable, unavailable } from '../../ledger/store/unavailable.ts'
 import type { AttemptDependencies, Retry, Task, TaskOutcome } from '../task/task.ts'
 import { backoffStep, dueAfterOutage } from './waits.ts'
 
@@ -42,9 +43,35 @@ export async function releaseUnusedClaim(
   claim: Claim,
   reason: string,
 ): Promise<void> {
-  const { ledger, clock } = dependencies
-  const kept = deniedCommitOf(claim.row) ?? reason
-  await retryUntilDeadline(dependencies, time.deadline, () => ledger.release(claim, { due: clock.now(), reason: kept }))
+  await retryUntilDeadline(dependencies, time.deadline, () => releaseOnce(dependencies, claim, reason))
+}
+
+function releaseOnce(
+  { ledger, clock }: AttemptDependencies,
+  claim: Claim,
+  reason: string,
+): Promise<LedgerWriteOutcome> {
+  return ledger.release(claim, { due: clock.now(), reason: deniedCommitOf(claim.row) ?? reason })
+}
+
+/**
+ * Releases a claim whose request has failed. DynamoDB may still have applied it, which would lock the event until the
+ * lease expires. That is only a delay, so one try is enough. Two cases are worth retries until the deadline:
+ *
+ * - The event is being retried in isolation after a crash. An expired lease would count as another crash.
+ * - The caller is `createClaimer`, whose user retries immediately and would find the event locked.
+ */
+export async function releaseFailedClaim(
+  dependencies: AttemptDependencies,
+  task: Task,
+  failure: Extract<ClaimOutcome, Unavailable>,
+): Promise<void> {
+  const { claim, reason } = failure
+  if (claim === undefined) return
+  if (claim.status === 'alone' || task.job.kind === 'own-loop')
+    return releaseUnusedClaim(dependencies, task, claim, reason)
+  const hasTime = dependencies.clock.now() + LONGEST_CALL_MS < task.time.deadline
+  if (hasTime && isInDoubt(failure)) await releaseOnce(dependencies, claim, reason)
 }
 
 /**

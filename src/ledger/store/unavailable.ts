@@ -20,6 +20,14 @@ export function unavailable(error: unknown): Unavailable {
   return { status: 'unavailable', reason: errorName(error), ...omitUndefined({ action: deniedAction(error) }) }
 }
 
+/** `Error` is the name of Node's network errors. After `RowNotRead`, the unread row may be the write's own first try. */
+const IN_DOUBT = /Timeout|^(Error|AbortError|InternalServerError|ServiceUnavailable|NoAnswer|RowNotRead)$/
+
+/** Whether a failed write may have been applied. It was not if DynamoDB has throttled or denied it, for example. */
+export function isInDoubt({ reason }: Unavailable): boolean {
+  return IN_DOUBT.test(reason)
+}
+
 /** Whether IAM denied the request, in which case retrying does not help. */
 export function wasDenied({ reason }: Unavailable): boolean {
   return reason.startsWith('AccessDenied')
