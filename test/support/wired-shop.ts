@@ -40,7 +40,11 @@ type Deployment = Partial<ConsumerOptions> & {
   readonly each?: Readonly<Record<string, Partial<ConsumerOptions>>>
 }
 
-type Options = Deployment & { readonly consumers?: readonly string[]; readonly fifo?: boolean }
+type Options = Deployment & {
+  readonly consumers?: readonly string[]
+  readonly fifo?: boolean
+  readonly visibilitySeconds?: number
+}
 
 /** One run of a handler. */
 export type Run = { readonly handler: string; readonly event: Event; readonly ctx: HandlerContext }
@@ -65,7 +69,12 @@ export type WiredShop = ReturnType<typeof openWiredShop>
  * An outbox with the real relay and the consumer `c`, all in memory and in virtual time. The requests of relay, consumer
  * and operator go through wires, where a test adds its troubles. Handlers fail until `fix` is called.
  */
-export function openWiredShop({ consumers: names = ['c'], fifo = true, ...firstDeployment }: Options = {}) {
+export function openWiredShop({
+  consumers: names = ['c'],
+  fifo = true,
+  visibilitySeconds = 1800,
+  ...firstDeployment
+}: Options = {}) {
   const time = skippingClock(createManualClock())
   const skip = (ms: number): void => time.skipTo(time.now() + Math.ceil(ms))
   const skipping: Clock = { ...time, sleep: async (ms) => skip(ms) }
@@ -85,7 +94,7 @@ export function openWiredShop({ consumers: names = ['c'], fifo = true, ...firstD
   const parts = names.map((name) => {
     const create = (queueName: string, retention = 1_209_600) =>
       service.queues.create(fifo ? `${queueName}.fifo` : queueName, {
-        VisibilityTimeout: '1800',
+        VisibilityTimeout: String(visibilitySeconds),
         MessageRetentionPeriod: String(retention),
       })
     const [queue, deadLetters] = [create(name, firstDeployment.retentionSeconds), create(`${name}-dead`)]

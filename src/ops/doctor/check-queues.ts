@@ -10,7 +10,9 @@ const MAX_RECEIVES = 1000
  * consumer. With a lower value, a day of throttling could move healthy messages to the DLQ.
  */
 const FEW_RECEIVES = 100
-const SHORTEST_VISIBILITY_SECONDS = 1800
+const DEFAULT_VISIBILITY_SECONDS = 1800
+/** With `MAX_RECEIVES`, a message still waits over three days for a function that cannot start. */
+const SHORTEST_VISIBILITY_SECONDS = 300
 const DAY_SECONDS = 86_400
 const LEDGER_DAYS = 30
 
@@ -66,14 +68,18 @@ function checkThroughput(queue: QueueFacts): readonly Finding[] {
   ]
 }
 
-function checkVisibility({ handler }: ConsumerFacts, { url, visibilitySeconds }: QueueFacts): readonly Finding[] {
-  const needed = Math.max(6 * (handler?.timeoutSeconds ?? 0), SHORTEST_VISIBILITY_SECONDS)
-  if (visibilitySeconds >= needed) return []
+function checkVisibility({ handler }: ConsumerFacts, queue: QueueFacts): readonly Finding[] {
+  const { url, visibilitySeconds, redrive } = queue
+  const sixTimeouts = 6 * (handler?.timeoutSeconds ?? 0)
+  const needed = Math.max(sixTimeouts, DEFAULT_VISIBILITY_SECONDS)
+  const isLongEnough = visibilitySeconds >= Math.max(sixTimeouts, SHORTEST_VISIBILITY_SECONDS)
+  if (visibilitySeconds >= needed || (isLongEnough && (redrive?.maxReceiveCount ?? 0) >= MAX_RECEIVES)) return []
   const tooShort = visibilitySeconds < (handler?.timeoutSeconds ?? 0)
-  const but =
+  const comparison =
     handler === undefined
       ? `, which is less than the recommended ${needed} s`
       : `, and the function may run for ${handler.timeoutSeconds} s`
+  const but = isLongEnough ? `, which needs a maxReceiveCount of ${MAX_RECEIVES}` : comparison
   return [
     queueFinding(url, {
       severity: tooShort ? 'error' : 'warning',

@@ -289,6 +289,34 @@ describe('the `doctor` command', () => {
     expect(checkDeployment({ ...sound, ...generous })).toEqual([])
   })
 
+  it.each([
+    [300, 30, 1000, undefined],
+    [300, 50, 1000, undefined],
+    [360, 60, 1000, undefined],
+    [1800, 30, 100, undefined],
+    [299, 30, 1000, '1800'],
+    [300, 51, 1000, '1800'],
+    [300, 30, 100, '1800'],
+    [1799, 30, 999, '1800'],
+    [1800, 900, 1000, '5400'],
+  ])(
+    'for a visibility timeout of %d s, a function timeout of %d s and %d receives, offers the fix %s',
+    (visibilitySeconds, timeoutSeconds, maxReceiveCount, VisibilityTimeout) => {
+      const handler = sound.consumers[0]?.handler
+      const shop = withShop({
+        handler: handler && { ...handler, timeoutSeconds },
+        queue: queue('shop.fifo', { visibilitySeconds, redrive: { ...redrive, maxReceiveCount } }),
+      })
+      const expected = VisibilityTimeout === undefined ? [] : [{ fix: { attributes: { VisibilityTimeout } } }]
+      expect(checkDeployment({ ...sound, ...shop })).toMatchObject(expected)
+    },
+  )
+
+  it('names maxReceiveCount if only that makes a visibility timeout too short', () => {
+    const facts = withQueue({ visibilitySeconds: 900, redrive: { ...redrive, maxReceiveCount: 100 } })
+    expect(findingOf(facts).text).toContain('900 s, which needs a maxReceiveCount of 1000')
+  })
+
   it('names no function timeout if the function is unknown', () => {
     const short = queue('shop.fifo', { redrive, visibilitySeconds: 30 })
     const findings = checkDeployment({ ...sound, ...withShop({ handler: undefined, queue: short }) })
