@@ -119,9 +119,10 @@ export class OutboxError extends Error {
  * @example
  * import { createOutbox, isOutboxError } from 'dynamodb-outbox'
  *
+ * const outbox = createOutbox() // once for each process
  * const Put = { TableName: 'users', Item: { id: 'u-1' }, ConditionExpression: 'attribute_not_exists(id)' }
  * try {
- *   await createOutbox().transact({ writes: [{ Put }], events: [{ source: 'users', type: 'user.created', data: {} }] })
+ *   await outbox.transact({ writes: [{ Put }], events: [{ source: 'users', type: 'user.created', data: {} }] })
  * } catch (error) {
  *   if (!isOutboxError(error, 'CONDITION_FAILED')) throw error
  *   console.log('The user already exists, so no event was written')

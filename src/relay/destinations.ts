@@ -119,8 +119,9 @@ const OPTIONS = { name: true, maxBytes: true, send: true } satisfies Record<keyo
  *
  * export const webhook = createPublisher({
  *   name: 'webhook',
- *   send: async ({ body }, signal) => {
- *     const response = await fetch('https://api.example.com/events', { method: 'POST', body, signal })
+ *   send: async ({ body, deduplicationId }, signal) => {
+ *     const headers = { 'Idempotency-Key': deduplicationId } // an event can be sent twice
+ *     const response = await fetch('https://api.example.com/events', { method: 'POST', headers, body, signal })
  *     if (!response.ok) throw new Error(`The webhook responded with ${response.status}`)
  *     return { status: 'accepted' }
  *   },

@@ -92,7 +92,7 @@ const PERMANENT =
  * @example
  * import { createClaimer } from 'dynamodb-outbox/worker'
  *
- * declare function upload(data: unknown): Promise<void>
+ * declare function upload(data: unknown): Promise<void> // must be idempotent: a crash repeats it
  * const claimer = createClaimer({ consumer: 'export', handler: 'upload', source: 'shop' })
  * for (const { event, acknowledge, fail } of await claimer.claim({ limit: 10 })) {
  *   await upload(event.data).then(

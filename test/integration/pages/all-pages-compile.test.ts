@@ -1,4 +1,5 @@
 import { execFile } from 'node:child_process'
+import { globSync } from 'node:fs'
 import { glob, mkdir, mkdtemp, readFile, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { beforeAll, expect, inject, it } from 'vitest'
@@ -39,6 +40,13 @@ it('all TypeScript samples in the documentation compile unmodified', () => {
 it('every @example in a doc comment compiles', () => {
   expect(examples).toBeGreaterThan(30)
   expect(errors.filter((error) => error.startsWith('doc-comments/'))).toEqual([])
+})
+
+it('no sample creates an outbox or a ledger for a single call, which would leave a connection open', async () => {
+  const perCall = /createOutbox\([^)]*\)\s*\.|processOnce\(createLedger/
+  const files = globSync('**/*.{ts,mts}', { cwd: folder })
+  expect(files.length).toBeGreaterThan(examples)
+  for (const file of files) expect(await readFile(join(folder, file), 'utf8'), file).not.toMatch(perCall)
 })
 
 it.each([...PAGES])("every sample file in %s is used by that page's test", async (page, text) => {

@@ -36,7 +36,10 @@ export async function repeat<Result>(call: () => Promise<Result>): Promise<Resul
 function makeReadsStale(): void {
   for (const method of ['get', 'query', 'scan'] as const) {
     const read = DynamoDBDocument.prototype[method]
-    vi.spyOn(DynamoDBDocument.prototype, method).mockImplementation(async function (this: unknown, ...given) {
+    vi.spyOn(DynamoDBDocument.prototype, method).mockImplementation(async function (
+      this: unknown,
+      ...given: [{ ConsistentRead?: boolean | undefined }, ...unknown[]]
+    ) {
       return given[0].ConsistentRead ? Reflect.apply(read, this, given) : {}
     })
   }

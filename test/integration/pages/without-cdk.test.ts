@@ -6,7 +6,7 @@ import { withoutFunction } from '../../../src/cli/template/own-functions.ts'
 import { ensureTemplates } from '../../support/cdk.ts'
 import { readBlocks } from '../../support/pages.ts'
 import { environmentOf, relayMay } from '../cdk/kit.ts'
-import { openPage, writePage } from './open-page.ts'
+import { openPage, repeat, writePage } from './open-page.ts'
 import { synthesizeApp } from './synthesize-app.ts'
 
 const PAGE = 'docs/guides/without-cdk.md'
@@ -23,7 +23,8 @@ it('the sample consumer saves a shipment for a placed order', async () => {
 it('the sample routes send a placed order to the topic', async () => {
   const { aws, open } = await openPage(PAGE)
   await aws.deliverTo(JSON.parse(await readFile(join(await writePage(PAGE), 'routes.json'), 'utf8')))
-  await (await open('src/place-order.ts')).handler({ orderId: 'o-1' })
+  const { handler } = await open('src/place-order.ts')
+  await repeat(() => handler({ orderId: 'o-1' }))
   await aws.idle()
   const MessageAttributes = { event: { DataType: 'String', StringValue: 'order.placed' } }
   expect(aws.sent('orders')).toEqual([{ Message: 'o-1', MessageAttributes }])
