@@ -272,7 +272,7 @@ function unhandledType(type: string): Gap {
 }
 
 function transactInHandler({ caller, types }: KnownTransact): Gap {
-  const text = `${caller} calls \`transact\` or \`collect\`, and has no \`emits\`. Deployed, that call fails for lack of OUTBOX_TABLE and permissions, unless the function is a producer, or another of its handlers has \`emits\`. A retry of the handler can also write its events twice. Give the handler the option \`emits: [${types.map(quote).join(', ')}]\`, and write with \`ctx.commit\`.`
+  const text = `${caller} calls \`transact\` or \`collect\`, and has no \`emits\`. Deployed, that call fails for lack of OUTBOX_TABLE and permissions, unless the function is a producer, or another of its handlers has \`emits\`. Give the handler the option \`emits: [${types.map(quote).join(', ')}]\`.`
   return { id: 'transact-in-handler', level: 'warning', text }
 }
 

@@ -2,6 +2,7 @@ import { permanentError } from '../base/errors.ts'
 import { causeOf } from '../event/cause.ts'
 import { sha256 } from '../event/event.ts'
 import { cursorOf } from '../ledger/format/state.ts'
+import { watchHandler } from '../outbox/transact/local-watch.ts'
 import { createCommitContext } from './commit/commit-context.ts'
 import { PRINT_HOOKS } from './define/printed-context.ts'
 import { parseCursor } from './pages/cursor.ts'
@@ -27,7 +28,7 @@ export async function callHandler(
   attempt: Attempt,
   job: HandlerJob,
 ): Promise<HandlerEnd> {
-  const { clock, ledger, lambdaContext } = dependencies
+  const { clock, ledger, lambdaContext, report } = dependencies
   const { claim, logger, knownAs, arrival, time } = attempt
   const limit = job.timeoutSeconds === undefined ? undefined : startTimeLimit(clock, job.timeoutSeconds, time)
   const commits = createCommitContext(dependencies, attempt, limit)
@@ -63,7 +64,8 @@ export async function callHandler(
   })
   const begun = clock.now()
   const hadNeighbors = trackConcurrentHandlers(dependencies.memory)
-  const running = run()
+  const onRepeatable = report && ((table: string): void => report({ handler: job.name, repeatableIn: table }))
+  const running = watchHandler(job.name, run, onRepeatable)()
   let thrown = await (limit === undefined ? running : Promise.race([running, limit.ignored(commits.running)]))
   if (thrown === 'ignored') {
     logger.error(IGNORES, {})
@@ -74,7 +76,7 @@ export async function callHandler(
   const wasAlone = !hadNeighbors() || claim.status === 'alone'
   limit?.stop()
   unwatch?.()
-  dependencies.report?.({ id: claim.id, handler: claim.name, ms: clock.now() - begun })
+  report?.({ id: claim.id, handler: claim.name, ms: clock.now() - begun })
   if (clock.now() > begun) attempt.onTimeUsed?.()
   return {
     commit: await commits.end(),

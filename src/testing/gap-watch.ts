@@ -2,6 +2,7 @@ import { type ConsumerOutline, emittedTypes, outlineOf } from '../deployment/dec
 import { type Facts, findGaps, type KnownTable, type OwnParts } from '../deployment/gaps.ts'
 import type { Handler } from '../handler/define/handler.ts'
 import type { Committed, Reporter } from '../handler/task/local-report.ts'
+import { repeatableWarning } from '../outbox/transact/local-watch.ts'
 
 /**
  * Observes an app under the `dev` command or the test kit, and warns about misconfigurations ("gaps") that would only
@@ -45,11 +46,12 @@ export function createGapWatch(tool: 'dev' | 'kit', say: (line: string) => void)
   const transacting = new Set<string>()
   let known: readonly ConsumerOutline[] = []
 
+  const sayOnce = (text: string): void => {
+    if (!said.has(text)) say(text)
+    said.add(text)
+  }
   const check = (facts: Omit<Facts, 'tool'>): void => {
-    for (const { text } of findGaps({ tool, ...facts })) {
-      if (!said.has(text)) say(text)
-      said.add(text)
-    }
+    for (const { text } of findGaps({ tool, ...facts })) sayOnce(text)
   }
   /** Adds `names` to the set stored under `key`, up to `MAX_NAMES`, and returns the whole set in insertion order. */
   const collect = (key: readonly unknown[], names: readonly string[]): string[] => {
@@ -119,6 +121,7 @@ export function createGapWatch(tool: 'dev' | 'kit', say: (line: string) => void)
         if ('droppedResponse' in report) check({ droppedResponses: [report.consumer] })
         if ('transacts' in report)
           checkTransact(outlines.get(report.consumer), `A handler of ${report.consumer}`, report.transacts)
+        if ('repeatableIn' in report) sayOnce(repeatableWarning(report.handler, report.repeatableIn))
         const outline = 'sent' in report && outlines.get(report.handler.split('/')[0])
         if (!outline) return
         checkEvents(outline, report.handler, report.sent)
@@ -126,12 +129,13 @@ export function createGapWatch(tool: 'dev' | 'kit', say: (line: string) => void)
       }
     },
     reporterOf: (handler) => (report) => {
-      if (!('sent' in report || 'transacts' in report)) return
+      if (!('sent' in report || 'transacts' in report || 'repeatableIn' in report)) return
       const alone = outlineOf({ name: '', handlers: [handler] })
       const isSame = (other: object): boolean => JSON.stringify(other) === JSON.stringify(alone.handlers[0])
       const owner = known.find(({ handlers }) => handlers.some(isSame))
       const name = owner ? `${owner.name}/${handler.name}` : handler.name
       if ('sent' in report) checkEvents(owner ?? alone, name, report.sent)
+      else if ('repeatableIn' in report) sayOnce(repeatableWarning(name, report.repeatableIn))
       else checkTransact(owner ?? alone, name, report.transacts)
     },
   }

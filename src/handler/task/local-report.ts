@@ -48,6 +48,8 @@ export type Report =
   | { readonly consumer: string; readonly droppedResponse: true }
   /** A handler has called `transact` or `collect`, with events of these types. */
   | { readonly consumer: string; readonly transacts: readonly string[] }
+  /** A retry of the handler would write such a call to this outbox table again. */
+  | { readonly handler: string; readonly repeatableIn: string }
 
 export type Reporter = (report: Report) => void
 

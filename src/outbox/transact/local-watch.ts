@@ -18,7 +18,14 @@ type TableWatch = {
   hasWarned: boolean
 }
 
-type Watches = { readonly tables: Map<string, TableWatch>; readonly scope: AsyncLocalStorage<OnTransact> }
+type OnRepeatable = (tableName: string) => void
+
+type Watches = {
+  readonly tables: Map<string, TableWatch>
+  readonly scope: AsyncLocalStorage<OnTransact>
+  /** Added on first use, because an older copy of this package may have created this object. */
+  handlers?: { readonly scope: AsyncLocalStorage<OnRepeatable>; readonly warnings: Set<string> }
+}
 
 /** The state is global, because an app and the test kit can load different copies of this package. */
 const WATCHES = Symbol.for('dynamodb-outbox.local-watches')
@@ -33,11 +40,39 @@ function watches(): Watches {
 
 /** Tells `onTransact` the event types of each `transact` that `work` calls, directly or indirectly, until it ends. */
 export function watchCallsIn<Result>(work: () => Promise<Result>, onTransact: OnTransact | undefined): Promise<Result> {
-  if (onTransact === undefined) return work()
-  let listener: OnTransact | undefined = onTransact
-  const result = watches().scope.run((types) => listener?.(types), work)
+  return onTransact === undefined ? work() : listenDuring(work, watches().scope, onTransact)
+}
+
+/**
+ * Wraps a handler's run, to tell `onRepeatable` of each `transact` that a retry would write again. Workers and
+ * `processOnce` have no such listener, so their warning is printed here. On AWS, this returns `run` itself.
+ */
+export function watchHandler<Result>(
+  handler: string,
+  run: () => Promise<Result>,
+  onRepeatable: OnRepeatable | undefined,
+): () => Promise<Result> {
+  if (!isLocal() && !shared[WATCHES]?.tables.size) return run
+  const local = watches()
+  local.handlers ??= { scope: new AsyncLocalStorage(), warnings: new Set() }
+  const { scope, warnings } = local.handlers
+  const warnOnce: OnRepeatable = (tableName) => {
+    const warning = repeatableWarning(handler, tableName)
+    if (!warnings.has(warning)) console.warn(warning)
+    warnings.add(warning)
+  }
+  return () => listenDuring(run, scope, onRepeatable ?? warnOnce)
+}
+
+function listenDuring<Result, Value>(
+  work: () => Promise<Result>,
+  scope: AsyncLocalStorage<(value: Value) => void>,
+  listener: (value: Value) => void,
+): Promise<Result> {
+  let isRunning = true
+  const result = scope.run((value) => isRunning && listener(value), work)
   return result.finally(() => {
-    listener = undefined
+    isRunning = false
   })
 }
 
@@ -49,7 +84,7 @@ export function watchKeysOf(tableName: string): () => void {
 
 type Commit = (request: CommitRequest) => Promise<CommitOutcome>
 
-/** Adds both watches to the commits of `transact`. They do nothing on AWS. */
+/** Adds the watches to the commits of `transact`. They do nothing on AWS. */
 export function withLocalWatch(tableName: string, commit: Commit): Commit {
   if (isLocal() && !watches().tables.has(tableName)) watchKeysOf(tableName)
   return (request) => {
@@ -59,6 +94,10 @@ export function withLocalWatch(tableName: string, commit: Commit): Commit {
     local.scope.getStore()?.(events.map((event) => event?.type).filter((type) => typeof type === 'string'))
     const table = local.tables.get(tableName)
     const hasKey = events.some((event) => event?.key !== undefined)
+    // A named timer replaces itself, and one duplicate key cancels the whole call. A condition on a write is no proof:
+    // it passes again if the retry makes a new id.
+    const addsEvent = events.some((event) => event?.key === undefined && event?.timer === undefined)
+    if (addsEvent && (!hasKey || request.onExisting === 'commit')) local.handlers?.scope.getStore()?.(tableName)
     return table !== undefined && !table.hasWarned && hasKey ? compareWrites(table, request, commit) : commit(request)
   }
 }
@@ -112,3 +151,6 @@ async function compareWrites(table: TableWatch, request: CommitRequest, commit: 
 
 const skippedWrites = (type: string): string =>
   `Two calls had the same \`key\` for an event ${inspect(type)}, but different writes. The later call was a duplicate, so its writes were skipped too. Deployed, a key lasts for days. Unless that call was a retry, give each change its own key, or pass \`onExisting: 'commit'\`.`
+
+export const repeatableWarning = (handler: string, tableName: string): string =>
+  `${handler} writes an event without a \`key\` to ${tableName} with \`transact\` or \`collect\`, which never join the handler's transaction. Deployed, a retry of the handler can write that call's items and events twice. Pass them to \`ctx.commit\` instead. Or give one event of the call a key made from \`ctx.idempotencyKey\`, keep its group and data the same in each attempt, and do not pass \`onExisting: 'commit'\`. See "One service for an API and a handler" in docs/guides/recipes.md.`

@@ -118,5 +118,6 @@ it('`dev` warns of a dropped response, of transact in a handler, and of writes t
     expect.stringContaining('A handler of loans calls `transact`'),
     expect.stringContaining('The function of loans does not return'),
     expect.stringContaining('but different writes'),
+    expect.stringMatching(/^loans\/\w+ writes an event without a `key`/),
   ])
 })

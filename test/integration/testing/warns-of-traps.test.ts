@@ -1,7 +1,8 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { type Consumer, createConsumer, on } from '../../../src/consumer/index.ts'
+import { type Consumer, createConsumer, createLedger, on, processOnce } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { startLocalAws, waitFor } from '../../../src/testing/index.ts'
+import { runWorker } from '../../../src/worker/index.ts'
 import { gapsIn } from '../../support/gaps.ts'
 
 async function start({ setsVariables = true } = {}) {
@@ -77,9 +78,9 @@ describe('a wrapper around a consumer', () => {
   })
 })
 
-describe('a handler that calls transact', () => {
-  const ship = on('placed', 'ship', async () => void (await createOutbox().transact({ events: [event('shipped')] })))
-  const bill = on('paid', 'bill', async () => void (await createOutbox().collect((tx) => tx.enqueue(event('billed')))))
+describe('a handler without `emits` that calls transact', () => {
+  const ship = on('placed', 'ship', ({ id }) => createOutbox().transact({ events: [event('shipped', `s/${id}`)] }))
+  const bill = on('paid', 'bill', ({ id }) => createOutbox().collect((tx) => tx.enqueue(event('billed', `b/${id}`))))
   const ignore = ['shipped', 'billed']
 
   it('gets one warning for its consumer, and runs as before', async () => {
@@ -89,9 +90,7 @@ describe('a handler that calls transact', () => {
     await publish('placed', 'paid')
     await aws.runHandler(bill, { data: {} })
     expect(said()).toEqual([
-      expect.stringMatching(
-        /^A handler of shipping .*unless the function is a producer.*`emits: \['shipped'\]`.*`ctx\.commit`/,
-      ),
+      expect.stringMatching(/^A handler of shipping .*unless the function is a producer.*`emits: \['shipped'\]`\.$/),
     ])
     expect(await aws.events()).toHaveLength(7)
   })
@@ -123,6 +122,79 @@ describe('a handler that calls transact', () => {
     await aws.deliverTo({ name: 'shipping', handlers: [ship, on('paid', 'bill', () => {}, { emits: [] })], ignore })
     await publish('placed')
     await aws.runHandler(ship, { data: {} })
+    expect(said()).toEqual([])
+  })
+})
+
+describe('a call of transact that a retry of its handler would write again', () => {
+  const twice = (handler: string) =>
+    expect.stringMatching(`^${handler} writes an event without .* twice.*ctx.commit.*ctx.idempotencyKey`)
+  const invoice = () => createOutbox().collect((tx) => tx.enqueue(event('billed')))
+  const emits = ['billed']
+  const [plain, keyed] = [event('billed'), event('billed', 'k')]
+  const timer = { ...plain, timer: 'due', deliverAt: Date.now() + 3_600_000 }
+  const guarded = { Put: { ...put({ id: '1' }).Put, ConditionExpression: 'attribute_not_exists(id)' } }
+
+  it.each([
+    ['no key', true, { events: [plain] }],
+    ['only a group', true, { events: [{ ...plain, group: 'g' }] }],
+    ['only a condition', true, { writes: [guarded], events: [plain] }],
+    ['a timer beside an event without a key', true, { events: [timer, plain] }],
+    ['one key that does not cancel the call', true, { events: [keyed, plain], onExisting: 'commit' }],
+    ['one key that cancels the call', false, { events: [keyed, plain] }],
+    ['a key or timer in each event', false, { events: [keyed, timer], onExisting: 'commit' }],
+    ['only a timer', false, { events: [timer] }],
+    ['no event', false, { cancels: [{ source: 'shop', timer: 'due' }] }],
+  ] as const)('with %s gets a warning in spite of `emits`: %s', async (_, warns, call) => {
+    const { aws, said } = await start()
+    const bill = on('placed', 'bill', () => createOutbox().transact(call), { emits })
+    await aws.runHandler(bill, { data: {} })
+    expect(said()).toEqual(warns ? [twice('bill')] : [])
+  })
+
+  it('gets one warning for each handler, and still writes', async () => {
+    const { aws, publish, said } = await start()
+    const bill = on('placed', 'bill', invoice, { emits })
+    const sound = on('placed', 'sound', (_, { commit }) => commit([], { events: [plain] }), { emits })
+    await aws.deliverTo(
+      { name: 'a', handlers: [bill, sound, on('placed', 'tax', invoice)], ignore: emits },
+      createConsumer({ name: 'b', handlers: [bill] }),
+    )
+    await publish('placed', 'placed')
+    await aws.runHandler(bill, { data: {} })
+    expect(said().sort()).toEqual(['a/bill', 'a/tax', 'b/bill'].map(twice))
+    expect(await aws.events()).toHaveLength(11)
+  })
+
+  it("gets one warning for each table in processOnce, also without the kit's variables", async () => {
+    const { aws, said } = await start({ setsVariables: false })
+    await using other = await startLocalAws()
+    const ledger = createLedger({ client: aws.dynamo, tableName: aws.ledgerTable })
+    for (const [n, { dynamo, outboxTable }] of [aws, aws, other].entries())
+      await processOnce(ledger, { consumer: 'hooks', handler: 'bill', eventId: `e${n}` }, () =>
+        createOutbox({ client: dynamo, tableName: outboxTable }).transact({ events: [plain] }),
+      )
+    expect(said()).toEqual([twice('hooks/bill'), twice('hooks/bill')])
+  })
+
+  it('gets the warning in a worker', async () => {
+    const { said } = await start()
+    await createOutbox({ delivery: 'worker' }).transact({ events: [event('placed')] })
+    const stop = new AbortController()
+    const bill = on('placed', 'bill', () => invoice().finally(() => stop.abort()))
+    await runWorker({ name: 'jobs', source: 'shop', handlers: [bill], signal: stop.signal })
+    expect(said()).toEqual([twice('jobs/bill')])
+  })
+
+  it('is not confused with a producer that writes while a handler runs', async () => {
+    const { aws, said } = await start()
+    const started = Promise.withResolvers<void>()
+    const produced = started.promise.then(invoice)
+    const wait = on('placed', 'wait', async () => {
+      started.resolve()
+      await produced
+    })
+    await aws.runHandler(wait, { data: {} })
     expect(said()).toEqual([])
   })
 })
