@@ -104,6 +104,13 @@ function warmUp(alarm: Alarm, evaluationPeriods: number): void {
   resource.warmUpConfiguration = { warmUpPeriodDurationInMinutes: START_MINUTES + evaluationPeriods * periodMinutes }
 }
 
+type DeadLetterSpec = Pick<AlarmSpec, 'meaning' | 'next'> & {
+  readonly added: IMetric
+  readonly there: IMetric
+  /** A sentence that applies only to the alarm on `added`. */
+  readonly addedNote?: string
+}
+
 /**
  * Defines two alarms on dead letters. One watches their total number (the metric `there`), and stays in the ALARM state
  * until all are resolved. CloudWatch notifies only on a state change, so nobody would hear of further dead letters
@@ -111,7 +118,7 @@ function warmUp(alarm: Alarm, evaluationPeriods: number): void {
  */
 export function deadLetterAlarms(
   id: 'DeadLetters' | 'DeadRows',
-  { added, there, meaning, next }: { added: IMetric; there: IMetric; meaning: string; next: string },
+  { added, there, meaning, addedNote, next }: DeadLetterSpec,
 ): readonly AlarmSpec[] {
   return [
     {
@@ -121,7 +128,7 @@ export function deadLetterAlarms(
       // The alarm returns to OK after an hour (12 periods of 5 minutes) without a new dead letter.
       datapoints: [1, 12],
       missing: TreatMissingData.NOT_BREACHING,
-      meaning,
+      meaning: addedNote === undefined ? meaning : `${meaning} ${addedNote}`,
       next,
     },
     {

@@ -57,7 +57,8 @@ export function outboxAlarms(watched: WatchedOutbox, options: OutboxAlarmOptions
       added: outbox.metric('deadRows'),
       there: outbox.metricDead({ period: QUARTER }),
       meaning:
-        'A destination has refused events because of their content, no route has matched them for an hour, or a worker has given them up. They are dead in the outbox table, with the reason. Fix the cause, then redrive them.',
+        'A destination rejected events because of their content, no route has matched them for an hour, or a handler failed in a worker. They are dead letters in the outbox table, with the reason. Fix the cause, then redrive them.',
+      addedNote: 'This alarm covers a worker only if its telemetry publishes the metric RowsDeadLettered.',
       next: 'dynamodb-outbox dead-letters --handler relay --handler worker',
     }),
     {
@@ -93,7 +94,7 @@ function verifierAlarms({ outbox, relay }: WatchedOutbox, { handler, schedule }:
       // the lost events are repaired. The `VerifierLate` alarm reports that case.
       missing: TreatMissingData.IGNORE,
       meaning:
-        'Events have not reached a handler that owes them, or the verifier could not check a consumer. You can repair a loss until its row expires.',
+        'Events have not reached a subscribed handler, or the verifier could not check a consumer. You can repair a loss until its row expires.',
       next: 'dynamodb-outbox status; dynamodb-outbox verify',
     },
     {
@@ -104,7 +105,7 @@ function verifierAlarms({ outbox, relay }: WatchedOutbox, { handler, schedule }:
       datapoints: [2, 2],
       missing: TreatMissingData.BREACHING,
       meaning:
-        'The verifier has had no whole pass for two days, or no successful run for two hours. You are not told about lost events.',
+        'The verifier has not completed a scan for two days, or has had no successful run for two hours. You are not told about lost events.',
       next: `dynamodb-outbox status; aws scheduler get-schedule --name ${schedule.scheduleName} --query State; ${tailLogs(handler)}`,
     },
     {
@@ -113,7 +114,7 @@ function verifierAlarms({ outbox, relay }: WatchedOutbox, { handler, schedule }:
       threshold: 1,
       missing: TreatMissingData.NOT_BREACHING,
       meaning:
-        'DynamoDB refuses to store where events were sent. They are delivered, but the verifier cannot tell if one of them is lost.',
+        'DynamoDB rejects the writes that record where events were sent. They are delivered, but the verifier cannot tell if one of them is lost.',
       next: tailLogs(relay),
     },
   ]
@@ -126,7 +127,7 @@ function replacedAlarm({ outbox, relay }: WatchedOutbox): AlarmSpec {
     threshold: 1,
     missing: TreatMissingData.NOT_BREACHING,
     meaning:
-      'Two Regions wrote to one group at once, and one row replaced the other. The relay sends that event without its order. Check in the log that it was restored, and write each group in one Region.',
+      'Two Regions wrote to one group at once, and one row replaced the other. The relay sends that event out of order. Check in the log that it was restored, and write each group in one Region.',
     next: tailLogs(relay),
   }
 }
@@ -150,7 +151,7 @@ function outboxCauses({ outbox, relay, sweeper, mapping }: WatchedOutbox): reado
     errorsAlarm(sweeper, {
       id: 'Sweeper',
       name: 'sweeper',
-      effect: 'Events that the relay misses may not be delivered.',
+      effect: 'Events that the relay misses might stay undelivered.',
     }),
     throttledAlarm(outbox.table.tableName, OUTBOX_TABLE.index?.name, {
       id: 'Table',

@@ -25,11 +25,15 @@ export const SCAN_HELP = 'search whole tables, if nothing else leads to the even
  * Returns the "Event not found" message. Adds advice if the input is invalid UTF-8 or looks like a list of several
  * events.
  */
-export function notFound(args: readonly string[], { key = '', group = '', scan }: NameFlags): string {
+export function notFound(
+  command: 'show' | 'forget',
+  args: readonly string[],
+  { key = '', group = '', scan }: NameFlags,
+): string {
   const text =
     args.length > 1 || key + group !== ''
       ? `Event not found. ${NOT_IN_SOURCE}${scan ? '' : ' If only a scan finds it, add --scan.'}`
-      : `Event not found. It was never written, or it has expired${scan ? '. If this is a key, put its source before it' : ', or only a scan finds it: add --scan, or use its source and key'}.`
+      : `Event not found. It was never written, or it has expired${scan ? '' : ', or only a scan finds it: add --scan'}. To find an event by its key, put its source first: \`${command} <source> <key>\`.`
   const names = [...args, key, group]
   if (names.some(isMisencoded)) return `${text} The name ${MISENCODED}.`
   const hasComma = names.some((name) => name.includes(','))

@@ -11,7 +11,7 @@ export function explainError(error: unknown): string {
   const text = error instanceof Error ? error.message : ''
   if (isOutboxError(error) || name === 'UsageError') return text
   if (isClockSkew(error))
-    return 'AWS refused the request, because the clock of this machine is wrong. Set the clock, then repeat the command.'
+    return 'AWS rejected the request, because the clock of this machine is wrong. Set the clock, then repeat the command.'
   if (ACCESS_DENIED.has(name)) return missingPermission(text)
   if (EXPIRED.has(name))
     return 'The AWS credentials have expired. Sign in again (`aws sso login`), then repeat the command.'
@@ -95,7 +95,7 @@ function explainConnection(error: unknown): string | undefined {
   const { name, code: given } = (error ?? {}) as { readonly name?: unknown; readonly code?: unknown }
   const code = String(given)
   if (name === 'TimeoutError' || UNREACHABLE.has(code))
-    return 'AWS does not answer. Check the network, the Region and AWS_ENDPOINT_URL, then repeat the command. What was done stays done.'
+    return 'AWS is not responding. Check the network, the Region and AWS_ENDPOINT_URL, then repeat the command. What was done stays done.'
   if (/CERT|TLS|SIGNATURE/.test(code))
     return `The certificate of the endpoint is not trusted (${code}). Set NODE_EXTRA_CA_CERTS to the file with its CA certificate, or check AWS_ENDPOINT_URL.`
   if (code === 'ERR_INVALID_URL')

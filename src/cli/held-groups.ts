@@ -44,7 +44,7 @@ export async function withResumption<Result>(
   } finally {
     io.signal.removeEventListener('abort', announce)
     const groups = resumption.remaining().length
-    const text = `! ${count(groups, 'held group')} may not go on. ${count(resumption.woken(), 'was', 'were')} resumed.`
+    const text = `! ${count(groups, 'held group')} might still be blocked. ${count(resumption.woken(), 'was', 'were')} resumed.`
     if (groups > 0) print(text)
   }
 }

@@ -38,7 +38,7 @@ const REASONS: Readonly<Record<NotSent, string>> = {
   dead: 'these are dead letters, or parked behind one. Use `redrive`',
   discarded: 'these were discarded. To send them, replay with --with-discarded',
   'other-type': 'the types of these are not among those that it took when it last ran. If it takes one now, add --type',
-  'too-old': 'the ledger may have forgotten these, so --missing cannot tell whether they are finished',
+  'too-old': 'ledger rows may have expired for these, so --missing cannot tell whether they are finished',
 }
 
 const EXPECTED_FORM =

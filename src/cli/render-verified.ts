@@ -103,10 +103,10 @@ function describeNext(result: VerifyResult, asked: Asked): Block {
   if (result.unaccounted === 0) return ''
   if (asked.action === 'accept') return 'Add --yes to do it.'
   return [
-    'Only if you do not need these events, give them up. This is a dry run:',
-    toPaste(verifyLine(asked, { accept: true, reason: 'not needed' })),
-    'To send them again, start with this dry run:',
+    'To send these events again, start with this dry run:',
     toPaste(verifyLine(asked, { repair: true })),
+    'Only if no handler needs them, accept their loss. This is a dry run too:',
+    toPaste(verifyLine(asked, { accept: true, reason: 'not needed' })),
   ]
 }
 
@@ -120,7 +120,7 @@ function describePurge(result: VerifyResult, asked: Asked): Block {
   if (asked.action !== 'repair' && unaccounted === 0 && !noted?.count && excused(result) > 0)
     return ['If a queue was purged, start with this dry run:', toPaste(verifyLine(asked, { ...all, repair: true }))]
   const next = verifyLine(asked, { ...all, repair: asked.action === 'repair' })
-  return young && ['To look up the newest events too, as after a purge:', toPaste(next)]
+  return young && ['To look up the newest events too, for example after a purge:', toPaste(next)]
 }
 
 function describeOvertaken(groups: readonly OvertakenGroup[]): Block {

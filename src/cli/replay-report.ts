@@ -39,7 +39,7 @@ export function describeReplay(summary: ReplaySummary, { request, plan, said, hi
         `! They may have follow-up events already. ${WRITTEN_AGAIN}`,
       dryRun && repeated && repeatWarning(repeated),
       mayRepeatEvents &&
-        `! The ledger may have forgotten ${count(mayRepeatEvents, 'event')}. For these, the handlers write their follow-up events again.${isNamed ? '' : ' To leave these events out, set a later --from.'}`,
+        `! Ledger rows may have expired for ${count(mayRepeatEvents, 'event')}. For these, the handlers write their follow-up events again.${isNamed ? '' : ' To leave these events out, set a later --from.'}`,
       ...unsaid,
     ],
     warnings: [
@@ -71,7 +71,7 @@ const AFTER_PLAN: Block = [
 ]
 
 const COUNTS_TWICE =
-  'A handler that adds, such as one that takes stock or charges, then counts twice. To send only what is not finished, use --missing.'
+  'A handler that is not idempotent, such as one that charges a card, applies its change twice. To send only what is not finished, use --missing.'
 
 /** The ledger does not tell whether a finished handler has committed, or has only returned. */
 export function repeatWarning(repeated: number): string {

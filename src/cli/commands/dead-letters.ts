@@ -56,7 +56,7 @@ export function deadLettersCommand(io: Io): Command {
   return addFilter(command.option('--each', 'show each dead letter, not only each kind of failure'))
     .option('--data', 'show each dead letter with its event’s data')
     .addOption(causeOption(command))
-    .option('--limit <number>', 'show a page of so many dead letters')
+    .option('--limit <number>', 'show a page of this many dead letters')
     .option('--after <cursor>', 'show the next page')
 }
 

@@ -52,7 +52,7 @@ export async function discardRelatedReport(
     // invalid input. After any other error with --yes, some events may already be discarded, so print the error here
     // and exit with 1.
     if (!yes || io.signal.aborted || isOutboxError(error, 'INVALID_SETTING')) throw error
-    io.err(`error: ${explainError(error)} The fan-out may not be stopped. Run the same command again.\n`)
+    io.err(`error: ${explainError(error)} The fan-out might still be running. Run the same command again.\n`)
   })
   if (stopped === undefined) return { ok: false }
   const { summary, work } = stopped
@@ -70,7 +70,7 @@ function tallyOf({ counts }: Pick<DiscardRelatedSummary, 'counts'>): Tally {
   return tally
 }
 
-export const NEEDS_REASON = 'discard needs --reason. Say why you give these events up. The reason is recorded.'
+export const NEEDS_REASON = 'discard needs --reason. Say why you discard these events. The reason is recorded.'
 
 function describeStop({ summary, work }: Stopped, isDone: boolean): Block {
   const { effects, precautions = 0, running, spared = {}, woken, leftover, withoutHandler, problems = [] } = summary
@@ -82,7 +82,7 @@ function describeStop({ summary, work }: Stopped, isDone: boolean): Block {
       ? 'No unfinished work was found to discard.'
       : `${count(rows, 'row')} ${would}discarded, one for each event and handler.`,
     precautions > 0 &&
-      `${count(precautions, rows > 0 ? 'more row' : 'row')} ${would}closed only as a precaution, for handlers that could still get these events, as after a deployment.`,
+      `${count(precautions, rows > 0 ? 'more row' : 'row')} ${would}closed only as a precaution, for handlers that could still get these events, for example after a deployment.`,
   ]
   return [
     rows > 0 && `Types: ${countsText(work.types)}.`,
@@ -94,11 +94,11 @@ function describeStop({ summary, work }: Stopped, isDone: boolean): Block {
       running > 0 &&
       `! ${count(running, 'handler was', 'handlers were')} running. Such a handler can no longer commit, but may still make its call.`,
     Object.entries(spared).map(([handler, states]) => `Left alone in ${handler}: ${countsText(states)}.`),
-    woken !== undefined && `${count(woken, 'held group goes', 'held groups go')} on.`,
+    woken !== undefined && `${count(woken, 'held group continues', 'held groups continue')}.`,
     leftover !== undefined &&
       `${count(leftover, 'message')} in the dead-letter queues could not be read or deleted. The next redrive or discard deletes those of these events.`,
     withoutHandler !== undefined &&
-      `! ${count(withoutHandler, 'unfinished event has', 'unfinished events have')} no known handler. A new handler that is not declared can still run such an event. Pause its consumer, and run this again after that consumer has received a message.`,
+      `! ${count(withoutHandler, 'unfinished event has', 'unfinished events have')} no known handler. A new handler that is not declared can still run such an event. Pause its consumer, and run this again after that consumer has received a message. Then resume it.`,
     notChecked(summary),
     problems.map((problem) => `! ${problem}`),
     !isDone && summary.rows > 0 && 'Add --yes to do it.',

@@ -62,7 +62,9 @@ export function forgetCommand(io: Io): Command {
         // --with-consumer.
         const isChosen = target.leftAlone.length === 0 || options.withConsumer !== undefined
         const isWhole = (report.remains ?? report.unchecked) === undefined && isChosen
-        const none = io.signal.aborted ? 'No erasure was completed.' : `Nothing was deleted. ${notFound(args, options)}`
+        const none = io.signal.aborted
+          ? 'No erasure was completed.'
+          : `Nothing was deleted. ${notFound('forget', args, options)}`
         const asked = { mayBeMany: isGroup(ref) || related === true, none }
         const events = report.events?.filter(({ id }) => !unerased.has(id)) ?? []
         return {
@@ -73,7 +75,7 @@ export function forgetCommand(io: Io): Command {
         }
       }
       if (report.events?.length === 0)
-        throw usageError([notFound(args, options), ...(report.unchecked ?? [])].join('\nNot checked: '))
+        throw usageError([notFound('forget', args, options), ...(report.unchecked ?? [])].join('\nNot checked: '))
       const planned = isGroup(ref) ? undefined : await showEvent(system, ref, search)
       const plan = omitUndefined({
         planned,
@@ -93,8 +95,8 @@ export function forgetCommand(io: Io): Command {
     },
   )
   addEventName(command)
-    .option('--related', 'also all events that follow from it: those that its handlers wrote, and so on')
-    .option('--undelivered', 'also events that are not finished, or only queued. They are then never handled')
+    .option('--related', 'also erase all its effects: the events that its handlers wrote, and so on')
+    .option('--undelivered', 'also erase events that are not finished, or only queued. They are then never handled')
   return addActOptions(command)
 }
 

@@ -39,12 +39,12 @@ export function installCommand(io: Io): Command {
     return { json, text: exact(`The ${tables} ready${where}.`), ok: true }
   })
     .option('--outbox-table <name>', 'the name of the outbox table', 'outbox')
-    .option('--no-outbox-table', 'only the ledger table')
+    .option('--no-outbox-table', 'create only the ledger table')
     .option('--ledger-table <name>', 'the name of the ledger table', 'ledger')
-    .option('--endpoint <url>', 'of DynamoDB; default: AWS_ENDPOINT_URL_DYNAMODB or AWS_ENDPOINT_URL')
+    .option('--endpoint <url>', 'the DynamoDB endpoint; default: AWS_ENDPOINT_URL_DYNAMODB or AWS_ENDPOINT_URL')
     .option('--region <region>', 'the AWS Region')
     .option('--profile <name>', PROFILE_HELP)
-    .option('--yes', 'create them even in AWS, or on another machine')
+    .option('--yes', 'confirm changes in AWS, or at any endpoint that is not on this machine')
     .option('--json', JSON_HELP)
 }
 

@@ -37,7 +37,8 @@ const STORED_AS = new Map([
   ['pull', 'worker'],
 ])
 const ABOUT_WAITING =
-  '`--state waiting` lists scheduled events, and its name is now `--state scheduled`. Events that are waiting in a handler, as after retryLater, are listed by `--state retrying`.'
+  '`--state waiting` lists scheduled events, and its name is now `--state scheduled`. Events that are waiting in a handler, for example after retryLater, are listed by `--state retrying`.'
+const SEE_SHOW = '`show <id>` tells more about an event, such as its key and where it is.'
 
 /** For each state that `--state` does not accept, a hint about which command shows such events. */
 const ELSEWHERE = new Map([
@@ -104,11 +105,12 @@ export function listCommand(io: Io): Command {
         },
         text: [
           lists.map(([state, list]) => [title(flagValue(state)), describeRows(list)]),
+          lists.some(([, { rows }]) => rows.length > 0) && SEE_SHOW,
           Array.from(new Set(unrouted.map(noRouteText)), (text) => `! ${text}`),
           retries && [title('retrying'), describeRetries(retries)],
           dangers,
           describeOnlyQueued(onlyQueued),
-          states.has('dead') && toPaste('dead-letters', 'For events that a handler has given up: '),
+          states.has('dead') && toPaste('dead-letters', 'For the dead letters of handlers: '),
         ],
         hints: [isWhole && filterHints(options, retries.items, 'repeat'), unmatchedHints(unmatched, 'repeat')],
         ok: retries?.unchecked === undefined,
@@ -121,8 +123,8 @@ export function listCommand(io: Io): Command {
       collect,
     )
     .option('--limit <rows>', 'show at most this many of each state', '100')
-    .option('--handler <consumer/handler>', 'only the retries of this handler; can be repeated', collect)
-    .option('--after <cursor>', 'the next page of retries')
+    .option('--handler <consumer/handler>', 'filter the retries by handler; can be repeated', collect)
+    .option('--after <cursor>', 'show the next page of retries')
     .option('--scan', 'read the whole table, if the state needs it')
 }
 

@@ -47,8 +47,8 @@ export function mapCommand(io: Io): Command {
       '[type or file...]',
       'types of events, and modules of consumers; default: all types, as they are deployed',
     )
-    .option('--type <type>', 'only this type. * stands for any text; can be repeated', collect)
-    .option('--source <source>', 'only routes that take this source', withoutLineEnd)
+    .option('--type <type>', 'filter by event type. * stands for any text; can be repeated', collect)
+    .option('--source <source>', 'show only routes that match this source', withoutLineEnd)
     .addOption(new Option('--mermaid', 'print a Mermaid flowchart').conflicts('json'))
   return addSystemOptions(command, { reads: ['--relay'], ignores: ['--worker-source'] })
 }

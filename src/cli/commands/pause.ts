@@ -26,7 +26,7 @@ const CHANGES_PAUSE = { changes: true, ignores: ['--worker-source'] } as const
 export function pauseCommand(io: Io): Command {
   const about = {
     name: 'pause',
-    summary: 'let the events of a handler or consumer wait (needs --yes)',
+    summary: 'pause a handler or consumer; its events wait (needs --yes)',
     examples: ['pause shop/charge --reason "provider is down" --yes', 'pause shop --until 2h --yes'],
   }
   const command = systemCommand<Options>(
@@ -45,7 +45,7 @@ export function pauseCommand(io: Io): Command {
       const report = await pause(system, { ...request, dryRun: !yes })
       const { pauses, confirmed, handlers, warnings = [] } = report
       const lines = [
-        ...pauses.map((one) => `${yes ? '' : 'After this: '}${pauseText(one, systemClock.now())}.`),
+        ...pauses.map((one) => `${pauseText(one, systemClock.now(), { dryRun: !yes })}.`),
         ...warnings.map((warning) => `! ${warning}`),
         yes ? 'The pause takes effect within 10 seconds. To end it:' : 'Add --yes to do it.',
       ]

@@ -65,15 +65,15 @@ export function showCommand(io: Io): Command {
       onProgress: progress.seen,
     }
     const view = await showNotedEvent(system, ref, request, functionsOf(found)).finally(progress.end)
-    if (view === undefined) throw usageError(timer === undefined ? notFound(args, options) : TIMER_ENDED)
+    if (view === undefined) throw usageError(timer === undefined ? notFound('show', args, options) : TIMER_ENDED)
     return { json: asEventView(view), text: describeEvent(view, { isScanned: options.scan === true }), ok: true }
   })
   return addEventName(command, { onlyReads: true })
     .option('--timer <name>', 'after a source: the last event of this timer', withoutLineEnd)
     .option('--data', 'also show the event’s data')
-    .option('--page <number>', 'the page of its causes and effects, or of a group', '1')
-    .option('--limit <events>', 'events on a page', LIMIT)
-    .option('--after <sequence>', 'with --group: the page after this event')
+    .option('--page <number>', 'show this page of its causes and effects, or of a group', '1')
+    .option('--limit <events>', 'show this many events on a page', LIMIT)
+    .option('--after <sequence>', 'with --group: show the page after this event')
 }
 
 type GroupFlags = Omit<Options, 'page'> & { readonly page: number; readonly pageSize: number }

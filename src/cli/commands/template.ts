@@ -100,8 +100,11 @@ export function templateCommand(io: Io): Command {
     )
     .requiredOption('--out <folder>', 'the folder for template.json, relay.zip and sweeper.zip')
     .option('--routes <file>', 'a JSON file with routes to your own queues, topics and event buses', collect)
-    .option('--own-functions', 'leave out the functions of the consumers, because your own tool deploys them')
-    .option('--keep <consumer>', 'the consumer that keeps the queue and ledger of a template without files')
+    .option('--own-functions', 'leave out the consumers’ Lambda functions, because your own tool deploys them')
+    .option(
+      '--keep <consumer>',
+      'give this consumer the queue and ledger of the default consumer, if you first ran template without files',
+    )
     .option('--verify', 'add a function that runs verify once a day, and its alarms')
     .option('--yes', 'replace an existing template')
     .option('--json', JSON_HELP)
@@ -183,7 +186,7 @@ function describe(
   }
   const policies = Object.keys(Outputs).filter((key) => /^OperatorPolicy\d*$/.test(key))
   if (policies.length > 1)
-    warnings.push(`One policy of IAM is too small for all consumers. Operators need ${policies.join(', ')}.`)
+    warnings.push(`One IAM policy is too small for all consumers. Operators need ${policies.join(', ')}.`)
   if (Buffer.byteLength(template) > MAX_BODY_BYTES)
     warnings.push(
       'CloudFormation takes a template of this size only from S3. Deploy it with --s3-bucket, or by its URL.',

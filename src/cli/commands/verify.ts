@@ -75,14 +75,18 @@ export function verifyCommand(io: Io): Command {
       ok: result.ok,
     }
   })
+    .description(`${about.summary}. It does not check workers’ events: use \`status\` for those`)
     .option('--repair', 'send events again that a handler should have finished (needs --yes)')
-    .option('--accept', 'give up the unaccounted events: no repair sends them (needs --reason and --yes)')
+    .option(
+      '--accept',
+      'accept the loss of unaccounted events that no handler needs: no repair sends them (needs --reason and --yes)',
+    )
     .option(
       '--after-seconds <seconds>',
       'look up events that were sent at least this long ago; default: 21600, six hours',
     )
     .option('--except <consumer>', 'do not check this consumer; can be repeated', collect)
-    .option('--per-second <events>', 'with --repair: at most this many events per second; default: 100')
+    .option('--per-second <events>', 'with --repair: send at most this many events per second; default: 100')
   return addActOptions(command)
 }
 

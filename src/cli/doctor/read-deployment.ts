@@ -197,7 +197,7 @@ function deniedFunctions(consumers: readonly ConsumerFacts[]): readonly Unchecke
     .filter(({ ownFunction, handlerName, mappings }) => ownFunction && handlerName === undefined && mappings.length > 0)
     .map(({ name, mappings }) => ({
       resource: `function of consumer ${name} (${mappings[0]?.functionName})`,
-      reason: 'you may not read it',
+      reason: 'access denied',
       advice: 'allow lambda:GetFunctionConfiguration on it, then try again',
     }))
 }

@@ -61,7 +61,7 @@ function Totals({ id, totals }: { readonly id: string; readonly totals: EffectTo
       {(unfinished > dead || writing || more) && (
         <>
           <p class="note">
-            This command stops what is not finished. It is a dry run until you add <code class="flag">--yes</code>.
+            This command discards all unfinished effects. It is a dry run until you add <code class="flag">--yes</code>.
             {isDev && (
               <>
                 {' '}

@@ -60,7 +60,7 @@ function HandlerTimeline({ id, handler }: { readonly id: string; readonly handle
           <Due at={nextAt} what={stateName === 'retrying' ? 'the next attempt' : ''} />
         </span>
         {isDev && nextAt !== undefined && !planned && (
-          <ActionButton run={() => act('retry', { id })}>Try now</ActionButton>
+          <ActionButton run={() => act('retry', { id })}>Retry now</ActionButton>
         )}
       </div>
       {cursor !== undefined && (

@@ -147,7 +147,7 @@ export async function stopFanOut(
 }
 
 const NOT_FOUND =
-  'Event not found. It was never written, or it has expired, or only a scan finds it: use its source and key. For several events, discard each on its own.'
+  'Event not found. It was never written, or it has expired, or only a scan finds it: use its source and key, as in `discard <source> <key> --related`. For several events, discard each on its own.'
 
 /**
  * Whether this ledger row must be discarded last, after all follow-up events have been visited. That applies to rows
@@ -297,7 +297,10 @@ async function stop(
   )
   const problems = [
     !isMatched && `No handler of these events has the name ${shellWord(handler ?? '')}.`,
-    ...writing.map(([name]) => `${name} is spared, and still writes effects. Discard it first, or wait until it ends.`),
+    ...writing.map(
+      ([name]) =>
+        `${name} was not selected, and still writes effects. Discard its events first, or wait until it ends.`,
+    ),
     !dryRun && last.found && !signal?.aborted && writing.length === 0 && STILL_FOUND,
     hasHiddenHandlers && UNKNOWN_HANDLERS,
     signal?.aborted && 'It was stopped before the end. Run it again.',

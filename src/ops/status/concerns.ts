@@ -214,7 +214,7 @@ function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts,
         command,
       }
     if (late === 0 || pauses.some((pause) => covers(pause.name, name))) continue
-    const text = `${name} has not tried ${count(late, 'event')} on time: its function is behind, is throttled or does not start, or the messages are gone, as after a purge or a rollback (then use ${REPAIR}). If you have renamed or removed the handler for good, give its events up: \`discard\` with --retrying`
+    const text = `${name} has not tried ${count(late, 'event')} on time: its function is behind, is throttled or does not start, or the messages are gone, for example after a purge or a rollback (then use ${REPAIR}). If you have renamed or removed the handler for good, \`discard\` its events with --retrying`
     yield { kind: 'late', text, since: nextAt, command: 'doctor' }
   }
   const failed = handlers.filter(({ dead }) => dead > 0)
@@ -298,13 +298,18 @@ function* aboutQueues({ at, consumers }: StatusFacts, backlogs: readonly Backlog
 }
 
 /** Describes a pause, with the end of SQS retention only if that is near, or will be when the pause ends. */
-export function pauseText({ name, operator, until = 0, reason, deadline }: PauseState, now: number): string {
+export function pauseText(
+  { name, operator, until = 0, reason, deadline }: PauseState,
+  now: number,
+  { dryRun = false }: { readonly dryRun?: boolean } = {},
+): string {
   const because = (text?: string): string => (text === undefined ? '' : ` (${text})`)
   const end = operator?.until === undefined ? '' : `, until ${time(operator.until)}`
+  const since = dryRun || operator === undefined ? '' : ` since ${time(operator.since)}`
   const what =
     operator === undefined
       ? `has paused itself until ${time(until)}${because(reason)}`
-      : `is paused by ${operator.by} since ${time(operator.since)}${end}${because(operator.reason)}`
+      : `${dryRun ? 'would be' : 'is'} paused by ${operator.by}${since}${end}${because(operator.reason)}`
   if (deadline === undefined || deadline - (operator?.until ?? now) > NEAR_DEADLINE_MS) return `${name} ${what}`
   return `${name} ${what}. Its oldest event becomes a dead letter before SQS retention ends at about ${time(deadline)}, and is lost only if the consumer is stopped or too slow`
 }

@@ -219,6 +219,6 @@ function classifyInGroup({ times, lane, key }: Counting, recipient: Recipient, e
 
 function withoutManifest({ name, lastRun }: Recipient): string {
   return lastRun === undefined
-    ? `which handlers of ${name} should get its events: it has never stored its handlers. It has not run yet, has an older version of this package, or may not write to its ledger`
+    ? `which handlers of ${name} should get its events: it has never stored its handlers. It has not run yet, has an older version of this package, or lacks write access to its ledger`
     : `which handlers of ${name} should get some of its events: the version that took them has not stored its handlers`
 }

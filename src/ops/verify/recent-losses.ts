@@ -68,7 +68,7 @@ export async function watchRecentEvents(check: Check): Promise<RecentWatch> {
     warnings: () =>
       [...compared].flatMap(([{ name }, queue]) =>
         queue.status === 'counted' && queue.unfinished > 2 * queue.messages
-          ? `${name} has not finished ${count(queue.unfinished, 'recent event')}, but its queue has ${count(queue.messages, 'message')}. Events may be lost, as after a purge.`
+          ? `${name} has not finished ${count(queue.unfinished, 'recent event')}, but its queue has ${count(queue.messages, 'message')}. Events may be lost, for example after a purge.`
           : [],
       ),
     notes: () =>

@@ -15,7 +15,7 @@ const UNKNOWN = {
   'not-recorded':
     'are not sent to all destinations yet, or the relay has not stored where they went: it is an older one, or its log says why',
   except: 'are for a consumer in --except',
-  denied: 'are in a ledger that you may not read',
+  denied: 'are in a ledger to which access is denied',
   'too-old': 'are older than the ledger remembers',
   decoded: 'get their id and type from `decode`',
   ignored: 'have a type that one version ignores and another one handles',
@@ -125,7 +125,7 @@ export function orderWarning(groups: number): string {
 }
 
 export const REPLAY_WARNING =
-  'A replay runs finished events again. It suits only handlers that keep the latest state: one that adds, charges or sends would do so twice. Each command below is a dry run.'
+  'A replay runs finished events again. It suits only handlers that keep the latest state: one that is not idempotent, such as one that charges a card, applies its change twice. Each command below is a dry run.'
 
 /** Builds the warning for a group that a repair can reorder, with a dry-run `replay` command to restore the order. */
 export function groupNotice(overtaken: OvertakenGroup): Notice<'overtaken'> {

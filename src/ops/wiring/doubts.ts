@@ -43,7 +43,7 @@ export function hidesHandlers({ kind }: Doubt): boolean {
 
 const ABOUT_CONSUMER = {
   'no-manifest':
-    'it has never stored its handlers. It has not run yet, has an older version of this package, or may not write to its ledger',
+    'it has never stored its handlers. It has not run yet, has an older version of this package, or lacks write access to its ledger',
   'types-unknown': 'its deployed version has not run yet, and does not declare the types of its handlers',
   'version-unknown': 'the version that took the event has not stored its handlers',
   'sometimes-ignored': 'one of its versions ignores the type, and another one handles it',

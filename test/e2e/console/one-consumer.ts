@@ -80,7 +80,7 @@ async function tryDev(page: Page, folder: string, { url, says }: Command): Promi
   await page.getByText('Output').click()
   await writeFile(join(folder, 'ship-order.js'), handlerCode(true))
   await says('the code has changed')
-  await page.getByRole('button', { name: 'Try now' }).click()
+  await page.getByRole('button', { name: 'Retry now' }).click()
   await page.locator('.handling .handled').waitFor()
   assert.equal(await page.locator('.timeline .failure').count(), 1)
   await shows(page, '"item": "tea"')

@@ -332,11 +332,11 @@ it("`doctor` finds a separately deployed consumer function through the queue's e
   lambda.ownError = 'AccessDeniedException'
   expect(await found()).toEqual([
     expect.stringContaining('does not report partial batch failures: Events are lost, unless'),
-    expect.stringContaining('function of consumer own (own) could not be checked (you may not read it)'),
+    expect.stringContaining('function of consumer own (own) could not be checked (access denied)'),
   ])
   lambda.ownError = 'InvalidParameterValueException'
   const failed = await doctor()
-  expect([failed.code === EXIT.ok, failed.out.includes('you may not read it')]).toEqual([false, false])
+  expect([failed.code === EXIT.ok, failed.out.includes('access denied')]).toEqual([false, false])
 })
 
 it('`doctor --fix` warns that the next deployment will revert a fix to an externally managed resource', async () => {

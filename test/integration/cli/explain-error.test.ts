@@ -127,7 +127,7 @@ it.each([
 
 it('the CLI prints what to check when the AWS endpoint refuses the connection', async () => {
   vi.stubEnv('AWS_ENDPOINT_URL', `http://127.0.0.1:${await freePort()}`)
-  expect(await said('status')).toMatch(/AWS does not answer\. Check the network, the Region and AWS_ENDPOINT_URL/)
+  expect(await said('status')).toMatch(/AWS is not responding\. Check the network, the Region and AWS_ENDPOINT_URL/)
 })
 
 it.each<[string, unknown, RegExp]>([

@@ -63,7 +63,7 @@ it('`discard --related` exits with 1 when a DynamoDB write is denied', async () 
   const line = 'discard shop spring --related --reason test --yes'
   expect(await type(line)).toEqual({
     code: 1,
-    words: expect.stringMatching(/permission is missing.* may not be stopped/),
+    words: expect.stringMatching(/permission is missing.* might still be running/),
   })
   mayWrite = true
   expect(await type(line)).toEqual({ code: 0, words: expect.stringContaining('4 rows discarded') })

@@ -184,7 +184,7 @@ describe('Ctrl-C during `discard`', () => {
     }
     const { code, out, err } = await cli.ended
     expect([code, JSON.parse(out).done]).toEqual([EXIT.interrupted, 10])
-    expect(err).toContain('10 held groups may not go on')
+    expect(err).toContain('10 held groups might still be blocked')
   })
 })
 
@@ -199,7 +199,7 @@ it('an interrupted `forget` names the parked event that it has not erased, and d
   expect(await run()).toEqual([])
   const { events, remains } = JSON.parse(out)
   expect(remains).toContainEqual(expect.objectContaining({ id: events[8].id }))
-  expect(err).toContain('1 held group may not go on')
+  expect(err).toContain('1 held group might still be blocked')
 })
 
 describe('after an error', () => {
@@ -224,7 +224,7 @@ describe('after an error', () => {
     const { gate, argv, run, system } = await openHeld(18)
     let sends = 0
     gate.decide = (action) => (action === 'SendMessageBatch' && ++sends <= 16 ? 'denied' : 'answered')
-    const err = expect.stringContaining('16 held groups may not go on. 2 were resumed.')
+    const err = expect.stringContaining('16 held groups might still be blocked. 2 were resumed.')
     expect(await runCommand(argv(DISCARD))).toMatchObject({ code: EXIT.incomplete, err })
     expect(await run()).toHaveLength(2)
 

@@ -78,7 +78,7 @@ it('`show` does not warn about a missing route after `forget` has erased the eve
     return Reflect.apply(send, this, [command, ...more])
   })
   onTestFinished(() => refusing.mockRestore())
-  expect(await type('list --state pending')).toMatch(/2 rows\.\n$/)
+  expect(await type('list --state pending')).toMatch(/2 rows\.\n`show <id>` tells more.*\n$/)
 })
 
 it.for(['routes', 'consumer'])(

@@ -145,8 +145,8 @@ it('`replay` warns how many already handled events will run again', async () => 
     const { out, err } = await runCommand(['replay', '--source=shop', '--handler=shop/pay', ...flags, ...shop.where])
     return { out: out.replace(/\s+/g, ' '), err: err.replace(/\s+/g, ' ') }
   }
-  const warning = /1 finished event may commit again\. A handler that adds.* counts twice/
-  expect((await type()).out).toContain('counts twice')
+  const warning = /1 finished event may commit again\. A handler that is not idempotent.* applies its change twice/
+  expect((await type()).out).toMatch(/applies\sits\schange\stwice/)
   const { out } = await type('--scan')
   expect(out).toMatch(warning)
   expect(out).toMatch(/^2 events would be replayed\..* Not counted: 2 events of types.* Add --yes to do it\. $/)

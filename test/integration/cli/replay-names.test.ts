@@ -205,7 +205,7 @@ it('`replay` prints the verdict, the list, each warning once, and last the next 
   const { type } = await openShop(['1'])
   const dry = await type('shop', '1', '--handler', 'shop/mail')
   expect(dry.said).toMatch(
-    /^1 event would be replayed\..* no follow-up [^!]*![^!]*--with-events.*counts twice.*Add --yes to do it\. $/,
+    /^1 event would be replayed\..* no follow-up [^!]*![^!]*--with-events.*applies its change twice.*Add --yes to do it\. $/,
   )
   const done = await type('shop', '1', '--handler', 'shop/mail', '--yes')
   for (const { said } of [dry, done]) expect(said.match(/--with-events/g)).toHaveLength(1)

@@ -41,7 +41,7 @@ async function runStatus(answer: Answer): Promise<{ readonly tries: number; read
     vi.advanceTimersByTime(10)
     await nextTurn()
   }
-  expect(ran).toEqual({ code: EXIT.refused, out: '', err: expect.stringContaining('AWS does not answer') })
+  expect(ran).toEqual({ code: EXIT.refused, out: '', err: expect.stringContaining('AWS is not responding') })
   return { tries, ms }
 }
 

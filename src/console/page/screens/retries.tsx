@@ -158,7 +158,9 @@ function Alike({ first, all }: { readonly first: Retry; readonly all: readonly R
             ) : (
               <>
                 <Due at={nextAt} />{' '}
-                {isDev && !isPlanned && !turn && <ActionButton run={() => act('retry', { id })}>Try now</ActionButton>}
+                {isDev && !isPlanned && !turn && (
+                  <ActionButton run={() => act('retry', { id })}>Retry now</ActionButton>
+                )}
               </>
             ),
         }}

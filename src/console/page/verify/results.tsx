@@ -62,7 +62,7 @@ function Counts({ result, afterSeconds }: { readonly result: VerifyResult; reado
     `${headline(result)} A delivery is one event for one consumer.`,
     ...countTexts(result, afterSeconds),
     ...notes,
-    ...(result.young ? ['To look up the newest events too, as after a purge, check events of any age.'] : []),
+    ...(result.young ? ['To look up the newest events too, for example after a purge, check events of any age.'] : []),
   ]
   return (
     <>

@@ -49,7 +49,9 @@ export function Settle({ afterSeconds, again, isOnlyExcused }: SettleProps) {
         <Command args={commandLine('verify', [], { repair: true, ...age })} />
         {!isOnlyExcused && (
           <>
-            <p>Or give them up, so that no repair sends them. This is a dry run too:</p>
+            <p>
+              Only if no handler needs them, accept their loss, so that no repair sends them. This is a dry run too:
+            </p>
             <Command args={commandLine('verify', [], { accept: true, reason: 'not needed', ...age })} />
           </>
         )}

@@ -164,7 +164,7 @@ describe('stopping a fan-out with `discardRelated`', () => {
     const id = await world.start()
     const failure = (text: string) => ({ stopped: false, problems: [expect.stringContaining(text)] })
     expect(await world.stop(id, { handler: 'c/sned' })).toMatchObject(failure('has the name c/sned'))
-    expect(await world.stop(id, { handler: 'c/send' })).toMatchObject(failure('c/fan is spared'))
+    expect(await world.stop(id, { handler: 'c/send' })).toMatchObject(failure('c/fan was not selected'))
   })
 
   it('returns `stopped: false` if an event went to an unknown destination, such as an event bus', async () => {
