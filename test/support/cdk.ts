@@ -155,3 +155,9 @@ export function permissionsOf(template: Template, policy: string): readonly stri
     .map(({ Effect, Action, Resource }) => `${Effect} ${[Action].flat().join(', ')} on ${textOf(Resource)}`)
     .sort()
 }
+
+/** The memory of a template's largest Lambda function, in MB. */
+export function largestMemory(template: Template): number {
+  const functions = Object.values(template.findResources('AWS::Lambda::Function'))
+  return Math.max(...functions.map(({ Properties }) => Number(Properties.MemorySize ?? 128)))
+}

@@ -48,6 +48,30 @@ it('`status` reports overdue events after delivery has stopped for three days', 
   expect((await drill.type(`show ${second}`)).words).toContain(`waits behind ${first}`)
 })
 
+it('after the entry for the dead-letter alarm, nothing is paused, and old and new events are handled', async () => {
+  const provider = createProvider()
+  const drill = await openDrill({ shop: { handlers: [provider.handler('pay')] } })
+  await drill.write({ key: 'dead' })
+  await drill.run()
+  await (await drill.read(DEAD_LETTERS, PAY))('pause')
+  drill.skip(MINUTE)
+  await drill.write({ key: 'paused' })
+  provider.isDown = false
+  await drill.run(5 * MINUTE)
+  expect(provider.done).toEqual([])
+
+  const next = await drill.read(DEAD_LETTERS, PAY)
+  await next('dead-letters', 1)
+  expect((await next('redrive')).words).toContain('answered 503')
+  expect((await next('resume')).words).toContain('The pause of shop/pay has ended')
+  expect((await next(REDRIVE)).words).not.toContain('answered 503')
+  await drill.write({ key: 'new' })
+  await drill.run(10 * MINUTE)
+  expect(provider.done.sort()).toEqual(['pay dead', 'pay new', 'pay paused'])
+  await drill.type('dead-letters')
+  expect((await drill.json('status')).pauses).toEqual([])
+})
+
 it('`redrive` can select a dead letter that is behind ten others in a FIFO DLQ', async () => {
   const provider = createProvider()
   const drill = await openDrill({

@@ -23,6 +23,22 @@ it('docs/operate/runbook.md has one entry for each alarm of the constructs', () 
   expect(titles.toSorted()).toEqual(alarms.toSorted())
 })
 
+it.each(
+  runbook
+    .split(/^#+ /m)
+    .filter((entry) => /\[pause\b/i.test(entry))
+    .map((entry) => [entry.split('\n', 1)[0], entry]),
+)('the entry "%s" resumes the handler that it pauses', (_, entry) => {
+  expect(entry).toMatch(/\[pause\b.*(`resume`|dynamodb-outbox resume )/is)
+})
+
+it('only NewDeadRows says that it needs the telemetry of workers', () => {
+  const template = synthesise((stack) => void new TransactionalOutbox(stack, 'Outbox'))
+  const alarms = Object.entries(resourcesOf(template, 'AWS::CloudWatch::Alarm'))
+  const noted = alarms.filter(([, alarm]) => JSON.stringify(alarm).includes('a worker only if its telemetry'))
+  expect(noted.map(([id]) => id)).toEqual(['OutboxAlarmsNewDeadRows'])
+})
+
 it.each(entries)('the alarm entry "%s" in docs/operate/runbook.md says which commands to run', (_, entry) => {
   expect(entry).toMatch(/```sh\n(.|\n)*(dynamodb-outbox|aws) [a-z]/)
 })

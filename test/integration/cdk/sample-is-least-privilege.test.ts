@@ -9,7 +9,7 @@ import { AwsSolutionsChecks } from 'cdk-nag'
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
 import { ShopStack } from '../../../examples/shop/shop-stack.ts'
-import { createApp, permissionsOf, someFunction } from '../../support/cdk.ts'
+import { createApp, largestMemory, permissionsOf, someFunction } from '../../support/cdk.ts'
 import { gapsOf } from '../../support/gaps.ts'
 
 let app: App
@@ -22,6 +22,10 @@ beforeAll(() => {
 
 it('synthesis reports no misconfiguration in the sample app', () => {
   expect(gapsOf(app)).toEqual([])
+})
+
+it('the sample app fits a new account that limits each function to 512 MB', () => {
+  expect(largestMemory(template)).toBe(512)
 })
 
 describe('the AwsSolutions checks of cdk-nag', () => {

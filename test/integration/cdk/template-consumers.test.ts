@@ -49,6 +49,12 @@ async function write(args: readonly string[], out?: string) {
   return { ...ran, target, resources, outputs: template.Outputs as Record<string, object> }
 }
 
+it('a template for two consumers with functions of their own deploys without S3', async () => {
+  const { target, err } = await write([...SERVICES.slice(0, 2), '--own-functions'])
+  expect((await readFile(join(target, 'template.json'))).length).toBeLessThanOrEqual(51_200)
+  expect(err).not.toContain('only from S3')
+})
+
 it("the `template` command generates CloudFormation resources and routes for each consumer's source file", async () => {
   const { resources, outputs, err } = await write(SERVICES)
   expect(deployedRoutes(resources)).toEqual([

@@ -45,6 +45,16 @@ it('a template loses its indentation only if that lets it deploy without S3', ()
   expect([0, 1, 2].map(excess)).toEqual([0, 0, 2])
 })
 
+it('a template that is too large without its indentation gets one line for each resource', () => {
+  const withText = (bytes: number) => ({ Resources: { A: { Properties: { Text: 'x'.repeat(bytes) } } } })
+  const room = MAX_BODY_BYTES - formatTemplate(withText(0)).replace(/^ +/gm, '').length
+  expect(formatTemplate(withText(room))).toContain('\n"Text": ')
+  const compact = formatTemplate(withText(room + 1))
+  expect(compact).toContain('\n"A": {"Properties":{"Text":')
+  expect(compact.length).toBeLessThanOrEqual(MAX_BODY_BYTES)
+  expect(JSON.parse(compact)).toEqual(withText(room + 1))
+})
+
 it('the documented environment variables match the code', async () => {
   const rules = await readFile('docs/reference/deployment.md', 'utf8')
   for (const variable of Object.values(VARIABLES)) expect(rules).toContain(`\`${variable}\``)

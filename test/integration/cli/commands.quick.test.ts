@@ -156,6 +156,8 @@ it.each<[string, readonly string[], RegExp]>([
   ['a handler name without its consumer prefix', [...REPLAY, '--handler', 'count', '--yes'], /consumer\/handler/],
   ['an invalid cursor', ['list', '--state', 'retrying', '--after', 'x'], /--after must be/],
   ['an unknown event after a scan', ['show', 'o-4112', '--scan'], /Event not found(?!.*--scan)/s],
+  ['a key without its source', ['show', 'paid/o-4109'], /`show\s<source>\s<key>`/],
+  ['a key to forget without its source', ['forget', 'paid/o-4109'], /`forget\s<source>\s<key>`/],
   ['an unknown key after a scan', ['show', 'shop', 'o-4112', '--scan'], /Event not found(?!.*--scan)/s],
   ['an invalid --from date', [...REPLAY, '--from', 'yesterday'], /--from must be a date/],
   ['an invalid --per-second rate', [...REPLAY, '--per-second', '0'], /--per-second must be/],

@@ -74,6 +74,7 @@ it('`verify` keeps --after-seconds and --except in suggested commands', async ()
   const found = await type(same)
   expect(found).toContain(printed(' --repair'))
   expect(found).toContain(printed(" --accept --reason 'not needed'"))
+  expect(found).toMatch(/ --repair .*Only if no handler needs them.* --accept /s)
   expect(await type(`${same} --repair --yes`)).toContain(printed(''))
 })
 
@@ -135,4 +136,9 @@ it('`verify` rejects invalid flags before scanning the outbox table', async () =
     expect([code, err], flags).toEqual([2, expect.stringContaining(message)])
     expect(out).toBe('')
   }
+})
+
+it('the help of `verify` says that it does not check the events of workers', async () => {
+  const { out } = await runCommand(['verify', '--help'])
+  expect(out.replace(/\s+/g, ' ')).toContain('does not check workers’ events')
 })

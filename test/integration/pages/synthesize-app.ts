@@ -3,7 +3,7 @@ import { mkdir, symlink, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { Template } from 'aws-cdk-lib/assertions'
 import { expect, onTestFinished, vi } from 'vitest'
-import { ensureBundles } from '../../support/cdk.ts'
+import { ensureBundles, largestMemory } from '../../support/cdk.ts'
 import { checkCycles } from '../../support/cycles.ts'
 import { gapsIn } from '../../support/gaps.ts'
 import { environmentOf, relayMay, triggersOf } from '../cdk/kit.ts'
@@ -48,6 +48,7 @@ export async function synthesizeApp(page: string, app: string, more: Readonly<Re
  * `more` lists additional expected event source mappings.
  */
 export function expectShop(template: Template, ...more: string[]): void {
+  expect(largestMemory(template), 'the limit of some new accounts').toBe(512)
   expect(environmentOf(template, 'PlaceOrder')['OUTBOX_TABLE']).toBe('OutboxTable')
   expect(relayMay(template)).toContain('Allow sqs:SendMessage on OutboxShippingQueue.Arn')
   expect(triggersOf(template)).toEqual([
