@@ -75,11 +75,11 @@ export function unmatchedIn<Item>(
 
 /** The argument placeholder and help text of each filter flag. */
 const FILTER_FLAGS: Readonly<Record<keyof Filter, readonly [value: string, help: string]>> = {
-  handler: ['consumer/handler', 'only those of this handler; `relay`: dead rows, `sqs`: moved by SQS'],
-  failure: ['text', 'only those with this text in the failure'],
-  source: ['source', 'only events of this source'],
-  group: ['group', 'only events of this group'],
-  type: ['type', 'only events of this type'],
+  handler: ['consumer/handler', 'filter by handler; `relay`: dead rows, `sqs`: moved by SQS'],
+  failure: ['text', 'filter by text in the failure'],
+  source: ['source', 'filter by source'],
+  group: ['group', 'filter by group'],
+  type: ['type', 'filter by event type'],
 }
 
 /** Adds the filter flags in `names` to a command. The default is all of them. */
@@ -118,7 +118,7 @@ const ROW_HANDLERS: readonly string[] = ['relay', 'worker']
 
 /** Creates the flag `--cause <id>`, which selects an event and all its follow-up events. */
 export function causeOption(command: Command): Option {
-  return new Option('--cause <id>', 'only this event and all its effects').argParser(onlyOnce(command, 'cause'))
+  return new Option('--cause <id>', 'select only this event and all its effects').argParser(onlyOnce(command, 'cause'))
 }
 
 export type ResolveIds = (
