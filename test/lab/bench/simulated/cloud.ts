@@ -4,6 +4,7 @@ import type { WireEntry } from '../../../../src/testing/sqs/sqs-rules.ts'
 import { createProcess } from '../../../model/stage/process.ts'
 import { createScheduler } from '../../../model/stage/scheduler.ts'
 import { commandName } from '../../../support/fast-client.ts'
+import { retryThrottled } from '../../../support/sdk-retry.ts'
 import { randomFor } from '../../chaos/faults/decide-fault.ts'
 import { type Clients, createClients } from '../clients.ts'
 import { createTimedDynamo, type Throttling } from './dynamo.ts'
@@ -99,7 +100,8 @@ export function createCloud(wiring: Pick<Wiring, 'queues'>, throttling?: Throttl
       }
       return Object.assign(Object.create(real), { send })
     }
-    return { dynamo: answering(REAL.dynamo, dynamo.send), sqs: answering(REAL.sqs, sqs) }
+    const retrying: typeof sqs = (action, input) => retryThrottled(clock, () => sqs(action, input))
+    return { dynamo: answering(REAL.dynamo, dynamo.send), sqs: answering(REAL.sqs, retrying) }
   }
   return {
     scheduler,
