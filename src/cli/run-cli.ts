@@ -10,7 +10,7 @@ import { installCommand } from './commands/install.ts'
 import { listCommand } from './commands/list.ts'
 import { mapCommand } from './commands/map.ts'
 import { pauseCommand, resumeCommand } from './commands/pause.ts'
-import { redriveCommand } from './commands/redrive.ts'
+import { discardCommand, redriveCommand } from './commands/redrive.ts'
 import { replayCommand } from './commands/replay.ts'
 import { showCommand } from './commands/show.ts'
 import { statusCommand } from './commands/status.ts'
@@ -60,8 +60,8 @@ export async function runCli(argv: readonly string[], given: Omit<Io, 'finish'>,
     listCommand(io),
     mapCommand(io),
     verifyCommand(io),
-    redriveCommand(io, 'redrive'),
-    redriveCommand(io, 'discard'),
+    redriveCommand(io),
+    discardCommand(io),
     pauseCommand(io),
     resumeCommand(io),
     replayCommand(io),

@@ -1,0 +1,187 @@
+import type { RedriveOutcome, RedriveSummary } from '../../ops/dead-letters/redrive.ts'
+import { ambiguousText } from '../../ops/find/short-prefix.ts'
+import { readPauses } from '../../ops/pause/pause.ts'
+import type { Filter } from '../../ops/selection.ts'
+import { valuesOf } from '../../ops/several.ts'
+import { type DeadItem, type HandlerCounts, itemState } from '../../ops/stored-messages/dead-item.ts'
+import { checkSystem, covers, type OutboxSystem } from '../../ops/system.ts'
+import { createTally, type Tally } from '../../ops/tally.ts'
+import { lettersText, shellWord } from '../../ops/words.ts'
+import { describeEarlyEnd, STOPPED } from '../command.ts'
+import type { FoundSystem } from '../find-system.ts'
+import type { Io } from '../io.ts'
+import {
+  deadNames,
+  describeOutcomes,
+  describeTypes,
+  describeVerdict,
+  orderWarnings,
+  sparedNotes,
+} from '../render-redriven.ts'
+import { type Block, finalReport, notChecked, printToStderr, type Report, toPaste } from '../report.ts'
+import { filterHints, type Lists, onlyQueuedNotes } from '../selections.ts'
+import { describeLeftAlone, describeTarget, isLeftAlone, withTarget } from '../target.ts'
+import { queueNotes, SEE_ALL } from './dead-letters.ts'
+
+/** What the user has selected, with full ids. `ambiguous` has the id prefixes that were left out. */
+export type Selected = {
+  readonly filter: Filter
+  readonly ids: readonly string[] | undefined
+  readonly cause: string | undefined
+  readonly ambiguous: readonly string[]
+}
+
+/** What a redrive or discard has done, or would do. */
+export type Acted = Selected & { readonly summary: RedriveSummary; readonly outcomes: readonly RedriveOutcome[] }
+
+type Context = Pick<FoundSystem, 'system' | 'target'> & {
+  readonly options: {
+    readonly yes?: boolean
+    readonly json?: boolean
+    readonly as?: string
+    readonly retrying?: boolean
+  }
+}
+
+/** The parts in which the reports of the two commands differ. */
+type OwnParts = {
+  readonly done: string
+  /** The words for the dead letters that remain. */
+  readonly left: string
+  readonly lists: Lists
+  readonly dangers?: readonly Block[]
+  readonly warnings?: readonly Block[]
+  readonly next: Block
+}
+
+const ADD_YES = 'Add --yes to do it.'
+const IDS_WITH_COMMA = 'A comma is part of an id. For several, put spaces between them.'
+
+export async function redriveReport(context: Context, acted: Acted): Promise<Report> {
+  const { filter, ids, cause, summary, outcomes } = acted
+  const isAll = ids === undefined && cause === undefined && Object.keys(filter).length === 0
+  const handlers = outcomes.map(({ handler }) => context.options.as ?? handler)
+  return report(context, acted, {
+    done: 'redriven',
+    left: isAll ? 'dead again' : 'not selected',
+    lists: 'repeat',
+    dangers: orderWarnings(outcomes),
+    warnings: summary.aborted ? [] : await pauseNotes(context.system, handlers),
+    next: [summary.planned > 0 && ADD_YES, summary.done > 0 && toPaste('dead-letters', 'Next: ')],
+  })
+}
+
+export function discardReport(context: Context, acted: Acted): Report {
+  const { spared, missing = [], planned } = acted.summary
+  const otherFlags = [
+    !context.options.retrying && 'For an event that is retrying or waiting, add --retrying.',
+    'For an event that is only queued, or to stop its effects, add --related.',
+  ]
+  return report(context, acted, {
+    done: 'discarded',
+    left: 'not selected',
+    lists: 'one-by-one',
+    next: [!spared && missing.length > 0 && otherFlags, planned > 0 && ADD_YES],
+  })
+}
+
+function report({ target, options }: Context, acted: Acted, own: OwnParts): Report {
+  const { ids, summary, outcomes } = acted
+  const { done, left, dangers = [], warnings = [] } = own
+  // `left` counts the dead letters that did not match the selection. If the user gave ids, the other dead letters
+  // were never read, so there is nothing to count: report 0.
+  const counts = { ...summary, left: ids === undefined ? summary.left - totalOf(summary.spared) : 0 }
+  const hints = selectionHints(acted, own.lists)
+  const tally = tallyOf(outcomes)
+  const text = finalReport({
+    verdict: describeVerdict(counts, options.yes ? done : `would be ${done}`, left),
+    list: [
+      describeOutcomes(outcomes, done),
+      describeTypes(outcomes),
+      describeTarget({ ...target, leftAlone: [] }, options.yes ? createTally() : tally),
+      summary.notes,
+    ],
+    dangers: [...(summary.warnings ?? []).map((warning) => `! ${warning}`), ...dangers],
+    warnings: [
+      describeLeftAlone(target),
+      onlyQueuedNotes(summary.onlyQueued),
+      ...warnings,
+      missingNotes(summary),
+      !options.json && hints,
+      queueNotes(summary),
+      notChecked(summary),
+      sparedNotes(summary.spared, ids !== undefined),
+    ],
+    next: !summary.aborted && [outcomes.length === 0 && counts.left > 0 && `Nothing matches. ${SEE_ALL}`, own.next],
+  })
+  return {
+    json: { ...withTarget(summary, target, tally), outcomes },
+    text,
+    hints: options.json && hints,
+    remarks: summary.aborted && STOPPED,
+    ok: isComplete(acted, target),
+  }
+}
+
+/** Whether the command has reached everything that the user selected. Otherwise it exits with code 1. */
+function isComplete({ filter, ids, ambiguous, summary, outcomes }: Acted, target: Context['target']): boolean {
+  const isWhole = ids === undefined ? summary.hidden === 0 : summary.missing === undefined
+  const isElsewhere = outcomes.length === 0 && valuesOf(filter.handler).some((one) => isLeftAlone(target, one))
+  return isWhole && summary.kept === 0 && !isElsewhere && ambiguous.length === 0
+}
+
+function selectionHints({ filter, ambiguous, summary, outcomes }: Acted, lists: Lists): Block {
+  return [
+    ...ambiguous.map((text) => `! ${ambiguousText(text)}`),
+    !summary.aborted && filterHints(filter, outcomes, lists),
+    summary.missing?.some((id) => id.includes(',')) && IDS_WITH_COMMA,
+  ]
+}
+
+function missingNotes({ missing = [], aborted }: RedriveSummary): readonly string[] {
+  return missing.map((id) => `! ${aborted ? 'Stopped before' : 'No selected dead letter has the id'} ${shellWord(id)}.`)
+}
+
+/**
+ * Handles an error during a redrive or discard. If some dead letters were already processed, prints the error and their
+ * number. Otherwise rethrows, so that the CLI exits with code 2 ("nothing was changed").
+ */
+export function reportPart(io: Io, error: unknown, outcomes: readonly RedriveOutcome[], done: string): undefined {
+  const finished = outcomes.filter(({ outcome }) => outcome === 'done')
+  if (finished.length === 0) throw error
+  const letters = lettersText(finished.length, tallyOf(finished).counts())
+  io.err(`${describeEarlyEnd(io, error)} Before that: ${letters} ${done}.\n`)
+}
+
+function tallyOf(outcomes: readonly RedriveOutcome[]): Tally {
+  const tally = createTally()
+  for (const one of outcomes) if (one.outcome !== 'kept') tally.add(one.handler, itemState(one))
+  return tally
+}
+
+function totalOf(counts: HandlerCounts = {}): number {
+  return Object.values(counts)
+    .flatMap((states) => Object.values(states))
+    .reduce((sum, events) => sum + events, 0)
+}
+
+/** Names each event whose call may have succeeded, before it is sent. The final report lists only the first events. */
+export function warnOfRepeats(io: Io): (item: DeadItem) => void {
+  let isFirst = true
+  return (item) => {
+    if (isFirst) printToStderr(io, '! About to send these again, although an earlier call may have succeeded:')
+    isFirst = false
+    io.err(`  ${shellWord(item.id)}  ${deadNames(item)}\n`)
+  }
+}
+
+/**
+ * Warns about redriven events whose handler is paused. A failure to read the pauses is ignored, because the redrive has
+ * already happened.
+ */
+async function pauseNotes(system: OutboxSystem, handlers: readonly string[]): Promise<readonly string[]> {
+  const pauses = await readPauses(checkSystem('redrive', system), new Set()).catch(() => [])
+  return pauses
+    .filter(({ name }) => handlers.some((handler) => covers(name, handler)))
+    .map(({ name }) => `! ${name} is paused. Redriven events wait until the pause ends.`)
+}
