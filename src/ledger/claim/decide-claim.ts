@@ -178,8 +178,11 @@ export const CONTENDED_MS = 1000
 export function decideClaim(row: LedgerRow | undefined, request: ClaimRequest, now: number): ClaimDecision {
   if (request.holds && row?.position !== request.parked?.position)
     return { status: 'deferred', until: now + CONTENDED_MS }
-  const decision = decideByStatus(row, request, now)
-  if (decision.status !== 'done' || row?.letter === undefined) return decision
+  if (row === undefined || isExpired(row, now)) return startRound(row, request)
+  const decision = decideWithinRound(row, request, now)
+  const isRoundOver = decision.status === 'done' || decision.status === 'dead' || decision.status === 'exhausted'
+  if (isRoundOver && request.round > row.round) return startRound(row, request)
+  if (decision.status !== 'done' || row.letter === undefined) return decision
   return { ...decision, letter: { id: row.id, name: row.name } }
 }
 
@@ -199,52 +202,81 @@ export function idAfterCollision(
   return beside === id ? undefined : beside
 }
 
-function decideByStatus(row: LedgerRow | undefined, request: ClaimRequest, now: number): ClaimDecision {
-  const { round } = request
-  const runs = (row?.runs ?? 0) + 1
-  const anew = { status: 'free', state: { status: 'running', attempts: 0, round, runs } } as const
-  if (row === undefined || isExpired(row, now)) return anew
-  const later = round > row.round
-  // Ignore the row's lease and retry time if its last write is dated in the future. Otherwise a writer whose clock is a
-  // day ahead would block the event for a day.
-  const wait = (until: number): Refusal | undefined =>
-    until > now && !isFromWrongClock(row.changed, now) ? { status: 'deferred', until } : undefined
-  // Never lower the row's round. A message with a lower number is a leftover from before the latest redrive or replay.
-  const state = { attempts: row.attempts, round: Math.max(row.round, round), runs }
-  if (turnOf(row) !== undefined) {
-    // The event is waiting under a rate limit, so its status is normally `failed`. The status `running` means that a
-    // crash had interrupted the event before it began to wait. It must then be retried in isolation.
-    const isSuspect = row.status === 'running' && !request.early
-    // Defer the event until the time that it has reserved under the rate limit, unless the limit has changed. A request
-    // to dead-letter the event has no `rate`, so it is never deferred here.
-    if (turnUnder(row, request, now) && wait(row.due))
-      return { status: 'deferred', until: row.due, turnGivenAt: row.changed }
-    if (isSuspect && !request.alone) return { status: 'suspect' }
-    return { status: 'free', state: { ...state, status: isSuspect ? 'alone' : 'running' } }
-  }
+function decideWithinRound(row: LedgerRow, request: ClaimRequest, now: number): ClaimDecision {
+  if (turnOf(row) !== undefined) return underRateLimit(row, request, now)
   switch (row.status) {
     case 'done':
     case 'dead':
-      return later ? anew : { status: row.status }
+      return { status: row.status }
     case 'failed':
-      if (row.due === NEVER) return later ? anew : exhausted(row)
-      return wait(request.early ? 0 : row.due) ?? { status: 'free', state: { ...state, status: 'running' } }
+      return afterFailure(row, request, now)
     case 'running':
-      if (!request.alone) return wait(row.lease) ?? { status: 'suspect' }
-      return wait(row.lease) ?? { status: 'free', state: { ...state, status: 'alone' }, takenOver: 'lapsed' }
-    case 'alone': {
-      // If the lease has expired, the process crashed while only this handler was running, so the handler must be the
-      // cause. Count a failed attempt, and start the normal backoff from the lease's expiry.
-      const attempts = row.attempts + 1
-      const atLimit = attempts >= request.maxAttempts
-      const held = wait(row.lease)
-      const failure = row.outOfTime === row.token ? OUT_OF_TIME : CRASHED
-      if (held === undefined && atLimit) return later ? anew : exhausted({ ...row, attempts, failure })
-      const early = held ?? wait(row.lease + retryBackoff(attempts, request.backoff) * 1000)
-      if (early !== undefined || !request.alone) return early ?? { status: 'suspect' }
-      return { status: 'free', state: { ...state, attempts, status: 'alone' }, takenOver: 'crashed' }
-    }
+      return afterCrash(row, request, now)
+    case 'alone':
+      return afterCrashInIsolation(row, request, now)
   }
+}
+
+function afterFailure(row: LedgerRow, request: ClaimRequest, now: number): ClaimDecision {
+  if (row.due === NEVER) return exhausted(row)
+  if (!request.early && mustWait(row, row.due, now)) return { status: 'deferred', until: row.due }
+  return { status: 'free', state: nextRun(row, request, 'running') }
+}
+
+/**
+ * Once the lease has expired, its process counts as crashed. Another event may have been the cause, so this one is
+ * retried in isolation, and uses up no attempt.
+ */
+function afterCrash(row: LedgerRow, request: ClaimRequest, now: number): ClaimDecision {
+  if (mustWait(row, row.lease, now)) return { status: 'deferred', until: row.lease }
+  if (!request.alone) return { status: 'suspect' }
+  return { status: 'free', state: nextRun(row, request, 'alone'), takenOver: 'lapsed' }
+}
+
+/**
+ * If the lease has expired, the process crashed while only this handler was running, so the handler must be the cause.
+ * That counts as a failed attempt, whose backoff starts at the lease's expiry.
+ */
+function afterCrashInIsolation(row: LedgerRow, request: ClaimRequest, now: number): ClaimDecision {
+  if (mustWait(row, row.lease, now)) return { status: 'deferred', until: row.lease }
+  const attempts = row.attempts + 1
+  if (attempts >= request.maxAttempts)
+    return exhausted({ ...row, attempts, failure: row.outOfTime === row.token ? OUT_OF_TIME : CRASHED })
+  const retryAt = row.lease + retryBackoff(attempts, request.backoff) * 1000
+  if (mustWait(row, retryAt, now)) return { status: 'deferred', until: retryAt }
+  if (!request.alone) return { status: 'suspect' }
+  return { status: 'free', state: { ...nextRun(row, request, 'alone'), attempts }, takenOver: 'crashed' }
+}
+
+/**
+ * The event waits for its turn, unless the limit has changed. A request to dead-letter the event has no `rate`, so it
+ * never waits.
+ */
+function underRateLimit(row: LedgerRow, request: ClaimRequest, now: number): ClaimDecision {
+  if (turnUnder(row, request, now) && mustWait(row, row.due, now))
+    return { status: 'deferred', until: row.due, turnGivenAt: row.changed }
+  // The status is normally `failed`. `running` means that a crash had interrupted the event before it began to wait.
+  const isSuspect = row.status === 'running' && !request.early
+  if (isSuspect && !request.alone) return { status: 'suspect' }
+  return { status: 'free', state: nextRun(row, request, isSuspect ? 'alone' : 'running') }
+}
+
+/**
+ * Whether the row's lease or retry time `until` is still ahead. It is ignored if the row's last write is dated in the
+ * future. Otherwise a writer whose clock is a day ahead would block the event for a day.
+ */
+function mustWait(row: LedgerRow, until: number, now: number): boolean {
+  return until > now && !isFromWrongClock(row.changed, now)
+}
+
+/** Lets the handler run with a fresh set of attempts. */
+function startRound(row: LedgerRow | undefined, { round }: ClaimRequest): ClaimDecision {
+  return { status: 'free', state: { status: 'running', attempts: 0, round, runs: (row?.runs ?? 0) + 1 } }
+}
+
+function nextRun(row: LedgerRow, request: ClaimRequest, status: ClaimedState['status']): ClaimedState {
+  // Never lower the round. A message with a lower one is a leftover from before the latest redrive or replay.
+  return { attempts: row.attempts, round: Math.max(row.round, request.round), runs: row.runs + 1, status }
 }
 
 /**
