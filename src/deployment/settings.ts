@@ -69,6 +69,11 @@ export function isLocal(env: Environment = process.env): boolean {
   return env[ADDRESS_VARIABLE]?.includes('"sqsEndpoint"') === true
 }
 
+/** The outbox table that the test kit or `dev` has created. An app may have overwritten `OUTBOX_TABLE`. */
+export function localOutboxTable(): string | undefined {
+  return /"outboxTable":"([^"]+)"/.exec(process.env[ADDRESS_VARIABLE] ?? '')?.[1]
+}
+
 /**
  * The name of a global symbol that `createConsumer` and `createLedger` set. The `dev` and `template` commands check it
  * after loading a user's file, so that they do not invoke a Lambda handler that is not a consumer.

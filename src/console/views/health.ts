@@ -76,7 +76,10 @@ const DENIED_UNDER_DEV: Cause = {
   mood: 'bad',
   text: 'A handler has run, but could not commit. Each retry repeats its external calls, and uses up no attempt.',
   details: [],
-  next: { advice: 'If its table is missing, start dev with --table name=key.' },
+  next: {
+    advice:
+      'If its table is missing, start dev with --table name=key. If its client has its own endpoint, set DYNAMODB_ENDPOINT to it.',
+  },
 }
 
 function asCause({ text, command }: Notice): Cause {

@@ -1,7 +1,7 @@
 import { isClockSkew } from '../../aws/clock-skew.ts'
 import { explainUnknownOperation, UNKNOWN_OPERATION } from '../../aws/unknown-operation.ts'
 import { errorName, propertyOf } from '../../base/errors.ts'
-import { DEV_VARIABLE } from '../../deployment/settings.ts'
+import { DEV_VARIABLE, localOutboxTable } from '../../deployment/settings.ts'
 import type { Call } from '../call.ts'
 import type { Session } from '../commit.ts'
 import { classifyError } from './classify-error.ts'
@@ -27,8 +27,12 @@ export async function explainRefusal(
   { session, tables, checksNumber, mayProbe = true }: Around,
 ): Promise<string> {
   const name = errorName(error)
-  if (name === 'ResourceNotFoundException')
-    return explainMissing(mayProbe ? await findMissing(tables, session) : tables, session)
+  if (name === 'ResourceNotFoundException') {
+    const missing = mayProbe ? await findMissing(tables, session) : tables
+    const isElsewhere = mayProbe && (await usesOtherDatabase(session))
+    const region = await session.region().catch(() => 'this Region')
+    return `DynamoDB cannot find ${describe(missing)} in ${region}. ${isElsewhere ? OTHER_DATABASE : adviseOnMissing(missing)}`
+  }
   const table = describe(tables)
   if (name === 'CredentialsProviderError')
     return 'No AWS credentials were found. Log in (`aws sso login`), or set AWS_PROFILE or AWS_ACCESS_KEY_ID.'
@@ -62,13 +66,20 @@ function describe(tables: readonly string[]): string {
   return tables.length === 1 ? `the table ${tables[0]}` : `one of the tables ${tables.join(', ')}`
 }
 
-async function explainMissing(tables: readonly string[], session: Around['session']): Promise<string> {
-  const region = await session.region().catch(() => 'this Region')
+function adviseOnMissing(tables: readonly string[]): string {
   const options = tables.map((table) => `--table ${table}=key`).join(' ')
-  const advice = process.env[DEV_VARIABLE]
+  return process.env[DEV_VARIABLE]
     ? `Start \`dynamodb-outbox dev\` with ${options}, where key is the name of the table's partition key.`
     : "Create the table, or correct its name or the client's Region and account."
-  return `DynamoDB cannot find ${describe(tables)} in ${region}. ${advice}`
+}
+
+const OTHER_DATABASE =
+  "This client uses another database than `dev` or the test kit. Remove the client's own `endpoint`, or set DYNAMODB_ENDPOINT to that endpoint before you start them."
+
+/** Whether the client cannot even find the outbox table of `dev` or the test kit. Sends no request on AWS. */
+async function usesOtherDatabase({ probe }: Around['session']): Promise<boolean> {
+  const table = localOutboxTable()
+  return table !== undefined && (await probe(table).catch(errorName)) === 'ResourceNotFoundException'
 }
 
 /**

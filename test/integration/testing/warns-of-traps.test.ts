@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type Consumer, createConsumer, createLedger, on, processOnce } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
-import { startLocalAws, waitFor } from '../../../src/testing/index.ts'
+import { createFakeDynamo, startLocalAws, waitFor } from '../../../src/testing/index.ts'
 import { runWorker } from '../../../src/worker/index.ts'
 import { gapsIn } from '../../support/gaps.ts'
 
@@ -264,4 +264,19 @@ it('a sound producer beside a sound consumer in one process gets no warning', as
   produced.resolve()
   await aws.idle()
   expect(said()).toEqual([])
+})
+
+it.each(['dev', 'the kit'])('under %s, a client of another database is told so', async (tool) => {
+  await start()
+  if (tool === 'dev') vi.stubEnv('DYNAMODB_OUTBOX_DEV', 'yes')
+  const outbox = createOutbox({ client: createFakeDynamo().client })
+  const writes = [put({ id: { S: '1' } })]
+  const events = [event('placed')]
+  for (const call of [{ events }, { writes }, { writes, events }, { events: [{ ...event('placed'), group: 'g' }] }]) {
+    const error = await outbox.transact(call).catch(String)
+    expect(error).toMatch(/uses another database.*DYNAMODB_ENDPOINT/)
+    expect(error).not.toContain('--table')
+  }
+  const mistyped = createOutbox().transact({ writes: [{ Put: { TableName: 'odrers', Item: { id: '1' } } }], events })
+  await expect(mistyped).rejects.toThrow(tool === 'dev' ? 'with --table odrers=key, where' : 'Create the table')
 })
