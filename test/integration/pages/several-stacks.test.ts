@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { Stack } from 'aws-cdk-lib'
+import { NestedStack, Stack } from 'aws-cdk-lib'
 import { Match, Template } from 'aws-cdk-lib/assertions'
 import { Topic } from 'aws-cdk-lib/aws-sns'
 import { expect, it } from 'vitest'
@@ -23,6 +23,9 @@ const SHOP = '111111111111'
 const SHIPPING = '222222222222'
 const region = 'eu-central-1'
 const folder = await writePage(PAGE)
+
+const countTables = (stack: Stack): number =>
+  Object.keys(resourcesOf(Template.fromStack(stack), 'AWS::DynamoDB::GlobalTable')).length
 
 function createStacks(shippingAccount: string) {
   const app = createApp()
@@ -48,6 +51,26 @@ it("the guide's two-stack sample lets a consumer's stack be deployed before the 
   expect(relayMay(template)).toContainEqual(expect.stringMatching(/^Allow sqs:SendMessage on .*ConsumerQueue/))
   expect(JSON.stringify(resourcesOf(template, 'AWS::CloudWatch::Dashboard'))).toContain('Consumer: dead letters')
   expect(shop.dependencies).toEqual([shipping])
+})
+
+it.each([
+  ['in the parent', false, [2, 0]],
+  ['in a nested stack of its own', true, [0, 1]],
+])("with the outbox %s, a nested function's ledger goes where the guide says", async (_, isNested, tables) => {
+  const { payments } = await import(join(folder, 'consumers.ts'))
+  const parent = new Stack(createApp(), 'Shop')
+  const outbox = new TransactionalOutbox(isNested ? new NestedStack(parent, 'Outbox') : parent, 'Outbox')
+  const billing = new NestedStack(parent, 'Billing')
+  outbox.addConsumer('Billing', { handler: someFunction(billing), consumer: payments })
+  expect([parent, billing].map(countTables)).toEqual(tables)
+})
+
+it("a consumer that you create in a nested stack keeps its ledger out of the outbox's stack", async () => {
+  const { connect } = await import(join(folder, 'two-stacks.ts'))
+  const parent = new Stack(createApp(), 'Shop')
+  const shipping = new NestedStack(parent, 'Shipping')
+  connect(new TransactionalOutbox(parent, 'Outbox'), shipping, someFunction(shipping), new Topic(parent, 'Alarms'))
+  expect([parent, shipping].map(countTables)).toEqual([1, 1])
 })
 
 it("the guide's cross-account sample lets the relay send to a consumer's queue in another account", async () => {
