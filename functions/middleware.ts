@@ -16,6 +16,9 @@ export type Middleware = Readonly<
  * If you passed a `logger` to `createConsumer`, the consumer keeps using that logger. If you passed `telemetry`, it
  * still receives all metrics.
  *
+ * A CommonJS file cannot load middy 7. In such a project, put only the wrapper in an `.mts` file, and import the consumer
+ * there.
+ *
  * @example
  * import middy from '@middy/core'
  * import { createConsumer, type Handler } from 'dynamodb-outbox/consumer'

@@ -126,7 +126,7 @@ function describeLoadError(file: string, error: string, stderr = ''): string {
   const advice = [
     'If it has start-up code, set the variables that this needs, or export the options from a file of their own.',
     ...decoratorWarnings(file),
-    ...loadAdvice(file),
+    ...loadAdvice(file, error),
   ]
   const sentence = cause.includes('\n') ? `${cause}\n` : `${cause.replace(/\.$/, '')}. `
   return `${file} could not be loaded: ${sentence}${advice.join('\n')}`

@@ -128,7 +128,7 @@ export async function startDevConsumer(
       if (own !== loads) return
       const error = withHint((thrown as Error).message)
       described = { ...described, error }
-      print(`${resources.name}: ${[error, ...loadAdvice(file)].join('\n')}\n`)
+      print(`${resources.name}: ${[error, ...loadAdvice(file, error)].join('\n')}\n`)
     }
   }
   return { resources, env, runs: journal.runs, describe: () => described, outline: () => loaded, load, retry }

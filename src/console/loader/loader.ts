@@ -64,11 +64,18 @@ function findPackage(name: string, importer: string): string | undefined {
   }
 }
 
+/** What Node says if CommonJS code requires a package that can only be imported. */
+const ONLY_ESM = /No "exports" main defined|require\(\) of ES Module|is not defined by "exports" in .*@middy/
+
 /**
- * Returns advice for a user's file that failed to load. It covers three possible causes: UTF-16 encoding, a missing
- * tsx, and an old Node.js version.
+ * Returns advice for a user's file that failed to load with this error message. It covers four possible causes: an
+ * ESM-only package, UTF-16 encoding, a missing tsx, and an old Node.js version.
  */
-export function loadAdvice(file: string): readonly string[] {
+export function loadAdvice(file: string, error: string): readonly string[] {
+  if (ONLY_ESM.test(error))
+    return [
+      'A CommonJS file cannot load an ESM-only package, such as middy 7. Keep the consumer in a plain .ts file, and move only the wrapper that imports this package to an .mts file (.mjs for JavaScript).',
+    ]
   if (isUtf16(file)) return [`${file} is saved as UTF-16, which Node cannot load. Save it as UTF-8.`]
   if (!isTypeScript(file)) return []
   if (findTsx(file) === undefined) return ['If Node cannot load your TypeScript: npm install --save-dev tsx']

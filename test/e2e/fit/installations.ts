@@ -1,4 +1,5 @@
 import { engineFor } from '../../../src/testing/dynamodb/dynamo-engine.ts'
+import { createCdkProject, type Shell, useCdkProject } from './cdk-init.ts'
 
 /** Packages that a user may have, and the projects that use them. */
 export type Installation = {
@@ -7,7 +8,14 @@ export type Installation = {
   readonly packages: readonly string[]
   /** Set it if the packages have type declarations that do not compile. Default: all declarations are checked. */
   readonly skipLibCheck?: boolean
-  readonly projects: readonly Project[]
+  readonly projects: readonly (Project | GeneratedProject)[]
+}
+
+/** A project whose settings come from a generator. `tsc` runs between its two steps. */
+export type GeneratedProject = Pick<Project, 'module' | 'runner'> & {
+  readonly moduleResolution: 'nodenext'
+  readonly create: (folder: string, shell: Shell) => Promise<void>
+  readonly use: (folder: string, shell: Shell) => Promise<void>
 }
 
 export type Project = {
@@ -105,6 +113,24 @@ function aws(version: string): string[] {
  * test/support/pinned.ts has pinned.
  */
 export const INSTALLATIONS: readonly Installation[] = [
+  {
+    title: 'cdk init, middy 7',
+    packages: [
+      ...aws('latest'),
+      ...typescript('7'),
+      ...['aws-cdk-lib@latest', 'constructs@10', 'tsx', 'esbuild', '@middy/core@7'],
+      ...['jest@30', '@types/jest@30', '@swc/core', '@swc/jest'],
+    ],
+    projects: [
+      {
+        module: 'CommonJS',
+        moduleResolution: 'nodenext',
+        runner: 'Jest, CDK, dev',
+        create: createCdkProject,
+        use: useCdkProject,
+      },
+    ],
+  },
   {
     title: 'CDK 2.200, AWS SDK 3.600, TypeScript 5.4',
     packages: [...aws('3.600.0'), ...typescript('5.4'), 'aws-cdk-lib@2.200.0', 'constructs@10'],

@@ -10,7 +10,8 @@ import { on } from '../../../src/handler/define/handler.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
 import { pinVersions } from '../../support/pinned.ts'
 import { type } from '../deploy/shell.ts'
-import { INSTALLATIONS, type Installation, type Project } from './installations.ts'
+import type { Shell } from './cdk-init.ts'
+import { type GeneratedProject, INSTALLATIONS, type Installation, type Project } from './installations.ts'
 
 /**
  * `npm run test:fit [-- --json] [-- --only <part of a title>]` installs the packed package together with old and new
@@ -69,7 +70,7 @@ async function main(): Promise<void> {
 
 type Trial = {
   readonly installation: Installation
-  readonly project: Project
+  readonly project: Project | GeneratedProject
   readonly home: string
   readonly installing: Promise<unknown>
 }
@@ -77,13 +78,17 @@ type Trial = {
 async function tryProject({ installation, project, home, installing }: Trial): Promise<Row> {
   const started = performance.now()
   const folder = await mkdtemp(join(home, 'project-'))
+  const shell: Shell = (command) => run(command, folder)
   const work = {
     installed: () => installing,
     compiled: async () => {
-      await writeProject(folder, project, installation)
+      await ('create' in project ? project.create(folder, shell) : writeProject(folder, project, installation))
       await run('tsc', folder)
     },
-    handled: () => (project.source === 'writer' ? handleWritten(project, folder) : runCommands(project, folder)),
+    handled: () => {
+      if ('use' in project) return project.use(folder, shell)
+      return project.source === 'writer' ? handleWritten(project, folder) : runCommands(project, folder)
+    },
   }
   let failed: Row['failed']
   for (const step of STEPS) {

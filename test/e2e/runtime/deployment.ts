@@ -1,3 +1,4 @@
+import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { GetItemCommand } from '@aws-sdk/client-dynamodb'
 import { build } from 'esbuild'
@@ -22,10 +23,14 @@ export type Variant = Pick<FunctionSettings, 'node'> & {
 
 /** Bundles the faulty functions and two programs of the manual with the built package. */
 export async function bundleFunctions(format: Variant['format']): Promise<void> {
+  const guide = join(BUNDLES, `guide-${format}`)
+  await mkdir(guide, { recursive: true })
+  for (const name of ['ship-order.ts', 'ship-order-lambda.mts'])
+    await writeFile(join(guide, name), await printedIn('docs/guides/logs-and-traces.md', name))
   const sources = {
     faulty: "export * from './faulty-functions.mjs'",
     readme: await printedIn('README.md', 'shop.ts'),
-    powertools: await printedIn('docs/guides/logs-and-traces.md', 'ship-order.ts'),
+    powertools: `export * from ${JSON.stringify(join(guide, 'ship-order-lambda.mts'))}`,
   }
   const isEsm = format === 'esm'
   const built = (name: string): string => join(ROOT, 'dist', `${name.split('/')[1] ?? 'index'}.${isEsm ? 'js' : 'cjs'}`)

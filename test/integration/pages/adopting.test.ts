@@ -8,7 +8,7 @@ import { describeTestsOf, openPage, repeat, writePage } from './open-page.ts'
 
 const PAGE = 'docs/start/adopting.md'
 
-await describeTestsOf(PAGE, ['place-order.test.ts'])
+await describeTestsOf(PAGE, ['place-order.test.mts'])
 
 /** Stands in for Vitest in the page's test, so that we can run that test and expect it to fail. */
 const RUNNER = `export { expect, onTestFinished as afterAll } from 'vitest'
@@ -32,14 +32,14 @@ it.each([
     await writeFile(join(folder, name), text.replace(from, to))
   }
   await edit(file, right, wrong)
-  await edit('place-order.test.ts', "'vitest'", "'./runner.js'")
+  await edit('place-order.test.mts', "'vitest'", "'./runner.js'")
   await writeFile(join(folder, 'runner.js'), RUNNER)
   const { env } = process
   process.env = { ...env }
   onTestFinished(() => {
     process.env = env
   })
-  await import(join(folder, 'place-order.test.ts'))
+  await import(join(folder, 'place-order.test.mts'))
   const { run } = await import(join(folder, 'runner.js'))
   await expect(run()).rejects.toThrow(failure)
 })

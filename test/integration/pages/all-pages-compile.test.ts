@@ -24,7 +24,7 @@ let errors: readonly string[]
 /** Compiles all pages in a single `tsc` run. Each page gets its own folder and `package.json`. */
 beforeAll(async () => {
   folder = await mkdtemp(join(inject('testFiles'), 'docs-'))
-  for (const [page, text] of PAGES) await writeProject(page, text)
+  for (const [page, text] of PAGES) for (const type of typesOf(text)) await writeProject(page, text, type)
   await writeExamples()
   await writeFile(join(folder, 'tsconfig.json'), JSON.stringify(compilerConfig()))
   const output = await compile()
@@ -55,20 +55,23 @@ it.each([...PAGES])("every sample file in %s is used by that page's test", async
     'utf8',
   )
   const names = (await readBlocks(page)).flatMap((block) => (block.kind === 'file' ? [block.name] : []))
-  const files = names.filter((name) => name.endsWith('.ts'))
+  const files = names.filter((name) => /\.m?ts$/.test(name))
   const isImported = (file: string) => text.includes(`'./${basename(file, '.ts')}`)
   const left = files.filter((file) => !new RegExp(`['/]${file}'`).test(test) && !isImported(file))
   expect(left).toEqual([])
 })
 
+/** `npm init` and `cdk init` create CommonJS projects. Unless a page starts with the former, it must suit ESM too. */
+function typesOf(text: string): readonly string[] {
+  return text.includes('npm init') ? ['commonjs'] : ['commonjs', 'module']
+}
+
 /**
  * Writes a page's code samples to files. For `diff` blocks it also writes the "before" version, which must compile too.
  */
-async function writeProject(page: string, text: string): Promise<void> {
-  // A page that tells the reader to run `npm init` gets a CommonJS project, which is npm's default.
-  const type = text.includes('npm init') ? 'commonjs' : 'module'
+async function writeProject(page: string, text: string, type: string): Promise<void> {
   const write = async (name: string, code: string): Promise<void> => {
-    const file = join(folder, page, name)
+    const file = join(folder, type, page, name)
     await mkdir(dirname(file), { recursive: true })
     await writeFile(file, code)
   }
@@ -101,9 +104,11 @@ function compilerConfig(): object {
       paths: Object.fromEntries(Object.entries(ENTRIES).map(([name, file]) => [name, [file]])),
     },
     include: ['**/*.md/**/*', 'doc-comments'],
-    // These samples need the Pulumi and SST types, which are not installed here. The deployment test installs Pulumi in
-    // its `tools` part.
-    exclude: ['docs/guides/without-cdk.md/index.ts', 'docs/guides/without-cdk.md/sst.config.ts'],
+    // These samples need the Pulumi, SST and Jest types, which are not installed here. The deployment test installs Pulumi in
+    // its `tools` part, and `test:fit` installs Jest.
+    exclude: ['without-cdk.md/index.ts', 'without-cdk.md/sst.config.ts', 'testing.md/test'].map(
+      (path) => `*/docs/guides/${path}`,
+    ),
   }
 }
 

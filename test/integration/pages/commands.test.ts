@@ -19,7 +19,7 @@ it('the sample script in the command reference redrives the dead letters of one 
   await aws.idle()
   isFixed = true
   const log = vi.spyOn(console, 'log').mockReturnValue()
-  await open('redrive-mails.ts')
+  await open('redrive-mails.mts')
   await aws.idle()
   expect(log.mock.calls).toEqual([['1 sent again, 0 left']])
   expect(sendMail).toHaveBeenCalledTimes(2)

@@ -1,9 +1,13 @@
 import { join } from 'node:path'
+import { ChangeMessageVisibilityCommand } from '@aws-sdk/client-sqs'
+import middy from '@middy/core'
 import { context, propagation, trace } from '@opentelemetry/api'
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node'
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { z } from 'zod'
 import { createConsumer, on, retryLater } from '../../../src/consumer/index.ts'
-import { createOutbox } from '../../../src/index.ts'
+import { createOutbox, defineEvent } from '../../../src/index.ts'
+import { waitFor } from '../../../src/testing/wait.ts'
 import { createConsumerKit, rowNames } from '../../support/consumer-kit.ts'
 import { bodyFor } from '../../support/identity.ts'
 import { listenToOutput } from '../../support/output.ts'
@@ -76,7 +80,7 @@ it.each([
 
 it('the middy sample logs the Lambda request id, and emits the Handled metric', async () => {
   const { aws, open } = await openPage(PAGE)
-  await aws.deliverTo((await open('ship-order.ts')).handler)
+  await aws.deliverTo((await open('ship-order-lambda.mts')).handler)
   const lines = listenToOutput()
   await createOutbox().transact({ events: [{ source: 'shop', type: 'order.placed', data: {} }] })
   await aws.idle()
@@ -84,6 +88,32 @@ it('the middy sample logs the Lambda request id, and emits the Handled metric', 
     { message: 'shipped', carrier: 'post', function_request_id: expect.any(String) },
     { service: 'shipping', Table: aws.ledgerTable, Handled: 1 },
   ])
+})
+
+it('invalid data becomes a dead letter with a schema, but not if a middleware rejects it', async () => {
+  const { aws, read } = await openPage(PAGE)
+  vi.spyOn(console, 'error').mockReturnValue()
+  const schema = z.object({ orderId: z.string() })
+  const handlers = [on(defineEvent({ type: 'order.placed', schema }), 'ship', () => {})]
+  const consumer = createConsumer({ name: 'shipping', handlers })
+  let ReceiptHandle: string | undefined
+  const validating = middy(consumer, { timeoutEarlyInMillis: 0 }).before(({ event }) => {
+    ReceiptHandle = event.Records[0]?.receiptHandle
+    for (const { body } of event.Records) schema.parse(JSON.parse(body).data)
+  })
+  const queue = await aws.createQueue('shipping')
+  await aws.startRelay({ queue })
+  const mapping = aws.startConsumer({ queue, consumer: validating })
+  await createOutbox().transact({ events: [{ source: 'shop', type: 'order.placed', data: {} }] })
+  await waitFor(() => mapping.function.counts().error > 0)
+  await mapping.stop()
+  expect(await read(aws.ledgerTable)).toEqual([])
+  expect(aws.queue('dead-letters.fifo').depth().visible).toBe(0)
+
+  await aws.sqs.send(new ChangeMessageVisibilityCommand({ QueueUrl: queue.url, ReceiptHandle, VisibilityTimeout: 0 }))
+  aws.startConsumer({ queue, consumer })
+  await aws.idle()
+  expect(aws.queue('dead-letters.fifo').depth().visible).toBe(1)
 })
 
 it('the error-tracking sample reports handler errors, but not `retryLater`', async () => {

@@ -9,7 +9,8 @@ import { describeTestsOf, writePage } from './open-page.ts'
 
 const PAGE = 'docs/guides/testing.md'
 
-await describeTestsOf(PAGE, ['shop.test.ts', 'time.test.ts'])
+// `npm run test:fit` compiles 'test/shop.test.ts', and runs it with Jest.
+await describeTestsOf(PAGE, ['shop.test.mts', 'time.test.mts'])
 
 it('a CDK app deploys the route that its test gives to deliverTo', async () => {
   const { routes, addRoute } = await import(join(await writePage(PAGE), 'route.ts'))

@@ -13,7 +13,7 @@ it('the replay sample delivers an already handled event to a new handler', async
   const { open, read } = await openPage(PAGE, { 'order-copies': ['id'] })
   const log = vi.spyOn(console, 'log').mockReturnValue()
   await placeOrder('o-1')
-  const worker = open('worker.ts')
+  const worker = open('worker.mts')
   await expect.poll(() => log.mock.calls).toEqual([['Receipt for placed/o-1']])
   process.emit('SIGTERM')
   await worker
