@@ -22,7 +22,8 @@ const EXIT_CODES = `
 Exit codes:
   0    done, and nothing needs attention
   1    something is wrong, or a part could not be done
-  2    nothing was done: wrong input, no credentials, a missing permission
+  2    nothing was done: wrong input, no credentials, a missing permission.
+       But \`replay\` and \`forget\` can stop partway
   130  you pressed Ctrl-C. What was done stays done
 
 For options and examples: dynamodb-outbox <command> --help

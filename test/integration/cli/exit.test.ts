@@ -106,7 +106,7 @@ describe.concurrent('if AWS has never answered', () => {
     '`%s` reports that and exits within a minute',
     async (command, context) => {
       const { child, numberIn } = await start(context, [...command.split(' '), ...TABLE])
-      const err = context.expect.stringContaining('AWS does not answer')
+      const err = context.expect.stringContaining('AWS is not responding')
       context.expect(await endOf(child)).toEqual({ code: EXIT.refused, out: '', err })
       context.expect(numberIn('clock')).toBeLessThan(60_000)
     },
@@ -136,7 +136,7 @@ describe.concurrent('if AWS has never answered', () => {
     const askedAt = numberIn('clock')
     await until(() => numberIn('clock') > askedAt + 65_000)
     isUp = true
-    context.expect(await (await ask()).text()).not.toContain('does not answer')
+    context.expect(await (await ask()).text()).not.toContain('is not responding')
     context.expect(answered).toBeGreaterThan(0)
     child.kill('SIGTERM')
     context.expect(await once(child, 'exit')).toEqual([EXIT.interrupted, null])
