@@ -1,19 +1,10 @@
 import { isOrderedKey, type RowKey } from '../table/row.ts'
-import { decideRetry, type LeftRow, type Obstacle, type Retrier, type RetryFacts } from './decide-retry.ts'
+import { decideRetry, type LeftRow, type Retrier, type RetryFacts } from './decide-retry.ts'
 import { retryDelays, sendRetries } from './hints/send-hints.ts'
 import type { RelayRun } from './run.ts'
 
 /** The position of a stream invocation in its chain of invocations. */
 export const STREAM_HOP = 1
-
-/** Says why a row is pending, given the destinations that still need it or an earlier row of its group. */
-export function obstacleOf(run: RelayRun, heldBack: ReadonlySet<string>): Obstacle {
-  // Once all breakers are open, the run ends without trying its remaining rows.
-  const wasSkipped = heldBack.size === 0 && run.senders.every((sender) => sender.facts().isDown)
-  const faults = run.senders.filter(({ name }) => wasSkipped || heldBack.has(name)).map(({ facts }) => facts().fault)
-  if (faults.includes('brief') && !faults.includes('slow')) return 'brief-fault'
-  return heldBack.size > 0 ? 'unsent' : 'other'
-}
 
 /**
  * Sorts rows by who retries them, and sends the wake-ups. `hop` is this invocation's position in its chain. Never

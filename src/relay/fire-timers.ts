@@ -6,7 +6,7 @@ import type { ExpectedRow } from '../table/guard.ts'
 import { keyOf, numberOf, type RowImage, storedIdOf, textOf } from '../table/read-row.ts'
 import { isOrderedKey, type RowKey, rowState } from '../table/row.ts'
 import { pendingFrom } from '../table/transitions.ts'
-import { obstacleOf } from './arrange-retries.ts'
+import { obstacleOf } from './obstacles.ts'
 import { createRowPages } from './row-pages.ts'
 import type { RelayRun } from './run.ts'
 

@@ -2,17 +2,17 @@ import { chunksOf } from '../base/chunks.ts'
 import { errorName } from '../base/errors.ts'
 import { createPool } from '../base/pool.ts'
 import { CHUNK_ROWS, type OrderedReading, precedingSequence, sortKeyAfter } from '../dispatch/groups/read-group.ts'
-import { relayGroup } from '../dispatch/groups/relay-group.ts'
+import { type GroupEnd, relayGroup } from '../dispatch/groups/relay-group.ts'
 import { openLane, relayRows } from '../dispatch/relay-rows.ts'
 import { formatSequence } from '../event/event.ts'
 import type { RowReading } from '../table/read-row.ts'
 import { keyText } from '../table/row.ts'
-import { arrangeRetries, obstacleOf, STREAM_HOP } from './arrange-retries.ts'
+import { arrangeRetries, STREAM_HOP } from './arrange-retries.ts'
 import { checkReadiness, type KnownRows, type Readiness } from './check-readiness.ts'
 import type { LeftRow, Obstacle } from './decide-retry.ts'
 import { handOver } from './hints/send-hints.ts'
+import { obstacleOfRecord } from './obstacles.ts'
 import { readImages } from './read-images.ts'
-import { isNearlyDue } from './retry-rows.ts'
 import type { RelayRun } from './run.ts'
 import { type InsertedRow, readRecord, type StreamRecord } from './stream-record.ts'
 import { classOf, takeTurns } from './take-turns.ts'
@@ -37,19 +37,7 @@ type LeftRecord = LeftRow & { readonly insert: InsertedRow }
  */
 export async function relayInserts(run: RelayRun, records: readonly StreamRecord[]): Promise<readonly string[]> {
   const readAt = run.clock.now()
-  /** The inserted rows, deduplicated by key, because a stream batch can contain a record twice. */
-  const inserts = new Map<string, InsertedRow>()
-  let unreadable = 0
-  for (const record of records) {
-    const insert = readRecord(record, { regions: run.regions, now: readAt })
-    if (insert.kind === 'unreadable') unreadable += 1
-    else if (insert.kind !== 'skip') inserts.set(keyText(insert.key), insert)
-  }
-  if (unreadable > 0) {
-    run.telemetry.count('malformedRows', unreadable)
-    run.logger.error('stream records without a readable key', { records: unreadable })
-  }
-  const all = [...inserts.values()]
+  const all = readInserts(run, records, readAt)
   const groups = all.filter(({ kind }) => kind === 'group')
   const old = all.filter(({ kind }) => kind === 'read-back')
   const left = await Promise.all([
@@ -61,10 +49,25 @@ export async function relayInserts(run: RelayRun, records: readonly StreamRecord
   ])
   await run.marker.flush()
   // If a row was sent but could not be marked as relayed, the sweeper normally finds it in the GSI `pending`. But
-  // another program may write rows without that index's sort key, `due`. Pass such rows to `report`, which adds them to
-  // the index.
-  const hidden = all.filter(({ key, notInIndex }) => notInIndex !== undefined && run.marker.failed(key))
-  return report(run, [...left.flat(), ...hidden.map((insert) => leave(run, insert, 'other'))])
+  // another program may write rows without that index's sort key, `due`. `assignRetries` adds such rows to the index.
+  const unindexed = all.filter(({ key, notInIndex }) => notInIndex !== undefined && run.marker.failed(key))
+  return assignRetries(run, [...left.flat(), ...unindexed.map((insert) => leftRecord(insert, 'other'))])
+}
+
+/** Returns the batch's new rows, deduplicated by key, because a stream batch can contain a record twice. */
+function readInserts(run: RelayRun, records: readonly StreamRecord[], now: number): readonly InsertedRow[] {
+  const inserts = new Map<string, InsertedRow>()
+  let unreadable = 0
+  for (const record of records) {
+    const insert = readRecord(record, { regions: run.regions, now })
+    if (insert.kind === 'unreadable') unreadable += 1
+    else if (insert.kind !== 'skip') inserts.set(keyText(insert.key), insert)
+  }
+  if (unreadable > 0) {
+    run.telemetry.count('malformedRows', unreadable)
+    run.logger.error('stream records without a readable key', { records: unreadable })
+  }
+  return [...inserts.values()]
 }
 
 async function relaySingle(
@@ -74,7 +77,7 @@ async function relaySingle(
 ): Promise<LeftRecord[]> {
   const lane = openLane()
   await relayRows(run, lane, { readings: [reading], readAt })
-  return lane.settled.size > 0 ? [] : [leave(run, insert, obstacleOf(run, lane.heldBack))]
+  return lane.settled.size > 0 ? [] : [leftRecord(insert, obstacleOfRecord(run, insert, lane.heldBack))]
 }
 
 /**
@@ -82,19 +85,19 @@ async function relaySingle(
  * mapping that starts at `TRIM_HORIZON` delivers a whole day of records, and most of those rows were relayed long ago.
  */
 async function readBack(run: RelayRun, page: readonly InsertedRow[]): Promise<LeftRecord[]> {
-  if (run.over()) return page.map((insert) => leave(run, insert, 'other'))
+  if (run.over()) return page.map((insert) => leftRecord(insert, 'other'))
   const readAt = run.clock.now()
   try {
     const keys = page.map(({ key }) => key)
     const images = await readImages(run, keys)
     const relay = async (insert: InsertedRow): Promise<LeftRecord[]> => {
       const image = images.get(keyText(insert.key))
-      if (image === undefined) return [leave(run, insert, 'other')]
+      if (image === undefined) return [leftRecord(insert, 'other')]
       return relaySingle(run, insert, { reading: run.read(image), readAt })
     }
     return (await Promise.all(page.map(relay))).flat()
   } catch (error) {
-    return unread(run, page, error)
+    return afterFailedRead(run, page, error)
   }
 }
 
@@ -105,7 +108,7 @@ async function relayGroups(run: RelayRun, inserts: readonly InsertedRow[], readA
   const pool = createPool(CONCURRENT_GROUPS)
   const relay = (plan: GroupPlan): Promise<LeftRecord[]> =>
     relayOrHandOver(run, plan, plan.start && readiness.get(plan.start)).catch((error: unknown) =>
-      unread(run, plan.records, error),
+      afterFailedRead(run, plan.records, error),
     )
   const inTurns = takeTurns(groups, ({ records }) => {
     const reading = records[0]?.reading
@@ -127,23 +130,28 @@ async function relayOrHandOver(
   readiness: Readiness | undefined,
 ): Promise<LeftRecord[]> {
   const start = readiness === 'next' ? known : undefined
-  const work = { pk, sequences, start, bounded: true }
-  // Pass the group to another invocation only if all its new rows are in the GSI `pending`. If the SQS message is lost,
-  // the sweeper must find the rows through that index.
-  const mayHandOver = run.hints.handOver !== undefined && records.every(({ notInIndex }) => notInIndex === undefined)
-  const isBusy = mayHandOver && (sequences.length > CHUNK_ROWS || readiness === 'behind')
-  let end = isBusy ? undefined : await relayGroup(run, { ...work, onlyIfNear: mayHandOver })
-  if (end === undefined || end.behind) {
-    // Before passing the group to another invocation, mark the rows sent so far as relayed. Otherwise that invocation
-    // would see them as pending, and send them again.
-    if (end?.settled.size) await run.marker.flush()
-    if (await handOver(run, pk, sequences)) return []
-    end = await relayGroup(run, { ...work, start: isBusy ? start : undefined })
-  }
-  const { settled, heldBack } = end
-  return records
-    .filter(({ key }) => !settled.has(keyText(key)))
-    .map((insert) => leave(run, insert, obstacleOf(run, heldBack)))
+  const group = { pk, sequences, bounded: true }
+  const stillPending = ({ settled, heldBack }: GroupEnd): LeftRecord[] =>
+    records
+      .filter(({ key }) => !settled.has(keyText(key)))
+      .map((insert) => leftRecord(insert, obstacleOfRecord(run, insert, heldBack)))
+  const sendHere = (from?: KnownRows): Promise<LeftRecord[]> =>
+    relayGroup(run, { ...group, start: from }).then(stillPending)
+
+  // If a hand-over is lost, the sweeper must find the rows. So all of them must be in the GSI `pending`.
+  const canHandOver = run.hints.handOver !== undefined && records.every(({ notInIndex }) => notInIndex === undefined)
+  if (!canHandOver) return sendHere(start)
+
+  const isBusy = sequences.length > CHUNK_ROWS || readiness === 'behind'
+  if (isBusy) return (await handOver(run, pk, sequences)) ? [] : sendHere(start)
+
+  const end = await relayGroup(run, { ...group, start, onlyIfNear: true })
+  if (!end.behind) return stillPending(end)
+
+  // The group turned out to be behind, perhaps after some rows were sent. Mark those first, or the next sender would
+  // repeat them. For the same reason, a failed hand-over rereads the table instead of using `start`.
+  if (end.settled.size > 0) await run.marker.flush()
+  return (await handOver(run, pk, sequences)) ? [] : sendHere()
 }
 
 /** The stream records of one group in a batch, sorted by the events' sequence numbers. */
@@ -177,20 +185,17 @@ function planGroup(pk: string, inserts: readonly InsertedRow[], readAt: number):
   return { pk, records, sequences, start: { readings, next, readAt, below, first: first.key, before } }
 }
 
-function unread(run: RelayRun, inserts: readonly InsertedRow[], error: unknown): LeftRecord[] {
+function afterFailedRead(run: RelayRun, inserts: readonly InsertedRow[], error: unknown): LeftRecord[] {
   run.logger.warn('table could not be read', { records: inserts.length, reason: errorName(error) })
-  return inserts.map((insert) => leave(run, insert, 'unread'))
+  return inserts.map((insert) => leftRecord(insert, 'unread'))
 }
 
-function leave(run: RelayRun, insert: InsertedRow, obstacle: Obstacle): LeftRecord {
-  const { key, reading } = insert
-  const isTooOld = reading?.kind !== 'pending' || isNearlyDue(reading.row, run.clock.now())
-  // The retry of a group only hands it over.
-  const lacksQueue = insert.kind === 'group' && run.hints.handOver === undefined
-  return { insert, key, obstacle: obstacle === 'brief-fault' && (isTooOld || lacksQueue) ? 'unsent' : obstacle }
+function leftRecord(insert: InsertedRow, obstacle: Obstacle): LeftRecord {
+  return { insert, key: insert.key, obstacle }
 }
 
-async function report(run: RelayRun, left: readonly LeftRecord[]): Promise<readonly string[]> {
+/** Passes each pending row to a wake-up, the sweeper or Lambda. Returns the `SequenceNumber`s of those for Lambda. */
+async function assignRetries(run: RelayRun, left: readonly LeftRecord[]): Promise<readonly string[]> {
   if (left.length === 0) return []
   const { lambda = [], sweeper = [] } = await arrangeRetries(run, left, STREAM_HOP)
   const notListed = await addRowsToIndex(run, sweeper)

@@ -4,22 +4,15 @@ import { forEachConcurrently } from '../base/pool.ts'
 import { LONGEST_CALL_MS } from '../base/time-budget.ts'
 import { openLane, relayRows } from '../dispatch/relay-rows.ts'
 import type { PendingRow, RowImage } from '../table/read-row.ts'
-import { isDueAt, isOrderedKey, keyText } from '../table/row.ts'
+import { isOrderedKey, keyText } from '../table/row.ts'
 import type { RetriedKey } from './hints/hint.ts'
 import { handOver } from './hints/send-hints.ts'
+import { isNearlyDue } from './obstacles.ts'
 import { readImages } from './read-images.ts'
 import { createRowPages } from './row-pages.ts'
 import type { RelayRun } from './run.ts'
 
 const CONCURRENT_GROUPS = 100
-
-/**
- * Whether the sweeper may send a row before a request that starts now has ended. A retry leaves such a row alone. A row
- * without `due` must count too, because the relay adds it to the GSI only if it leaves it to the sweeper.
- */
-export function isNearlyDue({ due = 0 }: PendingRow, now: number): boolean {
-  return isDueAt(due, now + LONGEST_CALL_MS)
-}
 
 /**
  * Sends the rows that retries name, if they are still pending. The read is consistent, because a row may just have been

@@ -2,8 +2,8 @@ import { errorName } from '../base/errors.ts'
 import { relayGroup } from '../dispatch/groups/relay-group.ts'
 import { formatSequence } from '../event/event.ts'
 import { keyText } from '../table/row.ts'
-import { obstacleOf } from './arrange-retries.ts'
 import type { LeftRow } from './decide-retry.ts'
+import { obstacleOf } from './obstacles.ts'
 import type { RelayRun } from './run.ts'
 
 /**

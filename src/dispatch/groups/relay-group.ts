@@ -45,7 +45,7 @@ type GroupWork = {
   readonly stopsIfBeingSent?: boolean
 }
 
-type GroupEnd = {
+export type GroupEnd = {
   /** The keys of the rows that are relayed or dead, formatted with `keyText`. */
   readonly settled: ReadonlySet<string>
   /** The destinations that did not accept one of the rows, or still need an earlier one. */
