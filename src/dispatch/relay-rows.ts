@@ -45,16 +45,24 @@ export function openLane(settled = new Set<string>()): Lane {
  */
 const ROUTE_WAIT_MS = 3_600_000
 
-/**
- * An outbox row that is not yet relayed or dead. `answers` holds each destination's response. `destinations` is missing
- * if the row cannot be sent, for example because no route matches it.
- */
-type OpenRow = {
-  readonly reading: KeyedReading
-  readonly row?: PendingRow
-  readonly destinations?: readonly string[]
-  readonly deadLetterReason?: string
-  readonly answers: Map<string, DeliveryResult>
+/** An outbox row that is not yet relayed or dead. `answers` holds each destination's response. */
+type OpenRow = { readonly reading: KeyedReading; readonly answers: Map<string, DeliveryResult> } & (
+  | { readonly kind: 'sendable'; readonly row: PendingRow; readonly destinations: readonly string[] }
+  /** It may be sent later, so its group waits: it has no route yet, has a newer format, or is another Region's. */
+  | { readonly kind: 'blocking'; readonly row?: PendingRow }
+  /** It becomes a dead letter: it is malformed, or has waited too long for a route. */
+  | { readonly kind: 'undeliverable'; readonly row?: PendingRow; readonly reason: string }
+)
+
+/** Sends one row without a group, and marks it as relayed or dead. `heldBack` names the destinations that still need it. */
+export async function relayUngrouped(
+  run: Run,
+  reading: RowReading,
+  readAt: number,
+): Promise<{ readonly isSettled: boolean; readonly heldBack: ReadonlySet<string> }> {
+  const lane = openLane()
+  await relayRows(run, lane, { readings: [reading], readAt })
+  return { isSettled: lane.settled.size > 0, heldBack: lane.heldBack }
 }
 
 /**
@@ -74,12 +82,8 @@ export async function relayRows(
   let open = readings.map((reading) => openRow(run, lane, reading)).filter((row) => row !== undefined)
   const notAfter = Math.min(readAt + READ_AGE_MS, run.sendsUntil ?? Number.POSITIVE_INFINITY)
   while (open.length > 0 && !lane.blocked) {
-    await sendToAll(
-      run,
-      lane,
-      upTo(open, ({ destinations }) => destinations === undefined),
-      notAfter,
-    )
+    const sendable = upTo(open, ({ kind }) => kind !== 'sendable')
+    await sendToAll(run, lane, sendable, notAfter)
     const done = await settleInOrder(run, lane, open)
     if (done === undefined) return false
     open = open.slice(done)
@@ -109,15 +113,11 @@ function upTo(rows: readonly OpenRow[], isInTheWay: (row: OpenRow) => boolean): 
  * Keeps sending a group's rows to the healthy destinations while another destination is failing. The rows stay pending,
  * and each records which destinations have accepted it.
  *
- * A row that can never be sent, such as a malformed one, is skipped. It becomes a dead letter later, once no earlier
- * row is pending. A row that may be sendable later, such as one that is waiting for a route, stops the sending. The
- * function then returns false.
+ * An undeliverable row is skipped. It becomes a dead letter later, once no earlier row is pending. A blocking row stops
+ * the sending, and the function then returns false.
  */
 async function sendAhead(run: Run, lane: Lane, open: readonly OpenRow[], notAfter: number): Promise<boolean> {
-  const rows = upTo(
-    open,
-    ({ destinations, deadLetterReason }) => destinations === undefined && deadLetterReason === undefined,
-  )
+  const rows = upTo(open, ({ kind }) => kind === 'blocking')
   await sendToAll(run, lane, rows, notAfter)
   for (const { row, answers } of rows) {
     for (const [name, answer] of answers) {
@@ -154,20 +154,21 @@ function openRow(run: Run, lane: Lane, reading: RowReading): OpenRow | undefined
       const { row } = reading
       if (row.derivedId) run.telemetry.count('foreignRows')
       const destinations = row.forgotten ? [] : run.destinationsOf(row)
-      if (destinations !== undefined) return { reading, row, destinations, answers }
+      if (destinations !== undefined) return { kind: 'sendable', reading, row, destinations, answers }
       run.telemetry.count('unroutedRows')
       // No route matches this row. Keep it pending for an hour after its `due` time, so that the route can still be
       // deployed, and then dead-letter it. If clock skew has put `due` far in the future, dead-letter it now.
       const waited = run.clock.now() - (row.due ?? Number.POSITIVE_INFINITY)
       const isLate = waited > ROUTE_WAIT_MS || (row.due !== undefined && waited < -DUE_HORIZON_MS)
-      return { reading, row, answers, ...(isLate ? { deadLetterReason: NO_ROUTE } : {}) }
+      if (isLate) return { kind: 'undeliverable', reading, row, answers, reason: NO_ROUTE }
+      return { kind: 'blocking', reading, row, answers }
     }
     case 'malformed':
       run.telemetry.count('malformedRows')
-      return { reading, answers, deadLetterReason: MALFORMED + reading.reason }
+      return { kind: 'undeliverable', reading, answers, reason: MALFORMED + reading.reason }
     default:
       if (reading.kind === 'newer') run.telemetry.count('newerRows')
-      return { reading, answers }
+      return { kind: 'blocking', reading, answers }
   }
 }
 
@@ -183,10 +184,11 @@ async function sendInOrder(
 ): Promise<void> {
   for (const open of rows) {
     if (isHeldBack(lane, names)) return
+    if (open.kind !== 'sendable') continue
     const { row, destinations, answers } = open
     for (const name of names) {
-      const destination = destinations?.includes(name) ? run.destinations.get(name) : undefined
-      if (row === undefined || destination === undefined || answerOf(open, name)) continue
+      const destination = destinations.includes(name) ? run.destinations.get(name) : undefined
+      if (destination === undefined || answerOf(open, name)) continue
       const answer = await destination.send(row, notAfter)
       answers.set(name, answer)
       if (answer.status !== 'accepted') lane.heldBack.add(name)
@@ -203,19 +205,19 @@ async function sendInOrder(
  */
 async function settleInOrder(run: Run, lane: Lane, open: readonly OpenRow[]): Promise<number | undefined> {
   for (const [index, openRow] of open.entries()) {
-    const { reading, row, answers } = openRow
-    const fate = decideRowState(openRow)
-    if (fate === 'relayed' && row !== undefined) {
-      run.marker.mark(row)
+    const { reading, answers } = openRow
+    const next = decideRowState(openRow)
+    if (next.state === 'relayed') {
+      run.marker.mark(next.row)
       lane.marked.push(reading.key)
       lane.settled.add(keyText(reading.key))
-    } else if (typeof fate === 'object' && (await deadLetterInOrder(run, lane, openRow, fate))) {
+    } else if (next.state === 'dead' && (await deadLetterInOrder(run, lane, openRow, next.refusal))) {
       lane.settled.add(keyText(reading.key))
       for (const name of namesWith(answers, 'refused')) lane.heldBack.delete(name)
       return index + 1
     } else {
       lane.blocked = true
-      if (fate === 'pending') return index
+      if (next.state === 'pending') return index
       await recordAccepted(run, open.slice(index), [])
       return undefined
     }
@@ -228,18 +230,22 @@ async function settleInOrder(run: Run, lane: Lane, open: readonly OpenRow[]): Pr
  * accepted it. It becomes a dead letter if it can never be sent, or if some destinations rejected it and all others
  * accepted it. Otherwise it stays pending.
  */
-function decideRowState(open: OpenRow): 'relayed' | 'pending' | Refusal {
-  const { destinations, deadLetterReason } = open
-  if (deadLetterReason !== undefined) return { status: 'refused', reason: deadLetterReason }
-  if (destinations === undefined) return 'pending'
+function decideRowState(open: OpenRow): NextState {
+  if (open.kind === 'undeliverable') return { state: 'dead', refusal: { status: 'refused', reason: open.reason } }
+  if (open.kind === 'blocking') return { state: 'pending' }
   let refusal: Refusal | undefined
-  for (const name of destinations) {
+  for (const name of open.destinations) {
     const answer = answerOf(open, name)
     if (answer?.status === 'refused') refusal ??= answer
-    else if (answer?.status !== 'accepted') return 'pending'
+    else if (answer?.status !== 'accepted') return { state: 'pending' }
   }
-  return refusal ?? 'relayed'
+  return refusal === undefined ? { state: 'relayed', row: open.row } : { state: 'dead', refusal }
 }
+
+type NextState =
+  | { readonly state: 'relayed'; readonly row: PendingRow }
+  | { readonly state: 'dead'; readonly refusal: Refusal }
+  | { readonly state: 'pending' }
 
 type Refusal = Extract<DeliveryResult, { status: 'refused' }>
 
@@ -276,7 +282,8 @@ async function deadLetterInOrder(
   open: OpenRow,
   { reason: cause, logged }: Refusal,
 ): Promise<boolean> {
-  const { reading, answers, destinations = [] } = open
+  const { reading, answers } = open
+  const destinations = open.kind === 'sendable' ? open.destinations : []
   const row = reading.kind === 'pending' ? reading.row : reading.kind === 'malformed' ? reading : undefined
   if (row === undefined) return false
   if (lane.marked.length > 0) await run.marker.flush()

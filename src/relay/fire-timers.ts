@@ -1,6 +1,6 @@
 import { chunksOf } from '../base/chunks.ts'
 import { errorName } from '../base/errors.ts'
-import { openLane, relayRows } from '../dispatch/relay-rows.ts'
+import { relayUngrouped } from '../dispatch/relay-rows.ts'
 import { ROWS_PER_WRITE, writeBatch } from '../dispatch/write-batch.ts'
 import type { ExpectedRow } from '../table/guard.ts'
 import { keyOf, numberOf, type RowImage, storedIdOf, textOf } from '../table/read-row.ts'
@@ -93,9 +93,9 @@ async function fire(run: RelayRun, timers: readonly Timer[], readAt: number): Pr
   const fired = timers.filter((timer) => answers.get(timer) === 'written' && !isOrderedKey(timer))
   const send = async ({ pk, sk, image }: Timer): Promise<void> => {
     const key = { pk, sk }
-    const lane = openLane()
-    await relayRows(run, lane, { readings: [run.read({ ...image, ...pendingFrom(key, at) })], readAt })
-    if (lane.settled.size === 0) run.unsentTimers?.push({ key, obstacle: obstacleOf(run, lane.heldBack) })
+    const reading = run.read({ ...image, ...pendingFrom(key, at) })
+    const { isSettled, heldBack } = await relayUngrouped(run, reading, readAt)
+    if (!isSettled) run.unsentTimers?.push({ key, obstacle: obstacleOf(run, heldBack) })
   }
   await Promise.all(fired.map(send))
 }

@@ -3,7 +3,7 @@ import { errorName } from '../base/errors.ts'
 import { createPool } from '../base/pool.ts'
 import { CHUNK_ROWS, type OrderedReading, precedingSequence, sortKeyAfter } from '../dispatch/groups/read-group.ts'
 import { type GroupEnd, relayGroup } from '../dispatch/groups/relay-group.ts'
-import { openLane, relayRows } from '../dispatch/relay-rows.ts'
+import { relayUngrouped } from '../dispatch/relay-rows.ts'
 import { formatSequence } from '../event/event.ts'
 import type { RowReading } from '../table/read-row.ts'
 import { keyText } from '../table/row.ts'
@@ -75,9 +75,8 @@ async function relaySingle(
   insert: InsertedRow,
   { reading, readAt }: { readonly reading: RowReading; readonly readAt: number },
 ): Promise<LeftRecord[]> {
-  const lane = openLane()
-  await relayRows(run, lane, { readings: [reading], readAt })
-  return lane.settled.size > 0 ? [] : [leftRecord(insert, obstacleOfRecord(run, insert, lane.heldBack))]
+  const { isSettled, heldBack } = await relayUngrouped(run, reading, readAt)
+  return isSettled ? [] : [leftRecord(insert, obstacleOfRecord(run, insert, heldBack))]
 }
 
 /**
@@ -130,13 +129,12 @@ async function relayOrHandOver(
   readiness: Readiness | undefined,
 ): Promise<LeftRecord[]> {
   const start = readiness === 'next' ? known : undefined
-  const group = { pk, sequences, bounded: true }
   const stillPending = ({ settled, heldBack }: GroupEnd): LeftRecord[] =>
     records
       .filter(({ key }) => !settled.has(keyText(key)))
       .map((insert) => leftRecord(insert, obstacleOfRecord(run, insert, heldBack)))
   const sendHere = (from?: KnownRows): Promise<LeftRecord[]> =>
-    relayGroup(run, { ...group, start: from }).then(stillPending)
+    relayGroup(run, { pk, sequences, start: from, reach: 'near' }).then(stillPending)
 
   // If a hand-over is lost, the sweeper must find the rows. So all of them must be in the GSI `pending`.
   const canHandOver = run.hints.handOver !== undefined && records.every(({ notInIndex }) => notInIndex === undefined)
@@ -145,7 +143,7 @@ async function relayOrHandOver(
   const isBusy = sequences.length > CHUNK_ROWS || readiness === 'behind'
   if (isBusy) return (await handOver(run, pk, sequences)) ? [] : sendHere(start)
 
-  const end = await relayGroup(run, { ...group, start, onlyIfNear: true })
+  const end = await relayGroup(run, { pk, sequences, start, reach: 'short' })
   if (!end.behind) return stillPending(end)
 
   // The group turned out to be behind, perhaps after some rows were sent. Mark those first, or the next sender would

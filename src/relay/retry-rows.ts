@@ -2,7 +2,7 @@ import { nextImmediate } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
 import { forEachConcurrently } from '../base/pool.ts'
 import { LONGEST_CALL_MS } from '../base/time-budget.ts'
-import { openLane, relayRows } from '../dispatch/relay-rows.ts'
+import { relayUngrouped } from '../dispatch/relay-rows.ts'
 import type { PendingRow, RowImage } from '../table/read-row.ts'
 import { isOrderedKey, keyText } from '../table/row.ts'
 import type { RetriedKey } from './hints/hint.ts'
@@ -27,9 +27,8 @@ export async function retryRows(run: RelayRun, keys: readonly RetriedKey[], hop:
     if (isNearlyDue(row, readAt) || isStopped(run, row)) return countIfLast(run, key)
     const until = Math.min(key.until, (row.due ?? 0) - LONGEST_CALL_MS)
     if (isOrderedKey(key)) return void groups.set(key.pk, [...(groups.get(key.pk) ?? []), { ...key, until }])
-    const lane = openLane()
-    await relayRows({ ...run, sendsUntil: until }, lane, { readings: [reading], readAt })
-    if (lane.settled.size === 0) countIfLast(run, key)
+    const { isSettled } = await relayUngrouped({ ...run, sendsUntil: until }, reading, readAt)
+    if (!isSettled) countIfLast(run, key)
     // This row's next retry can begin before the batch ends. So mark it now, with the others of its request.
     await nextImmediate().then(run.marker.flush)
   }

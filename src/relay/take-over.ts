@@ -23,7 +23,7 @@ const WAIT_PER_ROW_MS = 50
  */
 export async function takeOver(run: RelayRun, pk: string, sequences: readonly number[]): Promise<readonly LeftRow[]> {
   const { nearUntil } = run.hints
-  const looksFar = !nearUntil.has(pk)
+  const reach = nearUntil.has(pk) ? 'near' : 'far'
   let rowsRead = 0
   let hasReadPending = false
   const read: RelayRun['read'] = (image) => {
@@ -35,13 +35,13 @@ export async function takeOver(run: RelayRun, pk: string, sequences: readonly nu
   const keys = sequences.map((sequence) => ({ pk, sk: formatSequence(sequence) }))
   let left: readonly LeftRow[]
   try {
-    const { settled, heldBack } = await relayGroup({ ...run, read }, { pk, sequences, bounded: true, looksFar })
+    const { settled, heldBack } = await relayGroup({ ...run, read }, { pk, sequences, reach })
     left = keys.filter((key) => !settled.has(keyText(key))).map((key) => ({ key, obstacle: obstacleOf(run, heldBack) }))
   } catch (error) {
     run.logger.warn('group could not be read', { reason: errorName(error) })
     left = keys.map((key) => ({ key, obstacle: 'unread' }))
   }
-  if (left.length > 0 && looksFar) nearUntil.set(pk, run.clock.now() + rowsRead * WAIT_PER_ROW_MS)
+  if (left.length > 0 && reach === 'far') nearUntil.set(pk, run.clock.now() + rowsRead * WAIT_PER_ROW_MS)
   // The destination is back if it has accepted these rows.
   if (left.length === 0 && hasReadPending) nearUntil.delete(pk)
   return left

@@ -92,14 +92,14 @@ export function createVisits(progress: Progress, schedule: Schedule): BeginVisit
     }
     const slice = { ...sendingTo(run, handleInSlice), over: () => isOver || run.over() }
     const relayFrom = async (starts: readonly number[]): Promise<void> => {
-      await relayGroup(slice, { pk, sequences: starts, bounded: false })
+      await relayGroup(slice, { pk, sequences: starts, reach: 'whole' })
       while (restartAt !== undefined) {
         await run.marker.flush()
         if (run.marker.failed(restartAt)) return
         const next = Number(restartAt.sk)
         restartAt = undefined
         restartAfter = events + EVENTS_PER_CALL
-        await relayGroup(slice, { pk, sequences: [next, ...starts.filter((start) => start > next)], bounded: false })
+        await relayGroup(slice, { pk, sequences: [next, ...starts.filter((start) => start > next)], reach: 'whole' })
       }
     }
 

@@ -13,14 +13,27 @@ import {
 } from './read-group.ts'
 
 /**
- * How many rows the relay reads backward, at most, to find a group's oldest pending row. A longer backlog is left to
- * the sweeper. `far` is for an invocation that received the group through SQS and has time for a long search
- * (`looksFar`). `near` is the default.
+ * How much of a group a caller takes on, besides the rows that it has asked for.
+ *
+ * | reach | caller                                                   | looks back  | sends later rows |
+ * |-------|----------------------------------------------------------|-------------|------------------|
+ * | short | stream batch that can hand over                          | 8 rows      | no               |
+ * | near  | other stream batches; hand-over after a fruitless search | up to 100   | no               |
+ * | far   | hand-over                                                | up to 1,000 | no               |
+ * | whole | sweeper, worker                                          | unlimited   | yes              |
+ *
+ * If the oldest pending row is further back, `short` reports the group as `behind`, so that it can be handed over.
+ * `near` and `far` leave that backlog to the sweeper.
+ *
+ * The relay leaves later rows to their own stream records. Otherwise a producer that writes faster than the relay sends
+ * would keep the invocation busy, and block all other groups on the stream shard.
  */
+export type Reach = 'short' | 'near' | 'far' | 'whole'
+
 const MAX_LOOKBACK_ROWS = { near: 100, far: 1000 }
 /**
  * After a destination's outage, the relay must read a group backward to find the first event that the destination
- * missed. Those reads are wasted while the destination is still down. So the relay normally searches only when a new
+ * missed. Those reads are wasted while the destination is still down. So the reach `near` searches only when a new
  * event's sequence number is a multiple of this value. That is often enough for a busy group to recover quickly.
  *
  * The value is a prime because users often supply round sequence numbers, such as 100 and 200. With a value of 20, each
@@ -38,9 +51,7 @@ export const MAX_INLINE_BACKLOG = 8
 export type Search = GroupLimit & {
   /** The sequence numbers of the rows to send, in ascending order. */
   readonly sequences: readonly number[]
-  readonly bounded: boolean
-  readonly onlyIfNear?: boolean
-  readonly looksFar?: boolean
+  readonly reach: Reach
 }
 
 /**
@@ -59,20 +70,18 @@ export type Start = GroupRows & { readonly ahead?: ReadonlySet<string> | undefin
  * To avoid that, a pending row lists the destinations that are up to date as of that row (attribute `ahead`). Sending
  * to those destinations resumes at that row.
  *
- * Returns `behind` if `search.onlyIfNear` is set and more than a few earlier rows may be pending. Returns undefined if
+ * Returns `behind` if the reach is `short` and more than a few earlier rows may be pending. Returns undefined if
  * the start is too far back, or the deadline has passed. Throws if the table cannot be read.
  */
 export async function findStart(run: Run, search: Search, sequence: number): Promise<Start | 'behind' | undefined> {
-  const rows = fromLastSettled(
-    await readAround(run, search, sequence, search.onlyIfNear ? MAX_INLINE_BACKLOG + 1 : 1),
-    sequence,
-  )
-  if (search.onlyIfNear && isPendingBeforeGap(rows, sequence)) return 'behind'
+  const isShort = search.reach === 'short'
+  const rows = fromLastSettled(await readAround(run, search, sequence, isShort ? MAX_INLINE_BACKLOG + 1 : 1), sequence)
+  if (isShort && isPendingBeforeGap(rows, sequence)) return 'behind'
   const [first] = rows.readings
   if (first === undefined || needsNoRelay(first)) return rows
   const isEarlier = first.sequence < sequence
   const isFirst = precedingSequence(first) <= 0
-  if (isEarlier && search.onlyIfNear && (!isFirst || first.sequence < sequence - MAX_INLINE_BACKLOG)) return 'behind'
+  if (isEarlier && isShort && (!isFirst || first.sequence < sequence - MAX_INLINE_BACKLOG)) return 'behind'
   if (isFirst) return rows
   const found = await searchBelow(run, search, first, isEarlier)
   if (found === undefined || found === 'behind') return found
@@ -111,7 +120,7 @@ async function searchBelow(
   let seen = 0
   for await (const reading of readDownward(run, { pk: search.pk, to: formatSequence(first.sequence - 1) })) {
     if (needsNoRelay(reading)) return { lowest, settled: reading }
-    if (search.onlyIfNear) return 'behind'
+    if (search.reach === 'short') return 'behind'
     lowest = reading
     seen += 1
     if (countAhead(reading) > countAhead(best)) best = reading
@@ -128,17 +137,12 @@ function countAhead(reading: OrderedReading | undefined): number {
  * Returns whether the backward search for a group's oldest pending row can stop early. `seen` is the number of rows
  * read so far. `best` is the row read so far that lists the most destinations as up to date (in its attribute `ahead`).
  */
-function isFarEnough(
-  run: Run,
-  { bounded, sequences, looksFar }: Search,
-  seen: number,
-  best: OrderedReading | undefined,
-): boolean {
-  if (bounded && seen >= MAX_LOOKBACK_ROWS[looksFar ? 'far' : 'near']) return true
+function isFarEnough(run: Run, { reach, sequences }: Search, seen: number, best: OrderedReading | undefined): boolean {
+  if ((reach === 'near' || reach === 'far') && seen >= MAX_LOOKBACK_ROWS[reach]) return true
   if (best === undefined) return false
   const behind = [...run.destinations].filter(([name]) => !best.ahead?.has(name))
   if (behind.length > 0 && behind.every(([, { paused }]) => paused())) return true
-  if (!bounded || looksFar) return false
+  if (reach !== 'near') return false
   return seen >= PAGES_DOWNWARD[0] && !sequences.some((sequence) => sequence % SEARCH_EVERY === 0)
 }
 

@@ -3,7 +3,7 @@ import { formatSequence } from '../../event/event.ts'
 import { keyText } from '../../table/row.ts'
 import { type Lane, openLane, reachable, relayRows } from '../relay-rows.ts'
 import type { Run } from '../run.ts'
-import { findAhead, findStart, type Search, type Start } from './find-start.ts'
+import { findAhead, findStart, type Reach, type Search, type Start } from './find-start.ts'
 import { findGap, type GroupRows, needsNoRelay, type OrderedReading, readUpward, TORN_READS } from './read-group.ts'
 
 /**
@@ -24,24 +24,8 @@ type GroupWork = {
    * for the oldest pending row.
    */
   readonly start?: GroupRows | undefined
-  /**
-   * Whether to stop after the last row in `sequences`. Later rows trigger the relay through their own stream records.
-   *
-   * Without this limit, a producer that writes faster than the relay sends would keep the invocation busy, and block
-   * all other groups on the stream shard.
-   */
-  readonly bounded: boolean
-  /**
-   * Whether to give up if the group has a long backlog: more than a few rows before the first of `sequences` may still
-   * be pending. The result then has `behind: true`.
-   */
-  readonly onlyIfNear?: boolean
-  /**
-   * Whether to search up to 1,000 rows back for the first event that a destination missed during an outage. By default,
-   * the relay saves reads: it searches at most 100 rows back, and only when a new event's sequence number is a multiple
-   * of 23.
-   */
-  readonly looksFar?: boolean
+  readonly reach: Reach
+  /** Whether to leave the group alone if another process seems to be sending it. */
   readonly stopsIfBeingSent?: boolean
 }
 
@@ -50,7 +34,7 @@ export type GroupEnd = {
   readonly settled: ReadonlySet<string>
   /** The destinations that did not accept one of the rows, or still need an earlier one. */
   readonly heldBack: ReadonlySet<string>
-  /** True if the group was not sent because its backlog is too long. This happens only with the option `onlyIfNear`. */
+  /** True if the group was not sent because its backlog is too long. This happens only with the reach `short`. */
   readonly behind: boolean
 }
 
@@ -62,8 +46,8 @@ export type GroupEnd = {
  * Throws if the table cannot be read. Some events may already have been sent by then.
  */
 export async function relayGroup(run: Run, work: GroupWork): Promise<GroupEnd> {
-  const { sequences, bounded } = work
-  const group = { ...work, last: bounded ? (sequences.at(-1) ?? 0) : Number.POSITIVE_INFINITY }
+  const { sequences, reach } = work
+  const group = { ...work, last: reach === 'whole' ? Number.POSITIVE_INFINITY : (sequences.at(-1) ?? 0) }
   const settled = new Set<string>()
   const heldBack = new Set<string>()
   let known = work.start
@@ -146,10 +130,11 @@ function createReader(
   let droppedOut = 0
   return async (from, before) => {
     // Normally, read the next rows. But if a destination has just failed, skip the rows that all healthy destinations
-    // already have. Only a caller that sends the whole group (not `bounded`), such as the sweeper, skips rows.
+    // already have. Only a caller that sends the whole group, such as the sweeper, skips rows.
     // Never skip right after a redriven row. More redriven rows may follow, and a destination needs them even if it
     // already has later events.
-    if (group.bounded || lane.heldBack.size === droppedOut || !isFirstRound(before)) return readUpward(run, group, from)
+    if (group.reach !== 'whole' || lane.heldBack.size === droppedOut || !isFirstRound(before))
+      return readUpward(run, group, from)
     droppedOut = lane.heldBack.size
     const found = await findAhead(run, { pk: group.pk, from }, reachable(run, lane))
     if (found === undefined) return readUpward(run, group, from)

@@ -3,7 +3,7 @@ import { timeLeftIn } from '../../base/lambda-context.ts'
 import { omitUndefined } from '../../base/options.ts'
 import { createPool } from '../../base/pool.ts'
 import { ACTIVE_MS, mayRead, relayGroup } from '../../dispatch/groups/relay-group.ts'
-import { openLane, relayRows } from '../../dispatch/relay-rows.ts'
+import { relayUngrouped } from '../../dispatch/relay-rows.ts'
 import {
   ALL_CURSORS,
   areDestinationsPaused,
@@ -231,7 +231,7 @@ async function sweepPage(run: RelayRun, keys: readonly RowKey[]): Promise<readon
   try {
     const images = await run.callStore((store, signal) => store.readRows(keys, signal))
     const readings = images.map((image) => run.read(image))
-    await Promise.all(readings.map((reading) => relayRows(run, openLane(), { readings: [reading], readAt })))
+    await Promise.all(readings.map((reading) => relayUngrouped(run, reading, readAt)))
     return images
   } catch (error) {
     run.logger.warn('rows could not be read', { rows: keys.length, reason: errorName(error) })
@@ -246,7 +246,7 @@ async function sweepPage(run: RelayRun, keys: readonly RowKey[]): Promise<readon
 async function sweepGroup(run: RelayRun, pk: string, entries: readonly IndexEntry[]): Promise<boolean> {
   const sequences = entries.map(({ sk }) => Number(sk)).toSorted((a, b) => a - b)
   try {
-    await relayGroup(run, { pk, sequences, bounded: false, stopsIfBeingSent: run.hints.handOver !== undefined })
+    await relayGroup(run, { pk, sequences, reach: 'whole', stopsIfBeingSent: run.hints.handOver !== undefined })
     return true
   } catch (error) {
     run.logger.warn('group could not be read', { reason: errorName(error) })
