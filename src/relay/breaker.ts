@@ -90,11 +90,11 @@ export function createBreaker({ now }: Pick<Clock, 'now'>, { probesEarly = false
     // A single timeout may just be a dropped connection. But the breaker does not wait for a third failure, because
     // each timeout delays the whole batch.
     const hangs = timedOut && streak.requests > 1 && answeredAt < begun
-    const isDown = streak.requests >= OPEN_AFTER && streak.ids.size >= OPEN_AFTER
+    const isAtThreshold = streak.requests >= OPEN_AFTER && streak.ids.size >= OPEN_AFTER
     // After a probe, a long pause counts from its start, so that probes are 30 seconds apart even if they time out.
     const from = pauseMs() === PAUSE_MS ? begun : now()
     if (streak.openUntil !== undefined) streak.openUntil = Math.max(streak.openUntil, from + pauseMs())
-    else if (hangs || isDown) streak.openUntil = now() + pauseMs()
+    else if (hangs || isAtThreshold) streak.openUntil = now() + pauseMs()
   }
   return {
     state,

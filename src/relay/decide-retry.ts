@@ -1,5 +1,5 @@
 import type { RowKey } from '../table/row.ts'
-import { isDeniedByBus, isLasting } from './failure-reasons.ts'
+import { isDeniedByBus, isMisconfigured } from './failure-reasons.ts'
 import type { Fault } from './fault-history.ts'
 
 /** Why a row is still pending. */
@@ -23,7 +23,7 @@ export type DestinationFacts = {
   /** The reasons for which its messages have failed in this invocation. */
   readonly failures: readonly string[]
   /** Whether its breaker is open or half-open. */
-  readonly isDown: boolean
+  readonly isTripped: boolean
   readonly fault: Fault
 }
 
@@ -65,8 +65,8 @@ export function decideRetry(obstacle: Obstacle, { isFromStream, wakeUps, destina
  */
 function isWorthRetrying(destinations: readonly DestinationFacts[]): boolean {
   if (destinations.some(({ hasAnswered }) => hasAnswered)) return false
-  const mayBeHealthy = destinations.filter(({ isDown, fault }) => !isDown && fault !== 'lasting')
+  const mayBeHealthy = destinations.filter(({ isTripped, fault }) => !isTripped && fault !== 'lasting')
   const counted = mayBeHealthy.length > 0 ? mayBeHealthy : destinations
-  const wouldDelayOthers = destinations.length > 1 ? isLasting : isDeniedByBus
+  const wouldDelayOthers = destinations.length > 1 ? isMisconfigured : isDeniedByBus
   return counted.some(({ failures }) => !failures.every(wouldDelayOthers))
 }

@@ -12,7 +12,7 @@ export function isDeniedByBus(reason: string): boolean {
 }
 
 /** Whether the failure lasts until somebody fixes the deployment, unlike a timeout, throttling or a server error. */
-export function isLasting(reason: string): boolean {
+export function isMisconfigured(reason: string): boolean {
   // The text before the code can have the name of a bus, such as `Authorizations`.
   return MISSING.test(reason.split(': ').at(-1) ?? '')
 }

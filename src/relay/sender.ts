@@ -169,7 +169,7 @@ export function createSender({ publisher, breaker, clock, budget, telemetry, log
       isQueue: publisher.queueUrl !== undefined,
       hasAnswered: answered,
       failures: [...failures],
-      isDown: breaker.state() !== 'closed',
+      isTripped: breaker.state() !== 'closed',
       fault: breaker.fault(),
     }),
     send: (message, notAfter, eventClass = '') =>

@@ -1,4 +1,5 @@
 import { OutboxError } from '../../base/errors.ts'
+import { isConsumerWide } from '../consumer-wide.ts'
 import type { DeadLetter } from '../stored-messages/stored-letters.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { Unchecked } from '../unchecked.ts'
@@ -48,7 +49,7 @@ export function checkStillDeclared(
   as: string | undefined,
 ): string | undefined {
   const handler = as ?? name
-  if (consumer?.handlers === undefined || !handler.includes('/') || handler.endsWith('/-')) return undefined
+  if (consumer?.handlers === undefined || !handler.includes('/') || isConsumerWide(handler)) return undefined
   const isTaken = (wanted?: string): boolean =>
     runsHandler(receiverOf(consumers, consumer, handler, wanted), handler, wanted)
   if (isTaken(type)) return undefined

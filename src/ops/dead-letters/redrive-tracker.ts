@@ -1,5 +1,6 @@
 import type { Message } from '@aws-sdk/client-sqs'
 import { sha256 } from '../../event/event.ts'
+import { isConsumerWide } from '../consumer-wide.ts'
 import { readDeadLetter } from '../stored-messages/read-copy.ts'
 
 /** `add` records a redriven message. `has` tells whether a DLQ message is a recorded message that has failed again. */
@@ -27,7 +28,7 @@ export function createRedriveTracker(as?: string): RedriveTracker {
     add: (message) =>
       received.set(
         nameOf(
-          as === undefined ? readDeadLetter(message).handlers.filter((name) => !name.endsWith('/-')) : [as],
+          as === undefined ? readDeadLetter(message).handlers.filter((name) => !isConsumerWide(name)) : [as],
           message,
         ),
         Number(message.Attributes?.ApproximateFirstReceiveTimestamp),

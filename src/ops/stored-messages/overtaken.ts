@@ -3,6 +3,7 @@ import { formatSequence } from '../../event/event.ts'
 import { groupAt, indexSortKey } from '../../ledger/format/open-index.ts'
 import { isActive, stateOf, wasHandled } from '../../ledger/format/state.ts'
 import { rowNames } from '../../table/row.ts'
+import { isConsumerWide } from '../consumer-wide.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { groupRows } from '../store/dynamo-outbox-rows.ts'
 import { readEverywhere } from '../store/read-event.ts'
@@ -104,7 +105,7 @@ export function createOrderCheck(
       // This later event has a different type, and might run first. Warn about it, unless the dead letter reached no
       // handler (its name is `<consumer>/-`). Order is guaranteed only within a handler, so such a dead letter has no
       // order relative to other types.
-      if (isFirst === 'unknown' && !item.handler.endsWith('/-')) doubted = Math.max(doubted, checked)
+      if (isFirst === 'unknown' && !isConsumerWide(item.handler)) doubted = Math.max(doubted, checked)
     }
     return { handled: -1, checked, doubted }
   }

@@ -1,5 +1,6 @@
 import { writeLossResolution } from '../../ledger/operations/dynamo-verify.ts'
 import type { HistoryEntry } from '../../table/history.ts'
+import { isConsumerWide } from '../consumer-wide.ts'
 import { queueName } from '../store/sqs-queues.ts'
 import { classifyDelivery, openHandlers } from '../wiring/classify-delivery.ts'
 import type { Recipient } from '../wiring/recipients.ts'
@@ -78,7 +79,7 @@ function mayOwe(
   recipient: Recipient,
   now: number,
 ): boolean {
-  if (handlers.every((one) => one.endsWith('/-'))) return true
+  if (handlers.every(isConsumerWide)) return true
   // A loss without a source is a stored message. It is sent only to its own handler, whose row does not expire.
   if (source === undefined) return false
   return handlers.includes(name) || now - sentAt <= retentionSince(recipient, sentAt)

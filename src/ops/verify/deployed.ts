@@ -1,3 +1,4 @@
+import { isConsumerWide } from '../consumer-wide.ts'
 import { handlersOf, typesOfHandler } from '../wiring/handler-names.ts'
 import type { Recipient } from '../wiring/recipients.ts'
 import { directRoutes } from '../wiring/unrouted.ts'
@@ -33,7 +34,7 @@ export function deployedFor({ recipients }: Check, { found, recipient, names, tr
     return { handlers: found.handlers, isSent, isWhole: isSent }
   }
   const handlers = found.handlers.filter(
-    (name) => name.endsWith('/-') || hasMoved(name) || (taking?.includes(name) ?? true),
+    (name) => isConsumerWide(name) || hasMoved(name) || (taking?.includes(name) ?? true),
   )
   return { handlers, isSent: handlers.length > 0, isWhole: handlers.length === found.handlers.length }
 }
@@ -72,7 +73,7 @@ export function removedHandlers({ found, isExcused, recipient, event, names }: L
     ]
   const type = names?.type
   return found.handlers
-    .filter((handler) => !handler.endsWith('/-') && !share?.isElsewhere(handler, type))
+    .filter((handler) => !isConsumerWide(handler) && !share?.isElsewhere(handler, type))
     .flatMap((handler) => {
       if (!deployed.includes(handler))
         return `${handler} is not in the newest known version of ${name}. If it was renamed, and the new name has handled its events, accept them: a repair would run them twice. Otherwise deploy it again, because repaired events need it, or accept them.`

@@ -5,6 +5,7 @@ import type { OpenEntry } from '../../ledger/operations/list-open.ts'
 import { keyOf, numberOf, type RowImage, textOf } from '../../table/read-row.ts'
 import { groupKey, rowNames } from '../../table/row.ts'
 import { readSent } from '../../table/sent.ts'
+import { isConsumerWide } from '../consumer-wide.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { receiverOf } from '../wiring/namesakes.ts'
 import type { Recipient } from '../wiring/recipients.ts'
@@ -72,7 +73,7 @@ export function createOrderWatch({ recipients }: Check): OrderWatch {
     if (one === fresh) watched.set(pk, [...all, one])
     one.first = Math.min(one.first, sequence)
     one.lateTypes.add(type)
-    const own = handlers.flatMap((name) => (name.endsWith('/-') ? nextHandlers(recipient, type) : name))
+    const own = handlers.flatMap((name) => (isConsumerWide(name) ? nextHandlers(recipient, type) : name))
     for (const name of own) one.late.add(name)
   }
 

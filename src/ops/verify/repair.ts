@@ -10,6 +10,7 @@ import { type OutgoingMessage, outgoingMessage } from '../../relay/destinations.
 import { createSqsPublisher } from '../../relay/publishers/sqs-publisher.ts'
 import type { HistoryEntry } from '../../table/history.ts'
 import { itemKey } from '../../table/row.ts'
+import { isConsumerWide } from '../consumer-wide.ts'
 import { createPace } from '../pace.ts'
 import { deliveredRow, identityOf } from '../store/row-event.ts'
 import { queueName } from '../store/sqs-queues.ts'
@@ -179,7 +180,7 @@ async function send({ sqs }: CheckedSystem, queueUrl: string, message: OutgoingM
  * handlers for the type.
  */
 function rerunsOf({ traces }: Loss, handlers: readonly string[]): readonly (string | undefined)[] {
-  if (traces.length === 0 || handlers.some((name) => name.endsWith('/-') && roundOf(name) === 0)) return [undefined]
+  if (traces.length === 0 || handlers.some((name) => isConsumerWide(name) && roundOf(name) === 0)) return [undefined]
   return [...Map.groupBy(handlers, roundOf)].map(([round, names]) => encodeRerun({ round, handlers: names }))
 
   /**

@@ -3,6 +3,7 @@ import { isActive, isBetweenPages, isDone, nextTry, stateOf, turnOf, wasHandled 
 import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
 import type { PauseEnd } from '../../ledger/pauses/dynamo-pauses.ts'
 import { timeOutside } from '../../ledger/pauses/pause-spans.ts'
+import { isConsumerWide } from '../consumer-wide.ts'
 import { covers } from '../system.ts'
 import { possibleRenames, type Rename, renamedAmong } from './renames.ts'
 import type { Addressed, Share } from './shared-ledger.ts'
@@ -217,7 +218,7 @@ export function classifyUnfinished(
 export function openHandlers(owed: readonly string[], traces: readonly HandlerRecord[]): readonly HandlerRecord[] {
   // A ledger row named `<consumer>/-` is a dead letter that reached no handler. It stands in for all of the consumer's
   // handlers, because redriving or discarding it applies to all of them.
-  const whole = traces.find(({ name, row }) => name.endsWith('/-') && stateOf(row) !== 'moved')
+  const whole = traces.find(({ name, row }) => isConsumerWide(name) && stateOf(row) !== 'moved')
   const rowless = owed.filter((name) => !traces.some((trace) => trace.name === name))
   const own = whole === undefined ? traces : traces.filter((trace) => trace === whole || trace.hasLetter)
   return [
@@ -310,7 +311,7 @@ function findSkipped(
   const takenAt = Math.min(...rows.map((row) => (row.round > 0 ? first : (row.since ?? row.changed))))
   const { handlers } = historyOf(versions).ofType(type)
   const wasKnown = (name: string): boolean => handlers.some((one) => one.name === name && one.from <= takenAt)
-  const had = (name: string): boolean => traces.some((one) => one.name === name || one.name.endsWith('/-'))
+  const had = (name: string): boolean => traces.some((one) => one.name === name || isConsumerWide(one.name))
   const owed = subscribedHandlers(took, type)
   return took.length === 0 ? [] : current.filter((name) => !owed.includes(name) && !had(name) && wasKnown(name))
 }

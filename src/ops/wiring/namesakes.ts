@@ -1,4 +1,5 @@
 import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
+import { isConsumerWide } from '../consumer-wide.ts'
 import { type ConsumerResources, covers } from '../system.ts'
 import { nextHandlers } from './version-history.ts'
 
@@ -34,7 +35,7 @@ export function namesakesOf<Consumer extends Known>(all: readonly Consumer[], co
  * several types can share a name, and move separately, so pass `type` if it is known.
  */
 export function runsHandler(consumer: Known, name: string, type?: string): boolean {
-  const wanted = name.endsWith('/-') ? name.slice(0, -2) : name
+  const wanted = isConsumerWide(name) ? name.slice(0, -2) : name
   return handlersIn(consumer, type).some((handler) => covers(wanted, handler))
 }
 

@@ -1,4 +1,5 @@
 import { queueHash } from '../../table/sent.ts'
+import { isConsumerWide } from '../consumer-wide.ts'
 import { runsHandler } from './namesakes.ts'
 import { historyOf } from './version-history.ts'
 import type { WiredConsumer } from './wiring.ts'
@@ -45,7 +46,7 @@ export function shareOf(consumer: WiredConsumer): Share | undefined {
     const homes = newHomes(handler, type)
     if (homes.length === 0) return had(theirs, handler, type) && !had(history, handler, type)
     const isFromBefore = wentTo(consumer, event) && !homes.some((one) => wentTo(one, event))
-    return !(isFromBefore && (handler.endsWith('/-') || had(history, handler, type)))
+    return !(isFromBefore && (isConsumerWide(handler) || had(history, handler, type)))
   }
   return {
     isForeign: (version = '') => theirs.byVersion.has(version) && !history.byVersion.has(version),

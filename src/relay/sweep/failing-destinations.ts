@@ -1,5 +1,5 @@
 import { type Heartbeat, nameInHeartbeat } from '../../table/heartbeat.ts'
-import { isLasting } from '../failure-reasons.ts'
+import { isMisconfigured } from '../failure-reasons.ts'
 import type { Sender } from '../sender.ts'
 
 type Failing = NonNullable<Heartbeat['failing']>
@@ -10,7 +10,7 @@ export function failingDestinations(senders: readonly Sender[], before: Failing 
     // A breaker that is still open from the previous sweep lets no request through.
     if (failures.size === 0) return paused() ? before.filter((one) => one.destination === nameInHeartbeat(name)) : []
     const hasRecovered = answered() && !paused()
-    const reason = [...failures].find(isLasting) ?? (hasRecovered ? undefined : [...failures].at(-1))
+    const reason = [...failures].find(isMisconfigured) ?? (hasRecovered ? undefined : [...failures].at(-1))
     return reason === undefined ? [] : [{ destination: name, code: codeOf(reason) }]
   })
 }
@@ -28,5 +28,5 @@ const HTTP_STATUS = /^(HTTP )?[45]\d\d$/
 function codeOf(reason: string): string {
   if (HTTP_STATUS.test(reason)) return reason
   const word = reason.split(': ').at(-1) ?? ''
-  return ONE_WORD.test(word) && (isLasting(word) || ERROR_WORD.test(word)) ? word : 'Error'
+  return ONE_WORD.test(word) && (isMisconfigured(word) || ERROR_WORD.test(word)) ? word : 'Error'
 }

@@ -7,11 +7,11 @@ import {
   type RetryFacts,
 } from '../../../src/relay/decide-retry.ts'
 
-const idle: DestinationFacts = { isQueue: true, hasAnswered: false, failures: [], isDown: false, fault: 'none' }
+const idle: DestinationFacts = { isQueue: true, hasAnswered: false, failures: [], isTripped: false, fault: 'none' }
 const healthy = { ...idle, hasAnswered: true }
 const topic = { ...idle, isQueue: false }
 const failing: DestinationFacts = { ...idle, failures: ['InternalError'], fault: 'brief' }
-const down = { ...failing, isDown: true }
+const down = { ...failing, isTripped: true }
 const denied = { ...failing, failures: ['AccessDeniedException'] }
 
 it.each<[string, Retrier, Obstacle, RetryFacts['wakeUps'], DestinationFacts[]]>([

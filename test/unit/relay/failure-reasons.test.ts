@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { isLasting } from '../../../src/relay/failure-reasons.ts'
+import { isMisconfigured } from '../../../src/relay/failure-reasons.ts'
 
 it.each([
   'AccessDenied',
@@ -16,7 +16,7 @@ it.each([
   'KMSEncryptionException',
   'event bus shop could not be checked: ResourceNotFoundException',
 ])('%s lasts until somebody fixes the deployment', (reason) => {
-  expect(isLasting(reason)).toBe(true)
+  expect(isMisconfigured(reason)).toBe(true)
 })
 
 it.each([
@@ -31,5 +31,5 @@ it.each([
   'SomethingNew',
   'event bus Authorizations could not be checked: InternalException',
 ])('%s may pass', (reason) => {
-  expect(isLasting(reason)).toBe(false)
+  expect(isMisconfigured(reason)).toBe(false)
 })
