@@ -66,11 +66,7 @@ const linesOf = (imports: readonly Import[]) => imports.map(({ from, to }) => `$
 it('every folder in src, except deprecated/, is assigned to an architecture layer', async () => {
   const names = (await readdir(new URL('../../src', import.meta.url))).map((name) => `src/${name}`)
   const expected = ['src/index.ts', DEPRECATED, ...LAYERS.filter((layer) => layer.startsWith('src/'))]
-  expect(
-    names.sort(),
-    'Add the folder to LAYERS in this file',
-    'Import the replacement of the deprecated name',
-  ).toEqual(expected.sort())
+  expect(names.sort(), 'Add the folder to LAYERS in this file').toEqual(expected.sort())
 })
 
 it('no folder imports from a higher architecture layer', () => {
@@ -101,7 +97,10 @@ it('consumers and workers never import relay code, and workers never import cons
 
 it("only the package's entry points import from src/deprecated", () => {
   const outside = inner.filter(({ from }) => from.startsWith('src/') && layerOf(from) !== DEPRECATED)
-  expect(linesOf(outside.filter(({ to }) => layerOf(to) === DEPRECATED))).toEqual([])
+  expect(
+    linesOf(outside.filter(({ to }) => layerOf(to) === DEPRECATED)),
+    'Import the replacement of the deprecated name',
+  ).toEqual([])
 })
 
 it('src has no circular imports between folders', () => {
