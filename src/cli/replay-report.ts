@@ -1,6 +1,6 @@
 import { omitUndefined } from '../base/options.ts'
 import { isSmallTable } from '../ops/find/search.ts'
-import { WRITTEN_AGAIN } from '../ops/replay/follow-ups.ts'
+import { isWithEventsAdvice, WRITTEN_AGAIN } from '../ops/replay/follow-ups.ts'
 import type { ReplayOptions, ReplaySummary } from '../ops/replay/replay.ts'
 import type { ScanEstimate } from '../ops/store/scan.ts'
 import { count, scanText, time } from '../ops/words.ts'
@@ -13,19 +13,16 @@ type Run = {
   readonly plan: ScanEstimate | undefined
   /** The warnings that were printed before the first event was sent. */
   readonly said: ReadonlySet<string>
-  /** The warnings to print before all others. */
-  readonly urgent: readonly string[]
   readonly hints: readonly string[]
   readonly target: Block
 }
 
 /** The final report of `replay`. */
-export function describeReplay(summary: ReplaySummary, { request, plan, said, urgent, hints, target }: Run): Block {
+export function describeReplay(summary: ReplaySummary, { request, plan, said, hints, target }: Run): Block {
   const { replayed, notTaken = 0, repeated, events = [], mayRepeatEvents } = summary
   const { dryRun, missing, again = false } = request
   const isNamed = request.events !== undefined
-  const unsaid = (warnings: readonly string[] = []): readonly string[] =>
-    warnings.filter((warning) => !said.has(warning)).map((warning) => `! ${warning}`)
+  const unsaid = (summary.warnings ?? []).filter((warning) => !said.has(warning)).map((warning) => `! ${warning}`)
   return finalReport({
     verdict: plan === undefined ? verdictOf(summary, request) : describePlan(plan, request),
     list: [
@@ -34,7 +31,7 @@ export function describeReplay(summary: ReplaySummary, { request, plan, said, ur
       target,
     ],
     dangers: [
-      ...unsaid(urgent),
+      ...unsaid.filter(isWithEventsAdvice),
       plan !== undefined && !missing && `! Events that a handler has finished may commit again. ${COUNTS_TWICE}`,
       plan !== undefined &&
         !missing &&
@@ -43,7 +40,7 @@ export function describeReplay(summary: ReplaySummary, { request, plan, said, ur
       dryRun && repeated && repeatWarning(repeated),
       mayRepeatEvents &&
         `! Ledger rows may have expired for ${count(mayRepeatEvents, 'event')}. For these, the handlers write their follow-up events again.${isNamed ? '' : ' To leave these events out, set a later --from.'}`,
-      ...unsaid(summary.warnings),
+      ...unsaid,
     ],
     warnings: [
       ...hints,

@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import { omitUndefined } from '../../base/options.ts'
 import { isSmallTable } from '../../ops/find/search.ts'
-import { type ReplayOptions, runReplay } from '../../ops/replay/replay.ts'
+import { type ReplayOptions, replay } from '../../ops/replay/replay.ts'
 import { checkReplay } from '../../ops/replay/replay-options.ts'
 import type { ScanEstimate } from '../../ops/store/scan.ts'
 import { checkSystem } from '../../ops/system.ts'
@@ -98,19 +98,18 @@ export function replayCommand(io: Io): Command {
       }
       checkReplay(checkSystem('replay', system), request)
       if (yes) announce(io, target)
-      const { urgent = [], ...summary } = await runReplay(system, request).finally(progress.end)
+      const summary = await replay(system, request).finally(progress.end)
       const plan = scan || yes ? undefined : estimate
-      const { whole, ended, tooOld, leftBecause, round, events } = summary
+      const { whole, ended, tooOld, leftBecause, life, before, events } = summary
       const isLeft = leftBecause?.refused || events?.some(({ outcome }) => outcome === 'left')
       const isDone = whole && ended === undefined && !tooOld && !isLeft
       const hints = unmatchedHints(summary.unmatched ?? {}, 'repeat')
       return {
-        json: { ...withTarget(summary, target, tally), life: round, before: 0, events, estimate: plan },
+        json: { ...withTarget(summary, target, tally), life, before, events, estimate: plan },
         text: describeReplay(summary, {
           request,
           plan,
           said,
-          urgent,
           hints: options.json ? [] : hints,
           target: describeTarget(target, yes ? createTally() : tally),
         }),

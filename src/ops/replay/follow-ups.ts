@@ -21,6 +21,8 @@ export function declaresEmits(consumer: WiredConsumer, handler: string): boolean
   return manifest?.handlers.some(({ name, emits }) => `${manifest.name}/${name}` === handler && emits?.length) ?? false
 }
 
+const DECIDE_NOW = '--with-events. Decide now: a second replay would run the handler again.'
+
 /**
  * Advises `withEvents` for each handler that wrote no follow-up for some of the named events in `planned`. A whole
  * source gets no such advice, because most of its events have theirs.
@@ -35,8 +37,12 @@ export function withEventsAdvice(
     if (silent.length === 0 || !declaresEmits(consumer, handler)) return []
     const alone = writers.some(({ name }) => name !== handler) ? ' for this handler' : ''
     const cure = alone || silent.length < events.length ? `replay such events${alone} separately, with` : 'add'
-    return `${handler} wrote no follow-up event for ${someEvents(silent)}. A replay writes none either, unless you ${cure} --with-events. Decide now: a second replay would run the handler again.`
+    return `${handler} wrote no follow-up event for ${someEvents(silent)}. A replay writes none either, unless you ${cure} ${DECIDE_NOW}`
   })
+}
+
+export function isWithEventsAdvice(warning: string): boolean {
+  return warning.endsWith(DECIDE_NOW)
 }
 
 export const WRITTEN_AGAIN =

@@ -16,7 +16,7 @@ import { withEventsAdvice } from './follow-ups.ts'
 import { markOf, namedWarnings, type Planned } from './named-warnings.ts'
 import { refuseHeld } from './refuse-held.ts'
 import { nameOf, type ReplayOptions } from './replay-options.ts'
-import type { ListedEvent, ReplayOutcome, ReplaySummary } from './replay-summary.ts'
+import type { ListedEvent, ReplaySummary } from './replay-summary.ts'
 import { type Sending, sendAll } from './send-all.ts'
 import { commandOf } from './unfinished.ts'
 import { walkNamed } from './walk-named.ts'
@@ -34,7 +34,7 @@ export async function replayNamed(
   system: CheckedSystem,
   options: ReplayOptions,
   target: Target,
-): Promise<ReplayOutcome> {
+): Promise<ReplaySummary> {
   const { consumer, unchecked } = target
   const { handlers = [], missing, again, dryRun, signal, by, reason } = options
   const entry = dryRun ? undefined : historyEntry('replay', { by, reason, at: system.clock.now() })
@@ -64,16 +64,14 @@ export async function replayNamed(
   const plan = await sendAll(system, planning, { ...target, choose, walk })
   const others = records.filter((one) => one.name !== name)
   const doubts = repair?.doubts()
-  const urgent = consumer && !options.withEvents ? withEventsAdvice(consumer, planned) : []
   const warnings = [
-    ...urgent,
+    ...(consumer && !options.withEvents ? withEventsAdvice(consumer, planned) : []),
     ...(plan.warnings ?? []),
     ...(doubts?.warnings ?? []),
     ...(consumer && plan.whole ? await namedWarnings(system, consumer, options, { planned, others }) : []),
   ]
-  const finish = (summary: ReplaySummary): ReplayOutcome => ({
+  const finish = (summary: ReplaySummary): ReplaySummary => ({
     ...withAbsent(summary, refs, places, handlers),
-    urgent,
     ...omitUndefined({ warnings: ifAny(warnings) }),
     ...(doubts?.mayBeLost && { mayBeLost: true }),
   })

@@ -79,9 +79,6 @@ export type ReplaySummary = MaybeUnchecked &
     readonly ended?: number
   }
 
-/** A summary, and those of its `warnings` that the CLI prints first, because a second replay cannot make up for them. */
-export type ReplayOutcome = ReplaySummary & { readonly urgent?: readonly string[] }
-
 /**
  * Why a replay did not send a selected event.
  *

@@ -18,7 +18,7 @@ import { readRelays } from './read-relays.ts'
 import { refuseHeld } from './refuse-held.ts'
 import { replayNamed } from './replay-named.ts'
 import { checkReplay, formerNameOf, nameOf, type ReplayedEvent, type ReplayOptions } from './replay-options.ts'
-import type { ReplayOutcome, ReplaySummary } from './replay-summary.ts'
+import type { ReplaySummary } from './replay-summary.ts'
 import { type Sending, sendAll } from './send-all.ts'
 import { commandOf } from './unfinished.ts'
 
@@ -48,7 +48,7 @@ export async function replay(
   system: OutboxSystem,
   options: ReplayOptions,
 ): Promise<ReplaySummary & { readonly before: number }> {
-  const { urgent: _, ...summary } = await runReplay(system, options)
+  const summary = await runReplay(system, options)
   const deprecated = { life: summary.round, before: 0 }
   if (options.events !== undefined) return withHidden(summary, deprecated)
   // A program that logs the counts of a dry run must not log a thousand keys with them.
@@ -56,8 +56,7 @@ export async function replay(
   return withHidden(counts, { ...deprecated, ...omitUndefined({ events }) })
 }
 
-/** `replay` for the CLI, which also needs to know the urgent warnings. */
-export async function runReplay(system: OutboxSystem, options: ReplayOptions): Promise<ReplayOutcome> {
+async function runReplay(system: OutboxSystem, options: ReplayOptions): Promise<ReplaySummary> {
   const checked = checkSystem('replay', system)
   checkReplay(checked, options)
   const { handlers = [], handle, missing, onWarning } = options
