@@ -26,7 +26,7 @@ export function obstacleOfRecord(
   const obstacle = obstacleOf(run, heldBack)
   // An old record has no `reading`. The sweeper may already be sending its row.
   const isTooOld = reading?.kind !== 'pending' || isNearlyDue(reading.row, run.clock.now())
-  // The retry of a group only hands it over.
+  // A wake-up never sends a group itself, so it needs the hand-over queue.
   const lacksQueue = kind === 'group' && run.hints.handOver === undefined
   return obstacle === 'brief-fault' && (isTooOld || lacksQueue) ? 'unsent' : obstacle
 }

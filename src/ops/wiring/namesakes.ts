@@ -35,7 +35,7 @@ export function namesakesOf<Consumer extends Known>(all: readonly Consumer[], co
  * several types can share a name, and move separately, so pass `type` if it is known.
  */
 export function runsHandler(consumer: Known, name: string, type?: string): boolean {
-  const wanted = isConsumerWide(name) ? name.slice(0, -2) : name
+  const wanted = isConsumerWide(name) ? name.slice(0, -'/-'.length) : name
   return handlersIn(consumer, type).some((handler) => covers(wanted, handler))
 }
 
