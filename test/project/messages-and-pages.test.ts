@@ -20,6 +20,7 @@ const REFERENCED: readonly string[] = [
   'docs/guides/changes.md#roll-back',
   'docs/guides/deploy.md#upgrades',
   'docs/guides/destinations.md#a-queue-or-topic-in-another-stack',
+  'docs/guides/recipes.md#one-service-for-an-api-and-a-handler',
   'docs/guides/without-cdk.md#customize-the-template',
   'docs/own-resources.md',
   'docs/reference.md',
