@@ -33,7 +33,9 @@ it.each(
 })
 
 it('only NewDeadRows says that it needs the telemetry of workers', () => {
-  const template = synthesise((stack) => void new TransactionalOutbox(stack, 'Outbox'))
+  const template = synthesise((stack) => {
+    new TransactionalOutbox(stack, 'Outbox').addConsumer('Orders', { handler: someFunction(stack) })
+  })
   const alarms = Object.entries(resourcesOf(template, 'AWS::CloudWatch::Alarm'))
   const noted = alarms.filter(([, alarm]) => JSON.stringify(alarm).includes('a worker only if its telemetry'))
   expect(noted.map(([id]) => id)).toEqual(['OutboxAlarmsNewDeadRows'])

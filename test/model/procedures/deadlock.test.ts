@@ -38,7 +38,8 @@ async function openExpiredDeadlock() {
 
 it('a waiting event whose row has expired survives as a dead letter', async () => {
   const { shop, page, id, release } = await openExpiredDeadlock()
-  page.says('`permanentError` for this event, and redrive the event afterwards')
+  page.says('throws `permanentError` for this event')
+  page.says('deploy the handler without that `throw`, and redrive the event')
   await release(true)
   await shop.pass(20 * MINUTE)
   await release(false)
