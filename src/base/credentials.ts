@@ -10,8 +10,10 @@ const QUERY_KEY = /^(?:app|auth|subscription)?[-_]?key$/i
 
 export const isCredential = (name: string): boolean => CREDENTIAL.test(name) || SECRET.test(name)
 
-/** A query parameter, without the punctuation that follows a URL in a sentence. */
-const PARAMETER = /[?&][^\s&#"]*[^\s&#"'`.,:;)>\\…]/g
+/** A query parameter, without the punctuation or markup that follows a URL in a text. */
+const PARAMETER = /[?&][^\s&#"<>]*[^\s&#"<>'`.,:;)}\\…]/g
+/** A parameter's name. The closing bracket of a nested name, such as `auth[token]`, is not captured. */
+const NAME = /[?&;]([\w.%[\]-]+?)(?:\]|%5D)?=(?=.)/gi
 
 /**
  * Hides the user and password of each URL in a text, and the credentials in its query. got and ky put the request's URL
@@ -23,7 +25,7 @@ export function hideInUrl(text: string): string {
 
 /** A parameter can contain several names, because its value can be another URL: `?next=/pay?token=…`. */
 function hideInParameter(parameter: string): string {
-  for (const { 0: start, 1: name = '', index } of parameter.matchAll(/[?&;]([\w.-]+)=(?=.)/g))
+  for (const { 0: start, 1: name = '', index } of parameter.matchAll(NAME))
     if (QUERY_KEY.test(name) || isCredential(name)) return `${parameter.slice(0, index)}${start}[hidden]`
   return parameter
 }

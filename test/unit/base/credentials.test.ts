@@ -9,6 +9,9 @@ it.each([
   '/login?next=/pay?token=SECRET',
   "failed (/v1?key=SECRET), at '/v2?key=SECRET'; caused by /v3?key=SECRET: Timeout",
   '{"url":"https://pay.example","user":"ada@example.com","next":"/v1?key=SECRET"}',
+  '<Url>https://pay.example?key=SECRET</Url><Code>Denied</Code>',
+  'Request{method=GET, url=/v1?key=SECRET}',
+  '/v1?auth[token]=SECRET&user%5Bpassword%5D=SECRET&filter[key]=o-1',
   'postgres://SECRET@db.example/shop',
   'Is it valid? token=none, and /v1?sort_key=a&code=404&token=&monkey=1',
 ])('hides only the credentials in %s', (text) => {
