@@ -18,6 +18,8 @@ type Describe = (error: Error) => unknown
 type Replacer = (this: Readonly<Record<string, unknown>>, name: string, value: unknown) => unknown
 
 const isStream = (value: unknown): boolean => typeof propertyOf(value, 'pipe') === 'function' && 'emit' in Object(value)
+/** An HTTP agent has its sockets, and the private key of a client certificate. */
+const isAgent = (value: unknown): boolean => typeof propertyOf(value, 'addRequest') === 'function'
 const isFetchRequest = (value: unknown): boolean => Object.prototype.toString.call(value) === '[object Request]'
 
 /**
@@ -53,6 +55,8 @@ export function writableFields(fields: object, describe: Describe = describeThro
   }
   const copy = (given: unknown): unknown => {
     if (isError(given)) return describe(given)
+    // Each byte counts as a value, so a request's upload would crowd out the response's data.
+    if (ArrayBuffer.isView(given) && given.byteLength > room / 2) return '[cut]'
     const { toJSON } = Object(given)
     const value: unknown = typeof toJSON === 'function' ? toJSON.call(given) : given
     if (isError(value)) return describe(value)
@@ -63,9 +67,9 @@ export function writableFields(fields: object, describe: Describe = describeThro
     // For a stream, such as an HTTP request or a socket, copy only public properties with primitive values. Its nested
     // objects lead to most other objects in the process, and its private `_header` contains the raw HTTP headers, which
     // may include credentials. The response of got is a stream too, with its parsed data in `body`.
+    const isShallow = isStream(value) || isAgent(value)
     const names = Object.keys(value).filter(
-      (name) =>
-        !isStream(value) || name === 'body' || (name[0] !== '_' && typeof Reflect.get(value, name) !== 'object'),
+      (name) => !isShallow || name === 'body' || (name[0] !== '_' && typeof Reflect.get(value, name) !== 'object'),
     )
     const kept = names.slice(0, room)
     room -= kept.length

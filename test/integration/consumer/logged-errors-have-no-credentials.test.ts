@@ -1,3 +1,4 @@
+import { Agent } from 'node:https'
 import { PassThrough } from 'node:stream'
 import { runInNewContext } from 'node:vm'
 import { InternalServerError } from '@aws-sdk/client-dynamodb'
@@ -111,6 +112,17 @@ it.each([
 ])('both loggers hide the credentials of %s, which is not circular', async (_, field) => {
   expect(JSON.stringify(field)).toContain('SECRET')
   expect(JSON.stringify([await logged({ field }), loggedByDefault({ field })])).not.toContain('SECRET')
+})
+
+it.each([
+  ['an upload', { data: Buffer.alloc(3000) }],
+  ['a client certificate', { httpsAgent: new Agent({ key: 'SECRET', passphrase: 'SECRET', ca: Buffer.alloc(3000) }) }],
+])('both loggers keep the data of the response to a request with %s', async (_, config) => {
+  const response = { status: 402, config, request: new PassThrough(), data: { problem: 'no funds' } }
+  for (const line of [await logged({ response }), loggedByDefault({ response })]) {
+    expect(line.response).toMatchObject({ status: 402, data: response.data })
+    expect(JSON.stringify(line)).not.toContain('SECRET')
+  }
 })
 
 it('an error has the same fields beside and inside a circular field', async () => {
