@@ -127,10 +127,11 @@ it.each([
 
 it('an error has the same fields beside and inside a circular field', async () => {
   const error = likeAxios()
-  const job = { error, self: {} }
+  const job = { error, result: { toJSON: () => error }, self: {} }
   job.self = job
   const line = await logged({ error, job })
-  for (const one of [line.error, line.job.error]) expect(one).toMatchObject({ status: 502, stack: error.stack })
+  for (const one of [line.error, line.job.error, line.job.result])
+    expect(one).toMatchObject({ status: 502, stack: error.stack })
 })
 
 it('keeps the metadata of an AWS error, and the details of an OutboxError without its item', async () => {
@@ -138,7 +139,11 @@ it('keeps the metadata of an AWS error, and the details of an OutboxError withou
   const cause = new InternalServerError({ message: 'down', $metadata })
   const details = { index: 0, table: 'orders', item: { card: 'SECRET' } }
   const error = new OutboxError('CONDITION_FAILED', 'failed', { details, cause })
-  const line = await logged({ error, aws: cause, other: failure({ details: { card: 'SECRET' } }) })
+  const line = await logged({
+    error,
+    aws: cause,
+    other: failure({ details: { card: 'SECRET' }, $metadata: { config } }),
+  })
   expect(line).toMatchObject({
     error: { details: { index: 0, table: 'orders' }, cause: { $metadata } },
     aws: { $metadata },
