@@ -118,3 +118,27 @@ describe('a claim without a clear response', () => {
     expect(shop.runs).toEqual(['pay 1', 'pay 2', 'pay 3'])
   })
 })
+
+describe.each([
+  ['the ledger', 'Batch'],
+  ['a commit', 'TransactWrite'],
+])('if %s fails, its group continues within 2T + 5 seconds', (_, action) => {
+  describe.each(['InternalServerError', 'ThrottlingException'])('after %s', (name) => {
+    it.each([0.5, 5, 25, 60])('for %d seconds', async (seconds) => {
+      const shop = openWiredShop()
+      let committedAt = 0
+      shop.handle = async ({ event, ctx }) => {
+        await ctx.commit([{ Put: { TableName: shop.ledgerTable, Item: { pk: { S: 'own' }, sk: { S: event.id } } } }])
+        committedAt = shop.clock.now()
+      }
+      await shop.order([1], 'g')
+      const begin = shop.clock.now()
+      const isDown = (): boolean => shop.clock.now() < begin + seconds * 1000
+      shop.consumer.always((request) => isDown() && asks(action)(request), refused(name))
+      await shop.order([2, 3], 'g')
+      await shop.run(5 * MINUTE)
+      expect(shop.done).toEqual(['pay 1', 'pay 2', 'pay 3'])
+      expect((committedAt - begin) / 1000).toBeLessThanOrEqual(2 * seconds + 5)
+    })
+  })
+})
