@@ -28,8 +28,8 @@ export class ConsumerLogger extends Logger {
   }
 
   /**
-   * Treats an HTTP request or response, and any circular field, as the default logger does. Powertools would only cut
-   * the cycles, and write all the headers.
+   * Treats an HTTP request or response as the default logger does. Powertools would only cut its cycles, and write all
+   * the headers. That is right for the user's own circular objects, so they stay.
    */
   private writable(fields: unknown): unknown {
     try {
@@ -39,7 +39,8 @@ export class ConsumerLogger extends Logger {
       )
       return fields
     } catch {
-      return writableFields(Object(fields), (error) => this.describe(error, []))
+      const own = Object.entries(Object(fields)).filter(([, field]) => !mayHaveRequest(field))
+      return { ...writableFields(Object(fields), (error) => this.describe(error, [])), ...Object.fromEntries(own) }
     }
   }
 
@@ -65,6 +66,24 @@ export class ConsumerLogger extends Logger {
   private formatBasics({ name, message, stack }: Error): object {
     const basics = { name, message: hideIfText(message), stack: hideIfText(stack) }
     return Object(super.getJsonReplacer()('', Object.assign(new Error(), basics)))
+  }
+}
+
+/** Whether a field has a request, a stream or HTTP headers anywhere in it, or cannot be read. */
+function mayHaveRequest(field: unknown): boolean {
+  const throwOnRequest = createReplacer(() => undefined)
+  const seen = new Set<unknown>()
+  let hasHeaders = false
+  try {
+    JSON.stringify(field, function (name, value: unknown) {
+      hasHeaders ||= /headers$|^_header$|^authorization$/i.test(name)
+      if (seen.has(value)) return undefined
+      seen.add(value)
+      return throwOnRequest.call(this, name, value)
+    })
+    return hasHeaders
+  } catch {
+    return true
   }
 }
 

@@ -127,11 +127,19 @@ it.each([
 
 it('an error has the same fields beside and inside a circular field', async () => {
   const error = likeAxios()
-  const job = { error, result: { toJSON: () => error }, self: {} }
+  const job = { error, result: { toJSON: () => error }, headers: {}, self: {} }
   job.self = job
   const line = await logged({ error, job })
   for (const one of [line.error, line.job.error, line.job.result])
     expect(one).toMatchObject({ status: 502, stack: error.stack })
+})
+
+it("keeps the user's own circular object whole, also beside a circular request that is no stream", async () => {
+  const data = { nextToken: 'page-2', ids: Array.from({ length: 2000 }, (_, n) => n) }
+  const circular = (one: object) => Object.assign(one, { self: one })
+  const line = await logged({ page: circular({ ...data }), request: circular({ headers: config.headers }) })
+  expect(line.page).toEqual(data)
+  expect(line.request.headers).toEqual({ Authorization: '[hidden]' })
 })
 
 it('keeps the metadata of an AWS error, and the details of an OutboxError without its item', async () => {
