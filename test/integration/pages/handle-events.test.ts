@@ -58,7 +58,7 @@ it('concurrent withdrawals neither overdraw a wallet nor create one, and each ge
   await put('wallets', { walletId: 'w', balance: 75 })
   const wallets = [...Array(10).fill('w'), 'typo']
   await Promise.all(wallets.map((walletId) => aws.runHandler(withdraw, { data: { walletId, cents: 10 } })))
-  expect(await read('wallets')).toEqual([{ walletId: 'w', balance: 5 }])
+  expect(await read('wallets')).toEqual([{ walletId: 'w', balance: 5, version: 7 }])
   expect((await aws.events()).map(({ type }) => type).toSorted()).toEqual([
     ...Array(7).fill('withdrawal.approved'),
     ...Array(4).fill('withdrawal.declined'),
