@@ -43,7 +43,7 @@ describe('the read-modify-write recipe', () => {
   const commits = asks('TransactWriteItems', 'wallets')
 
   async function openWallet() {
-    const page = await openPage(PAGE, { wallets: ['walletId'], entries: ['id'] })
+    const page = await openPage(PAGE, { wallets: ['walletId'], entries: ['id'], credits: ['creditId'] })
     const { aws } = page
     const { bookEntry } = await page.open('book-entry.ts')
     const wire = createWire()
@@ -54,6 +54,7 @@ describe('the read-modify-write recipe', () => {
       createConsumer({
         name: 'wallets',
         handlers: [{ ...bookEntry, backoff: { firstSeconds: 1, capSeconds: 1 } }],
+        ignore: ['withdrawal.approved', 'withdrawal.declined', 'wallet.credited'],
         ledger: createLedger({ documentClient }),
         outbox,
         around: (_, { attempt }, next) => {
@@ -102,6 +103,21 @@ describe('the read-modify-write recipe', () => {
     expect((await read('entries')).filter(({ declined }) => declined)).toHaveLength(2)
   })
 
+  it('does not overwrite a change that another wallet sample makes after its read', async () => {
+    const { aws, open, read, wire, book } = await openWallet()
+    const { withdraw } = await import(join(await writePage('docs/guides/handle-events.md'), 'withdraw.ts'))
+    const { creditRefund } = await open('credits.ts')
+    const data = { creditId: 'c', walletId: 'w', cents: 30 }
+    await book([100])
+    for (const other of [withdraw, withdraw, creditRefund])
+      wire.once(
+        commits,
+        precededBy(() => aws.runHandler(other, { data })),
+      )
+    await book([1])
+    expect(await read('wallets')).toMatchObject([{ balance: 71 }])
+  })
+
   it('books the entry in the next attempt after ten lost races', async () => {
     const { put, read, wire, book, attempts } = await openWallet()
     vi.spyOn(Math, 'random').mockReturnValue(0)
@@ -127,6 +143,19 @@ describe('one service for an API and a handler', () => {
     await Promise.all([byApi('c'), byHandler('c')])
     expect(await read('wallets')).toMatchObject([{ balance: 300 }])
     expect(await aws.events()).toHaveLength(3)
+  })
+
+  it('tells the API that the handler has booked a credit, also after its key has expired', async () => {
+    const { aws, open, put, read } = await openPage(PAGE, { wallets: ['walletId'], credits: ['creditId'] })
+    const { postCredit, creditRefund } = await open('credits.ts')
+    const data = { creditId: 'a', walletId: 'w', cents: 100 }
+    await aws.runHandler(creditRefund, { data })
+    expect(await repeat(async () => (await postCredit(data)).duplicate)).toEqual([true, true, true])
+    await expect(postCredit({ ...data, cents: 7 })).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
+    const expired = { ...data, creditId: 'old' }
+    await put('credits', expired)
+    await expect(postCredit(expired)).rejects.toMatchObject({ code: 'CONDITION_FAILED' })
+    expect(await read('wallets')).toMatchObject([{ balance: 100 }])
   })
 
   it('writes one invoice if the handler fails after its call of the service', async () => {

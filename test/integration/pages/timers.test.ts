@@ -46,8 +46,9 @@ it("a deadline keeps the order's other attributes, and creates no order", async 
   const payBy = inMinutes(15)
   await put('orders', { orderId: 'o-1', item: 'tea' })
   await setDeadline('o-1', payBy)
-  for (const call of [setDeadline, payOrder]) await expect(call('typo', payBy)).rejects.toMatchObject(REJECTED)
+  const unknown = await Promise.allSettled([setDeadline('typo', payBy), payOrder('typo')])
   expect(await read('orders')).toEqual([{ orderId: 'o-1', item: 'tea', payBy }])
+  expect(unknown).toMatchObject([{ reason: REJECTED }, { reason: REJECTED }])
 })
 
 it('a timer that has already fired cancels no order that was paid, extended or deleted since', async () => {
@@ -63,5 +64,6 @@ it('a timer that has already fired cancels no order that was paid, extended or d
   await setDeadline('extended', inMinutes(30))
   for (const orderId of [...orderIds, 'deleted']) await aws.runHandler(cancelUnpaid, { data: { orderId, payBy } })
   expect((await read('orders')).filter(({ canceled }) => canceled)).toMatchObject([{ orderId: 'unpaid' }])
-  await expect(payOrder('unpaid')).rejects.toMatchObject(REJECTED)
+  for (const call of [setDeadline, payOrder])
+    await expect(call('unpaid', inMinutes(30))).rejects.toMatchObject(REJECTED)
 })

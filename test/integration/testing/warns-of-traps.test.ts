@@ -1,6 +1,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type Consumer, createConsumer, createLedger, on, processOnce } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
+import { watchHandler } from '../../../src/outbox/transact/local-watch.ts'
 import { createFakeDynamo, startLocalAws, waitFor } from '../../../src/testing/index.ts'
 import { runWorker } from '../../../src/worker/index.ts'
 import { gapsIn } from '../../support/gaps.ts'
@@ -184,6 +185,25 @@ describe('a call of transact that a retry of its handler would write again', () 
     const bill = on('placed', 'bill', () => invoice().finally(() => stop.abort()))
     await runWorker({ name: 'jobs', source: 'shop', handlers: [bill], signal: stop.signal })
     expect(said()).toEqual([twice('jobs/bill')])
+  })
+
+  it('gets no warning after the handler has ended', async () => {
+    const { aws, said } = await start()
+    const ended = Promise.withResolvers<void>()
+    const calls: Promise<unknown>[] = []
+    await aws.runHandler(
+      on('placed', 'bill', () => void calls.push(ended.promise.then(invoice))),
+      { data: {} },
+    )
+    ended.resolve()
+    await Promise.all(calls)
+    expect([said(), (await aws.events()).length]).toEqual([[], 1])
+  })
+
+  it('is not watched outside the test kit and `dev`', () => {
+    vi.stubGlobal(Symbol.for('dynamodb-outbox.local-watches'), undefined) // as in a process that has started no kit
+    onTestFinished(() => void vi.unstubAllGlobals())
+    expect(watchHandler('bill', invoice, undefined)).toBe(invoice)
   })
 
   it('is not confused with a producer that writes while a handler runs', async () => {
