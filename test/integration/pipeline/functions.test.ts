@@ -55,7 +55,7 @@ function sample(name: string, { url: queueUrl, deadLetterUrl: deadLetterQueueUrl
 }
 
 describe('with bundled Lambda functions,', () => {
-  it('each bundle stays within its size budget', () => {
+  it('the build prints the size of each bundle', () => {
     expect(sizes).toMatch(
       /^relay\/index\.mjs: [\d.]+ kB \([+-][\d.]+ kB since the last release\), gzip [\d.]+ kB\nsweeper\/.*\nall-destinations\/.*\nverifier\/.*\nrelay, gzip, above its AWS clients: [\d.]+ kB \([+-]/,
     )
