@@ -76,7 +76,7 @@ function mayHaveRequest(field: unknown): boolean {
   let hasHeaders = false
   try {
     JSON.stringify(field, function (name, value: unknown) {
-      hasHeaders ||= /headers$|^_header$|^authorization$/i.test(name)
+      hasHeaders ||= isHeader(name, value)
       if (seen.has(value)) return undefined
       seen.add(value)
       return throwOnRequest.call(this, name, value)
@@ -85,6 +85,12 @@ function mayHaveRequest(field: unknown): boolean {
   } catch {
     return true
   }
+}
+
+/** The name is not enough: a payment can have an object `authorization`, and a CSV import a flag `hasHeaders`. */
+function isHeader(name: string, value: unknown): boolean {
+  if (typeof value === 'string') return /headers$|^_header$|^authorization$/i.test(name)
+  return isObject(value) && /headers$|^_header$/i.test(name)
 }
 
 const hideIfText = (value: unknown): unknown => (typeof value === 'string' ? hideInUrl(value) : value)

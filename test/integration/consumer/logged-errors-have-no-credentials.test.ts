@@ -135,12 +135,22 @@ it('an error has the same fields beside and inside a circular field', async () =
 })
 
 it("keeps the user's own circular object whole, also beside a circular request that is no stream", async () => {
-  const data = { nextToken: 'page-2', ids: Array.from({ length: 2000 }, (_, n) => n) }
+  const ids = Array.from({ length: 2000 }, (_, n) => n)
+  const data = { nextToken: 'page-2', ids, hasHeaders: true, authorization: { amount: 5 } }
   const circular = (one: object) => Object.assign(one, { self: one })
   const line = await logged({ page: circular({ ...data }), request: circular({ headers: config.headers }) })
   expect(line.page).toEqual(data)
   expect(line.request.headers).toEqual({ Authorization: '[hidden]' })
 })
+
+it.each([{ authorization: 'Bearer SECRET' }, { _header: { cookie: 'SECRET' } }, { reqHeaders: { cookie: 'SECRET' } }])(
+  'hides the credential of a circular request with %j',
+  async (request) => {
+    const line = JSON.stringify(await logged({ request: Object.assign(request, { self: request }) }))
+    expect(line).toContain('[hidden]')
+    expect(line).not.toContain('SECRET')
+  },
+)
 
 it('keeps the metadata of an AWS error, and the details of an OutboxError without its item', async () => {
   const $metadata = { requestId: 'r-1', httpStatusCode: 500, attempts: 3 }
