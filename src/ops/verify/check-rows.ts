@@ -217,8 +217,9 @@ function classifyInGroup({ times, lane, key }: Counting, recipient: Recipient, e
   return verdict
 }
 
+/** The verifier stores and logs this text, so a log filter may depend on its wording. */
 function withoutManifest({ name, lastRun }: Recipient): string {
   return lastRun === undefined
-    ? `which handlers of ${name} should get its events: it has never stored its handlers. It has not run yet, has an older version of this package, or lacks write access to its ledger`
+    ? `which handlers of ${name} should get its events: it has never stored its handlers. It has not run yet, has an older version of this package, or may not write to its ledger`
     : `which handlers of ${name} should get some of its events: the version that took them has not stored its handlers`
 }

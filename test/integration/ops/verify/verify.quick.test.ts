@@ -93,7 +93,9 @@ describe('`verify`', () => {
     const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
     const id = await world.lose({})
     world.skip(LATER)
-    const unchecked = [expect.stringContaining('shop should get its events: it has never stored its handlers')]
+    const unchecked = [
+      'which handlers of shop should get its events: it has never stored its handlers. It has not run yet, has an older version of this package, or may not write to its ledger',
+    ]
     expect(await world.check()).toMatchObject({ ok: false, events: [lost(id)], unchecked })
   })
 
