@@ -11,7 +11,7 @@ import { outbox } from './outbox-command.ts'
 import { follow, typeCommands, writeFiles } from './pages.ts'
 import { lambda, resourceIds } from './sample.ts'
 import { eventually } from './shell.ts'
-import { createBucket, PAGE, releasedCli } from './template.ts'
+import { createBucket, lowerSweeperMemory, PAGE, releasedCli } from './template.ts'
 import { removeStack } from './things.ts'
 
 const ROUTES = `${PAGE}#send-to-your-own-queues-topics-and-buses`
@@ -55,6 +55,7 @@ export async function deployNestedRoutes(folder: string, deploy: (folder: string
     first,
     await releasedCli('215d6e04'),
   )
+  await lowerSweeperMemory(first)
   await deployFromBucket(first)
   const app = await resourceIds(STACK)
   const [, nested = ''] = String(app['Outbox']).split('/')
@@ -65,6 +66,7 @@ export async function deployNestedRoutes(folder: string, deploy: (folder: string
 
   await prepare(second, true)
   await typeCommands(ROUTES, second, { '--routes': 'src/ship-order.ts --own-functions --routes' })
+  await lowerSweeperMemory(second)
   await deploy(second)
   const after = await resourceIds(nested)
   assert.partialDeepStrictEqual(after, before)

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import {
   type FunctionConfiguration,
@@ -52,6 +53,7 @@ export async function moveToOwnFunctions(
   await createBucket()
   await writeFiles(`${PAGE}#the-code`, before)
   await follow('docs/guides/without-cdk.md#let-the-template-deploy-the-consumers', before, names)
+  await lowerSweeperMemory(before)
   await follow('docs/guides/without-cdk.md#the-stack', before, names)
   await type(LINT, before)
   const stores = Object.entries(await resourceIds(STACK)).filter(([id]) => /(Table|Ledger|Queue)[0-9A-F]{8}$/.test(id))
@@ -63,6 +65,7 @@ export async function moveToOwnFunctions(
 
   await writeFiles(`${PAGE}#the-code`, after)
   await follow('docs/guides/without-cdk.md#the-template', after)
+  await lowerSweeperMemory(after)
   await follow('docs/guides/without-cdk.md#the-stack', after)
   await type(LINT, after)
   assert.partialDeepStrictEqual(await resourceIds(STACK), Object.fromEntries(stores))
@@ -73,6 +76,14 @@ export async function moveToOwnFunctions(
   // If the released command dropped the consumer, its `forget` and `verify` would skip it in silence.
   const old = await type(`node src/cli/bin.ts status ${SYSTEM.join(' ')} --json || [ $? = 1 ]`, folderOf(RELEASE))
   assert.match(old, /"name":"shipping"/)
+}
+
+/** Edits the generated template as the runbook says for an account that limits each function to 512 MB. */
+export async function lowerSweeperMemory(folder: string): Promise<void> {
+  const path = join(folder, 'infra/template.json')
+  const edited = (await readFile(path, 'utf8')).replace(/(?<="MemorySize": ?)1769/, '512')
+  assert.equal(Math.max(...(edited.match(/(?<="MemorySize": ?)\d+/g) ?? []).map(Number)), 512)
+  await writeFile(path, edited)
 }
 
 /** Builds the template of a release. Returns the names with which a page's commands run that release. */
