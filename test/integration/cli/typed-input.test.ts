@@ -262,3 +262,9 @@ it('the CLI accepts event ids from a UTF-16 file written by PowerShell', async (
   expect(await json('redrive', cat(ids.slice(0, 3).join('\r\n')), '--yes')).toMatchObject({ done: 9 })
   expect((await type('show shop', cat('a'))).said).toContain('save that as UTF-8')
 })
+
+it('`pause` prints a start time only once the handler is paused', async () => {
+  const { type } = await openShop(refused)
+  expect((await type('pause shop/one --by ann')).said).toContain('shop/one would be paused by ann.')
+  expect((await type('pause shop/one --by ann --yes')).said).toContain('shop/one is paused by ann since')
+})
