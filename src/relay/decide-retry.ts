@@ -6,7 +6,7 @@ import type { Fault } from './fault-history.ts'
 export type Obstacle =
   /** The table could not be read. */
   | 'unread'
-  /** A destination with a brief fault has not accepted it, and a wake-up could still retry it. */
+  /** A destination with a brief fault has not accepted it, and the row is not yet due. */
   | 'brief-fault'
   /** A destination has not accepted it, in any other case. */
   | 'unsent'

@@ -16,19 +16,13 @@ export function obstacleOf(run: RelayRun, heldBack: ReadonlySet<string>): Obstac
 
 /**
  * Says why the row of a stream record is pending. A brief fault leads to wake-ups, so the row counts as just `unsent`
- * if they could not retry it.
+ * if it is too old for them.
  */
-export function obstacleOfRecord(
-  run: RelayRun,
-  { kind, reading }: InsertedRow,
-  heldBack: ReadonlySet<string>,
-): Obstacle {
+export function obstacleOfRecord(run: RelayRun, { reading }: InsertedRow, heldBack: ReadonlySet<string>): Obstacle {
   const obstacle = obstacleOf(run, heldBack)
   // An old record has no `reading`. The sweeper may already be sending its row.
   const isTooOld = reading?.kind !== 'pending' || isNearlyDue(reading.row, run.clock.now())
-  // A wake-up never sends a group itself, so it needs the hand-over queue.
-  const lacksQueue = kind === 'group' && run.hints.handOver === undefined
-  return obstacle === 'brief-fault' && (isTooOld || lacksQueue) ? 'unsent' : obstacle
+  return obstacle === 'brief-fault' && isTooOld ? 'unsent' : obstacle
 }
 
 /**

@@ -11,6 +11,12 @@ export function runs(numRuns: number): Runs {
   return { numRuns: Math.ceil(numRuns * Number(MODEL_RUNS)), seed: Number(MODEL_SEED) }
 }
 
+/** The seeds that a scenario is played with: `count` with `MODEL_RUNS=1`, and at least one. */
+export function seeds(count: number): readonly number[] {
+  const { numRuns, seed } = runs(count)
+  return Array.from({ length: numRuns }, (_, n) => seed + n)
+}
+
 /** Whether this run tries all plans, sweeps and volumes, as CI does. */
 export const TRIES_ALL: boolean = Number(MODEL_RUNS) >= 1
 

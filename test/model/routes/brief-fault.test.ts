@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { runs } from '../runs.ts'
+import { runs, seeds } from '../runs.ts'
 import { type FaultPlan, playFault, SHAPES, type Shape } from './brief-fault.ts'
 import { longestDelay, openRoutesWorld, type Written } from './world.ts'
 
@@ -36,6 +36,13 @@ describe.each(ALL_SHAPES)('with %s, events arrive within 2T + 5 seconds', (shape
   })
 })
 
+it.each(seeds(5))(
+  '25 seconds of throttling leave none of 20 events a second to the sweeper (seed %d)',
+  async (seed) => {
+    expect(await expectBriefDelay({ seed, seconds: 25, rate: 20 })).toMatchObject({ swept: 0 })
+  },
+)
+
 it.each(ALL_SHAPES)(
   'with %s, an outage of SQS of 8 seconds beside an idle queue causes a brief delay',
   async (shape) => {
@@ -60,6 +67,7 @@ describe('a healthy destination waits less than 5 seconds', () => {
   it.each<[string, FaultPlan]>([
     ['beside a webhook that is gone', { ...gone, rate: 1 }],
     ['beside a webhook that is gone, with rare events', { ...gone, rate: 0.05 }],
+    ['without the hand-over queue', { seconds: 25, rate: 1, shape: 'busy groups', otherGets: 'own', handOvers: false }],
     ['if it is a topic, and SQS is down', { ...gone, rate: 1, kinds: ['queue', 'topic'], alsoFails: 'sqs' }],
   ])('%s', async (_, plan) => {
     const result = await playFault({ seed, ...plan })

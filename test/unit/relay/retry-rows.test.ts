@@ -6,14 +6,14 @@ import { createRelayWorld } from '../../support/relay-world.ts'
 type Message = { readonly body: string; readonly delaySeconds?: number }
 
 /** A failing queue beside an idle one. */
-function setUp({ hasHandOvers = true } = {}) {
+function setUp() {
   const wakeUps: Message[] = []
   const handOvers: Message[] = []
   const sqs = { before: async (_: Message): Promise<unknown> => undefined }
   const into = (queue: Message[]) => (message: Message) => sqs.before(message).then(() => queue.push(message))
   let other!: FakeQueue
   const world = createRelayWorld({
-    hints: { wakeUp: into(wakeUps), ...(hasHandOvers && { handOver: into(handOvers) }) },
+    hints: { wakeUp: into(wakeUps), handOver: into(handOvers) },
     routes: (queue, clock) => {
       other = createFakeQueue('idle', clock)
       return [{ to: queue }, { type: 'idle', to: other }]
@@ -79,12 +79,6 @@ describe('after a fast failure, the relay', () => {
     sqs.before = refuse
     for (const message of wakeUps) await relayRecords([message])
     expect(counts.get('leftToSweeper')).toBe(1)
-  })
-
-  it('schedules no retry of a group if there is no hand-over queue', async () => {
-    const { relay, wakeUps } = setUp({ hasHandOvers: false })
-    expect(await relay([orderedRow('g', 1)])).toHaveLength(1)
-    expect(wakeUps).toEqual([])
   })
 
   it('does not send a row if reading it has taken until the next retry is near', async () => {
