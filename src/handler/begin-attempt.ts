@@ -68,8 +68,6 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
     early?.tombstone ?? readTombstoneBeforeRun(dependencies, task, id),
     refreshed,
   ])
-  // The consumer withdraws an early claim itself.
-  if (claimed.status === 'unavailable' && early === undefined) await releaseFailedClaim(dependencies, task, claimed)
   if (claimed.status !== 'claimed') return notClaimed(dependencies, task, claimed)
   const { claim, takenOver } = claimed
   if (takenOver !== undefined) telemetry.count('takenOver')
@@ -165,6 +163,7 @@ async function notClaimed(
       if (outcome.crashed || outcome.exhausted.status === 'alone') telemetry.count('crashed')
       return outcome
     case 'unavailable':
+      await releaseFailedClaim(dependencies, task, outcome)
       return waitForLedger(dependencies, task, outcome)
   }
 }
