@@ -101,7 +101,8 @@ export type OutboxConsumerProps = {
    * long. Set `maxConcurrency` to avoid throttling.
    *
    * With a lower value, those messages are redelivered sooner, but they also reach the `maxReceiveCount` of 1,000
-   * sooner: after 17 hours if you set 1 minute. SQS then moves healthy events to the dead-letter queue, out of order.
+   * sooner: after about three days if you set 5 minutes. SQS then moves healthy events to the dead-letter queue, out of
+   * order. `doctor` warns about less than 5 minutes, or less than six times the function's timeout.
    * @default - six times the function's timeout, and at least 30 minutes
    */
   readonly visibilityTimeout?: Duration
