@@ -1,26 +1,25 @@
-import { expect, it } from 'vitest'
-import { openWiredShop } from '../support/wired-shop.ts'
+import { describe, expect, it } from 'vitest'
+import { createTraffic } from '../support/traffic.ts'
+import { MINUTE, openWiredShop } from '../support/wired-shop.ts'
+import { seeds } from './runs.ts'
 
-it.each([1800, 300])(
-  'after a deployment that cannot start is rolled back, a group waits for the visibility timeout of %d s',
-  async (visibilitySeconds) => {
-    const shop = openWiredShop({ visibilitySeconds })
-    shop.fix()
-    await shop.order(['before'], 'g')
-    const visibleAt = shop.clock.now() + visibilitySeconds * 1000
-    for (const key of ['first', 'second']) {
-      await shop.write({ key, group: 'g' })
+describe.each(seeds(5))('if a deployment cannot start, and is rolled back after two minutes (seed %d),', (seed) => {
+  it.each([1800, 300])('its groups wait for the visibility timeout of %d s', async (visibilitySeconds) => {
+    const shop = openWiredShop({ visibilitySeconds, seed })
+    const traffic = createTraffic(shop)
+    const begin = shop.clock.now() + MINUTE
+    const crashAtStartUp = async (ms = 0): Promise<void> => {
       await shop.relayPending()
-      // Lambda receives a batch, and the function crashes at start-up.
       shop.queue.receive(10)
-      shop.skip(60_000)
+      shop.skip(ms)
     }
+    await traffic.writeUntil(begin, 10_000, ['a', 'b', 'idle meanwhile'])
+    await traffic.writeUntil(begin + 2 * MINUTE, 10_000, ['a', 'b'], crashAtStartUp)
     shop.deploy()
-    await shop.order(['after'], 'g')
-    await shop.order(['other'], 'h')
-    await shop.run(visibleAt - 1000 - shop.clock.now())
-    expect(shop.runs).toEqual(['pay before', 'pay other'])
-    await shop.run(2000)
-    expect(shop.runs.slice(2)).toEqual(['pay first', 'pay second', 'pay after'])
-  },
-)
+    await traffic.writeUntil(begin + 8 * MINUTE, 10_000, ['a', 'b', 'idle meanwhile'])
+    await shop.run(30 * MINUTE)
+    const late = traffic.lateEvents()
+    expect(new Set(late.map(({ group }) => group))).toEqual(new Set(['a', 'b']))
+    expect(Math.max(...late.map(({ at, handledAt }) => handledAt - at)) / 1000).toBeCloseTo(visibilitySeconds, 0)
+  })
+})

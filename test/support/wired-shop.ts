@@ -1,5 +1,6 @@
 import { gunzipSync } from 'node:zlib'
 import type { Clock } from '../../src/base/clock.ts'
+import { seededRandom } from '../../src/cli/demo/chance.ts'
 import { type ConsumerOptions, createConsumer } from '../../src/consumer/consumer.ts'
 import { createSqsQueue } from '../../src/consumer/sqs-queue.ts'
 import type { Event, NewEvent } from '../../src/event/event.ts'
@@ -44,6 +45,8 @@ type Options = Deployment & {
   readonly consumers?: readonly string[]
   readonly fifo?: boolean
   readonly visibilitySeconds?: number
+  /** Without it, each random number is 0.5. */
+  readonly seed?: number
 }
 
 /** One run of a handler. */
@@ -73,9 +76,10 @@ export function openWiredShop({
   consumers: names = ['c'],
   fifo = true,
   visibilitySeconds = 1800,
+  seed,
   ...firstDeployment
 }: Options = {}) {
-  const time = skippingClock(createManualClock())
+  const time = skippingClock({ ...createManualClock(), ...(seed !== undefined && { random: seededRandom(seed) }) })
   const skip = (ms: number): void => time.skipTo(time.now() + Math.ceil(ms))
   const skipping: Clock = { ...time, sleep: async (ms) => skip(ms) }
   // A long sleep with a signal is a time limit, and must not make the time pass.
