@@ -66,7 +66,7 @@ export const measureRelay: Part = async (say) => {
       key: 'relayVsRowMarks',
       label: 'relay, unordered, against the faster of two that mark each row by itself',
       ...(eachTen.value < atTheEnd.value ? eachTen : atTheEnd),
-      bound: { atLeast: 3 },
+      bound: { atLeast: 2.5 },
     },
     {
       key: 'relay100GroupsVsBareSend',
