@@ -104,7 +104,8 @@ describe.each(SEEDS)('seed %i', (seed) => {
     const shop = await removeNamesake(seed)
     const page = await shop.read(`${PAGE}#remove-a-handler`, { discard: 'discard --type order.reminder' })
     page.says('add `--type` with the removed type')
-    expect((await page.next('discard')).words.match(/order\.reminder/g)).toHaveLength(2)
+    expect((await page.peek('discard', 'any')).words).toContain('Types: 2 order.reminder.')
+    expect((await page.next('discard')).words).toContain('1 dead letter and 1 retrying event discarded')
     expect(await shop.redriveAndFinish()).toEqual({})
   })
 
