@@ -40,7 +40,7 @@ it('`verify` finds and resends the events that were lost when a queue was purged
   await drill.expectOk()
 })
 
-it('a plain `verify` notices a purge that nobody knows of, and its last command leads to the repair', async () => {
+it('a plain `verify` notices a purge that nobody knows of, and the commands that it prints lead to the repair', async () => {
   const { handler, runs } = createRecorder()
   const drill = await open([handler('pay')], runs)
   const lastCommand = ({ out }: { readonly out: string }): string =>
@@ -59,7 +59,9 @@ it('a plain `verify` notices a purge that nobody knows of, and its last command 
   )
   const listed = await drill.type(lastCommand(first), 1)
   for (const key of keys) expect(listed.words).toContain(key)
-  const repaired = await drill.type(`${lastCommand(listed)} --yes`, 1)
+  const [, firstOffer] = /dynamodb-outbox (verify .*?) --outbox-table/.exec(listed.out) ?? []
+  expect(firstOffer).toContain('--repair')
+  const repaired = await drill.type(`${firstOffer} --yes`, 1)
   await drill.run()
   expect(runs.toSorted()).toEqual(['before', ...keys].map((key) => `pay ${key}`))
   expect((await drill.type(lastCommand(repaired))).words).toMatch(/^Every event is accounted for/)
