@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import { InvokeCommand } from '@aws-sdk/client-lambda'
 import { ScanCommand } from '@aws-sdk/lib-dynamodb'
 import type { OutboxStatus, RedriveSummary } from '../../../src/ops/index.ts'
 import { checkCycles } from '../../support/cycles.ts'
@@ -9,7 +10,7 @@ import { folderOf, load } from '../../support/released.ts'
 import { TIME_LIMITS } from './clients.ts'
 import { enableMapping } from './mappings.ts'
 import { outbox } from './outbox-command.ts'
-import { dynamo, resourceId, resourceIds } from './sample.ts'
+import { dynamo, lambda, resourceId, resourceIds } from './sample.ts'
 import { eventually, type } from './shell.ts'
 import { removeStack, untilTableRests } from './things.ts'
 
@@ -55,10 +56,18 @@ export async function upgradeStack(folder: string): Promise<string> {
         keys.map((key) => `${key} 1 1`).sort(),
       )
     })
+    await sweepOnce()
     return `${keys.length} events were handled once, and ${Object.keys(before).length} resources are the same`
   } finally {
     await removeStack(STACK)
   }
+}
+
+/** Checks that the upgraded sweeper can read the index. The stack may be deleted before its next scheduled run. */
+async function sweepOnce(): Promise<void> {
+  const FunctionName = await resourceId('OutboxSweeperD9EF836C', STACK)
+  const { FunctionError, Payload } = await lambda.send(new InvokeCommand({ FunctionName }))
+  assert.equal(FunctionError, undefined, Payload?.transformToString())
 }
 
 /** Returns the keys of the events that must be handled. Three more wait for tomorrow. */

@@ -8,7 +8,8 @@
 - with TLS it would open port 443 too: only the port it was given.
 
 While its folder has a file `refused-statements`, it refuses the PartiQL that matches the regular expression in that file.
-It writes each pair of principal and action to its log, once, and whether it was allowed. It listens where BIND_HOST and GATEWAY_PORT say.
+It writes each pair of principal and action to its log, once, and whether it was allowed. It leaves out the refused
+calls of a deleted function. It listens where BIND_HOST and GATEWAY_PORT say.
 """
 
 import json
@@ -18,7 +19,8 @@ import runpy
 
 from ministack import app
 from ministack.core import iam_actions, iam_evaluator
-from ministack.services import dynamodb, sts
+from ministack.services import dynamodb, lambda_svc, sts
+from ministack.services.cloudformation import provisioners
 
 runpy.run_path(os.path.join(os.path.dirname(__file__), "../../../../examples/emulator.py"))
 
@@ -34,18 +36,26 @@ STATEMENT = re.compile(r'\s*(SELECT|INSERT|UPDATE|DELETE)\b[^"]*"([^"]+)"(?:\s*\
 
 
 seen = set()
-allowed = set()
+deleted_functions = set()
+
+
+def delete_function(name, props):
+    deleted_functions.add(name)
+    provisioners._lambda_delete(name, props)
+
+
+def is_deleted_function(principal):
+    """A function's role session has the function's name. A later stack may use that name again."""
+    name = str(principal).rsplit("/", 1)[-1]
+    return name in deleted_functions and name not in lambda_svc._functions
 
 
 def enforce(access_key, action, *request, **more):
     refusal = as_it_was["enforce"](access_key, action, *request, **more)
     principal = (sts._sessions.get(access_key) or {}).get("Arn", access_key)
-    permission = (principal, action, *request, more.get("resource_arn"))
-    # A function that loses a permission is being deleted. So its last calls may be refused.
-    if refusal and permission in allowed:
+    # An invocation keeps running when its stack is deleted, so its last calls are refused.
+    if refusal and is_deleted_function(principal):
         return refusal
-    if not refusal:
-        allowed.add(permission)
     line = f"IAM {'refused' if refusal else 'allowed'} {action} {principal}"
     if line not in seen:
         seen.add(line)
@@ -97,6 +107,7 @@ iam_actions.extract_iam_action = iam_action
 iam_actions.extract_resource_arn = iam_resource
 iam_actions.dynamodb_transaction_checks = iam_checks
 dynamodb._parse_partiql = parse_statement
+provisioners._RESOURCE_HANDLERS["AWS::Lambda::Function"]["delete"] = delete_function
 app._port_is_bindable = lambda host, port: False
 
 if __name__ == "__main__":
