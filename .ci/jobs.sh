@@ -28,13 +28,13 @@ job() {
 side_by_side() { sharing=yes groups=$((groups + 1)); }
 one_by_one() { sharing=; }
 
-# start <name> <when its log is shown: live or afterwards>
+# start <name> <when its log is shown: live or afterwards> <niceness>
 start() {
   printf '\n== %s starts\n' "$1"
   seconds_of[$1]=$SECONDS
   : >"$scratch/$1.log"
   # The limit is `wait_until`'s. After a signal, this passes it on to the job's process group, and kills that a minute later.
-  timeout --kill-after 60 0 bash -euo pipefail -c "${command_of[$1]}" </dev/null >>"$scratch/$1.log" 2>&1 &
+  timeout --kill-after 60 0 nice -n "$3" bash -euo pipefail -c "${command_of[$1]}" </dev/null >>"$scratch/$1.log" 2>&1 &
   running[$1]=$!
   if [ "$2" = live ]; then
     # Ends only with the job, so that it also shows what the job prints after a signal.
@@ -80,13 +80,17 @@ wait_until() {
 }
 
 # run_together <how many at a time> <name…>
+#
+# All but the first run at a lower CPU priority, so name the longest first. At equal priority, a mostly sequential job can
+# get only a fraction of a core beside jobs with many processes.
 run_together() {
-  local at_once=$1 shown=afterwards name
+  local at_once=$1 shown=afterwards niceness=0 name
   shift
   (($# > 1)) || shown=live
   for name; do
     wait_until $((at_once - 1))
-    start "$name" "$shown"
+    start "$name" "$shown" "$niceness"
+    niceness=5
   done
   wait_until 0
 }

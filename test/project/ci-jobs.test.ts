@@ -1,5 +1,6 @@
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
+import { getPriority } from 'node:os'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { isAlive } from '../e2e/deploy/process-tree.ts'
@@ -54,6 +55,19 @@ it('the CI runner repeats the end of a failed job that ran alone', () => {
 it('the CI runner runs only the requested jobs and their setup steps', () => {
   expect(run(['last'])).toMatchObject({ status: 0, table: ['tools passed', 'last passed'] })
   expect(run(['last', 'first'])).toMatchObject({ status: 1, table: ['tools passed', 'first FAILED', 'last passed'] })
+})
+
+it('the CI runner gives the first of several concurrent jobs a higher CPU priority than the others', () => {
+  const job = (name: string) => `job ${name} '' 'echo niceness of ${name}: $(ps -o nice= -p $$)' 'passes'`
+  const jobs = ['side_by_side', job('a'), job('b'), job('c'), 'one_by_one', job('d')].join('\n')
+  const nicenessOf = (names: string[]) => {
+    const lines = run(names, jobs).stdout.matchAll(/^niceness of (\w): (-?\d+)$/gm)
+    return Object.fromEntries(Array.from(lines, ([, name, niceness]) => [name, Number(niceness)]))
+  }
+  const normal = getPriority()
+  const nicer = Math.min(normal + 5, 19)
+  expect(nicenessOf([])).toEqual({ a: normal, b: nicer, c: nicer, d: normal })
+  expect(nicenessOf(['c'])).toEqual({ c: normal })
 })
 
 it.each(['lats', 'tools', ''])('the CI runner rejects the invalid job name "%s"', (name) => {
