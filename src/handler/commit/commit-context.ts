@@ -12,6 +12,7 @@ import type { TimeLimit } from '../timeout/time-limit.ts'
 import { applied, commitError, skipped, type Unanswered, writtenBy } from './commit-outcome.ts'
 import { type CommitOptions, planRequest } from './commit-request.ts'
 import { warnDropped } from './dropped-times.ts'
+import { warnOfPastTimes } from './past-times.ts'
 
 /** The outcome of the `ctx.commit` calls in one handler run. */
 export type CommitState =
@@ -129,6 +130,7 @@ export function createCommitContext(
   const run: Commit = async (items, options = {}) => {
     // Capture the stack now, because after the first `await` it no longer includes the handler's call site.
     const caller = new Error()
+    const calledAt = dependencies.clock.now()
     let outcome: CommitOutcome
     let cursor: string | undefined
     try {
@@ -150,6 +152,7 @@ export function createCommitContext(
     const written = writtenBy(outcome, claim, cursor)
     if (written !== undefined) {
       state = { status: written === 'page' ? 'paged' : 'committed' }
+      warnOfPastTimes(dependencies, attempt, events, calledAt)
       return alsoAsList(committed(items, options, outcome))
     }
     const error = commitError(outcome, items)
