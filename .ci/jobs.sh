@@ -34,7 +34,8 @@ start() {
   seconds_of[$1]=$SECONDS
   : >"$scratch/$1.log"
   # The limit is `wait_until`'s. After a signal, this passes it on to the job's process group, and kills that a minute later.
-  timeout --kill-after 60 0 nice -n "$3" bash -euo pipefail -c "${command_of[$1]}" </dev/null >>"$scratch/$1.log" 2>&1 &
+  # With a duration of 0, the `timeout` of uutils would pass on no signal.
+  timeout --kill-after 60 1d nice -n "$3" bash -euo pipefail -c "${command_of[$1]}" </dev/null >>"$scratch/$1.log" 2>&1 &
   running[$1]=$!
   if [ "$2" = live ]; then
     # Ends only with the job, so that it also shows what the job prints after a signal.

@@ -17,7 +17,7 @@ jobs:
       fail-fast: false
       matrix:
         job: [fit, install, examples, deploy]
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 60
     env:
       NEWEST: "1"
@@ -34,7 +34,7 @@ jobs:
       fail-fast: false
       matrix:
         test: [model, chaos]
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
@@ -47,7 +47,7 @@ jobs:
   # This is not part of .ci/run, because a new advisory must not fail an unrelated pull request.
   audit:
     name: npm audit
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 10
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
