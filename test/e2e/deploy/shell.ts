@@ -15,7 +15,7 @@ export const pace = {
   changeSeconds: 900,
   /** An event or a setting to show up. */
   waitSeconds: 240,
-  /** Between two attempts. */
+  /** The shortest pause between two attempts. */
   lookMs: 250,
   /** A change of a queue to reach all of SQS. No state tells when it has. */
   queueSeconds: 0,
@@ -119,6 +119,8 @@ export async function typeUntil(command: string, wanted: RegExp, cwd: string): P
   assert.match(out, wanted)
 }
 
+const LONGEST_PAUSE_MS = 5000
+
 /** Repeats `attempt` until it neither throws nor returns false. After the given time, throws its last error. */
 export async function eventually(
   what: string,
@@ -127,6 +129,7 @@ export async function eventually(
 ): Promise<void> {
   const end = performance.now() + seconds * 1000
   for (;;) {
+    const began = performance.now()
     let cause: unknown
     try {
       if ((await attempt()) !== false) return
@@ -134,7 +137,8 @@ export async function eventually(
       cause = error
     }
     if (performance.now() > end) throw new Error(`Still waiting for ${what} after ${seconds} s`, { cause })
-    await sleep(pace.lookMs)
+    // An attempt that starts the CLI takes seconds of CPU time from the emulator that it is waiting for.
+    await sleep(Math.max(pace.lookMs, Math.min(2 * (performance.now() - began), LONGEST_PAUSE_MS)))
   }
 }
 

@@ -8,6 +8,6 @@ venv=.venv/ministack
 
 cmp -s "$requirements" "$venv/installed.txt" && exit
 python3 -m venv --clear "$venv"
-"$venv/bin/python" -m pip install --quiet --no-deps -r "$requirements"
+"$venv/bin/python" -m pip install --quiet --no-deps --no-compile -r "$requirements"
 # Written last, so that an interrupted installation is repeated.
 cp "$requirements" "$venv/installed.txt"

@@ -84,6 +84,10 @@ async function clientEnvironment(home: string, port: number): Promise<Record<str
     NODE_EXTRA_CA_CERTS: trusted,
     CDK_DEFAULT_ACCOUNT: ACCOUNT,
     CDK_DEFAULT_REGION: REGION,
+    // CDK's check of the templates takes most of a synthesis, and only warns. The sample's own test keeps it.
+    CDK_VALIDATION: 'false',
+    // pip has compiled nothing, so the AWS CLI must be able to cache the modules that it loads.
+    PYTHONDONTWRITEBYTECODE: '',
   }
 }
 
