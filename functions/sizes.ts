@@ -1,11 +1,11 @@
 /** The sizes of the bundles in the last release, in bytes. */
 const RELEASED = {
-  relay: 516_260,
-  sweeper: 512_501,
-  'all-destinations': 587_381,
-  verifier: 580_705,
-  relayAboveClients: 49_749,
-  consumerAboveClients: 202_017,
+  relay: 517_636,
+  sweeper: 513_844,
+  'all-destinations': 588_767,
+  verifier: 581_708,
+  relayAboveClients: 50_347,
+  consumerAboveClients: 204_951,
 }
 
 /** Formats a bundle's size and its change, such as `155.1 kB (+1.2 kB since the last release)`. */

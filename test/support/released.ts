@@ -2,6 +2,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { TRIES_ALL } from '../model/runs.ts'
 
 /** Released code, from the git history. `npm test` must not use this: it also runs where there is no history. */
 
@@ -20,12 +21,19 @@ const COMMITS = new Map([
   ['b1071db1', 'b1071db17606be646e114c4c95b2d5062fd467db'],
   ['215d6e04', '215d6e04703414ed60438e1410e03b7c1e12b2b6'],
   ['5cf58866', '5cf58866f885b5e1b6197cc64f3a5f37865d3fd1'],
+  ['77254eac', '77254eac671284d55884229b5c254748c0b2c53d'],
 ] as const)
 export const RELEASES = [...COMMITS.keys()]
 export type Release = (typeof RELEASES)[number]
 
 /** This release and all later ones. */
 export const since = (first: Release): Release[] => RELEASES.slice(RELEASES.indexOf(first))
+
+/** This release and the newest. */
+export const firstAndNewest = (first: Release): Release[] => [...new Set([first, ...RELEASES.slice(-1)])]
+
+/** The releases whose programs a test runs: all since `first`, or two in a sample. Never sample tests of stored data. */
+export const programsSince = (first: Release): Release[] => (TRIES_ALL ? since(first) : firstAndNewest(first))
 
 /** An upgrade and a rollback, as `[from, to]`, for this release and all later ones. */
 export const bothWaysSince = (first: Release): (readonly [Release | 'main', Release | 'main'])[] =>

@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { createFakeDynamo, createFakeSqs, startLocalAws } from '../../../src/testing/index.ts'
 import { connectCommand } from '../../support/command-line.ts'
-import { load, RELEASES, type Release, since } from '../../support/released.ts'
+import { load, programsSince, type Release, since } from '../../support/released.ts'
 import { logger, order } from './world.ts'
 
 const LINES = [
@@ -32,57 +32,65 @@ function fieldsOf(value: unknown, path = ''): string[] {
   )
 }
 
-it.each(RELEASES)("the CLI's --json output still has every field that release %s printed", async (release) => {
-  const isSince = (first: Release): boolean => since(first).includes(release)
-  await using aws = await startLocalAws()
-  const { dynamo, sqs, outboxTable, ledgerTable } = aws
-  const api = await load(release, 'src/index.ts', 'src/consumer/index.ts')
-  const queue = await aws.createQueue('shop', { deadLetter: true })
-  const urls = { queueUrl: queue.url, deadLetterQueueUrl: queue.deadLetterUrl ?? '' }
-  const consumer = api.createConsumer({
-    name: 'shop',
-    handlers: [api.on('order.placed', 'ship', () => Promise.reject(api.permanentError('no truck')))],
-    ledger: api.createLedger({ client: dynamo, tableName: ledgerTable }),
-    queue: api.createSqsQueue({ client: sqs, ...urls }),
-    logger,
-  })
-  await aws.startRelay({ queue, logger })
-  aws.startConsumer({ queue, consumer })
-  const events = [order('a'), ...(isSince('4fcef0a') ? [order('g1', { group: 'ann' })] : [])]
-  await api.createOutbox({ client: dynamo, tableName: outboxTable }).transact({ events })
-  await aws.idle({ timeoutMs: 60_000 })
+it.each(programsSince('cf28da9'))(
+  "the CLI's --json output still has every field that release %s printed",
+  async (release) => {
+    const isSince = (first: Release): boolean => since(first).includes(release)
+    await using aws = await startLocalAws()
+    const { dynamo, sqs, outboxTable, ledgerTable } = aws
+    const api = await load(release, 'src/index.ts', 'src/consumer/index.ts')
+    const queue = await aws.createQueue('shop', { deadLetter: true })
+    const urls = { queueUrl: queue.url, deadLetterQueueUrl: queue.deadLetterUrl ?? '' }
+    const consumer = api.createConsumer({
+      name: 'shop',
+      handlers: [api.on('order.placed', 'ship', () => Promise.reject(api.permanentError('no truck')))],
+      ledger: api.createLedger({ client: dynamo, tableName: ledgerTable }),
+      queue: api.createSqsQueue({ client: sqs, ...urls }),
+      logger,
+    })
+    await aws.startRelay({ queue, logger })
+    aws.startConsumer({ queue, consumer })
+    const events = [order('a'), ...(isSince('4fcef0a') ? [order('g1', { group: 'ann' })] : [])]
+    await api.createOutbox({ client: dynamo, tableName: outboxTable }).transact({ events })
+    await aws.idle({ timeoutMs: 60_000 })
 
-  onTestFinished(() => void vi.unstubAllEnvs())
-  // Sets a local default endpoint, so that requests to other AWS services do not leave this machine either.
-  vi.stubEnv('AWS_ENDPOINT_URL', aws.address.sqsEndpoint)
-  const flags = await connectCommand({ dynamo, sqs, outboxTable, consumers: [{ name: 'shop', ledgerTable, ...urls }] })
-  const print = async (version: Release | 'main', line: string): Promise<string[]> => {
-    const { runCli } = await load(version, 'src/cli/run-cli.ts')
-    const [out, err] = [vi.fn(), vi.fn()]
-    const io = { out, err, env: {}, columns: 80, signal: new AbortController().signal }
-    const code = await runCli([...line.split(' '), '--json', ...flags], io, '0')
-    expect(code, err.mock.calls.join('')).toBeLessThan(2)
-    const fields = fieldsOf(JSON.parse(out.mock.calls.join('')))
-    // With `--yes`, the old release's run changes the data before the current version runs, so their exit codes are not
-    // compared.
-    return isSince('1dce0ea') && !line.endsWith('--yes') ? [...fields, `exit code ${code}`] : fields
-  }
-  for (const line of [
-    ...LINES,
-    ...(isSince('1dce0ea') ? SINCE_1DCE0EA : []),
-    ...(isSince('4fcef0a') ? SINCE_4FCEF0A : []),
-  ]) {
-    const [old, now] = [await print(release, line), await print('main', line)]
-    expect
-      .soft(
-        old.filter((field) => !now.includes(field)),
-        line,
-      )
-      .toEqual([])
-  }
-})
+    onTestFinished(() => void vi.unstubAllEnvs())
+    // Sets a local default endpoint, so that requests to other AWS services do not leave this machine either.
+    vi.stubEnv('AWS_ENDPOINT_URL', aws.address.sqsEndpoint)
+    const flags = await connectCommand({
+      dynamo,
+      sqs,
+      outboxTable,
+      consumers: [{ name: 'shop', ledgerTable, ...urls }],
+    })
+    const print = async (version: Release | 'main', line: string): Promise<string[]> => {
+      const { runCli } = await load(version, 'src/cli/run-cli.ts')
+      const [out, err] = [vi.fn(), vi.fn()]
+      const io = { out, err, env: {}, columns: 80, signal: new AbortController().signal }
+      const code = await runCli([...line.split(' '), '--json', ...flags], io, '0')
+      expect(code, err.mock.calls.join('')).toBeLessThan(2)
+      const fields = fieldsOf(JSON.parse(out.mock.calls.join('')))
+      // With `--yes`, the old release's run changes the data before the current version runs, so their exit codes are not
+      // compared.
+      return isSince('1dce0ea') && !line.endsWith('--yes') ? [...fields, `exit code ${code}`] : fields
+    }
+    for (const line of [
+      ...LINES,
+      ...(isSince('1dce0ea') ? SINCE_1DCE0EA : []),
+      ...(isSince('4fcef0a') ? SINCE_4FCEF0A : []),
+    ]) {
+      const [old, now] = [await print(release, line), await print('main', line)]
+      expect
+        .soft(
+          old.filter((field) => !now.includes(field)),
+          line,
+        )
+        .toEqual([])
+    }
+  },
+)
 
-it.each(since('a141603'))('the web console still has every HTTP route of release %s', async (release) => {
+it.each(programsSince('a141603'))('the web console still has every HTTP route of release %s', async (release) => {
   const routesOf = async (version: Release | 'main'): Promise<string[]> => {
     const { createConsoleApp } = await load(version, 'src/console/app.ts')
     const system = { dynamo: createFakeDynamo().client, sqs: createFakeSqs().client, consumers: [] }

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { DeleteItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { RELEASES, since } from '../../support/released.ts'
-import { createWorld, MINUTE, order } from './world.ts'
+import { createWorld, MINUTE, onDatabases, order } from './world.ts'
 
 const inGroup = (name: string) => order(name, { group: 'ann', sequence: 'auto' })
 const DEAD = expect.stringMatching(/shop\/mail: .*no such address/)
@@ -10,9 +10,11 @@ const DEAD = expect.stringMatching(/shop\/mail: .*no such address/)
 const UPGRADES = RELEASES.map((release) => [release, 'main'] as const)
 const ROLLBACKS = since('a141603').map((release) => ['main', release] as const)
 
-describe.each([...UPGRADES, ...ROLLBACKS])('data written by version %s and read by version %s', (from, to) => {
+const CHANGES = onDatabases([...UPGRADES, ...ROLLBACKS])
+
+describe.each(CHANGES)('data written by version %s and read by version %s, on %s', (from, to, database) => {
   const start = async () => {
-    const world = await createWorld(from)
+    const world = await createWorld(from, database)
     return { ...world, old: await world.deploy(from), now: await world.deploy(to) }
   }
 

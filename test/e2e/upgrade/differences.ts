@@ -10,6 +10,7 @@ export const DIFFERENCES: Record<Release, string[]> = {
   b1071db1: [],
   '215d6e04': [],
   '5cf58866': [],
+  '77254eac': [],
   '4c754112': [],
   fdd27bdf: [],
   '4fcef0a': [],

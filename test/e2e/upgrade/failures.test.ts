@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { bothWaysSince, since, type Untyped } from '../../support/released.ts'
-import { createWorld, MINUTE, order } from './world.ts'
+import { bothWaysSince, programsSince, type Untyped } from '../../support/released.ts'
+import { createWorld, MINUTE, onDatabases, order } from './world.ts'
 
 /**
  * These tests cover stored dead letters, held groups and pauses. Release 1dce0ea was the first to store them in the
@@ -11,9 +11,11 @@ const inGroup = (name: string) => order(name, { group: 'ann' })
 const HOLD = { onDeadLetter: 'hold' }
 const BY = { by: 'bob', reason: 'a test order' }
 
-describe.each(bothWaysSince('1dce0ea'))('ledger data written by version %s and read by version %s', (from, to) => {
+const CHANGES = onDatabases(bothWaysSince('1dce0ea'))
+
+describe.each(CHANGES)('ledger data written by version %s and read by version %s, on %s', (from, to, database) => {
   const start = async (mailOptions = {}) => {
-    const world = await createWorld(from)
+    const world = await createWorld(from, database)
     return { ...world, first: await world.deploy(from, mailOptions), next: await world.deploy(to, mailOptions) }
   }
   /** Sets up a held group: event `g1` is a dead letter, and `g2` and `g3` are parked behind it. */
@@ -170,7 +172,7 @@ describe.each(bothWaysSince('1dce0ea'))('ledger data written by version %s and r
   })
 })
 
-describe.each(since('1dce0ea'))('the current version together with release %s', (release) => {
+describe.each(programsSince('1dce0ea'))('the current version together with release %s', (release) => {
   it.each([release, 'main'] as const)(
     'a redrive to a renamed handler can be repeated after a queue purge (redriving version: %s)',
     async (version) => {

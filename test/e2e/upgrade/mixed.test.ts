@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { type Release, since } from '../../support/released.ts'
+import { programsSince, type Release } from '../../support/released.ts'
 import { createWorld, MINUTE, order } from './world.ts'
 
 /**
@@ -7,7 +7,7 @@ import { createWorld, MINUTE, order } from './world.ts'
  * a141603, with data from features that it lacks.
  */
 
-const BESIDE = since('a141603')
+const BESIDE = programsSince('a141603')
 
 const inGroup = (name: string) => order(name, { group: 'ann' })
 

@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest'
-import { bothWaysSince, since } from '../../support/released.ts'
+import { bothWaysSince, programsSince } from '../../support/released.ts'
 import { createWorld, order } from './world.ts'
 
 const BY = { handlers: ['shop/mail'], by: 'test', onEstimate: () => true }
 
-it.each(since('a141603'))('a consumer of release %s runs each named event once more', async (release) => {
+it.each(programsSince('a141603'))('a consumer of release %s runs each named event once more', async (release) => {
   const { deploy, system, finished, runs } = await createWorld(release)
   const [old, now] = [await deploy(release), await deploy('main')]
   const events: { id: string }[] = []

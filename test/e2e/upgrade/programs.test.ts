@@ -5,16 +5,16 @@ import { EventBus } from 'aws-cdk-lib/aws-events'
 import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { createApp } from '../../support/cdk.ts'
-import { load, since, type Untyped } from '../../support/released.ts'
-import { createWorld, logger, MINUTE, order } from './world.ts'
+import { load, programsSince, type Untyped } from '../../support/released.ts'
+import { createWorld, type Database, logger, MINUTE, order } from './world.ts'
 
 const inGroup = (name: string) => order(name, { group: 'ann', sequence: 'auto' })
 const namesOf = (claimed: Untyped[]) => claimed.map(({ event }) => event.data.name).sort()
 
 /** Each test also runs on the old release, to prove that the test uses that release's API correctly. */
 describe.each(['cf28da9', 'main'] as const)('code written for release cf28da9, running on version %s', (version) => {
-  const start = async () => {
-    const world = await createWorld('cf28da9')
+  const start = async (database?: Database) => {
+    const world = await createWorld('cf28da9', database)
     const deployed = await world.deploy(version)
     const pulled = deployed.api.createOutbox({ ...deployed.table, delivery: 'pull' })
     const pull = (options = {}) => pulled.pull({ source: 'shop', workerId: 'w', logger, ...options })
@@ -67,14 +67,14 @@ describe.each(['cf28da9', 'main'] as const)('code written for release cf28da9, r
   })
 
   it("can handle `delivery: 'pull'` events with runPullWorker", async () => {
-    const { api, system, engine, pulled, pull, work, finished } = await start()
+    const { api, system, endpoint, pulled, pull, work, finished } = await start('a DynamoDB emulator')
     await pulled.transact({ events: [inGroup('g1'), inGroup('g2')] })
     const named = { ...system, pullSources: ['shop'] }
     expect((await api.readStatus(named)).pull).toMatchObject([{ source: 'shop', count: 2 }])
     expect((await api.listRows(named, { state: 'pull' })).rows).toMatchObject([{ group: 'ann' }, { group: 'ann' }])
 
     const env = {
-      AWS_ENDPOINT_URL: engine.endpoint,
+      AWS_ENDPOINT_URL: endpoint,
       AWS_REGION: 'eu-central-1',
       AWS_ACCESS_KEY_ID: 'test',
       AWS_SECRET_ACCESS_KEY: 'test',
@@ -178,21 +178,24 @@ describe.each(['cf28da9', 'main'] as const)('code written for release cf28da9, r
   })
 })
 
-it.each(since('a141603'))('the current consumer accepts a ledger object created by release %s', async (release) => {
-  const { deploy, troubles, finished } = await createWorld(release)
-  const [old, now] = [await deploy(release), await deploy('main')]
-  const consumer = now.api.createConsumer({
-    ...now.app,
-    queue: old.queue,
-    ledger: old.ledger,
-    handlers: old.app.handlers,
-  })
-  troubles.set('a', 'dead')
-  await now.write(order('a'))
-  await now.sweep()
-  await now.consume(consumer)
-  troubles.clear()
-  expect(await now.redrive()).toMatchObject({ done: 1 })
-  await now.consume(consumer)
-  expect([finished('ship'), finished('mail'), await now.deadLetters()]).toEqual([['a'], ['a'], []])
-})
+it.each(programsSince('a141603'))(
+  'the current consumer accepts a ledger object created by release %s',
+  async (release) => {
+    const { deploy, troubles, finished } = await createWorld(release)
+    const [old, now] = [await deploy(release), await deploy('main')]
+    const consumer = now.api.createConsumer({
+      ...now.app,
+      queue: old.queue,
+      ledger: old.ledger,
+      handlers: old.app.handlers,
+    })
+    troubles.set('a', 'dead')
+    await now.write(order('a'))
+    await now.sweep()
+    await now.consume(consumer)
+    troubles.clear()
+    expect(await now.redrive()).toMatchObject({ done: 1 })
+    await now.consume(consumer)
+    expect([finished('ship'), finished('mail'), await now.deadLetters()]).toEqual([['a'], ['a'], []])
+  },
+)

@@ -2,7 +2,7 @@ import { NestedStack, Stack } from 'aws-cdk-lib'
 import { Template } from 'aws-cdk-lib/assertions'
 import { expect, it } from 'vitest'
 import { createApp, type Resource, someFunction } from '../../support/cdk.ts'
-import { load, RELEASES, type Release, since, type Untyped } from '../../support/released.ts'
+import { load, programsSince, RELEASES, type Release, since, type Untyped } from '../../support/released.ts'
 import { WATCHED_ALARMS } from '../../support/watched-alarms.ts'
 
 async function stackOf(version: Release | 'main', context: Record<string, unknown> = {}) {
@@ -57,17 +57,20 @@ it.each(RELEASES)('upgrading a stack from release %s replaces no table, index, s
     expect(Object.keys(now[id]?.indexes ?? {}).length - Object.keys(indexes).length, id).toBeLessThanOrEqual(1)
 })
 
-it.each(since('1dce0ea'))('every resource keeps its logical id in an upgrade from release %s', async (release) => {
-  const idsOf = async (version: Release | 'main'): Promise<string[]> => {
-    const stack = await stackOf(version)
-    return [stack, stack.node.findChild('Inner') as Stack].flatMap(idsIn)
-  }
-  const [old, now] = [await idsOf(release), await idsOf('main')]
-  expect(old.length).toBeGreaterThan(30)
-  expect(old.filter((id) => !now.includes(id))).toEqual([])
-})
+it.each(programsSince('1dce0ea'))(
+  'every resource keeps its logical id in an upgrade from release %s',
+  async (release) => {
+    const idsOf = async (version: Release | 'main'): Promise<string[]> => {
+      const stack = await stackOf(version)
+      return [stack, stack.node.findChild('Inner') as Stack].flatMap(idsIn)
+    }
+    const [old, now] = [await idsOf(release), await idsOf('main')]
+    expect(old.length).toBeGreaterThan(30)
+    expect(old.filter((id) => !now.includes(id))).toEqual([])
+  },
+)
 
-it.each(since('4fcef0a'))(
+it.each(programsSince('4fcef0a'))(
   'the scheduled `verify` Lambda keeps its logical ids in an upgrade from release %s',
   async (release) => {
     const idsOf = async (version: Release | 'main'): Promise<string[]> => {
@@ -84,7 +87,7 @@ it.each(since('4fcef0a'))(
 
 it.each([
   ['a141603', 'cdk/template-stack.ts'],
-  ...since('1dce0ea').map((release) => [release, 'cdk/template/template-stack.ts'] as const),
+  ...programsSince('1dce0ea').map((release) => [release, 'cdk/template/template-stack.ts'] as const),
 ] as const)(
   'the standalone CloudFormation template keeps the tables, queues, parameters and outputs of release %s',
   async (release, file) => {

@@ -1,6 +1,6 @@
 import { Command } from 'commander'
 import { describe, expect, it, vi } from 'vitest'
-import { folderOf, load, RELEASES, type Release } from '../../support/released.ts'
+import { folderOf, load, programsSince, type Release } from '../../support/released.ts'
 import { compareTypes, type Sources } from './compare-types.ts'
 import { DIFFERENCES } from './differences.ts'
 
@@ -35,7 +35,7 @@ async function commandLinesOf(version: Release | 'main'): Promise<string[]> {
   })
 }
 
-describe.each(RELEASES)('code written for release %s', (release) => {
+describe.each(programsSince('cf28da9'))('code written for release %s', (release) => {
   it('sees no breaking type changes other than the known ones', async () => {
     expect(compareTypes(await sourcesOf(release), await sourcesOf('main'))).toEqual(DIFFERENCES[release].toSorted())
   })

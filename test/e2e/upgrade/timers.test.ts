@@ -1,13 +1,15 @@
 import { ScanCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { bothWaysSince, type Untyped } from '../../support/released.ts'
-import { context, createWorld, logger, MINUTE, order } from './world.ts'
+import { context, createWorld, logger, MINUTE, onDatabases, order } from './world.ts'
 
 /** Tests named timers and the SQS messages that the relay sends to itself. Release 1dce0ea introduced both. */
 
-describe.each(bothWaysSince('1dce0ea'))('after a change from version %s to version %s', (from, to) => {
+const CHANGES = onDatabases(bothWaysSince('1dce0ea'))
+
+describe.each(CHANGES)('after a change from version %s to version %s, on %s', (from, to, database) => {
   const start = async () => {
-    const world = await createWorld(from)
+    const world = await createWorld(from, database)
     const { clock, system } = world
     const [first, next] = [await world.deploy(from), await world.deploy(to)]
     const timer = (name: string, timer: string, ms = 60 * MINUTE) => order(name, { timer, deliverAt: clock.now() + ms })

@@ -8,7 +8,7 @@ import { createApp, someFunction } from '../../support/cdk.ts'
 import { commandName } from '../../support/fast-client.ts'
 import { grantedTo, neededFor } from '../../support/policies.ts'
 import { bothWaysSince, load, type Release } from '../../support/released.ts'
-import { createWorld, MINUTE, order } from './world.ts'
+import { createWorld, MINUTE, onDatabases, order } from './world.ts'
 
 async function open() {
   const world = await createWorld('1dce0ea')
@@ -117,10 +117,12 @@ it('`verify` works with the IAM policies that release 1dce0ea deployed', async (
  * Tests the records that `verify` relies on, which release 4fcef0a introduced: each consumer's handler list, where each
  * row was sent, repairs, accepted losses and the verifier's state.
  */
-describe.each(bothWaysSince('4fcef0a'))('data written by version %s and verified by version %s', (from, to) => {
+const CHANGES = onDatabases(bothWaysSince('4fcef0a'))
+
+describe.each(CHANGES)('data written by version %s and verified by version %s, on %s', (from, to, database) => {
   /** Sets up two events: `a` was handled, and `b` was lost in a queue purge. */
   const start = async () => {
-    const world = await createWorld(from)
+    const world = await createWorld(from, database)
     const [first, next] = [await world.deploy(from), await world.deploy(to)]
     await first.write(order('a'))
     await first.deliver()

@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest'
 import { seededRandom } from '../../../src/cli/demo/chance.ts'
-import { load, type Release, since, type Untyped } from '../../support/released.ts'
+import { load, programsSince, type Release, type Untyped } from '../../support/released.ts'
 import { upTo } from '../../support/up-to.ts'
 import { openWiredWorkers } from '../../support/wired-workers.ts'
 
 const GROUPS = ['a', 'b', 'c', 'd', undefined, undefined]
 
-it.each(since('b1071db1').flatMap((release) => [1, 2, 3].map((seed) => [release, seed] as const)))(
+it.each(programsSince('b1071db1').flatMap((release) => [1, 2, 3].map((seed) => [release, seed] as const)))(
   'workers and claimers of %s share a table with current ones, and handle each event once and in order (seed %i)',
   async (release, seed) => {
     const kit = openWiredWorkers()

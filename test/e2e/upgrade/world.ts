@@ -1,13 +1,16 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
+import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { onTestFinished } from 'vitest'
 import { type Clock, systemClock } from '../../../src/base/clock.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
+import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { createFakeSqs } from '../../../src/testing/sqs/fake-sqs.ts'
 import { fault } from '../../../src/testing/sqs/sqs-rules.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { sqsRecord } from '../../model/stage/sqs-record.ts'
 import { startDynamo } from '../../support/dynamo.ts'
-import { load, type Release, type Untyped } from '../../support/released.ts'
+import { fastClient } from '../../support/fast-client.ts'
+import { firstAndNewest, load, type Release, type Untyped } from '../../support/released.ts'
 
 export const MINUTE = 60_000
 export const context = { getRemainingTimeInMillis: () => MINUTE }
@@ -38,11 +41,33 @@ export const order = (name: string, more: object = { key: name }) => ({
   ...more,
 })
 
-/** Tables and queues, on which any version can run the same app. `creator` creates the tables. */
-export async function createWorld(creator: Release | 'main') {
+export type Database = 'the fake DynamoDB' | 'a DynamoDB emulator'
+
+type Change = readonly [from: Release | 'main', to: Release | 'main']
+
+/**
+ * Adds the database to each change of version. The emulator costs several times as much CPU time as the fake, so it only
+ * repeats the upgrades from the oldest and the newest release.
+ */
+export function onDatabases(changes: readonly Change[]): (readonly [...Change, Database])[] {
+  const repeated = changes.filter(([from]) => firstAndNewest('cf28da9').some((release) => release === from))
+  return [
+    ...changes.map((change) => [...change, 'the fake DynamoDB'] as const),
+    ...repeated.map((change) => [...change, 'a DynamoDB emulator'] as const),
+  ]
+}
+
+/** Only the emulator has an endpoint. */
+async function openDatabase(database: Database): Promise<{ client: DynamoDBClient; endpoint?: string }> {
+  if (database === 'the fake DynamoDB') return { client: fastClient(createFakeDynamo()) }
   const engine = await startDynamo()
   onTestFinished(() => engine.stop())
-  const { client } = engine
+  return engine
+}
+
+/** Tables and queues, on which any version can run the same app. `creator` creates the tables. */
+export async function createWorld(creator: Release | 'main', database: Database = 'the fake DynamoDB') {
+  const { client, endpoint } = await openDatabase(database)
   const clock = createClock()
   /** By the name of an event: what the handler `mail` throws. `refused`: SQS does not accept the event. */
   const troubles = new Map<string, 'retry' | 'dead' | 'refused' | Error>()
@@ -51,7 +76,7 @@ export async function createWorld(creator: Release | 'main') {
     refuseEntry: ({ MessageBody }) =>
       troubles.get(JSON.parse(MessageBody).data.name) === 'refused' ? fault('InvalidMessageContents', 'no') : undefined,
   })
-  const [outboxTable, ledgerTable] = [engine.tableName('outbox'), engine.tableName('ledger')]
+  const [outboxTable, ledgerTable] = ['shop-outbox', 'shop-ledger']
   await (await load(creator, 'src/index.ts')).createTables({ client, outboxTable, ledgerTable })
   const queues = { queueUrl: sqs.queueUrl, deadLetterQueueUrl: sqs.deadLetterUrl }
   const system = {
@@ -148,7 +173,7 @@ export async function createWorld(creator: Release | 'main') {
   }
 
   return {
-    engine,
+    endpoint,
     clock,
     sqs,
     queues,
