@@ -1,6 +1,5 @@
 import { availableParallelism } from 'node:os'
 import { defineConfig } from 'vitest/config'
-import { TRIES_ALL } from './test/model/runs.ts'
 import { ModelsFirst } from './test/support/tooling/models-first.ts'
 import { SETTINGS } from './test/support/tooling/settings.ts'
 
@@ -11,29 +10,34 @@ const QUICK = [
   'test/**/*.quick.test.ts',
 ]
 
+/** By mode. Neither runs all files, so neither can check that each reported case has a test. */
+const REPORTERS: Record<string, string[]> = { quick: ['./test/support/tooling/quiet-reporter.ts'], rest: ['default'] }
+
 // These tests download nothing, and a proxy could not reach their servers.
 for (const name of Object.keys(process.env)) if (/^(https?|all|no)_proxy$/i.test(name)) delete process.env[name]
 
 /**
- * Runs all tests that need no deployment, or with `--mode quick` those of `npm test`.
+ * Runs all tests that need no deployment. `--mode quick` runs those of `npm test`, by default with a sample of their plans
+ * and sweeps. `--mode rest` runs the other files.
  *
  * The folder decides what a unit test is. A test that starts an engine, a server, another process or CDK belongs in
  * `test/integration`. Engines listen on free ports of 127.0.0.1.
  */
-export default defineConfig(({ mode }) => ({
-  test: {
-    ...SETTINGS,
-    // Each worker loads and compiles all code again. More of them pay only in a long run, where tests wait for engines.
-    maxWorkers: Math.ceil((TRIES_ALL ? 1.5 : 1) * availableParallelism()),
-    sequence: { sequencer: ModelsFirst },
-    silent: 'passed-only',
-    setupFiles: './test/support/tooling/shortcuts.ts',
-    reporters:
-      mode === 'quick'
-        ? ['./test/support/tooling/quiet-reporter.ts']
-        : ['default', './test/support/tooling/cases-reporter.ts'],
-    globalSetup: './test/support/tooling/test-files.ts',
-    include: mode === 'quick' ? QUICK : ['test/**/*.test.ts'],
-    exclude: ['test/e2e/**', 'test/project/**'],
-  },
-}))
+export default defineConfig(({ mode }) => {
+  const isShort = mode === 'quick' && !process.env['MODEL_RUNS']
+  return {
+    test: {
+      ...SETTINGS,
+      env: { ...SETTINGS.env, ...(isShort && { MODEL_RUNS: '0.02' }) },
+      // Each worker loads and compiles all code again. More of them pay only in a long run, where tests wait for engines.
+      maxWorkers: Math.ceil((isShort ? 1 : 1.5) * availableParallelism()),
+      sequence: { sequencer: ModelsFirst },
+      silent: 'passed-only',
+      setupFiles: ['./test/support/tooling/shortcuts.ts', ...SETTINGS.setupFiles],
+      reporters: REPORTERS[mode] ?? ['default', './test/support/tooling/cases-reporter.ts'],
+      globalSetup: './test/support/tooling/test-files.ts',
+      include: mode === 'quick' ? QUICK : ['test/**/*.test.ts'],
+      exclude: ['test/e2e/**', 'test/project/**', ...(mode === 'rest' ? QUICK : [])],
+    },
+  }
+})

@@ -1,8 +1,14 @@
 /**
- * Random tests try the same plans in each run, so that a failure comes from the change at hand. `npm test` tries one in 50,
- * `test:all` all. To try ten times as many, and other ones: `MODEL_RUNS=10 MODEL_SEED=7 npx vitest run test/model`.
+ * Random tests try the same plans in each run, so that a failure comes from the change at hand. A run tries all
+ * plans, unless `MODEL_RUNS` gives a share of them, as `npm test` and the gate of `.ci/run` do.
+ * To try ten times as many, and other ones: `MODEL_RUNS=10 MODEL_SEED=7 npx vitest run test/model`.
  */
-const { MODEL_RUNS = '0.02', MODEL_SEED = '1' } = process.env
+const MODEL_RUNS = process.env['MODEL_RUNS'] || '1'
+const MODEL_SEED = process.env['MODEL_SEED'] || '1'
+
+// With other values, a test would try nothing, and pass.
+if (!(Number(MODEL_RUNS) > 0)) throw new Error('MODEL_RUNS must be a number above 0, such as 0.2 or 10.')
+if (!/^\d+$/.test(MODEL_SEED)) throw new Error('MODEL_SEED must be a whole number, such as 7.')
 
 export type Runs = { readonly numRuns: number; readonly seed: number }
 
@@ -11,16 +17,16 @@ export function runs(numRuns: number): Runs {
   return { numRuns: Math.ceil(numRuns * Number(MODEL_RUNS)), seed: Number(MODEL_SEED) }
 }
 
-/** The seeds that a scenario is played with: `count` with `MODEL_RUNS=1`, and at least one. */
+/** The seeds that a scenario is played with: `count` in a full run, and at least one. */
 export function seeds(count: number): readonly number[] {
   const { numRuns, seed } = runs(count)
   return Array.from({ length: numRuns }, (_, n) => seed + n)
 }
 
-/** Whether this run tries all plans, sweeps and volumes, as CI does. */
+/** Whether this run tries all plans, sweeps and volumes, and not a sample. */
 export const TRIES_ALL: boolean = Number(MODEL_RUNS) >= 1
 
-/** A volume of a test: `all` with `MODEL_RUNS=1`, and otherwise `fewer`. */
+/** A volume of a test: `all` in a full run, and `fewer` in a sample. */
 export const volume = (all: number, fewer: number): number => (TRIES_ALL ? all : fewer)
 
 /** A sweep over all requests takes every so many. */

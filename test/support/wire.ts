@@ -90,7 +90,7 @@ export function createWire() {
 
 /**
  * Plays a story once without trouble, and then once for each request that `act` has sent, unless it is `skipped`.
- * Without `MODEL_RUNS=1`, it takes every seventh request: set that while you write such a test.
+ * A run that takes samples, such as `npm test`, tries only every seventh request.
  */
 export async function atEachRequest<World>(
   open: () => Promise<World>,

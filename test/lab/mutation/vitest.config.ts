@@ -70,6 +70,8 @@ export default defineConfig({
     ),
     exclude: ['test/unit/relay/sweep/sweep-volume.test.ts'],
     setupFiles: ['test/lab/mutation/fixed-chance.ts'],
+    // All plans would exceed the timeout, which Stryker would count as a detected change.
+    env: { MODEL_RUNS: '0.02' },
     isolate: false,
     testTimeout: 20_000,
     hookTimeout: 20_000,

@@ -19,5 +19,9 @@ export const SETTINGS = {
   execArgv: ['--min-semi-space-size=32'],
   testTimeout: HANG_MS,
   hookTimeout: HANG_MS,
-  expect: { poll: { timeout: HANG_MS } },
+  // A poll must give up before its test does, or the failure does not show the difference.
+  expect: { poll: { timeout: HANG_MS / 2 } },
+  setupFiles: [join(import.meta.dirname, 'swallowed-assertions.ts')],
+  // A failure shows the code of the test, and not that of the wrapper around its matcher.
+  onStackTrace: (_, { file }) => (file.endsWith('/swallowed-assertions.ts') ? false : undefined),
 } satisfies TestUserConfig

@@ -1,4 +1,4 @@
-/** Saves CPU in each worker of `npm test`. With `MODEL_RUNS=1`, there are no shortcuts. */
+/** Saves CPU in each worker of a run that takes samples, such as `npm test`. A full run has no shortcuts. */
 import { registerHooks } from 'node:module'
 import { TRIES_ALL } from '../../model/runs.ts'
 

@@ -15,7 +15,7 @@ export const HOUR = 60 * MINUTE
 export const REMINDER_MS = 20 * MINUTE
 
 const { numRuns, seed: FIRST_SEED } = runs(5)
-/** Five with `MODEL_RUNS=1`, and one without. */
+/** Five in a full run, and fewer in a sample. */
 export const SEEDS: readonly number[] = Array.from({ length: numRuns }, (_, n) => FIRST_SEED + n)
 
 /** `start` blocks the first group behind a dead letter, and the second behind a retry. */

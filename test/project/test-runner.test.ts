@@ -1,0 +1,81 @@
+import { spawnSync } from 'node:child_process'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, it, onTestFinished } from 'vitest'
+import { SETTINGS } from '../support/tooling/settings.ts'
+
+const ROOT = join(import.meta.dirname, '../..')
+const VITEST = join(ROOT, 'node_modules/vitest/vitest.mjs')
+
+const spawnNode = (args: readonly string[], env = {}) =>
+  spawnSync(process.execPath, args, { cwd: ROOT, encoding: 'utf8', env: { ...process.env, MODEL_RUNS: '', ...env } })
+
+/** Runs these tests with the project's settings. Returns the failure messages of each by its title. */
+function runTests(code: string, flags: readonly string[] = [], env = {}): Record<string, string[]> {
+  mkdirSync(join(ROOT, '.vitest'), { recursive: true })
+  const folder = mkdtempSync(join(ROOT, '.vitest/runner-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  mkdirSync(join(folder, 'test'))
+  writeFileSync(join(folder, 'test/a.quick.test.ts'), `import { expect, it } from 'vitest'\n${code}`)
+  const report = join(folder, 'report.json')
+  spawnNode([VITEST, 'run', '--dir', folder, '--reporter', 'json', '--outputFile', report, ...flags], env)
+  const tests: { title: string; failureMessages: string[] }[] = JSON.parse(readFileSync(report, 'utf8')).testResults[0]
+    .assertionResults
+  return Object.fromEntries(tests.map(({ title, failureMessages }) => [title, failureMessages]))
+}
+
+it('a failed assertion fails its test, even if the tested code catches the error', () => {
+  const failures = runTests(`
+    const swallow = (handler) => () => Promise.try(handler).catch(() => {})
+    it('equal', swallow(() => expect(1).toBe(999)))
+    it('object', swallow(() => expect({ done: 1 }).toMatchObject({ done: 999 })))
+    it('value', swallow(() => expect(Promise.resolve(1)).resolves.toBe(999)))
+    it('resolves', swallow(() => expect(Promise.reject(1)).resolves.toBe(1)))
+    it('rejects', swallow(() => expect(Promise.resolve(1)).rejects.toThrow()))
+    it('unreachable', swallow(() => expect.unreachable()))
+    it('uncaught', () => expect(1).toBe(999))
+    it('sound', swallow(() => expect(Promise.reject(1)).rejects.toBe(1)))
+    let polls = 0
+    it('poll', () => expect.poll(() => ++polls).toBe(2))`)
+  const once = (text: string) => [expect.stringContaining(text)]
+  expect(failures).toEqual({
+    equal: once('expected 1 to be 999'),
+    object: once('done: 999'),
+    value: once('expected 1 to be 999'),
+    resolves: once('settled the other way'),
+    rejects: once('settled the other way'),
+    unreachable: once('not to be reached'),
+    uncaught: once('expected 1 to be 999'),
+    sound: [],
+    poll: [],
+  })
+})
+
+it('a failing poll has the time to show its difference', () => {
+  expect(SETTINGS.expect.poll.timeout).toBeLessThanOrEqual(SETTINGS.testTimeout / 2)
+})
+
+it.each([
+  ['a file that is named', '100', [], {}],
+  ['`npm test`', '2', ['--mode', 'quick'], {}],
+  ['`npm test` in the gate', '100', ['--mode', 'quick'], { MODEL_RUNS: '1' }],
+])('%s tries %s of 100 plans', (_, plans, flags, env) => {
+  const code = `import { runs } from '../../../test/model/runs.ts'\nit(String(runs(100).numRuns), () => {})`
+  expect(Object.keys(runTests(code, flags, env))).toEqual([plans])
+})
+
+it.each([
+  ['MODEL_RUNS', '0'],
+  ['MODEL_RUNS', 'all'],
+  ['MODEL_SEED', '-1'],
+])('%s=%s is rejected, because tests would try nothing', (name, value) => {
+  expect(spawnNode(['test/model/runs.ts'], { [name]: value }).stderr).toContain(`Error: ${name} must be`)
+})
+
+it('the two modes of the gate together run each test file once', () => {
+  const filesOf = (...flags: string[]) =>
+    spawnNode([VITEST, 'list', '--filesOnly', ...flags])
+      .stdout.trim()
+      .split('\n')
+  expect([...filesOf('--mode', 'quick'), ...filesOf('--mode', 'rest')].sort()).toEqual(filesOf().sort())
+})

@@ -1,0 +1,66 @@
+/**
+ * Fails a test if one of its assertions has failed, even if the error was caught. The product catches what a handler, a hook
+ * or a client throws, so an assertion in one of those would otherwise prove nothing. Only `expect.poll` may fail and try again.
+ */
+import { beforeEach, chai } from 'vitest'
+
+type Failures = { first?: unknown }
+type Matcher = (this: object, ...args: unknown[]) => unknown
+
+const { prototype } = chai.Assertion
+
+function watchAssertions(): Failures {
+  const failures: Failures = {}
+  const recordAndThrow = (error: unknown): never => {
+    failures.first ??= error
+    throw error
+  }
+  const watch = (matcher: Matcher): Matcher =>
+    new Proxy(matcher, {
+      apply(target, assertion, args) {
+        try {
+          return Reflect.apply(target, assertion, args)
+        } catch (error) {
+          if (assertion !== undefined && chai.util.flag(assertion, 'poll')) throw error
+          return recordAndThrow(error)
+        }
+      },
+    })
+  for (const name of Object.getOwnPropertyNames(prototype))
+    if (/^to[A-Z]/.test(name)) Reflect.set(prototype, name, watch(Reflect.get(prototype, name)))
+  // `expect.unreachable` calls this.
+  Reflect.set(chai.assert, 'fail', watch(chai.assert.fail as Matcher))
+
+  // If the promise settles the wrong way, these two fail without calling a matcher.
+  for (const name of ['resolves', 'rejects']) {
+    const original = Object.getOwnPropertyDescriptor(prototype, name)?.get
+    Object.defineProperty(prototype, name, {
+      get() {
+        const assertion = original?.call(this)
+        const subject: unknown = chai.util.flag(this, 'object')
+        if (!(subject instanceof Promise)) return assertion
+        const failure = new Error(`The promise of \`expect(…).${name}\` has settled the other way`)
+        const settled = (as: string) => (): void => {
+          if (as !== name) failures.first ??= failure
+        }
+        subject.then(settled('resolves'), settled('rejects'))
+        return assertion
+      },
+    })
+  }
+  return failures
+}
+
+// Vitest runs this file again for each test file, but the files of a worker share their matchers.
+const FAILURES = Symbol.for('failed assertions')
+const failures: Failures = Reflect.get(globalThis, FAILURES) ?? watchAssertions()
+Reflect.set(globalThis, FAILURES, failures)
+
+beforeEach(({ onTestFinished }) => {
+  // The first of these callbacks runs last, after the test's own clean-up.
+  onTestFinished(({ task }) => {
+    const { first } = failures
+    failures.first = undefined
+    if (first !== undefined && task.result?.state !== 'fail') throw first
+  })
+})
