@@ -8,7 +8,8 @@ trap 'rm -rf "$scratch"' EXIT
 
 setups=() all_jobs=()
 declare -A command_of=() needs_of=() about=() group_of=() result_of=() seconds_of=() running=() follower_of=() late=()
-groups=0 sharing=
+declare -A gate_command_of=() gate_omits=()
+groups=0 sharing= is_gate=
 
 # setup <name> <command>: runs once before the jobs, if one of them needs it.
 setup() {
@@ -23,6 +24,9 @@ job() {
   [ -n "$sharing" ] || groups=$((groups + 1))
   group_of[$1]=$groups
 }
+
+# gate <job> [<another command> [<what that leaves out>]]: adds a job to the gate, which runs by default.
+gate() { gate_command_of[$1]=${2:-${command_of[$1]}} gate_omits[$1]=${3:-}; }
 
 # The jobs below begin when those above have ended. They run three at a time, or alone.
 side_by_side() { sharing=yes groups=$((groups + 1)); }
@@ -118,6 +122,19 @@ repeat_failures() {
   done
 }
 
+# Prints what the gate has not run.
+report_omissions() {
+  local name
+  printf '\n%-10s %s\n' job 'left out of the gate. To run it, name the job or use --all'
+  for name in "${all_jobs[@]}"; do
+    if [ -z "${gate_command_of[$name]:-}" ]; then
+      printf '%-10s the whole job: %s\n' "$name" "${about[$name]}"
+    elif [ -n "${gate_omits[$name]}" ]; then
+      printf '%-10s %s\n' "$name" "${gate_omits[$name]}"
+    fi
+  done
+}
+
 # report <name…>: prints the table. Returns 1 unless all have passed.
 report() {
   local name failed=()
@@ -126,6 +143,7 @@ report() {
     printf '%-10s %-8s %7s\n' "$name" "${result_of[$name]:-not run}" "${seconds_of[$name]:--}"
     [ "${result_of[$name]:-}" = passed ] || failed+=("$name")
   done
+  [ -z "$is_gate" ] || report_omissions
   ((${#failed[@]} > 0)) || { printf '\nAll passed in %s s.\n' "$SECONDS" && return; }
   printf '\nNot passed, after %s s: %s\n' "$SECONDS" "${failed[*]}"
   return 1
@@ -137,20 +155,33 @@ changed_files() {
   git diff -z --name-only --diff-filter=d HEAD | xargs -0r cksum
 }
 
-# run_jobs [--list | <name…>]: without a name, runs all.
+# run_jobs [--list | --all | [--gate] <name…>]: without an argument, runs the gate.
 run_jobs() {
   local name group wanted=() needs=' ' needed=() ready
   if [ "$*" = --list ]; then
     for name in "${all_jobs[@]}"; do printf '%-10s %s\n' "$name" "${about[$name]}"; done
     return
   fi
+  if [ "$*" = --all ]; then
+    set -- "${all_jobs[@]}"
+  elif [[ $# = 0 || $1 = --gate ]]; then
+    is_gate=yes
+    if (($# > 1)); then shift; else set -- "${!gate_command_of[@]}"; fi
+  fi
   for name; do
-    [[ -n $name && -n ${group_of[$name]:-} ]] && continue
-    echo "There is no job \"$name\". Name some of these, or use --list: ${all_jobs[*]}" >&2
-    return 2
+    if [[ -z $name || -z ${group_of[$name]:-} ]]; then
+      echo "There is no job \"$name\". Use --all or --list alone, or name some of these: ${all_jobs[*]}" >&2
+      return 2
+    fi
+    [ -n "$is_gate" ] || continue
+    if [ -z "${gate_command_of[$name]:-}" ]; then
+      echo "The job \"$name\" is not part of the gate. Run it without --gate." >&2
+      return 2
+    fi
+    command_of[$name]=${gate_command_of[$name]}
   done
   for name in "${all_jobs[@]}"; do
-    if [[ $# = 0 || " $* " = *" $name "* ]]; then wanted+=("$name") needs+="${needs_of[$name]} "; fi
+    if [[ " $* " = *" $name "* ]]; then wanted+=("$name") needs+="${needs_of[$name]} "; fi
   done
   for name in "${setups[@]}"; do
     if [[ $needs = *" $name "* ]]; then needed+=("$name"); fi

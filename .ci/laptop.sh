@@ -29,5 +29,5 @@ cd "$copy"
 "${as_user[@]}" env -i HOME="$home" TMPDIR="$home/tmp" PATH="$home/bin:/usr/local/bin:/usr/bin:/bin" \
   TZ=Pacific/Chatham LANG=de_DE.UTF-8 PS1= npm_config_update_notifier=false \
   AWS_PROFILE=made-up AWS_ENDPOINT_URL=http://127.0.0.1:9 AWS_EC2_METADATA_DISABLED=true \
-  OUTBOX_TABLE=made-up DYNAMODB_OUTBOX_SYSTEM=made-up \
+  OUTBOX_TABLE=made-up DYNAMODB_OUTBOX_SYSTEM=made-up ${MODEL_RUNS:+"MODEL_RUNS=$MODEL_RUNS"} \
   zsh -fis +o monitor +o zle +o prompt_sp <<<"${line#npm ci && }"

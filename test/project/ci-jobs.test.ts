@@ -30,7 +30,7 @@ function run(names: readonly string[], jobs = JOBS, env = {}) {
 }
 
 it('the CI runner runs the remaining jobs after one job fails', () => {
-  const { status, stdout, table } = run([])
+  const { status, stdout, table } = run(['--all'])
   expect([status, table.join(', ')]).toEqual([
     1,
     'tools passed, missing FAILED, first FAILED, waits passed, second FAILED, lacks not run, last passed',
@@ -41,7 +41,7 @@ it('the CI runner runs the remaining jobs after one job fails', () => {
 })
 
 it('the CI runner repeats the end of a failed log after the last job', () => {
-  const { stdout } = run([], JOBS.replace('echo the reason', 'seq 500; echo the reason'))
+  const { stdout } = run(['--all'], JOBS.replace('echo the reason', 'seq 500; echo the reason'))
   expect(stdout).toMatch(/is last.*== second ended with\n(\d+\n){79}the reason\n\njob +result/s)
   expect(stdout.match(/ended with/g)).toHaveLength(1)
 })
@@ -57,6 +57,45 @@ it('the CI runner runs only the requested jobs and their setup steps', () => {
   expect(run(['last', 'first'])).toMatchObject({ status: 1, table: ['tools passed', 'first FAILED', 'last passed'] })
 })
 
+const GATED = `
+  setup tools 'echo ran tools'
+  job whole '' 'echo ran whole' 'is short'
+  job thinned '' 'echo ran every plan' 'is long'
+  job rare tools 'echo ran rare' 'seldom fails'
+  gate thinned 'echo ran a sample' 'most plans'
+  gate whole`
+
+it.each([
+  [[], ['whole', 'a sample']],
+  [['--gate'], ['whole', 'a sample']],
+  [['--gate', 'thinned'], ['a sample']],
+  [['thinned'], ['every plan']],
+  [['--all'], ['tools', 'whole', 'every plan', 'rare']],
+])('with the arguments %j, the CI runner runs %j', (names, expected) => {
+  const { status, stdout } = run(names, GATED)
+  expect(stdout.match(/(?<=^ran ).*/gm)).toEqual(expected)
+  expect(status).toBe(0)
+})
+
+it('only the gate ends with a table of what it has left out', () => {
+  expect(run([], GATED).stdout).toMatch(
+    /left out.*\nthinned +most plans\nrare +the whole job: seldom fails\n\nAll passed/,
+  )
+  expect(run(['--all'], GATED).stdout).not.toContain('left out')
+})
+
+it('the gate fails if its form of a job fails', () => {
+  const failing = GATED.replace('echo ran a sample', 'exit 3')
+  expect(run([], failing)).toMatchObject({ status: 1, table: ['whole passed', 'thinned FAILED'] })
+})
+
+it.each([
+  ['--gate rare', 'not part of the gate'],
+  ['--all rare', 'Use --all or --list alone'],
+])('the CI runner rejects `%s`', (line, advice) => {
+  expect(run(line.split(' '), GATED)).toMatchObject({ status: 2, stdout: '', stderr: expect.stringContaining(advice) })
+})
+
 it('the CI runner gives the first of several concurrent jobs a higher CPU priority than the others', () => {
   const job = (name: string) => `job ${name} '' 'echo niceness of ${name}: $(ps -o nice= -p $$)' 'passes'`
   const jobs = ['side_by_side', job('a'), job('b'), job('c'), 'one_by_one', job('d')].join('\n')
@@ -66,7 +105,7 @@ it('the CI runner gives the first of several concurrent jobs a higher CPU priori
   }
   const normal = getPriority()
   const nicer = Math.min(normal + 5, 19)
-  expect(nicenessOf([])).toEqual({ a: normal, b: nicer, c: nicer, d: normal })
+  expect(nicenessOf(['--all'])).toEqual({ a: normal, b: nicer, c: nicer, d: normal })
   expect(nicenessOf(['c'])).toEqual({ c: normal })
 })
 
@@ -88,7 +127,7 @@ it.each(['echo more >>plot', 'rm plot'])('the CI runner fails if a job changes a
 const HANGS = `job hangs '' 'echo has begun; tail -f /dev/null | cat' 'never ends'`
 
 it('the CI runner kills a hanging job at the timeout, and prints its processes', () => {
-  const { status, stdout } = run([], HANGS, { JOB_LIMIT_SECONDS: '1' })
+  const { status, stdout } = run(['--all'], HANGS, { JOB_LIMIT_SECONDS: '1' })
   expect([status, stdout]).toEqual([1, expect.stringMatching(/hangs was stopped.*_ tail -f \/dev\/null\n/s)])
 })
 
@@ -102,7 +141,7 @@ it.each(['SIGINT', 'SIGTERM', 'SIGHUP'] as const)(
     until [[ $(ps -o stat= -p $PPID) = S* && $(ps -o comm= -p $!) = sleep ]]; do :; done
     echo has begun $!
     while ((SECONDS < 300)); do sleep 0.1 || :; done' 'outlasts the test'`
-    const child = spawn('bash', bash(job, []), { detached: true })
+    const child = spawn('bash', bash(job, ['--all']), { detached: true })
     let printed = ''
     child.stdout.on('data', (text) => {
       printed += text
