@@ -102,6 +102,8 @@ export function scaledClock(scale: TimeScale): Clock {
 export type SkippingClock = Clock & {
   /** Jumps forward to `time`, in epoch milliseconds, and resolves every `sleep` that is due by then. */
   readonly skipTo: (time: number) => void
+  /** Resolves every `sleep` that is due, after the underlying clock has jumped. */
+  readonly wake: () => void
   readonly hasSkipped: () => boolean
 }
 
@@ -127,17 +129,22 @@ export function skippingClock(clock: Clock): SkippingClock {
       signal?.removeEventListener('abort', abort)
     }
   }
+  const wake = (): void => {
+    for (const end of naps) end.abort(SKIPPED)
+  }
   return {
     ...clock,
     now,
+    wake,
     sleep: async (ms, signal) => {
       const end = now() + ms
-      while (await nap(end - now(), signal)) if (now() >= end) return
+      // Time goes back when fake timers end, or when `Date` is restored. That must not make a sleep longer.
+      while (await nap(Math.min(ms, end - now()), signal)) if (now() >= end) return
     },
     hasSkipped: () => skipped > 0,
     skipTo: (time) => {
       skipped += Math.max(0, time - now())
-      for (const end of naps) end.abort(SKIPPED)
+      wake()
     },
   }
 }

@@ -40,7 +40,12 @@ type Variables = Readonly<Record<string, string>>
  */
 const MAX_NAMES = 20
 
-export function createGapWatch(tool: 'dev' | 'kit', say: (line: string) => void): GapWatch {
+/** `checkCommit` can return a further warning about a handler's commit. */
+export function createGapWatch(
+  tool: 'dev' | 'kit',
+  say: (line: string) => void,
+  checkCommit?: (handler: string, sent: Committed) => string | undefined,
+): GapWatch {
   const said = new Set<string>()
   const seen = new Map<string, Set<string>>()
   const transacting = new Set<string>()
@@ -66,12 +71,15 @@ export function createGapWatch(tool: 'dev' | 'kit', say: (line: string) => void)
     check({ consumers: known.map((outline) => ({ name: outline.name, outline, ledger: outline.name })) })
   }
 
-  const checkEvents = ({ handlers }: ConsumerOutline, handler: string, { events, cancels }: Committed): void => {
+  const checkEvents = ({ handlers }: ConsumerOutline, handler: string, sent: Committed): void => {
+    const { events, cancels } = sent
     const declared = emittedTypes(handlers.filter(({ name }) => name === handler.split('/').at(-1)))
     const missing = events.map(({ type }) => type).filter((type) => !declared?.includes(type))
     const types = collect(['types', handler, declared], missing).sort()
     const isGranted = emittedTypes(handlers) !== undefined
     check({ commits: [{ handler, declared, isGranted, types, cancels: cancels.length > 0 }] })
+    const warning = checkCommit?.(handler, sent)
+    if (warning !== undefined) sayOnce(warning)
   }
 
   /** Warns once for each consumer, or for each handler that `runHandler` runs without a consumer. */

@@ -17,8 +17,10 @@ const POLL_MS = 5
 /** How long `waitUntilIdle` pauses before it checks the outbox table for pending rows again, in milliseconds. */
 const LOOK_MS = 25
 
-type Watched = {
-  readonly sources: () => readonly Source[]
+export const defaultTimeoutMs = (): number => Number(process.env.OUTBOX_WAIT_MS) || 10_000
+
+export type Watched = {
+  readonly sources: () => readonly Omit<Source, 'stop'>[]
   /** Returns a counter that increases whenever an event source reads records or an invocation finishes. */
   readonly activity: () => number
   /** Returns the likely reasons for unfinished work, which are appended to the timeout error. */
@@ -40,7 +42,7 @@ export async function waitFor<Value>(
   options: WaitOptions & { readonly describe?: () => string } = {},
 ): Promise<Value> {
   checkOptionsLeniently('waitFor', options, { ...OPTIONS, describe: true })
-  const { timeoutMs = Number(process.env.OUTBOX_WAIT_MS) || 10_000, describe = () => 'the condition' } = options
+  const { timeoutMs = defaultTimeoutMs(), describe = () => 'the condition' } = options
   const end = performance.now() + timeoutMs
   for (;;) {
     const value = await probe()
@@ -93,6 +95,12 @@ export type Source = {
    * when `pending` is empty for every source. @hidden
    */
   readonly remaining?: () => Promise<string[]>
+  /**
+   * Describes the work that must end before time can be skipped. Default: all of `pending` and `remaining`. @hidden
+   */
+  readonly running?: () => string[]
+  /** When the source's waiting work continues, in epoch milliseconds. @hidden */
+  readonly nextDue?: () => number | undefined
   /** Stops reading, and waits for running invocations. */
   readonly stop: () => Promise<void>
 }

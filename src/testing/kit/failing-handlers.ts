@@ -7,22 +7,25 @@ import { isOfRunHandler } from './run-handler.ts'
 
 /**
  * Describes each handler that has retrying or waiting events, with one example event and its last error. The test kit's
- * `aws.idle()` uses this to explain why it timed out.
+ * `aws.idle()` uses this to explain why it timed out. `retryAdvice` is appended if one of them waits for a retry.
  */
-export async function describeFailingHandlers(table: LedgerTable): Promise<readonly string[]> {
+export async function describeFailingHandlers(table: LedgerTable, retryAdvice?: string): Promise<readonly string[]> {
   const examples = new Map<string, LedgerKey>()
   for await (const entry of listOpen(table, { list: 'retrying' }))
     if (!isOfRunHandler(entry.name)) examples.set(entry.name, entry)
-  const rows = await readRows(table, [...examples.values()])
-  return rows.flatMap((row) => (row === undefined ? [] : describeRow(row)))
+  const rows = (await readRows(table, [...examples.values()])).filter((row) => row !== undefined)
+  const lines = rows.map(describeRow)
+  return retryAdvice === undefined || rows.every(runsWithoutFailure) ? lines : [...lines, retryAdvice]
 }
+
+const runsWithoutFailure = (row: LedgerRow): boolean => isClaimed(row) && !row.errors?.length
 
 function describeRow(row: LedgerRow): string {
   const { id, name, failure, errors } = row
   if (stateOf(row) === 'waiting') return `The handler ${name} lets event ${id} wait: ${failure}`
   // The handler is running and has never failed. The ledger row's `failure` may still be set, to the reason why the
   // event was last deferred. That is not an error, so do not print it.
-  if (isClaimed(row) && !errors?.length) return `The handler ${name} is running for event ${id}`
+  if (runsWithoutFailure(row)) return `The handler ${name} is running for event ${id}`
   const frames = errors?.at(-1)?.frames ?? []
   return [`The handler ${name} has failed for event ${id}: ${failure}`, ...frames].join('\n    at ')
 }

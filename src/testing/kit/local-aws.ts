@@ -1,16 +1,10 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import type { SQSClient } from '@aws-sdk/client-sqs'
 import { type Clock, systemClock } from '../../base/clock.ts'
-import { OutboxError } from '../../base/errors.ts'
-import { checkOptions, invalidSetting, omitUndefined } from '../../base/options.ts'
+import { checkOptions, invalidSetting } from '../../base/options.ts'
 import type { Event } from '../../event/event.ts'
 import { watchKeysOf } from '../../outbox/transact/local-watch.ts'
-import { arrangeRetries, STREAM_HOP } from '../../relay/arrange-retries.ts'
-import type { LeftRow } from '../../relay/decide-retry.ts'
-import { openHints } from '../../relay/hints/hint.ts'
-import { beginRun, type RelayOptions, wireRelay } from '../../relay/run.ts'
-import { sweepTimers } from '../../relay/sweep/sweep-timers.ts'
-import { WAITING } from '../../table/row.ts'
+import type { RelayOptions } from '../../relay/run.ts'
 import { type SkippingClock, scaledClock, skippingClock, type TimeScale } from '../clocks.ts'
 import { type AppTables, tableVariables } from '../dynamodb/app-tables.ts'
 import { checkPartiQl } from '../dynamodb/check-partiql.ts'
@@ -29,9 +23,10 @@ import { createEmptyProfile } from '../profiles.ts'
 import { withRealTimers } from '../real-time.ts'
 import { createQueue, type LocalQueue, type LocalQueueInfo, type LocalQueueOptions } from '../sqs/local-queue.ts'
 import { type SqsServer, startSqsServer } from '../sqs/sqs-server.ts'
-import { type Source, type WaitOptions, waitFor, waitUntilIdle } from '../wait.ts'
+import { type Source, type WaitOptions, waitUntilIdle } from '../wait.ts'
 import { describeFailingHandlers } from './failing-handlers.ts'
-import { createStarters, readDues, type Starters } from './start-parts.ts'
+import { createLocalTime, describeLaggingTimer } from './local-time.ts'
+import { createStarters, type Starters } from './start-parts.ts'
 import { readWrittenEvents } from './written-events.ts'
 
 export type LocalAwsOptions = {
@@ -94,12 +89,40 @@ export type LocalAws = AsyncDisposable &
      */
     readonly idle: (options?: WaitOptions) => Promise<void>
     /**
+     * Skips `ms` milliseconds, a whole number from 0 to ten years. Timers, retries and rate-limited events that become
+     * due on the way run in order, each at its time. Resolves when nothing runs any more.
+     *
+     * From the first call until `stop`, the global `Date` is shifted and keeps ticking. All kits of a process share it,
+     * so do not run such tests concurrently. Workers, the sweeper's schedule, `setTimeout`, child processes and TTL do
+     * not follow, nor does a `Date.now` that was captured earlier. Do not combine it with frozen fake timers, or with a
+     * pending event under `setSqsOutage`.
+     *
+     * Each timer or retry takes real time, so cancel recurring timers after a test. Throws `TIMED_OUT` if the whole call
+     * exceeds `timeoutMs`. Throws `INVALID_USE` with `speed`, or if `skipToNextEvent` has skipped time before the first
+     * call.
+     *
+     * @example
+     * import { createOutbox } from 'dynamodb-outbox'
+     * import { on } from 'dynamodb-outbox/consumer'
+     * import { startLocalAws } from 'dynamodb-outbox/testing'
+     *
+     * const aws = await startLocalAws()
+     * Object.assign(process.env, aws.env)
+     * const outbox = createOutbox()
+     * await aws.deliverTo({ name: 'seats', handlers: [on('hold.expired', 'release', () => console.log(new Date()))] })
+     * const deliverAt = Date.now() + 10 * 60_000
+     * await outbox.transact({ events: [{ source: 'shop', type: 'hold.expired', data: {}, deliverAt }] })
+     * await aws.advanceTime(11 * 60_000)
+     * await aws.stop()
+     */
+    readonly advanceTime: (ms: number, options?: WaitOptions) => Promise<void>
+    /**
      * Fast-forwards to the next scheduled event (one with `deliverAt`). It waits as `idle` does, advances the clock to
      * the event's delivery time, sends the event, and waits until the event is handled. Returns false if no event is
      * scheduled.
      *
      * First call `deliverTo`, or `startRelay` with `queue` or `routes`, so that the event has a destination. Only this
-     * process's clock advances.
+     * process's `aws.clock` advances. `Date` stays behind, unless you have called `advanceTime` before.
      */
     readonly skipToNextEvent: (options?: WaitOptions) => Promise<boolean>
     readonly stop: () => Promise<void>
@@ -181,7 +204,11 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     sources.push(source)
     return source
   }
-  const gaps = createGapWatch('kit', (line) => console.warn(line))
+  const gaps = createGapWatch(
+    'kit',
+    (line) => console.warn(line),
+    (handler, sent) => describeLaggingTimer(handler, sent, clock.now()),
+  )
   const connections = createConnections({
     connection,
     findQueue: queue,
@@ -193,36 +220,21 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     keep,
   })
   let advice: readonly string[] = []
-  const explain = async () =>
-    lack === undefined
-      ? [...(await describeFailingHandlers({ client: dynamo, tableName: tables.ledgerTable, clock })), ...advice]
-      : [lack]
+  const ledger = { client: dynamo, tableName: tables.ledgerTable, clock }
+  const explain = async (retryAdvice?: string): Promise<readonly string[]> =>
+    lack === undefined ? [...(await describeFailingHandlers(ledger, retryAdvice)), ...advice] : [lack]
+  const watched = { sources: () => sources, activity: () => activity }
   const idle = (wait?: WaitOptions): Promise<void> =>
-    waitUntilIdle({ sources: () => sources, activity: () => activity, explain }, wait)
+    waitUntilIdle({ ...watched, explain: () => explain(SKIP_THE_WAIT) }, wait)
   let relay: RelayOptions | undefined
-  const skipToNextEvent = async (wait?: WaitOptions): Promise<boolean> => {
-    await idle(wait)
-    const nextDue = async (): Promise<number> => Math.min(...(await readDues(dynamo, tables.outboxTable, WAITING)))
-    const next = await nextDue()
-    if (next === Number.POSITIVE_INFINITY) return false
-    if (relay === undefined) throw new OutboxError('INVALID_USE', NEEDS_RELAY)
-    const deps = await wireRelay('startRelay', relay)()
-    clock.skipTo(next)
-    const isSent = async (): Promise<boolean> => {
-      const run = beginRun(deps, SENDING_MS * scale.speed)
-      const unsentTimers: LeftRow[] = []
-      // Without hints, the sweep fires the timers itself. On AWS the relay would fire them, so they get its retries.
-      const { unread } = await sweepTimers({ ...run, hints: openHints(), end: next, unsentTimers })
-      await arrangeRetries(run, unsentTimers, STREAM_HOP + 1)
-      return unread === 0 && (await nextDue()) > next
-    }
-    await waitFor(isSent, {
-      ...omitUndefined({ timeoutMs: wait?.timeoutMs }),
-      describe: () => 'the next event to be sent',
-    })
-    await idle(wait)
-    return true
-  }
+  const time = createLocalTime({
+    ...watched,
+    connection,
+    explain,
+    idle,
+    relay: () => relay,
+    isStopped: () => stopped !== undefined,
+  })
   const profile = createEmptyProfile()
   const unwatchKeys = watchKeysOf(tables.outboxTable)
   const stop = async (): Promise<void> => {
@@ -234,7 +246,7 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     await Promise.all([sqsServer.stop(), engine.stop()])
   }
   const stopOnce = (): Promise<void> => {
-    stopped ??= stop()
+    stopped ??= stop().finally(time.stop)
     return stopped
   }
 
@@ -267,20 +279,14 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     events: () => readWrittenEvents(connection),
     setSqsOutage: sqsServer.setOutage,
     idle,
-    skipToNextEvent,
+    advanceTime: time.advanceTime,
+    skipToNextEvent: time.skipToNextEvent,
     stop: stopOnce,
     [Symbol.asyncDispose]: stopOnce,
   }
 }
 
-/**
- * How long `skipToNextEvent` may spend sending due events, in milliseconds of real time. It is generous to allow for
- * slow machines.
- */
-const SENDING_MS = 60_000
-
-const NEEDS_RELAY =
-  'skipToNextEvent needs to know where the relay sends events. First call deliverTo, or startRelay with queue or routes.'
+const SKIP_THE_WAIT = 'To skip the wait for a retry, call aws.advanceTime(ms).'
 
 const OWN_CLOCK =
   'speed does not apply to a function of createConsumer without `clock: aws.clock`. Pass its options instead: aws.deliverTo({ name, handlers }).'

@@ -51,7 +51,7 @@ export function connectHints(
  * Creates the client through which a local relay sends SQS messages to itself (its `hints` option). Some of these are
  * delayed messages that invoke the relay when a timer is due.
  *
- * Those are dropped once the test has skipped the clock ahead. The app still computes times from the real `Date.now()`,
+ * Those are dropped once `skipToNextEvent` has left `Date` behind. The app still computes times from `Date.now()`,
  * so after a skip of one day, a new timer for "in one hour" would look overdue and fire at once.
  *
  * Retries are always queued, even during `setSqsOutage`. Most tests run no sweeper, which would send those rows on AWS.
@@ -111,6 +111,7 @@ export function createSweeperHints(
       }
     },
     pending: () => (clock.now() < lastWakeUp ? ['timers that the sweeper has found'] : []),
+    running: () => [],
     catchUp: async () => {},
     stop: async () => {},
   }

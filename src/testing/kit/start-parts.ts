@@ -4,7 +4,7 @@ import { checkOptionsLeniently } from '../../base/lenient-options.ts'
 import { checkOptions, invalidSetting } from '../../base/options.ts'
 import { CONSUMER_OPTIONS, type ConsumerOptions, createConsumer } from '../../consumer/consumer.ts'
 import { createSqsQueue } from '../../consumer/sqs-queue.ts'
-import { type ConsumerOutline, outlineOf } from '../../deployment/declaration.ts'
+import { outlineOf } from '../../deployment/declaration.ts'
 import { RELAY, SWEEPER } from '../../deployment/deployed-settings.ts'
 import { ownPartsOf } from '../../deployment/gaps.ts'
 import { decodeBody } from '../../event/codec.ts'
@@ -13,6 +13,7 @@ import { currentParts } from '../../handler/define/former-options.ts'
 import type { Handler } from '../../handler/define/handler.ts'
 import type { Committed } from '../../handler/task/local-report.ts'
 import { createLedger } from '../../ledger/dynamo-ledger.ts'
+import type { OutboxSystem } from '../../ops/system.ts'
 import { nativeClient } from '../../outbox/dynamo-session.ts'
 import type { DocumentClient } from '../../outbox/item-forms.ts'
 import { createOutbox } from '../../outbox/transact/create-outbox.ts'
@@ -49,6 +50,7 @@ import {
   type HintUrls,
   oneRetryAtATime,
 } from './local-hints.ts'
+import { describeSystem, type StartedConsumer } from './local-system.ts'
 import { type RunHandlerOptions, runOneHandler, type TestEvent } from './run-handler.ts'
 
 /**
@@ -102,6 +104,23 @@ export type Starters = {
   readonly deliverTo: (
     ...targets: readonly (FunctionCode<SqsEvent> | HandlersStart | readonly WrittenRoute[])[]
   ) => Promise<void>
+  /**
+   * Returns what `deliverTo` has started, as the first argument for `redrive`, `pause` and the other operations of
+   * `dynamodb-outbox/ops`. Throws `INVALID_USE` before `deliverTo` has finished.
+   *
+   * `deliverTo` starts no sweeper, so `readStatus` reports the concern `no-sweeper`, and `showMap` knows no routes.
+   *
+   * @example
+   * import { on } from 'dynamodb-outbox/consumer'
+   * import { listDeadLetters } from 'dynamodb-outbox/ops'
+   * import { startLocalAws } from 'dynamodb-outbox/testing'
+   *
+   * const aws = await startLocalAws()
+   * await aws.deliverTo({ name: 'shipping', handlers: [on('order.placed', 'ship', () => console.log('Shipped'))] })
+   * console.log(await listDeadLetters(aws.system()))
+   * await aws.stop()
+   */
+  readonly system: () => OutboxSystem
   /**
    * Returns what a destination in the routes of `deliverTo` has received, in order of arrival. Each message has the fields of
    * `Publish`, `SendMessage` or an entry of `PutEvents`, without the address. Throws `INVALID_SETTING` for an unknown
@@ -191,7 +210,7 @@ type StarterDependencies = Connections & {
   readonly lack: string | undefined
   readonly gaps: GapWatch
   readonly findQueue: (url: string) => LocalQueue
-  /** Whether `skipToNextEvent` has advanced the test kit's clock. */
+  /** Whether `skipToNextEvent` has moved the test kit's clock ahead of `Date`. */
   readonly hasSkipped: () => boolean
   /** Called with the relay's options when the relay starts. */
   readonly onRelay: (options: RelayOptions) => void
@@ -246,6 +265,7 @@ export function createStarters(
     watched = true
   }
 
+  let delivering: readonly StartedConsumer[] | undefined
   let router: TypeRouter | undefined
   let local = createLocalDestinations(NO_ROUTES, console.warn)
   /**
@@ -306,7 +326,7 @@ export function createStarters(
       const checked = written.length === 0 ? NO_ROUTES : readWrittenRoutes('routes', written)
       local = createLocalDestinations(checked, console.warn)
       router = createTypeRouter(console.warn, gaps, local.routes)
-      const outlines: ConsumerOutline[] = []
+      const started: StartedConsumer[] = []
       for (const [n, given] of consumers.entries()) {
         const queue = await createQueue(sqs, `consumer-${n + 1}`)
         const { url: deadLetterUrl } = await createQueue(sqs, DEAD_LETTER_QUEUE)
@@ -317,16 +337,18 @@ export function createStarters(
         // Discover the consumer's event types by invoking it with an empty batch. If that fails, route every event to
         // the consumer, so that its error surfaces on the first delivery.
         const takes = await askConsumer(runner, clock).catch(() => 'everything' as const)
-        if (takes !== 'everything') outlines.push(takes)
+        started.push({ queue, deadLetterUrl, takes })
         await setTakes(takes)
         await runner.stop()
         starters.startConsumer({ queue, consumer })
       }
-      gaps.setConsumers(outlines)
+      gaps.setConsumers(started.flatMap(({ takes }) => (takes === 'everything' ? [] : takes)))
       const routes = router.routes()
       await starters.startRelay({ routes })
       keep(sendDueRows({ client: dynamo, tableName: outboxTable, routes, clock }))
+      delivering = [...(delivering ?? []), ...started]
     },
+    system: () => describeSystem(connection, delivering),
     sent: (name) => local.sent(name),
     unhandled: () =>
       (router?.unhandled() ?? []).map(({ body }) => decodeBody(body)).flatMap((read) => (read.ok ? [read.event] : [])),
@@ -404,6 +426,7 @@ function checkFor(own: unknown): typeof checkOptions {
 function watchPendingRows(client: DynamoDBClient, tableName: string): Source {
   return {
     pending: () => [],
+    running: () => [],
     catchUp: async () => {},
     remaining: async () => {
       const { length } = await readDues(client, tableName, 'p#')

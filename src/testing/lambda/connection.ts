@@ -47,8 +47,10 @@ export function connectLocalAws(address: LocalAwsAddress = addressFromEnvironmen
   checkOptionsLeniently('connectLocalAws', address, ADDRESS)
   const { dynamoEndpoint, sqsEndpoint, outboxTable, ledgerTable, scale } = address
   const credentials = { accessKeyId: 'local', secretAccessKey: 'local' }
-  const dynamo = new DynamoDBClient({ endpoint: dynamoEndpoint, region: LOCAL_REGION, credentials })
-  const sqs = new SQSClient({ endpoint: sqsEndpoint, region: LOCAL_REGION, credentials })
+  // After `advanceTime`, the SDK would take any error for clock skew, and send the request again.
+  const settings = { region: LOCAL_REGION, credentials, disableClockSkewCorrection: true }
+  const dynamo = new DynamoDBClient({ endpoint: dynamoEndpoint, ...settings })
+  const sqs = new SQSClient({ endpoint: sqsEndpoint, ...settings })
   const close = (): void => {
     dynamo.destroy()
     sqs.destroy()
@@ -75,6 +77,7 @@ export function connectionEnvironment(address: LocalAwsAddress): Record<string, 
     AWS_DEFAULT_REGION: LOCAL_REGION,
     AWS_ACCESS_KEY_ID: 'local',
     AWS_SECRET_ACCESS_KEY: 'local',
+    AWS_DISABLE_CLOCK_SKEW_CORRECTION: 'true',
     ...withoutProfiles(),
     AWS_IGNORE_CONFIGURED_ENDPOINT_URLS: 'false',
   }

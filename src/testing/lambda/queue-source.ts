@@ -74,6 +74,8 @@ export function createQueueSource(settings: QueueSettings, deps: QueueSourceDepe
   const waker = createWaker(clock, stopped.signal)
   const unsubscribe = queue.onChange(waker.wake)
   const inFlight = new Set<Promise<void>>()
+  /** When the loop's current sleep ends. */
+  let wakeAt: number | undefined
 
   const invoke = async (messages: readonly StoredMessage[], event: SqsEvent): Promise<InvokeOutcome> => {
     for (;;) {
@@ -108,8 +110,10 @@ export function createQueueSource(settings: QueueSettings, deps: QueueSourceDepe
 
   const loop = async (): Promise<void> => {
     while (!stopped.signal.aborted) {
-      if (windowMs > 0 && queue.depth().visible > 0 && queue.depth().visible < batchSize)
+      if (windowMs > 0 && queue.depth().visible > 0 && queue.depth().visible < batchSize) {
+        wakeAt = clock.now() + windowMs
         await clock.sleep(windowMs, stopped.signal).catch(() => {})
+      }
       const since = clock.now()
       for (let room = maxConcurrency - inFlight.size; room > 0; room -= 1) {
         const messages = takeBatch()
@@ -121,19 +125,23 @@ export function createQueueSource(settings: QueueSettings, deps: QueueSourceDepe
         })
         inFlight.add(running)
       }
-      await waker.wait(inFlight.size < maxConcurrency ? queue.nextVisibleAt(since) : undefined)
+      wakeAt = inFlight.size < maxConcurrency ? queue.nextVisibleAt(since) : undefined
+      await waker.wait(wakeAt)
     }
   }
   const finished = loop()
+  const invocations = (): string[] => (inFlight.size === 0 ? [] : [`${inFlight.size} invocations of ${target.name}`])
 
   return {
     function: target,
     pending: () => {
       const { visible, invisible, delayed } = queue.depth()
       const left = visible + invisible + (settings.awaitsDelayed === false ? 0 : delayed)
-      const batches = inFlight.size === 0 ? [] : [`${inFlight.size} invocations of ${target.name}`]
+      const batches = invocations()
       return left === 0 ? batches : [...batches, `${left} messages in ${queue.name} (${left - visible} of them hidden)`]
     },
+    running: invocations,
+    nextDue: () => (stopped.signal.aborted ? undefined : wakeAt),
     catchUp: async () => {},
     stop: async () => {
       stopped.abort(new Error('the source was stopped'))

@@ -5,6 +5,7 @@ import { OutboxError } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
 import { httpRequest } from '../http-request.ts'
 import { LOCAL_REGION, type StreamEvent, type StreamImage, type StreamRecord, streamRecord } from '../lambda-events.ts'
+import { unshiftedNow } from '../shifted-date.ts'
 import type { Source } from '../wait.ts'
 import { type FilterPattern, matchesFilter } from './event-filter.ts'
 import type { LocalFunction } from './function.ts'
@@ -138,7 +139,7 @@ function laneOf(record: StreamRecord, lanes: number): number {
  */
 function toLambda(raw: RawStreamRecord, { clock, speed, streamArn }: StreamSourceDependencies): StreamRecord {
   const { Keys, NewImage, OldImage, SequenceNumber, ApproximateCreationDateTime, StreamViewType } = raw.dynamodb
-  const realAge = ApproximateCreationDateTime === undefined ? 0 : Date.now() - ApproximateCreationDateTime * 1000
+  const realAge = ApproximateCreationDateTime === undefined ? 0 : unshiftedNow() - ApproximateCreationDateTime * 1000
   const record = streamRecord({
     eventName: raw.eventName,
     keys: Keys,

@@ -1,4 +1,5 @@
 import { engineFor } from '../../../src/testing/dynamodb/dynamo-engine.ts'
+import { HANG_MS } from '../../support/hang.ts'
 import { createCdkProject, type Shell, useCdkProject } from './cdk-init.ts'
 
 /** Packages that a user may have, and the projects that use them. */
@@ -42,6 +43,8 @@ const BUNDLER = { module: 'ES module', moduleResolution: 'bundler' } as const
 
 const CALL = 'handleOneEvent()'
 const TEST = `test('an event is handled', () => ${CALL})`
+/** Declares the tests of `app/time.ts`, after the runner's functions are imported. */
+const TIME = "import { describeTime } from './time'\ndescribeTime({ describe, test, beforeAll, afterAll })"
 const NODE = { runner: 'Node', source: 'app', call: CALL, commands: ['node out/app.test.js'] } as const
 const CDK = { ...NODE, runner: 'CDK', beside: 'stack.ts', commands: ['node out/stack.js', ...NODE.commands] }
 const MONOREPO = {
@@ -69,11 +72,17 @@ const NODE_TEST = {
   call: `import { test } from 'node:test'\n${TEST}`,
   commands: ['node --test out/app.test.js'],
 }
+const TIME_ON_NODE = {
+  ...NODE_TEST,
+  beside: 'time.ts',
+  call: `import { after as afterAll, before as beforeAll, describe, test } from 'node:test'\n${TIME}`,
+}
 const VITEST = {
   ...NODE,
   runner: 'Vitest',
-  call: `import { test } from 'vitest'\n${TEST}`,
-  commands: ['vitest run app.test.ts'],
+  beside: 'time.ts',
+  call: `import { afterAll, beforeAll, describe, test } from 'vitest'\n${TEST}\n${TIME}`,
+  commands: [`vitest run app.test.ts --testTimeout ${HANG_MS} --hookTimeout ${HANG_MS}`],
 }
 const ESBUILD = {
   ...NODE,
@@ -86,6 +95,9 @@ const TS_JEST = { ...JEST, runner: 'ts-jest', files: jestConfig('ts-jest') }
 const BABEL = {
   ...JEST,
   runner: 'Babel',
+  beside: 'time.ts',
+  call: `import { afterAll, beforeAll, describe } from '@jest/globals'\n${JEST.call}\n${TIME}`,
+  commands: [`jest --testTimeout ${HANG_MS}`],
   files: {
     ...jestConfig('babel-jest'),
     'babel.config.json': {
@@ -137,6 +149,7 @@ export const INSTALLATIONS: readonly Installation[] = [
     projects: [
       { ...NODE10, ...CDK },
       { ...ES, ...CDK },
+      { ...NODE10, ...TIME_ON_NODE },
     ],
   },
   {

@@ -1,0 +1,40 @@
+import { OutboxError } from '../../base/errors.ts'
+import { omitUndefined } from '../../base/options.ts'
+import { handlerNames } from '../../deployment/declaration.ts'
+import { declaredTypes } from '../../deployment/declared-types.ts'
+import type { ConsumerResources, OutboxSystem } from '../../ops/system.ts'
+import type { LocalAwsConnection } from '../lambda/connection.ts'
+import type { LocalQueueInfo } from '../sqs/local-queue.ts'
+import type { Takes } from '../type-router.ts'
+
+/** A consumer that `deliverTo` has started. */
+export type StartedConsumer = { readonly queue: LocalQueueInfo; readonly deadLetterUrl: string; readonly takes: Takes }
+
+/**
+ * Implements `aws.system`. Like a deployment, it declares the handlers, so that an operation knows them before their
+ * first event. `started` is undefined until `deliverTo` has finished.
+ */
+export function describeSystem(
+  { dynamo, sqs, clock, outboxTable, ledgerTable }: LocalAwsConnection,
+  started: readonly StartedConsumer[] | undefined,
+): OutboxSystem {
+  if (started === undefined)
+    throw new OutboxError('INVALID_USE', 'system returns what deliverTo has started. First call and await deliverTo.')
+  const consumers: ConsumerResources[] = []
+  for (const { queue, deadLetterUrl, takes } of started) {
+    const outline = takes === 'everything' ? undefined : takes
+    const hasOwnName = outline !== undefined && !consumers.some(({ name }) => name === outline.name)
+    consumers.push({
+      name: hasOwnName ? outline.name : queue.name.replace(/\.fifo$/, ''),
+      ledgerTable,
+      queueUrl: queue.url,
+      deadLetterQueueUrl: deadLetterUrl,
+      ...omitUndefined({
+        handlers: outline && handlerNames(outline),
+        takes: outline && declaredTypes(outline),
+        decodeFirst: outline?.decodeFirst,
+      }),
+    })
+  }
+  return { dynamo, sqs, clock, outboxTable, consumers }
+}

@@ -1,0 +1,243 @@
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
+import { PutItemCommand } from '@aws-sdk/client-dynamodb'
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { type Handler, on, retryLater } from '../../../src/consumer/index.ts'
+import { createOutbox, type NewEvent } from '../../../src/index.ts'
+import { type LocalAws, startLocalAws, waitFor } from '../../../src/testing/index.ts'
+import { describeTime } from '../../e2e/fit/app/time.ts'
+import { silent } from '../../support/pipeline.ts'
+
+const HOUR = 3_600_000
+const DAY = 24 * HOUR
+const RealDate = Date
+
+const hoursAhead = (time = Date.now()): number => Math.abs(Math.round((time - RealDate.now()) / HOUR))
+const event = { source: 'shop', type: 'due', data: {} }
+const dueIn = (ms: number): NewEvent => ({ ...event, deliverAt: Date.now() + ms })
+const write = (aws: LocalAws, ...events: NewEvent[]) =>
+  createOutbox({ client: aws.dynamo, tableName: aws.outboxTable }).transact({ events })
+const recurring = (now: () => number): Handler =>
+  on('due', 'run', (_, ctx) => ctx.commit([], { events: [{ ...event, deliverAt: now() + HOUR }] }), { emits: ['due'] })
+
+async function start(...handlers: Handler[]): Promise<LocalAws> {
+  const aws = await startLocalAws({ tables: { shop: ['pk'] } })
+  onTestFinished(() => aws.stop())
+  if (handlers.length > 0) await aws.deliverTo({ name: 'shop', handlers, logger: silent })
+  return aws
+}
+
+afterEach(() => {
+  vi.useRealTimers()
+  vi.restoreAllMocks()
+})
+
+describeTime({ describe, test: it, beforeAll, afterAll })
+
+describe('advanceTime', () => {
+  it('runs retries and timers in the order of their times', async () => {
+    const runs: string[] = []
+    const aws = await start(
+      on(['due', 'busy'], 'run', ({ type }) => {
+        if (runs.push(`${type} ${hoursAhead()}`) === 1) throw retryLater({ seconds: 7200 })
+      }),
+    )
+    await write(aws, dueIn(5 * HOUR), dueIn(HOUR), { ...event, type: 'busy' })
+    await aws.advanceTime(6 * HOUR)
+    expect(runs).toEqual(['busy 0', 'due 1', 'busy 2', 'due 5'])
+  })
+
+  it('skips the waits of a rate limit', async () => {
+    const run = vi.fn()
+    const aws = await start(on('due', 'run', run, { rateLimit: { runs: 1, perSeconds: 3600 } }))
+    await write(aws, event, event, event)
+    await aws.advanceTime(HOUR / 2)
+    expect(run).toHaveBeenCalledTimes(1)
+    await aws.advanceTime(3 * HOUR)
+    expect(run).toHaveBeenCalledTimes(3)
+  })
+
+  it('skips a batching window, and runs a near timer once beside a sweeper', async () => {
+    const run = vi.fn()
+    const aws = await start()
+    const queue = await aws.createQueue('shop', { fifo: false, deadLetter: true })
+    await aws.startRelay({ queue })
+    aws.startConsumer({ queue, name: 'shop', handlers: [on('due', 'run', run)], mapping: { windowMs: 300_000 } })
+    await write(aws, dueIn(60_000))
+    await aws.startSweeper({ queue }).run()
+    await aws.advanceTime(HOUR)
+    expect(run).toHaveBeenCalledTimes(1)
+  })
+
+  it('never skips during an invocation, and does not advise skipping less if one does not end', async () => {
+    const end = Promise.withResolvers<void>()
+    const run = vi.fn(() => end.promise)
+    const aws = await start(on('due', 'run', run))
+    await write(aws, event)
+    await waitFor(() => run.mock.calls.length > 0)
+    const message = await aws.advanceTime(DAY, { timeoutMs: 100 }).catch(String)
+    end.resolve()
+    expect(message).toContain('skipped 0 of 86400000 ms in 0 steps')
+    expect(message).toContain('1 invocations of consumer')
+    expect(message).not.toContain('Skip less')
+  })
+
+  it('times out as a whole under a lasting retryLater, and idle names it', async () => {
+    const aws = await start(on('due', 'run', () => Promise.reject(retryLater({ seconds: 600 }))))
+    await write(aws, event)
+    await aws.advanceTime(0)
+    await expect(aws.idle({ timeoutMs: 1 })).rejects.toThrow('call aws.advanceTime(ms)')
+    await expect(aws.advanceTime(365 * DAY, { timeoutMs: 500 })).rejects.toThrow(
+      /after 500 ms\. It has skipped \d+ of \d+ ms in \d+ step.*The handler shop\/run/s,
+    )
+  })
+
+  it('adds up concurrent calls', async () => {
+    const aws = await start(recurring(() => Date.now()))
+    await write(aws, dueIn(HOUR))
+    await Promise.all([aws.advanceTime(2 * HOUR), aws.advanceTime(HOUR)])
+    expect(hoursAhead()).toBe(3)
+    expect(await aws.events()).toHaveLength(4)
+  })
+
+  it('rejects when the kit stops, and leaves Date alone from then on', async () => {
+    const aws = await start(recurring(() => Date.now()))
+    await write(aws, dueIn(HOUR))
+    const advancing = aws.advanceTime(365 * DAY).catch(String)
+    await waitFor(() => hoursAhead() > 0)
+    await aws.stop()
+    expect(await advancing).toContain('needs a running test kit')
+    await expect(aws.advanceTime(1)).rejects.toMatchObject({ code: 'INVALID_USE' })
+    expect(Date).toBe(RealDate)
+  })
+
+  it('rejects bad input before it touches Date', async () => {
+    const aws = await start()
+    for (const ms of [-1, 0.5, Number.NaN, Date.now(), '5', undefined])
+      await expect(aws.advanceTime(ms as number)).rejects.toThrow('from 0 to ten years')
+    for (const options of [{ timeout: 1 }, { timeoutMs: Number.NaN }, 5])
+      await expect(aws.advanceTime(1, options as object)).rejects.toMatchObject({ code: 'INVALID_SETTING' })
+    expect(Date).toBe(RealDate)
+  })
+
+  it('rejects speed', async () => {
+    await using aws = await startLocalAws({ speed: 2 })
+    await expect(aws.advanceTime(1)).rejects.toMatchObject({ code: 'INVALID_USE' })
+  })
+
+  it('needs a relay for a timer only if something was started', async () => {
+    const aws = await start()
+    await write(aws, dueIn(HOUR))
+    await aws.advanceTime(DAY)
+    await aws.startRelay({ handler: async () => {} })
+    await expect(aws.advanceTime(DAY)).rejects.toThrow('advanceTime needs to know where')
+  })
+
+  it('does not make the SDK repeat a failed condition', async () => {
+    const aws = await start()
+    await aws.advanceTime(DAY)
+    const put = { TableName: 'shop', Item: { pk: { S: 'a' } }, ConditionExpression: 'attribute_exists(pk)' }
+    await expect(aws.dynamo.send(new PutItemCommand(put))).rejects.toMatchObject({ $metadata: { attempts: 1 } })
+    // The SDK reads its variable once for each process, so an app's own client needs a new one.
+    const app = `const { now } = Date
+      Date.now = () => now() + ${DAY}
+      const { DynamoDB } = require('@aws-sdk/client-dynamodb')
+      new DynamoDB().putItem(${JSON.stringify(put)}).catch((error) => console.log(error.name, error.$metadata.attempts))`
+    const { stdout } = await promisify(execFile)(process.execPath, ['-e', app], { env: aws.env })
+    expect(stdout.trim()).toBe('ConditionalCheckFailedException 1')
+  })
+
+  it('does not make new stream records look old', async () => {
+    const aws = await start()
+    const handler = vi.fn(async () => {})
+    await aws.connectStream({ handler, maxAgeMs: HOUR })
+    await aws.advanceTime(DAY)
+    await write(aws, event)
+    await aws.idle()
+    expect(handler).toHaveBeenCalledTimes(1)
+  })
+})
+
+describe('the shifted Date', () => {
+  it('behaves like Date until the kit stops', async () => {
+    const aws = await start()
+    const before = new Date()
+    await aws.advanceTime(DAY)
+    class Deadline extends Date {}
+    const { now } = Date
+    const first = now()
+    await waitFor(() => now() > first)
+    for (const time of [now(), +new Date(), +new Deadline(), Date.parse(Date()), aws.clock.now()])
+      expect(hoursAhead(time)).toBe(24)
+    expect(before).toBeInstanceOf(Date)
+    expect(new Date()).toBeInstanceOf(RealDate)
+    expect(new Date().constructor).toBe(Date)
+    expect(new Deadline()).toBeInstanceOf(Deadline)
+    expect(new Date(0).getTime()).toBe(Date.UTC(1970))
+    await aws.stop()
+    expect(Date).toBe(RealDate)
+    expect(before.constructor).toBe(RealDate)
+    expect(hoursAhead(now())).toBe(0)
+  })
+
+  it('is shared by two kits, until both have stopped', async () => {
+    const [first, second] = [await start(), await start()]
+    await Promise.all([first.advanceTime(HOUR), second.advanceTime(HOUR)])
+    await first.stop()
+    expect(hoursAhead(second.clock.now())).toBe(2)
+    await second.stop()
+    expect(Date).toBe(RealDate)
+  })
+
+  it('lets a sleep end after fake timers have ended and time has gone back', async () => {
+    const aws = await start()
+    vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + DAY, shouldAdvanceTime: true })
+    await aws.advanceTime(DAY)
+    const sleep = aws.clock.sleep(20)
+    vi.useRealTimers()
+    await aws.advanceTime(HOUR)
+    await sleep
+    expect(hoursAhead()).toBe(1)
+    await aws.stop()
+    expect(Date).toBe(RealDate)
+  })
+})
+
+describe('skipToNextEvent', () => {
+  it('moves Date after a call of advanceTime', async () => {
+    const aws = await start(on('due', 'run', () => {}))
+    await aws.advanceTime(0)
+    await write(aws, dueIn(DAY))
+    await aws.skipToNextEvent()
+    await aws.advanceTime(HOUR)
+    expect(hoursAhead()).toBe(25)
+    expect(hoursAhead(aws.clock.now())).toBe(25)
+  })
+
+  it('otherwise leaves Date behind, and warns once of a handler that schedules by it', async () => {
+    const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
+    const remind = on('due', 'run', (_, ctx) => ctx.commit([], { events: [{ ...dueIn(HOUR), type: 'next' }] }), {
+      emits: ['next'],
+    })
+    const aws = await start(
+      remind,
+      on('next', 'next', () => {}),
+    )
+    await write(aws, dueIn(DAY), dueIn(2 * DAY))
+    await aws.skipToNextEvent()
+    await aws.skipToNextEvent()
+    expect(Date).toBe(RealDate)
+    expect(warn.mock.calls).toEqual([[expect.stringMatching(/shop\/run .*advanceTime/)]])
+    await expect(aws.advanceTime(1)).rejects.toMatchObject({ code: 'INVALID_USE' })
+  })
+
+  it('lets a handler schedule by aws.clock, without a warning', async () => {
+    const warn = vi.spyOn(console, 'warn')
+    const aws: LocalAws = await start(recurring(() => aws.clock.now()))
+    await write(aws, dueIn(364 * DAY + 23 * HOUR))
+    await aws.skipToNextEvent()
+    await aws.skipToNextEvent()
+    expect(await aws.events()).toHaveLength(3)
+    expect(warn).not.toHaveBeenCalled()
+  })
+})

@@ -1,0 +1,87 @@
+import { expect, it, onTestFinished } from 'vitest'
+import { on } from '../../../src/consumer/index.ts'
+import { createOutbox } from '../../../src/index.ts'
+import {
+  discard,
+  forget,
+  listDeadLetters,
+  pause,
+  readStatus,
+  redrive,
+  replay,
+  resume,
+  showEvent,
+  showMap,
+  verify,
+} from '../../../src/ops/index.ts'
+import { startLocalAws } from '../../../src/testing/index.ts'
+import { silent } from '../../support/pipeline.ts'
+
+const HOUR = 3_600_000
+const by = 'test'
+
+async function startShop(...failing: string[]) {
+  const aws = await startLocalAws()
+  onTestFinished(() => aws.stop())
+  const handled: string[] = []
+  const consumers = ['billing', 'mail', 'shipping'].map((name) => {
+    const run = (): void => {
+      if (failing.includes(name)) throw new Error('down')
+      handled.push(name)
+    }
+    return { name, handlers: [on('order.placed', 'run', run, { maxAttempts: 2 })], logger: silent }
+  })
+  await aws.deliverTo(...consumers)
+  const place = async (): Promise<void> => {
+    const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })
+    await outbox.transact({ events: [{ source: 'shop', type: 'order.placed', key: 'o-1', data: { name: 'Ada' } }] })
+    await aws.advanceTime(HOUR / 6)
+  }
+  return { aws, system: aws.system(), handled, failing, place }
+}
+
+it('redrives and discards the dead letters of each consumer, although they share a DLQ', async () => {
+  const { aws, system, handled, failing, place } = await startShop('billing', 'mail')
+  await place()
+  expect((await readStatus(system)).concerns).toMatchObject([{ kind: 'no-sweeper' }, { text: '2 dead letters' }])
+  failing.length = 0
+  await redrive(system, { select: { handler: 'mail' }, by })
+  await discard(system, { select: { handler: 'billing' }, by, reason: 'paid in cash' })
+  await aws.idle()
+  expect(handled).toEqual(['shipping', 'mail'])
+  expect((await listDeadLetters(system)).groups).toEqual([])
+  expect(aws.queue('dead-letters.fifo').depth()).toEqual({ visible: 0, invisible: 0, delayed: 0 })
+})
+
+it('pauses a handler before its first event, and resumes it', async () => {
+  const { aws, system, handled, place } = await startShop()
+  await pause(system, { name: 'mail/run', by })
+  await place()
+  expect(handled.toSorted()).toEqual(['billing', 'shipping'])
+  await resume(system, { name: 'mail/run' })
+  await aws.advanceTime(HOUR)
+  expect(handled.slice(2)).toEqual(['mail'])
+})
+
+it('serves the other operations', async () => {
+  const { aws, system, handled, place } = await startShop()
+  await place()
+  const ref = { source: 'shop', key: 'o-1' }
+  expect((await showMap(system)).types[0]?.receivers).toHaveLength(3)
+  expect((await showEvent(system, ref))?.handlers).toHaveLength(3)
+  expect(await verify(system, { afterSeconds: 0, onEstimate: () => true })).toMatchObject({ ok: true, checked: 3 })
+  await replay(system, { events: [ref], handlers: ['mail/run'], again: true, by })
+  await aws.idle()
+  expect(handled.slice(3)).toEqual(['mail'])
+  expect(JSON.stringify(await showEvent(system, ref, { data: true }))).toContain('Ada')
+  await forget(system, ref, { by })
+  expect(JSON.stringify(await showEvent(system, ref, { data: true }))).not.toContain('Ada')
+})
+
+it('needs deliverTo, and gives namesakes and plain functions the names of their queues', async () => {
+  await using aws = await startLocalAws()
+  expect(aws.system).toThrow('First call and await deliverTo')
+  const namesakes = ['a', 'b'].map((name) => ({ name: 'shop', handlers: [on('order.placed', name, () => {})] }))
+  await aws.deliverTo(...namesakes, async () => {})
+  expect(aws.system().consumers.map(({ name }) => name)).toEqual(['shop', 'consumer-2', 'consumer-3'])
+})
