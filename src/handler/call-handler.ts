@@ -4,7 +4,9 @@ import { sha256 } from '../event/event.ts'
 import { cursorOf } from '../ledger/format/state.ts'
 import { watchHandler } from '../outbox/transact/local-watch.ts'
 import { createCommitContext } from './commit/commit-context.ts'
+import type { HandlerContext } from './define/handler.ts'
 import { PRINT_HOOKS } from './define/printed-context.ts'
+import { repeaterOf } from './local-repeaters.ts'
 import { parseCursor } from './pages/cursor.ts'
 import type { HandlerEnd } from './result/decide-result.ts'
 import type { HandlerJob } from './task/jobs.ts'
@@ -22,12 +24,17 @@ const OUT_OF_TIME =
  * JavaScript cannot kill a handler that ignores its timeout. By default, this function keeps waiting, so that the next
  * handler does not overlap with it. If `attempt.onIgnored` is set, it passes the handler's promise to that callback and
  * stops waiting.
+ *
+ * A test kit with `alwaysRetry` takes over the call, and comes back here with `isRepeated` for each run.
  */
 export async function callHandler(
   dependencies: AttemptDependencies,
   attempt: Attempt,
   job: HandlerJob,
+  isRepeated = false,
 ): Promise<HandlerEnd> {
+  const repeat = isRepeated ? undefined : repeaterOf(dependencies)
+  if (repeat !== undefined) return repeat(dependencies, attempt, (...given) => callHandler(...given, job, true))
   const { clock, ledger, lambdaContext, report } = dependencies
   const { claim, logger, knownAs, arrival, time } = attempt
   const limit = job.timeoutSeconds === undefined ? undefined : startTimeLimit(clock, job.timeoutSeconds, time)
@@ -36,7 +43,7 @@ export async function callHandler(
   const run = async (): Promise<HandlerEnd['thrown']> => {
     try {
       checkDepth(attempt, job)
-      await job.run({
+      const context: HandlerContext = {
         attempt: claim.attempts + 1,
         signal: (limit ?? time).signal,
         redriven: arrival.redriven,
@@ -47,7 +54,8 @@ export async function callHandler(
         logger,
         ...(lambdaContext && { lambdaContext, ...PRINT_HOOKS }),
         ...(cursor !== undefined && { cursor: parseCursor(cursor) }),
-      })
+      }
+      await job.run(context, isRepeated)
       return undefined
     } catch (error) {
       return { error }

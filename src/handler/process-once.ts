@@ -166,8 +166,10 @@ export async function processOnce<Result>(
   const leaseMs = inRange('leaseSeconds', options.leaseSeconds, RANGES.leaseSeconds) * 1000
   const lease = clock.now() + leaseMs
   const deadline = lease - Math.min(1000, leaseMs / 5)
-  const ran: { result?: Result; error?: unknown } = {}
+  let ran: { result?: Result; error?: unknown } = {}
   const run = async (context: HandlerContext): Promise<void> => {
+    // Under the test kit's `alwaysRetry`, only the last run counts.
+    ran = {}
     try {
       ran.result = checkResult(await fn(context), context.logger, true)
     } catch (error) {

@@ -214,8 +214,8 @@ function withinLease({ clock, leaseMs }: Worker, job: Job): Job {
   if (job.kind !== 'run') return job
   const end = clock.now() + leaseMs
   // Time spent waiting for the rate limit counts against the lease.
-  const run: typeof job.run = (context) =>
-    withinTime(clock, job.rate === undefined ? leaseMs : end - clock.now(), job.run(context), () => {
+  const run: typeof job.run = (context, isRepeated) =>
+    withinTime(clock, job.rate === undefined ? leaseMs : end - clock.now(), job.run(context, isRepeated), () => {
       const late = `the handler has not ended after ${leaseMs / 1000} s`
       context.logger.error(`${late} and may still be running; use ctx.signal, or raise leaseSeconds`, {})
       throw Object.assign(new Error(`${late} (leaseSeconds)`), { name: 'TimeoutError' })

@@ -30,7 +30,8 @@ export type Job = {
 } & (
   | {
       readonly kind: 'run'
-      readonly run: (context: HandlerContext) => Promise<unknown>
+      /** With `isRepeated`, another run may follow, so the handler gets a copy of the event. */
+      readonly run: (context: HandlerContext, isRepeated?: boolean) => Promise<unknown>
       /**
        * The longest allowed chain of events that cause each other. An event at the end of a longer chain becomes a dead
        * letter, which stops infinite loops.
@@ -155,9 +156,10 @@ export function planJob(
   const taker = handlers.find((one) => `${consumer}/${one.name}` === name && one.types.includes(event.type))
   if (taker === undefined) return withoutHandler(name, 'no handler of this name takes this type', 'unknownHandler')
   const { maxAttempts, backoff, onDeadLetter, timeoutSeconds, rateLimit, when } = taker
-  const run = async (common: HandlerContext): Promise<void> => {
+  const run = async (common: HandlerContext, isRepeated = false): Promise<void> => {
     // Give each handler its own copy of a shared event, so that one handler's mutations do not affect the next.
-    const [own, wrappers] = isShared ? [copyEvent(event, decodeAgain), structuredClone(envelope)] : [event, envelope]
+    const [own, wrappers] =
+      isShared || isRepeated ? [copyEvent(event, decodeAgain), structuredClone(envelope)] : [event, envelope]
     const context = { ...common, ...omitUndefined({ envelope: wrappers }) }
     const handle = async () => checkResult(await taker.run(own, context), context.logger)
     if (around === undefined) return handle()

@@ -1,7 +1,7 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import type { SQSClient } from '@aws-sdk/client-sqs'
 import { type Clock, systemClock } from '../../base/clock.ts'
-import { checkOptions, invalidSetting } from '../../base/options.ts'
+import { checkOptions, checkType, invalidSetting } from '../../base/options.ts'
 import type { Event } from '../../event/event.ts'
 import { watchKeysOf } from '../../outbox/transact/local-watch.ts'
 import type { RelayOptions } from '../../relay/run.ts'
@@ -24,6 +24,7 @@ import { withRealTimers } from '../real-time.ts'
 import { createQueue, type LocalQueue, type LocalQueueInfo, type LocalQueueOptions } from '../sqs/local-queue.ts'
 import { type SqsServer, startSqsServer } from '../sqs/sqs-server.ts'
 import { type Source, type WaitOptions, waitUntilIdle } from '../wait.ts'
+import { repeatHandlersOf } from './always-retry.ts'
 import { describeFailingHandlers } from './failing-handlers.ts'
 import { createLocalTime, describeLaggingTimer } from './local-time.ts'
 import { createStarters, type Starters } from './start-parts.ts'
@@ -37,6 +38,12 @@ export type LocalAwsOptions = {
    * such as `SHOP_TABLE`.
    */
   readonly tables?: AppTables
+  /**
+   * Runs each handler at least twice for each event, so that a test fails if a retry does harm. The first `ctx.commit`
+   * rejects with `TRANSACTION_BUSY`, and the handler runs again at once, without using up an attempt. It applies to
+   * the consumers, workers, `runHandler` and `processOnce` of this process that use the kit's ledger. Default: false.
+   */
+  readonly alwaysRetry?: boolean
   /**
    * How many times faster than real time the clock runs. Use at most 30, because timeouts shrink by the same factor: on
    * a slow machine, requests to DynamoDB and SQS could exceed the relay's scaled 5-second timeout. Default: 1.
@@ -130,6 +137,7 @@ export type LocalAws = AsyncDisposable &
 
 const OPTIONS = {
   tables: true,
+  alwaysRetry: true,
   speed: true,
   dynamoEndpoint: true,
   onFunctionError: true,
@@ -155,6 +163,7 @@ const OPTIONS = {
  */
 export async function startLocalAws(options: LocalAwsOptions = {}): Promise<LocalAws> {
   checkOptions('startLocalAws', options, OPTIONS)
+  checkType('alwaysRetry', options.alwaysRetry, 'boolean')
   const scale = { speed: options.speed ?? 1, origin: systemClock.now() }
   const clock = skippingClock(withRealTimers(scaledClock(scale), scale.speed))
   const engine = await startDynamoEngine(options.dynamoEndpoint)
@@ -237,9 +246,11 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
   })
   const profile = createEmptyProfile()
   const unwatchKeys = watchKeysOf(tables.outboxTable)
+  const stopRepeating = options.alwaysRetry ? repeatHandlersOf(tables.ledgerTable) : undefined
   const stop = async (): Promise<void> => {
     profile.remove()
     unwatchKeys()
+    stopRepeating?.()
     await Promise.all(sources.splice(0).map((source) => source.stop()))
     if (engine.external) await deleteTables(dynamo, ownTables)
     connection.close()

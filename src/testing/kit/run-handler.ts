@@ -105,6 +105,8 @@ export async function runOneHandler(
   const limitMs = (handler.timeoutSeconds ?? 0) * 1000
   const thrown: unknown[] = []
   const around: Around = async (_event, { signal }, next) => {
+    // With `alwaysRetry`, only the last run counts.
+    thrown.length = 0
     const ended = new AbortController()
     if (limitMs > 0) skipToLimit(clock, limitMs, hangsAfterMs, ended.signal).catch(() => {})
     const timedOut = (): void => void (limitMs > 0 && thrown.push(signal.reason))
