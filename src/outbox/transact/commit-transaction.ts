@@ -19,6 +19,7 @@ import { type Numbering, numberingAfter } from '../number-events.ts'
 import { type Findings, NOTHING_FOUND, planAttempt, type WriteAttempt } from '../plan-attempt.ts'
 import { committed, duplicate } from '../result.ts'
 import { isOwnTimer, readTimers } from '../timers.ts'
+import { watchUpdates } from './local-watch.ts'
 
 /** Commits one transaction, and retries it after a conflict, throttling or a lost response. */
 export async function commitTransaction(deps: CommitDeps, request: CommitRequest): Promise<CommitOutcome> {
@@ -26,6 +27,7 @@ export async function commitTransaction(deps: CommitDeps, request: CommitRequest
   if (call === undefined)
     return { status: 'conflict', reason: 'Two events have the same key, but another type, group or data' }
   checkBeforeReads(call)
+  watchUpdates(call.request.writes)
   const names = contendedBy(call)
   if (deps.outbox === undefined || names.length === 0) return await sendCall(deps, call)
   return deps.outbox.inOrder(names, request.deadline, (rejoin) => sendCall(deps, call, rejoin))

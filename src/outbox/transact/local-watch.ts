@@ -2,20 +2,25 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { inspect } from 'node:util'
 import { systemClock } from '../../base/clock.ts'
 import { isLocal } from '../../deployment/settings.ts'
-import { sha256 } from '../../event/event.ts'
 import type { CommitOutcome, CommitRequest } from '../commit.ts'
+import { describeInvalidUpdate } from './invalid-updates.ts'
+import { areSameWrites, type Fingerprint, fingerprintOf } from './same-writes.ts'
 
-/* Lets `dev` and the test kit warn about calls of `transact` that succeed, but are probably mistakes. */
+/* Lets `dev` and the test kit warn about transactions that succeed, but are probably mistakes. */
 
 type OnTransact = (types: readonly string[]) => void
 
-/** A retry can stamp its items with a new time, so the second hash leaves out the time of the call. */
-type Hashes = { readonly exact: string; readonly timeless: string }
+type KeyWatch = {
+  /** By the id of an event with a key: the writes of the first call with that event. */
+  readonly firstWrites: Map<string, Fingerprint>
+  readonly warnedTypes: Set<string>
+}
 
 type TableWatch = {
-  /** By the id of an event with a key: the writes of the first call with that event. */
-  readonly writes: Map<string, Hashes>
-  hasWarned: boolean
+  /** Only older copies of this package use it, and they fail without it. */
+  readonly writes: Map<string, unknown>
+  /** Added on first use, because an older copy may have created this object. */
+  keys?: KeyWatch
 }
 
 type OnRepeatable = (tableName: string) => void
@@ -25,6 +30,8 @@ type Watches = {
   readonly scope: AsyncLocalStorage<OnTransact>
   /** Added on first use, because an older copy of this package may have created this object. */
   handlers?: { readonly scope: AsyncLocalStorage<OnRepeatable>; readonly warnings: Set<string> }
+  /** Also added on first use. */
+  updateWarnings?: Set<string>
 }
 
 /** The state is global, because an app and the test kit can load different copies of this package. */
@@ -37,6 +44,8 @@ function watches(): Watches {
   shared[WATCHES] ??= { tables: new Map(), scope: new AsyncLocalStorage() }
   return shared[WATCHES]
 }
+
+const isWatched = (): boolean => isLocal() || Boolean(shared[WATCHES]?.tables.size)
 
 /** Tells `onTransact` the event types of each `transact` that `work` calls, directly or indirectly, until it ends. */
 export function watchCallsIn<Result>(work: () => Promise<Result>, onTransact: OnTransact | undefined): Promise<Result> {
@@ -52,7 +61,7 @@ export function watchHandler<Result>(
   run: () => Promise<Result>,
   onRepeatable: OnRepeatable | undefined,
 ): () => Promise<Result> {
-  if (!isLocal() && !shared[WATCHES]?.tables.size) return run
+  if (!isWatched()) return run
   const local = watches()
   local.handlers ??= { scope: new AsyncLocalStorage(), warnings: new Set() }
   const { scope, warnings } = local.handlers
@@ -78,8 +87,20 @@ function listenDuring<Result, Value>(
 
 /** Watches the keys that this process writes to an outbox table, until the returned function is called. */
 export function watchKeysOf(tableName: string): () => void {
-  watches().tables.set(tableName, { writes: new Map(), hasWarned: false })
+  watches().tables.set(tableName, { writes: new Map() })
+  watches().updateWarnings?.clear()
   return () => void watches().tables.delete(tableName)
+}
+
+/** Warns of updates that only the emulator accepts, once for each mistake and test kit. It does nothing on AWS. */
+export function watchUpdates(writes: CommitRequest['writes']): void {
+  if (writes.length === 0 || !isWatched()) return
+  const local = watches()
+  local.updateWarnings ??= new Set()
+  for (const warning of writes.flatMap(describeInvalidUpdate)) {
+    if (!local.updateWarnings.has(warning)) console.warn(warning)
+    local.updateWarnings.add(warning)
+  }
 }
 
 type Commit = (request: CommitRequest) => Promise<CommitOutcome>
@@ -98,36 +119,15 @@ export function withLocalWatch(tableName: string, commit: Commit): Commit {
     // it passes again if the retry makes a new id.
     const addsEvent = events.some((event) => event?.key === undefined && event?.timer === undefined)
     if (addsEvent && (!hasKey || request.onExisting === 'commit')) local.handlers?.scope.getStore()?.(tableName)
-    return table !== undefined && !table.hasWarned && hasKey ? compareWrites(table, request, commit) : commit(request)
+    return table !== undefined && hasKey ? compareWrites(table, request, commit) : commit(request)
   }
 }
 
-const WHOLE = {
-  sorted: true,
-  depth: 100,
-  maxArrayLength: null,
-  maxStringLength: null,
-  customInspect: false,
-} as const
-
-/** A time in ISO format, epoch milliseconds or epoch seconds. */
-const TIME = /\d{4}-\d\d-\d\dT[\d:.]+Z|\b\d{13}\b|\b\d{10}\b/g
-const CURRENT_WITHIN_MS = 30_000
-
-function isCurrent(time: string): boolean {
-  const ms = time.endsWith('Z') ? Date.parse(time) : Number(time.padEnd(13, '0'))
-  return Math.abs(systemClock.now() - ms) < CURRENT_WITHIN_MS
-}
-
-function hashesOf(writes: CommitRequest['writes']): Hashes {
-  const texts = writes.map((write) => inspect(write, WHOLE))
-  const timeless = texts.map((text) => text.replace(TIME, (time) => (isCurrent(time) ? 'now' : time)))
-  return { exact: sha256(texts.sort().join()), timeless: sha256(timeless.sort().join()) }
-}
-
 async function compareWrites(table: TableWatch, request: CommitRequest, commit: Commit): Promise<CommitOutcome> {
+  table.keys ??= { firstWrites: new Map(), warnedTypes: new Set() }
+  const { firstWrites, warnedTypes } = table.keys
   const hasWrites = request.writes.length > 0
-  const hashes = hashesOf(request.writes)
+  const writes = fingerprintOf(request.writes, systemClock.now())
   const types = request.events.map((event) => (event?.key === undefined ? undefined : event.type))
   const outcome = await commit(request)
   if (outcome.status !== 'committed' && outcome.status !== 'duplicate') return outcome
@@ -136,15 +136,15 @@ async function compareWrites(table: TableWatch, request: CommitRequest, commit: 
     const type = types[n]
     // The inserting call compares too, because the response to a concurrent duplicate can arrive first.
     if (id === undefined || type === undefined || !(inserted || hasSkippedWrites)) continue
-    const earlier = table.writes.get(id) ?? hashes
-    table.writes.set(id, earlier)
-    if (earlier.exact === hashes.exact || earlier.timeless === hashes.timeless || table.hasWarned) continue
-    table.hasWarned = true
+    const earlier = firstWrites.get(id) ?? writes
+    firstWrites.set(id, earlier)
+    if (warnedTypes.has(type) || areSameWrites(earlier, writes)) continue
+    warnedTypes.add(type)
     console.warn(skippedWrites(type))
   }
-  for (const oldest of table.writes.keys()) {
-    if (table.writes.size <= MAX_KEYS) break
-    table.writes.delete(oldest)
+  for (const oldest of firstWrites.keys()) {
+    if (firstWrites.size <= MAX_KEYS) break
+    firstWrites.delete(oldest)
   }
   return outcome
 }

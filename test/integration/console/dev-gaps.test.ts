@@ -75,7 +75,7 @@ it('`dev` warns once about each mistake that would only show up in AWS', async (
   ])
 })
 
-it('`dev` warns of a dropped response, of transact in a handler, and of writes that a key has skipped', async () => {
+it('`dev` warns of a dropped response, of transact in a handler, of an invalid update, and of writes that a key has skipped', async () => {
   const folder = mkdtempSync(join(inject('testFiles'), 'dev-'))
   const file = join(folder, 'loans.mjs')
   const app = join(folder, 'app.mjs')
@@ -86,7 +86,8 @@ it('`dev` warns of a dropped response, of transact in a handler, and of writes t
     file,
     `import { createConsumer, on } from ${source('consumer/index.ts')}
     ${producer}
-    const handlers = [on('asked', 'lend', async () => { await publish('lent') }), on('lent', 'mail', () => {})]
+    const Update = { TableName: 'loans', Key: { id: '2' }, UpdateExpression: 'REMOVE a, a' }
+    const handlers = [on('asked', 'lend', async () => { await publish('lent') }), on('lent', 'mail', (_, ctx) => ctx.commit([{ Update }]))]
     const consumer = createConsumer({ name: 'loans', handlers })
     export const handler = async (event, context) => { await consumer(event, context) }`,
   )
@@ -116,8 +117,10 @@ it('`dev` warns of a dropped response, of transact in a handler, and of writes t
   const warned = await waitFor(() => (existsSync(appLog) && readFileSync(appLog, 'utf8')) || undefined)
   expect(gapsIn([printed, warned]).sort()).toEqual([
     expect.stringContaining('A handler of loans calls `transact`'),
+    expect.stringContaining("An Update of the table 'loans' changes the overlapping paths"),
     expect.stringContaining('The function of loans does not return'),
     expect.stringContaining('but different writes'),
     expect.stringMatching(/^loans\/\w+ writes an event without a `key`/),
+    expect.stringContaining("loans/mail commits to the table 'loans'"),
   ])
 })

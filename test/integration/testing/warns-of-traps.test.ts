@@ -251,6 +251,50 @@ describe('calls with the same key and different writes', () => {
     expect(said()).toEqual(SKIPPED)
   })
 
+  const DAY = 86_400_000
+  const seconds = (ms: number) => Math.floor(ms / 1000)
+  it.each<[string, boolean, (now: number, call: number) => object]>([
+    ['a TTL', false, (now) => ({ ttl: seconds(now + 30 * DAY) })],
+    ['a TTL with a fraction', false, (now) => ({ ttl: (now + DAY) / 1000 })],
+    ['a deadline in ten years', false, (now) => ({ until: new Date(now + 3652 * DAY).toISOString() })],
+    ['a TTL beside fixed times', false, (now) => ({ ttl: now + DAY, born: 1e12, ends: '2031-01-01T00:00:00Z' })],
+    ['a TTL and an amount', true, (now, call) => ({ ttl: now + DAY, amount: call })],
+    ['a deadline that is 31 seconds longer', true, (now, call) => ({ until: now + DAY + call * 31_000 })],
+    ['a number that would be a time in eleven years', true, (now) => ({ account: seconds(now + 4020 * DAY) })],
+    ['a number that would be a past time', true, (now) => ({ account: seconds(now - DAY) })],
+  ])('get a warning if they differ in %s: %s', async (_, warns, attributes) => {
+    const { said } = await start()
+    const first = Date.now()
+    const now = vi.spyOn(Date, 'now')
+    for (const call of [0, 1]) {
+      now.mockReturnValue(first + call * 120_007)
+      const writes = [put({ id: '1', ...attributes(Date.now(), call) })]
+      await createOutbox().transact({ writes, events: [event('changed', 'k')] })
+    }
+    now.mockRestore()
+    expect(said()).toEqual(warns ? SKIPPED : [])
+  })
+
+  const writeTwice = async (type: string): Promise<void> => {
+    for (const v of [1, 2])
+      await createOutbox().transact({ writes: [put({ id: '1', v })], events: [event(type, type)] })
+  }
+
+  it('get a warning for each event type', async () => {
+    const { said } = await start()
+    for (const type of ['changed', 'deposited', 'changed']) await writeTwice(type)
+    expect(said()).toEqual([...SKIPPED, expect.stringContaining("'deposited', but different writes")])
+  })
+
+  it('get the warning if an older copy of the package has created the watch', async () => {
+    const { aws, said } = await start()
+    const { tables } = Reflect.get(globalThis, Symbol.for('dynamodb-outbox.local-watches'))
+    expect(tables.get(aws.outboxTable).writes).toBeInstanceOf(Map)
+    tables.set(aws.outboxTable, { writes: new Map(), hasWarned: true })
+    await writeTwice('changed')
+    expect(said()).toEqual(SKIPPED)
+  })
+
   it("get the warning without the kit's variables, if they run at once and differ in one late byte", async () => {
     const { aws, said } = await start({ setsVariables: false })
     const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })
