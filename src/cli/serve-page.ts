@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process'
 import type { Command } from 'commander'
 import { currentLimits } from './client-settings.ts'
 import { type Io, usageError } from './io.ts'
-import { exact, printReport, type Report } from './report.ts'
+import { exact, printReport, printToStderr, type Report } from './report.ts'
 
 /** The folder with the console's static files, which the build puts next to the CLI. */
 export const PAGE = new URL('./console/', import.meta.url)
@@ -27,12 +27,19 @@ export function refusePort(error: unknown): never {
 }
 
 type Running = { readonly url: (path?: string) => string; readonly stop: () => Promise<void> }
-type Shown = { readonly io: Io; readonly options: ServeFlags; readonly path: string }
+type Shown = {
+  readonly io: Io
+  readonly options: ServeFlags
+  readonly path: string
+  /** Printed on stderr, after the URL. */
+  readonly remark?: string | undefined
+}
 
-export async function untilInterrupted({ url, stop }: Running, { io, options, path }: Shown): Promise<Report> {
+export async function untilInterrupted({ url, stop }: Running, { io, options, path, remark }: Shown): Promise<Report> {
   currentLimits()?.keepWaiting()
   const address = url(path)
   printReport(io, { json: { url: address }, text: exact(`${address}\nPress Ctrl-C to stop.`), ok: true }, options)
+  if (remark !== undefined) printToStderr(io, exact(remark))
   if (options.open && io.isTerminal) openBrowser(address)
   if (!io.signal.aborted) await new Promise((resolve) => io.signal.addEventListener('abort', resolve, { once: true }))
   await stop()

@@ -188,9 +188,10 @@ function addVerify(app: Hono, { dev }: ConsoleOptions, runs: VerifyRuns): void {
     act(action, (request: VerifyAct) => runs.act(action, { ...request, by }))
 }
 
-function addActions(app: Hono, system: OutboxSystem, { send, retry }: DevTools): void {
+function addActions(app: Hono, system: OutboxSystem, { send, sendNow, retry }: DevTools): void {
   const act = actionsOf(app)
   act('send', send)
+  act('send-now', ({ id }: { readonly id: string }) => sendNow(id))
   act('retry', ({ id }: { readonly id: string }) => retry(id))
   act('redrive', async (choice: Omit<RedriveOptions, 'by'>) => {
     let overtaken = 0

@@ -51,7 +51,8 @@ export function devCommand(io: Io): Command {
     const { startDev } = await import('../../console/dev/start-dev.ts')
     const running = await startDev(settings).catch(refusePort).catch(refuseExistingTable)
     printToStderr(io, REDIRECTED)
-    return untilInterrupted(running, { io, options, path: '/' })
+    const remark = process.env['DYNAMODB_ENDPOINT'] ? undefined : `dev: DynamoDB runs at ${running.dynamoEndpoint}`
+    return untilInterrupted(running, { io, options, path: '/', remark })
   })
     .usage('[options] <file...> [-- command...]')
     .argument('<file>', 'one or more modules. Each exports the Lambda handler of a consumer')

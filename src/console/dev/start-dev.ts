@@ -2,6 +2,7 @@ import { parse, resolve } from 'node:path'
 import { systemClock } from '../../base/clock.ts'
 import { CONSUMERS_VARIABLE } from '../../deployment/settings.ts'
 import { readDeadLetter } from '../../ops/stored-messages/read-copy.ts'
+import { checkSystem } from '../../ops/system.ts'
 import { createOutbox } from '../../outbox/transact/create-outbox.ts'
 import { createTables } from '../../table/dynamo-create-tables.ts'
 import type { AppTables } from '../../testing/dynamodb/app-tables.ts'
@@ -14,6 +15,7 @@ import { type RunningConsole, serveConsole } from '../serve.ts'
 import { createAppQueues } from './app-queues.ts'
 import { type DevConsumer, startDevConsumer } from './dev-consumer.ts'
 import { withHint } from './hints.ts'
+import { sendNow } from './send-now.ts'
 import { startApp } from './start-app.ts'
 import { createTerminal } from './terminal.ts'
 import { watchSources } from './watch-sources.ts'
@@ -39,6 +41,8 @@ type DevOptions = Pick<ConsoleOptions, 'explain' | 'page'> & {
   readonly signal?: AbortSignal
 }
 
+type RunningDev = Pick<RunningConsole, 'url' | 'stop'> & { readonly dynamoEndpoint: string }
+
 const LOAD_MS = 10_000
 const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
 
@@ -46,7 +50,7 @@ const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
  * Starts everything that `dev` runs on this machine: the DynamoDB and SQS emulators, the relay, the sweeper, the user's
  * consumers and the console. Throws `ENGINE_MISSING` if no DynamoDB emulator is installed.
  */
-export async function startDev(options: DevOptions): Promise<Pick<RunningConsole, 'url' | 'stop'>> {
+export async function startDev(options: DevOptions): Promise<RunningDev> {
   const { files, tables, queues = [], port, command, explain, page, signal } = options
   const ending: (() => unknown)[] = []
   const terminal = createTerminal(systemClock, options.print, options.isTerminal === true)
@@ -113,7 +117,7 @@ export async function startDev(options: DevOptions): Promise<Pick<RunningConsole
       await waitAtMost(loaded, aws.clock, signal)
       if (!signal?.aborted) ending.push(startApp(command, appEnvironment(consumers), aws.clock, print))
     }
-    return { url: console.url, stop }
+    return { url: console.url, dynamoEndpoint: aws.address.dynamoEndpoint, stop }
   } catch (error) {
     await stop()
     throw error
@@ -169,14 +173,17 @@ function consoleOf(
   consumers: readonly DevConsumer[],
 ): Pick<ConsoleOptions, 'system' | 'dev'> {
   const outbox = createOutbox({ client: dynamo, tableName: outboxTable })
+  const system = { dynamo, sqs, clock, outboxTable, consumers: consumers.map(({ resources }) => resources) }
+  const relay = { client: dynamo, tableName: outboxTable, routes: router.routes(), clock, logger: QUIET }
   return {
-    system: { dynamo, sqs, clock, outboxTable, consumers: consumers.map(({ resources }) => resources) },
+    system,
     dev: {
       files: () => consumers.map(({ describe }) => describe()),
       runs: (id) => consumers.flatMap(({ runs }) => runs(id)).sort((a, b) => b.at - a.at),
       unhandled: () =>
         router.unhandled().map(({ body, type = '' }) => ({ id: readDeadLetter({ Body: body }).id, type })),
       send: (event) => outbox.transact({ events: [event] }),
+      sendNow: (id) => sendNow(checkSystem('dev', system), relay, id),
       retry: async (id) => void (await Promise.all(consumers.map(({ retry }) => retry(id)))),
     },
   }

@@ -56,6 +56,8 @@ export type DevTools = {
   /** Returns the events that were not delivered, because no consumer subscribes to their type. */
   readonly unhandled: () => readonly { readonly id: string; readonly type: string }[]
   readonly send: (event: NewEvent) => Promise<CommitResult>
+  /** Sends a scheduled event immediately. `id` is that of its outbox row. */
+  readonly sendNow: (id: string) => Promise<void>
   /** Runs a retrying or waiting event immediately, skipping the rest of its delay. */
   readonly retry: (id: string) => Promise<void>
 }
@@ -70,6 +72,8 @@ export type EventLine = Names & {
    * outbox row.
    */
   readonly stateName: string
+  /** Shown instead of "not started" if other handlers have handled the event, such as "2 of 3 handled". */
+  readonly progress?: string
   readonly created?: number
   /** When a scheduled event is sent. */
   readonly due?: number

@@ -146,6 +146,12 @@ export function worstOf<Entry extends { readonly stateName: string }>(entries: r
   return WORST_NAMES.flatMap((worst) => entries.filter(({ stateName }) => stateName === worst))[0] ?? entries[0]
 }
 
+/** Describes an event that some handlers have handled, and others have not started. Otherwise returns undefined. */
+export function progressOf(stateName: string, handlers: readonly Pick<States, 'stateName'>[]): string | undefined {
+  const handled = handlers.filter((one) => one.stateName === 'handled').length
+  return stateName === 'not started' && handled > 0 ? `${handled} of ${handlers.length} handled` : undefined
+}
+
 export function isFailed(stateName: string): boolean {
   return stateName === 'dead' || stateName === 'retrying'
 }

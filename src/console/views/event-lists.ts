@@ -1,10 +1,11 @@
 import { isOutboxError } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
 import { decodeBody } from '../../event/codec.ts'
-import type { Event } from '../../event/event.ts'
+import type { Event, EventKey } from '../../event/event.ts'
 import { listDeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
 import { describeInChain } from '../../ops/find/chain.ts'
-import { type FoundEvent, findRow, readKnown } from '../../ops/find/find-event.ts'
+import { findTimer } from '../../ops/find/dynamo-timer.ts'
+import { type EventRef, type FoundEvent, findRow, readKnown } from '../../ops/find/find-event.ts'
 import { spellingsOf } from '../../ops/find/pasted-id.ts'
 import { failedBeforeTurn } from '../../ops/limit-words.ts'
 import type { RowSummary } from '../../ops/row-summary.ts'
@@ -16,7 +17,7 @@ import { type Names, namesOf } from '../../ops/stored-messages/dead-item.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { readProgress } from '../../ops/wiring/owed.ts'
 import type { Answers, DevTools, EventLine, EventList } from './api.ts'
-import { isFailed, worstOf } from './describe-state.ts'
+import { isFailed, progressOf, worstOf } from './describe-state.ts'
 import { storyOf } from './event-story.ts'
 import { countKinds } from './fold.ts'
 import { lineOf, localLines, readLocalTables } from './local-events.ts'
@@ -34,7 +35,7 @@ const MAX_SEARCHED = 1000
  * first. In a deployed system, only unfinished events are searched this way.
  *
  * If nothing matches, `text` is looked up directly: as a full event id, as an event key, or as a source and a key with
- * a space between them.
+ * a space between them. Last, it is tried as a timer's whole name, with or without its source.
  */
 export async function findEvents(system: CheckedSystem, text: string, dev: DevTools | undefined): Promise<EventList> {
   const { events, ...searched } = await (dev === undefined ? listOpenEvents(system) : listLocalEvents(system, dev))
@@ -46,6 +47,7 @@ export async function findEvents(system: CheckedSystem, text: string, dev: DevTo
   }
   let found = await search(text)
   for (const spelling of spellingsOf(text).slice(1)) if (found.length === 0) found = await search(spelling)
+  for (const spelling of spellingsOf(text)) if (found.length === 0) found = await findByTimer(system, spelling, events)
   const more = searched.more || found.length > MAX_LINES
   return { ...searched, events: found.slice(0, MAX_LINES), more, isCut: searched.more, kinds: countKinds(found) }
 }
@@ -121,21 +123,46 @@ async function listOpenEvents(system: CheckedSystem): Promise<EventList> {
  */
 const SOURCE_WORDS = 4
 
-async function findByName(system: CheckedSystem, text: string, known: readonly Names[]): Promise<readonly EventLine[]> {
+/** Reads `text` as a name in each source of the `known` events, and as a source and a name. */
+function readingsOf(text: string, known: readonly Names[]): readonly EventKey[] {
   const words = text.split(' ')
-  const refs = [
+  return [
     ...Array.from(new Set(known.flatMap(({ source }) => source ?? [])), (source) => ({ source, key: text })),
     ...words
       .slice(1, SOURCE_WORDS + 1)
       .map((_, n) => ({ source: words.slice(0, n + 1).join(' '), key: words.slice(n + 1).join(' ') })),
   ]
-  const byId = await readKnown(system, text)
-  if (byId.ledgerEntries.length > 0) return [await describeFound(system, byId)]
-  const rows = await Promise.all(refs.map((ref) => findRow(system, ref, {}).catch(ignoreWrongName)))
-  const found = rows.filter((row) => row !== undefined)
-  return Promise.all(
-    found.map(async (row) => describeFound(system, { ...(await readKnown(system, row.summary.id)), row })),
-  )
+}
+
+async function findByName(system: CheckedSystem, text: string, known: readonly Names[]): Promise<readonly EventLine[]> {
+  const byId = await readReferenced(system, { id: text })
+  const found = byId ? [byId] : await Promise.all(readingsOf(text, known).map((ref) => readReferenced(system, ref)))
+  return Promise.all(found.filter((event) => event !== undefined).map((event) => describeFound(system, event)))
+}
+
+/** Finds the event that a timer has scheduled last. */
+async function findByTimer(
+  system: CheckedSystem,
+  text: string,
+  known: readonly Names[],
+): Promise<readonly EventLine[]> {
+  const find = async ({ source, key: timer }: EventKey): Promise<readonly EventLine[]> => {
+    const ref = await findTimer(system, { source, timer }).catch(ignoreWrongName)
+    if (ref === undefined || ref === 'expired') return []
+    const event = await readReferenced(system, ref)
+    return event === undefined ? [] : [{ ...(await describeFound(system, event)), timer }]
+  }
+  return (await Promise.all(readingsOf(text, known).map(find))).flat()
+}
+
+/** Reads an event by primary keys alone. Unlike `findEvent`, it never scans a table or a DLQ. */
+async function readReferenced(system: CheckedSystem, ref: EventRef): Promise<FoundEvent | undefined> {
+  if ('id' in ref) {
+    const event = await readKnown(system, ref.id)
+    return event.ledgerEntries.length > 0 ? event : undefined
+  }
+  const row = await findRow(system, ref, {}).catch(ignoreWrongName)
+  return row && { ...(await readKnown(system, row.summary.id)), row }
 }
 
 /** Gives an event the state that its timeline shows. */
@@ -143,8 +170,9 @@ async function describeFound(system: CheckedSystem, event: FoundEvent): Promise<
   const { id, row, names } = event
   const line = { ...(row ? lineOf(row.summary) : { state: 'relayed' as const }), ...namesOf(names), id }
   if (row?.summary.state === 'dead') return { ...line, stateName: 'dead' }
-  const { stateName } = storyOf(describeInChain({ id, depth: 0 }, event, await readProgress(system)), [], undefined)
-  return { ...line, stateName }
+  const described = describeInChain({ id, depth: 0 }, event, await readProgress(system))
+  const { stateName, handlers } = storyOf(described, [], undefined)
+  return { ...line, stateName, ...omitUndefined({ progress: progressOf(stateName, handlers) }) }
 }
 
 /** Treats search text that is not a valid source or key as "no match". Rethrows other errors. */

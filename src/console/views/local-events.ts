@@ -9,7 +9,7 @@ import { scanLedger } from '../../ops/store/open-lists.ts'
 import { scanTable } from '../../ops/store/scan.ts'
 import { type CheckedSystem, ledgers } from '../../ops/system.ts'
 import type { DevTools, EventLine } from './api.ts'
-import { describeState, failureOf, statesOf, worstState } from './describe-state.ts'
+import { describeState, failureOf, progressOf, statesOf, worstState } from './describe-state.ts'
 import { awaitedHandlers, UNHANDLED } from './event-story.ts'
 
 /** The contents of the local outbox and ledger tables of `dev`. */
@@ -74,6 +74,8 @@ export function lineOf(summary: RowSummary): EventLine {
   return { id, state, stateName: nameInOutbox(summary), ...facts }
 }
 
+const AWAITED = { ...statesOf('not started'), state: 'running' } as const
+
 /**
  * Builds the console's event list under `dev`: one line per outbox row, with the most severe state among the event's
  * handlers.
@@ -86,11 +88,17 @@ export function localLines({ rows, ledgerRows }: LocalTables, dev: DevTools): re
     const own = ledgerEntries.get(row.id) ?? []
     const line = lineOf(row)
     const results = own.map((one) => describeState(one))
-    const isAwaited = awaitedHandlers(files, row.type, own).length > 0
-    const awaited = isAwaited && own.length > 0 ? [{ ...statesOf('not started'), state: 'running' as const }] : []
-    const worst = unhandled.has(row.id) ? UNHANDLED : worstState([...results, ...awaited])
+    const awaited = awaitedHandlers(files, row.type, own).map(() => AWAITED)
+    const isAwaited = awaited.length > 0
+    const handlers = own.length > 0 ? [...results, ...awaited] : []
+    const worst = unhandled.has(row.id) ? UNHANDLED : worstState(handlers)
     const stateName = worst?.stateName ?? (isAwaited && line.stateName === 'relayed' ? 'not started' : line.stateName)
     const failure = failureOf(results, stateName)
-    return { ...line, stateName, ...omitUndefined({ handled: worst?.state, key: own[0]?.event?.key, failure }) }
+    const progress = progressOf(stateName, handlers)
+    return {
+      ...line,
+      stateName,
+      ...omitUndefined({ handled: worst?.state, key: own[0]?.event?.key, failure, progress }),
+    }
   })
 }

@@ -13,6 +13,7 @@ import { showOddText } from './odd-text.ts'
 import { fixOneConsumer } from './one-consumer.ts'
 import { findOneCustomer } from './one-customer.ts'
 import { foldRepeats } from './repeats.ts'
+import { closeTwoMonths } from './send-now.ts'
 import { keepRows } from './steady-rows.ts'
 import { followOneOrder } from './three-services.ts'
 
@@ -24,7 +25,16 @@ import { followOneOrder } from './three-services.ts'
 
 const BROWSER = process.env['CHROMIUM'] ?? '/usr/bin/chromium'
 const MAX_PAGE_BYTES = 40_000
-const SCENES = [followOneOrder, fixOneConsumer, showOddText, showManyConsumers, findOneCustomer, foldRepeats, keepRows]
+const SCENES = [
+  followOneOrder,
+  fixOneConsumer,
+  showOddText,
+  showManyConsumers,
+  findOneCustomer,
+  foldRepeats,
+  keepRows,
+  closeTwoMonths,
+]
 
 async function play(browser: Browser, scene: (page: Page, folder: string) => Promise<void>): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), 'shop-'))

@@ -72,6 +72,7 @@ it.each([
   ['a wrong token', { authorization: 'Bearer x' }, 401],
 ])('the console rejects a POST request with %s', async (_, headers, status) => {
   expect(await ask('/api/send', { body: EVENT, headers })).toMatchObject({ status })
+  expect(await ask('/api/send-now', { body: { id: '1' }, headers })).toMatchObject({ status })
   expect((await ask('/api/events')).body.events).toEqual([])
 })
 
@@ -95,7 +96,7 @@ it.each([
 it('the console is read-only for a deployed system', async () => {
   const to = consoles.deployed
   expect(await ask('/api/status', { to })).toMatchObject({ status: 200, body: { pending: { count: 0 } } })
-  for (const action of ['send', 'retry', 'redrive', 'discard'])
+  for (const action of ['send', 'send-now', 'retry', 'redrive', 'discard'])
     expect(await ask(`/api/${action}`, { to, body: { select: { all: true } } })).toMatchObject({ status: 404 })
 })
 

@@ -2,7 +2,9 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { DynamoDBClient, ListTablesCommand } from '@aws-sdk/client-dynamodb'
 import { expect, inject, it, onTestFinished } from 'vitest'
+import { startDynamoEngine } from '../../../src/testing/dynamodb/dynamo-engine.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 
@@ -70,6 +72,37 @@ it('`dev` runs an app that uses worker threads, child processes, its own SQS que
   expect(err).toContain('.env.local: the $ references in MAIL are not expanded')
   expect(err).toContain('only DynamoDB and SQS run on this machine')
   expect(err.replace(/\s+/g, ' ')).toContain('dummy credentials that replace those of your shell and env files')
+})
+
+/** Starts `dev`, and waits for the console's URL. */
+async function startPlain(DYNAMODB_ENDPOINT: string) {
+  const argv = [source('cli/bin.ts'), 'dev', source('base/pool.ts'), '--port', '0', '--table', 'shop=pk']
+  const cwd = await mkdtemp(join(inject('testFiles'), 'dev-'))
+  const dev = spawn(process.execPath, argv, { cwd, env: { ...process.env, DYNAMODB_ENDPOINT } })
+  const closed = once(dev, 'close')
+  const stop = async () => void (dev.kill() && (await closed))
+  onTestFinished(stop)
+  const said = { out: '', err: '' }
+  dev.stdout.on('data', (text) => (said.out += text))
+  dev.stderr.on('data', (text) => (said.err += text))
+  await waitFor(() => said.out.includes('Ctrl-C'), { timeoutMs: 100_000, describe: () => said.err })
+  return { said, stop }
+}
+
+it('`dev` prints the endpoint of its database, which takes any credentials and Region', async () => {
+  const { said } = await startPlain('')
+  const endpoint = await waitFor(() => /DynamoDB runs at (http:\/\/127\.0\.0\.1:\d+)\n/.exec(said.err)?.[1])
+  const credentials = { accessKeyId: 'other', secretAccessKey: 'other' }
+  const client = new DynamoDBClient({ endpoint, region: 'eu-west-1', credentials })
+  expect((await client.send(new ListTablesCommand())).TableNames).toContain('shop')
+})
+
+it('`dev` does not print an endpoint that the user has supplied', async () => {
+  const engine = await startDynamoEngine('')
+  onTestFinished(engine.stop)
+  const { said, stop } = await startPlain(engine.endpoint)
+  await stop()
+  expect(said.err).not.toContain(engine.endpoint)
 })
 
 it.each([

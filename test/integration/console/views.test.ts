@@ -23,6 +23,8 @@ it.each([
   ['a dead letter by its type', 'ORDER.PAID', 'order.paid'],
   ['a dead letter that came from another system', 'parcel', 'parcel.lost'],
   ['a handled event by a source and key that contain spaces', 'Web Shop order 17', 'order.placed'],
+  ['a timer by its whole name', 'unpaid/17', 'order.unpaid'],
+  ['a timer by its source and name', 'shop unpaid/17', 'order.unpaid'],
   ['a handled event by its id', id, 'order.placed'],
 ])("the console's search finds %s", async (_, text, type) => {
   const { events } = await findEvents(system, text, undefined)
@@ -40,6 +42,24 @@ it("an event's timeline shows the error and stack trace of a dead-lettered follo
       handlers: [{ steps: [{ failure: 'Error: The truck is full', stack }] }],
     },
   ])
+})
+
+it.each([
+  ["a part of a timer's name", 'unpaid/1'],
+  ['text that is too long for a name', 'x'.repeat(600)],
+])("the console's search finds nothing for %s", async (_, text) => {
+  expect((await findEvents(system, text, undefined)).events).toEqual([])
+})
+
+it.each([
+  [['audit'], 'not started', '2 of 3 handled'],
+  [['audit', 'count'], 'not started', '2 of 4 handled'],
+  [[], 'handled', undefined],
+])('the list of `dev` counts the handlers of an event that %j have not started', async (names, stateName, progress) => {
+  const outline = { name: 'reports', handlers: names.map((name) => ({ name, types: ['order.placed'] })) }
+  const { events } = await findEvents(system, id, { files: () => [{ outline }], unhandled: () => [] } as never)
+  expect(events[0]?.progress).toBe(progress)
+  expect(events[0]?.stateName).toBe(stateName)
 })
 
 it('the console lists timers with their names', async () => {

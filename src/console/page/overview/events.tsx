@@ -78,8 +78,8 @@ function Found({ find }: { readonly find: string }) {
         columns={{
           Type: EventLink,
           Source: ({ source }) => source,
-          Key: nameOf,
-          State: ({ stateName }) => <State name={stateName} />,
+          Key: (event) => event.timer ?? nameOf(event),
+          State: ({ stateName, progress }) => <State name={stateName} text={progress} />,
           [isDev ? 'Created' : 'Since']: ({ created }) => <Time at={created} />,
         }}
       />

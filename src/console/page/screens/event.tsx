@@ -23,7 +23,7 @@ import {
   Unchecked,
   useAbout,
 } from '../parts.tsx'
-import { useAnswer } from '../server.ts'
+import { act, useAnswer } from '../server.ts'
 import { Timeline } from '../timeline.tsx'
 
 export function EventScreen() {
@@ -55,6 +55,7 @@ function EventOf() {
     return again()
   }
   const event = data.value
+  const sendNow = (): Promise<void> => act('send-now', { id: event?.row?.id }).then(again)
   const earlier = (event?.summary ?? event?.chain)?.earlier
   return (
     <>
@@ -63,6 +64,7 @@ function EventOf() {
           <Name text={event?.event?.type ?? event?.row?.type ?? 'Event'} /> {event && <ChainState event={event} />}
         </h1>
         {!isDev && <ActionButton run={refresh}>Refresh</ActionButton>}
+        {isDev && event?.row?.state === 'waiting' && <ActionButton run={sendNow}>Send now</ActionButton>}
       </div>
       <Failure text={error.value} />
       {event === undefined && error.value === undefined && <p class="empty">Loading …</p>}

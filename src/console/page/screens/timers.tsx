@@ -1,10 +1,18 @@
+import { useLocation } from 'preact-iso/router'
 import { time } from '../../../ops/words.ts'
-import { EventLink, Failure, nameOf, Table, Time, useAbout } from '../parts.tsx'
-import { useAnswer } from '../server.ts'
+import type { EventLine } from '../../views/api.ts'
+import { ActionButton, EventLink, eventAddress, Failure, nameOf, Table, Time, useAbout } from '../parts.tsx'
+import { act, useAnswer } from '../server.ts'
 
 export function TimersScreen() {
   const { isDev } = useAbout()
   const { data, error } = useAnswer('timers', { every: isDev ? 1500 : 30_000 })
+  const { route } = useLocation()
+  const sendNow = async (id: string): Promise<void> => {
+    await act('send-now', { id })
+    // Leave the list, because the next row moves up, and a second click would send that event too.
+    route(eventAddress(id))
+  }
   return (
     <>
       <h1>Scheduled</h1>
@@ -23,6 +31,9 @@ export function TimersScreen() {
                 {time(due)} <Time at={due} />
               </>
             ),
+            ...(isDev && {
+              Action: ({ id }: EventLine) => <ActionButton run={() => sendNow(id)}>Send now</ActionButton>,
+            }),
           }}
         />
         {data.value?.more && <p class="note">These are the next ones. More events are scheduled after them.</p>}
