@@ -6,13 +6,17 @@ import { readImports } from '../support/tooling/imports.ts'
 const [{ entry }] = build as unknown as readonly [{ readonly entry: Readonly<Record<string, string>> }]
 const imports = Map.groupBy(await readImports(), ({ from }) => from)
 
-/** The packages that a file loads, directly or through other files of the project. */
-function packagesOf(file: string, withTypes = false): readonly string[] {
+/** The files and packages that a file loads, directly or through other files of the project. */
+function loadedBy(file: string, withTypes = false): readonly string[] {
   const loaded = new Set([file])
   for (const one of loaded)
     for (const { to, onlyTypes } of imports.get(one) ?? []) if (withTypes || !onlyTypes) loaded.add(to)
+  return [...loaded]
+}
+
+function packagesOf(file: string, withTypes = false): readonly string[] {
   // The package's own name comes from the examples in comments.
-  const external = [...loaded].filter((name) => !/^node:|^dynamodb-outbox|\.tsx?$/.test(name))
+  const external = loadedBy(file, withTypes).filter((name) => !/^node:|^dynamodb-outbox|\.tsx?$/.test(name))
   return [...new Set(external.map((name) => name.split('/', name.startsWith('@') ? 2 : 1).join('/')))].sort()
 }
 
@@ -48,6 +52,13 @@ it('the test kit imports no type from the clients of SNS and EventBridge', () =>
   expect(
     packagesOf('src/testing/index.ts', true).filter((name) => /client-(sns|eventbridge)/.test(name)),
     'Declare the fields that the kit needs instead',
+  ).toEqual([])
+})
+
+it('the test kit does not load the operations', () => {
+  expect(
+    loadedBy('src/testing/index.ts').filter((name) => name.startsWith('src/ops/')),
+    'Import only types from src/ops',
   ).toEqual([])
 })
 

@@ -97,7 +97,8 @@ export type LocalAws = AsyncDisposable &
     readonly idle: (options?: WaitOptions) => Promise<void>
     /**
      * Skips `ms` milliseconds, a whole number from 0 to ten years. Timers, retries and rate-limited events that become
-     * due on the way run in order, each at its time. Resolves when nothing runs any more.
+     * due on the way run in order, each at its time. Resolves when nothing runs any more. A wait inside an invocation
+     * is not skipped, such as the last few seconds before a rate limit allows a run.
      *
      * From the first call until `stop`, the global `Date` is shifted and keeps ticking. All kits of a process share it,
      * so do not run such tests concurrently. Workers, the sweeper's schedule, `setTimeout`, child processes and TTL do

@@ -175,7 +175,7 @@ function beginAdvance(ms: number, options: WaitOptions): Advance {
 const timeLeft = ({ deadline }: Advance): number => Math.max(0, Math.ceil(deadline - performance.now()))
 
 /** A view of the source that leaves out the work that only waits for its time. */
-function withoutWaits(source: Source): Omit<Source, 'stop'> {
+function withoutWaits(source: Omit<Source, 'stop'>): Omit<Source, 'stop'> {
   return source.running === undefined ? source : { pending: source.running, catchUp: source.catchUp }
 }
 

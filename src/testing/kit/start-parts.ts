@@ -109,6 +109,7 @@ export type Starters = {
    * `dynamodb-outbox/ops`. Throws `INVALID_USE` before `deliverTo` has finished.
    *
    * `deliverTo` starts no sweeper, so `readStatus` reports the concern `no-sweeper`, and `showMap` knows no routes.
+   * An operation that reads the DLQ takes a second, because it ends with a long poll.
    *
    * @example
    * import { on } from 'dynamodb-outbox/consumer'

@@ -167,7 +167,7 @@ describe('the shifted Date', () => {
     const { now } = Date
     const first = now()
     await waitFor(() => now() > first)
-    for (const time of [now(), +new Date(), +new Deadline(), Date.parse(Date()), aws.clock.now()])
+    for (const time of [now(), Date.parse(new Date().toJSON()), +new Deadline(), Date.parse(Date()), aws.clock.now()])
       expect(hoursAhead(time)).toBe(24)
     expect(before).toBeInstanceOf(Date)
     expect(new Date()).toBeInstanceOf(RealDate)
