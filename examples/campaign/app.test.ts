@@ -4,7 +4,7 @@ import { PutItemCommand } from '@aws-sdk/client-dynamodb'
 import { startLocalAws } from 'dynamodb-outbox/testing'
 import { startProvider } from './provider.ts'
 
-const aws = await startLocalAws({ tables: { campaigns: ['pk', 'sk'] } })
+const aws = await startLocalAws({ tables: { campaigns: ['pk', 'sk'] }, alwaysRetry: true })
 after(() => aws.stop())
 Object.assign(process.env, aws.env)
 const addRecipients = await import('./add-recipients.ts')
@@ -30,6 +30,16 @@ test('an address that is listed twice gets two mails, and does not stop the camp
   const { events } = await aws.runHandler(fanOut, { data: { ...campaign, campaignId: 'fall' } })
 
   assert.equal(events.length, 2)
+})
+
+test('a retry sends no second mail', async (t) => {
+  const provider = await startProvider()
+  t.after(provider.stop)
+  process.env.PROVIDER_URL = provider.url
+
+  await aws.runHandler(send, { data: { ...campaign, recipientId: 'r0', to: 'customer@example.org' } })
+
+  assert.deepEqual(provider.recipients(), ['customer@example.org'])
 })
 
 test('a call that hangs ends at the time limit', async (t) => {

@@ -3,7 +3,7 @@ import { after, test } from 'node:test'
 import { GetItemCommand } from '@aws-sdk/client-dynamodb'
 import { startLocalAws } from 'dynamodb-outbox/testing'
 
-const aws = await startLocalAws({ tables: { shop: ['pk'] } })
+const aws = await startLocalAws({ tables: { shop: ['pk'] }, alwaysRetry: true })
 after(() => aws.stop())
 Object.assign(process.env, aws.env)
 const placeOrder = await import('./place-order.ts')

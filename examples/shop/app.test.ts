@@ -8,7 +8,7 @@ import { OrderUnpaid } from './src/events.ts'
 import { createCancelUnpaid } from './src/payment.ts'
 import { createPlaceOrder } from './src/place-order.ts'
 
-const aws = await startLocalAws({ tables: { shop: ['pk'] } })
+const aws = await startLocalAws({ tables: { shop: ['pk'] }, alwaysRetry: true })
 after(() => aws.stop())
 Object.assign(process.env, aws.env)
 
@@ -18,7 +18,7 @@ await aws.deliverTo(shop.handler, shipping.handler)
 
 const table = DynamoDBDocument.from(aws.dynamo)
 const read = async (pk: string) => (await table.get({ TableName: 'shop', Key: { pk } })).Item
-const placeOrder = createPlaceOrder({ outbox: createOutbox(), shopTable: 'shop', now: Date.now })
+const placeOrder = createPlaceOrder({ outbox: createOutbox(), shopTable: 'shop', now: () => Date.now() })
 
 test('an order that is placed twice takes its stock once, and gets one parcel', async () => {
   await table.put({ TableName: 'shop', Item: { pk: 'STOCK#tea', available: 5 } })

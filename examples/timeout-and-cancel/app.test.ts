@@ -3,7 +3,7 @@ import { after, test } from 'node:test'
 import { GetItemCommand } from '@aws-sdk/client-dynamodb'
 import { startLocalAws } from 'dynamodb-outbox/testing'
 
-const aws = await startLocalAws({ tables: { shop: ['pk'] } })
+const aws = await startLocalAws({ tables: { shop: ['pk'] }, alwaysRetry: true })
 after(() => aws.stop())
 Object.assign(process.env, aws.env)
 const placeOrder = await import('./place-order.ts')
@@ -11,6 +11,8 @@ const payOrder = await import('./pay-order.ts')
 const extendDeadline = await import('./extend-deadline.ts')
 const cancelOrder = await import('./cancel-order.ts')
 await aws.deliverTo(cancelOrder.handler)
+
+const MINUTE = 60_000
 
 async function isCanceled(orderId: string) {
   const { Item } = await aws.dynamo.send(new GetItemCommand({ TableName: 'shop', Key: { pk: { S: orderId } } }))
@@ -24,14 +26,15 @@ test('an order is canceled if it is not paid in 30 minutes', async () => {
   await placeOrder.handler({ orderId: 'unpaid', item: 'tea' })
   await payOrder.handler({ orderId: 'paid' })
 
+  await aws.advanceTime(29 * MINUTE)
   assert.equal(await isCanceled('unpaid'), false)
-  await aws.skipToNextEvent()
+  await aws.advanceTime(2 * MINUTE)
   assert.equal(await isCanceled('unpaid'), true)
   assert.equal(await isCanceled('paid'), false)
   await assert.rejects(payOrder.handler({ orderId: 'unpaid' }), { code: 'CONDITION_FAILED' })
 
   assert.equal(await isCanceled('extended'), false)
-  await aws.skipToNextEvent()
+  await aws.advanceTime(30 * MINUTE)
   assert.equal(await isCanceled('extended'), true)
 })
 

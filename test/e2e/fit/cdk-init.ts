@@ -12,7 +12,7 @@ export type Shell = (command: string) => Promise<string>
 
 const SAMPLES = {
   'docs/guides/logs-and-traces.md': ['ship-order.ts', 'ship-order-lambda.mts'],
-  'docs/guides/testing.md': ['shop.ts', 'jest.config.js', 'test/shop.test.ts'],
+  'docs/guides/testing.md': ['shop.ts', 'jest.config.js', 'jest.setup.cjs', 'test/shop.test.ts'],
 }
 
 const FILES = {

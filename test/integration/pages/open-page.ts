@@ -20,7 +20,7 @@ export async function writePage(page: string): Promise<string> {
     if (block.kind !== 'file') continue
     const code = block.text
       .replace(/'(dynamodb-outbox[\w/-]*)'/g, (_, name) => `'${ENTRIES[name]}'`)
-      .replace(/(?<=from |import\()'(\.\/[\w-]+)(?:\.js)?'/g, "'$1.ts'")
+      .replace(/(?<=from |import\()'(\.\/[\w-]+)(?:\.(m?)js)?'/g, "'$1.$2ts'")
     await mkdir(dirname(join(folder, block.name)), { recursive: true })
     await writeFile(join(folder, block.name), code)
   }
@@ -52,8 +52,12 @@ function makeReadsStale(): void {
  * After the test, all `vi` mocks and stubs are restored. The test fails if the test kit has warned that the code would
  * not work when deployed.
  */
-export async function openPage(page: string, tables: NonNullable<LocalAwsOptions['tables']> = {}) {
-  const aws = await startLocalAws({ tables })
+export async function openPage(
+  page: string,
+  tables: NonNullable<LocalAwsOptions['tables']> = {},
+  options: LocalAwsOptions = {},
+) {
+  const aws = await startLocalAws({ tables, ...options })
   const warn = vi.spyOn(console, 'warn')
   onTestFinished(async () => {
     const gaps = gapsIn(warn.mock.calls.flat())

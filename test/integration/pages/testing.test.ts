@@ -1,7 +1,8 @@
 import { join } from 'node:path'
 import { Topic } from 'aws-cdk-lib/aws-sns'
-import { expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
+import { type HandlerContext, on } from '../../../src/consumer/index.ts'
 import { readWrittenRoutes } from '../../../src/relay/publishers/written-routes.ts'
 import { synthesise } from '../../support/cdk.ts'
 import { variablesOf } from '../../support/routed-functions.ts'
@@ -10,7 +11,31 @@ import { describeTestsOf, openPage, repeat, writePage } from './open-page.ts'
 const PAGE = 'docs/guides/testing.md'
 
 // `npm run test:fit` compiles 'test/shop.test.ts', and runs it with Jest.
-await describeTestsOf(PAGE, ['shop.test.mts', 'time.test.mts'])
+// Each file gets its own copy of the app, as it does under a test runner.
+for (const file of ['shop.test.mts', 'time.test.mts', 'dead-letter.test.mts']) await describeTestsOf(PAGE, [file])
+
+describe('the fake provider', () => {
+  async function chargesOf(request: (ctx: HandlerContext) => RequestInit): Promise<unknown[]> {
+    const { aws, open } = await openPage(PAGE, {}, { alwaysRetry: true })
+    const provider = (await open('fake-provider.mts')).fakeProvider()
+    const charge = on('order.placed', 'charge', (_, ctx) => fetch('http://127.0.0.1', { body: '{}', ...request(ctx) }))
+    await aws.runHandler(charge, { data: {} })
+    return provider.charges()
+  }
+
+  it('charges twice for a random key', async () => {
+    expect(await chargesOf(() => ({ headers: { 'Idempotency-Key': crypto.randomUUID() } }))).toHaveLength(2)
+  })
+
+  it('fails the test if a key is missing', async () => {
+    await expect(chargesOf(() => ({}))).rejects.toThrow('needs a key')
+  })
+
+  it('fails the test if a retry changes the body', async () => {
+    const charges = chargesOf((ctx) => ({ headers: { 'Idempotency-Key': ctx.idempotencyKey }, body: `${Date.now()}` }))
+    await expect(charges).rejects.toThrow('needs the same body')
+  })
+})
 
 it('the sample app writes one event for a repeated order', async () => {
   const { aws, open } = await openPage(PAGE, { orders: ['orderId'] })

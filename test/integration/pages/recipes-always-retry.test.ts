@@ -1,0 +1,72 @@
+import { expect, it, vi } from 'vitest'
+import { openPage, repeat } from './open-page.ts'
+
+/* The handlers of the recipes must give exact results under `alwaysRetry`, without a warning. */
+
+async function openRecipe(file: string, name: string, tables: Parameters<typeof openPage>[1] = {}) {
+  const page = await openPage('docs/guides/recipes.md', tables, { alwaysRetry: true })
+  const sample = await page.open(file)
+  const run = async (data: object): Promise<void> => {
+    await page.aws.runHandler(sample[name], { data })
+    expect(vi.mocked(console.warn).mock.calls).toEqual([])
+  }
+  return { ...page, sample, run }
+}
+
+/** Returns the headers and body of each request. */
+function stubProvider(status: number): readonly string[] {
+  const requests: string[] = []
+  vi.stubGlobal('fetch', async (_: string, { headers, body }: RequestInit) => {
+    requests.push(JSON.stringify({ headers, body }))
+    return new Response(null, { status })
+  })
+  return requests
+}
+
+it('read-modify-write books each of five concurrent entries once', async () => {
+  const { run, read } = await openRecipe('book-entry.ts', 'bookEntry', { wallets: ['walletId'], entries: ['id'] })
+  await Promise.all([1, 2, 4, 8, 16, -100].map((cents) => run({ walletId: 'w', cents })))
+  expect(await read('wallets')).toMatchObject([{ balance: 31, version: 5 }])
+  expect(await read('entries')).toHaveLength(6)
+})
+
+it('a repeated refund is credited once', async () => {
+  const { aws, run, read } = await openRecipe('credits.ts', 'creditRefund', {
+    wallets: ['walletId'],
+    credits: ['creditId'],
+  })
+  await repeat(() => run({ creditId: 'c', walletId: 'w', cents: 100 }))
+  expect(await read('wallets')).toMatchObject([{ balance: 100 }])
+  expect(await aws.events()).toHaveLength(1)
+})
+
+it('a handler that calls a service writes one invoice', async () => {
+  const { aws, run, read } = await openRecipe('invoices.ts', 'billOrder', { invoices: ['invoiceId'] })
+  await run({ orderId: 'o-1' })
+  expect(await read('invoices')).toHaveLength(1)
+  expect(await aws.events()).toHaveLength(1)
+})
+
+it('the sharded counter counts each view once', async () => {
+  const { run, sample } = await openRecipe('count-views.ts', 'countView', { counters: ['pk'] })
+  await repeat(() => run({}))
+  expect(await sample.readViews()).toBe(3)
+})
+
+it('the combined call sends the same document again', async () => {
+  const { run } = await openRecipe('update-index.ts', 'updateIndex')
+  const requests = stubProvider(200)
+  await run({ id: 'tea' })
+  expect(requests.map((request) => JSON.parse(request).body)).toEqual(['[{"id":"tea"}]', '[{"id":"tea"}]'])
+})
+
+it.each([
+  [200, 0],
+  [422, 1],
+])('the saga repeats one request after a %i, and publishes %i failures', async (status, failures) => {
+  const { aws, run } = await openRecipe('reserve-stock.ts', 'reserveStock')
+  const requests = stubProvider(status)
+  await run({ sku: 'tea' })
+  expect(requests).toEqual([expect.stringContaining('Idempotency-Key'), requests[0]])
+  expect(await aws.events()).toHaveLength(failures)
+})
