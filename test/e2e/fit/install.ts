@@ -13,24 +13,30 @@ import { ROOT, type } from '../deploy/shell.ts'
 
 /**
  * `npm run test:install [-- --only <part of a title>]` types the commands of README and docs/start/install.md in empty folders,
- * on a system whose Node.js is 20. Then README's first event must be handled.
+ * on a system whose Node.js is 20, and on one with npm 12. Then README's first event must be handled.
  */
 
 const PAGE = 'docs/start/install.md'
-/** The slowest ones come first. */
+/** The tools of each system. npm 12 does not run on Node.js 20. */
+const SYSTEMS = { old: ['node@20', 'pnpm@12'], new: ['node@24', 'npm@12'] } as const
+/** The slowest ones of a system come first. */
 const TRIALS = [
-  { manager: 'npm', from: 'git URL', steps: `${PAGE}#with-npm` },
-  { manager: 'pnpm', from: 'git URL', steps: `${PAGE}#with-pnpm` },
-  { manager: 'npm', from: 'tarball', steps: 'README.md#install-it' },
-  { manager: 'pnpm', from: 'tarball', steps: `${PAGE}#with-pnpm` },
+  { system: 'old', manager: 'npm', from: 'git URL', steps: `${PAGE}#with-npm` },
+  { system: 'old', manager: 'pnpm', from: 'git URL', steps: `${PAGE}#with-pnpm` },
+  { system: 'old', manager: 'npm', from: 'tarball', steps: 'README.md#install-it' },
+  { system: 'old', manager: 'pnpm', from: 'tarball', steps: `${PAGE}#with-pnpm` },
+  { system: 'new', manager: 'npm 12', from: 'git URL', steps: `${PAGE}#with-npm` },
+  { system: 'new', manager: 'npm 12', from: 'tarball', steps: 'README.md#install-it' },
 ] as const
 type Trial = (typeof TRIALS)[number]
 
-/** Until the package is published, the pages print these two lines. Afterwards, the tarball stands in for the registry. */
+/** Until the package is published, the page prints these two lines. Afterwards, the tarball stands in for the registry. */
 const CHOICES = [
   'export OUTBOX_PACKAGE="$PWD/$(npm pack --silent)"',
   'export OUTBOX_PACKAGE="git+file://$PWD#$(git rev-parse HEAD)"',
 ]
+
+const OUTSIDE_PATHS = (process.env['PATH'] ?? '').split(delimiter).filter((path) => !path.startsWith(ROOT))
 
 const titleOf = ({ manager, from }: Trial): string => `with ${manager} from a ${from}`
 const isChoice = (line: string): boolean => line.startsWith('export OUTBOX_PACKAGE=')
@@ -41,14 +47,16 @@ const folder = await mkdtemp(join(tmpdir(), 'outbox-install-'))
 try {
   const trials = TRIALS.filter((trial) => titleOf(trial).includes(only) && (trial.from === 'tarball' || !IS_PUBLISHED))
   assert(trials.length > 0, `No title contains ${only}`)
-  await useOldSystem()
-  const packages = await choosePackages()
-  await forEachConcurrently(trials, 3, (trial) =>
-    tryOut(trial, packages[trial.from]).catch((error) => {
-      console.error(`${titleOf(trial)}: FAILED`, error)
-      process.exitCode = 1
-    }),
-  )
+  for (const [system, itsTrials] of Map.groupBy(trials, (trial) => trial.system)) {
+    await useSystem(system)
+    const packages = await choosePackages(await emptyFolder(`${system}-clone`))
+    await forEachConcurrently(itsTrials, 3, (trial) =>
+      tryOut(trial, packages[trial.from]).catch((error) => {
+        console.error(`${titleOf(trial)}: FAILED`, error)
+        process.exitCode = 1
+      }),
+    )
+  }
 } finally {
   await rm(folder, { recursive: true, force: true })
 }
@@ -58,25 +66,24 @@ async function emptyFolder(name: string): Promise<string> {
   return join(folder, name)
 }
 
-/** From here on, commands find Node.js 20 and pnpm, and no tool of this repository. */
-async function useOldSystem(): Promise<void> {
+/** From here on, commands find the system's tools, and no tool of this repository. */
+async function useSystem(name: Trial['system']): Promise<void> {
   Object.assign(process.env, { npm_config_prefer_offline: 'true', npm_config_audit: 'false', npm_config_yes: 'false' })
-  const system = await emptyFolder('system')
-  await type('npm init -y && npm install node@20 pnpm@12', system)
-  const others = (process.env['PATH'] ?? '').split(delimiter).filter((path) => !path.startsWith(ROOT))
-  process.env['PATH'] = [join(system, 'node_modules/.bin'), ...others].join(delimiter)
-  assert.match(await type('node --version', folder), /^v20\./)
+  const system = await emptyFolder(`${name}-system`)
+  await type(`npm init -y && npm install ${SYSTEMS[name].join(' ')}`, system)
+  process.env['PATH'] = [join(system, 'node_modules/.bin'), ...OUTSIDE_PATHS].join(delimiter)
+  for (const [tool, major] of SYSTEMS[name].map((wanted) => wanted.split('@')))
+    assert.match(await type(`${tool} --version`, folder), new RegExp(`^v?${major}\\.`))
 }
 
 /** Types both `export` lines in a repository with the files of this one, also those that are not committed yet. */
-async function choosePackages(): Promise<Record<Trial['from'], string>> {
-  const clone = await emptyFolder('clone')
+async function choosePackages(clone: string): Promise<Record<Trial['from'], string>> {
   await type(`git ls-files -z --cached --others --exclude-standard | xargs -0 cp --parents -t ${clone}`)
   await type('git init && git add . && git -c user.name=test -c user.email=test@example.com commit -m test', clone)
   // What `npm ci` would leave there.
   await type(`npm run prepare && cp -r dist ${clone} && ln -s "$PWD/node_modules" ${clone}`)
-  for (const page of [PAGE, 'README.md'])
-    assert.deepEqual((await readCommands(page)).filter(isChoice), IS_PUBLISHED ? [] : CHOICES)
+  assert.deepEqual((await readCommands(PAGE)).filter(isChoice), IS_PUBLISHED ? [] : CHOICES)
+  assert.deepEqual((await readCommands('README.md')).filter(isChoice), IS_PUBLISHED ? [] : CHOICES.slice(0, 1))
   const [tarball = '', url = ''] = await Promise.all(
     CHOICES.map((line) => type(`${line}; printf %s "$OUTBOX_PACKAGE"`, clone)),
   )
@@ -86,18 +93,14 @@ async function choosePackages(): Promise<Record<Trial['from'], string>> {
 
 async function tryOut(trial: Trial, OUTBOX_PACKAGE: string): Promise<void> {
   const started = performance.now()
-  const { manager, from, steps } = trial
+  const { system, manager, from, steps } = trial
   const project = await emptyFolder(titleOf(trial).replaceAll(' ', '-'))
   if (steps.startsWith(PAGE)) await type('npm init -y', project)
-  for (const line of await readCommands(steps))
+  const allowGit =
+    from === 'git URL' && system === 'new' ? await readCommands(`${PAGE}#choose-a-tarball-or-a-git-url`) : []
+  for (const line of [...allowGit, ...(await readCommands(steps))])
     if (!isChoice(line)) await type(line, project, { ...process.env, OUTBOX_PACKAGE })
-  await assert.rejects(type('npx dynamodb-outbox --version', project), /needs Node\.js 22/)
-  await type(
-    `cp ${join(import.meta.dirname, 'old-node.mjs')} . && node old-node.mjs import && node old-node.mjs require`,
-    project,
-  )
-  for (const line of await readCommands(`${PAGE}#if-your-nodejs-is-older-than-22`))
-    if (line.startsWith(manager)) await type(line, project)
+  if (system === 'old') await replaceOldNode(project, manager)
 
   const manifest = await readFile(join(project, 'node_modules/dynamodb-outbox/package.json'), 'utf8')
   if (from === 'tarball') assert.equal(JSON.parse(manifest).scripts, undefined, 'npm has no script to warn about')
@@ -106,7 +109,18 @@ async function tryOut(trial: Trial, OUTBOX_PACKAGE: string): Promise<void> {
     assert(notices.includes(`\n${name} `), `the notices name ${name}`)
   await writeFiles('README.md#dynamodb-outbox', project)
   await follow('README.md#run-it', project)
-  // The demo takes long, and all four have the same build.
+  // The demo takes long, and all trials have the same build.
   if (manager === 'npm' && from === 'tarball') await follow(`${PAGE}#check-it`, project)
   console.log(`${titleOf(trial)}: works as printed, ${Math.round((performance.now() - started) / 1000)} s`)
+}
+
+/** Checks that the package rejects Node.js 20, and then installs a newer one as the page says. */
+async function replaceOldNode(project: string, manager: Trial['manager']): Promise<void> {
+  await assert.rejects(type('npx dynamodb-outbox --version', project), /needs Node\.js 22/)
+  await type(
+    `cp ${join(import.meta.dirname, 'old-node.mjs')} . && node old-node.mjs import && node old-node.mjs require`,
+    project,
+  )
+  for (const line of await readCommands(`${PAGE}#if-your-nodejs-is-older-than-22`))
+    if (line.startsWith(manager)) await type(line, project)
 }
