@@ -151,7 +151,7 @@ function marshalObject(value: object, options: MarshallOptions): AttributeValue 
     return { M: marshalMembers(value, options, removeUndefinedValues) }
   if (kind === 'Date') throw unsupported('a Date. Use text or a number, such as date.toISOString().')
   throw unsupported(
-    `a ${kind}. Use a plain object, or set the option convertClassInstanceToMap in the marshallOptions of a documentClient. Pass that client to createOutbox, and for ctx.commit also to createLedger.`,
+    `a ${kind}. Use a plain object, or set the option convertClassInstanceToMap in the marshallOptions of a documentClient. Pass that client to createOutbox, and for ctx.commit also to createLedger. That option stores a Date as an empty map, so convert dates first.`,
   )
 }
 

@@ -25,8 +25,9 @@ export const RETRYABLE = {
   INVALID_TRANSACTION: false,
   /**
    * The events conflict with stored events, so nothing was written. If an event's `key` is stored with different
-   * content, or its `sequence` number is taken, use another key or number. If only some events of the call are
-   * duplicates, set `onExisting` to `'commit'` to write the others.
+   * content, use another key only for a new request. A retry whose data has changed, for example after a deployment,
+   * was already committed, and another key would apply it twice. If an event's `sequence` number is taken, use another
+   * number. If only some events of the call are duplicates, set `onExisting` to `'commit'` to write the others.
    */
   EVENT_CONFLICT: false,
   /**

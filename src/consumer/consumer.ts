@@ -80,8 +80,9 @@ export type ConsumerOptions = ReadingOptions & {
   readonly retentionSeconds?: number
   /**
    * Stops infinite loops of handlers that trigger each other. An event's depth is the length of the chain of events
-   * that led to it. An event deeper than this becomes a dead letter. 1–1,000,000. Default: no limit, but an error is
-   * logged at a depth above 100.
+   * that led to it. An event deeper than this becomes a dead letter. Choose a little more than your longest chain
+   * across all services, unless its length depends on data. 1–1,000,000. Default: no limit, but an error is logged
+   * at a depth above 100.
    */
   readonly maxDepth?: number
   /**

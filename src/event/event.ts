@@ -12,13 +12,17 @@ export type NewEvent<Data = unknown, Type extends string = string> = {
   /** Any JSON value. */
   readonly data: Data
   /**
-   * Makes the event idempotent: an event with the same source and key is written only once. A string of 1–512 bytes in
-   * UTF-8, without control characters. Default: none, so the event is never a duplicate.
+   * Makes the event idempotent: an event with the same source and key is written only once, and a repeated `transact`
+   * writes nothing. A key outlives its item: by default it lasts 7 days, or 30 with a `group`. So for a change that can
+   * happen again, such as an edit, or a create after a delete, use the client's request id, and put your business rule
+   * into a condition. A string of 1–512 bytes in UTF-8, without control characters. Default: none, so the event is
+   * never a duplicate.
    */
   readonly key?: string | undefined
   /**
-   * Events of one group are delivered in order, such as all events of one customer. Allows the same characters as
-   * `key`. Default: none, so the event has no order.
+   * Events with the same `source` and group are delivered in order, such as all events of one customer. They overtake a
+   * dead letter, unless its handler has `onDeadLetter: 'hold'`. Allows the same characters as `key`. Default: none,
+   * also for a follow-up event, so the event has no order.
    */
   readonly group?: string | undefined
   /**
@@ -35,14 +39,16 @@ export type NewEvent<Data = unknown, Type extends string = string> = {
   /** When the event happened: a Date, epoch milliseconds, or an ISO 8601 string with a time zone. Default: now. */
   readonly time?: Date | string | number | undefined
   /**
-   * Delivers the event at this time, at most one year from now. Accepts the same formats as `time`, and cannot be
-   * combined with `group`. Until that time, you can cancel the event with `cancels`. Default: now.
+   * Delivers the event at this time, at most one year from now. Accepts the same formats as `time`. Until that time,
+   * you can cancel the event with `cancels`. It cannot have a `group`, so it can overtake a group's events. To act
+   * after them, let its handler commit a follow-up event with their `source` and `group`. Handle that under their
+   * handler's name, with `onDeadLetter: 'hold'`. See "Timers and groups" in docs/guides/timers.md. Default: now.
    */
   readonly deliverAt?: Date | string | number | undefined
   /**
    * A timer name within this source, such as `unpaid/17`. The event replaces any event that is currently scheduled
-   * under this name, so you can move a deadline. Requires `deliverAt`. Allows the same characters as `key`. Default:
-   * none.
+   * under this name, so you can move a deadline. Requires `deliverAt`, which also says how to wait for a `group`.
+   * Allows the same characters as `key`. Default: none.
    */
   readonly timer?: string | undefined
 }

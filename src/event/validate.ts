@@ -247,7 +247,7 @@ function checkOrder(
   if (deliverAt !== undefined)
     throw invalidEvent(
       `${path}.deliverAt`,
-      'cannot be used with a group, because the events of a group are delivered in order',
+      'cannot be used with a group, because the events of a group are delivered in order. Schedule the event without a group, and let its handler commit a follow-up event into the group. See "Timers and groups" in docs/guides/timers.md',
     )
   if (sequence === 'auto' || (typeof sequence === 'number' && Number.isSafeInteger(sequence) && sequence >= 1))
     return { group: checkName(`${path}.group`, group), sequence }

@@ -37,7 +37,8 @@ export type WorkerOptions = TableOptions & {
   readonly around?: Around
   /**
    * Stops infinite loops of handlers that trigger each other. An event becomes a dead letter if the chain of events
-   * that caused it is longer than this. 1–1,000,000. Default: no limit, and an error is logged beyond 100.
+   * that caused it is longer than this. Choose a little more than your longest chain across all services, unless its
+   * length depends on data. 1–1,000,000. Default: no limit, and an error is logged beyond 100.
    */
   readonly maxDepth?: number
   /** Also logs the messages of your handlers' errors, which may contain data. Default: false. */

@@ -58,8 +58,9 @@ export type HandlerOptions<Limited extends Event = Event> = {
   readonly backoff?: Partial<Backoff>
   /**
    * What happens to the rest of a group after one of its events becomes a dead letter. With `'continue'`, the handler
-   * still gets the later events. With `'hold'`, they wait in the ledger until you redrive or discard the dead letter.
-   * `'hold'` needs a FIFO queue. Default: `'continue'`.
+   * still gets the later events, so a redrive arrives out of order. With `'hold'`, they wait in the ledger until you
+   * redrive or discard the dead letter. That holds only the events of this handler name, so handle all types that must
+   * stay in order under one name. `'hold'` needs a FIFO queue. Default: `'continue'`.
    */
   readonly onDeadLetter?: 'continue' | 'hold'
   /**
@@ -236,7 +237,8 @@ export type HandlerContext = {
   readonly signal: AbortSignal
   /**
    * An idempotency key of 64 hex digits, to pass to other services so that they do the work only once. It is the same
-   * for every attempt. If you paginate with the `next` option of `ctx.commit`, each page gets its own key.
+   * for every attempt. If you paginate with the `next` option of `ctx.commit`, each page gets its own key. If a
+   * service accepts no key, a retry can repeat your call, so give each such call its own handler.
    */
   readonly idempotencyKey: string
   /** True if the event was sent again by a redrive or a replay. */

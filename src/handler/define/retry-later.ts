@@ -10,7 +10,10 @@ export type RetryLaterOptions = {
    * doubling up to 300.
    */
   readonly seconds?: number | string | null | undefined
-  /** Also pauses this handler for all other events, in all processes. Default: false. */
+  /**
+   * Also pauses this handler for all other events, in all processes. Use it only if they all call one shared service,
+   * and not if each tenant has its own endpoint. Default: false.
+   */
   readonly all?: boolean | undefined
   /**
    * Why the event has to wait. The CLI shows it to operators, truncated to 512 bytes. Do not include personal data.
@@ -43,7 +46,7 @@ const UNIX = { seconds: 1e9, ms: 1e12 }
  * export const notify = on('order.placed', 'notify', async (_event, { idempotencyKey, signal }) => {
  *   const headers = { 'Idempotency-Key': idempotencyKey }
  *   const response = await fetch('https://api.example.com/notify', { method: 'POST', headers, signal })
- *   if (response.status === 503) throw retryLater({ seconds: response.headers.get('Retry-After'), all: true })
+ *   if (response.status === 429) throw retryLater({ seconds: response.headers.get('Retry-After') })
  *   if (!response.ok) throw new Error(`The API responded with ${response.status}`)
  * })
  */

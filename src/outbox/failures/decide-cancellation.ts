@@ -100,7 +100,9 @@ export function decideCancellation({ writes, guards, rows, onExisting, maybeAppl
   }
   const other = keys.find(({ found }) => found === 'other')
   if (other !== undefined)
-    return conflict(`The key of ${other.path} is stored with another type, group or data. Use another key`)
+    return conflict(
+      `The key of ${other.path} is stored with another type, group or data. Use another key only for a new request. If this is a retry of the same request, it was already committed, and another key would apply it twice`,
+    )
   const codes = [...writes, ...guards, ...rows.map(({ code }) => code)]
   const invalid = codes.findIndex((code) => INVALID.has(code))
   if (invalid >= 0) return { kind: 'invalid', index: invalid, code: codes[invalid] ?? '' }

@@ -100,9 +100,10 @@ export type Outbox<Write = ClientWrite> = Committer & {
    * Writes your own actions and the events in one DynamoDB transaction: all of them, or nothing. If it fails, the
    * code of the error says whether anything was written.
    *
-   * Conflicts and throttling are retried for about 5 s. After `INVALID_EVENT`, `INVALID_TRANSACTION`,
-   * `EVENT_CONFLICT`, `CONDITION_FAILED`, `TRANSACTION_BUSY` and `UNAVAILABLE`, nothing was written. After
-   * `OUTCOME_UNKNOWN`, it may have been.
+   * Conflicts and throttling are retried for about 5 s, plus the SDK's own backoff. That can take 20 s, or longer if
+   * you pass a client without `maxAttempts: 2`. After `INVALID_EVENT`, `INVALID_TRANSACTION`, `EVENT_CONFLICT`,
+   * `CONDITION_FAILED`, `TRANSACTION_BUSY` and `UNAVAILABLE`, nothing was written. After `OUTCOME_UNKNOWN`, it may
+   * have been.
    *
    * It never joins a handler's transaction, so a retry of the handler repeats it. There, use `ctx.commit`, or give an
    * event a `key` that is the same in every attempt.

@@ -25,7 +25,7 @@ it('the sample saves a payment only after the provider accepts the charge', asyn
     vi.stubGlobal('fetch', async () => new Response('', { status }))
     return aws.runHandler(chargeCard, { data: { id: '17' } })
   }
-  await expect(answered(503)).rejects.toThrow()
+  await expect(answered(503)).rejects.toThrow('answered 503')
   await expect(answered(500)).rejects.toThrow('answered 500')
   expect(await read('payments')).toEqual([])
   await answered(200)

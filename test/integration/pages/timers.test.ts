@@ -1,5 +1,7 @@
-import { expect, it, vi } from 'vitest'
-import { createConsumer, on } from '../../../src/consumer/index.ts'
+import { describe, expect, it, vi } from 'vitest'
+import { createConsumer, type Handler, on } from '../../../src/consumer/index.ts'
+import { redrive } from '../../../src/ops/index.ts'
+import { ANN, DAY, HOUR, MINUTE } from '../../support/wired-shop.ts'
 import { openPage, repeat } from './open-page.ts'
 
 const PAGE = 'docs/guides/timers.md'
@@ -66,4 +68,82 @@ it('a timer that has already fired cancels no order that was paid, extended or d
   expect((await read('orders')).filter(({ canceled }) => canceled)).toMatchObject([{ orderId: 'unpaid' }])
   for (const call of [setDeadline, payOrder])
     await expect(call('unpaid', inMinutes(30))).rejects.toMatchObject(REJECTED)
+})
+
+it('the error for a timer with a group names the recipe', async () => {
+  const { outbox } = await (await openPage(PAGE)).open('deadlines.ts')
+  const event = { source: 'billing', type: 'month.ended', group: 'acme', timer: 'm', deliverAt: inMinutes(1), data: {} }
+  await expect(outbox.transact({ events: [event] })).rejects.toThrow(/follow-up event.*"Timers and groups"/)
+})
+
+describe('the monthly invoice', () => {
+  /** Opens an account three minutes before a month ends. Events of the types in `failing` throw. */
+  async function openBilling(change = (handler: Handler): Handler[] => [handler]) {
+    const tables = { accounts: ['tenantId'], invoices: ['tenantId', 'endsAt'] }
+    const { aws, open, read } = await openPage(PAGE, tables, { alwaysRetry: true })
+    const { billing, openAccount, recordUsage } = await open('billing.ts')
+    const failing = new Set<string>()
+    await aws.deliverTo(
+      createConsumer({
+        name: billing.name,
+        handlers: billing.handlers.flatMap(change),
+        around: ({ type }, _, next) => (failing.has(type) ? Promise.reject(new Error('Broken')) : next()),
+      }),
+    )
+    const today = new Date()
+    await aws.advanceTime(Date.UTC(today.getUTCFullYear(), today.getUTCMonth() + 2) - 3 * MINUTE - today.getTime())
+    await openAccount('acme')
+    return {
+      aws,
+      failing,
+      use: (requestId: string, cents: number) => repeat(() => recordUsage(requestId, 'acme', cents)),
+      billed: async () => (await read('invoices')).map(({ cents }) => cents),
+    }
+  }
+
+  it('waits for usage that is retried past the deadline, and leaves later usage to the next month', async () => {
+    const { aws, failing, use, billed } = await openBilling()
+    failing.add('usage.recorded')
+    await use('r-1', 1200)
+    await aws.advanceTime(4 * MINUTE)
+    expect(await billed()).toEqual([])
+    await use('r-2', 50)
+    failing.clear()
+    await aws.advanceTime(63 * DAY)
+    expect(await billed()).toEqual([1200, 50, 0])
+  })
+
+  it('waits for the redrive of usage that has become a dead letter', async () => {
+    const { aws, failing, use, billed } = await openBilling()
+    failing.add('usage.recorded')
+    await use('r-1', 1200)
+    await aws.advanceTime(HOUR)
+    failing.clear()
+    await use('r-2', 50)
+    await aws.advanceTime(HOUR)
+    expect(await billed()).toEqual([])
+    await redrive(aws.system(), { ...ANN, select: { all: true } })
+    await aws.advanceTime(32 * DAY)
+    expect(await billed()).toEqual([1200, 50])
+  })
+
+  it('misses that dead letter if each type has its own handler name', async () => {
+    const { aws, failing, use, billed } = await openBilling((handler) =>
+      handler.types.map((type) => ({ ...handler, name: type, types: [type] })),
+    )
+    failing.add('usage.recorded')
+    await use('r-1', 1200)
+    await aws.advanceTime(HOUR)
+    expect(await billed()).toEqual([0])
+  })
+
+  it("includes usage after the deadline until the timer's handler has committed", async () => {
+    const { aws, failing, use, billed } = await openBilling()
+    failing.add('month.ended')
+    await aws.advanceTime(4 * MINUTE)
+    await use('r-1', 50)
+    failing.clear()
+    await aws.advanceTime(32 * DAY)
+    expect(await billed()).toEqual([50, 0])
+  })
 })

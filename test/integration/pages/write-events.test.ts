@@ -1,4 +1,5 @@
-import { expect, it } from 'vitest'
+import { DeleteItemCommand } from '@aws-sdk/client-dynamodb'
+import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { createConsumer, on } from '../../../src/consumer/index.ts'
 import { defineEvent } from '../../../src/index.ts'
@@ -21,7 +22,7 @@ it("the guide's samples deliver exactly one event for each successful write", as
   const { payInvoice } = await open('pay-invoice.ts')
 
   await repeat(() => placeOrder('o-1', 42))
-  await repeat(() => checkout('o-3', 7))
+  expect(await repeat(() => checkout('o-3', 7))).toEqual(Array(3).fill({ orderId: 'o-3' }))
   expect(await repeat(() => payInvoice('o-3'))).toEqual(['paid', 'paid', 'paid'])
   await put('invoices', { orderId: 'o-4', canceled: true })
   expect(await payInvoice('o-4')).toBe('canceled')
@@ -35,6 +36,65 @@ it('paying an unknown invoice writes nothing, and does not use up the key', asyn
   expect([await payInvoice('typo'), await read('invoices'), await aws.events()]).toEqual(['not found', [], []])
   await put('invoices', { orderId: 'typo' })
   expect([await payInvoice('typo'), await read('invoices')]).toEqual(['paid', [{ orderId: 'typo', paid: true }]])
+})
+
+it("a key from an item's id outlives the item", async () => {
+  const { aws, open, read } = await openNoting({ orders: ['orderId'] })
+  const { placeOrder } = await open('orders.ts')
+  await placeOrder('17', 42)
+  await aws.dynamo.send(new DeleteItemCommand({ TableName: 'orders', Key: { orderId: { S: '17' } } }))
+  await placeOrder('17', 42)
+  expect(await read('orders')).toEqual([])
+})
+
+it('the error for a retry with changed data warns against another key', async () => {
+  const { placeOrder } = await (await openNoting({ orders: ['orderId'] })).open('orders.ts')
+  await placeOrder('17', 42)
+  await expect(placeOrder('17', 43)).rejects.toThrow('another key would apply it twice')
+})
+
+describe('a booking with a request id and a condition', () => {
+  /** Ann has booked seat 17 with the request r-1. */
+  async function openBooked() {
+    const { aws, open, read } = await openPage('docs/guides/write-events.md', { bookings: ['seatId'] })
+    const { bookSeat } = await open('book-seat.ts')
+    await bookSeat('r-1', '17', 'ann')
+    return {
+      aws,
+      book: (requestId: string, customerId: string) => bookSeat(requestId, '17', customerId),
+      cancel: () => aws.dynamo.send(new DeleteItemCommand({ TableName: 'bookings', Key: { seatId: { S: '17' } } })),
+      holders: async () => (await read('bookings')).map(({ customerId }) => customerId),
+    }
+  }
+
+  it.each(['ann', 'bob'])('can be made again by %s after a cancellation, and is published once', async (customer) => {
+    const { aws, book, cancel, holders } = await openBooked()
+    await cancel()
+    expect(await repeat(() => book('r-2', customer))).toEqual(['booked', 'booked', 'booked'])
+    expect(await holders()).toEqual([customer])
+    expect(await aws.events()).toHaveLength(2)
+  })
+
+  it('is not overwritten by a second customer', async () => {
+    const { book, holders } = await openBooked()
+    expect(await book('r-2', 'bob')).toBe('taken')
+    expect(await holders()).toEqual(['ann'])
+  })
+
+  it('is not restored by a late retry', async () => {
+    const { book, cancel, holders } = await openBooked()
+    await cancel()
+    expect(await book('r-1', 'ann')).toBe('booked')
+    expect(await holders()).toEqual([])
+  })
+
+  it("stays with the next customer after the first one's late retry", async () => {
+    const { book, cancel, holders } = await openBooked()
+    await cancel()
+    await book('r-2', 'bob')
+    await book('r-1', 'ann')
+    expect(await holders()).toEqual(['bob'])
+  })
 })
 
 it('a Zod schema restores Date, BigInt and Buffer values for the handler', async () => {
