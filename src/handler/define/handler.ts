@@ -116,6 +116,8 @@ export type HandleFunction<Handling extends Event = Event> = (event: Handling, c
  * Keep the name stable, because the ledger deduplicates by it. After a rename, the handler would run again for a
  * duplicate of a past event. The rename itself resends nothing.
  *
+ * Check your handler against "Common mistakes", in this package's docs/guides/common-mistakes.md.
+ *
  * @example
  * import { on } from 'dynamodb-outbox/consumer'
  *

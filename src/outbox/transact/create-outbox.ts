@@ -108,6 +108,8 @@ export type Outbox<Write = ClientWrite> = Committer & {
    * It never joins a handler's transaction, so a retry of the handler repeats it. There, use `ctx.commit`, or give an
    * event a `key` that is the same in every attempt.
    *
+   * Check your keys and groups against "Common mistakes", in this package's docs/guides/common-mistakes.md.
+   *
    * @example
    * import { createOutbox } from 'dynamodb-outbox'
    *

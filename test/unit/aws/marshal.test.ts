@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { isAttributeItem, plainItem } from '../../../src/aws/marshal.ts'
+import { isAttributeItem, marshalItem, plainItem } from '../../../src/aws/marshal.ts'
 
 const bytes = new Uint8Array([1])
 
@@ -54,5 +54,15 @@ describe('a DynamoDB item', () => {
     for (let level = 0; level < 40; level++) value = { L: [value] }
     expect(isAttributeItem({ a: value })).toBe(true)
     expect(isAttributeItem({ a: { M: { b: value } } })).toBe(false)
+  })
+})
+
+it('the error that advises convertClassInstanceToMap says what that option does to a Date', () => {
+  class Order {
+    placedAt = new Date(0)
+  }
+  expect(() => marshalItem({ order: new Order() }, {})).toThrow('stores a Date as an empty map')
+  expect(marshalItem({ order: new Order() }, { convertClassInstanceToMap: true })).toEqual({
+    order: { M: { placedAt: { M: {} } } },
   })
 })
