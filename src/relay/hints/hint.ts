@@ -25,10 +25,10 @@ export type HintQueues = {
 
 /**
  * The relay's two internal SQS queues, with state that this process keeps across invocations. After a send to one of
- * the queues fails, that queue is not used until its `pausedUntil` time (epoch milliseconds).
+ * the queues fails, that kind of hint is not sent until its `pausedUntil` time (epoch milliseconds).
  */
 export type Hints = HintQueues & {
-  readonly pausedUntil: Record<Hint['kind'] | 'retry', number>
+  readonly pausedUntil: Record<Hint['kind'] | 'retry' | 'retry-hand-over', number>
   /**
    * When this process was last throttled while marking rows as relayed, in epoch milliseconds. Recent throttling
    * suggests that the relay's SQS queue for busy groups is backed up.
@@ -58,7 +58,7 @@ export function openHints(queues: HintQueues = {}): Hints {
     throw invalidSetting('hints', 'must be made by createSqsHints')
   return {
     ...queues,
-    pausedUntil: { 'hand-over': 0, 'wake-up': 0, retry: 0 },
+    pausedUntil: { 'hand-over': 0, 'wake-up': 0, retry: 0, 'retry-hand-over': 0 },
     nearUntil: new Map(),
     failedAt: new Map(),
   }

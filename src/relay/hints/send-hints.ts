@@ -21,12 +21,17 @@ export type HintingRun = Run & Pick<TimeBudget, 'call'> & { readonly hints: Hint
  */
 export const NEAR_MS = 70_000
 /**
- * After a send to one of the relay's internal queues fails, that queue is skipped for this many milliseconds. Otherwise
- * every batch could have to wait for the send to time out.
+ * After a hint has failed slowly, hints of its kind are skipped for this many milliseconds. Otherwise every batch could
+ * have to wait for the send to time out.
  */
 const PAUSE_MS = 30_000
-/** Without a hand-over, a stream invocation sends the group itself. But a timer or a retry needs its hint. */
-const PAUSE_AFTER_FAST_FAILURE_MS = { 'hand-over': PAUSE_MS, 'wake-up': 1_000, retry: 0 }
+/**
+ * These pauses are short, because a timer or a retry needs its hint. A stream invocation can send a group itself, but
+ * would cause duplicates if it kept doing so while retries hand that group over.
+ */
+const PAUSE_AFTER_FAST_FAILURE_MS = { 'hand-over': 1_000, 'wake-up': 1_000, retry: 0, 'retry-hand-over': 0 }
+/** Each hint of a retry has its own pause, so that its failure delays no other kind of hint. */
+const RETRY_KINDS = { 'wake-up': 'retry', 'hand-over': 'retry-hand-over' } as const
 /**
  * The maximum number of row keys in one of the delayed SQS messages that invoke the relay. With the longest
  * possible keys, the message is about 200 KB.
@@ -119,8 +124,7 @@ async function sendHint(
   send: (body: string, signal: AbortSignal) => Promise<unknown>,
 ): Promise<boolean> {
   const { pausedUntil } = run.hints
-  // Retries have their own pause, so that their failure does not make timers late.
-  const kind = hint.kind === 'wake-up' && hint.retry !== undefined ? 'retry' : hint.kind
+  const kind = hint.retry === undefined ? hint.kind : RETRY_KINDS[hint.kind]
   const begun = run.clock.now()
   if (begun < pausedUntil[kind] || run.timeIsUp()) return false
   try {

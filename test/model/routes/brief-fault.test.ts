@@ -101,6 +101,21 @@ it.each<[string, Partial<FaultPlan>]>([
   expect(await playFault(plan)).toMatchObject(SOUND)
 })
 
+it('a group waits only for its next retry if one hand-over fails', async () => {
+  let handOvers = 0
+  const refusesHandOvers = (): boolean => handOvers++ === 0
+  const result = await playFault({
+    seed,
+    shape: 'quiet groups',
+    seconds: 2,
+    rate: 1,
+    code: 'InternalError',
+    refusesHandOvers,
+  })
+  expect(result).toMatchObject(SOUND)
+  expect(result.caughtUpSeconds).toBeLessThan(10)
+})
+
 it('a healthy relay sends no hints', async () => {
   const result = await playFault({ seconds: 0, rate: 20, shape: 'quiet groups' })
   expect(result).toMatchObject({ ...SOUND, wakeUps: 0, handOvers: 0 })

@@ -65,6 +65,14 @@ describe('a burst of events in one group', () => {
     expect(world.log.map(({ fields }) => fields)).toEqual([{ hint: 'hand-over', reason: 'AccessDenied' }])
   })
 
+  it('is offered to another relay invocation again a second after SQS has refused that', async () => {
+    const world = withHints(true)
+    await world.relay(rows(1, 40))
+    await world.clock.advance(1000)
+    await world.relay(rows(41, 80))
+    expect(world.sent).toHaveLength(2)
+  })
+
   it("is sent after the group's older unsent events if IAM denies the hand-off to another relay invocation", async () => {
     const world = withHints(true)
     for (const row of rows(1, 2)) world.store.put(row)

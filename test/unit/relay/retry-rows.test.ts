@@ -193,6 +193,38 @@ describe('after a fast failure, the relay', () => {
     expect(arrivals(queue, 'shop/g')).toEqual([1, 2, 3])
   })
 
+  it('hands a group over with its next retry if SQS has refused one hand-over', async () => {
+    const { relay, relayRecords, wakeUps, handOvers, queue, recover, sqs } = setUp()
+    await relay([orderedRow('g', 1)])
+    await recover()
+    vi.spyOn(sqs, 'before').mockImplementationOnce(refuse)
+    await relayRecords(wakeUps.slice(0, 1))
+    await recover(5000)
+    await relayRecords(wakeUps.slice(1, 2))
+    await relayRecords(handOvers)
+    expect(arrivals(queue, 'shop/g')).toEqual([1])
+  })
+
+  it("retries a group after SQS has refused a stream invocation's hand-over", async () => {
+    const { relay, relayRecords, wakeUps, handOvers, queue, recover, sqs } = setUp()
+    await relay([orderedRow('g', 1)])
+    vi.spyOn(sqs, 'before').mockImplementationOnce(refuse)
+    await relay([orderedRow('g', 2)])
+    await recover()
+    await relayRecords(wakeUps.filter(({ delaySeconds }) => delaySeconds === 2))
+    await relayRecords(handOvers)
+    expect(arrivals(queue, 'shop/g')).toEqual([1, 2])
+  })
+
+  it("still schedules other groups' retries after a retry's hand-over has timed out", async () => {
+    const { relay, relayRecords, wakeUps, sqs } = setUp()
+    await relay([orderedRow('g', 1)])
+    vi.spyOn(sqs, 'before').mockImplementationOnce(() => new Promise(() => {}))
+    await relayRecords(wakeUps.splice(0).slice(0, 1))
+    await relay([orderedRow('h', 1)])
+    expect(wakeUps).toHaveLength(5)
+  })
+
   it("does not send beside a group's retry if the sequence numbers have gaps", async () => {
     const { relay, handOvers, queue, recover, store } = setUp()
     store.put(relayedRow(orderedRow('g', 2)))
