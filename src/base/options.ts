@@ -53,8 +53,12 @@ export function checkClient(path: string, client: unknown, service: string): voi
  */
 export function checkRecords<Record>(source: 'SQS' | 'DynamoDB', records: readonly Record[]): readonly Record[] {
   if (Array.isArray(records)) return records
+  throw wrongInvoker(source)
+}
+
+export function wrongInvoker(source: 'SQS' | 'DynamoDB'): OutboxError {
   const message = `This function needs an event of ${source} with Records, but got something else. Check what invokes it.`
-  throw new OutboxError('INVALID_USE', message)
+  return new OutboxError('INVALID_USE', message)
 }
 
 export function invalidSetting(path: string, rule: string): OutboxError {

@@ -1,7 +1,15 @@
 import { type Clock, systemClock } from '../base/clock.ts'
 import { keepAlive } from '../base/keep-alive.ts'
 import { timeLeftIn } from '../base/lambda-context.ts'
-import { checkOptions, checkRecords, inRange, invalidSetting, omitUndefined, RANGES } from '../base/options.ts'
+import {
+  checkOptions,
+  checkRecords,
+  inRange,
+  invalidSetting,
+  omitUndefined,
+  RANGES,
+  wrongInvoker,
+} from '../base/options.ts'
 import { type Logger, safeInstruments, type Telemetry } from '../base/telemetry.ts'
 import { usesDefaultClient } from '../deployment/default-ledger.ts'
 import { lacksVariable, readVariables } from '../deployment/first-use.ts'
@@ -24,7 +32,7 @@ import { watchCallsIn } from '../outbox/transact/local-watch.ts'
 import { runBatch } from './batch.ts'
 import { createResponder } from './dropped-response.ts'
 import { exitOnLambda } from './exit.ts'
-import { checkReading, type ReadingOptions, readMessage } from './message.ts'
+import { checkReading, isFromOtherService, type ReadingOptions, readMessage } from './message.ts'
 import { instrumentsOf, withEarlyTimeout, withTextBody } from './middy.ts'
 import { createPollerCheck } from './own-poller.ts'
 import type { BatchResponse, ConsumerQueue, LambdaContext, SqsEvent } from './queue.ts'
@@ -166,6 +174,7 @@ export function createConsumer(given: ConsumerOptions): Consumer {
   // Use a rest parameter, because Lambda treats a handler with three declared parameters as callback-style.
   return async (event, context, ...[fromMiddy]: unknown[]) => {
     const records = checkRecords('SQS', event?.Records)
+    if (records.length > 0 && records.every(isFromOtherService)) throw wrongInvoker('SQS')
     if (!isConnected) {
       parts = connect(options)
       readVariables(parts.ledger, parts.queue, parts.outbox)

@@ -192,3 +192,13 @@ const BAD_RERUN = { ok: false, reason: 'the outbox attribute names too many hand
 export function readContent(body: string): DecodedBody {
   return unwrapBody(body).content
 }
+
+/**
+ * Whether a record comes straight from a service such as SNS or S3, which would take the consumer's response for a
+ * success. A record that a wrapper has converted has a `messageId`.
+ */
+export function isFromOtherService(record: SqsRecord): boolean {
+  // SNS capitalizes the field.
+  const { messageId, EventSource, eventSource = EventSource } = Object(record)
+  return !messageId && textOf(eventSource).startsWith('aws:') && eventSource !== 'aws:sqs'
+}

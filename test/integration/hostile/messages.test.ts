@@ -102,7 +102,7 @@ function kit() {
     const { batchItemFailures } = await consumer({ Records: [...odd, good] as SqsRecord[] }, context)
     return batchItemFailures.map(({ itemIdentifier }) => itemIdentifier)
   }
-  return { ...made, handled, hand }
+  return { ...made, handled, hand, stubbed: consumer }
 }
 
 const recordOf = (parts: object, body = bodyOf({ n: 2 })) => ({
@@ -227,4 +227,32 @@ describe('invoking the consumer', () => {
       await expect(refused).rejects.not.toThrow(SECRET)
     },
   )
+
+  const context = { getRemainingTimeInMillis: () => FUNCTION_MS }
+
+  describe.each([
+    ['SNS', { EventSource: 'aws:sns', Sns: { MessageId: 'm', Message: bodyOf(GOOD) } }],
+    ['S3', { eventSource: 'aws:s3', s3: { object: { key: 'k' } } }],
+    ['DynamoDB Streams', { eventSource: 'aws:dynamodb', dynamodb: {} }],
+    ['Kinesis', { eventSource: 'aws:kinesis', kinesis: {} }],
+  ])('with records of %s', (_, record) => {
+    it('throws INVALID_USE, because a success would lose them', async () => {
+      await expect(kit().consumer({ Records: [record, record] } as never, context)).rejects.toMatchObject({
+        code: 'INVALID_USE',
+        message: expect.stringContaining('Check what invokes it'),
+      })
+    })
+
+    it('handles those to which a wrapper has added `messageId` and `body`', async () => {
+      const { stubbed, handled } = kit()
+      await stubbed({ Records: [{ ...record, messageId: 'm', body: bodyOf(GOOD) }] } as never, context)
+      expect(handled).toEqual([GOOD])
+    })
+  })
+
+  it.each(
+    [[], [null], [{}], [{ eventSource: 'aws:sqs' }], [{ eventSource: 'poller' }]].map((Records) => ({ Records })),
+  )('with %j does not throw', async (event) => {
+    expect(await kit().consumer(event as never, context)).toHaveProperty('batchItemFailures')
+  })
 })
