@@ -52,6 +52,8 @@ export async function runCli(argv: readonly string[], given: Omit<Io, 'finish'>,
   const program = new Command('dynamodb-outbox')
     .description('Shows what a transactional outbox on DynamoDB is doing, and repairs it.')
     .version(version)
+    // Otherwise the program takes `--key -Vq3x` for its own flag `-V`. The built-in `help` has no values to protect.
+    .enablePositionalOptions(argv[0] !== 'help')
     .addHelpText('after', EXIT_CODES)
     .showSuggestionAfterError()
   const commands = [
@@ -74,7 +76,7 @@ export async function runCli(argv: readonly string[], given: Omit<Io, 'finish'>,
     installCommand(io),
     demoCommand(io),
   ]
-  for (const command of commands) program.addCommand(command)
+  for (const command of commands) program.addCommand(withVersionFlag(command, program))
   for (const one of [program, ...program.commands]) {
     one
       .exitOverride()
@@ -93,4 +95,18 @@ export async function runCli(argv: readonly string[], given: Omit<Io, 'finish'>,
     // Commander has already printed the error. It also throws after `--help` and `--version`, with exit code 0.
     return error instanceof CommanderError && error.exitCode === 0 ? EXIT.ok : EXIT.refused
   }
+}
+
+/**
+ * Passes `-V` and `--version` on to the program, unless they are values. Declaring `-V` on the command would also match
+ * every argument that begins with it.
+ */
+function withVersionFlag(command: Command, program: Command): Command {
+  const parseOptions = command.parseOptions.bind(command)
+  command.parseOptions = (args) => {
+    const parsed = parseOptions(args)
+    program.parseOptions(parsed.unknown.filter((word) => ['-V', '--version', '--'].includes(word)))
+    return parsed
+  }
+  return command
 }

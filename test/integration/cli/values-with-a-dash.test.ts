@@ -1,0 +1,42 @@
+import { afterAll, beforeAll, expect, it, vi } from 'vitest'
+import { connectCommand, EXIT, runCommand } from '../../support/command-line.ts'
+import { type Operated, openOperated } from '../../support/operated.ts'
+import { relayedRow, unorderedRow } from '../../support/outbox-rows.ts'
+
+let world: Operated
+let where: readonly string[]
+beforeAll(async () => {
+  world = await openOperated()
+  where = await connectCommand(world.system)
+})
+afterAll(() => {
+  vi.unstubAllEnvs()
+  return world.aws.stop()
+})
+
+it.each(['-Vq3x', '-V', '--version', '-hq3x', '-h', '--help', '--'])(
+  '`forget --key %s` erases the event',
+  async (key) => {
+    await world.putRow(relayedRow(unorderedRow(key, { source: 'shop' })))
+    await runCommand(['forget', 'shop', '--key', key, '--reason', key, '--undelivered', '--yes', ...where])
+    const { out } = await runCommand(['show', ...where, '--json', '--', 'shop', key])
+    expect(JSON.parse(out)).toHaveProperty('row.forgotten')
+  },
+)
+
+it.each(['show shop -Vq3x', 'replay shop a -Vq3x --handler h --yes', 'redrive --handler a -Vq3x --yes'])(
+  '`%s` fails instead of printing the version',
+  async (line) => {
+    expect(await runCommand([...line.split(' '), ...where])).toMatchObject({
+      code: EXIT.refused,
+      err: expect.stringContaining("unknown option '-Vq3x'"),
+    })
+  },
+)
+
+it.each(['-V', '-V status', 'status --version', 'status --json -V', 'forget --version', 'dev -V', 'help --version'])(
+  '`%s` prints the version',
+  async (line) => {
+    expect(await runCommand(line.split(' '))).toEqual({ code: EXIT.ok, out: '1.2.3\n', err: '' })
+  },
+)
