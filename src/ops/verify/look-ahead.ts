@@ -23,7 +23,8 @@ type LookAhead = (
   prefetched: ReadonlyMap<KeptEvent, readonly HandlerRecord[]>,
 ) => Promise<ReadonlyMap<string, Handled | undefined>>
 
-const ROWS_IN_READ = 500
+/** Rows are read with their payloads of up to 400 KB, and must fit into the verifier's memory. */
+const ROWS_IN_READ = 100
 
 /**
  * Creates the lookup for a group's last handled event. If a group extends beyond the current scan page, its remaining

@@ -113,6 +113,24 @@ describe('when a later event of the same group has already run, `verify`', () =>
     })
   })
 
+  it('reads ahead at most 100 rows at a time, and still finds that event at the end of a long group', async () => {
+    const world = await openWatched()
+    const id = await world.lose({ group: 'g' })
+    world.skip(HOUR)
+    for (let n = 0; n < 100; n += 1) await world.lose({ group: 'g' })
+    await world.deliver({ group: 'g' })
+    await pause(world.system, { ...PAY, ...ANN })
+    world.skip(LATER - HOUR)
+    const sizes: number[] = []
+    const dynamo = through(world.system.dynamo, async ({ name }, send) => {
+      const response = await send(name === 'Scan' ? { Limit: 1 } : {})
+      sizes.push(Object(response).Items?.length ?? 0)
+      return response
+    })
+    expect(await world.check({}, { ...world.system, dynamo })).toMatchObject({ events: [{ id }] })
+    expect(Math.max(...sizes)).toBe(100)
+  })
+
   it('reports the earlier event as lost even if the ledger still shows it as retrying', async () => {
     const world = await openWatched()
     world.retrying.add('pay 1')
