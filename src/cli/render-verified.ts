@@ -34,6 +34,8 @@ export function describeVerified(result: VerifyResult, asked: Asked): Block {
   const { unaccounted, events, noted, notes = [], warnings = [] } = result
   const isRepair = asked.action === 'repair'
   const isDone = (noted ?? result.repaired) !== undefined
+  const next = describeNext(result, asked)
+  const purge = describePurge(result, asked)
   return finalReport({
     verdict: describeVerdict(result, asked),
     list: [
@@ -44,7 +46,8 @@ export function describeVerified(result: VerifyResult, asked: Asked): Block {
     ],
     dangers: [isRepair && describeOvertaken(result.overtaken ?? []), ...warnings.map((warning) => `! ${warning}`)],
     warnings: [...notes.map((note) => `Note: ${note}`), notChecked(result)],
-    next: [describeNext(result, asked), describePurge(result, asked)],
+    // Operators paste the last command, so a plain check ends with the repair.
+    next: asked.action === undefined ? [purge, next] : [next, purge],
   })
 }
 
@@ -103,10 +106,9 @@ function describeNext(result: VerifyResult, asked: Asked): Block {
   if (result.unaccounted === 0) return ''
   if (asked.action === 'accept') return 'Add --yes to do it.'
   return [
-    'To send these events again, start with this dry run:',
+    'Only if no handler needs the unaccounted events, accept their loss with --accept and --reason.',
+    'To send them again, start with this dry run:',
     toPaste(verifyLine(asked, { repair: true })),
-    'Only if no handler needs them, accept their loss. This is a dry run too:',
-    toPaste(verifyLine(asked, { accept: true, reason: 'not needed' })),
   ]
 }
 

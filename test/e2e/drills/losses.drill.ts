@@ -59,9 +59,7 @@ it('a plain `verify` notices a purge that nobody knows of, and the commands that
   )
   const listed = await drill.type(lastCommand(first), 1)
   for (const key of keys) expect(listed.words).toContain(key)
-  const [, firstOffer] = /dynamodb-outbox (verify .*?) --outbox-table/.exec(listed.out) ?? []
-  expect(firstOffer).toContain('--repair')
-  const repaired = await drill.type(`${firstOffer} --yes`, 1)
+  const repaired = await drill.type(`${lastCommand(listed)} --yes`, 1)
   await drill.run()
   expect(runs.toSorted()).toEqual(['before', ...keys].map((key) => `pay ${key}`))
   expect((await drill.type(lastCommand(repaired))).words).toMatch(/^Every event is accounted for/)

@@ -1,5 +1,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { consentToScan } from '../../../src/cli/render.ts'
+import { describeVerified } from '../../../src/cli/render-verified.ts'
+import { render } from '../../../src/cli/report.ts'
 import { runCommand } from '../../support/command-line.ts'
 import { openCommanded } from '../../support/commanded.ts'
 import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
@@ -73,9 +75,26 @@ it('`verify` keeps --after-seconds and --except in suggested commands', async ()
   const printed = (flags: string) => `\n  dynamodb-outbox ${same}${flags} --outbox-table ${world.system.outboxTable} `
   const found = await type(same)
   expect(found).toContain(printed(' --repair'))
-  expect(found).toContain(printed(" --accept --reason 'not needed'"))
-  expect(found).toMatch(/ --repair .*Only if no handler needs them.* --accept /s)
   expect(await type(`${same} --repair --yes`)).toContain(printed(''))
+})
+
+it.each([0, 1])("`verify` ends with the repair's command, and names --accept only in prose (%i recent)", (young) => {
+  const events = [{ id: 'a', consumer: 'shop', handlers: ['shop/pay'] }]
+  const result = {
+    ok: false,
+    whole: true,
+    checked: 1,
+    unaccounted: 1,
+    waiting: 0,
+    unknown: 0,
+    skipped: {},
+    events,
+    young,
+  }
+  const report = describeVerified(result, { action: undefined, afterSeconds: 60, flags: {} })
+  const text = render(report, { width: 999, systemFlags: '' })
+  expect(text).toMatch(/\n {2}dynamodb-outbox verify --repair\n$/)
+  expect(text.match(/.*--accept/g)).toEqual([expect.stringMatching(/^Only if no handler needs/)])
 })
 
 it("`verify --repair` resends events that were purged from a paused consumer's queue", async () => {
