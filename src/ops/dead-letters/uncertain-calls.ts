@@ -21,6 +21,8 @@ import { count, duration, time } from '../words.ts'
 type UncertainRun = {
   readonly how: 'timed out' | 'lost its connection' | 'crashed' | 'crashed or was postponed'
   readonly at?: number
+  /** Set if earlier runs are not stored, so that the first call may be older than `at`. */
+  readonly mayBeOlder?: boolean
 }
 
 /** These match the errors of HTTP clients and SDKs too, because most timeouts are their own and not the handler's. */
@@ -36,9 +38,9 @@ const textOf = (error: FailedAttempt): string =>
   [error, ...error.causes].map(({ name, code = '', message }) => `${name} ${code} ${message}`).join(' ')
 
 /** Judges a dead letter by its reason alone. */
-function fromReason(reason: string, at?: number): UncertainRun | undefined {
+function fromReason(reason: string, at: number | undefined, mayBeOlder: boolean): UncertainRun | undefined {
   const how = isCrashReason(reason) && !reason.includes(TIME_RAN_OUT) ? 'crashed' : howOf(reason)
-  return how && { how, ...(at !== undefined && { at }) }
+  return how && { how, mayBeOlder, ...(at !== undefined && { at }) }
 }
 
 /**
@@ -48,22 +50,24 @@ function fromReason(reason: string, at?: number): UncertainRun | undefined {
  */
 function firstUncertainRun(row: LedgerRow): UncertainRun | 'unknown' | undefined {
   const { errors = [], failure = '', attempts, runs, round, paged, changed, since = changed } = row
+  const failedRuns = runs - (paged?.runs ?? 0)
+  const mayBeOlder = failedRuns > Math.max(1, errors.length)
   const thrown = errors.flatMap((error) => {
     const how = howOf(textOf(error))
-    return how === undefined ? [] : [{ how, at: error.at }]
+    return how === undefined ? [] : [{ how, at: error.at, mayBeOlder }]
   })
   const [first] = errors
   // With pages, `since` is when the first page ended, and says nothing about the failed one.
   const begun = paged === undefined ? since : (first?.at ?? changed)
   // The time of a crash is not stored, so take the earliest that is possible.
-  const last = fromReason(failure, isCrashReason(failure) ? begun : changed)
+  const last = isCrashReason(failure) ? fromReason(failure, begun, false) : fromReason(failure, changed, mayBeOlder)
   if (first === undefined) return last
   // A crash stores no error, and a later failure overwrites its reason. It is then visible only as a run that no error
   // accounts for, and `retryLater` leaves the same trace. Runs of earlier rounds can be counted only if their errors
   // are all there.
   const isCut = first.attempt > 1
   const canCount = attempts > 0 && (round === 0 || !(isCut || wasHandledBefore(row)))
-  const unexplained = canCount && runs - (paged?.runs ?? 0) > errors.length + first.attempt - 1
+  const unexplained = canCount && failedRuns > errors.length + first.attempt - 1
   const postponed: UncertainRun | undefined = unexplained ? { how: 'crashed or was postponed', at: begun } : undefined
   return earliest([...thrown, ...(last ? [last] : [])]) ?? postponed ?? (isCut ? 'unknown' : undefined)
 }
@@ -94,13 +98,14 @@ export function createCallCheck(
   const found = new Map<string, UncertainRun[]>()
   /** These reads only add warnings, so their failure must not fail the redrive. */
   const skip = (error: unknown): undefined => void unchecked.add(whyUnread(error))
-  const ago = (at: number): string => `${duration(system.clock.now() - at)} ago`
+  const ago = (at: number, mayBeOlder = false): string =>
+    `${mayBeOlder ? 'at least ' : ''}${duration(system.clock.now() - at)} ago`
   const judge = (item: DeadItem, rows: readonly (LedgerRow | undefined)[]): string | undefined => {
     const all = rows.flatMap((row) => (row === undefined || isDone(row) ? [] : (firstUncertainRun(row) ?? [])))
     const run =
       earliest(all.filter((one) => one !== 'unknown')) ??
       // A dead outbox row does not store when it failed.
-      fromReason(item.reason, item.where === 'row' ? undefined : item.since)
+      fromReason(item.reason, item.where === 'row' ? undefined : item.since, true)
     if (run === undefined) {
       if (dryRun && all.length > 0)
         unchecked.add(`whether the first attempts of ${item.handler} timed out: the ledger keeps only the last errors`)
@@ -110,12 +115,14 @@ export function createCallCheck(
     runs.push(run)
     onUncertain?.(item)
     found.set(item.handler, runs)
-    return `An attempt ${run.how}${run.at === undefined ? '' : ` ${ago(run.at)}`}, so its call may have succeeded`
+    return `An attempt ${run.how}${run.at === undefined ? '' : ` ${ago(run.at, run.mayBeOlder)}`}, so its call may have succeeded`
   }
   const warning = ([handler, runs]: readonly [string, readonly UncertainRun[]]): string => {
     const hows = [...new Set(runs.map(({ how }) => how))].join(', or ')
     const { at } = earliest(runs) ?? {}
-    const when = at === undefined ? '' : ` The first was ${ago(at)}, at ${time(at)}.`
+    const mayBeOlder = runs.some((run) => run.mayBeOlder)
+    const when =
+      at === undefined ? '' : ` The first was ${ago(at, mayBeOlder)}, at ${time(at)}${mayBeOlder ? ' or earlier' : ''}.`
     const advice = dryRun
       ? 'Before you redrive, check with the called service which calls took effect, and whether it still keeps their idempotency keys.'
       : 'Check with the called service which calls took effect twice.'

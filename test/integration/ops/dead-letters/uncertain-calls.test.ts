@@ -76,6 +76,20 @@ it('the dry run does not warn of ordinary errors, and says if the first errors a
   expect([warnings, unchecked]).toEqual([undefined, [expect.stringContaining('first attempts of c/pay timed out')]])
 })
 
+it.each([
+  ['its first errors are no longer stored', 12, false],
+  ['an earlier attempt has crashed', 3, true],
+])('the dry run says that a call is "at least" so old if %s', async (_, maxAttempts, crashes) => {
+  const shop = openWiredShop({ handler: { maxAttempts } })
+  shop.handle = () =>
+    crashes && shop.runs.length === 1 ? shop.crash() : Promise.reject(new Error('timed out '.repeat(50)))
+  await shop.order(['a'])
+  await shop.run(100 * MINUTE)
+  const { warnings, notes } = await dryRun(shop)
+  expect(notes['a']).toMatch(/^An attempt timed out at least 1 h \d+ min ago/)
+  expect(warnings).toEqual([expect.stringMatching(/The first was at least 1 h \d+ min ago, at .* or earlier\./)])
+})
+
 it('the dry run does not claim a crash for a run that may have been postponed', async () => {
   const { notes } = await dryRun(await openFailed(() => Promise.reject(retryLater({ seconds: 5 }))))
   expect(notes['a']).toContain('or was postponed')
