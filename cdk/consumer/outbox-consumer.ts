@@ -282,9 +282,8 @@ export class OutboxConsumer extends Construct {
   }
 
   /**
-   * Lets the grantee use the CLI and follow the runbook for this consumer, including `doctor --fix`. The grantee can
-   * read the payloads of dead letters and the function's environment variables and logs, and can change the queues'
-   * settings.
+   * Lets the grantee use the CLI for this consumer, including `doctor --fix`. The grantee can read the payloads of dead
+   * letters and the function's environment variables and logs, and can change the queues' settings.
    */
   grantOperate(grantee: IGrantable): Grant {
     const operator = withinPolicyLimits(grantee)

@@ -36,7 +36,7 @@ export type ITransactionalOutbox = Construct & {
    * `Scan` on the index.
    */
   readonly grantRead: (grantee: IGrantable) => Grant
-  /** Lets the grantee use the CLI and follow the runbook for this outbox. Also call `grantOperate` on each consumer. */
+  /** Lets the grantee use the CLI for this outbox. Also call `grantOperate` on each consumer. */
   readonly grantOperate: (grantee: IGrantable) => Grant
   /** Returns one of the CloudWatch metrics that the relay and the sweeper emit. */
   readonly metric: (key: MetricKey, options?: MetricOptions) => Metric

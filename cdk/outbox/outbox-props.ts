@@ -83,7 +83,8 @@ export type TransactionalOutboxProps = FunctionOptions & {
    */
   readonly maxBatchingWindow?: Duration
   /**
-   * The reserved concurrency of the relay function, which is also its maximum. If you set it, the sweeper gets a
+   * The reserved concurrency of the relay function, which is also its maximum. Reserve ten times its usual concurrency,
+   * and at least 10, or a fault of one destination delays healthy events too. If you set it, the sweeper gets a
    * reserved concurrency of 1. The deployment fails unless your account has enough unreserved concurrency, and a new
    * account's quota may be only 10.
    * @default - the relay and the sweeper use the account's unreserved concurrency

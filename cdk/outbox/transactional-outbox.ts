@@ -218,8 +218,8 @@ export class TransactionalOutbox extends OutboxBase {
   }
 
   /**
-   * Lets the grantee use the CLI and follow the runbook for the outbox table, the relay and the sweeper, including
-   * `doctor --fix`. Also call `grantOperate` on each consumer.
+   * Lets the grantee use the CLI for the outbox table, the relay and the sweeper, including `doctor --fix`. Also call
+   * `grantOperate` on each consumer. Some steps of the runbook need your deployment role.
    */
   override grantOperate(grantee: IGrantable): Grant {
     const operator = withinPolicyLimits(grantee)

@@ -62,6 +62,9 @@ it('after a denied commit, `status` warns of repeated calls, and the saved list 
   await drill.run(15 * MINUTE)
   expect(charges.sort()).toEqual(keys.filter((key) => key !== items[0]?.key))
   await drill.type('status')
+  // Under traffic, the queue always has a new event, which the check must not report.
+  await drill.write({ key: 'queued' })
+  await drill.relayPending()
   await (await drill.read('operate/runbook.md#check-for-lost-events'))('verify')
 })
 

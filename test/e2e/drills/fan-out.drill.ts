@@ -66,3 +66,21 @@ it("raising a handler's rate limit clears the backlog that `status` reports", as
   expect(sent).toHaveLength(5)
   await (await drill.read('operate/runbook.md#a-backlog-is-too-slow'))('status')
 })
+
+it('splitting a shared rate limit lets an urgent event pass the backlog of another handler', async () => {
+  const sent: unknown[] = []
+  const mail = (type: string, name: string, runs: number) =>
+    on(type, type, ({ key }) => void sent.push(key), { rateLimit: { name, runs, perSeconds: 3600 } })
+  const drill = await openDrill({ mail: { handlers: [mail('news', 'provider', 6), mail('order', 'provider', 6)] } })
+  for (let n = 0; n < 8; n += 1) await drill.write({ type: 'news', key: String(n) })
+  await drill.run(MINUTE)
+  await drill.write({ type: 'order', key: 'urgent' })
+  await drill.run(20 * MINUTE)
+  const { words } = await (await drill.read('operate/runbook.md#a-backlog-is-too-slow'))('status')
+  expect(words).toContain('mail/order')
+  expect(sent).not.toContain('urgent')
+
+  drill.deploy({ handlers: [mail('news', 'provider', 4), mail('order', 'orders', 2)] })
+  await drill.run(7 * MINUTE)
+  expect(sent).toContain('urgent')
+})

@@ -35,7 +35,9 @@ describe.each([
     await old.drain()
     state.isSubscribed = false
     const audit = await shop.redriveAndFinish()
-    await page.type('verify --after-seconds 0')
+    page.says('Wait a minute')
+    await shop.pass(MINUTE)
+    await page.type('verify --after-seconds 60')
     return { audit, resent: shop.counts.get('markFailed') ?? 0 }
   }
 

@@ -68,7 +68,9 @@ async function migrate(seed: number, dropsMarker: boolean) {
   await deploy(writers(dropsMarker, 'create', 'copy', 'delete'))
   state.deletes = true
   const audit = await shop.redriveAndFinish()
-  await page.type('verify --after-seconds 0')
+  page.says('Wait a minute')
+  await shop.pass(MINUTE)
+  await page.type('verify --after-seconds 60')
   return audit
 }
 
