@@ -33,6 +33,7 @@ it('a failed assertion fails its test, even if the tested code catches the error
     it('resolves', swallow(() => expect(Promise.reject(1)).resolves.toBe(1)))
     it('rejects', swallow(() => expect(Promise.resolve(1)).rejects.toThrow()))
     it('unreachable', swallow(() => expect.unreachable()))
+    it('fail', swallow(() => expect.fail('too late')))
     it('uncaught', () => expect(1).toBe(999))
     it('sound', swallow(() => expect(Promise.reject(1)).rejects.toBe(1)))
     let polls = 0
@@ -45,6 +46,7 @@ it('a failed assertion fails its test, even if the tested code catches the error
     resolves: once('settled the other way'),
     rejects: once('settled the other way'),
     unreachable: once('not to be reached'),
+    fail: once('too late'),
     uncaught: once('expected 1 to be 999'),
     sound: [],
     poll: [],

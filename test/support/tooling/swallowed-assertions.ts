@@ -2,7 +2,7 @@
  * Fails a test if one of its assertions has failed, even if the error was caught. The product catches what a handler, a hook
  * or a client throws, so an assertion in one of those would otherwise prove nothing. Only `expect.poll` may fail and try again.
  */
-import { beforeEach, chai } from 'vitest'
+import { beforeEach, chai, expect } from 'vitest'
 
 type Failures = { first?: unknown }
 type Matcher = (this: object, ...args: unknown[]) => unknown
@@ -28,8 +28,8 @@ function watchAssertions(): Failures {
     })
   for (const name of Object.getOwnPropertyNames(prototype))
     if (/^to[A-Z]/.test(name)) Reflect.set(prototype, name, watch(Reflect.get(prototype, name)))
-  // `expect.unreachable` calls this.
-  Reflect.set(chai.assert, 'fail', watch(chai.assert.fail as Matcher))
+  // `expect.unreachable` calls `assert.fail`.
+  for (const owner of [expect, chai.assert]) Reflect.set(owner, 'fail', watch(owner.fail as Matcher))
 
   // If the promise settles the wrong way, these two fail without calling a matcher.
   for (const name of ['resolves', 'rejects']) {

@@ -72,13 +72,13 @@ export async function openSection(type: Type, section: string, names: Readonly<R
       const at = lines.findIndex((line) => line.startsWith(start))
       if (at !== -1) return { lines, at }
     }
-    return expect.fail(`${section} does not continue with ${start}`)
+    throw new Error(`${section} does not continue with ${start}`)
   }
   const named = (line = ''): string => Object.entries(names).reduce((own, pair) => own.replaceAll(...pair), line)
   const typeOwn: Type = (line, code) => {
     const flags = line.match(/(?<= )--[a-z-]+/g) ?? []
     const lacking = flags.filter((flag) => !ASKED_FOR.includes(flag) && !new RegExp(`${flag}(?![a-z-])`).test(text))
-    expect(lacking, `flags that ${section} lacks`).toEqual([])
+    if (lacking.length > 0) throw new Error(`${section} lacks these flags: ${lacking.join(' ')}`)
     return type(line, code)
   }
   return {
