@@ -80,3 +80,8 @@ export function networkError(name = 'TimeoutError'): Error {
 export function transactionCanceled(...codes: readonly string[]): Error {
   return awsError('TransactionCanceledException', { CancellationReasons: codes.map((Code) => ({ Code })) })
 }
+
+/** Throws from an expression. Unlike `expect.fail`, it lets the test pass if the tested code handles the error. */
+export function throwError(message = 'thrown on purpose'): never {
+  throw new Error(message)
+}

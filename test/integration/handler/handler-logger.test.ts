@@ -9,6 +9,7 @@ import { describeThrown } from '../../../src/base/thrown.ts'
 import { type HandleFunction, on } from '../../../src/consumer/index.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
 import { createConsumerKit, rowNames } from '../../support/consumer-kit.ts'
+import { throwError } from '../../support/faults.ts'
 import { eventId } from '../../support/identity.ts'
 
 afterEach(() => {
@@ -86,7 +87,7 @@ describe.each(Object.entries(LOGGERS))('with %s as the logger', (_, create) => {
   })
 
   it("ctx.logger does not throw if a field's getter throws", async () => {
-    const fields = Object.defineProperty({ id: 1 }, 'kg', { enumerable: true, get: () => expect.fail() })
+    const fields = Object.defineProperty({ id: 1 }, 'kg', { enumerable: true, get: () => throwError() })
     const { lines } = await run((_, { logger }) => logger.info('weighed', fields))
     expect(lines).toMatchObject([{ text: 'weighed', ...ABOUT, id: 1, kg: '[unreadable]' }])
   })

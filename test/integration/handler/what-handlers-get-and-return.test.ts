@@ -11,6 +11,7 @@ import { defineEvent } from '../../../src/index.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
 import { runWorker } from '../../../src/worker/index.ts'
 import { createConsumerKit, type KitOptions, START } from '../../support/consumer-kit.ts'
+import { throwError } from '../../support/faults.ts'
 import { openWiredWorkers } from '../../support/wired-workers.ts'
 
 const EVENT = { n: 1 }
@@ -87,7 +88,7 @@ describe.each(Object.entries(WAYS))('%s', (_, optionsOf) => {
 
   it('causes no warning if it returns an ordinary value', async () => {
     const empty = { data: 1, error: null, errors: {}, Failed: [], FailedEntryCount: 0, UnprocessedItems: {} }
-    const odd = [new Proxy({}, { getPrototypeOf: () => expect.fail() })]
+    const odd = [new Proxy({}, { getPrototypeOf: () => throwError() })]
     for (const result of [
       false,
       null,
@@ -257,7 +258,7 @@ describe('with a custom `decode` function and two handlers,', () => {
   })
 
   it('each handler gets its own copy of the headers, even if a second `decode` call throws', async () => {
-    const decode = vi.fn((): never => expect.fail('no more'))
+    const decode = vi.fn((): never => throwError('no more'))
     decode.mockReturnValueOnce({ id: '1', source: 'old', type: 't', data: new Tally() } as never)
     const seen: unknown[] = []
     const handlers = ['a', 'b'].map((name) =>

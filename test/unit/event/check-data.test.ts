@@ -4,6 +4,7 @@ import { describe, expect, it, vi } from 'vitest'
 import { z } from 'zod'
 import type { StandardSchema } from '../../../src/event/define-event.ts'
 import { createOutbox, defineEvent, type NewEvent } from '../../../src/index.ts'
+import { throwError } from '../../support/faults.ts'
 
 const WAYS = ['transact', 'collect'] as const
 
@@ -199,7 +200,7 @@ describe('the error for a payload that fails its schema', () => {
 })
 
 it('an event is still written if its schema throws during the check for undeclared payload properties', async () => {
-  const transform = vi.fn((): object => expect.fail('only once')).mockReturnValueOnce({})
+  const transform = vi.fn((): object => throwError('only once')).mockReturnValueOnce({})
   const event = typed(z.object({ id: z.number() }).transform(transform), { id: 1 })
   const outbox = createOutbox({ tableName: 'outbox', region: 'eu-west-1' })
   expect(await outbox.transact({ events: [event], send: async () => {} })).toMatchObject({ duplicate: false })

@@ -9,7 +9,7 @@ import { MAX_TRIES } from '../../../src/outbox/transact/commit-transaction.ts'
 import { createOutbox, type OutboxOptions } from '../../../src/outbox/transact/create-outbox.ts'
 import { proves } from '../../support/cases.ts'
 import { testClock } from '../../support/clock.ts'
-import { awsError, networkError, transactionCanceled } from '../../support/faults.ts'
+import { awsError, networkError, throwError, transactionCanceled } from '../../support/faults.ts'
 
 type Item = Record<string, AttributeValue>
 
@@ -199,7 +199,7 @@ describe('outbox.transact', () => {
       (row) => ({ ...another(row), hash: { S: 'another' } }),
       conflict,
     ],
-    ['OUTCOME_UNKNOWN if it cannot read the outbox table', () => expect.unreachable(), unknown],
+    ['OUTCOME_UNKNOWN if it cannot read the outbox table', () => throwError(), unknown],
   ])('treats a lost response as %s', async (_, found = () => undefined, outcome, onExisting = 'cancel') => {
     for (const answers of [unanswered, [awsError('IdempotentParameterMismatchException')]]) {
       const call = open({ answers, found }).outbox.transact({ events: [event], onExisting })
