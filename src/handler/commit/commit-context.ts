@@ -152,8 +152,9 @@ export function createCommitContext(
     const written = writtenBy(outcome, claim, cursor)
     if (written !== undefined) {
       state = { status: written === 'page' ? 'paged' : 'committed' }
-      warnOfPastTimes(dependencies, attempt, events, calledAt)
-      return alsoAsList(committed(items, options, outcome))
+      const result = committed(items, options, outcome)
+      warnOfPastTimes(dependencies, attempt, events, result, calledAt)
+      return alsoAsList(result)
     }
     const error = commitError(outcome, items)
     // If one of the handler's own condition expressions failed, the state stays `open`. The handler can then catch the

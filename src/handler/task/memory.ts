@@ -9,6 +9,8 @@ export type Memory = {
   /** How often each handler has paused itself with `retryLater({ all: true })` since its last success. */
   readonly selfPauses: Map<string, Series>
   readonly loggedWarnings: Set<string>
+  /** The types of the events that `processOnce` has scheduled for a past time, by their ids. */
+  readonly pastEventTypes: Map<string, string>
   /** `since` is in epoch milliseconds. */
   readonly ledgerOutage: { since?: number | undefined }
   readonly handlerCalls: { running: number; started: number }
@@ -26,6 +28,7 @@ function ownedBy(owner: Ledger | Clock): Memory {
     failureStreaks: new Map(),
     selfPauses: new Map(),
     loggedWarnings: new Set(),
+    pastEventTypes: new Map(),
     ledgerOutage: {},
     handlerCalls: { running: 0, started: 0 },
   }

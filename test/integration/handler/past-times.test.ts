@@ -1,8 +1,13 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { createLedger, processOnce } from '../../../src/consumer/index.ts'
 import type { NewEvent } from '../../../src/event/event.ts'
 import { on } from '../../../src/handler/define/handler.ts'
+import { createOutbox } from '../../../src/index.ts'
+import { startLocalAws } from '../../../src/testing/index.ts'
+import { runWorker } from '../../../src/worker/index.ts'
 import { START } from '../../support/consumer-kit.ts'
 import { createFailureKit, DAY } from '../../support/failure-kit.ts'
+import { silent } from '../../support/pipeline.ts'
 
 /** Handles events of the type `day.closed`. Each handler commits that type again, with the given changes. */
 async function schedule(changes: Partial<NewEvent>, { names = ['close'], commitMs = 0 } = {}) {
@@ -47,5 +52,56 @@ describe('a handler that schedules its own event type', () => {
 
   it('gets no warning if the time passes during a slow commit', async () => {
     expect(await schedule({ deliverAt: START }, { commitMs: 1500 })).toEqual([])
+  })
+})
+
+describe('without a consumer', () => {
+  const past = { source: 'shop', type: 'day.closed', data: {}, deliverAt: Date.now() - DAY }
+
+  async function start() {
+    const aws = await startLocalAws()
+    onTestFinished(aws.stop)
+    const table = { client: aws.dynamo, tableName: aws.outboxTable }
+    const ledger = createLedger({ client: aws.dynamo, tableName: aws.ledgerTable })
+    const logger = { ...silent, warn: vi.fn() }
+    const warnings = () => logger.warn.mock.calls.filter(([message]) => message.includes('catching up'))
+    return { table, ledger, logger, warnings }
+  }
+
+  it.each([
+    ['a named timer that loops', { timer: 'daily' }, true, 1],
+    ['events that it does not handle itself', {}, false, 0],
+    ['a used key, which ends the loop', { key: 'day' }, true, 0],
+  ])('processOnce counts only a loop: %s', async (_, names, handlesIt, expected) => {
+    const { table, ledger, logger, warnings } = await start()
+    const options = { consumer: 'shop', handler: 'close', outbox: createOutbox(table), logger }
+    let scheduled = 'first'
+    for (const other of ['a', 'b', 'c'])
+      await processOnce(ledger, { ...options, eventId: handlesIt ? scheduled : other }, async (ctx) => {
+        scheduled = String((await ctx.commit([], { events: [{ ...past, ...names }] })).events[0]?.id)
+      })
+    expect(scheduled).not.toBe('first')
+    expect(warnings()).toHaveLength(expected)
+  })
+
+  it('a worker warns once of a named timer that loops', async () => {
+    const { table, ledger, logger, warnings } = await start()
+    const events = [{ ...past, timer: 'daily' }]
+    const outbox = createOutbox({ ...table, delivery: 'worker' })
+    await outbox.transact({ events })
+    const stop = new AbortController()
+    let runs = 0
+    const close = on('day.closed', 'close', (_, ctx) => (++runs < 3 ? ctx.commit([], { events }) : stop.abort()))
+    await runWorker({
+      ...table,
+      name: 'jobs',
+      source: 'shop',
+      handlers: [close],
+      ledger,
+      outbox,
+      logger,
+      signal: stop.signal,
+    })
+    expect(warnings()).toHaveLength(1)
   })
 })
