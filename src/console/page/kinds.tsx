@@ -11,7 +11,7 @@ export function Kinds({ kinds }: { readonly kinds: readonly EventKind[] }) {
       {(shown) => (
         <ul class="kinds">
           {shown.map((kind) => (
-            <Kind key={`${kind.stateName} ${kind.type}`} {...kind} />
+            <Kind key={`${kind.progress ?? kind.stateName} ${kind.type}`} {...kind} />
           ))}
         </ul>
       )}
@@ -19,10 +19,18 @@ export function Kinds({ kinds }: { readonly kinds: readonly EventKind[] }) {
   )
 }
 
-function Kind({ type = 'unknown type', stateName, count: events, failures, otherFailures, examples }: EventKind) {
+function Kind({
+  type = 'unknown type',
+  stateName,
+  progress,
+  count: events,
+  failures,
+  otherFailures,
+  examples,
+}: EventKind) {
   const summary = (
     <>
-      <b>{events.toLocaleString('en')} ×</b> <Name text={type} /> <State name={stateName} />
+      <b>{events.toLocaleString('en')} ×</b> <Name text={type} /> <State name={stateName} text={progress} />
     </>
   )
   return (

@@ -87,12 +87,13 @@ export type EventLine = Names & {
   readonly failure?: string
 }
 
-export type CountedEvent = Names & Pick<EventLine, 'id' | 'stateName' | 'failure'>
+export type CountedEvent = Names & Pick<EventLine, 'id' | 'stateName' | 'progress' | 'failure'>
 
-/** Events with the same type and state. */
+/** Events with the same type, state and progress. */
 export type EventKind = {
   readonly type?: string
   readonly stateName: string
+  readonly progress?: string
   readonly count: number
   /**
    * The most frequent errors, each with an example event. `differs` is true if the grouped messages vary in ids or

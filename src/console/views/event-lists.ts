@@ -17,7 +17,7 @@ import { type Names, namesOf } from '../../ops/stored-messages/dead-item.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { readProgress } from '../../ops/wiring/owed.ts'
 import type { Answers, DevTools, EventLine, EventList } from './api.ts'
-import { isFailed, progressOf, worstOf } from './describe-state.ts'
+import { isFailed, worstOf } from './describe-state.ts'
 import { storyOf } from './event-story.ts'
 import { countKinds } from './fold.ts'
 import { lineOf, localLines, readLocalTables } from './local-events.ts'
@@ -171,8 +171,8 @@ async function describeFound(system: CheckedSystem, event: FoundEvent): Promise<
   const line = { ...(row ? lineOf(row.summary) : { state: 'relayed' as const }), ...namesOf(names), id }
   if (row?.summary.state === 'dead') return { ...line, stateName: 'dead' }
   const described = describeInChain({ id, depth: 0 }, event, await readProgress(system))
-  const { stateName, handlers } = storyOf(described, [], undefined)
-  return { ...line, stateName, ...omitUndefined({ progress: progressOf(stateName, handlers) }) }
+  const { stateName, progress } = storyOf(described, [], undefined)
+  return { ...line, stateName, ...omitUndefined({ progress }) }
 }
 
 /** Treats search text that is not a valid source or key as "no match". Rethrows other errors. */

@@ -8,7 +8,7 @@ import type { EventView } from '../../ops/show/show-event.ts'
 import { nameInChain } from '../../ops/state-names.ts'
 import { progressText, withoutRow } from '../../ops/wiring/owed.ts'
 import type { DevFile, DevTools, EventStory, HandlerRun, HandlerStory, Step } from './api.ts'
-import { describeState, type HandlerResult, stackOf, statesOf, worstState } from './describe-state.ts'
+import { describeState, type HandlerResult, progressOf, stackOf, statesOf, worstState } from './describe-state.ts'
 
 /** The state shown under `dev` for an event that no consumer subscribes to. */
 export const UNHANDLED = { state: 'unhandled', stateName: 'unhandled' } as const
@@ -64,7 +64,7 @@ export function storyOf(event: ChainEvent, own: readonly Step[], dev: DevTools |
     ...event,
     state: event.state ?? 'unknown',
     stateName: worst?.stateName ?? nameInChain(event) ?? 'unknown',
-    ...omitUndefined({ handled: worst?.state }),
+    ...omitUndefined({ handled: worst?.state, progress: worst && progressOf(worst.stateName, handlers) }),
     handlers,
     steps: inOrder([...own, ...crashes]),
   }

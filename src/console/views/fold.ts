@@ -42,9 +42,9 @@ const MAX_FAILURES = 3
 
 /** Counts events by type and state. Sorts the result by severity, then by descending count. */
 export function countKinds(events: readonly CountedEvent[]): readonly EventKind[] {
-  const kinds = Map.groupBy(events, ({ type, stateName }) => JSON.stringify([type, stateName]))
+  const kinds = Map.groupBy(events, ({ type, stateName, progress }) => JSON.stringify([type, stateName, progress]))
   return Array.from(kinds.values(), (some): EventKind => {
-    const { type, stateName = '' } = some[0] ?? {}
+    const { type, stateName = '', progress } = some[0] ?? {}
     const causes = Map.groupBy(
       some.flatMap(({ id, failure }) => (failure === undefined ? [] : [{ example: id, text: failure }])),
       ({ text }) => failureKind(text),
@@ -57,7 +57,7 @@ export function countKinds(events: readonly CountedEvent[]): readonly EventKind[
       )
       .sort((a, b) => b.count - a.count)
     return {
-      ...omitUndefined({ type }),
+      ...omitUndefined({ type, progress }),
       stateName,
       count: some.length,
       failures: failures.slice(0, MAX_FAILURES),

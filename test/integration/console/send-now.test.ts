@@ -76,3 +76,14 @@ it('a request without an id is rejected', async () => {
   const { send } = await start()
   await expect(send(undefined as never)).rejects.toMatchObject({ code: 'INVALID_SETTING' })
 })
+
+it('a failed write is reported, and leaves the event scheduled', async () => {
+  const { dynamo, system, schedule, send } = await start()
+  const id = await schedule()
+  dynamo.middlewareStack.add((next, { commandName }) => async (request) => {
+    if (commandName !== 'BatchExecuteStatementCommand') return next(request)
+    return { response: {}, output: { $metadata: {}, Responses: [{ Error: { Code: 'ThrottlingError' as const } }] } }
+  })
+  await expect(send(id)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+  expect((await listTimers(system)).events).toMatchObject([{ id }])
+})

@@ -57,8 +57,9 @@ it.each([
   [[], 'handled', undefined],
 ])('the list of `dev` counts the handlers of an event that %j have not started', async (names, stateName, progress) => {
   const outline = { name: 'reports', handlers: names.map((name) => ({ name, types: ['order.placed'] })) }
-  const { events } = await findEvents(system, id, { files: () => [{ outline }], unhandled: () => [] } as never)
+  const { events, kinds } = await findEvents(system, id, { files: () => [{ outline }], unhandled: () => [] } as never)
   expect(events[0]?.progress).toBe(progress)
+  expect(kinds?.[0]?.progress).toBe(progress)
   expect(events[0]?.stateName).toBe(stateName)
 })
 

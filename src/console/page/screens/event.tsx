@@ -126,7 +126,7 @@ function ChainState({ event: { timeline, chain, summary } }: { readonly event: E
   const least = summary !== undefined && (summary.isCut || summary.unread > 0) ? 'at least ' : ''
   const text = (state: string): string => {
     const events = all.reduce((sum, one) => sum + (one.stateName === state ? one.count : 0), 0)
-    if ((chain ?? summary) === undefined) return state
+    if ((chain ?? summary) === undefined) return timeline[0]?.progress ?? state
     return `${state === NOT_READ ? '' : least}${count(events, 'event')} ${state}${where}`
   }
   return (
