@@ -1,3 +1,4 @@
+import type { SQSClient } from '@aws-sdk/client-sqs'
 import { OutboxError } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
 import { handlerNames } from '../../deployment/declaration.ts'
@@ -36,5 +37,17 @@ export function describeSystem(
       }),
     })
   }
-  return { dynamo, sqs, clock, outboxTable, consumers }
+  return { dynamo, sqs: withoutLongPolls(sqs), clock, outboxTable, consumers }
+}
+
+/**
+ * Operations read a DLQ until a long poll is empty, which would cost a test a real second each time. A short poll of a
+ * local queue misses nothing. The client is not changed, because tests use it too.
+ */
+function withoutLongPolls(sqs: SQSClient): SQSClient {
+  const send = (command: { readonly input: object }, ...rest: unknown[]): unknown => {
+    if ('WaitTimeSeconds' in command.input) command.input.WaitTimeSeconds = 0
+    return Reflect.apply(sqs.send, sqs, [command, ...rest])
+  }
+  return Object.assign(Object.create(sqs), { send })
 }

@@ -5,6 +5,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, v
 import { type Handler, on, retryLater } from '../../../src/consumer/index.ts'
 import { createOutbox, type NewEvent } from '../../../src/index.ts'
 import { type LocalAws, startLocalAws, waitFor } from '../../../src/testing/index.ts'
+import { describeLaggingTimer } from '../../../src/testing/kit/local-time.ts'
 import { describeTime } from '../../e2e/fit/app/time.ts'
 import { silent } from '../../support/pipeline.ts'
 
@@ -90,6 +91,46 @@ describe('advanceTime', () => {
     await expect(aws.advanceTime(365 * DAY, { timeoutMs: 500 })).rejects.toThrow(
       /after 500 ms\. It has skipped \d+ of \d+ ms in \d+ step.*The handler shop\/run/s,
     )
+  })
+
+  it('is not advised by idle for a handler that is only slow', async () => {
+    const end = Promise.withResolvers<void>()
+    const run = vi.fn(() => end.promise)
+    const aws = await start(on('due', 'run', run))
+    await write(aws, event)
+    await waitFor(() => run.mock.calls.length > 0)
+    const message = await aws.idle({ timeoutMs: 1 }).catch(String)
+    end.resolve()
+    expect(message).toContain('1 invocations of consumer')
+    expect(message).not.toContain('advanceTime')
+  })
+
+  it('advises skipping less if its steps use up the timeout, and can be called again', async () => {
+    let elapsed = 0
+    const aws = await start(
+      recurring(() => {
+        elapsed += 100
+        return Date.now()
+      }),
+    )
+    await write(aws, dueIn(HOUR))
+    vi.spyOn(performance, 'now').mockImplementation(() => elapsed)
+    await expect(aws.advanceTime(DAY, { timeoutMs: 300 })).rejects.toThrow(/in 3 steps\. .* Skip less/)
+    await aws.advanceTime(HOUR)
+    expect(hoursAhead()).toBe(4)
+  })
+
+  it('skips past the retry of a consumer that has stopped', async () => {
+    const aws = await start()
+    const queue = await aws.createQueue('shop', { deadLetter: true })
+    await aws.startRelay({ queue })
+    const handlers = [on('due', 'run', () => Promise.reject(retryLater({ seconds: 600 })))]
+    const consumer = aws.startConsumer({ queue, name: 'shop', handlers, logger: silent })
+    await write(aws, event)
+    await aws.advanceTime(0)
+    await consumer.stop()
+    await aws.advanceTime(HOUR)
+    expect(hoursAhead()).toBe(1)
   })
 
   it('adds up concurrent calls', async () => {
@@ -229,6 +270,14 @@ describe('skipToNextEvent', () => {
     expect(Date).toBe(RealDate)
     expect(warn.mock.calls).toEqual([[expect.stringMatching(/shop\/run .*advanceTime/)]])
     await expect(aws.advanceTime(1)).rejects.toMatchObject({ code: 'INVALID_USE' })
+  })
+
+  it.each([
+    ['before Date.now()', -HOUR],
+    ['within a minute of aws.clock', DAY - 30_000],
+  ])('is not blamed for a time %s', (_, ms) => {
+    const sent = { items: [], events: [dueIn(ms)], cancels: [] }
+    expect(describeLaggingTimer('shop/run', sent, Date.now() + DAY)).toBeUndefined()
   })
 
   it('lets a handler schedule by aws.clock, without a warning', async () => {

@@ -120,3 +120,23 @@ it('an update is not checked outside the test kit and `dev`', async () => {
   await outbox.transact({ writes: [update('REMOVE b, b')] })
   expect(warn).not.toHaveBeenCalled()
 })
+
+it('a new test kit warns of the same mistake again', async () => {
+  const warn = vi.spyOn(console, 'warn').mockReturnValue()
+  await outbox.transact({ writes: [update('REMOVE c, c')] })
+  await using _next = await startLocalAws()
+  await outbox.transact({ writes: [update('REMOVE c, c')] })
+  expect(warn).toHaveBeenCalledTimes(2)
+})
+
+it.each([
+  null,
+  undefined,
+  {},
+  { Update: null },
+  { Update: { TableName: 'shop' } },
+  update('SET #unknown = ((', { ExpressionAttributeNames: null }),
+  update('', { UpdateExpression: 5, Key: null }),
+])('the check does not replace the error for the malformed write %j', async (write) => {
+  await expect(outbox.transact({ writes: [write as never] })).rejects.not.toBeInstanceOf(TypeError)
+})

@@ -1,4 +1,5 @@
-import { expect, it, onTestFinished } from 'vitest'
+import { ReceiveMessageCommand, SendMessageCommand } from '@aws-sdk/client-sqs'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import {
@@ -63,6 +64,19 @@ it('pauses a handler before its first event, and resumes it', async () => {
   expect(handled.slice(2)).toEqual(['mail'])
 })
 
+it('pauses a consumer that has already run within 10 seconds', async () => {
+  const { aws, system, handled } = await startShop()
+  const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })
+  const events = [{ source: 'shop', type: 'order.placed', data: {} }]
+  await outbox.transact({ events })
+  await aws.idle()
+  await pause(system, { name: 'mail/run', by })
+  await aws.advanceTime(10_000)
+  await outbox.transact({ events })
+  await aws.advanceTime(0)
+  expect(handled.slice(3).sort()).toEqual(['billing', 'shipping'])
+})
+
 it('serves the other operations', async () => {
   const { aws, system, handled, place } = await startShop()
   await place()
@@ -84,4 +98,17 @@ it('needs deliverTo, and gives namesakes and plain functions the names of their 
   const namesakes = ['a', 'b'].map((name) => ({ name: 'shop', handlers: [on('order.placed', name, () => {})] }))
   await aws.deliverTo(...namesakes, async () => {})
   expect(aws.system().consumers.map(({ name }) => name)).toEqual(['shop', 'consumer-2', 'consumer-3'])
+})
+
+it('reads the DLQ without long polls, but leaves those of aws.sqs alone', async () => {
+  const { aws, system, place } = await startShop('mail')
+  await place()
+  const send = vi.spyOn(aws.sqs, 'send')
+  const waits = () => new Set(send.mock.calls.flatMap(([{ input }]) => Reflect.get(input, 'WaitTimeSeconds') ?? []))
+  await discard(system, { select: { all: true }, by, reason: 'test' })
+  expect(waits()).toEqual(new Set([0]))
+  const { url: QueueUrl } = await aws.createQueue('own', { fifo: false })
+  await aws.sqs.send(new SendMessageCommand({ QueueUrl, MessageBody: 'a' }))
+  await aws.sqs.send(new ReceiveMessageCommand({ QueueUrl, WaitTimeSeconds: 5 }))
+  expect(waits()).toEqual(new Set([0, 5]))
 })
