@@ -230,6 +230,18 @@ describe('the shifted Date', () => {
     expect(Date).toBe(RealDate)
   })
 
+  it("does not move while another kit's advanceTime waits for a handler", async () => {
+    const end = Promise.withResolvers<void>()
+    const [first, second] = [await start(on('due', 'run', () => end.promise)), await start()]
+    await write(first, event)
+    const advancing = first.advanceTime(HOUR)
+    const message = await second.advanceTime(DAY, { timeoutMs: 1 }).catch(String)
+    end.resolve()
+    await advancing
+    expect(message).toMatch('another call of advanceTime')
+    expect(hoursAhead()).toBe(1)
+  })
+
   it('lets a sleep end after fake timers have ended and time has gone back', async () => {
     const aws = await start()
     vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + DAY, shouldAdvanceTime: true })
