@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
+import { RELEASES } from '../support/released.ts'
 import { SETTINGS } from '../support/tooling/settings.ts'
 
 const ROOT = join(import.meta.dirname, '../..')
@@ -10,17 +11,18 @@ const VITEST = join(ROOT, 'node_modules/vitest/vitest.mjs')
 const spawnNode = (args: readonly string[], env = {}) =>
   spawnSync(process.execPath, args, { cwd: ROOT, encoding: 'utf8', env: { ...process.env, MODEL_RUNS: '', ...env } })
 
-/** Runs these tests with the project's settings. Returns the failure messages of each by its title. */
+/** Runs these tests with the project's settings. Returns the failure messages of each by its title, and any of the `file`. */
 function runTests(code: string, flags: readonly string[] = [], env = {}): Record<string, string[]> {
   mkdirSync(join(ROOT, '.vitest'), { recursive: true })
   const folder = mkdtempSync(join(ROOT, '.vitest/runner-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   mkdirSync(join(folder, 'test'))
-  writeFileSync(join(folder, 'test/a.quick.test.ts'), `import { expect, it } from 'vitest'\n${code}`)
+  writeFileSync(join(folder, 'test/a.quick.test.ts'), `import { afterAll, expect, it } from 'vitest'\n${code}`)
   const report = join(folder, 'report.json')
   spawnNode([VITEST, 'run', '--dir', folder, '--reporter', 'json', '--outputFile', report, ...flags], env)
-  const tests: { title: string; failureMessages: string[] }[] = JSON.parse(readFileSync(report, 'utf8')).testResults[0]
-    .assertionResults
+  const [{ assertionResults, message }] = JSON.parse(readFileSync(report, 'utf8')).testResults
+  const tests: { title: string; failureMessages: string[] }[] = assertionResults
+  if (message) tests.push({ title: 'file', failureMessages: [message] })
   return Object.fromEntries(tests.map(({ title, failureMessages }) => [title, failureMessages]))
 }
 
@@ -32,10 +34,14 @@ it('a failed assertion fails its test, even if the tested code catches the error
     it('value', swallow(() => expect(Promise.resolve(1)).resolves.toBe(999)))
     it('resolves', swallow(() => expect(Promise.reject(1)).resolves.toBe(1)))
     it('rejects', swallow(() => expect(Promise.resolve(1)).rejects.toThrow()))
+    it('function', swallow(() => expect(async () => 1).rejects.toThrow()))
     it('unreachable', swallow(() => expect.unreachable()))
     it('fail', swallow(() => expect.fail('too late')))
     it('uncaught', () => expect(1).toBe(999))
     it('sound', swallow(() => expect(Promise.reject(1)).rejects.toBe(1)))
+    let calls = 0
+    it('called', () => expect(() => Promise.reject(++calls)).rejects.toBe(1))
+    afterAll(swallow(() => expect(1).toBe(777)))
     let polls = 0
     it('poll', () => expect.poll(() => ++polls).toBe(2))`)
   const once = (text: string) => [expect.stringContaining(text)]
@@ -45,11 +51,14 @@ it('a failed assertion fails its test, even if the tested code catches the error
     value: once('expected 1 to be 999'),
     resolves: once('settled the other way'),
     rejects: once('settled the other way'),
+    function: once('settled the other way'),
     unreachable: once('not to be reached'),
     fail: once('too late'),
     uncaught: once('expected 1 to be 999'),
     sound: [],
+    called: [],
     poll: [],
+    file: once('expected 1 to be 777'),
   })
 })
 
@@ -72,6 +81,17 @@ it.each([
   ['MODEL_SEED', '-1'],
 ])('%s=%s is rejected, because tests would try nothing', (name, value) => {
   expect(spawnNode(['test/model/runs.ts'], { [name]: value }).stderr).toContain(`Error: ${name} must be`)
+})
+
+it.each([
+  ['1', 'all releases', RELEASES],
+  ['0.2', 'the first and the newest release', [RELEASES[0], RELEASES.at(-1)]],
+])('MODEL_RUNS=%s opens the data of all releases, and runs the programs of %s', (MODEL_RUNS, _, expected) => {
+  const code = `import { bothWaysSince, programsSince, RELEASES } from './test/support/released.ts'
+    console.log(JSON.stringify({ data: bothWaysSince(RELEASES[0]), programs: programsSince(RELEASES[0]) }))`
+  const { data, programs } = JSON.parse(spawnNode(['--eval', code], { MODEL_RUNS }).stdout)
+  expect(data).toEqual(expect.arrayContaining(RELEASES.map((release) => [release, 'main'])))
+  expect(programs).toEqual(expected)
 })
 
 it('the two modes of the gate together run each test file once', () => {

@@ -2,7 +2,7 @@
  * Fails a test if one of its assertions has failed, even if the error was caught. The product catches what a handler, a hook
  * or a client throws, so an assertion in one of those would otherwise prove nothing. Only `expect.poll` may fail and try again.
  */
-import { beforeEach, chai, expect } from 'vitest'
+import { afterAll, beforeEach, chai, expect } from 'vitest'
 
 type Failures = { first?: unknown }
 type Matcher = (this: object, ...args: unknown[]) => unknown
@@ -36,8 +36,11 @@ function watchAssertions(): Failures {
     const original = Object.getOwnPropertyDescriptor(prototype, name)?.get
     Object.defineProperty(prototype, name, {
       get() {
+        const given: unknown = chai.util.flag(this, 'object')
+        // `rejects` also takes a function, which must run only once.
+        const subject: unknown = name === 'rejects' && typeof given === 'function' ? given() : given
+        chai.util.flag(this, 'object', subject)
         const assertion = original?.call(this)
-        const subject: unknown = chai.util.flag(this, 'object')
         if (!(subject instanceof Promise)) return assertion
         const failure = new Error(`The promise of \`expect(…).${name}\` has settled the other way`)
         const settled = (as: string) => (): void => {
@@ -56,11 +59,22 @@ const FAILURES = Symbol.for('failed assertions')
 const failures: Failures = Reflect.get(globalThis, FAILURES) ?? watchAssertions()
 Reflect.set(globalThis, FAILURES, failures)
 
+function takeFailure(): unknown {
+  const { first } = failures
+  failures.first = undefined
+  return first
+}
+
 beforeEach(({ onTestFinished }) => {
   // The first of these callbacks runs last, after the test's own clean-up.
   onTestFinished(({ task }) => {
-    const { first } = failures
-    failures.first = undefined
-    if (first !== undefined && task.result?.state !== 'fail') throw first
+    const failure = takeFailure()
+    if (failure !== undefined && task.result?.state !== 'fail') throw failure
   })
+})
+
+// A failure after the file's last test would otherwise be lost, or be blamed on the next file.
+afterAll(() => {
+  const failure = takeFailure()
+  if (failure !== undefined) throw failure
 })
