@@ -137,6 +137,13 @@ it('every export in package.json is built from an existing source file', async (
   await expect(Promise.all(Object.values(config.entry).map(read))).resolves.toHaveLength(entries.length)
 })
 
+it.each(Object.keys(config.entry))('package.json exports the entry %s from its own built files', (name) => {
+  expect(manifest.exports[name === 'index' ? '.' : `./${name}`]).toEqual({
+    import: { types: `./dist/${name}.d.ts`, default: `./dist/${name}.js` },
+    require: { types: `./dist/${name}.d.cts`, default: `./dist/${name}.cjs` },
+  })
+})
+
 it('the changelog has a section for the current version', async () => {
   expect(await read('CHANGELOG.md'), 'Add the section to CHANGELOG.md').toContain(`## [${manifest.version}]`)
 })

@@ -1,5 +1,6 @@
 import { expect, it, vi } from 'vitest'
 import { resourcesOf, textOf } from '../../support/cdk.ts'
+import { grantedTo } from '../../support/policies.ts'
 import { DAY, MINUTE, openWiredShop } from '../../support/wired-shop.ts'
 import { openPage, repeat } from './open-page.ts'
 import { failProvider } from './provider-outage.ts'
@@ -45,6 +46,7 @@ it('the sample retries a charge for about 70 minutes', async () => {
 it('the sample CDK app wires up the producer, the consumer and the alarm topic', async () => {
   const template = (await synthesizeApp(PAGE, 'app.ts'))('Shop')
   expectShop(template)
+  expect(grantedTo(template, 'PlaceOrderServiceRole')).toContain('dynamodb:PutItem on Orders')
   const alarms = Object.values(resourcesOf(template, 'AWS::CloudWatch::Alarm'))
   expect(new Set(alarms.map(({ Properties }) => textOf(Properties['AlarmActions'])))).toEqual(new Set(['Alarms']))
 })
