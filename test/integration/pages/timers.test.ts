@@ -96,8 +96,10 @@ describe('the monthly invoice', () => {
     return {
       aws,
       failing,
-      use: (requestId: string, cents: number) => repeat(() => recordUsage(requestId, 'acme', cents)),
-      billed: async () => (await read('invoices')).map(({ cents }) => cents),
+      openAccount,
+      use: (requestId: string, cents: number, tenant = 'acme') => repeat(() => recordUsage(requestId, tenant, cents)),
+      billed: async (tenant = 'acme') =>
+        (await read('invoices')).filter(({ tenantId }) => tenantId === tenant).map(({ cents }) => cents),
     }
   }
 
@@ -127,7 +129,38 @@ describe('the monthly invoice', () => {
     expect(await billed()).toEqual([1200, 50])
   })
 
-  it('misses that dead letter if each type has its own handler name', async () => {
+  it('is written for each tenant, even if their request ids are equal', async () => {
+    const { aws, openAccount, use, billed } = await openBilling()
+    await openAccount('globex')
+    await use('r-1', 1200)
+    await use('r-1', 50, 'globex')
+    await aws.advanceTime(HOUR)
+    expect(await billed()).toEqual([1200])
+    expect(await billed('globex')).toEqual([50])
+  })
+
+  it('includes usage from before the account was opened', async () => {
+    const { aws, openAccount, use, billed } = await openBilling()
+    await use('r-1', 50, 'globex')
+    await aws.advanceTime(MINUTE)
+    await openAccount('globex')
+    await aws.advanceTime(HOUR)
+    expect(await billed('globex')).toEqual([50])
+  })
+
+  it("skips no month after the timer's dead letter and a late retry of openAccount", async () => {
+    const { aws, failing, openAccount, use, billed } = await openBilling()
+    failing.add('month.ended')
+    await use('r-1', 1200)
+    await aws.advanceTime(32 * DAY)
+    await expect(openAccount('acme')).rejects.toMatchObject(REJECTED)
+    failing.clear()
+    await redrive(aws.system(), { ...ANN, select: { all: true } })
+    await aws.advanceTime(HOUR)
+    expect(await billed()).toEqual([1200, 0])
+  })
+
+  it('misses a dead letter of usage if each type has its own handler name', async () => {
     const { aws, failing, use, billed } = await openBilling((handler) =>
       handler.types.map((type) => ({ ...handler, name: type, types: [type] })),
     )

@@ -72,7 +72,13 @@ describe('a booking with a request id and a condition', () => {
     await cancel()
     expect(await repeat(() => book('r-2', customer))).toEqual(['booked', 'booked', 'booked'])
     expect(await holders()).toEqual([customer])
-    expect(await aws.events()).toHaveLength(2)
+    expect(await aws.events()).toMatchObject([{ group: '17' }, { group: '17' }])
+  })
+
+  it('does not report another error as a taken seat', async () => {
+    const { book, cancel } = await openBooked()
+    await cancel()
+    await expect(book('r-1', 'bob')).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
   })
 
   it('is not overwritten by a second customer', async () => {
