@@ -47,8 +47,8 @@ export type NewEvent<Data = unknown, Type extends string = string> = {
   readonly deliverAt?: Date | string | number | undefined
   /**
    * A timer name within this source, such as `unpaid/17`. The event replaces any event that is currently scheduled
-   * under this name, so you can move a deadline. Requires `deliverAt`, which also says how to wait for a `group`.
-   * Allows the same characters as `key`. Default: none.
+   * under this name, so you can move a deadline. Requires `deliverAt`. A timer can overtake a group's events: see
+   * "Timers and groups" in docs/guides/timers.md. Allows the same characters as `key`. Default: none.
    */
   readonly timer?: string | undefined
 }
