@@ -106,7 +106,7 @@ function describeNext(result: VerifyResult, asked: Asked): Block {
   if (result.unaccounted === 0) return ''
   if (asked.action === 'accept') return 'Add --yes to do it.'
   return [
-    'Only if no handler needs the unaccounted events, accept their loss with --accept and --reason.',
+    'Only if no handler needs the unaccounted events, add --accept and --reason to accept their loss.',
     'To send them again, start with this dry run:',
     toPaste(verifyLine(asked, { repair: true })),
   ]

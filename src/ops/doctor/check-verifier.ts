@@ -28,7 +28,8 @@ function checkSize({ name, load }: TableFacts, passDays: number | undefined): re
       wrong: `has ${load.rows.toLocaleString('en')} rows, more than the verifier reads in ${VERIFIER.lateDays} days with its default memory`,
       effect: 'Its check does not end in time, so you are told late or never about lost events.',
       property: 'keepRelayed and memorySize of TransactionalOutbox',
-      command: 'keep relayed events for fewer days, or raise memorySize to 1769 or more, which also applies to the sweeper',
+      command:
+        'keep relayed events for fewer days, or raise memorySize to 1769 or more, which also applies to the sweeper',
     },
   ]
 }
