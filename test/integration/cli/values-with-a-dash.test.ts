@@ -34,6 +34,13 @@ it.each(['show shop -Vq3x', 'replay shop a -Vq3x --handler h --yes', 'redrive --
   },
 )
 
+it.each([
+  ['dev missing.ts -- node -V', 'There is no file missing.ts'],
+  ['dev missing.ts --typo -- node --version', "unknown option '--typo'"],
+])('`%s` leaves the version flag to the app', async (line, message) => {
+  expect((await runCommand(line.split(' '))).err).toContain(message)
+})
+
 it.each(['-V', '-V status', 'status --version', 'status --json -V', 'forget --version', 'dev -V', 'help --version'])(
   '`%s` prints the version',
   async (line) => {

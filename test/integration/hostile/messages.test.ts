@@ -243,6 +243,12 @@ describe('invoking the consumer', () => {
       })
     })
 
+    it('still handles an SQS message in the same batch', async () => {
+      const { hand, handled } = kit()
+      await hand(record)
+      expect(handled).toEqual([GOOD])
+    })
+
     it('handles those to which a wrapper has added `messageId` and `body`', async () => {
       const { stubbed, handled } = kit()
       await stubbed({ Records: [{ ...record, messageId: 'm', body: bodyOf(GOOD) }] } as never, context)

@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { createSqsHints } from '../../../src/relay/index.ts'
 import { arrivals } from '../../support/fake-queue.ts'
 import { keyOfRow, orderedRow, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
@@ -71,6 +71,15 @@ describe('a burst of events in one group', () => {
     await world.clock.advance(1000)
     await world.relay(rows(41, 80))
     expect(world.sent).toHaveLength(2)
+  })
+
+  it('does not wait for SQS again 20 seconds after a hand-over has timed out', async () => {
+    const handOver = vi.fn(() => new Promise(() => {}))
+    const world = createRelayWorld({ hints: { handOver } })
+    await world.relay(rows(1, 40))
+    await world.clock.advance(20_000)
+    await world.relay(rows(41, 80))
+    expect(handOver).toHaveBeenCalledOnce()
   })
 
   it("is sent after the group's older unsent events if IAM denies the hand-off to another relay invocation", async () => {

@@ -225,6 +225,21 @@ describe('after a fast failure, the relay', () => {
     expect(wakeUps).toHaveLength(5)
   })
 
+  it.each([
+    ['hands the next group over at once', 'was refused', refuse, 0, 1],
+    ['pauses the hand-overs of retries', 'has timed out', () => new Promise(() => {}), 20_000, 0],
+  ])("%s after a retry's hand-over %s", async (_does, _after, fail, laterMs, expected) => {
+    const { relay, relayRecords, wakeUps, handOvers, sqs, clock } = setUp()
+    await relay([orderedRow('g', 1)])
+    await relay([orderedRow('h', 1)])
+    const lastRetries = wakeUps.filter(({ delaySeconds }) => delaySeconds === 88)
+    vi.spyOn(sqs, 'before').mockImplementationOnce(fail)
+    await relayRecords(lastRetries.slice(0, 1))
+    await clock.advance(laterMs)
+    await relayRecords(lastRetries.slice(1))
+    expect(handOvers).toHaveLength(expected)
+  })
+
   it("does not send beside a group's retry if the sequence numbers have gaps", async () => {
     const { relay, handOvers, queue, recover, store } = setUp()
     store.put(relayedRow(orderedRow('g', 2)))
