@@ -45,16 +45,11 @@ export function Settle({ afterSeconds, again, isOnlyExcused }: SettleProps) {
     return (
       <div class="buttons">
         {why}
+        {!isOnlyExcused && (
+          <p>Only if no handler needs them, accept their loss with --accept and --reason instead of --repair.</p>
+        )}
         <p>To send them again, start with this dry run. Add --yes to do it.</p>
         <Command args={commandLine('verify', [], { repair: true, ...age })} />
-        {!isOnlyExcused && (
-          <>
-            <p>
-              Only if no handler needs them, accept their loss, so that no repair sends them. This is a dry run too:
-            </p>
-            <Command args={commandLine('verify', [], { accept: true, reason: 'not needed', ...age })} />
-          </>
-        )}
       </div>
     )
   const dryRun = async (action: Action): Promise<void> => {
