@@ -84,6 +84,18 @@ describe('without a consumer', () => {
     expect(warnings()).toHaveLength(expected)
   })
 
+  it('a commit resolves although the handler has changed its list of events meanwhile', async () => {
+    const { table, ledger, logger } = await start()
+    const options = { consumer: 'shop', handler: 'close', eventId: 'a', outbox: createOutbox(table), logger }
+    const outcome = await processOnce(ledger, options, async (ctx) => {
+      const events = [past]
+      const committing = ctx.commit([], { events })
+      delete events[0]
+      return (await committing).events.length
+    })
+    expect(outcome).toMatchObject({ result: 1 })
+  })
+
   it('a worker warns once of a named timer that loops', async () => {
     const { table, ledger, logger, warnings } = await start()
     const events = [{ ...past, timer: 'daily' }]
