@@ -4,6 +4,7 @@ import { createOutbox } from '../../../src/index.ts'
 import { watchHandler } from '../../../src/outbox/transact/local-watch.ts'
 import { createFakeDynamo, startLocalAws, waitFor } from '../../../src/testing/index.ts'
 import { runWorker } from '../../../src/worker/index.ts'
+import { throwError } from '../../support/faults.ts'
 import { gapsIn } from '../../support/gaps.ts'
 
 async function start({ setsVariables = true } = {}) {
@@ -66,7 +67,10 @@ describe('a wrapper around a consumer', () => {
       (call) => call().then((response) => ({ ...response, body: JSON.stringify(response) })),
     ],
     ['flushes telemetry before it returns', (call) => call().finally(() => new Promise((done) => setImmediate(done)))],
-    ['throws if a message has failed', async (call) => void expect((await call()).batchItemFailures).toEqual([])],
+    [
+      'throws if a message has failed',
+      async (call) => ((await call()).batchItemFailures.length > 0 ? throwError() : undefined),
+    ],
   ])('gets no warning if it %s', async (_, wrapper) => {
     const { aws, publish, said } = await start()
     const queue = await aws.createQueue('shipping')
