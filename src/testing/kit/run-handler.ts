@@ -103,10 +103,12 @@ export async function runOneHandler(
   }
 
   const limitMs = (handler.timeoutSeconds ?? 0) * 1000
-  const thrown: unknown[] = []
-  const around: Around = async (_event, { signal }, next) => {
-    // With `alwaysRetry`, only the last run counts.
-    thrown.length = 0
+  let thrown: unknown[] = []
+  let page: { readonly key: string; readonly thrownBefore: unknown[] } | undefined
+  const around: Around = async (_event, { signal, idempotencyKey }, next) => {
+    // With `alwaysRetry`, only the last run of each page counts.
+    if (idempotencyKey === page?.key) thrown = page.thrownBefore
+    page = { key: idempotencyKey, thrownBefore: [...thrown] }
     const ended = new AbortController()
     if (limitMs > 0) skipToLimit(clock, limitMs, hangsAfterMs, ended.signal).catch(() => {})
     const timedOut = (): void => void (limitMs > 0 && thrown.push(signal.reason))

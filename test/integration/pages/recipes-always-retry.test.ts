@@ -23,7 +23,7 @@ function stubProvider(status: number): readonly string[] {
   return requests
 }
 
-it('read-modify-write books each of five concurrent entries once', async () => {
+it('read-modify-write books five concurrent entries once each, and rejects an overdraft', async () => {
   const { run, read } = await openRecipe('book-entry.ts', 'bookEntry', { wallets: ['walletId'], entries: ['id'] })
   await Promise.all([1, 2, 4, 8, 16, -100].map((cents) => run({ walletId: 'w', cents })))
   expect(await read('wallets')).toMatchObject([{ balance: 31, version: 5 }])

@@ -1,12 +1,15 @@
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import { SendMessageCommand } from '@aws-sdk/client-sqs'
 import { DynamoDBDocument } from '@aws-sdk/lib-dynamodb'
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { z } from 'zod'
 import { isOutboxError, permanentError } from '../../../src/base/errors.ts'
 import { createConsumer, createLedger, on, processOnce, retryLater } from '../../../src/consumer/index.ts'
 import type { Handler, HandlerContext } from '../../../src/handler/define/handler.ts'
-import { createOutbox } from '../../../src/index.ts'
+import { createOutbox, defineEvent } from '../../../src/index.ts'
+import { redrive, replay } from '../../../src/ops/index.ts'
 import { type LocalAwsOptions, startLocalAws, waitFor } from '../../../src/testing/index.ts'
 import { runWorker } from '../../../src/worker/index.ts'
 
@@ -205,6 +208,14 @@ describe('processOnce', () => {
     expect(runs).toBe(1)
   })
 
+  it('still runs twice after another kit has stopped', async () => {
+    await openKit()
+    await (await startLocalAws({ alwaysRetry: true })).stop()
+    let runs = 0
+    await processOnce(createLedger(), ONCE, () => ++runs)
+    expect(runs).toBe(2)
+  })
+
   it('does not start another run after its lease', async () => {
     await openKit()
     vi.useFakeTimers({ toFake: ['Date'] })
@@ -260,6 +271,46 @@ describe('the rejected commit', () => {
     for (const pk of ['a', 'b']) await run((ctx) => add(ctx).catch(() => ctx.commit([put(pk)])))
     expect(warn.mock.calls).toEqual([[expect.stringContaining("isOutboxError(error, 'CONDITION_FAILED')")]])
   })
+
+  it('causes a warning for each handler, which names its consumer', async () => {
+    const kit = await openKit()
+    const handlers = ['a', 'b'].map((name) =>
+      on('order.placed', name, (_, ctx) => add(ctx).catch(() => ctx.commit([]))),
+    )
+    await deliver(kit, ...handlers)
+    expect(kit.warn.mock.calls).toEqual([[expect.stringContaining(' shop/a ')], [expect.stringContaining(' shop/b ')]])
+  })
+
+  it('does not come again after a redrive of the dead letter that it has caused', async () => {
+    const kit = await openKit()
+    await deliver(
+      kit,
+      on('order.placed', 'bill', (_, ctx) => add(ctx).catch(() => permanentError('Sold out'))),
+    )
+    expect(await kit.items()).toEqual([])
+    await redrive(kit.aws.system(), { select: { handler: 'shop/bill' }, by: 'test' })
+    await kit.aws.idle()
+    expect(await kit.items()).toEqual(ADDED_ONCE)
+  })
+
+  it('leaves the early claim of the next handler to the real commit', async () => {
+    const kit = await openKit()
+    const send = vi.spyOn(kit.aws.dynamo, 'send')
+    const isClaimed = () => send.mock.calls.some(([{ input }]) => /INSERT.*"shop\/b"/.test(JSON.stringify(input)))
+    const seen: boolean[] = []
+    const first = on('order.placed', 'a', async (_, ctx) => {
+      await kit.items()
+      seen.push(isClaimed())
+      await add(ctx)
+      seen.push(await waitFor(isClaimed))
+    })
+    await deliver(
+      kit,
+      first,
+      on('order.placed', 'b', () => {}),
+    )
+    expect(seen).toEqual([false, false, true])
+  })
 })
 
 describe("a handler's own failure", () => {
@@ -299,6 +350,105 @@ describe("a handler's own failure", () => {
     }
     expect(attempts).toEqual(expected)
     expect(await items()).toEqual(ADDED_ONCE)
+  })
+})
+
+it.each([false, true])('runHandler throws the error after a page, with alwaysRetry: %s', async (alwaysRetry) => {
+  const { run } = await openKit({ alwaysRetry })
+  const result = run(async (ctx) => {
+    if (ctx.cursor !== undefined) return add(ctx)
+    await ctx.commit([], { next: 'b' })
+    throw new Error('After the first page')
+  })
+  await expect(result).rejects.toThrow('After the first page')
+})
+
+describe('a correct handler', () => {
+  class Cart {
+    readonly #lines: number[]
+    constructor(lines: number[]) {
+      this.#lines = lines
+    }
+    take = (): number | undefined => this.#lines.pop()
+  }
+
+  it("gets a new instance of its schema's class in each run, after one call of `when`", async () => {
+    const kit = await openKit()
+    const schema = z.object({ lines: z.array(z.number()).transform((lines) => new Cart(lines)) })
+    const OrderPlaced = defineEvent({ type: 'order.placed', schema })
+    const taken: unknown[] = []
+    const when = vi.fn(() => true)
+    await deliver(
+      kit,
+      on(OrderPlaced, 'bill', ({ data }) => taken.push(data.lines.take()), { when }),
+    )
+    expect(taken).toEqual([1, 1])
+    expect(when).toHaveBeenCalledTimes(1)
+    expect(kit.warn.mock.calls).toEqual([])
+  })
+
+  it('gets a new result of `decode` in each run', async () => {
+    const { aws } = await openKit()
+    const taken: unknown[] = []
+    await aws.deliverTo({
+      name: 'shop',
+      handlers: [on('order.placed', 'bill', ({ data }) => taken.push((data as Cart).take()))],
+      decode: (text) => ({ id: '1', source: 'shop', type: 'order.placed', data: new Cart(JSON.parse(text)) }),
+    })
+    const QueueUrl = aws.system().consumers?.[0]?.queueUrl
+    await aws.sqs.send(
+      new SendMessageCommand({ QueueUrl, MessageBody: '[1]', MessageGroupId: 'g', MessageDeduplicationId: '1' }),
+    )
+    await aws.idle()
+    expect(taken).toEqual([1, 1])
+  })
+
+  it('can commit AttributeValues if its ledger has a plain client', async () => {
+    const { aws, items } = await openKit()
+    const Put = { TableName, Item: { pk: { S: 'bill' } } }
+    await processOnce(createLedger({ client: aws.dynamo }), ONCE, (ctx) => ctx.commit([{ Put }]))
+    expect(await items()).toEqual([{ pk: 'bill' }])
+  })
+
+  it('reschedules its timer, and publishes one event each time', async () => {
+    const { aws, items, warn } = await openKit()
+    const HOUR = 3_600_000
+    const next = () => ({ source: 'shop', type: 'tick', timer: 'hourly', deliverAt: Date.now() + HOUR, data: {} })
+    const due = { source: 'shop', type: 'bill.due', group: 'g', data: {} }
+    const handlers = [
+      on('tick', 'tick', (_, ctx) => ctx.commit([], { events: [next(), due] }), { emits: ['tick', 'bill.due'] }),
+      on('bill.due', 'bill', (_, ctx) => add(ctx)),
+    ]
+    await aws.deliverTo({ name: 'shop', handlers })
+    await createOutbox().transact({ events: [next()] })
+    await aws.advanceTime(3 * HOUR)
+    expect(await items()).toEqual([{ pk: 'total', n: 3 }])
+    expect(warn.mock.calls).toEqual([])
+  })
+
+  it('is repeated for a redriven and a parked event, but not again for a replay', async () => {
+    const { aws, write, items } = await openKit()
+    const bill = vi.fn((_: unknown, ctx: HandlerContext) => add(ctx)).mockRejectedValueOnce(permanentError('Down'))
+    await aws.deliverTo({ name: 'shop', handlers: [on('order.placed', 'bill', bill, { onDeadLetter: 'hold' })] })
+    await write()
+    await write()
+    await aws.idle()
+    bill.mockClear()
+    await redrive(aws.system(), { select: { handler: 'shop/bill' }, by: 'test' })
+    await aws.idle()
+    expect(bill).toHaveBeenCalledTimes(4)
+    expect(await items()).toEqual([{ pk: 'total', n: 2 }])
+
+    await replay(aws.system(), {
+      source: 'shop',
+      group: 'g',
+      from: 0,
+      handlers: ['shop/bill'],
+      again: true,
+      by: 'test',
+    })
+    await aws.idle()
+    expect(bill).toHaveBeenCalledTimes(6)
   })
 })
 
