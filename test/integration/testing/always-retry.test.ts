@@ -197,7 +197,10 @@ describe('processOnce', () => {
     await openKit()
     const events = [{ source: 'shop', type: 'order.billed', data: {} }]
     const outcome = await processOnce(createLedger(), ONCE, (ctx) => ctx.commit([], { events }))
-    expect(outcome).toMatchObject({ status: 'later', error: { code: 'INVALID_USE' } })
+    expect(outcome).toMatchObject({
+      status: 'later',
+      error: { code: 'INVALID_USE', message: expect.stringContaining('Give the handler `emits`') },
+    })
   })
 
   it("runs once on another kit's ledger", async () => {
@@ -206,6 +209,15 @@ describe('processOnce', () => {
     let runs = 0
     await processOnce(createLedger(), ONCE, () => ++runs)
     expect(runs).toBe(1)
+  })
+
+  it('sees another timestamp in each run, however fast the handler is', async () => {
+    await openKit()
+    const ledger = createLedger()
+    const stamps = new Set<string>()
+    for (const eventId of 'abcdefghij')
+      await processOnce(ledger, { ...ONCE, eventId }, () => void stamps.add(`${eventId} ${Date.now()}`))
+    expect(stamps.size).toBe(20)
   })
 
   it('still runs twice after another kit has stopped', async () => {
@@ -302,7 +314,7 @@ describe('the rejected commit', () => {
       await kit.items()
       seen.push(isClaimed())
       await add(ctx)
-      seen.push(await waitFor(isClaimed))
+      seen.push((await waitFor(isClaimed)) && !ctx.signal.aborted)
     })
     await deliver(
       kit,
