@@ -3,29 +3,32 @@ import type { Fault, FaultKind, Outage, Role } from '../stage/faults.ts'
 import { HINT_PLANS } from '../stage/hints.ts'
 import type { Act, Chapter, EventType, Plan, Step, StreamPlan, Trait } from './plan.ts'
 
-/** Which part of the pipeline a property looks at: the steps and the troubles that come most often. */
+/** The mix of steps and faults from which one test's random plans are generated. */
 export type Focus = {
   readonly steps: fc.Arbitrary<Step>
-  /** Default: none. */
+  /** Generates the faults of single requests. Default: no such faults. */
   readonly faults?: fc.Arbitrary<Fault>
   readonly acts: readonly Act[]
   readonly maxChapters: number
-  /** Between chapters. Default: any. */
+  /** Generates the idle time after each phase, in seconds. Default: 0 to 40 days. */
   readonly rests?: fc.Arbitrary<number>
-  /** What is down, every other time; without faults, always. Default: anything. */
+  /**
+   * Generates the outages of a phase. If `faults` is set, only half of the phases get them. Default: up to two outages
+   * of DynamoDB, a queue or the external service.
+   */
   readonly trouble?: fc.Arbitrary<readonly Outage[]>
   readonly skews?: fc.Arbitrary<Plan['skews']>
   readonly stream?: fc.Arbitrary<StreamPlan>
-  /** How long the second queue refuses what it does not like, seconds. Default: any. */
+  /** Generates the plan's `refusesFor`: for how many seconds `q2.fifo` rejects events with the trait `refused`. */
   readonly refuses?: fc.Arbitrary<number>
-  /** Of the queues, seconds. Default: mostly long. */
+  /** Generates the queues' visibility timeout, in seconds. Default: usually 900, sometimes 20. */
   readonly visibility?: fc.Arbitrary<number>
 }
 
 const type = fc.constantFrom<EventType>('one', 'both', 'two')
 const group = fc.constantFrom('g', 'h')
 const trait = fc.option(fc.constantFrom<Trait>('follow', 'refused'), { nil: undefined, freq: 2 })
-/** Seconds; often the same, since what happens at once is what goes wrong. */
+/** The start time of a step, in seconds. It is often exactly 0 or 30, so that steps coincide and race. */
 const at = fc.oneof(fc.constantFrom(0, 30), fc.nat({ max: 60 }))
 
 function step<const Do extends Step['do'], Parts extends object>(
@@ -83,7 +86,7 @@ export const STEPS = {
   grave: step('auto', { group: fc.constant('g'), count: fc.integer({ min: 2, max: 3 }), type: forTwo, trait: refused }),
 }
 
-/** A request that can fail: whose, and which command; `any` counts all of its role's. */
+/** Where a fault can be injected: a role and an AWS operation. `any` matches every operation of the role. */
 export type Place = { readonly role: Role; readonly op: string }
 
 const SENDING = 'SendMessageBatch BatchExecuteStatement Query UpdateItem TransactGetItems BatchGetItem any'.split(' ')
@@ -103,7 +106,7 @@ const OPERATIONS: Readonly<Record<Role, readonly string[]>> = {
   operator: ['SendMessageBatch', 'DeleteMessageBatch', 'ReceiveMessage', 'UpdateItem', 'Query'],
 }
 
-/** Kinds that are alike count as one: what fails is as likely as what crashes. */
+/** Similar faults are grouped, and each group is equally likely, regardless of its size. */
 const KINDS: readonly (readonly FaultKind[])[] = [
   ['dropped', 'throttled', 'denied'],
   ['lost', 'retried', 'cut-off'],
@@ -121,7 +124,10 @@ export function faultsOf(...roles: readonly Role[]): fc.Arbitrary<Fault> {
   return faultsAt(...roles.flatMap((role) => OPERATIONS[role].map((op) => ({ role, op }))))
 }
 
-/** Mostly one of a role's first requests, and often the tries that follow it: what is tried three times fails three times. */
+/**
+ * Generates a fault at one of these places. It usually hits one of the first requests, and often the following ones
+ * too, so that retries are exhausted.
+ */
 export function faultsAt(...places: readonly Place[]): fc.Arbitrary<Fault> {
   return fc.constantFrom(...places).chain(({ role, op }) =>
     fc.record({
@@ -153,11 +159,14 @@ const lossy: fc.Arbitrary<StreamPlan> = fc.record({
   shuffled: fc.boolean(),
 })
 
-/** Within a chapter's rest a broker forgets (6 minutes), relayed rows expire (8 days), so does the ledger (40 days). Seconds. */
+/**
+ * The idle time after a phase, in seconds. The values outlast SQS's deduplication window (6 minutes), the TTL of
+ * relayed outbox rows (8 days), and the TTL of ledger rows (40 days).
+ */
 const rest = fc.constantFrom(0, 360, 8 * 86_400, 40 * 86_400)
 
 const skew = fc.constantFrom(0, 0, 0, 120, -120)
-/** A writer's clock may be a day and more ahead: the sweeper must not wait that long. */
+/** A producer's clock can also be 30 hours ahead. The sweeper must not wait that long to send its rows. */
 const writerSkew = fc.constantFrom(0, 0, 0, 120, -120, 30 * 3600)
 const clocks = fc.record({ writer: writerSkew, relay: skew, sweeper: skew, consumer: skew })
 

@@ -4,7 +4,7 @@ import { rowNames } from '../../../src/table/row.ts'
 import { eventKey, type Identity } from '../../support/identity.ts'
 import type { Item } from '../stage/dynamo.ts'
 
-/** A row that was committed: what everything else is measured by. */
+/** An outbox row that a producer committed. The invariants compare all messages and handler effects with these. */
 export type Committed = {
   readonly id: string
   readonly identity: Identity
@@ -18,26 +18,34 @@ export type Committed = {
 }
 
 export type WriteResult = {
-  /** What tells whether it was applied: an item with a count. */
+  /** The key of a counter that the transaction increments. It shows how often the transaction was really applied. */
   readonly mark: string
   readonly said: 'nothing' | 'committed' | 'duplicate' | 'failed' | 'unknown'
 }
 
-/** What the world has seen, and what was wrong with it. */
+/** What a run has committed and handled so far, recorded for the invariants and the final checks. */
 export type Books = {
   readonly committed: Committed[]
-  /** Effects outside of the tables: event, handler and the key that names them. */
+  /** The calls that handlers made to the external service, each with its event id, handler name and idempotency key. */
   readonly effects: { readonly id: string; readonly name: string; readonly key: string }[]
   readonly results: Map<string, WriteResult>
-  /** By event, handler and round: runs that failed by themselves, and processes that ended while it ran alone. */
+  /**
+   * How many attempts the ledger may count, per event, handler and round. That is the number of the handler's own
+   * failures, plus the crashes and freezes while it ran in isolation.
+   */
   readonly spent: Map<string, number>
-  /** The same, by event and handler: all claims. */
+  /** The number of claims, per event, handler and round. */
   readonly claims: Map<string, number>
-  /** Events that were dead once or came late, entries that were dead: they are no longer bound to an order. */
+  /**
+   * Events that are exempt from the order checks, because they became dead letters or were written after a higher
+   * sequence number. An entry is an event id, or `<id> <handler>` if only one handler is exempt.
+   */
   readonly displaced: Set<string>
-  /** Messages sent again on purpose, by event. */
+  /**
+   * Per event id, how often the test resent the message after its ledger rows expired. Each resend is handled again.
+   */
   readonly again: Map<string, number>
-  /** Handlers that ended an event without their effect, by event and handler. */
+  /** The `<id> <handler>` pairs that may have no effect, because the handler returned before it called `commit`. */
   readonly waived: Set<string>
   readonly breaches: readonly string[]
   readonly breach: (text: string) => void
@@ -66,7 +74,7 @@ export function committedOf(item: Item, at: number): Committed | undefined {
   const pk = item.pk?.S ?? ''
   const sk = item.sk?.S ?? ''
   const identity = rowNames({ pk, sk })
-  // The row of an ordered event's key is no event.
+  // Skip items that are not events, such as the extra row that reserves the key of a grouped event.
   if (identity === undefined || item.region === undefined) return undefined
   const text = (name: string): string => item[name]?.S ?? ''
   return {
@@ -82,12 +90,15 @@ export function committedOf(item: Item, at: number): Committed | undefined {
   }
 }
 
-/** `a…7`, `k3`: an event as the story names it. Automatic numbers are cut to their last digits. */
+/** Returns an event's name for the transcript, such as `k3` or `g…007`. Long sequence numbers keep three digits. */
 export function shortName(identity: Identity): string {
   return eventKey(identity).replace(/ \d{10,}$/, (number) => `…${number.slice(-3)}`)
 }
 
-/** What decides an event's luck: the end of what its writer calls it, which is the same in a smaller plan. */
+/**
+ * Returns the label for an event's random choices: the end of its key or sequence number. Unlike the event id, that
+ * usually stays the same when a plan shrinks.
+ */
 export function luckName({ id, key, sequence }: Pick<Event, 'id' | 'key' | 'sequence'>): string {
   return (key ?? String(sequence ?? id)).slice(-3)
 }

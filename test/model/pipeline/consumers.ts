@@ -11,10 +11,12 @@ import { createHandlers } from './handlers.ts'
 import { CONSUMERS } from './plan.ts'
 import type { World } from './world.ts'
 
-/** A lease, and some invocations of others before its turn comes. ms */
+/**
+ * How soon SQS must redeliver a message after its consumer crashed. This allows for a lease and a few other batches.
+ */
 const LONGEST_RETURN_MS = 300_000
 
-/** A consumer and its mapping: it polls as long as the queue holds anything, in several invocations at once. */
+/** Starts both consumers, each with an event source mapping on its queue. */
 export function startConsumers(world: World): void {
   for (const consumer of CONSUMERS) startConsumer(world, consumer)
 }
@@ -24,13 +26,18 @@ type Named = { readonly name: string; readonly queue: string }
 function startConsumer(world: World, named: Named): void {
   const { scheduler, plan, isCalm, breach, wire, sqs } = world
   const queue = world.queue(named.queue)
-  /** What a dead process had comes back soon after its claims have lapsed, not after the queue's own long time. */
+  /**
+   * Per message id, when the process that held the message crashed. The message must reappear soon after the lease
+   * expires, even if the queue's visibility timeout is much longer.
+   */
   const abandoned = new Map<string, number>()
   const checkReturn = ({ messageId }: SqsRecord): void => {
     const late = scheduler.now() - (abandoned.get(messageId) ?? scheduler.now())
     abandoned.delete(messageId)
     if (late > LONGEST_RETURN_MS)
-      breach(`a message of ${named.name} comes back ${Math.round(late / 1000)} s after its process died`)
+      breach(
+        `a message was redelivered ${Math.round(late / 1000)} s after consumer ${named.name} crashed; the limit is ${LONGEST_RETURN_MS / 1000} s`,
+      )
   }
   consume(world, {
     queue,
@@ -43,7 +50,7 @@ function startConsumer(world: World, named: Named): void {
         if (wire.met(process).some((met) => !HARMLESS.test(met) || met.endsWith('VisibilityBatch'))) return
         for (const messageId of firstOfGroups(records)) abandoned.set(messageId, scheduler.now())
       })
-      // As they are now: whoever receives a message later has another handle for it.
+      // Remember the receipt handles of this delivery, because a later delivery of the same message gets a new one.
       const bodies = new Map(records.map(({ receiptHandle, body }) => [receiptHandle, body]))
       sqs.onLost(process, (handle) => noteLost(world, process, { bodies, handle }))
     },
@@ -54,31 +61,34 @@ function startConsumer(world: World, named: Named): void {
   })
 }
 
-/** The others of a group wait for these, however long. */
+/** Returns the id of each group's first message. The later ones wait behind it, so their redelivery has no deadline. */
 function firstOfGroups(records: readonly SqsRecord[]): string[] {
   const groups = Map.groupBy(records, ({ attributes }) => attributes.MessageGroupId)
   return [...groups.values()].flatMap(([first]) => (first === undefined ? [] : [first.messageId]))
 }
 
-/** A process that answers has given back or ended all that it has claimed, unless its ledger was out of reach. */
+/** Checks that a consumer has finished or released all its claims when it returns, unless faults prevented that. */
 function checkLeftovers({ ledger, books, wire, story }: World, process: Process): void {
   const troubles = wire.met(process).filter((met) => !HARMLESS.test(met))
   const hasLuck = wire.met(process).filter((met) => met === 'partial BatchExecuteStatement').length <= 1
-  // A statement that was applied and called a failure is refused the next time: then the read after it is all that tells.
+  // If a claim is applied but reported as failed, its retry fails the condition, and only a `BatchGetItem` shows who
+  // owns the row. If that read fails too, the process cannot know that it has a claim.
   const isBlind = ['partial BatchExecuteStatement', 'BatchGetItem'].every((end) =>
     wire.met(process).some((met) => met.endsWith(end)),
   )
   if (troubles.length > 0 || !hasLuck || isBlind) return
   for (const { token, status, pk, sk } of ledger.items())
     if (process.owns(token?.S ?? '') && (status?.S === 'running' || status?.S === 'alone'))
-      books.breach(`${process.name} answered, and leaves ${story.nameOf(pk?.S ?? '')} ${sk?.S} ${status.S}`)
+      books.breach(
+        `${process.name} returned without finishing or releasing its claim of ${story.nameOf(pk?.S ?? '')} for ${sk?.S} (status ${status.S})`,
+      )
 }
 
-/** What may befall a process without its ledger being out of reach: a statement that fails is sent again. */
+/** Matches the faults that do not stop a consumer from writing to the ledger. It retries a partly failed batch. */
 const HARMLESS =
   /^partial |^(dropped|lost|retried|throttled|denied|outage) (SendMessage|ChangeMessageVisibilityBatch|Effect|BatchGetItem)$/
 
-/** The queue has told a process that a handle is no longer valid: what it has of that message it must not run. */
+/** Records that SQS rejected a receipt handle, so this process must not run the message's event. */
 function noteLost(
   { lost }: World,
   process: Process,

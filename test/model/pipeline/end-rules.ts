@@ -7,7 +7,7 @@ import { CONSUMERS, HANDLERS } from './plan.ts'
 import { destinationsOf } from './row-rules.ts'
 import type { World } from './world.ts'
 
-/** What is left to do; empty once everything has come to its end. */
+/** Describes the unfinished outbox rows, ledger items and queue messages. The list is empty when all work is done. */
 export function unfinished({ outbox, ledger, queue, story }: World, keepsDead: boolean): string[] {
   const isOpen = (state: RowState): boolean => state === 'pending' || (state === 'dead' && !keepsDead)
   const rows = outbox.items().filter((item) => isOpen(rowState(item.shard?.S)) && item.region?.S === REGION)
@@ -23,7 +23,7 @@ export function unfinished({ outbox, ledger, queue, story }: World, keepsDead: b
   ]
 }
 
-/** What must be true once all is calm and done. */
+/** Checks the invariants that must hold after faults have stopped and all work is done. */
 export function checkEnd(world: World): void {
   checkWrites(world)
   for (const row of world.books.committed) checkEvent(world, row)
@@ -36,7 +36,7 @@ function checkEvent({ books, data, outbox }: World, row: Committed): void {
   const short = shortName(row.identity)
   const isOurs = row.region === REGION
   if (!isOurs && rowState(outbox.get(row.pk, row.sk)?.shard?.S) !== 'pending')
-    books.breach(`${short}: another Region's row was touched`)
+    books.breach(`${short}: the row is no longer pending, but only the relay of its own Region may send it`)
   for (const { name: consumer, queue } of CONSUMERS) {
     const routed = destinationsOf(row).includes(queue) ? 1 : 0
     const wanted = isOurs ? routed + (queue === 'q1.fifo' ? (books.again.get(row.id) ?? 0) : 0) : 0
@@ -46,34 +46,39 @@ function checkEvent({ books, data, outbox }: World, row: Committed): void {
       const outside = books.effects.filter((effect) => effect.id === row.id && effect.name === name)
       const isWaived = books.waived.has(`${row.id} ${name}`)
       if (handler === 'commit' && committed !== wanted && !(isWaived && committed < wanted))
-        books.breach(`${short}: ${name} had its effect ${committed} times, not ${wanted}`)
+        books.breach(`${short}: ${name} committed its write ${committed} times; expected ${wanted}`)
       if (handler === 'plain' && (outside.length < wanted || (wanted === 0 && outside.length > 0)))
-        books.breach(`${short}: ${name} had its effect ${outside.length} times, not ${wanted}`)
+        books.breach(`${short}: ${name} called the external service ${outside.length} times; expected ${wanted}`)
       if (outside.some(({ key }) => key !== sha256(`${row.id} ${name}`)))
-        books.breach(`${short}: another idempotency key`)
+        books.breach(`${short}: ${name} got an idempotency key that is not the hash of the event id and handler name`)
     }
   }
 }
 
-/** What a writer was told, against what became of its transaction: all of it or nothing, once. */
+/** Checks that each transaction was applied at most once, and that `transact` reported its real outcome. */
 function checkWrites({ books, data }: World): void {
   for (const { mark, said } of books.results.values()) {
     const times = Number(data.get(mark, '-')?.n?.N ?? 0)
-    if (times > 1) books.breach(`${mark} was applied ${times} times`)
-    if (said === 'committed' && times !== 1) books.breach(`${mark}: told committed, but it was not`)
+    if (times > 1) books.breach(`${mark}: one call of transact was applied ${times} times; expected at most once`)
+    if (said === 'committed' && times !== 1)
+      books.breach(`${mark}: transact reported a commit, but the transaction was applied ${times} times`)
     if ((said === 'failed' || said === 'duplicate') && times !== 0)
-      books.breach(`${mark}: told ${said}, but it was applied`)
+      books.breach(`${mark}: transact reported "${said}", but the transaction was applied`)
   }
 }
 
-/** No effect of what was never committed. */
+/** Checks that every handler effect and ledger row belongs to a committed event. */
 function checkNothingElse({ books, data, ledger }: World): void {
   const known = new Set(books.committed.map(({ id }) => id))
-  for (const { id } of books.effects) if (!known.has(id)) books.breach(`an effect of what was never committed: ${id}`)
+  for (const { id } of books.effects)
+    if (!known.has(id))
+      books.breach(`a handler called the external service for event ${id}, which no producer committed`)
   for (const item of withoutManifests(ledger.items()))
-    if (!known.has(item.pk?.S ?? '')) books.breach('a ledger row of what was never committed')
+    if (!known.has(item.pk?.S ?? ''))
+      books.breach(`the ledger has a row for event ${item.pk?.S}, which no producer committed`)
   for (const item of data.items()) {
     const [kind, id = ''] = (item.pk?.S ?? '').split(' ')
-    if (kind === 'effect' && !known.has(id)) books.breach(`an effect of what was never committed: ${id}`)
+    if (kind === 'effect' && !known.has(id))
+      books.breach(`a handler committed a write for event ${id}, which no producer committed`)
   }
 }

@@ -14,7 +14,7 @@ const COMMITS: readonly Act[] = [
   'own-condition',
 ]
 
-/** What is worth its time in a run of the whole. */
+/** The steps of the workload `all`. Those that write dozens of events are left out, because they are slow. */
 const COMMON = [
   STEPS.auto,
   STEPS.burst,
@@ -32,7 +32,7 @@ const COMMON = [
   STEPS.byHand,
 ]
 
-/** One shard that loses one of these shares of its records, and brings a share twice. */
+/** Generates a stream with one shard. It loses records at one of the rates in `drops`, and duplicates at `doubles`. */
 function losing(drops: readonly number[], doubles: number): fc.Arbitrary<StreamPlan> {
   return fc.record({
     shards: fc.constant(1),
@@ -42,7 +42,7 @@ function losing(drops: readonly number[], doubles: number): fc.Arbitrary<StreamP
   })
 }
 
-/** Which part of the pipeline a property looks at closely; the rest runs along. */
+/** One workload for each test. Each stresses one part of the pipeline, but the whole pipeline runs and is checked. */
 export const FOCI = {
   writers: {
     steps: fc.oneof(STEPS.keyed, STEPS.job, STEPS.auto, STEPS.numbered, STEPS.doomed),

@@ -8,7 +8,7 @@ import { count, luckName, roundKey } from './books.ts'
 import { type Act, HANDLERS, MAX_ATTEMPTS, ROUTES } from './plan.ts'
 import type { World } from './world.ts'
 
-/** A call of one handler, in a process of some world. */
+/** One call of a handler, with the world and the process in which it runs. */
 export type CallIn<Place> = {
   readonly world: Place
   readonly process: Process
@@ -18,7 +18,9 @@ export type CallIn<Place> = {
 }
 type Call = CallIn<World>
 
-/** The handlers of one consumer, in one process. Each does what the plan's script says, then succeeds for ever. */
+/**
+ * Creates a consumer's handlers for one process. For each event, they follow a script of the plan, and then succeed.
+ */
 export function createHandlers(world: World, process: Process, consumer: string): Handler[] {
   const active = new Set<string>()
   return Object.keys(ROUTES).flatMap((type) =>
@@ -40,8 +42,8 @@ export function createHandlers(world: World, process: Process, consumer: string)
 }
 
 /**
- * What is claimed alone runs while nothing else of its process does: only then is a crash its own. What another has taken
- * over alone meanwhile, while this one stood still, is the other's.
+ * Checks that a handler with an isolated claim (status `alone`) is the only one running in its process. Otherwise, a
+ * crash could be blamed on the wrong event. Claims that another process has taken over are ignored.
  */
 function checkAlone({ world, process, name, event }: Call, active: ReadonlySet<string>): void {
   if (active.size === 0) return
@@ -50,14 +52,18 @@ function checkAlone({ world, process, name, event }: Call, active: ReadonlySet<s
     return status?.S === 'alone' && process.owns(token?.S ?? '')
   }
   if (isAlone(`${event.id} ${name}`) || [...active].some(isAlone))
-    world.books.breach(`${process.name} runs ${name} for ${world.story.nameOf(event.id)} beside what is to run alone`)
+    world.books.breach(
+      `${process.name} ran ${name} for ${world.story.nameOf(event.id)} concurrently with another handler, although one of them must run in isolation`,
+    )
 }
 
 function perform(call: Call): Promise<unknown> | unknown {
   const { world, name, event, process } = call
   const act = nextAct(call)
   if (world.lost.get(process)?.has(event.id))
-    world.books.breach(`${process.name} runs ${name} for a message that is not its own`)
+    world.books.breach(
+      `${process.name} ran ${name} after SQS rejected the receipt handle; another process may have the message`,
+    )
   world.story.tell(process.name, () => `${name} runs for ${world.story.nameOf(event.id)}: ${act}`)
   switch (act) {
     case 'ok':
@@ -82,7 +88,7 @@ function perform(call: Call): Promise<unknown> | unknown {
   }
 }
 
-/** Handlers that do with `commit` what they should not. */
+/** Misuses `ctx.commit` as `act` says, for example by not awaiting it or by swallowing its error. */
 async function commitOddly(call: Call, act: Act): Promise<unknown> {
   const { world, process, name, event } = call
   switch (act) {
@@ -97,7 +103,7 @@ async function commitOddly(call: Call, act: Act): Promise<unknown> {
       void call.process.clock.sleep(1000).then(() => effect(call).catch(() => undefined))
       return undefined
     case 'commit-after': {
-      // It may say that it landed only if it did, though the row is done by then.
+      // Commit a second after the handler has returned. That call may fail, but if it resolves, its write must exist.
       world.books.waived.add(`${event.id} ${name}`)
       const late = (): Promise<void> =>
         effect(call).then(
@@ -120,10 +126,15 @@ async function commitOddly(call: Call, act: Act): Promise<unknown> {
 
 function checkLanded({ world, process, name, event }: Call): void {
   if (world.data.get(`effect ${event.id} ${name}`, '-') === undefined)
-    world.books.breach(`${process.name} is told that ${name} landed for ${world.story.nameOf(event.id)}: it did not`)
+    world.books.breach(
+      `${process.name}: ctx.commit of ${name} resolved for ${world.story.nameOf(event.id)}, but its write was not applied`,
+    )
 }
 
-/** What the handler is there for: a counted item in the transaction of its commit, or something outside of all tables. */
+/**
+ * Performs the handler's effect. The handler `commit` increments a counter through `ctx.commit`, and the handler
+ * `plain` calls a simulated external service.
+ */
 function effect(call: Call): Promise<unknown> {
   const { world, process, name, event, context } = call
   const { idempotencyKey, commit } = context
@@ -133,7 +144,7 @@ function effect(call: Call): Promise<unknown> {
       return {}
     }
     const about = (): string => `for ${name}, ${world.story.nameOf(event.id)}`
-    // An outage outside of AWS is the handler's own failure: nobody else knows of it.
+    // The consumer cannot recognize an outage of an external service, so this failure may use up an attempt.
     return world.wire
       .call(process, { service: 'sqs', target: 'outside', op: 'Effect', about, apply })
       .catch((error) => {
@@ -152,7 +163,7 @@ function effect(call: Call): Promise<unknown> {
   return commit([{ Update }], follows ? { events: [followUp] } : {})
 }
 
-/** Which run of which round it is decides; a calm world's handlers succeed. */
+/** Returns the next act in the script for this event and handler. After faults have stopped, it is always `ok`. */
 function nextAct({ world, name, event }: Call): Act {
   if (world.isCalm()) return 'ok'
   const { scripts, seed } = world.plan
@@ -162,7 +173,7 @@ function nextAct({ world, name, event }: Call): Act {
   return scripts[place]?.[run] ?? 'ok'
 }
 
-/** Notes a failure of the handler's own, under the round that its claim is of. */
+/** Records a failure of the handler itself, which allows the ledger to count one more attempt in the current round. */
 function spend({ world, process, event, name }: Call): void {
   const item = world.ledger.get(event.id, name)
   const entry = item === undefined ? undefined : fromItem(item)

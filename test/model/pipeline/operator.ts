@@ -8,31 +8,36 @@ function connect({ spawn, dynamo, sqs }: World) {
   return { dynamo: dynamo.clientFor(process), sqs: sqs.clientFor(process), clock: process.clock }
 }
 
-/** Redrives every dead row there is. */
+/** Redrives all dead rows of the outbox table. */
 export async function redriveRows(world: World): Promise<void> {
   const system = { ...connect(world), outboxTable: 'outbox', consumers: [] }
   await redrive(system, { select: { handler: 'relay' }, by: 'me' }).catch(() => undefined)
 }
 
-/** One pass over the dead letters of each consumer; with `all` false nothing is picked, and everything must be visible again. */
+/**
+ * Redrives the dead letters of each consumer. If `all` is false, it selects none, and checks that the command leaves
+ * the DLQ's messages visible.
+ */
 export async function redriveLetters(world: World, all = true): Promise<void> {
   const clients = connect(world)
   for (const { name, queue } of CONSUMERS) {
     const deadLetters = world.queue(queue.replace('.', '-dead.'))
-    // A letter has no copy if the dead-letter queue has refused it.
+    // Check the ledger too: a dead letter has no copy in the DLQ if that send failed.
     const hasLetters = world.ledger.items().some(({ sk }) => sk?.S?.startsWith(`! letter ${name}/`))
     if (!hasLetters && deadLetters.depth().visible + deadLetters.depth().invisible === 0) continue
-    // Held by another operator, who died or stands still.
+    // Messages that are already invisible were received by another operator, whose process may have crashed or frozen.
     const held = deadLetters.depth().invisible
     const urls = { queueUrl: world.queue(queue).url, deadLetterQueueUrl: deadLetters.url }
     const system = { ...clients, consumers: [{ name: queue, ledgerTable: 'ledger', ...urls }] }
     await redrive(system, { select: all ? { all } : { ids: ['none'] }, by: 'me' }).catch(() => undefined)
     if (!all && held === 0 && deadLetters.depth().invisible > 0)
-      world.books.breach(`${deadLetters.name}: what was left is hidden`)
+      world.books.breach(
+        `${deadLetters.name}: a redrive that selected nothing left messages invisible; it must release them`,
+      )
   }
 }
 
-/** What the AWS console does: body, group and attributes as they are, under a new id; then it deletes. */
+/** Simulates a redrive in the AWS console: resends DLQ messages with a new deduplication id, and then deletes them. */
 export async function redriveByHand(world: World): Promise<void> {
   for (const { queue } of CONSUMERS) {
     const deadLetters = world.queue(queue.replace('.', '-dead.'))
@@ -50,8 +55,8 @@ export async function redriveByHand(world: World): Promise<void> {
 }
 
 /**
- * Somebody sends an event's message again as it was, from an archive. As long as the ledger knows it nothing happens; once
- * it has forgotten, it is handled again.
+ * Resends the message of a handled event, as if from an archive. The consumer must skip it while its ledger rows are
+ * valid, and handle it again if they have expired.
  */
 export async function sendAgain({ books, scheduler, sqs, ledger }: World): Promise<void> {
   const row = books.committed.find(({ type, identity }) => type === 'one' && 'group' in identity)
@@ -69,5 +74,5 @@ export async function sendAgain({ books, scheduler, sqs, ledger }: World): Promi
   await sqs.put('q1.fifo', { Id: '0', MessageBody: row.body, MessageGroupId, MessageDeduplicationId: `again-${at}` })
 }
 
-/** More than clocks differ. ms */
+/** A margin that is larger than any consumer's clock skew. */
 const CLOCKS_MS = 300_000

@@ -1,47 +1,53 @@
 import type { Fault, Outage, Role } from '../stage/faults.ts'
 import type { HintPlan } from '../stage/hints.ts'
 
-/** Everything that a run depends on. Smaller parts make smaller plans: each list may lose any of its members. */
+/**
+ * A plan is the complete input of one run: the same plan always gives the same run. fast-check generates plans, and
+ * shrinks a failing one by removing list elements, so no element may depend on another.
+ */
 export type Plan = {
-  /** All luck: latencies, transactions that last, reads that lag, reasons that are not reported. 0: none of it. */
+  /** Determines all random values, such as latencies, transaction durations and read lag. 0 turns randomness off. */
   readonly seed: number
   readonly chapters: readonly Chapter[]
   readonly faults: readonly Fault[]
-  /** How far the clocks of a role's processes are off, seconds. */
+  /** The clock skew of each role's processes, in seconds. */
   readonly skews: Readonly<Partial<Record<Role, number>>>
   readonly stream: StreamPlan
-  /** What becomes of hand-overs. Default: there is no queue for them. */
+  /** How the relay's hand-over and wake-up queues behave. Default: the relay has no such queues. */
   readonly hints?: HintPlan
-  /** What a handler does in its first, second … run for one event; which script it is, the event's name decides. */
+  /**
+   * Each script lists what a handler does in successive runs for one event. Each event and handler gets a random one.
+   */
   readonly scripts: readonly (readonly Act[])[]
-  /** How long the second queue refuses what it does not like, seconds from the start of a chapter. */
+  /** For how many seconds from the start of each phase `q2.fifo` rejects events with the trait `refused`. */
   readonly refusesFor: number
-  /** Of the queues, seconds: 20 is less than a handler may take. */
+  /** The queues' visibility timeout, in seconds. At 20, it can expire while a handler is still running. */
   readonly visibility: number
-  /** Invocations of one consumer at once. */
+  /** The maximum number of concurrent invocations of each consumer. */
   readonly concurrency: number
-  /** Messages of one batch, 1–10. */
+  /** The maximum number of messages in a consumer's batch, from 1 to 10. */
   readonly batch: number
 }
 
 export type StreamPlan = {
   readonly shards: number
-  /** Share of records that never arrive, and that arrive twice. */
+  /** `drops` is the fraction of stream records that are lost, and `doubles` the fraction that are delivered twice. */
   readonly drops: number
   readonly doubles: number
   readonly shuffled: boolean
 }
 
+/** A phase runs its steps under faults. Then the faults stop, the system recovers, and the final checks run. */
 export type Chapter = {
   readonly steps: readonly Step[]
   readonly outages: readonly Outage[]
-  /** How long nothing happens once all is done, seconds; rows that have expired by then are deleted. */
+  /** The idle time after the phase's work is done, in seconds. Outbox rows whose TTL has passed are then deleted. */
   readonly rest: number
-  /** Whether dead rows stay dead, as they do where nobody looks. Never in the last chapter. */
+  /** If true, the operator does not redrive dead outbox rows during recovery. The last phase ignores this. */
   readonly keepsDead: boolean
 }
 
-/** Seconds from the start of the chapter. */
+/** When a step starts, in seconds from the start of its phase. */
 type At = { readonly at: number }
 
 export type EventType = 'one' | 'two' | 'both'
@@ -55,44 +61,55 @@ export type Step = At &
         readonly type: EventType
         readonly trait?: Trait | undefined
       }
-    /** The aggregate's own version, under a condition on the aggregate. */
+    /**
+     * Writes events whose sequence numbers are the versions of an item, which the transaction updates conditionally.
+     */
     | { readonly do: 'numbered'; readonly group: string; readonly count: number; readonly type: EventType }
-    /** The aggregate's own version too, one event a commit; but it counts by twos. */
+    /** Like `numbered`, but writes one event and adds 2 to the version, so the sequence numbers have gaps. */
     | { readonly do: 'sparse'; readonly group: string; readonly type: EventType }
-    /** A lower number after a higher one, under no condition at all. */
+    /**
+     * Writes an event that skips a sequence number. Within five seconds, another producer writes the skipped number.
+     */
     | { readonly do: 'late'; readonly group: string; readonly type: EventType }
     | {
         readonly do: 'keyed'
         readonly key: string
-        /** Other content is a conflict. */
+        /** The event's data. Reusing a key with different data is a conflict, and with the same data a duplicate. */
         readonly content: number
         readonly type: EventType
         readonly onExisting: 'cancel' | 'commit'
         readonly trait?: Trait | undefined
       }
-    /** Its own condition fails: nothing of it may ever be seen. */
+    /** Sends a transaction whose condition always fails. Its event must never be stored or delivered. */
     | { readonly do: 'doomed'; readonly key: string }
-    /** Does its work once, whatever runs it again: its event is what makes it idempotent. */
+    /**
+     * Writes an event with a key, and an item that can be created only once. A repeat must be reported as a duplicate.
+     */
     | { readonly do: 'job'; readonly key: string }
-    /** Often far more than fits into a few requests. */
+    /** Writes `count` ungrouped events in one transaction, so that the relay needs several SQS batches. */
     | { readonly do: 'many'; readonly key: string; readonly count: number }
-    /** More than is read at a time, the first for two queues and all others for one. */
+    /**
+     * Writes more events to a group than the relay reads at once. The first goes to both queues, and the rest to one.
+     */
     | { readonly do: 'mixed'; readonly group: string }
-    /** A long tail of a group, of which the stream says nothing; `sparse`: numbered by twos. */
+    /**
+     * Writes a large backlog to a group, and drops its stream records. With `sparse`, the sequence numbers have gaps.
+     */
     | { readonly do: 'flood'; readonly group: string; readonly sparse: boolean }
     | { readonly do: 'redrive-rows' }
     | { readonly do: 'redrive-messages' }
     | { readonly do: 'redrive-by-hand' }
-    /** The stream's records come again from the horizon. */
+    /** Delivers all stream records again, like a new event source mapping that starts at `TRIM_HORIZON`. */
     | { readonly do: 'replay-stream' }
-    /** Somebody kept a message and sends it again. */
+    /** Resends the SQS message of an event that was already handled. */
     | { readonly do: 'send-again' }
     | { readonly do: 'foreign-region'; readonly key: string }
   )
 
-/** `follow`: its handler commits a follow-up event. `refused`: the second queue does not take its content yet. */
+/** `follow`: the event's handler commits a follow-up event. `refused`: `q2.fifo` rejects the event for a while. */
 export type Trait = 'follow' | 'refused' | 'malformed'
 
+/** What a handler does in one run. `handlers.ts` implements each act. */
 export type Act =
   | 'ok'
   | 'throw'
@@ -110,7 +127,7 @@ export type Act =
 
 export const MAX_ATTEMPTS = 3
 
-/** Where events of a type go, and who handles them there. */
+/** The queues to which each event type is routed. */
 export const ROUTES: Readonly<Record<string, readonly string[]>> = {
   one: ['q1.fifo'],
   two: ['q2.fifo'],
@@ -123,5 +140,7 @@ export const CONSUMERS = [
   { name: 'b', queue: 'q2.fifo' },
 ] as const
 
-/** Each consumer has both for every type. */
+/**
+ * Each consumer has both handlers for every type. `commit` uses `ctx.commit`, and `plain` calls an external service.
+ */
 export const HANDLERS = ['commit', 'plain'] as const

@@ -11,15 +11,15 @@ import { startSweepers } from './sweepers.ts'
 import { createWorld, type World } from './world.ts'
 import { write } from './writers.ts'
 
-/** How long a chapter's faults go on after its last step. ms */
+/** How long fault injection continues after the last step of a phase. */
 const TROUBLE_MS = 240_000
-/** How long a calm world may take to come to its end: a message may stay hidden for 15 minutes, again and again. ms */
+/** How long recovery may take after faults stop. A message can be invisible for 15 minutes several times in a row. */
 const DRAIN_MS = 4 * 3_600_000
-/** A run that never comes to rest ends here. */
+/** Recovery counts as stuck after this many scheduler callbacks. */
 const MAX_STEPS = 60_000
 const LOOK_EVERY = 20
 
-/** Plays a plan from its beginning to its end. */
+/** Runs the phases of a plan, and stops at the first violation. The result has the violations and the transcript. */
 export async function play(plan: Plan): Promise<Stage> {
   const world = createWorld(plan)
   const stream = openStream(world)
@@ -43,7 +43,7 @@ type ChapterPlay = {
 async function playChapter(world: World, { stream, chapter, number, isLast }: ChapterPlay): Promise<void> {
   const { scheduler, books, story } = world
   const isBroken = (): boolean => books.breaches.length > 0
-  story.tell('—', `chapter ${number + 1}`)
+  story.tell('—', `phase ${number + 1}`)
   world.beginChapter(number)
   const begun = scheduler.now()
   for (const [n, step] of chapter.steps.entries())
@@ -64,7 +64,7 @@ async function drain(world: World, stream: Stream, keepsDead: boolean): Promise<
   const limit = scheduler.now() + DRAIN_MS
   const first = scheduler.steps()
   const isStuck = (): boolean => scheduler.steps() - first > MAX_STEPS
-  // Looked at now and then only: it reads all there is.
+  // `unfinished` scans both tables, so call it only every `LOOK_EVERY` steps.
   const isDone = (): boolean =>
     scheduler.steps() % LOOK_EVERY === 0 && stream.isIdle() && unfinished(world, keepsDead).length === 0
   const isOver = (): boolean => books.breaches.length > 0 || isStuck() || isDone()
@@ -82,8 +82,8 @@ async function drain(world: World, stream: Stream, keepsDead: boolean): Promise<
   ended = true
   if (books.breaches.length > 0) return
   const left = unfinished(world, keepsDead)
-  if (left.length > 0) books.breach(`never came to its end: ${left.join('; ')}`)
-  // Stragglers: what still runs must change nothing any more.
+  if (left.length > 0) books.breach(`work is still unfinished long after faults stopped: ${left.join('; ')}`)
+  // Run for three more minutes, so that the invariants also see delayed requests and processes that were frozen.
   await scheduler.run(() => books.breaches.length > 0, scheduler.now() + 180_000)
 }
 

@@ -4,13 +4,13 @@ import { committedOf } from './books.ts'
 import type { Plan } from './plan.ts'
 import { destinationsOf } from './row-rules.ts'
 
-/** How long an event may wait if its stream record arrives, and if only a sweeper finds it. ms */
+/** How soon an event must be sent if its stream record arrives. `BY_SWEEPER_MS` applies if it may need the sweeper. */
 const BY_STREAM_MS = 90_000
 const BY_SWEEPER_MS = GRACE_MS + 110_000
 
 /**
- * What can make progress does so in bounded time: a healthy queue is offered each of its events, also while another queue
- * is down. A crash or a wrong clock may delay any event, so only plans without them are judged.
+ * Checks that each event is sent to a healthy queue within a time limit, even while another queue is down. Plans with
+ * request faults, a DynamoDB outage or clock skew are not checked, because those can delay any event.
  */
 export function watchProgress({ outbox, scheduler, story, breach }: Stage, plan: Plan) {
   const offers = new Set<string>()
@@ -26,7 +26,9 @@ export function watchProgress({ outbox, scheduler, story, breach }: Stage, plan:
     scheduler.in(bound, () => {
       const starved = destinationsOf(row).filter((queue) => !down.has(queue) && !offers.has(`${queue} ${row.body}`))
       if (starved.length > 0)
-        breach(`${starved} is healthy, but was not offered ${story.nameOf(row.id)} within ${bound / 1000} s`)
+        breach(
+          `${starved} is healthy, but ${story.nameOf(row.id)} was not sent to it within ${bound / 1000} s of its commit`,
+        )
     })
   })
   return { offered: (queue: string, body: string): void => void offers.add(`${queue} ${body}`) }

@@ -16,8 +16,8 @@ export type QueueRules = {
 }
 
 /**
- * What may enter a queue: committed events, as they were written, each group in order. Told of each entry as it is accepted;
- * keeps what each queue has taken.
+ * Checks that each queue receives only committed events that are routed to it, unchanged and in the order of their
+ * group. Call `accepted` for each message that SQS accepts.
  */
 export function watchQueues({ rows, books, nameOf }: QueueRules) {
   const taken = new Set<string>()
@@ -37,10 +37,10 @@ export function watchQueues({ rows, books, nameOf }: QueueRules) {
     taken.add(`${queue} first ${id}`)
   }
   const faultOfEntry = (queue: string, { MessageBody }: WireEntry, id: string): string | undefined => {
-    if (!books.committed.some((row) => row.id === id)) return 'it was never committed'
+    if (!books.committed.some((row) => row.id === id)) return 'no producer committed this event'
     const row = books.committed.find(({ body }) => body === MessageBody)
-    if (row === undefined) return 'its body is another one'
-    return destinationsOf(row).includes(queue) ? undefined : 'it is not routed there'
+    if (row === undefined) return 'the message body differs from the committed event'
+    return destinationsOf(row).includes(queue) ? undefined : 'no route sends this event type to this queue'
   }
   const overtaken = (queue: string, later: Committed): void => {
     if (!('group' in later.identity)) return
@@ -48,13 +48,14 @@ export function watchQueues({ rows, books, nameOf }: QueueRules) {
       if (row.pk !== later.pk || row.sk >= later.sk || !wasFirst(books, row, later)) continue
       const isExempt = books.displaced.has(row.id) || !destinationsOf(row).includes(queue) || hasAny(queue, row.id)
       const state = rowState(rows.get(row.pk, row.sk)?.shard?.S)
-      if (!isExempt && state === 'pending') books.breach(`${queue} got ${nameOf(later.id)} before ${nameOf(row.id)}`)
+      if (!isExempt && state === 'pending')
+        books.breach(`${queue} got ${nameOf(later.id)} before ${nameOf(row.id)}, an earlier event of the same group`)
     }
   }
   return { has, hasAny, accepted }
 }
 
-/** A handler ends an event of a group only once all earlier ones that came by the same queue are handled or dead. */
+/** Checks that a consumer finishes an event only after the group's earlier events in its queue are handled or dead. */
 export function watchHandling({ ledger, books, nameOf }: QueueRules): void {
   ledger.onChange(({ before, after }) => {
     if (after?.status?.S !== 'done' || before?.status?.S === 'done') return
@@ -69,18 +70,25 @@ export function watchHandling({ ledger, books, nameOf }: QueueRules): void {
         const status = ledger.get(earlier.id, name)?.status?.S
         return status !== 'done' && status !== 'dead' && !books.displaced.has(`${earlier.id} ${name}`)
       })
-      if (open.length > 0) books.breach(`${after.sk?.S} handled ${nameOf(id)} before ${nameOf(earlier.id)} (${open})`)
+      if (open.length > 0)
+        books.breach(
+          `${after.sk?.S} handled ${nameOf(id)} before ${open} finished ${nameOf(earlier.id)}, an earlier event of the same group`,
+        )
     }
   })
 }
 
-/** A copy in a dead-letter queue names one handler that has spent its attempts, and the next round. */
+/**
+ * Checks that a DLQ message has a valid event, and names a handler with a ledger row. Returns the violation, if any.
+ */
 export function faultOfCopy(entry: WireEntry, ledger: Table): string | undefined {
   const rerun = decodeRerun(entry.MessageAttributes?.[RERUN_ATTRIBUTE]?.StringValue ?? '')
   const decoded = decodeBody(entry.MessageBody)
-  if (rerun === undefined || !decoded.ok) return 'a copy that says nothing of itself'
+  if (rerun === undefined || !decoded.ok)
+    return `a message sent to the DLQ lacks a valid event or ${RERUN_ATTRIBUTE} attribute, which a redrive needs`
   const [name = ''] = rerun.handlers
   const item = ledger.get(decoded.event.id, name)
-  if (item === undefined) return `a copy for ${name}, which never ran`
+  if (item === undefined)
+    return `a message sent to the DLQ names the handler ${name}, which has no ledger row for the event`
   return undefined
 }

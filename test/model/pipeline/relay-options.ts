@@ -7,7 +7,7 @@ import { REGION, silent } from '../stage/stage.ts'
 import { CONSUMERS, ROUTES } from './plan.ts'
 import type { World } from './world.ts'
 
-/** What relay and sweeper are made of in one process. */
+/** Returns the options for a relay or sweeper that runs in this process. */
 export function relayOptions(world: World, process: Process): RelayOptions {
   const client = world.sqs.clientFor(process)
   const publishers = new Map<string, Publisher>(

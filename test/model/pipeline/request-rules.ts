@@ -8,12 +8,14 @@ export type RequestRules = {
   readonly breach: (text: string) => void
 }
 
-/** A request that a queue refused as a whole for one of its entries: the others go again, in the same run. */
+/**
+ * If SQS rejects a whole batch because of one invalid entry, checks that the same invocation resends the valid ones.
+ */
 export function watchRequests({ wire, breach }: RequestRules) {
   const open = new Map<Process, Set<string>>()
   const keyOf = (queue: string, { MessageDeduplicationId }: WireEntry): string => `${queue} ${MessageDeduplicationId}`
   return {
-    /** Told of the entries that were refused for another's sake. */
+    /** Records the valid entries of a rejected batch, which the process must resend. */
     condemned: (by: Process | undefined, queue: string, entries: readonly WireEntry[]): void => {
       if (by === undefined) return
       const left = open.get(by) ?? new Set()
@@ -23,10 +25,11 @@ export function watchRequests({ wire, breach }: RequestRules) {
     accepted: ({ by, queue, entry }: Accepted): void => {
       if (by !== undefined) open.get(by)?.delete(keyOf(queue, entry))
     },
-    /** Told of a process that has ended by itself. */
+    /** Call this when a process returns. Unless a fault hit the process, it must have resent all those entries. */
     ended: (by: Process): void => {
       const left = open.get(by)?.size ?? 0
-      if (left > 0 && wire.met(by).length === 0) breach(`${by.name} left ${left} entries of a request that one spoilt`)
+      if (left > 0 && wire.met(by).length === 0)
+        breach(`${by.name} did not resend ${left} valid entries of a batch that SQS rejected for one invalid entry`)
     },
   }
 }

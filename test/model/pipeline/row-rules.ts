@@ -3,11 +3,11 @@ import type { Item, Table } from '../stage/dynamo.ts'
 import { type Books, type Committed, committedOf } from './books.ts'
 import { ROUTES } from './plan.ts'
 
-/** How long a relayed row is kept, seconds, give or take the clocks. */
+/** The allowed TTL of a relayed row: seven days, with a margin for clock skew. */
 const KEEP_SECONDS = { min: 86_400 * 6.9, max: 86_400 * 7.1 }
 
 export type Broker = {
-  /** Whether a queue has accepted that round of an event. */
+  /** Whether the queue has accepted a message with this deduplication id. Each redrive of an event has a new one. */
   readonly has: (queue: string, deduplicationId: string) => boolean
   readonly refuses: (queue: string, body: string) => boolean
 }
@@ -21,7 +21,7 @@ type Move = {
 }
 
 /**
- * The state machine of a row, told of each change as it is made:
+ * Records each committed event, and checks every change of an outbox row against this state machine:
  *
  *     absent ─▶ pending ─▶ relayed ─(expiry)─▶ absent
  *                 ▲  └───▶ dead
@@ -29,7 +29,7 @@ type Move = {
  */
 export function watchRows(table: Table, books: Books, broker: Broker): void {
   const names = (row: Committed): string => `${row.pk} ${Number(row.sk) || ''}`
-  const wrong = (row: Committed, text: string): void => books.breach(`row ${names(row)}: ${text}`)
+  const wrong = (row: Committed, text: string): void => books.breach(`outbox row ${names(row)}: ${text}`)
 
   table.onChange(({ before, after, at }) => {
     const item = after ?? before
@@ -37,7 +37,9 @@ export function watchRows(table: Table, books: Books, broker: Broker): void {
     if (item === undefined || row === undefined || rowNames(row) === undefined) return
     if (before === undefined) return inserted(row, item)
     if (after === undefined)
-      return rowState(before.shard?.S) === 'relayed' ? undefined : wrong(row, 'deleted before it was relayed')
+      return rowState(before.shard?.S) === 'relayed'
+        ? undefined
+        : wrong(row, 'deleted before it was relayed, so its event is lost')
     const move = { at, before, after, row, destinations: destinationsOf(row) }
     moved(move, `${rowState(before.shard?.S)} → ${rowState(after.shard?.S)}`)
   })
@@ -48,62 +50,75 @@ export function watchRows(table: Table, books: Books, broker: Broker): void {
       Number(item.due?.N) !== row.created + GRACE_MS ||
       item.expires !== undefined
     )
-      wrong(row, 'inserted in another state than pending')
+      wrong(row, 'a new row must be pending, be due for the sweeper after the grace period, and have no TTL')
     if ('group' in row.identity && books.committed.some(({ pk, sk }) => pk === row.pk && sk === row.sk))
-      wrong(row, 'a number came back')
-    // A number below one that is there already comes late, and has no place any more.
+      wrong(row, 'its sequence number was already used by an earlier event of the group')
+    // An event that is written after a higher sequence number of its group is exempt from the order checks.
     if (books.committed.some(({ pk, sk }) => pk === row.pk && sk > row.sk)) books.displaced.add(row.id)
     books.committed.push(row)
   }
   const moved = (move: Move, transition: string): void => {
     const { row, before, after } = move
     if (['id', 'body', 'type', 'region'].some((name) => before[name]?.S !== after[name]?.S))
-      wrong(row, 'its content was changed')
+      wrong(row, 'an update changed its id, body, type or region, which must never change')
     const check = checks[transition]
-    if (check === undefined) wrong(row, `moved ${transition}`)
+    if (check === undefined) wrong(row, `the state change ${transition} is not allowed`)
     check?.(move)
   }
   const relayed = ({ row, before, after, destinations, at }: Move): void => {
     const seconds = Number(after.expires?.N) - at / 1000
-    if (!(seconds > KEEP_SECONDS.min && seconds < KEEP_SECONDS.max)) wrong(row, `expires in ${seconds} s`)
-    if (before.redrives?.N !== after.redrives?.N) wrong(row, 'relayed in another round')
-    for (const queue of missing(before, row, destinations)) wrong(row, `relayed, but ${queue} has not accepted it`)
+    if (!(seconds > KEEP_SECONDS.min && seconds < KEEP_SECONDS.max))
+      wrong(row, `marked as relayed with a TTL of ${seconds} s; expected 7 days`)
+    if (before.redrives?.N !== after.redrives?.N)
+      wrong(row, 'marking it as relayed changed its redrive count, which only a redrive may do')
+    for (const queue of missing(before, row, destinations))
+      wrong(row, `marked as relayed, but ${queue} has not accepted it`)
     for (const earlier of earlierPending(row)) {
       const left = missing(earlier, committed(earlier), destinationsOf(committed(earlier)))
-      if (left.length > 0) wrong(row, `relayed before ${names(committed(earlier))}, which ${left} has not accepted`)
+      if (left.length > 0)
+        wrong(
+          row,
+          `marked as relayed before the group's earlier row ${names(committed(earlier))}, which ${left} has not accepted`,
+        )
     }
   }
   const died = ({ row, before, after, destinations }: Move): void => {
     books.displaced.add(row.id)
-    if (after.expires !== undefined) wrong(row, 'dead, and expires')
-    if (after.failure?.S === undefined) wrong(row, 'dead without a reason')
+    if (after.expires !== undefined) wrong(row, 'marked as dead with a TTL, so it could be deleted before a redrive')
+    if (after.failure?.S === undefined) wrong(row, 'marked as dead without a reason in its failure attribute')
     const malformed = before.body?.S === ''
     const refusing = destinations.filter((queue) => broker.refuses(queue, row.body))
-    if (!malformed && refusing.length === 0) wrong(row, 'dead, though nobody refuses it')
+    if (!malformed && refusing.length === 0) wrong(row, 'marked as dead, although it is valid and no queue rejects it')
     const others = missing(before, row, destinations).filter((queue) => !refusing.includes(queue))
-    if (!malformed && others.length > 0) wrong(row, `dead, though ${others} has not accepted it`)
+    if (!malformed && others.length > 0)
+      wrong(row, `marked as dead before it was delivered to ${others}, which does not reject it`)
     const took = destinations.filter((queue) => !refusing.includes(queue) && broker.has(queue, roundOf(before, row)))
     const forgotten = took.filter((queue) => !after.accepted?.SS?.includes(queue))
-    if (forgotten.length > 0) wrong(row, `dead, and that ${forgotten} has it was forgotten`)
-    for (const earlier of earlierPending(row)) wrong(row, `dead before ${names(committed(earlier))}`)
+    if (forgotten.length > 0)
+      wrong(row, `marked as dead without recording that ${forgotten} accepted it, so a redrive would duplicate it`)
+    for (const earlier of earlierPending(row))
+      wrong(row, `marked as dead while the group's earlier row ${names(committed(earlier))} is still pending`)
   }
   const redriven = ({ row, before, after }: Move): void => {
-    if (Number(after.redrives?.N) !== Number(before.redrives?.N ?? 0) + 1) wrong(row, 'redriven within its round')
-    if (after.expires !== undefined) wrong(row, 'pending, and expires')
-    if (!sameSet(before.accepted?.SS, after.accepted?.SS)) wrong(row, 'redriven, and who took it was forgotten')
+    if (Number(after.redrives?.N) !== Number(before.redrives?.N ?? 0) + 1)
+      wrong(row, 'redriven without adding 1 to its redrive count, so SQS could drop it as a duplicate')
+    if (after.expires !== undefined) wrong(row, 'redriven with a TTL, so it could be deleted before it is sent')
+    if (!sameSet(before.accepted?.SS, after.accepted?.SS))
+      wrong(row, 'a redrive must keep the list of queues that have accepted the event, but changed it')
   }
   const noted = ({ row, before, after, destinations }: Move): void => {
     for (const queue of after.refused?.SS ?? []) {
-      // It will be dead, so it has no place in the order any more.
+      // A rejected event will become a dead letter, so it is exempt from the order checks.
       books.displaced.add(row.id)
-      if (!broker.refuses(queue, row.body)) wrong(row, `${queue} has not refused it`)
+      if (!broker.refuses(queue, row.body))
+        wrong(row, `records a rejection by ${queue}, but that queue does not reject this event`)
     }
     const taken = (after.accepted?.SS ?? []).filter((name) => !before.accepted?.SS?.includes(name))
     if ((before.accepted?.SS ?? []).some((name) => !after.accepted?.SS?.includes(name)))
-      wrong(row, 'acceptance taken back')
+      wrong(row, 'a queue was removed from its accepted attribute, so that queue would get the event again')
     for (const queue of taken)
       if (!destinations.includes(queue) || !broker.has(queue, roundOf(before, row)))
-        wrong(row, `${queue} has not accepted it`)
+        wrong(row, `records that ${queue} accepted the event, but that queue has not`)
   }
 
   const checks: Readonly<Record<string, (move: Move) => void>> = {
@@ -115,7 +130,10 @@ export function watchRows(table: Table, books: Books, broker: Broker): void {
   const committed = (item: Item): Committed => committedOf(item, 0) as Committed
   const missing = (item: Item, row: Committed, destinations: readonly string[]): string[] =>
     destinations.filter((queue) => !item.accepted?.SS?.includes(queue) && !broker.has(queue, roundOf(item, row)))
-  /** Rows of the group that were there first, are lower and still pending in their first round. */
+  /**
+   * Returns the pending rows of the group that must be sent before `row`: those that were committed earlier, have a
+   * lower sequence number, and were never redriven.
+   */
   const earlierPending = (row: Committed): Item[] =>
     books.committed
       .filter((other) => other.pk === row.pk && other.sk < row.sk && wasFirst(books, other, row))
@@ -136,7 +154,7 @@ export function destinationsOf({ type }: Pick<Committed, 'type'>): readonly stri
   return ROUTES[type] ?? []
 }
 
-/** The deduplication id of a row's round. */
+/** Returns the SQS deduplication id of a row: the event id, plus the redrive count if it was redriven. */
 function roundOf({ redrives }: Item, { id }: Committed): string {
   return redrives === undefined ? id : `${id}-r${redrives.N}`
 }

@@ -13,19 +13,19 @@ export type SendRules = {
   readonly nameOf: (id: string) => string
 }
 
-/** A read may be this old when it is sent from, and its request is a few seconds on its way. ms */
+/** The longest time from reading a row until SQS accepts it: a minute until the send, and ten seconds in transit. */
 const READ_AGE_MS = 60_000 + 10_000
-/** What the design allows, and not a second more. ms */
+/** The relay may send a row for one minute after reading it. This adds a second of tolerance. */
 const OLDEST_READ_MS = 61_000
-/** An image is sent unread while its record is no older. ms */
+/** Up to this age of a stream record, the relay may send the row from the record without reading the table. */
 const GRACE_MS = 120_000
 
 /**
- * What is not sent: a row that was relayed, or was noted as taken by that queue, longer ago than any read may be old; a row
- * in its grace, by a sweeper.
+ * Checks that the relay and the sweeper make no needless sends. They must not send from a stale read, or long after the
+ * row was marked as relayed or as accepted by that queue. The sweeper must not send an ungrouped row before it is due.
  */
 export function watchSends({ rows, plan, now, breach, nameOf }: SendRules) {
-  /** By row and queue: since when it is known that it has it. */
+  /** When each row was marked as accepted by a queue (`<row key> <queue>`), or as relayed (`<row key> relayed`). */
   const since = new Map<string, number>()
   const skews = Object.values(plan.skews).some((skew) => skew !== 0)
   const late = plan.faults.reduce((sum, { kind, seconds, times }) => {
@@ -33,12 +33,14 @@ export function watchSends({ rows, plan, now, breach, nameOf }: SendRules) {
   }, 0)
 
   const queues = CONSUMERS.map(({ queue }) => queue)
-  /** When each process last began a read that showed it a row. */
+  /** Per process and row, the start time of the latest read that returned the row. */
   const seen = new Map<string, number>()
   const readAt = (by: Process, rowKeys: readonly string[], begun: number): void => {
     for (const key of rowKeys) seen.set(`${by.name} ${key}`, begun)
   }
-  /** Told as a request is made, however late it arrives. */
+  /**
+   * Checks a `SendMessageBatch` when the process sends it, so that injected delays do not count against the process.
+   */
   const sending = (by: Process, bodies: readonly string[]): void => {
     if (by.role !== 'relay' && by.role !== 'sweeper') return
     for (const body of bodies) {
@@ -50,9 +52,12 @@ export function watchSends({ rows, plan, now, breach, nameOf }: SendRules) {
   }
   const checkRead = (by: Process, { key, id }: SentRow): void => {
     const age = now() - (seen.get(`${by.name} ${key}`) ?? by.born)
-    if (age > OLDEST_READ_MS) breach(`${by.name} sends ${nameOf(id)} from a read ${Math.round(age / 1000)} s old`)
+    if (age > OLDEST_READ_MS)
+      breach(
+        `${by.name} sent ${nameOf(id)} ${Math.round(age / 1000)} s after reading its row; the limit is ${OLDEST_READ_MS / 1000} s`,
+      )
   }
-  /** When a row came that was its group's highest. */
+  /** When each row was inserted. Rows that were written after a higher sequence number of their group are left out. */
   const born = new Map<string, number>()
   const highest = new Map<string, string>()
   const noteBirth = (item: Item, at: number): void => {
@@ -61,13 +66,17 @@ export function watchSends({ rows, plan, now, breach, nameOf }: SendRules) {
     highest.set(pk?.S ?? '', sk?.S ?? '')
     born.set(keyOf(item), at)
   }
-  /** By relay and group: when it first sent anything, and the read that showed it what was written after that. */
+  /**
+   * Per relay invocation and group, `begun` has the time of the first send. `lastReads` has the time of the first read
+   * that returned a row written after that send.
+   */
   const begun = new Map<string, number>()
   const lastReads = new Map<string, number>()
   const looking = new Set<Process>()
   /**
-   * What is written once a relay has read a group has a record of its own, and must not hold an invocation up for ever. Its
-   * last read may show such rows; after that it reads no more, unless it has to look for a row that a read did not show.
+   * Checks that a busy producer cannot keep a relay invocation running forever. Rows written after the invocation's
+   * first send have their own stream records, so it may send such rows from one read only. An invocation that had to
+   * look up a row missing from a query result is exempt.
    */
   const checkAge = (by: Process, { key, id, group }: SentRow): void => {
     if (group === undefined || by.role !== 'relay') return
@@ -77,7 +86,10 @@ export function watchSends({ rows, plan, now, breach, nameOf }: SendRules) {
     const read = seen.get(`${by.name} ${key}`) ?? 0
     const last = lastReads.get(`${by.name} ${group}`) ?? read
     lastReads.set(`${by.name} ${group}`, last)
-    if (read > last) breach(`${by.name} goes on with ${nameOf(id)}, which was written after it began`)
+    if (read > last)
+      breach(
+        `${by.name} kept reading and sending rows written after it began, such as ${nameOf(id)}, so it might never finish`,
+      )
   }
   const changed = ({ before, after, at }: ItemChange): void => {
     const key = keyOf(after ?? before)
@@ -95,13 +107,14 @@ export function watchSends({ rows, plan, now, breach, nameOf }: SendRules) {
     const { key, group } = row
     const short = nameOf(row.id)
     const old = (mark: string): number => now() - (since.get(`${key} ${mark}`) ?? now())
-    if (old('relayed') > READ_AGE_MS + GRACE_MS + late) breach(`${by.name} sent ${short}, which was relayed long ago`)
+    if (old('relayed') > READ_AGE_MS + GRACE_MS + late)
+      breach(`${by.name} sent ${short} again, although its row was marked as relayed minutes ago`)
     if (old(queue) > READ_AGE_MS + GRACE_MS + late)
-      breach(`${by.name} sent ${short} to ${queue}, which is known to have it`)
+      breach(`${by.name} sent ${short} to ${queue} again, minutes after its row recorded that the queue accepted it`)
     const due = Number(rows.at(key)?.due?.N ?? 0)
     const isInGrace = due > now() && due < now() + DUE_HORIZON_MS
     if (by.role === 'sweeper' && !skews && group === undefined && isInGrace)
-      breach(`${by.name} sent ${short} in its grace`)
+      breach(`${by.name} sent ${short} before it was due; a sweeper must leave new rows to the relay`)
   }
   const looks = (by: Process): void => void looking.add(by)
   return { changed, accepted, readAt, looks, sending }

@@ -11,16 +11,19 @@ import { relayOptions } from './relay-options.ts'
 import { MAX_SILENT_REQUESTS, type World } from './world.ts'
 
 const FUNCTION_MS = 120_000
-/** The larger one can have enough rows of a group for a hand-over. */
+/** The batch sizes of the stream's mapping. A large batch can have enough rows of one group to cause a hand-over. */
 const BATCH_RECORDS = { small: 10, large: 40 }
-/** Deliveries of one batch before it is given up. */
+/** How often the event source mapping delivers a failing batch before it discards the batch. */
 const DELIVERIES = 4
 
 type Shard = { records: StreamRecord[]; isBusy: boolean }
 
 export type Stream = { readonly replay: () => void; readonly isIdle: () => boolean }
 
-/** The outbox table's stream and its mapping: shards of their own, whose records get lost, doubled and shuffled. */
+/**
+ * Simulates the outbox table's stream, and the event source mapping that invokes the relay. Records are lost,
+ * duplicated and reordered as the plan says.
+ */
 export function openStream(world: World): Stream {
   const { scheduler, plan, luck, outbox, story } = world
   const { drops, doubles, shuffled, shards: size } = plan.stream
@@ -74,7 +77,7 @@ export function openStream(world: World): Stream {
       scheduler.in(1, () => poll(shard))
     }
     const cancel = scheduler.in(FUNCTION_MS, () =>
-      process.isFrozen() ? finish(batch) : process.kill('its time is over'),
+      process.isFrozen() ? finish(batch) : process.kill('the Lambda function timed out'),
     )
     process.onEnd(() => finish(batch))
     const context = { getRemainingTimeInMillis: () => end - process.clock.now() }
@@ -86,7 +89,8 @@ export function openStream(world: World): Stream {
         world.ended(process)
         finish(first < 0 ? [] : batch.slice(first))
       },
-      (error) => world.books.breach(`the relay threw ${String(error)}`),
+      (error) =>
+        world.books.breach(`the relay must report failed records in its response, but it threw ${String(error)}`),
     )
   }
   return {
@@ -101,7 +105,7 @@ export function openStream(world: World): Stream {
 
 type Seen = { hasRetries: boolean; longestPauseSeconds: number }
 
-/** Notes whether a relay has queued a retry, and for how long a breaker has opened. */
+/** Wraps a relay's options to record whether it queued a wake-up for a retry, and its longest circuit breaker pause. */
 function watchRetries(options: RelayOptions): { readonly options: RelayOptions; readonly seen: Seen } {
   const seen = { hasRetries: false, longestPauseSeconds: 0 }
   const wakeUp: HintQueues['wakeUp'] = async (message, signal) => {
@@ -115,16 +119,19 @@ function watchRetries(options: RelayOptions): { readonly options: RelayOptions; 
   return { options: { ...options, hints, logger: { ...silent, warn } }, seen }
 }
 
-/** Whether a retry would come well before the sweeper, by the clocks of both the producer and the stream. */
+/**
+ * Whether a record is so recent that a retry would come well before the sweeper. Both the producer's and the stream's
+ * timestamp must say so.
+ */
 function isYoung({ dynamodb }: StreamRecord, { clock }: Process): boolean {
   const times = [Number(dynamodb?.NewImage?.due?.N) - GRACE_MS, 1000 * Number(dynamodb?.ApproximateCreationDateTime)]
   return times.every((time) => Math.abs(clock.now() - time) < 100_000)
 }
 
 /**
- * A relay whom nobody has answered has its rows retried, by wake-ups or by the mapping. Without wake-ups, it may leave
- * them to the sweeper if every request was denied or a breaker has opened, because the mapping's retries would hold up
- * the events of the other queue.
+ * Checks a relay invocation whose sends all failed. It must stop sending, and arrange a retry by queuing a wake-up or
+ * reporting batch item failures. It may leave the rows to the sweeper if every send was denied or its circuit breaker
+ * opened, because retrying the stream batch would delay the other queue's events.
  */
 function checkReport(
   { wire, books, outbox, plan }: World,
@@ -137,7 +144,9 @@ function checkReport(
 ): void {
   const { requests, denied, answered } = wire.tried(process)
   if (requests > MAX_SILENT_REQUESTS && !answered)
-    books.breach(`${process.name} sent ${requests} requests into silence`)
+    books.breach(
+      `${process.name} sent ${requests} SQS batches although all of them failed; the limit is ${MAX_SILENT_REQUESTS}`,
+    )
   const isTroubled = wire.met(process).some((met) => !met.endsWith('SendMessageBatch') || met.startsWith('freeze'))
   if (requests === denied || answered || failed.size > 0 || seen.hasRetries || isTroubled) return
   const hasWakeUps = (plan.hints ?? 'none') !== 'none' && batch.every((record) => isYoung(record, process))
@@ -147,7 +156,9 @@ function checkReport(
     return eventName === 'INSERT' && dynamodb?.NewImage?.region?.S === REGION && rowState(item?.shard?.S) === 'pending'
   })
   if (left.length > 0 && left.length === batch.length)
-    books.breach(`${process.name} was never answered, and reports nothing`)
+    books.breach(
+      `${process.name} failed to send any event, but neither reported a batch item failure nor queued a retry`,
+    )
 }
 
 function recordOf(

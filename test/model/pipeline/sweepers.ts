@@ -11,22 +11,25 @@ import { MAX_SILENT_REQUESTS, type World } from './world.ts'
 const EVERY_MS = 60_000
 const FUNCTION_MS = 58_000
 const SWEEPERS = 2
-/** More than any clock is off. */
+/** A margin that is larger than any sweeper's clock skew. */
 const SKEW_MS = 300_000
 
-/** Two sweepers, each once a minute. One that would find nothing to do is not even started. */
+/** Runs two sweepers, each once a minute. To save time, a sweep is skipped if no row is pending. */
 export function startSweepers(world: World): void {
   const { scheduler, outbox, luck, books } = world
   const settled = new Map<string, number>()
   outbox.onChange(({ before, after, by }) => {
     if (before?.shard?.S !== after?.shard?.S) count(settled, `${by?.name} ${rowState(after?.shard?.S)}`)
   })
-  /** A report says what happened. Only a lost answer may make it say less. */
+  /**
+   * Checks a sweep's reported counts against the rows it changed. After a fault, they may be too low, but never too
+   * high.
+   */
   const checkReport = (process: Process, report: SweepReport): void => {
     for (const state of ['relayed', 'dead'] as const) {
       const rows = settled.get(`${process.name} ${state}`) ?? 0
       if (report[state] > rows || (report[state] < rows && world.wire.met(process).length === 0))
-        books.breach(`${process.name} reports ${report[state]} rows as ${state}, but they are ${rows}`)
+        books.breach(`${process.name} reported ${report[state]} rows as ${state}, but it actually marked ${rows}`)
     }
   }
   const sweep = (): void => {
@@ -34,7 +37,7 @@ export function startSweepers(world: World): void {
     const sweeper = createSweeper(relayOptions(world, process))
     const end = process.clock.now() + FUNCTION_MS
     const cancel = scheduler.in(FUNCTION_MS, () => {
-      if (!process.isFrozen()) process.kill('its time is over')
+      if (!process.isFrozen()) process.kill('the Lambda function timed out')
     })
     const finish = (report: SweepReport): void => {
       checkReport(process, report)
@@ -42,17 +45,20 @@ export function startSweepers(world: World): void {
       world.ended(process)
       const { requests, answered } = world.wire.tried(process)
       if (requests > 2 * MAX_SILENT_REQUESTS && !answered)
-        books.breach(`${process.name} sent ${requests} requests into silence`)
+        books.breach(
+          `${process.name} sent ${requests} SQS batches although all of them failed; the limit is ${2 * MAX_SILENT_REQUESTS}`,
+        )
     }
     sweeper(undefined, { getRemainingTimeInMillis: () => end - process.clock.now() }).then(finish, (error) => {
       cancel()
-      if (!isOutboxError(error, 'UNAVAILABLE')) books.breach(`the sweeper threw ${String(error)}`)
+      if (!isOutboxError(error, 'UNAVAILABLE'))
+        books.breach(`the sweeper may throw only UNAVAILABLE, but it threw ${String(error)}`)
     })
   }
   const pending = (): Item[] =>
     outbox.items().filter(({ shard, region }) => rowState(shard?.S) === 'pending' && region?.S === REGION)
   const isPending = (): boolean => pending().length > 0
-  /** Rows in their grace are mostly nothing to look at. */
+  /** Whether to run this sweep: always if a row may be due, and sometimes if rows are pending but not due yet. */
   const isWorthIt = (): boolean => {
     const rows = pending()
     const late = rows.some(({ due }) => {
@@ -75,7 +81,7 @@ export function startSweepers(world: World): void {
       if (isWorthIt()) sweep()
       wait()
     }
-    // A change is told before it can be read.
+    // The fake reports a transaction's change up to three seconds before it becomes visible, so check a little later.
     outbox.onChange(() => void scheduler.in(5000, wait))
   }
 }

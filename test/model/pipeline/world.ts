@@ -15,26 +15,34 @@ import { watchRequests } from './request-rules.ts'
 import { watchRows } from './row-rules.ts'
 import { watchSends } from './send-rules.ts'
 
-/** Ten are on their way before the first can have failed, and each may be tried again before the third has. */
+/**
+ * The most `SendMessageBatch` requests that a relay may make if all of them fail. Ten can be in flight at once, and a
+ * few more can start before the third failure opens the circuit breaker.
+ */
 export const MAX_SILENT_REQUESTS = 13
 const DAY_MS = 86_400_000
-/** What stands for content that the second queue does not take yet. */
+/** A marker in an event's data. `q2.fifo` rejects such events during the first `refusesFor` seconds of a phase. */
 export const REFUSED = 'refuse-me'
 
-/** The stage of a plan, and what was seen on it. */
+/** A world is the whole state of one run of a model: the simulator, with the plan, the queues and the observations. */
 export type World = Stage & {
   readonly plan: Plan
   readonly books: Books
   readonly queue: (name: string) => LocalQueue
-  /** Seconds of the plan count from here. */
+  /** Turns fault injection on for the phase with this index. The times of its outages count from now. */
   readonly beginChapter: (chapter: number) => void
-  /** Runs of each handler for each event. */
+  /** How often each handler has run for each event under faults, which is its position in its script. */
   readonly runs: Map<string, number>
-  /** Events whose messages a process knows to be somebody else's by now. */
+  /** Per process, the ids of the events whose receipt handles SQS has rejected. The process must not work on them. */
   readonly lost: Map<Process, Set<string>>
-  /** Told of a relay or sweeper that has ended by itself. */
+  /**
+   * Call this when a relay or sweeper returns. It checks that the process resent the valid entries of rejected batches.
+   */
   readonly ended: (process: Process) => void
-  /** What a process has claimed alone and will not end: once it lapses it counts as that handler's own crash. */
+  /**
+   * Allows one more attempt for each isolated claim (status `alone`) that this process leaves unfinished. When such a
+   * lease expires, the ledger counts it as a crash of the handler.
+   */
   readonly noteCrashes: (process: Process) => void
 }
 
@@ -52,8 +60,8 @@ export function createWorld(plan: Plan): World {
     ...plan,
     outages: [],
     /**
-     * Writers differ among each other: the later one of a group may be the earlier one by its clock. By a day and more they
-     * do not, since the first events of a group would then be numbered in two days: there all are wrong alike.
+     * Only half of the producers get the skew, so a group's later event can have an earlier timestamp. A skew of a day
+     * or more applies to all producers, because sequence numbers encode the day and do not tolerate such a difference.
      */
     skewOf: (role, name) => {
       const isOne = role === 'writer' && skew(role) < DAY_MS && stage.luck('skewed', name) < 0.5
@@ -63,7 +71,9 @@ export function createWorld(plan: Plan): World {
       checkOwn(process, item)
       const isOwnEnd = item.status?.S === 'done' && process.owns(item.token?.S ?? '')
       if (isOwnEnd && wire.met(process).length === 0)
-        breach(`${process.name} ends once more what its commit has ended: ${item.sk?.S}`)
+        breach(
+          `${process.name} sent a needless ledger write for ${item.sk?.S}, whose row its own commit had already marked as done`,
+        )
     },
     onLook: (process) => sends.looks(process),
     onRead: (process, keys, begun) => sends.readAt(process, keys, begun),
@@ -74,7 +84,8 @@ export function createWorld(plan: Plan): World {
         entries.map(({ MessageBody }) => MessageBody),
       ),
     onSpoilt: (by, queue, entries) => requests.condemned(by, queue, entries),
-    onTwice: (queue) => breach(`two entries of one group in one request to ${queue}`),
+    onTwice: (queue) =>
+      breach(`two entries of one group are in one SendMessageBatch to ${queue}; a partial failure would reorder them`),
     onRefuse: (entry) => redrives.notTaken(entry),
     onAccept: (accepted) => {
       if (HINT_QUEUES.includes(accepted.queue)) return
@@ -91,10 +102,12 @@ export function createWorld(plan: Plan): World {
   const { now } = scheduler
   const books = createBooks(stage)
   const lost = new Map<Process, Set<string>>()
-  /** A process asks the ledger for nothing of a message that it knows to be somebody else's. */
+  /** Checks that a process attempts no ledger write for an event after SQS has rejected its receipt handle. */
   const checkOwn = (process: Process | undefined, item: Item | undefined): void => {
     if (process !== undefined && lost.get(process)?.has(item?.pk?.S ?? ''))
-      breach(`${process.name} asks for ${nameOf(item?.pk?.S ?? '')}, whose message is not its own`)
+      breach(
+        `${process.name} sent a ledger write for ${nameOf(item?.pk?.S ?? '')} after SQS rejected the receipt handle; another process may have the message`,
+      )
   }
   const queues = new Map<string, LocalQueue>()
   for (const { queue } of CONSUMERS)

@@ -21,7 +21,7 @@ type Transaction = {
   readonly isJob?: boolean
 }
 
-/** Steps that write. Each is a process of its own: it may die in mid-call. */
+/** Performs a step that writes events. Each step gets its own producer process, which can crash during the call. */
 export async function write(world: World, step: Step, number: string): Promise<void> {
   const process = world.spawn('writer')
   if (step.do === 'flood') return flood(world, process, { step, number })
@@ -47,7 +47,7 @@ async function transactionOf(
             n,
           ),
           group: step.group,
-          // With a key and without one: the two have different rows.
+          // Give every second event a key, because a grouped event with a key is stored with an extra row.
           ...(n % 2 === 0 ? { key: `${number}.${n}` } : {}),
         })),
       }
@@ -96,10 +96,10 @@ async function transactionOf(
   }
 }
 
-/** An automatic number may follow only on others as high. */
+/** The base for a flood's explicit sequence numbers. Automatic numbers can only follow numbers of this magnitude. */
 const SPARSE_FROM = 2e13
 
-/** More than a relay looks through for the start of a tail. */
+/** Writes more events to one group than the relay reads when it searches backward for the oldest pending row. */
 async function flood(
   world: World,
   process: Process,
@@ -122,7 +122,10 @@ async function numbered(world: World, process: Process, step: Step & { do: 'numb
   return { events, writes: [setVersion(group, highest, highest + step.count)] }
 }
 
-/** Calls the outbox and notes what it says. The transaction's own mark tells later what was true. */
+/**
+ * Calls `outbox.transact`, and records the outcome that it reports. The transaction also increments the counter `mark`,
+ * from which the final checks learn the real outcome.
+ */
 async function transact(
   world: World,
   process: Process,
@@ -135,7 +138,7 @@ async function transact(
   const mark = `mark ${number}`
   const rerun = (said: WriteResult['said']): void => {
     books.results.set(mark, { mark, said })
-    story.tell(process.name, `hears: ${said}`)
+    story.tell(process.name, `transact has reported: ${said}`)
   }
   rerun('nothing')
   const counted = {
@@ -151,18 +154,22 @@ async function transact(
     rerun(duplicate ? 'duplicate' : 'committed')
     if (duplicate) checkSame(world, events)
   } catch (error) {
-    if (!isOutboxError(error)) return books.breach(`transact threw ${String(error)}`)
-    if (error.code.startsWith('INVALID')) books.breach(`${mark} is told that its call is wrong: ${error.message}`)
+    if (!isOutboxError(error))
+      return books.breach(`transact may throw only an OutboxError, but it threw ${String(error)}`)
+    if (error.code.startsWith('INVALID'))
+      books.breach(`${mark}: transact rejected a valid call as invalid: ${error.message}`)
     if (error.code === 'CONDITION_FAILED' && transaction.isJob === true && isStored(world, events))
-      books.breach(`${mark}: a job that was done is told ${error.code}`)
+      books.breach(
+        `${mark}: transact threw ${error.code} for a repeated call whose event is stored; expected a duplicate`,
+      )
     rerun(error.code === 'OUTCOME_UNKNOWN' ? 'unknown' : 'failed')
     if (error.code === 'OUTCOME_UNKNOWN' && isProven(world, process, { mark, events }))
-      books.breach(`${mark}: unknown, though its rows prove it`)
+      books.breach(`${mark}: transact threw OUTCOME_UNKNOWN, although reading its rows would have confirmed the commit`)
   }
 }
 
 function base({ type, trait }: { readonly type: string; readonly trait?: string | undefined }, n: number) {
-  // U+FFFF and an emoji: what a queue refuses, and what it takes.
+  // The text tests the encoding: SQS rejects an unescaped U+FFFF, but accepts an emoji.
   const traits = { ...(trait === 'follow' ? { follow: true } : {}), ...(trait === 'refused' ? { REFUSED } : {}) }
   return { source: 'shop', type, data: { n, text: '\uffff\u{1f600}', ...traits } }
 }
@@ -186,13 +193,13 @@ function setVersion(group: string, from: number, to: number): AttributeWrite {
   }
 }
 
-/** The work of a job: a condition of its own that no second run fulfils. */
+/** Returns a write that succeeds only once for each job. Its condition fails if the job is repeated. */
 function once(job: string): AttributeWrite {
   const Put = { TableName: 'data', Item: itemKey(`job ${job}`), ConditionExpression: 'attribute_not_exists(pk)' }
   return { Put }
 }
 
-/** Its rows stand there, and nothing was in the way of reading them. */
+/** Whether the producer could have confirmed its commit: the transaction was applied, and no fault hit its reads. */
 function isProven(
   { data, wire }: World,
   process: Process,
@@ -206,14 +213,14 @@ function isStored({ outbox }: World, events: readonly NewEvent[]): boolean {
   return events.some(({ source, key = '' }) => outbox.get(`${rowKey({ source, key }).pk}`, '-') !== undefined)
 }
 
-/** Only equal content is a duplicate. */
+/** Checks that the events that `transact` reported as duplicates have the same data as the stored ones. */
 function checkSame({ outbox, books }: World, events: readonly NewEvent[]): void {
   for (const { source, key, data } of events) {
     if (key === undefined) continue
     const { pk, sk } = rowKey({ source, key })
     const body = outbox.get(pk, sk)?.body?.S
     if (body !== undefined && !body.includes(`"n":${(data as { n: number }).n},`))
-      books.breach(`${key}: other content is told a duplicate`)
+      books.breach(`${key}: transact reported a duplicate, but the stored data differs`)
   }
 }
 

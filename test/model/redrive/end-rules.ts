@@ -1,6 +1,9 @@
 import type { World } from './world.ts'
 
-/** In a FIFO queue that all went back to and nobody refused, the effects of a group come in its order, whoever died over it. */
+/**
+ * Checks that each handler commits a group's redriven events in order, even if an operator's process crashes. This
+ * applies only if the queue is FIFO, every redrive selects all dead letters, and no handler fails again.
+ */
 export function watchEffects({ plan, data, dead, story, breach }: World): void {
   const isPlain =
     plan.fifo && plan.passes.every(({ select }) => select === 'all') && plan.scripts.flat().every((act) => act === 'ok')
@@ -11,12 +14,13 @@ export function watchEffects({ plan, data, dead, story, breach }: World): void {
     const identity = dead.find((one) => one.id === id)?.identity
     if (identity === undefined || !('group' in identity)) return
     const key = `${identity.group} ${handler}`
-    if ((last.get(key) ?? 0) > identity.sequence) breach(`${handler} had ${story.nameOf(id ?? '')} after later ones`)
+    if ((last.get(key) ?? 0) > identity.sequence)
+      breach(`${handler} committed ${story.nameOf(id ?? '')} after a later event of the same group`)
     last.set(key, identity.sequence)
   })
 }
 
-/** What is left to do: messages, and effects. */
+/** Describes the unfinished work: messages in either queue, and handlers that have not committed their dead letter. */
 export function unfinished({ queue, deadLetters, dead, data, story }: World): string[] {
   const queues = [queue, deadLetters].flatMap(({ name, depth }) => {
     const { visible, invisible } = depth()
@@ -30,14 +34,15 @@ export function unfinished({ queue, deadLetters, dead, data, story }: World): st
   return [...queues, ...effects]
 }
 
-/** Every handler that had given an event up has had its effect, once; and no other one has. */
+/** Checks that each dead letter's handler has committed exactly once, and that no other handler has committed. */
 export function checkEnd(world: World): void {
   const { dead, data, breach } = world
   const left = unfinished(world)
-  if (left.length > 0) breach(`never came to its end: ${left.join('; ')}`)
+  if (left.length > 0) breach(`work is still unfinished long after faults stopped: ${left.join('; ')}`)
   const wanted = new Set(dead.flatMap(({ id, handlers }) => handlers.map((handler) => `${id} ${handler}`)))
   for (const { pk, n } of data.items()) {
-    if (!wanted.has(pk?.S ?? '')) breach(`an effect of ${pk?.S}, which nobody has redriven`)
-    if (n?.N !== '1') breach(`${pk?.S} had its effect ${n?.N} times`)
+    if (!wanted.has(pk?.S ?? ''))
+      breach(`${pk?.S}: the handler committed, although it had no dead letter for this event`)
+    if (n?.N !== '1') breach(`${pk?.S}: the handler committed ${n?.N} times; expected once`)
   }
 }

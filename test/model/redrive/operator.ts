@@ -4,20 +4,23 @@ import type { Process } from '../stage/process.ts'
 import type { Pass } from './plan.ts'
 import { CONSUMER, type World } from './world.ts'
 
-/** How long a dead operator's messages stay hidden, ms. */
+/** How long the DLQ messages that a redrive has received stay invisible if its process crashes. */
 const HOLD_MS = 120_000
-/** Troubles that a pass may meet and yet be sure to have seen everything. */
+/** Matches the faults that are only delays. Despite those, a redrive must examine every dead letter. */
 const SLOW = /^slow/
 
 type Begun = { readonly at: number; readonly letters: number; readonly troubledAt: number }
 
 export type Operators = { readonly pass: (select: Pass['select']) => Promise<void> }
 
-/** Operators, each pass a process of its own, and what must hold when one ends. */
+/**
+ * Returns `pass`, which runs one `redrive` command in a new process. If nothing disturbed the command, it must have
+ * examined every DLQ message, and left none invisible.
+ */
 export function createOperators(world: World): Operators {
   const { spawn, sqs, dynamo, dead, scheduler, queue, deadLetters, luck, wire, onStop } = world
   let under = 0
-  /** When somebody last began or ended a pass, or died in one. */
+  /** When a redrive last started, or ended while another was running. This shows whether redrives overlapped. */
   let changed = Number.NEGATIVE_INFINITY
   let troubledAt = Number.NEGATIVE_INFINITY
   onStop((process) => {
@@ -28,9 +31,13 @@ export function createOperators(world: World): Operators {
     const isAlone = under === 0 && changed === begun.at && begun.troubledAt < begun.at - HOLD_MS
     const { invisible } = deadLetters.depth()
     if (isAlone && troubles.length === 0 && invisible > 0)
-      world.breach(`${process.name} has ended, and ${invisible} messages are hidden`)
+      world.breach(
+        `${process.name} finished its redrive, but left ${invisible} DLQ messages invisible instead of releasing them`,
+      )
     if (isAlone && troubles.every((trouble) => SLOW.test(trouble)) && seen < begun.letters)
-      world.breach(`${process.name} has seen ${seen} of ${begun.letters}`)
+      world.breach(
+        `${process.name} finished its redrive, but its report covers only ${seen} of ${begun.letters} DLQ messages`,
+      )
   }
   const pass: Operators['pass'] = async (select) => {
     const process = spawn('operator')
@@ -57,7 +64,7 @@ export function createOperators(world: World): Operators {
     const options = { select: selections[select], by: 'me' }
     const report = await redrive({ ...clients, consumers: [consumer] }, options).catch(() => undefined)
     end()
-    // What it could not show again stays hidden for as long.
+    // After a fault, the command may have left messages invisible for `HOLD_MS`, just as after a crash.
     if (wire.met(process).length > 0) troubledAt = scheduler.now()
     if (report !== undefined) passed(process, begun, report.done + report.kept + report.left + (report.cleared ?? 0))
   }

@@ -3,37 +3,42 @@ import type { Troubles } from '../stage/stage.ts'
 import { faultsOf, outagesOf } from '../stage/troubles.ts'
 
 export type Letter = {
-  /** Undefined: an event without order. */
+  /** The event's group, or undefined for an ungrouped event. */
   readonly group: 'g' | 'h' | undefined
-  /** Which handler has given up; `sqs`: none, SQS itself has moved the message. */
+  /** The handler that used up its attempts, or `sqs` if the queue's redrive policy moved the message to the DLQ. */
   readonly from: 'one' | 'two' | 'sqs'
 }
 
-/** One operator, or two at once, who look through the dead-letter queue. `half`: every second event; `one`: of one handler. */
+/**
+ * A `redrive` command that one or two operators start at the same time, `at` seconds into the run. `half` selects a
+ * random half of the events, and `one` selects the dead letters of the handler `one`.
+ */
 export type Pass = {
   readonly at: number
   readonly operators: number
   readonly select: 'all' | 'none' | 'half' | 'one'
 }
 
-/** What a handler does in a run, once its letter is back; afterwards all goes well. */
+/** What a handler does in one run of a redriven event. After the last act of its script, it always succeeds. */
 export type Act = 'ok' | 'permanent' | 'throw'
 
+/** The complete input of one run: the initial dead letters, the redrives, the handlers' scripts and the faults. */
 export type RedrivePlan = Troubles & {
   readonly fifo: boolean
   readonly letters: readonly Letter[]
-  /** More of them, without order. */
+  /** The number of ungrouped dead letters to create in addition to `letters`. */
   readonly more: number
   readonly passes: readonly Pass[]
   readonly scripts: readonly (readonly Act[])[]
 }
 
+/** The mix of dead letters, redrives and faults from which one test's random plans are generated. */
 export type Focus = {
   readonly letters: fc.Arbitrary<Letter>
   readonly more: readonly number[]
   readonly selects: readonly Pass['select'][]
   readonly acts: readonly Act[]
-  /** Nothing befalls anybody but that he waits, for longer than he may hold a message. */
+  /** If true, the only fault is a `ReceiveMessage` so slow that the messages received earlier become visible again. */
   readonly slow: boolean
 }
 
@@ -68,7 +73,10 @@ const OPERATIONS = [
   'any',
 ]
 
-/** Once in a plan all that is held shows again: a queue that did so at each request might show the same ten for ever. */
+/**
+ * Generates at most one delay that outlasts the redrive's visibility timeout. If every receive were that slow, the DLQ
+ * could return the same ten messages forever.
+ */
 const oneLapse = faultsOf({ operator: ['ReceiveMessage'] }, [121], true).map((faults) =>
   faults.slice(0, 1).map((fault) => ({ ...fault, times: 1 })),
 )
@@ -83,7 +91,8 @@ export function planOf({ letters, more, selects, acts, slow }: Focus): fc.Arbitr
     seed: fc.nat(),
     faults: slow ? oneLapse : faultsOf({ operator: OPERATIONS }, SECONDS),
     outages: slow ? fc.constant([]) : outagesOf('q.fifo', 'q', 'q-dead.fifo', 'q-dead'),
-    // Of a standard queue nobody asks again, group by group.
+    // Slow plans prefer a standard queue. On a FIFO queue, the command receives again for each group, which could hide
+    // a scan that ended too early.
     fifo: slow ? fc.constantFrom(true, false, false) : fc.constantFrom(true, true, false),
     letters: fc.array(letters, { maxLength: 9 }),
     more: fc.constantFrom(...more),

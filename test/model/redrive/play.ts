@@ -12,12 +12,12 @@ import { createOperators } from './operator.ts'
 import type { RedrivePlan } from './plan.ts'
 import { CONSUMER, HANDLERS, MAX_ATTEMPTS, openWorld, TYPE, type World } from './world.ts'
 
-/** How long the trouble lasts after the last pass, and how long a calm world may take to its end. ms */
+/** How long fault injection continues after the last planned redrive starts. */
 const TROUBLE_MS = 300_000
 const DRAIN_MS = 4 * 3_600_000
 const EVERY_MS = 150_000
 
-/** Plays a plan from its beginning to its end. */
+/** Runs the plan's redrives under faults. Then stops the faults, redrives all that is left, and checks the result. */
 export async function play(plan: RedrivePlan): Promise<Stage> {
   const world = await openWorld(plan)
   const { scheduler, breaches, queue } = world

@@ -12,24 +12,28 @@ export type RedriveRules = {
 }
 
 /**
- * What an operator sends back: of a group nothing after one that was not taken; no letter twice within the five minutes in
- * which the queue drops it; and in one pass nothing of an event's handler twice, however often it comes back dead.
+ * Checks the messages that a `redrive` command sends. After SQS fails to accept an event, the command must send no
+ * later event of that group. It must not resend an event that became a dead letter again while it ran. A dead letter
+ * that is sent twice within five minutes must be deduplicated by SQS.
  *
- * A letter that another command has marked as redriven is sent anew, because the first message may have been purged. Both
- * have one round, so the ledger lets only one run.
+ * The exception is a dead letter that another command has marked as redriven. It is enqueued again, because the first
+ * message may have been purged. Both messages have the same round, so the ledger lets only one run.
  */
 export function createRedriveRules(
   stage: Pick<Stage, 'scheduler' | 'breach' | 'story' | 'ledger'>,
   fifo: boolean,
 ): RedriveRules {
   const { scheduler, breach, story } = stage
-  /** By operator and group: the earliest that was not taken. */
+  /** The lowest sequence number that SQS did not accept, per operator and group. */
   const stuck = new Map<string, number>()
   const lastSent = new Map<string, number>()
-  /** By operator and work: when it was first sent in its pass. By letter: when it came into the dead-letter queue. */
+  /**
+   * `firstSent` has when each operator first sent an event to a handler. `died` has when each dead letter entered the
+   * DLQ.
+   */
   const firstSent = new Map<string, number>()
   const died = new Map<string, number>()
-  /** By letter: the operators who have marked its row. */
+  /** Per dead letter, the operators that have marked its ledger row as redriven. */
   const marked = new Map<string, readonly (string | undefined)[]>()
   stage.ledger.onChange(({ after, by }) => {
     const row = rowOf(after)
@@ -51,15 +55,19 @@ export function createRedriveRules(
     if (by?.role !== 'operator') return
     const short = `${story.nameOf(id)} for ${handlers || 'all'}`
     const first = stuck.get(`${by.name} ${entry.MessageGroupId}`)
-    if (first !== undefined && sequence > first) breach(`${by.name} sent ${short} after one that was not taken`)
+    if (first !== undefined && sequence > first)
+      breach(`${by.name} sent ${short}, although SQS had not accepted an earlier event of the group`)
     const work = `${by.name} ${id} ${handlers}`
     const begun = firstSent.get(work) ?? now
     firstSent.set(work, begun)
-    if ((died.get(letter) ?? 0) > begun) breach(`${by.name} sent ${short}, which had come back dead in its pass`)
+    if ((died.get(letter) ?? 0) > begun)
+      breach(`${by.name} sent ${short} again after it failed during the same redrive, which could loop forever`)
     if (!isNew || !fifo) return
     const isSentAnew = marked.get(letter)?.some((name) => name !== by.name) === true
     if (!isSentAnew && now - (lastSent.get(letter) ?? Number.NEGATIVE_INFINITY) < DEDUPLICATION_MS)
-      breach(`${by.name} sent ${short} twice, and its queue could not tell`)
+      breach(
+        `${by.name} sent ${short} again within five minutes under a new deduplication id, so SQS enqueued it twice`,
+      )
     lastSent.set(letter, now)
   }
   return { accepted, notTaken }

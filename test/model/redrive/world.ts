@@ -11,12 +11,13 @@ export const TYPE = 'stepped'
 export const CONSUMER = 'c'
 export const HANDLERS = ['one', 'two'] as const
 export const MAX_ATTEMPTS = 3
-/** The round in which they have died. */
+/** The ledger round of the dead letters with which a run starts. */
 const ROUND = 1000
 
-/** An event of which there is a letter, and the handlers that are still to have their effect. */
+/** An event that starts as a dead letter, and the handlers that must commit it after a redrive. */
 export type Dead = { readonly id: string; readonly identity: Identity; readonly handlers: readonly string[] }
 
+/** The whole state of one run: the simulator, with the plan, a queue, its DLQ and the initial dead letters. */
 export type World = Stage & {
   readonly plan: RedrivePlan
   readonly queue: LocalQueue
@@ -32,7 +33,10 @@ export async function openWorld(plan: RedrivePlan): Promise<World> {
     onAccept: (accepted) => rules.accepted(accepted),
     onRefuse: (entry) => rules.notTaken(entry),
     onTwice: (name) => {
-      if (plan.fifo) stage.breach(`two of one group in one request to ${name}`)
+      if (plan.fifo)
+        stage.breach(
+          `two entries of one group are in one SendMessageBatch to ${name}; a partial failure would reorder them`,
+        )
     },
   })
   const { sqs, story } = stage
@@ -41,7 +45,7 @@ export async function openWorld(plan: RedrivePlan): Promise<World> {
   const [queue, deadLetters] = ['q', 'q-dead'].map((name) =>
     sqs.create(`${name}${suffix}`, { VisibilityTimeout: '900' }),
   )
-  if (queue === undefined || deadLetters === undefined) throw new Error('two queues')
+  if (queue === undefined || deadLetters === undefined) throw new Error('the queue or its DLQ was not created')
   const runs = new Map<string, number>()
   const dead: Dead[] = []
   const world: World = {
@@ -72,7 +76,10 @@ export async function openWorld(plan: RedrivePlan): Promise<World> {
   return world
 }
 
-/** What a consumer leaves of an event of which a handler has given up; or SQS, of a message that nobody has handled. */
+/**
+ * Creates a dead letter as a consumer would, with a dead ledger row and a copy in the DLQ. If `from` is `sqs`, creates
+ * only the DLQ message, as the queue's redrive policy would.
+ */
 async function die({ ledger, sqs, deadLetters }: World, identity: Identity, from: Letter['from']): Promise<Dead> {
   const id = eventId(identity)
   const group = 'group' in identity ? `${SOURCE}/${identity.group}` : id

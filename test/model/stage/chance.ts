@@ -1,7 +1,6 @@
 /**
- * A number in [0, 1) that is a function of its parts alone. The luck of one call so does not depend on other calls, and a
- * plan that loses a step keeps the rest of its course: that is what makes a trace shrink. Seed 0 has no luck at all: always
- * one half.
+ * Returns a pseudo-random number in [0, 1) that depends only on the seed and the labels in `parts`. Calls do not affect
+ * each other, so a failure usually survives when fast-check shrinks a plan by removing a step. Seed 0 always gives 0.5.
  */
 export function chance(seed: number, ...parts: readonly (string | number)[]): number {
   if (seed === 0) return 0.5

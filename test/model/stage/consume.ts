@@ -12,26 +12,29 @@ const POLL_MS = 700
 
 export type Mapping = {
   readonly queue: LocalQueue
-  /** Default: consumer. */
+  /** The role of the processes that the mapping starts. Default: `consumer`. */
   readonly role?: Process['role']
   readonly consumerOf: (process: Process) => Consumer
-  /** Invocations at once. Default 2. */
+  /** The maximum number of concurrent invocations. Default: 2. */
   readonly atOnce?: () => number
-  /** Messages of a batch. Default 10. */
+  /** The maximum number of messages in a batch. Default: 10. */
   readonly batch?: () => number
-  /** The timeout of the function. Default 30 s. */
+  /** The timeout of the Lambda function. Default: 30 seconds. */
   readonly functionMs?: number | undefined
-  /** The longest wait after a poll that got no message. A longer one saves steps while a group is blocked for hours. */
+  /** The longest wait after an empty poll. Raise it to speed up a test in which a group is blocked for hours. */
   readonly idlePollMs?: number
-  /** False: the consumer cannot end its process, as in a server. */
+  /** If false, the consumer is not allowed to exit its process, as when it runs in a server. */
   readonly canExit?: boolean | undefined
-  /** Told of a batch before its process begins. */
+  /** Called with each batch, before the function is invoked. */
   readonly onReceive?: (process: Process, records: readonly SqsRecord[]) => void
-  /** Told of a process that has answered, before its messages are deleted. */
+  /** Called when the function has returned, before the mapping deletes the successful messages. */
   readonly onAnswer?: (process: Process) => void
 }
 
-/** A consumer's mapping: it polls as long as its queue holds anything, in several invocations at once, each a process. */
+/**
+ * Simulates a Lambda event source mapping for SQS. It polls while the queue has messages, and passes each batch to a
+ * new process.
+ */
 export function consume(stage: Stage, mapping: Mapping): void {
   const { scheduler, spawn, luck, breach } = stage
   const {
@@ -59,7 +62,7 @@ export function consume(stage: Stage, mapping: Mapping): void {
     const at = (shows ?? Number.POSITIVE_INFINITY) + 1 + Math.floor(luck('poll', queue.name, ++polls) * withinMs)
     if (at >= next) return
     next = at
-    // One poll at a time: an earlier one takes the place of the one that was planned.
+    // Only one poll is scheduled at a time, so this earlier poll replaces the later one.
     cancelPoll()
     cancelPoll = scheduler.at(at, poll)
   }
@@ -75,14 +78,17 @@ export function consume(stage: Stage, mapping: Mapping): void {
       cancel()
       plan()
     }
-    // A process that stands still is replaced, not ended: once it moves again it goes on where it was.
-    const cancel = scheduler.in(functionMs, () => (process.isFrozen() ? finish() : process.kill('its time is over')))
+    // The timeout kills the process, unless it is frozen. A frozen process only stops counting as an invocation, so
+    // that it can resume later and race with its successor.
+    const cancel = scheduler.in(functionMs, () =>
+      process.isFrozen() ? finish() : process.kill('the Lambda function timed out'),
+    )
     process.onEnd(finish)
     const Records = messages.map((message) => sqsRecord(message, queue.arn))
     onReceive?.(process, Records)
     const context = {
       getRemainingTimeInMillis: () => end - process.clock.now(),
-      [Symbol.for(EXIT)]: mapping.canExit === false ? undefined : () => process.kill('it exits'),
+      [Symbol.for(EXIT)]: mapping.canExit === false ? undefined : () => process.kill('the consumer exited its process'),
     }
     consumerOf(process)({ Records }, context).then(
       ({ batchItemFailures }) => {
@@ -93,7 +99,7 @@ export function consume(stage: Stage, mapping: Mapping): void {
         for (const { messageId, receiptHandle } of Records) if (!kept.has(messageId)) queue.delete(receiptHandle)
         finish()
       },
-      (error) => breach(`the consumer threw ${String(error)}`),
+      (error) => breach(`the function must report failed messages in its response, but it threw ${String(error)}`),
     )
   }
   queue.onChange(() => plan())

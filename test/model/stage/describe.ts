@@ -17,7 +17,7 @@ type DynamoInput = Action & {
   readonly Statements?: readonly { readonly Statement: string; readonly Parameters?: readonly AttributeValue[] }[]
 }
 
-/** What a request to DynamoDB is about, in a few words. Reads are worth none. */
+/** Returns a function that summarizes a DynamoDB write for the transcript. Reads get no summary. */
 export function describeDynamo({ nameOf }: Pick<Story, 'nameOf'>): Describe {
   const target = (pk = '', sk = ''): string => {
     const identity = rowNames({ pk, sk })
@@ -59,7 +59,7 @@ type SqsInput = {
   readonly Entries?: readonly { readonly MessageBody?: string }[]
 }
 
-/** The same for SQS: what is sent where. */
+/** Returns a function that summarizes an SQS send for the transcript, by naming the queue and the events. */
 export function describeSqs({ nameOf }: Pick<Story, 'nameOf'>): Describe {
   const event = (body = ''): string => {
     const decoded = decodeBody(body)

@@ -11,33 +11,36 @@ export type ItemChange = {
   readonly before: Item | undefined
   readonly after: Item | undefined
   readonly at: number
-  /** Who sent the request; undefined: nobody did. */
+  /** The process whose request changed the item. Undefined if the test changed it directly. */
   readonly by: Process | undefined
 }
 
 export type Table = Omit<FakeTable, 'onChange'> & {
   readonly onChange: (listener: (change: ItemChange) => void) => void
-  /** By the text that `keyOf` gives. */
+  /** Returns the item with this key, which has the format of `keyOf`. */
   readonly at: (key: string) => Item | undefined
 }
 
 export type ModelDynamo = {
   readonly table: (name: string) => Table
   readonly createTable: (input: CreateTableInput) => void
-  /** A client for one process: everything it sends goes over the wire. */
+  /** Returns a client for one process. Its requests go through the wire, which adds latency and faults. */
   readonly clientFor: (process: Process) => DynamoDBClient
 }
 
 export type ModelDynamoOptions = Required<Pick<FakeDynamoOptions, 'clock' | 'luck'>> & {
   readonly wire: Wire
   readonly region: string
-  /** Told which rows a process was shown, by a read that it began then. */
+  /** Called with the keys of the outbox rows that a `Query` or `BatchGetItem` returned, and the time it was sent. */
   readonly onRead?: (process: Process, keys: readonly string[], begun: number) => void
-  /** Told of a process that found, or may find, a row which a read did not show. */
+  /**
+   * Called if a `TransactGetItems` finds its first item, or fails. The relay uses that operation to look for a row that
+   * is missing from a query result.
+   */
   readonly onLook?: (process: Process) => void
-  /** Told of a statement whose condition did not hold, with what stands there. */
+  /** Called with the stored item if a PartiQL statement fails its condition. */
   readonly onRefused?: (process: Process, item: Item) => void
-  /** A line for the story; undefined: none. */
+  /** Summarizes a request for the transcript. Returns undefined if the request needs no line there. */
   readonly describe: (op: string, input: unknown) => (() => string) | undefined
 }
 
@@ -50,12 +53,14 @@ type Answer = {
   }[]
 }
 
-/** The fake DynamoDB with an outbox, a ledger and a table `data`, behind the wire. */
+/** Creates an in-memory DynamoDB with the tables `outbox`, `ledger` and `data`. The last holds the app's own items. */
 export function createModelDynamo(options: ModelDynamoOptions): ModelDynamo {
   const { clock, luck, wire, describe, region, onRead, onLook, onRefused } = options
   const fake = createFakeDynamo({ clock, luck })
   fake.createTable(createTableInput('data', LEDGER_TABLE))
-  /** Whose request is carried out: all that it changes, it changes at once. */
+  /**
+   * The process whose request is being executed. The fake reports changes synchronously, so they are this process's.
+   */
   let author: Process | undefined
   let answers = 0
 
@@ -76,7 +81,7 @@ export function createModelDynamo(options: ModelDynamoOptions): ModelDynamo {
     const { Responses = [] } = answer as Answer
     for (const { Error: { Code = '', Item = undefined } = {} } of Responses)
       if (Code === 'ConditionalCheckFailed' && Item !== undefined) onRefused?.(process, Item)
-    // Not every engine shows what stands there.
+    // Some DynamoDB emulators omit the stored item from a failed condition's error, so omit it at random.
     const hides = ({ Error: error }: object & { Error?: object }) => error && luck('shows', ++answers) < 0.3
     return { Responses: Responses.map((one) => (hides(one) ? { Error: { ...one.Error, Item: undefined } } : one)) }
   }
@@ -84,7 +89,7 @@ export function createModelDynamo(options: ModelDynamoOptions): ModelDynamo {
     const send = async (command: Command, given?: { readonly abortSignal?: AbortSignal }): Promise<object> => {
       const op = command.constructor.name.replace(/Command$/, '')
       const begun = clock.now()
-      // 64 shards a sweep, nearly all empty: their reads are no place where anything can go wrong in a new way.
+      // A sweep queries every index shard, and most are empty. To save time, empty results get no latency or faults.
       if (op === 'Query' && 'IndexName' in command.input) {
         const answer = (await fake.execute(op, command.input)) as { readonly Count: number }
         if (answer.Count === 0) return answer
@@ -110,7 +115,10 @@ export function createModelDynamo(options: ModelDynamoOptions): ModelDynamo {
   return { table, createTable: fake.createTable, clientFor }
 }
 
-/** One part of a batch fares badly by itself: it is not carried out, or it is and the answer says otherwise. */
+/**
+ * Maps a random number to the fault of one batch entry. The entry is rejected, is applied but reported as failed, or
+ * has no fault.
+ */
 function faultOf(luck: number) {
   if (luck < 0.3) return { code: luck < 0.2 ? 'ThrottlingError' : 'TransactionConflict' }
   return luck < 0.6 ? { code: 'InternalServerError', applied: true } : undefined
@@ -122,7 +130,7 @@ function keysIn(answer: object): string[] {
   return all.filter(({ body }) => body !== undefined).map(keyOf)
 }
 
-/** Both tables' keys are `pk` and `sk`, of text. */
+/** Joins an item's partition key and sort key into one string. */
 export function keyOf(item: Item | undefined): string {
   return `${item?.pk?.S}\0${item?.sk?.S}`
 }

@@ -1,47 +1,50 @@
-/** Who sends a request. Faults are planned by role, so that they stay where they are when other steps go. */
+/**
+ * The kind of process that sends a request. A `writer` is a producer. Faults name a role instead of a process, so that
+ * they still apply after fast-check has removed other steps from the plan.
+ */
 export type Role = 'writer' | 'relay' | 'sweeper' | 'consumer' | 'operator'
 
 /**
- * What may befall one request. The service is never made to do what it cannot: a write that was applied stays applied, and
- * nothing is called a success that was none.
+ * The faults that can be injected into one request. All of them can happen on AWS: no fault undoes an applied write, or
+ * reports success for a request that failed.
  */
 export type FaultKind =
-  /** Never arrives; the caller gets no answer. */
+  /** The request never reaches the service, and the caller gets a timeout. */
   | 'dropped'
-  /** Applied; the caller gets no answer. */
+  /** The service applies the request, but the response is lost and the caller gets a timeout. */
   | 'lost'
-  /** Applied; from then on the process reaches nothing for a while. */
+  /** Like `lost`, and all further requests of the process time out for the fault's `seconds`. */
   | 'cut-off'
-  /** The SDK sends it twice: the first answer is lost, the second try is throttled, denied or answered. */
+  /** The request is applied, but its response is lost. The SDK's retry is then throttled, denied or executed. */
   | 'retried'
   | 'throttled'
   | 'denied'
-  /** An answer that says different things of the parts of a batch, or leaves parts out. */
+  /** Some entries of a batch fail, or are missing from the response. */
   | 'partial'
-  /** Arrives late. */
+  /** The request reaches the service late. */
   | 'slow'
-  /** Its answer arrives late. */
+  /** The request is applied on time, but its response is delayed. */
   | 'slow-answer'
-  /** The process dies before it is sent, after it was applied, or right after its answer. */
+  /** The process crashes before the request is applied, after it is applied, or just after the response arrives. */
   | 'crash-before'
   | 'crash-after'
   | 'crash-answered'
-  /** The process stands still for minutes, then goes on as if nothing had been. */
+  /** The process is suspended for the fault's `seconds`, and then continues where it was. */
   | 'freeze'
 
 export type Fault = {
   readonly role: Role
-  /** Name of the SDK's command, or `any`. */
+  /** The AWS operation, such as `UpdateItem`, or `any` for all operations. */
   readonly op: string
-  /** Which of the role's calls of that command, from 0, and how many in a row. */
+  /** The fault hits `times` consecutive requests of this role and operation, starting at number `nth` (from 0). */
   readonly nth: number
   readonly times: number
   readonly kind: FaultKind
-  /** For the slow ones, `cut-off` and `freeze`. */
+  /** The duration of a `slow`, `slow-answer`, `cut-off` or `freeze` fault. */
   readonly seconds: number
 }
 
-/** A service or a queue that answers nothing useful for a while. Seconds from the start of its chapter. */
+/** A period in which all requests to DynamoDB or to one queue fail. It begins `from` seconds into its phase. */
 export type Outage = {
   /** `dynamo`, or the name of a queue. */
   readonly target: string
@@ -50,25 +53,25 @@ export type Outage = {
   readonly kind: 'dropped' | 'throttled' | 'denied'
 }
 
-/** An error as the AWS SDK throws it. */
+/** Creates an error in the format of the AWS SDK. */
 export function awsError(name: string, members: object = {}, attempts = 1): Error {
   const httpStatusCode = name === 'InternalServerError' || name === 'ServiceUnavailable' ? 500 : 400
   return Object.assign(new Error(name), { name, $metadata: { httpStatusCode, attempts }, ...members })
 }
 
-/** No answer at all: no status, no code. */
+/** Creates the SDK's error for a request that got no response. It has no HTTP status. */
 export function noAnswer(attempts = 1): Error {
   return Object.assign(new Error('socket hang up'), { name: 'TimeoutError', $metadata: { attempts } })
 }
 
-/** DynamoDB and SQS have names of their own for the same refusals. */
+/** Creates a throttling or access-denied error, with the name that the given service uses for it. */
 export function refusal(kind: 'throttled' | 'denied', service: 'dynamo' | 'sqs', attempts = 1): Error {
   const dynamo = service === 'dynamo'
   if (kind === 'denied') return awsError(dynamo ? 'AccessDeniedException' : 'AccessDenied', {}, attempts)
   return awsError(dynamo ? 'ProvisionedThroughputExceededException' : 'RequestThrottled', {}, attempts)
 }
 
-/** Which planned fault the n-th call meets, if any. */
+/** Returns the planned fault that applies to this request, if there is one. */
 export function faultOf(
   faults: readonly Fault[],
   call: { readonly role: Role; readonly op: string; readonly nth: number; readonly nthOfAny: number },

@@ -3,26 +3,30 @@ import { consume } from './consume.ts'
 import type { Process } from './process.ts'
 import type { Stage } from './stage.ts'
 
-/** `lossy`: a third of the messages are lost, and a third come twice. `lost`: all are. `missing`: the queues were deleted. */
+/**
+ * How the queues for hints (the relay's hand-overs and wake-ups) behave. `none`: the relay is configured without them.
+ * `lossy`: a third of the deliveries are lost, and a third are repeated. `lost`: all are lost. `missing`: the queues
+ * are configured, but do not exist.
+ */
 export const HINT_PLANS = ['none', 'working', 'lossy', 'lost', 'missing'] as const
 export type HintPlan = (typeof HINT_PLANS)[number]
 
 export const HINT_QUEUES = ['hand-overs.fifo', 'wake-ups']
 
-/** The option `hints` for one process. */
+/** Returns the relay's `hints` option for one process. */
 export function hintsOf({ sqs }: Stage, plan: HintPlan, process: Process): HintQueues {
   const [handOverQueueUrl, wakeUpQueueUrl] = HINT_QUEUES.map((name) => `http://127.0.0.1/000000000000/${name}`)
   return plan === 'none' ? {} : createSqsHints({ client: sqs.clientFor(process), handOverQueueUrl, wakeUpQueueUrl })
 }
 
-/** Creates the relay's two queues, and their mappings. */
+/** Creates the hand-over and wake-up queues, and the event source mappings that invoke the relay from them. */
 export function startHints(stage: Stage, plan: HintPlan, optionsOf: (process: Process) => RelayOptions): void {
   if (plan === 'none' || plan === 'missing') return
   for (const name of HINT_QUEUES)
     consume(stage, {
       role: 'relay',
       queue: stage.sqs.create(name, { VisibilityTimeout: '180' }),
-      // Hand-overs come ten at a time if their mapping has a maximum concurrency.
+      // Try both batch sizes for hand-overs: a deployment uses 10 if the mapping has a maximum concurrency, else 1.
       batch: () => (name.endsWith('.fifo') && stage.luck('hand-overs') < 0.5 ? 1 : 10),
       consumerOf: (process) => async (event, context) => {
         const fate = { working: 0.5, lost: 0, lossy: stage.luck('hint', process.name) }[plan]

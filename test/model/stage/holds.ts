@@ -2,14 +2,17 @@ import fc from 'fast-check'
 import { runs } from '../runs.ts'
 import type { Stage } from './stage.ts'
 
-/** Plays plans until one breaks a rule; then shrinks it, and prints seed, plan and story. */
+/**
+ * Runs random plans, and fails if one violates an invariant. fast-check then shrinks that plan, and the error shows the
+ * seed, the plan, the violations and the transcript.
+ */
 export async function holds<Plan>(
   plans: fc.Arbitrary<Plan>,
   times: number,
   play: (plan: Plan) => Promise<Stage>,
 ): Promise<void> {
   const { stackTraceLimit } = Error
-  // Every aborted timer makes an error that nobody reads; its stack would cost half of the time.
+  // Every aborted timer creates an error. Capturing their stack traces would take half of the test's time.
   Error.stackTraceLimit = 0
   const property = fc.asyncProperty(plans, async (plan) => {
     const { breaches, story } = await play(plan)

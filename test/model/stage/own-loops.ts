@@ -4,13 +4,19 @@ import { type Consumer, type ConsumerOptions, type HandlerContext, processOnce }
 import { readMessage } from '../../../src/consumer/message.ts'
 import { createClaimer, type WorkerOptions } from '../../../src/worker/index.ts'
 
-/* The loops that users write around `createClaimer` and `processOnce`, so that they can run the same handlers. */
+/*
+ * This file has the loops that a user would write around `createClaimer` and `processOnce`. With them, tests can run
+ * the same handlers there as in a consumer or worker.
+ */
 
 type Parts = Required<
   Pick<ConsumerOptions, 'name' | 'handlers' | 'clock' | 'ledger' | 'logger' | 'telemetry' | 'outbox'>
 >
 
-/** A claimer has one handler: the last. Its commit is a plain transaction. */
+/**
+ * Claims and handles events forever. A claimer supports one handler, so this runs the last of `handlers`. Its `commit`
+ * is a plain `TransactWriteItems` that does not involve the ledger.
+ */
 export async function runClaimLoop(options: WorkerOptions & Parts): Promise<void> {
   const { name: consumer, handlers, outbox: _outbox, concurrency: _concurrency, ...table } = options
   const { name: handler, maxAttempts, backoff, run } = handlers.at(-1) as Parts['handlers'][number]
@@ -26,7 +32,7 @@ export async function runClaimLoop(options: WorkerOptions & Parts): Promise<void
   }
 }
 
-/** A Lambda function that takes its messages one after the other. */
+/** Creates a Lambda function that handles its SQS messages one at a time with `processOnce`. */
 export function createOnceLoop(options: Parts & Required<Pick<ConsumerOptions, 'queue'>>): Consumer {
   const { name: consumer, handlers, ledger, queue, ...shared } = options
   return async ({ Records }) => {

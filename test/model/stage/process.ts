@@ -2,25 +2,25 @@ import type { Clock } from '../../../src/base/clock.ts'
 import type { Role } from './faults.ts'
 import type { Scheduler } from './scheduler.ts'
 
-/** One process: the code under test runs in it as long as it is alive, on a clock of its own. */
+/** A simulated process, such as one Lambda invocation or one worker. It has its own clock, and can crash or freeze. */
 export type Process = {
   readonly role: Role
   readonly name: string
-  /** ms */
+  /** When the process started, in epoch milliseconds of virtual time. */
   readonly born: number
   readonly clock: Clock
   readonly isAlive: () => boolean
   readonly isFrozen: () => boolean
-  /** Everything it waits for never comes. */
+  /** Simulates a crash: the process's timers never fire, and it receives no more responses. */
   readonly kill: (why: string) => void
-  /** Nothing reaches it until then, ms. */
+  /** Holds back the process's timers and responses until this time, in epoch milliseconds. */
   readonly freeze: (until: number) => void
   /** Ends a freeze now. */
   readonly thaw: () => void
-  /** Runs `happen` in it once it can: not if it is dead, later if it stands still. */
+  /** Runs `happen` now if the process is running, after the freeze if it is frozen, and never if it has crashed. */
   readonly resume: (happen: () => void) => void
   readonly onEnd: (listener: () => void) => void
-  /** Whether it has made that id. */
+  /** Whether this process generated the id. Invariants use this to find the owner of a fencing token. */
   readonly owns: (id: string) => boolean
 }
 
@@ -28,11 +28,11 @@ export type ProcessOptions = {
   readonly scheduler: Scheduler
   readonly role: Role
   readonly name: string
-  /** How far its clock is off, ms. */
+  /** The offset of the process's clock from virtual time, in milliseconds. */
   readonly skew: number
   readonly random: () => number
   readonly tell: (who: string, text: string) => void
-  /** Told before it dies or stands still. */
+  /** Called just before the process crashes or freezes. */
   readonly stops: (process: Process) => void
 }
 
@@ -50,7 +50,7 @@ export function createProcess({ scheduler, role, name, skew, random, tell, stops
   }
   const resume = (happen: () => void): void => {
     if (!alive) return
-    // As in Node: once it moves again, timers that are due come before answers.
+    // The extra millisecond lets overdue timers fire before responses arrive, as in Node's event loop.
     if (frozenUntil > scheduler.now()) postpone(frozenUntil + 1, () => resume(happen))
     else happen()
   }
@@ -75,7 +75,7 @@ export function createProcess({ scheduler, role, name, skew, random, tell, stops
   const own = Buffer.from(name).toString('hex').padStart(24, '0').slice(-24)
   const id = (): string => {
     ids += 1
-    // As a UUID, so that it may name an event.
+    // The id has the format of a UUID, so that it is a valid event id.
     return `${own}${String(ids).padStart(8, '0')}`.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
   }
   const process: Process = {
@@ -90,13 +90,13 @@ export function createProcess({ scheduler, role, name, skew, random, tell, stops
       if (!alive) return
       stops(process)
       alive = false
-      tell(name, `† ${why}`)
+      tell(name, `† killed: ${why}`)
       for (const listener of listeners) listener()
     },
     freeze: (until) => {
       stops(process)
       frozenUntil = until
-      tell(name, `stands still for ${Math.round((until - scheduler.now()) / 1000)} s`)
+      tell(name, `freezes for ${Math.round((until - scheduler.now()) / 1000)} s`)
     },
     thaw: () => {
       frozenUntil = 0

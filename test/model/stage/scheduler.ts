@@ -1,16 +1,19 @@
-/** Virtual time, and everything that will happen in it. */
+/** A virtual clock with a queue of scheduled callbacks. Time jumps from one callback to the next. */
 export type Scheduler = {
-  /** ms since 1970; the same for queues and tables. Processes see it through clocks of their own. */
+  /**
+   * The virtual time in epoch milliseconds. Tables and queues use it directly, and each process adds its clock skew.
+   */
   readonly now: () => number
-  /** Runs `happen` at a time, after what was planned for the same moment before. Returns what takes it back. */
+  /** Schedules `happen`, after any callbacks that already have the same time. Returns a function that cancels it. */
   readonly at: (time: number, happen: () => void) => () => void
   readonly in: (ms: number, happen: () => void) => () => void
   /**
-   * Lets happen what is planned, one event after the other, each only once nothing moves any more. Ends when `isOver`, when
-   * nothing is left or at `until` (ms); in the last case time stands there.
+   * Runs the scheduled callbacks in order, and lets promise callbacks finish after each. Stops when `isOver` returns
+   * true, or when no callback is left up to `until` (epoch milliseconds). In the second case, the clock advances to
+   * `until`.
    */
   readonly run: (isOver: () => boolean, until?: number) => Promise<void>
-  /** Events so far: what a run has cost. */
+  /** How many callbacks have run. Tests use this to detect a run that never ends. */
   readonly steps: () => number
 }
 
@@ -19,8 +22,8 @@ type Planned = { readonly time: number; readonly order: number; happen: (() => v
 const nextTurn = setImmediate
 
 /**
- * A scheduler whose order is a function of the plan alone. `setImmediate`, by which the code under test gathers calls, is
- * taken over while it runs: then "nothing moves any more" is known, and not waited for.
+ * Creates a deterministic scheduler. The code under test batches calls with `setImmediate`, so `run` replaces that
+ * global function. The scheduler thus knows when all processes are waiting, and time can advance.
  */
 export function createScheduler(start: number): Scheduler {
   const planned: Planned[] = []
@@ -61,7 +64,9 @@ export function createScheduler(start: number): Scheduler {
   return { now: () => now, at, in: (ms, happen) => at(now + ms, happen), run, steps: () => steps }
 }
 
-/** Latest first, so that the next event is taken from the end. */
+/**
+ * Returns the index at which to insert a callback. The list is sorted latest first, so that `pop` takes the next one.
+ */
 function placeOf(planned: readonly Planned[], { time }: Planned): number {
   let low = 0
   let high = planned.length
@@ -73,7 +78,7 @@ function placeOf(planned: readonly Planned[], { time }: Planned): number {
   return low
 }
 
-/** All promise callbacks run before the next turn of the real event loop; each of our own turns may bring more. */
+/** Runs the intercepted `setImmediate` callbacks and all promise callbacks, until they schedule no more. */
 async function settled(turns: (() => void)[]): Promise<void> {
   do {
     for (const turn of turns.splice(0)) turn()

@@ -17,7 +17,7 @@ import type { Process } from './process.ts'
 import { openStage, REGION, type StageOptions } from './stage.ts'
 
 export const RUNNERS = ['Lambda consumer', 'worker'] as const
-/** Loops that a user writes. */
+/** The APIs for which users write their own loop. `own-loops.ts` has those loops. */
 export const OWN_LOOPS = ['claimer', 'processOnce'] as const
 export type Runner = (typeof RUNNERS | typeof OWN_LOOPS)[number]
 
@@ -32,25 +32,29 @@ type SiteOptions = Partial<StageOptions> & {
   readonly concurrency?: number
   readonly leaseSeconds?: number
   readonly batch?: number
-  /** Invocations at once, and their timeout. */
+  /** The maximum number of concurrent Lambda invocations. */
   readonly atOnce?: number
   readonly functionMs?: number
   readonly canExit?: boolean
-  /** A standard queue instead of a FIFO queue. */
+  /** Uses a standard queue instead of a FIFO queue. */
   readonly isStandard?: boolean
   /** Stops the workers. */
   readonly signal?: AbortSignal
   /** How long the queue keeps a message. Default: 14 days. */
   readonly retentionSeconds?: number
-  /** While this is true, the Lambda consumer takes no message. */
+  /** While this returns true, the Lambda consumer receives no messages. */
   readonly isStalled?: () => boolean
-  /** The ledger takes one request at a time, and needs so many ms for each. */
+  /** If set, the ledger table serves one request at a time, and each takes this many milliseconds. */
   readonly slowLedgerMs?: number
 }
 
+/**
+ * A site is a simulator with one consumer already running, and helpers to write events and run commands. Its `runner`
+ * says whether the handlers get their events from a queue or from the outbox table. It has no relay.
+ */
 export type Site = ReturnType<typeof openSite>
 
-/** The consumer `c` of the source `shop` on a stage: behind a queue, or in processes that read the table. */
+/** Creates a site whose consumer is named `c`, and whose events have the source `shop`. */
 export function openSite(options: SiteOptions) {
   const {
     runner,
@@ -115,7 +119,7 @@ export function openSite(options: SiteOptions) {
     const table = { client: dynamo.clientFor(process), tableName: 'outbox', source: 'shop', region: REGION }
     const run = runner === 'claimer' ? runClaimLoop : runWorker
     run({ ...optionsOf(process), ...table, ...(signal && { signal }), concurrency, leaseSeconds }).catch((error) =>
-      stage.breach(`${process.name} threw ${String(error)}`),
+      stage.breach(`${process.name} must keep polling after any fault, but its loop threw ${String(error)}`),
     )
   }
   const consumerOf = (process: Process) =>
@@ -135,7 +139,9 @@ export function openSite(options: SiteOptions) {
       atOnce: () => (isStalled?.() ? 0 : atOnce),
     })
 
-  /** Lets time pass until `holds`, for at most `ms`. Returns whether it holds. */
+  /**
+   * Advances virtual time until `holds` returns true or an invariant is violated, for at most `ms`. Returns `holds()`.
+   */
   const until = async (holds: () => boolean, ms: number): Promise<boolean> => {
     await scheduler.run(() => holds() || stage.breaches.length > 0, scheduler.now() + ms)
     return holds()
@@ -149,7 +155,7 @@ export function openSite(options: SiteOptions) {
     consumers: [{ name: 'c', ledgerTable: 'ledger', ...urls }],
     workerSources: ['shop'],
   })
-  /** The effects that `count` has committed, in order, as `handler event`. */
+  /** The writes that handlers have committed with `count`, in order. Each has the form `<handler> <event name>`. */
   const effects: string[] = []
   stage.data.onChange(({ after }) => void effects.push(after?.pk?.S ?? ''))
   const sequences = new Map<string | undefined, number>()
@@ -166,9 +172,12 @@ export function openSite(options: SiteOptions) {
     systemOf,
     /** Starts one more worker. */
     employ,
-    /** The rows of the ledger, without its other items. */
+    /** Returns the ledger rows, without the ledger's other items such as stored messages and holds. */
     rows: () => stage.ledger.items().flatMap((item) => rowOf(item) ?? []),
-    /** Writes the next event of a group, such as `g1`, or one without a group, such as `k1`. */
+    /**
+     * Puts an event directly into the outbox table, and into the queue if the runner reads one. The events of group `g`
+     * are named `g1`, `g2` and so on. Those without a group are named `k1`, `k2` and so on.
+     */
     write: (group?: string, { type = 't', data = null as unknown } = {}) => {
       const sequence = (sequences.get(group) ?? 0) + 1
       sequences.set(group, sequence)
@@ -181,23 +190,28 @@ export function openSite(options: SiteOptions) {
       if (hasQueue) void sqs.put(queue.name, { Id: '0', MessageBody: body, ...order })
       return { id, key, names, group, sequence, name: nameOf(names) }
     },
-    /** Receives the next ten messages without running them, until one of them has been received so many times. */
+    /** Receives up to ten messages repeatedly without handling them, until one has a receive count of `count`. */
     useUpReceives: async (count: number): Promise<void> => {
       const receive = (): number => Math.max(0, ...queue.receive(10, 0).map(({ receiveCount }) => receiveCount))
       let receives = receive()
       for (let waited = 0; receives === 0 && waited < MINUTE; waited += 50) receives = await pass(50).then(receive)
       while (receives > 0 && receives < count) receives = receive()
     },
-    /** Runs one command of an operator to its end. */
+    /** Runs an operator's command in a new process, and advances virtual time until it returns. */
     operate: async <Result>(command: (system: OutboxSystem) => Promise<Result>): Promise<Result> => {
       const result = Promise.withResolvers<Result>()
       let isOver = false
       void Promise.allSettled([result.promise]).then(() => (isOver = true))
       scheduler.in(0, () => result.resolve(command(systemOf(spawn('operator')))))
       if (await until(() => isOver, 30 * MINUTE)) return result.promise
-      throw new Error(`the command did not end: ${stage.breaches.join('; ')}`)
+      throw new Error(
+        `the command did not return before a violation or the 30-minute limit: ${stage.breaches.join('; ')}`,
+      )
     },
-    /** Restarts the workers after this time. Meanwhile DynamoDB deletes expired ledger rows, and SQS old copies. */
+    /**
+     * Kills the workers, and restarts them after `ms`. Also deletes the ledger items whose TTL has passed by then, and
+     * empties the DLQ if `ms` exceeds its retention period.
+     */
     restart: async (ms = RESTART_MS): Promise<void> => {
       restartMs = ms
       for (const process of employed) process.kill('for a restart')
@@ -214,13 +228,13 @@ export function nameOf({ key, group, sequence }: Pick<Event, 'key' | 'group' | '
   return key ?? `${group}${sequence}`
 }
 
-/** What a handler does that computes for so long: no timer fires, and no answer arrives. */
+/** Simulates a handler that blocks the event loop for `ms`. Meanwhile, no timer fires and no response arrives. */
 export function blockEventLoop(process: Process, ms: number): Promise<void> {
   process.freeze(process.clock.now() + ms)
   return process.clock.sleep(ms)
 }
 
-/** Commits one effect of this handler and event. */
+/** Increments the counter for this handler and event through `ctx.commit`, so that tests can count its commits. */
 export function count(handler: string, event: Event, { commit }: HandlerContext, more = {}): Promise<unknown> {
   return commit([increment(`${handler} ${nameOf(event)}`)], more)
 }

@@ -1,7 +1,7 @@
 import type { SqsRecord } from '../../../src/consumer/queue.ts'
 import type { StoredMessage } from '../../../src/testing/sqs/queue-state.ts'
 
-/** A message as Lambda gives it to a consumer. */
+/** Converts a queue's message to the record that Lambda passes to a consumer. */
 export function sqsRecord(message: StoredMessage, arn: string): SqsRecord {
   const { messageId, body, groupId, handle = '', receiveCount, sentAt, attributes } = message
   const messageAttributes = Object.entries(attributes).map(([key, { DataType, StringValue, BinaryValue }]) => [

@@ -8,21 +8,23 @@ import { awsError } from './faults.ts'
 import type { Process } from './process.ts'
 import type { Wire } from './wire.ts'
 
-/** `isNew`: no duplicate within the five minutes. */
+/** A message that SQS accepted. `isNew` is false if SQS dropped it as a duplicate within its five-minute window. */
 export type Accepted = {
   readonly queue: string
   readonly entry: WireEntry
   readonly isNew: boolean
-  /** Who sent it; undefined: somebody else. */
+  /** The process that sent the message. Undefined if the test added it with `put`. */
   readonly by: Process | undefined
 }
 
 export type ModelSqs = {
   readonly create: (name: string, attributes: Readonly<Record<string, string>>) => LocalQueue
   readonly clientFor: (process: Process) => SQSClient
-  /** Tells a process's listener of handles that a queue refused, when their answer arrives. */
+  /**
+   * Calls `listener` when a `ChangeMessageVisibilityBatch` response tells the process that a receipt handle is invalid.
+   */
   readonly onLost: (process: Process, listener: (handle: string) => void) => void
-  /** Puts a message in as somebody else would, past the wire. */
+  /** Adds a message directly to a queue, without latency or faults. */
   readonly put: (queue: string, entry: WireEntry) => Promise<object>
   readonly queues: () => readonly LocalQueue[]
 }
@@ -31,17 +33,17 @@ export type ModelSqsOptions = {
   readonly clock: Clock
   readonly luck: (...parts: readonly (string | number)[]) => number
   readonly wire: Wire
-  /** Content that a queue refuses for now. */
+  /** Returns an error if the queue should currently reject this message for its content. */
   readonly refuses?: (queue: string, entry: WireEntry) => SqsFault | undefined
-  /** Told of every entry that is accepted, duplicates included. */
+  /** Called for every message that SQS accepts, including duplicates. */
   readonly onAccept?: (accepted: Accepted) => void
-  /** Told of a batch as its request is made. */
+  /** Called when a process sends a `SendMessageBatch`, before any latency or fault. */
   readonly onSend?: (process: Process, entries: readonly WireEntry[]) => void
-  /** Told of a request with two entries of one group: the second may be taken, and the first not. */
+  /** Called if one `SendMessageBatch` has two entries of a group. A partial failure would reorder them. */
   readonly onTwice?: (queue: string) => void
-  /** Told of the entries of a request that was refused as a whole for another one of its entries. */
+  /** Called with the valid entries of a `SendMessageBatch` that SQS rejected entirely because of an invalid entry. */
   readonly onSpoilt?: (by: Process | undefined, queue: string, entries: readonly WireEntry[]) => void
-  /** Told of every entry of a batch that was not taken, though others of it may have been. */
+  /** Called for each `SendMessageBatch` entry that an injected partial failure keeps out of the queue. */
   readonly onRefuse?: (entry: Pick<Accepted, 'queue' | 'entry' | 'by'>) => void
   readonly describe: (op: string, input: unknown) => (() => string) | undefined
 }
@@ -50,7 +52,7 @@ type Part = ((part: number) => number) | undefined
 type Input = Omit<SqsInput, 'Entries'> & Partial<WireEntry> & { readonly Entries?: readonly WireEntry[] }
 type Command = { readonly constructor: { readonly name: string }; readonly input: Input }
 
-/** SQS in memory, as its own commands: the strict rules and queues of the test kit behind the wire. */
+/** Creates an in-memory SQS from the test kit's queues and validation. Its clients send through the wire. */
 export function createModelSqs(options: ModelSqsOptions): ModelSqs {
   const { clock, luck, wire, refuses, onAccept, onRefuse, onSend, onTwice, onSpoilt, describe } = options
   let messages = 0
@@ -77,7 +79,7 @@ export function createModelSqs(options: ModelSqsOptions): ModelSqs {
     if (whole !== undefined) throw thrown(whole)
     const groups = Entries.map(({ MessageGroupId }) => MessageGroupId)
     if (new Set(groups).size < groups.length) onTwice?.(queue.name)
-    // Some faults of one entry SQS answers for the whole request, and takes none of it: which ones, the plan decides.
+    // SQS may reject a whole batch for one invalid entry, or only that entry. The seed decides this for each queue.
     const bad = Entries.map((entry) => refuses?.(queue.name, entry)).find((found) => found !== undefined)
     if (bad !== undefined && luck('whole', queue.name) < 0.5) {
       const innocent = Entries.filter((entry) => faultOf(queue, entry) === undefined)
@@ -89,7 +91,7 @@ export function createModelSqs(options: ModelSqsOptions): ModelSqs {
     for (const [n, entry] of Entries.entries()) {
       const luck = partial?.(n) ?? 1
       if (luck < 0.2) Failed.push(failedEntry(entry.Id, fault('InternalError', 'try again', false)))
-      // In neither list, and nobody can know whether it was taken.
+      // From 0.2 to 0.4, the response lists the entry as neither failed nor successful. It is enqueued only from 0.3.
       if (luck < 0.3) {
         onRefuse?.({ queue: queue.name, entry, by: author })
         continue

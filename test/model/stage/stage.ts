@@ -13,28 +13,31 @@ import { createStory, type Story } from './story.ts'
 import { createWire, type Wire } from './wire.ts'
 
 export const REGION = 'eu-west-1'
-/** Soon after it, automatic numbers begin anew: at midnight, on which clocks do not agree. */
+/**
+ * Runs start one minute before midnight. Sequence numbers encode the day, so this tests the change of day while the
+ * producers' clocks disagree.
+ */
 export const START = Date.UTC(2026, 5, 1, 23, 59)
 
 export const silent = { info: () => {}, warn: () => {}, error: () => {} }
 
-/** What befalls whom: the part of a plan that every stage understands. */
+/** The seed, faults and outages of one run. A model's plan usually includes these. */
 export type Troubles = {
-  /** All luck: latencies, transactions that last, reads that lag. 0: none of it. */
+  /** Determines all random values, such as latencies, transaction durations and read lag. 0 turns randomness off. */
   readonly seed: number
   readonly faults: readonly Fault[]
-  /** Seconds from the start. */
+  /** The times of these outages count from the start of the run. */
   readonly outages: readonly Outage[]
 }
 
 export type StageOptions = Troubles &
   Pick<ModelDynamoOptions, 'onRead' | 'onLook' | 'onRefused'> &
   Pick<ModelSqsOptions, 'refuses' | 'onAccept' | 'onSend' | 'onSpoilt' | 'onTwice' | 'onRefuse'> & {
-    /** How far a process's clock is off, ms. Default: not at all. */
+    /** Returns the clock skew of a new process, in milliseconds. Default: 0. */
     readonly skewOf?: (role: Role, name: string) => number
   }
 
-/** Tables, queues, virtual time and trouble, on which actors play a part of the whole. */
+/** Simulated DynamoDB, SQS, processes and time, with fault injection. The package's real code runs on it. */
 export type Stage = {
   readonly scheduler: Scheduler
   readonly story: Story
@@ -45,17 +48,19 @@ export type Stage = {
   readonly ledger: Table
   readonly data: Table
   readonly spawn: (role: Role) => Process
-  /** The processes that have not died. `consume` and the search also remove those that have returned. */
+  /** The processes that have not crashed. `consume` and the exhaustive search also remove those that have returned. */
   readonly running: Set<Process>
-  /** By process: told before it dies or stands still. */
+  /** Calls `listener` just before any process crashes or freezes. */
   readonly onStop: (listener: (process: Process) => void) => void
+  /** Returns a random number in [0, 1) that is determined by the seed and these labels. */
   readonly luck: (...parts: readonly (string | number)[]) => number
   readonly breaches: readonly string[]
+  /** Reports a broken invariant, which fails the run. It does not throw, so the code under test cannot catch it. */
   readonly breach: (text: string) => void
   readonly isCalm: () => boolean
-  /** Faults go on, and the seconds of these outages count from here. */
+  /** Turns fault injection on, and replaces the outages. Their times count from now. */
   readonly trouble: (outages: readonly Outage[]) => void
-  /** No more faults and outages from now on. */
+  /** Turns off all faults and outages, so that the system can recover. */
   readonly calm: () => void
 }
 
@@ -87,7 +92,7 @@ export function openStage(options: StageOptions): Stage {
     if (identity !== undefined && after?.body !== undefined) story.name(after.id?.S ?? '', shortName(identity))
   })
   const breach = (text: string): void => {
-    story.tell('BREACH', text)
+    story.tell('VIOLATION', text)
     breaches.push(text)
   }
   watchEdges(ledger, breach)
@@ -132,7 +137,7 @@ export function openStage(options: StageOptions): Stage {
       begun = scheduler.now()
     },
     calm: () => {
-      story.tell('—', 'calm')
+      story.tell('—', 'faults stop')
       begun = undefined
     },
   }

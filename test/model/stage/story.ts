@@ -1,10 +1,10 @@
-/** What happened, as lines to be read from top to bottom. */
+/** The chronological log of a run, which is printed if the run fails. */
 export type Story = {
-  /** `text` is made only if somebody reads it. */
+  /** Adds a line. If `text` is a function, it is called only when the transcript is printed. */
   readonly tell: (who: string, text: string | (() => string)) => void
-  /** Names an event shortly wherever its id occurs. */
+  /** Registers a short, readable name for an event id. */
   readonly name: (id: string, short: string) => void
-  /** A text with the names in it. */
+  /** Replaces the first event id in a text with its short name. */
   readonly nameOf: (text: string) => string
   readonly text: () => string
 }

@@ -1,10 +1,10 @@
 import fc from 'fast-check'
 import type { Fault, FaultKind, Outage, Role } from './faults.ts'
 
-/** The commands of each role that a property knows to be worth a fault; `any` counts all of them. */
+/** For each role, the AWS operations into which a test injects faults. `any` matches every operation. */
 export type Operations = Readonly<Partial<Record<Role, readonly string[]>>>
 
-/** Kinds that are alike count as one: what fails is as likely as what crashes. */
+/** Similar faults are grouped, and each group is equally likely, regardless of its size. */
 const KINDS: readonly (readonly FaultKind[])[] = [
   ['dropped', 'throttled', 'denied'],
   ['lost', 'retried'],
@@ -13,7 +13,10 @@ const KINDS: readonly (readonly FaultKind[])[] = [
   ['freeze'],
 ]
 
-/** Faults of these roles' requests. `seconds`: how long those last that last. `slow`: none but such. */
+/**
+ * Generates up to five faults for these operations. `seconds` lists the possible durations of a delay or freeze. With
+ * `slow`, all faults are delays.
+ */
 export function faultsOf(operations: Operations, seconds: readonly number[], slow = false): fc.Arbitrary<Fault[]> {
   const places = Object.entries(operations).flatMap(([role, ops]) => ops.map((op) => ({ role: role as Role, op })))
   const fault = fc.constantFrom(...places).chain(({ role, op }) =>

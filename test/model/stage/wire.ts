@@ -4,33 +4,41 @@ import type { Process } from './process.ts'
 import type { Scheduler } from './scheduler.ts'
 import type { Story } from './story.ts'
 
-/** One request on its way to a service. */
+/** A request from a process to DynamoDB or SQS. */
 export type Request<Answer> = {
   readonly service: 'dynamo' | 'sqs'
   /** `dynamo`, or the queue's name. */
   readonly target: string
-  /** Name of the command. */
+  /** The AWS operation, such as `UpdateItem`. */
   readonly op: string
   readonly input?: object
-  /** What it is about, for the story; undefined: not worth a line unless something befalls it. */
+  /**
+   * Summarizes the request for the transcript. If undefined, the request is logged only if it fails or gets a fault.
+   */
   readonly about: (() => string) | undefined
-  /** Carries it out. `partial`: luck by which parts of a batch fare differently. */
+  /** Executes the request. `partial` returns the random number that decides whether a batch entry fails. */
   readonly apply: (partial?: (part: number) => number) => Promise<Answer> | Answer
 }
 
-/** Requests of a process that sent messages, how many IAM denied, and whether any entry was ever taken or refused. */
+/**
+ * Counts the `SendMessageBatch` requests of a process, and those that IAM denied. `answered` is true once SQS has
+ * accepted any entry, or rejected one for its content.
+ */
 export type Tries = { readonly requests: number; readonly denied: number; readonly answered: boolean }
 
 const NO_TRIES: Tries = { requests: 0, denied: 0, answered: false }
 
+/** The wire is the simulated network between the processes and AWS. It adds latency, and injects faults and outages. */
 export type Wire = {
   readonly tried: (process: Process) => Tries
-  /** Kinds of the faults that a process has met. */
+  /** Returns the faults and outages that have hit a process, each as `<kind> <operation>`. */
   readonly met: (process: Process) => readonly string[]
-  /** Whether the last that a process heard of its tables was that they do not answer, throttle it or refuse it. */
+  /** Whether the process's latest DynamoDB request timed out, was throttled or was denied. */
   readonly isOutOfReach: (process: Process) => boolean
   readonly call: <Answer>(from: Process, request: Request<Answer>) => Promise<Answer>
-  /** From now on, this function carries all requests, and decides their faults. */
+  /**
+   * Replaces the wire's latency and faults with `call`, which then handles all requests. The exhaustive search uses it.
+   */
   readonly takeOver: (call: Wire['call']) => void
 }
 
@@ -39,7 +47,7 @@ export type WireOptions = {
   readonly seed: number
   readonly faults: readonly Fault[]
   readonly outages: () => readonly Outage[]
-  /** ms, the start of the chapter that outages count from; undefined: no more faults of any kind. */
+  /** Returns when the current phase began, in epoch milliseconds. Returns undefined while fault injection is off. */
   readonly chapter: () => number | undefined
   readonly story: Story
 }
@@ -48,17 +56,16 @@ export type Outcome<Answer> = { readonly answer: Answer } | { readonly error: un
 
 type BatchAnswer = { readonly Successful?: readonly object[]; readonly Failed?: readonly { readonly Code?: string }[] }
 
-/** Errors of a table that has not judged the request. */
+/** The errors that mean that DynamoDB was unavailable to the caller, as opposed to a failed condition. */
 const UNREACHED: ReadonlySet<string> = new Set([
   'TimeoutError',
   'AccessDeniedException',
   'ProvisionedThroughputExceededException',
 ])
 
-/** Longest that a request is on its way when nothing befalls it, ms. Calls that begin together meet in any order. */
+/** The maximum one-way latency without a fault. Latency is random, so concurrent requests arrive in any order. */
 const LATENCY_MS = 30
 
-/** What lies between a process and its services: latency, and all that may befall a request. */
 export function createWire({ scheduler, seed, faults, outages, chapter, story }: WireOptions): Wire {
   const counts = new Map<string, number>()
   const count = (role: Role, op: string): number => {

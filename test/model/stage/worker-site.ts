@@ -7,7 +7,7 @@ export const VOLUME = Number(process.env['WORKER_VOLUME'] ?? 1)
 
 export type WorkerSite = ReturnType<typeof openWorkerSite>
 
-/** A site with workers or claimers, which also measures what they request, and how long each event waits. */
+/** Creates a site with workers or claimers, which also measures their DynamoDB usage and how long each event waits. */
 export function openWorkerSite(
   options: Partial<Parameters<typeof openSite>[0]> & Pick<Parameters<typeof openSite>[0], 'handlers'>,
 ) {
@@ -33,7 +33,8 @@ export function openWorkerSite(
     return Object.assign(Object.create(client), { send })
   }
   Object.assign(site.dynamo, { clientFor: metered })
-  // Moving an index entry costs two units, and removing it one. Each change of the ledger is assumed to change its index.
+  // Count the write units of the indexes: two to move an entry, and one to remove it. Assume one for each ledger
+  // change.
   site.outbox.onChange(({ before, after, by }) => {
     if (by !== undefined && before?.due?.N !== after?.due?.N) used.writeUnits += after?.due === undefined ? 1 : 2
   })
@@ -50,15 +51,15 @@ export function openWorkerSite(
       writtenAt.set(written.name, site.scheduler.now())
       return written
     },
-    /** Call this from a handler. */
+    /** Records when an event's first run started. The test's handler must call this. */
     noteStart: (event: Event): void => {
       if (!startedAt.has(nameOf(event))) startedAt.set(nameOf(event), site.scheduler.now())
     },
     startedAt,
-    /** The longest time from the write of one of these events to its start, or until now if it has not started. */
+    /** Returns the longest time that any of these events has waited between being written and its first run, so far. */
     longestWait: (names: readonly string[]): number =>
       Math.max(...names.map((name) => (startedAt.get(name) ?? site.scheduler.now()) - (writtenAt.get(name) ?? 0))),
-    /** Lets time pass, and returns what was used per second. */
+    /** Advances virtual time by `ms`, and returns the requests, index entries read and write units per second. */
     measure: async (ms: number): Promise<typeof used> => {
       const before = { ...used }
       await site.pass(ms)

@@ -7,24 +7,27 @@ import { keyOfRow, stateOf, unorderedRow } from '../../../support/outbox-rows.ts
 import { createRelayWorld } from '../../../support/relay-world.ts'
 
 export type BusStep =
-  /** Rows are committed, and the relay hears of them. Some have content that no bus takes, some an entry too large for one. */
+  /** Commits outbox rows with these kinds of content, and passes their stream records to the relay. */
   | { readonly do: 'commit'; readonly rows: readonly Content[] }
   | { readonly do: 'delete-bus' | 'create-bus' | 'sweep' }
-  /** So many entries are refused one by one, with the code in a 200. */
+  /** EventBridge rejects the next `count` entries individually, within responses that have HTTP status 200. */
   | { readonly do: 'refuse-entries'; readonly count: number; readonly fault: ServiceFault }
-  /** So many requests are refused as a whole. */
+  /** EventBridge fails the next `count` requests entirely. */
   | { readonly do: 'fail-requests'; readonly count: number; readonly fault: ServiceFault }
   | { readonly do: 'wait'; readonly seconds: number }
 
-/** `hopeless`: EventBridge refuses the entry; `toxic`: it refuses the whole request that the entry is in. */
+/** EventBridge accepts a `good` entry, rejects a `hopeless` one, and rejects any whole request with a `toxic` one. */
 export type Content = 'good' | 'hopeless' | 'toxic'
 
 const BUS = 'orders'
-/** What is sent within a minute of somebody's deleting the bus can be lost: EventBridge answers 200. */
+/**
+ * For this long after the bus is deleted, the relay may still send to it and lose events. `PutEvents` reports success
+ * for a missing bus, and the relay caches its check that the bus exists.
+ */
 const UNSEEN_MS = 60_000
 const TOXIC = 'toxic'
 
-/** The relay before a bus that comes and goes, and what is wrong with how they fared. */
+/** Creates a relay and an EventBridge bus that steps can delete and recreate. Collects the violated invariants. */
 export function createBusWorld() {
   const bridge = createFakeEventBridge({
     buses: [BUS],
@@ -51,7 +54,7 @@ export function createBusWorld() {
   const { clock, store } = world
   const contents = new Map<string, Content>()
   const breaches = new Set<string>()
-  /** Keys of rows that were sent within the minute in which nobody can know that the bus is gone. */
+  /** The bodies of events that were sent before the relay noticed that the bus was deleted. These may be lost. */
   const unseen = new Set<string>()
   let goneSince: number | undefined
   let entriesLeft = 0
@@ -62,7 +65,8 @@ export function createBusWorld() {
 
   const noteSend = (bodies: readonly string[]): void => {
     if (goneSince === undefined) return
-    if (clock.now() - goneSince > UNSEEN_MS) breaches.add('sent to a bus that has been gone for over a minute')
+    if (clock.now() - goneSince > UNSEEN_MS)
+      breaches.add('the relay sent events to a bus that was deleted over a minute ago; it must notice that sooner')
     for (const body of bodies) unseen.add(body)
   }
 
@@ -105,14 +109,16 @@ export function createBusWorld() {
     check()
   }
 
-  /** Holds at any moment. */
+  /** Checks the invariants that must hold after every step. */
   const check = (): void => {
     for (const image of store.all()) {
       const content = contents.get(keyOfRow(image).pk)
       if (content === undefined) continue
       const state = stateOf(image)
-      if (state === 'dead' && content === 'good') breaches.add('a row that the bus would take is dead')
-      if (state === 'relayed' && !isDelivered(image)) breaches.add('a row counts as relayed that the bus has not')
+      if (state === 'dead' && content === 'good')
+        breaches.add('an outbox row was marked as dead, although its content is valid for EventBridge')
+      if (state === 'relayed' && !isDelivered(image))
+        breaches.add('an outbox row was marked as relayed, but EventBridge never accepted its event')
     }
   }
   const isDelivered = (image: RowImage): boolean => {
@@ -120,12 +126,12 @@ export function createBusWorld() {
     return unseen.has(body) || bridge.delivered.some(({ detail }) => JSON.stringify(detail) === body)
   }
 
-  /** The bus is there and nothing fails any more: one sweep of what is due must settle every row. */
+  /** Stops the faults and restores the bus. Then checks that one sweep leaves every row relayed or dead. */
   const end = async (): Promise<void> => {
     await clock.advance(180_000)
     entriesLeft = 0
     requestsLeft = 0
-    // Looked for in vain just before it is created: it must be found all the same.
+    // Sweep once while the bus may still be missing. The relay must not cache that result after the bus is created.
     await play({ do: 'sweep' })
     await play({ do: 'create-bus' })
     await play({ do: 'sweep' })
@@ -133,9 +139,9 @@ export function createBusWorld() {
       const content = contents.get(keyOfRow(image).pk)
       if (content === undefined) continue
       const wanted = content === 'good' ? 'relayed' : 'dead'
-      // Sent into the void within that minute, it cannot be told apart.
+      // A deleted bus reports success even for invalid content, so a row that was sent to it may be in either state.
       if (stateOf(image) !== wanted && !unseen.has(image['body']?.S ?? ''))
-        breaches.add(`a ${content} row is ${stateOf(image)} in the end`)
+        breaches.add(`after the last sweep, a row with ${content} content is ${stateOf(image)}; expected ${wanted}`)
     }
   }
   return { play, end, breaches }

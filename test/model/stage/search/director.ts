@@ -18,35 +18,37 @@ import type { Course } from './schedule.ts'
 import { watchState } from './state.ts'
 
 const LATENCY_MS = 4
-/** The longest freeze, and the longest delay of a request. It outlasts a lease and a visibility timeout. */
+/** The maximum duration of a freeze or of a request's delay. It is longer than a lease and a visibility timeout. */
 const LONGEST_MS = 240_000
-/** The luck with which one entry of a batch is rejected. */
+/** A value for the random number of a batch entry that makes the simulated DynamoDB or SQS reject the entry. */
 const FAILING_LUCK = 0.1
 
 type Call = { readonly from: Process; readonly request: AnyRequest }
-/** A request whose caller has stopped waiting. It may still land, or never. */
+/** A write for which the caller got an error. It may still reach the service ("land") before the time `until`. */
 type Late = Call & { readonly until: number }
-/** A request that waits for its frozen process. */
+/** A request that is held back until its frozen process resumes. */
 type Frozen = Late & { readonly release: () => void }
 
 export type Director = {
-  /** Whether nothing will happen until `proceed` is called. */
+  /** Whether the simulation is idle, so that nothing will happen until `proceed` is called. */
   readonly isAtRest: () => boolean
   readonly begin: (act: Act) => void
-  /** Begins the next act, thaws a process, or lands a late request. Returns false if nothing is left. */
+  /**
+   * Starts the next act, resumes a frozen process, or applies a delayed write. Returns false if it did none of these.
+   */
   readonly proceed: () => boolean
 }
 
 export type DirectorOptions = {
-  /** Undefined while requests get no faults. */
+  /** Returns the schedule being followed. Returns undefined while no faults are injected, as during setup. */
   readonly course: () => Course | undefined
-  /** Called before each decision. */
+  /** Called before each decision, with a function that hashes the simulation's current state. */
   readonly onState: (fingerprint: () => string) => void
 }
 
 /**
- * Carries the requests of a stage as a schedule says. Each request brings two kinds of decision: whether something else
- * happens first, and which fault it meets.
+ * Takes over the simulator's requests, and executes them according to a schedule. For each request, the schedule
+ * decides whether something else happens first, and which fault is injected.
  */
 export function direct(setting: Setting, { course, onState }: DirectorOptions): Director {
   const { stage } = setting
@@ -54,19 +56,19 @@ export function direct(setting: Setting, { course, onState }: DirectorOptions): 
   const state = watchState(stage)
   const acts = [...setting.acts]
   const troubled = new Set<Process>()
-  /** The acts and waiting requests that could have gone ahead since the tables last changed. */
+  /** The acts and held-back requests that had a chance to go first since the tables last changed. */
   const passedOver = new Set<object>()
   for (const table of [stage.outbox, stage.ledger]) table.onChange(() => passedOver.clear())
   let late: Late[] = []
   let frozen: Frozen[] = []
-  /** A request that fails whenever its process repeats it. It stands for many faults, so no other fault follows it. */
+  /** The request with the fault `all-tries`, whose retries all fail too. Once it is set, no other fault is injected. */
   let failing: Call | undefined
   const keepsFailing = ({ from, request }: Call): boolean =>
     failing?.from === from && isDeepStrictEqual(failing.request.input, request.input)
   let inFlight = 0
   /**
-   * A process that begins or thaws goes first: for this millisecond, it has no latency, and all others wait. With
-   * `isWhole`, they also wait during its backoffs, until it ends or meets a fault.
+   * The process that has just started or resumed, and so has priority. During the millisecond `at`, its requests have
+   * no latency, and other processes wait. With `isWhole`, it keeps priority until it ends or gets a fault.
    */
   let first: { readonly process: Process; readonly at: number; readonly isWhole?: boolean } | undefined
   const staysFirst = (): boolean =>
@@ -82,7 +84,9 @@ export function direct(setting: Setting, { course, onState }: DirectorOptions): 
     story.tell(process.name, `begins: ${name}`)
     run(process)
       .catch((error) =>
-        troubled.has(process) ? story.tell(process.name, String(error)) : stage.breach(`${name} threw ${error}`),
+        troubled.has(process)
+          ? story.tell(process.name, String(error))
+          : stage.breach(`${name} threw although no fault was injected into its process: ${error}`),
       )
       .finally(() => running.delete(process))
   }
@@ -124,11 +128,12 @@ export function direct(setting: Setting, { course, onState }: DirectorOptions): 
     tell(call, remark, () => rejectionsOf(outcome))
     try {
       outcome = { answer: await call.request.apply(luck) }
-      // DynamoDB applies the transactions of one token only once.
+      // DynamoDB applies a `ClientRequestToken` only once, so drop the delayed copies of this transaction.
       const token = tokenOf(call.request)
       if (token !== undefined) late = late.filter(({ request }) => tokenOf(request) !== token)
     } catch (error) {
-      if (error instanceof TypeError) stage.breach(`a rule or a fake threw ${error}`)
+      if (error instanceof TypeError)
+        stage.breach(`bug in the test: an invariant check or a simulated service threw ${error}`)
       outcome = { error }
     }
     return outcome
@@ -150,10 +155,14 @@ export function direct(setting: Setting, { course, onState }: DirectorOptions): 
       ]),
     )
   }
-  /** Lets the schedule put one thing before this request, or before the end. Returns whether it did. */
+  /**
+   * Lets the schedule start an act, resume a frozen process or apply a delayed write before the request `next`. Without
+   * `next`, that happens at the end of the run. Returns whether the schedule chose any of these.
+   */
   const interpose = (next?: Call): boolean => {
     const touches = ({ request }: Call): boolean => next === undefined || overlap(request, next.request)
-    // A read cannot freeze, so only `whole-act` puts a call with retries between a rejection and the read that follows.
+    // After a rejected transaction, a producer reads the table. `whole-act` runs another producer's entire call,
+    // including retries, before that read. A freeze cannot produce this order, because only writes get freezes.
     const beginnings =
       next?.from.role === 'writer' && !isWrite(next.request) && acts[0]?.role === 'writer'
         ? ['act', 'whole-act']
@@ -172,7 +181,7 @@ export function direct(setting: Setting, { course, onState }: DirectorOptions): 
     const changes = ({ request }: Call): boolean => isWrite(request) && wouldChange(stage.dynamo, request)
     const isWorthTrying = (subject: object): boolean => {
       if (late.some((one) => one === subject && !changes(one))) return false
-      // Consumers and commands read a lot. Only the start and the end of a series of their reads are tried.
+      // Consumers and commands read often. To limit the search, interrupt a series of reads only at its start or end.
       if (next === undefined || !['consumer', 'operator'].includes(next.from.role)) return true
       return !passedOver.has(subject) || changes(next)
     }

@@ -19,7 +19,7 @@ type Input = Action & {
   readonly ClientRequestToken?: string
 }
 
-/** An item. Without a key, it stands for a whole table or queue. */
+/** The item that a request touches. Without a key, it means the whole table or queue. */
 type Place = { readonly store: string; readonly pk?: string | undefined; readonly sk?: string | undefined }
 
 const inputOf = ({ input = {} }: AnyRequest): Input => input
@@ -56,13 +56,16 @@ export function overlap(one: AnyRequest, other: AnyRequest): boolean {
 export const isWrite = ({ op }: AnyRequest): boolean =>
   /^(TransactWriteItems|BatchExecuteStatement|(Put|Update|Delete)Item|SendMessage(Batch)?)$/.test(op)
 
-/** Manifests, heartbeats, routes and worker names only inform the CLI. Their writes get no faults. */
+/**
+ * Whether a request writes only manifests, heartbeats, routes or worker names. These only inform the CLI, so the search
+ * injects no faults into such writes.
+ */
 export const isBookkeeping = (request: AnyRequest): boolean =>
   isWrite(request) && placesOf(request).every(({ pk = '' }) => /^(H#sweeper|H#routes|manifests)/.test(pk))
 
 /**
- * The faults that a request can meet. A crash or a freeze at a read is like one at the next write. The reads of commands
- * are left to their own tests, which fail each request in turn.
+ * Returns the faults that the search tries for a request. Reads get no crash or freeze, because one at the next write
+ * has the same effect. The reads of operators' commands get no faults, because other tests fail each of them in turn.
  */
 export function faultsOf(from: Process, request: AnyRequest): string[] {
   const { op, service } = request
@@ -75,7 +78,7 @@ export function faultsOf(from: Process, request: AnyRequest): string[] {
   const { Statements, Entries } = inputOf(request)
   const parts = (Statements ?? Entries)?.map((_, n) => `failed-entry-${n}`)
   const rejections = parts ?? (service === 'dynamo' ? ['conflict'] : [])
-  // Producers and senders retry more often than a schedule has faults. Only this fault makes them give up.
+  // Transactions and sends are retried more often than a schedule has faults. Only `all-tries` exhausts the retries.
   const lasting = from.role === 'writer' || (op === 'SendMessageBatch' && from.role !== 'operator') ? ['all-tries'] : []
   return [
     'lost-request',
@@ -97,7 +100,7 @@ export function conflictOf(request: AnyRequest): Error {
 const scratch = createFakeDynamo()
 scratch.createTable(createTableInput('data', LEDGER_TABLE))
 
-/** Tries a write on a copy of its items. A message always counts as a change. */
+/** Whether a write would change anything, found by trying it on a copy of its items. An SQS request always counts. */
 export function wouldChange(dynamo: ModelDynamo, request: AnyRequest): boolean {
   if (request.service === 'sqs') return true
   const copies = placesOf(request).map(({ store, pk = '', sk }) => {
@@ -107,7 +110,7 @@ export function wouldChange(dynamo: ModelDynamo, request: AnyRequest): boolean {
     else table.put(item)
     return { item, read: () => table.get(pk, sk) }
   })
-  // The fake writes before `execute` returns. A rejection is a failed condition.
+  // No `await` is needed, because the fake writes synchronously. An error means that a condition failed.
   scratch.execute(request.op, { ...request.input, ClientRequestToken: undefined }).catch(() => {})
   return copies.some(({ item, read }) => !isDeepStrictEqual(item, read()))
 }

@@ -1,4 +1,4 @@
-/** A place where a run leaves its default course: the number of the decision, and what happens there. */
+/** One deviation from the fault-free run. At decision number `at`, the fault or reordering `choice` happens. */
 export type Step = { readonly at: number; readonly choice: string }
 export type Schedule = readonly Step[]
 
@@ -15,7 +15,7 @@ export function parseSchedule(text: string): Schedule {
   })
 }
 
-/** A step that could have followed the last step of a schedule. */
+/** A step that can be appended to the current schedule, to form a new schedule for the search. */
 export type Branch = Step & { readonly isFault: boolean }
 
 export type Course = {

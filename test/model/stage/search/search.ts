@@ -5,7 +5,7 @@ import { type Branch, follow, type Schedule } from './schedule.ts'
 
 const STUCK_MS = 20 * 60_000
 const STUCK_STEPS = 20_000
-/** Long enough for indexes to catch up. */
+/** How long the simulator keeps running after it becomes idle, so that lagging indexes catch up. */
 const REST_MS = 1000
 
 export type Run = Pick<Stage, 'breaches' | 'story'> & {
@@ -13,7 +13,7 @@ export type Run = Pick<Stage, 'breaches' | 'story'> & {
   readonly branches: readonly Branch[]
 }
 
-/** Plays one schedule. The run ends early in a state that an earlier run has put into `known`. */
+/** Runs one schedule. It stops early if it reaches a state in `known`, which an earlier run has already explored. */
 export async function play(scenario: Scenario, schedule: Schedule, known = new Set<string>()): Promise<Run> {
   const setting = scenario.open()
   const { scheduler, breaches, breach, story, calm } = setting.stage
@@ -31,7 +31,7 @@ export async function play(scenario: Scenario, schedule: Schedule, known = new S
     },
   })
   const isOver = (): boolean => isKnown || breaches.length > 0
-  /** Takes a step in virtual time, and waits until the stage is at rest. */
+  /** Calls `step`, and advances virtual time until the simulator is idle. */
   const settle = async (step = (): void => {}): Promise<void> => {
     const end = scheduler.now() + STUCK_MS
     const isStuck = (): boolean => scheduler.now() >= end || scheduler.steps() > STUCK_STEPS
@@ -40,7 +40,8 @@ export async function play(scenario: Scenario, schedule: Schedule, known = new S
     do {
       await scheduler.run(() => isOver() || isStuck() || director.isAtRest(), end)
       await scheduler.run(() => isOver() || isStuck(), scheduler.now() + REST_MS)
-      if (isStuck() && !isOver()) breach('stuck: the work does not end')
+      if (isStuck() && !isOver())
+        breach('stuck: the system was still busy at the limit of virtual time or scheduler steps')
     } while (!isOver() && !director.isAtRest())
   }
   const perform = async (acts: Iterable<Act> = []): Promise<void> => {
@@ -57,7 +58,8 @@ export async function play(scenario: Scenario, schedule: Schedule, known = new S
     await perform(setting.repairs?.())
   }
   if (!isOver()) setting.checkEnd?.()
-  if (!course.isSpent() && !isOver()) breach('the schedule does not fit: the code or the scenario has changed')
+  if (!course.isSpent() && !isOver())
+    breach('the run ended with steps of the schedule unused; the code or scenario has changed since it was recorded')
   for (const state of states) known.add(state)
   return { schedule, breaches, story, branches: course.branches }
 }

@@ -5,9 +5,9 @@ import type { Process } from '../process.ts'
 import type { Stage } from '../stage.ts'
 
 export type State = {
-  /** Notes what a process has sent or heard. The code is deterministic, so that stands for its memory. */
+  /** Records a request or response of a process. The code is deterministic, so these records determine its state. */
   readonly note: (process: Process, fact: unknown) => void
-  /** A hash of the time, the tables, the queues, the running processes and `more`. Times count to the second. */
+  /** Hashes the time, the tables, the queues, the running processes and `more`. Timestamps are truncated to seconds. */
   readonly fingerprint: (more: unknown) => string
 }
 
@@ -36,7 +36,7 @@ export function watchState({ scheduler, outbox, ledger, data, sqs, running }: St
   }
 }
 
-/** A queue does not show its messages, so this records what enters and leaves it. */
+/** Returns a function that snapshots a queue. `LocalQueue` cannot list its messages, so this wraps its methods. */
 function watchQueue(queue: LocalQueue): () => unknown {
   const { accept, receive, delete: remove } = queue
   const accepted: string[] = []
