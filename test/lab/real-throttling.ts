@@ -13,7 +13,7 @@ import { createRelay, createSqsPublisher } from '../../src/relay/index.ts'
 import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
 import { streamRecord } from '../../src/testing/lambda-events.ts'
 import { createRelayFunction } from '../model/routes/relay-function.ts'
-import { silent } from '../model/stage/stage.ts'
+import { silent } from '../model/simulator/simulator.ts'
 import { fastClient } from '../support/fast-client.ts'
 import { REGION, unorderedRow } from '../support/outbox-rows.ts'
 

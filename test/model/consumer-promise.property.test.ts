@@ -6,11 +6,11 @@ import { type HandlerContext, on } from '../../src/handler/define/handler.ts'
 import { createLedger, fromItem } from '../../src/ledger/dynamo-ledger.ts'
 import { proves } from '../support/cases.ts'
 import { bodyFor } from '../support/identity.ts'
-import { sweep } from './runs.ts'
-import { consume } from './stage/consume.ts'
-import { awsError } from './stage/faults.ts'
-import type { Process } from './stage/process.ts'
-import { openStage, silent } from './stage/stage.ts'
+import { sampleOf } from './runs.ts'
+import { consume } from './simulator/consume.ts'
+import { awsError } from './simulator/faults.ts'
+import type { Process } from './simulator/process.ts'
+import { openSimulator, silent } from './simulator/simulator.ts'
 
 const DAY_MS = 86_400_000
 const FUNCTION_MS = 30_000
@@ -28,8 +28,8 @@ type Options = {
  * Simulates, in virtual time, a queue with the CDK construct's settings and a consumer with two concurrent invocations.
  */
 function openQueue({ act, refuses = () => false }: Options) {
-  const stage = openStage({ seed: 0, faults: [], outages: [] })
-  const { scheduler, dynamo, sqs, ledger } = stage
+  const simulator = openSimulator({ seed: 0, faults: [], outages: [] })
+  const { scheduler, dynamo, sqs, ledger } = simulator
   const deadLetters = sqs.create('q-dead.fifo', {})
   const queue = sqs.create('q.fifo', {
     VisibilityTimeout: '1800',
@@ -46,7 +46,7 @@ function openQueue({ act, refuses = () => false }: Options) {
           : send.call(client, command, options),
     })
   }
-  consume(stage, {
+  consume(simulator, {
     queue,
     consumerOf: (process) => {
       if (refuses(START)) return () => new Promise(() => {})
@@ -76,7 +76,7 @@ function openQueue({ act, refuses = () => false }: Options) {
   }
   const isEmpty = (): boolean => queue.depth().visible + queue.depth().invisible === 0
   return {
-    ...stage,
+    ...simulator,
     queue,
     deadLetters,
     handledAt,
@@ -98,7 +98,7 @@ describe('a consumer', () => {
     'DynamoDB and SQS': (command) => command !== START,
     'its own Lambda function': (command) => command === START,
   }
-  it.each(sweep(Object.entries(outages)))(
+  it.each(sampleOf(Object.entries(outages)))(
     'handles every event after a 13-day outage of %s',
     proves('outage-of-13-days'),
     async (_, refuses) => {

@@ -6,11 +6,11 @@ import { WITHDRAWN } from '../../src/ledger/format/ledger-row.ts'
 import { isClosed } from '../../src/ledger/format/state.ts'
 import { discardRelated, type EventRef, forget, type OutboxSystem, pause, resume } from '../../src/ops/index.ts'
 import { TRIES_ALL } from './runs.ts'
-import { rowOf } from './stage/edges.ts'
-import { holds } from './stage/holds.ts'
-import type { Process } from './stage/process.ts'
-import { count, MINUTE, nameOf, openSite, type Site } from './stage/site.ts'
-import { faultsOf, outagesOf } from './stage/troubles.ts'
+import { rowOf } from './simulator/edges.ts'
+import { faultsOf, outagesOf } from './simulator/fault-arbitraries.ts'
+import { holds } from './simulator/holds.ts'
+import type { Process } from './simulator/process.ts'
+import { count, MINUTE, nameOf, openSite, type Site } from './simulator/site.ts'
 
 /** What a handler does in one run, step by step. After its script, it commits. */
 const RUNS = [
@@ -76,18 +76,18 @@ async function play(plan: Plan): Promise<Site> {
     const now = site.scheduler.now()
     const before = `${group}${sequence - 1}`
     if (sequence > 1 && !givenUp.has(before) && !jobsOf(before).every((one) => done.has(one)))
-      site.breach(`reordered: ${job} starts before ${before} is finished`)
+      site.violation(`reordered: ${job} starts before ${before} is finished`)
     if (site.wire.met(process).length > 0) return
-    if (now > (closedAt.get(job) ?? now) + NOTICE_MS.closed) site.breach(`untrue: ${job} was closed, and starts`)
-    if (job.startsWith('a') && now > (pausedAt ?? now) + NOTICE_MS.paused) site.breach(`early: ${job} is paused`)
+    if (now > (closedAt.get(job) ?? now) + NOTICE_MS.closed) site.violation(`untrue: ${job} was closed, and starts`)
+    if (job.startsWith('a') && now > (pausedAt ?? now) + NOTICE_MS.paused) site.violation(`early: ${job} is paused`)
   }
   const handle = async (process: Process, name: string, event: Event, context: HandlerContext): Promise<void> => {
     const job = `${name} ${nameOf(event)}`
     const run = scripts.get(job)?.shift() ?? 'commit'
-    site.story.tell(process.name, `runs ${job}: ${run}`)
+    site.transcript.tell(process.name, `runs ${job}: ${run}`)
     checkStart(process, job, event)
     if (!started.has(job) && context.attempt > 1 && plan.faults.length + plan.outages.length === 0)
-      site.breach(`deadUnrun: ${job} has lost an attempt before its first run`)
+      site.violation(`deadUnrun: ${job} has lost an attempt before its first run`)
     started.add(job)
     if (run === 'return') return void returned.add(job)
     if (run === 'throw') throw new Error('broken')
@@ -114,7 +114,7 @@ async function play(plan: Plan): Promise<Site> {
     if (act === 'discard' || act === 'forget') givenUp.add(name)
     if (act === 'discard') {
       const { stopped } = await discardRelated(system, names as EventRef, { by, reason: 'a test' })
-      if (stopped && !done.has(`a ${name}`)) site.breach(`untrue: ${name} is reported as stopped, but can still run`)
+      if (stopped && !done.has(`a ${name}`)) site.violation(`untrue: ${name} is reported as stopped, but can still run`)
       return
     }
     if (act === 'forget') return forget(system, names as EventRef, { by, undelivered: true })
@@ -124,7 +124,7 @@ async function play(plan: Plan): Promise<Site> {
     pausedAt = site.scheduler.now()
     return undefined
   }
-  site.data.onChange(({ after }) => after?.n?.N === '1' || site.breach(`doubled: ${after?.pk?.S}`))
+  site.data.onChange(({ after }) => after?.n?.N === '1' || site.violation(`doubled: ${after?.pk?.S}`))
   site.ledger.onChange(({ before, after, at }) => {
     const event = events.find(({ id }) => id === after?.pk?.S)
     if (event === undefined) return
@@ -143,20 +143,20 @@ async function play(plan: Plan): Promise<Site> {
     operate({ ...site.systemOf(operator), workerSources: [] }, event).catch((error) => {
       // A command may also give up if another transaction holds its items.
       if (site.wire.met(operator).length === 0 && !/TransactionConflict/.test(String(error)))
-        site.breach(`${event.act} threw ${error}`)
+        site.violation(`${event.act} threw ${error}`)
     })
   })
 
   await site.pass(4 * MINUTE)
-  site.calm()
+  site.stopFaults()
   hasPaused = true
   await site.pass(5000)
   pausedAt = undefined
-  if (site.breaches.length > 0) return site
+  if (site.violations.length > 0) return site
   await site.operate((system) => resume(system, { name: 'c/a' }))
   const isEmpty = (): boolean => site.queue.depth().visible + site.queue.depth().invisible === 0
-  if (!(await site.until(isEmpty, 60 * MINUTE))) site.breach('stuck: events still wait after an hour without trouble')
+  if (!(await site.until(isEmpty, 60 * MINUTE))) site.violation('stuck: events still wait after an hour without faults')
   for (const job of events.flatMap(({ name }) => (givenUp.has(name) ? [] : jobsOf(name))))
-    if (!site.effects.includes(job) && !returned.has(job)) site.breach(`lost: ${job}`)
+    if (!site.effects.includes(job) && !returned.has(job)) site.violation(`lost: ${job}`)
   return site
 }

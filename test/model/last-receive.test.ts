@@ -4,8 +4,8 @@ import type { Event } from '../../src/event/event.ts'
 import { stateOf } from '../../src/ledger/format/state.ts'
 import * as ops from '../../src/ops/index.ts'
 import { upTo } from '../support/up-to.ts'
-import type { Process } from './stage/process.ts'
-import { count, DAY, MINUTE, nameOf, openSite } from './stage/site.ts'
+import type { Process } from './simulator/process.ts'
+import { count, DAY, MINUTE, nameOf, openSite } from './simulator/site.ts'
 
 const by = 'me'
 
@@ -51,7 +51,7 @@ describe('a consumer whose messages approach the SQS maxReceiveCount', () => {
     expect(items.filter(({ handler }) => handler === 'sqs')).toEqual([])
     await site.redrive()
     await site.pass(30 * MINUTE)
-    expect([site.effects, site.breaches]).toEqual([upTo(parked).map((n) => `h g${n}`), []])
+    expect([site.effects, site.violations]).toEqual([upTo(parked).map((n) => `h g${n}`), []])
   })
 
   it('loses none of 1,300 redriven events in one rate-limited group', async () => {
@@ -66,7 +66,7 @@ describe('a consumer whose messages approach the SQS maxReceiveCount', () => {
     expect(site.dead()).toMatchObject([{ failure: expect.stringContaining('received 950 times') }])
     await site.redrive()
     await site.pass(30 * MINUTE)
-    expect([site.effects, site.dead(), site.breaches]).toEqual([upTo(1300).map((n) => `h g${n}`), [], []])
+    expect([site.effects, site.dead(), site.violations]).toEqual([upTo(1300).map((n) => `h g${n}`), [], []])
   })
 
   it.for([

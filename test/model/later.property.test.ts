@@ -8,13 +8,13 @@ import { createOutbox } from '../../src/outbox/transact/create-outbox.ts'
 import { createSqsPublisher } from '../../src/relay/publishers/sqs-publisher.ts'
 import { createRelay } from '../../src/relay/relay.ts'
 import { createSweeper } from '../../src/relay/sweep/sweeper.ts'
-import { runs, sweep } from './runs.ts'
-import { chance } from './stage/chance.ts'
-import { consume } from './stage/consume.ts'
-import type { Fault, FaultKind, Role } from './stage/faults.ts'
-import { HINT_PLANS, hintsOf, startHints } from './stage/hints.ts'
-import type { Process } from './stage/process.ts'
-import { openStage, REGION, silent } from './stage/stage.ts'
+import { runs, sampleOf } from './runs.ts'
+import { chance } from './simulator/chance.ts'
+import { consume } from './simulator/consume.ts'
+import type { Fault, FaultKind, Role } from './simulator/faults.ts'
+import { HINT_PLANS, hintsOf, startHints } from './simulator/hints.ts'
+import type { Process } from './simulator/process.ts'
+import { openSimulator, REGION, silent } from './simulator/simulator.ts'
 
 const MINUTE = 60_000
 /**
@@ -31,9 +31,9 @@ const SILENCE: readonly FaultKind[] = ['lost', 'dropped', 'retried']
 /** Creates one fault per 25 events, each on a randomly chosen request of type `op` that `role` sends. */
 function spread(seed: number, role: Role, op: string, kinds: readonly FaultKind[]): Fault[] {
   return Array.from({ length: EVENTS / 25 }, (_, n) => {
-    const luck = (part: string) => chance(seed, role, op, n, part)
-    const kind = kinds[Math.floor(luck('kind') * kinds.length)] ?? 'lost'
-    return { role, op, nth: Math.floor(luck('nth') * EVENTS * 0.7), times: 1, kind, seconds: 0 }
+    const randomAt = (part: string) => chance(seed, role, op, n, part)
+    const kind = kinds[Math.floor(randomAt('kind') * kinds.length)] ?? 'lost'
+    return { role, op, nth: Math.floor(randomAt('nth') * EVENTS * 0.7), times: 1, kind, seconds: 0 }
   })
 }
 
@@ -45,14 +45,14 @@ const WAKE_UP_LABELS = {
   missing: 'the SQS wake-up queues deleted',
 }
 
-it.each(sweep(HINT_PLANS).map((hints) => [WAKE_UP_LABELS[hints], hints] as const))(
+it.each(sampleOf(HINT_PLANS).map((hints) => [WAKE_UP_LABELS[hints], hints] as const))(
   'scheduled events are handled once and never early when a crash-prone relay runs with %s',
   {
     timeout: 300_000,
   },
   async (_, hints) => {
     const { seed } = runs(1)
-    const stage = openStage({
+    const simulator = openSimulator({
       seed,
       outages: [],
       faults: [
@@ -63,7 +63,7 @@ it.each(sweep(HINT_PLANS).map((hints) => [WAKE_UP_LABELS[hints], hints] as const
         ...spread(seed, 'writer', 'TransactWriteItems', SILENCE),
       ],
     })
-    const { scheduler, dynamo, sqs, outbox, spawn, luck, breach } = stage
+    const { scheduler, dynamo, sqs, outbox, spawn, randomAt, violation } = simulator
     const queue = sqs.create('q.fifo', { VisibilityTimeout: '60' })
     const begun = scheduler.now()
 
@@ -81,7 +81,7 @@ it.each(sweep(HINT_PLANS).map((hints) => [WAKE_UP_LABELS[hints], hints] as const
       try {
         return await outboxOf.transact(transaction)
       } catch (error) {
-        if (!isOutboxError(error) || !error.retryable) breach(`a writer got ${String(error)}`)
+        if (!isOutboxError(error) || !error.retryable) violation(`a writer got ${String(error)}`)
         return transact(transaction)
       }
     }
@@ -97,8 +97,8 @@ it.each(sweep(HINT_PLANS).map((hints) => [WAKE_UP_LABELS[hints], hints] as const
     const canceled = new Map<string, boolean>()
     for (let n = 0; n < EVENTS; n++) {
       const key = `k${n}`
-      const at = begun + MINUTE + Math.floor(luck('due', n) * SPAN_MS)
-      const written = Math.max(begun, at - Math.floor(luck('ahead', n) ** 4 * SPAN_MS))
+      const at = begun + MINUTE + Math.floor(randomAt('due', n) * SPAN_MS)
+      const written = Math.max(begun, at - Math.floor(randomAt('ahead', n) ** 4 * SPAN_MS))
       const event = { source: 'shop', type: 'reminder', key, data: n, deliverAt: new Date(at) }
       due.set(key, at)
       if (hints === 'working' || at - written > MINUTE) foreseen.add(key)
@@ -108,8 +108,8 @@ it.each(sweep(HINT_PLANS).map((hints) => [WAKE_UP_LABELS[hints], hints] as const
       // event is written.
       const when =
         n % 2 === 0
-          ? at - 500 + luck('cancel', n) * (hints === 'lost' ? MINUTE : 2000)
-          : written - 100 + luck('cancel', n) * (at - written)
+          ? at - 500 + randomAt('cancel', n) * (hints === 'lost' ? MINUTE : 2000)
+          : written - 100 + randomAt('cancel', n) * (at - written)
       scheduler.at(when, async () => {
         const { tooLate } = await transact({ cancels: [event] })
         canceled.set(key, tooLate.length > 0)
@@ -118,7 +118,7 @@ it.each(sweep(HINT_PLANS).map((hints) => [WAKE_UP_LABELS[hints], hints] as const
       })
     }
 
-    consume(stage, {
+    consume(simulator, {
       queue,
       consumerOf: (process) => {
         const { clock } = process
@@ -140,7 +140,7 @@ it.each(sweep(HINT_PLANS).map((hints) => [WAKE_UP_LABELS[hints], hints] as const
 
     let killed = 0
     const lostSweeps: number[] = []
-    stage.onStop(({ role }) => {
+    simulator.onStop(({ role }) => {
       killed += 1
       if (role === 'sweeper') lostSweeps.push(scheduler.now())
     })
@@ -151,9 +151,9 @@ it.each(sweep(HINT_PLANS).map((hints) => [WAKE_UP_LABELS[hints], hints] as const
       clock: process.clock,
       logger: silent,
       routes: [{ to: createSqsPublisher({ client: sqs.clientFor(process), queueUrl: queue.url }) }],
-      hints: hintsOf(stage, hints, process),
+      hints: hintsOf(simulator, hints, process),
     })
-    startHints(stage, hints, optionsOf)
+    startHints(simulator, hints, optionsOf)
     outbox.onChange(({ before, after }) => {
       const Records = [{ eventName: 'INSERT', dynamodb: { NewImage: after } }]
       if (before === undefined) scheduler.in(250, () => void createRelay(optionsOf(spawn('relay')))({ Records }))
@@ -163,14 +163,14 @@ it.each(sweep(HINT_PLANS).map((hints) => [WAKE_UP_LABELS[hints], hints] as const
       const end = process.clock.now() + FUNCTION_MS
       const sweeper = createSweeper(optionsOf(process))
       sweeper(undefined, { getRemainingTimeInMillis: () => end - process.clock.now() }).catch((error) =>
-        breach(`the sweeper threw ${String(error)}`),
+        violation(`the sweeper threw ${String(error)}`),
       )
       scheduler.in(MINUTE, sweep)
     }
     sweep()
-    await scheduler.run(() => stage.breaches.length > 0, begun + SPAN_MS + 10 * MINUTE)
+    await scheduler.run(() => simulator.violations.length > 0, begun + SPAN_MS + 10 * MINUTE)
 
-    expect(stage.breaches).toEqual([])
+    expect(simulator.violations).toEqual([])
     expect(killed).toBeGreaterThan(EVENTS / 25)
     expect(outbox.items().filter(({ shard }) => shard !== undefined)).toEqual([])
     const inTime = [...canceled].filter(([, isTooLate]) => !isTooLate).map(([key]) => key)

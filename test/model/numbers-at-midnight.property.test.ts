@@ -5,7 +5,7 @@ import { createManualClock } from '../../src/testing/clocks.ts'
 import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
 import { fastClient } from '../support/fast-client.ts'
 import { runs } from './runs.ts'
-import { chance } from './stage/chance.ts'
+import { chance } from './simulator/chance.ts'
 
 /** The number of concurrent producers. */
 const WRITERS = 100
@@ -20,8 +20,8 @@ it("a group's sequence numbers increase in commit order despite producer clock s
   await fc.assert(
     fc.asyncProperty(plan, async ({ seed, midnight }) => {
       const clock = createManualClock(midnight - 100)
-      const luck = (...about: readonly (string | number)[]) => chance(seed, 'dynamo', ...about)
-      const fake = createFakeDynamo({ clock, luck })
+      const randomAt = (...about: readonly (string | number)[]) => chance(seed, 'dynamo', ...about)
+      const fake = createFakeDynamo({ clock, luck: randomAt })
       const { outboxTable: tableName, table } = fake
       const client = fastClient(fake)
       const committed: number[] = []

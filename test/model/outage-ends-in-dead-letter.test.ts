@@ -14,7 +14,7 @@ describe.each([
   ['cannot find the table', refused('ResourceNotFoundException')],
   ['reports transaction conflicts', () => Promise.reject(transactionCanceled('TransactionConflict', 'None'))],
   ['does not respond', (_: unknown, request: never) => unanswered(async () => {}, request)],
-])('when `ctx.commit` fails because DynamoDB %s,', (_, trouble) => {
+])('when `ctx.commit` fails because DynamoDB %s,', (_, fault) => {
   it.each([
     ['rethrows the error', (error: unknown) => Promise.reject(error)],
     ['wraps the error', (cause: unknown) => Promise.reject(new Error('could not save', { cause }))],
@@ -28,7 +28,7 @@ describe.each([
       attempts.add(ctx.attempt)
       return ctx.commit([receipt(event.key)]).catch(react)
     }
-    const end = shop.consumer.always(asks('TransactWriteItems', 'receipt'), trouble as never)
+    const end = shop.consumer.always(asks('TransactWriteItems', 'receipt'), fault as never)
     await shop.order([1], 'g')
     await shop.run(2 * MINUTE)
     end()

@@ -6,9 +6,9 @@ import { FOREVER } from '../../src/ledger/format/ledger-row.ts'
 import { hashCursor, stateOf } from '../../src/ledger/format/state.ts'
 import * as ops from '../../src/ops/index.ts'
 import { peakOf } from '../support/starts.ts'
-import type { Fault } from './stage/faults.ts'
-import type { Process } from './stage/process.ts'
-import { count, DAY, MINUTE, nameOf, openSite, RUNNERS } from './stage/site.ts'
+import type { Fault } from './simulator/faults.ts'
+import type { Process } from './simulator/process.ts'
+import { count, DAY, MINUTE, nameOf, openSite, RUNNERS } from './simulator/site.ts'
 
 type Page = {
   readonly name: string
@@ -59,7 +59,7 @@ function open(
   const events = () => site.outbox.items().filter(({ type }) => type?.S === 'one').length
   const settle = async (ms = 3 * MINUTE) => {
     await site.pass(ms)
-    expect(site.breaches).toEqual([])
+    expect(site.violations).toEqual([])
   }
   const redrive = () => site.operate((system) => ops.redrive(system, { select: { all: true }, by }))
   return { ...site, id, row, runs, events, settle, redrive }
@@ -363,7 +363,7 @@ describe('a paginated fan-out handler on an SQS queue', () => {
 
   it('resumes from its checkpoint when redriven after too many SQS receives', async () => {
     const site = open(({ commit, process }) => process.clock.sleep(1500).then(() => commit()), { functionMs: 3000 })
-    site.calm()
+    site.stopFaults()
     await site.useUpReceives(947)
     await site.settle()
     expect([site.effects, site.row()?.failure]).toEqual([upTo(3), expect.stringContaining('received 950 times')])

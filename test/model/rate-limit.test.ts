@@ -13,9 +13,9 @@ import { stateOf, turnOf } from '../../src/ledger/format/state.ts'
 import * as ops from '../../src/ops/index.ts'
 import { simulateLimited } from '../lab/bench/simulated/limited-consumer.ts'
 import { peakOf, useOf } from '../support/starts.ts'
-import type { Fault } from './stage/faults.ts'
-import type { Process } from './stage/process.ts'
-import { MINUTE, nameOf, openSite, RUNNERS } from './stage/site.ts'
+import type { Fault } from './simulator/faults.ts'
+import type { Process } from './simulator/process.ts'
+import { MINUTE, nameOf, openSite, RUNNERS } from './simulator/site.ts'
 
 type Options = Partial<Parameters<typeof openSite>[0]> & {
   readonly handle?: (name: string, context: HandlerContext, process: Process) => unknown
@@ -44,7 +44,7 @@ function open(rateLimit: RateLimit, events: number, { handle, ...more }: Options
   const starts = (from = 0) => runs.map(({ at }) => at).filter((at) => at >= from)
   const drain = async (total = events, ms = 60 * MINUTE) => {
     expect(await site.until(() => new Set(runs.map(({ name }) => name)).size >= total, ms)).toBe(true)
-    expect(site.breaches).toEqual([])
+    expect(site.violations).toEqual([])
   }
   return { ...site, limit, runs, starts, drain, writeMany: write, now: site.scheduler.now }
 }
@@ -79,7 +79,7 @@ describe.for(RUNNERS)('a rate-limited handler in a %s', (runner) => {
     await site.operate((system) => ops.pause(system, { name: 'c/mail', by: 'me' }))
     await site.pass(MINUTE)
     await site.operate((system) => ops.resume(system, { name: 'c/mail' }))
-    site.trouble([{ target: 'dynamo', from: 20, seconds: 40, kind: 'dropped' }])
+    site.startFaults([{ target: 'dynamo', from: 20, seconds: 40, kind: 'dropped' }])
     await site.drain()
     expect(peakOf(site.starts(), 1000)).toBe(2)
   })
@@ -271,7 +271,7 @@ describe('a rate-limited handler', () => {
       [],
       [{ attempts: 0, failure: expect.stringContaining('AccessDenied') }],
     ])
-    site.calm()
+    site.stopFaults()
     await site.drain()
   })
 
@@ -394,7 +394,7 @@ describe('a rate-limited handler', () => {
     expect(site.rows()).toMatchObject([{ status: 'running', turn: { runs: 1 } }])
     expect((site.rows()[0]?.lease ?? 0) - site.now()).toBeLessThanOrEqual(60 * MINUTE)
     await site.pass(5 * 60 * MINUTE)
-    expect([site.rows().map(stateOf), site.runs.length, site.breaches]).toEqual([['dead'], 3, []])
+    expect([site.rows().map(stateOf), site.runs.length, site.violations]).toEqual([['dead'], 3, []])
   })
 
   it("dead-letters waiting events before the queue's retention period would delete them", async () => {

@@ -9,10 +9,10 @@ import * as ops from '../../src/ops/index.ts'
 import { encodeSent, queueHash } from '../../src/table/sent.ts'
 import { peakOf } from '../support/starts.ts'
 import { runs } from './runs.ts'
-import type { Process } from './stage/process.ts'
-import { blockEventLoop, count, DAY, MINUTE, nameOf, openSite, RUNNERS } from './stage/site.ts'
-import { REGION } from './stage/stage.ts'
-import { faultsOf, outagesOf } from './stage/troubles.ts'
+import { faultsOf, outagesOf } from './simulator/fault-arbitraries.ts'
+import type { Process } from './simulator/process.ts'
+import { REGION } from './simulator/simulator.ts'
+import { blockEventLoop, count, DAY, MINUTE, nameOf, openSite, RUNNERS } from './simulator/site.ts'
 
 /* A handler with a time limit, a rate limit, pages and `when`, under faults, while an operator uses every command. */
 
@@ -93,7 +93,7 @@ async function act(
   if (what === 'commit-ignore') await process.clock.sleep(20_000)
 }
 
-async function play({ runner, holds, rateLimit, events, acts, answers, commands, ...troubles }: Plan): Promise<void> {
+async function play({ runner, holds, rateLimit, events, acts, answers, commands, ...faultPlan }: Plan): Promise<void> {
   const hasQueue = runner === 'Lambda consumer'
   const onDeadLetter = holds && hasQueue ? 'hold' : 'continue'
   const left = [...acts]
@@ -103,7 +103,7 @@ async function play({ runner, holds, rateLimit, events, acts, answers, commands,
   const handlers = (process: Process) => {
     const fan = (event: Event, context: HandlerContext) => {
       starts.push(site.scheduler.now())
-      if (!wanted.has(event.id)) site.breach(`${nameOf(event)} runs, although \`when\` was never true`)
+      if (!wanted.has(event.id)) site.violation(`${nameOf(event)} runs, although \`when\` was never true`)
       const page: number = context.cursor?.page ?? 1
       const name = `${nameOf(event)}.${page}`
       const next = page < Number(event.data) && { page: page + 1, after: SECRET }
@@ -121,7 +121,7 @@ async function play({ runner, holds, rateLimit, events, acts, answers, commands,
     }
     return [on('t', 'fan', fan, { when, maxAttempts: 2, timeoutSeconds: 5, rateLimit, onDeadLetter })]
   }
-  const site = openSite({ runner, workers: 2, handlers, ...troubles })
+  const site = openSite({ runner, workers: 2, handlers, ...faultPlan })
   const written = events.map(({ group, pages }) => ({ ...site.write(group, { data: pages }), pages }))
   const sent = { S: encodeSent({ at: site.scheduler.now(), to: [queueHash(site.queue.url, REGION)] }) }
   if (hasQueue) for (const row of site.outbox.items()) site.outbox.put({ ...row, sent } as never)
@@ -168,7 +168,7 @@ async function play({ runner, holds, rateLimit, events, acts, answers, commands,
     if (kind === 'forget') await forget(forgotten.add(id) && id)
   }
   await site.pass(2 * MINUTE)
-  site.calm()
+  site.stopFaults()
   left.length = 0
   unasked.length = 0
   await operate((system) => ops.resume(system, { name: 'c/fan' }))
@@ -186,7 +186,7 @@ async function play({ runner, holds, rateLimit, events, acts, answers, commands,
   // stored in the ledger. A final redrive cleans it up.
   await redrive()
 
-  expect(site.breaches).toEqual([])
+  expect(site.violations).toEqual([])
   expect([
     isOver(),
     site

@@ -2,10 +2,10 @@ import fc from 'fast-check'
 import { it } from 'vitest'
 import { type HandleFunction, on, permanentError } from '../../src/consumer/index.ts'
 import { listDeadLetters, type OutboxSystem, redrive, replay } from '../../src/ops/index.ts'
-import { holds } from './stage/holds.ts'
-import type { Process } from './stage/process.ts'
-import { count, MINUTE, openSite, type Site } from './stage/site.ts'
-import { faultsOf } from './stage/troubles.ts'
+import { faultsOf } from './simulator/fault-arbitraries.ts'
+import { holds } from './simulator/holds.ts'
+import type { Process } from './simulator/process.ts'
+import { count, MINUTE, openSite, type Site } from './simulator/site.ts'
 
 /**
  * The handler's behavior on each successive run of one event. Once the list is used up, the handler commits normally.
@@ -25,24 +25,24 @@ const plans = fc.record({
 })
 
 it("a group's newest event is always handled last, even if a replay causes dead letters", { timeout: 600_000 }, () =>
-  holds(plans, 120, async ({ old, fresh, replays, redrives, ...troubles }) => {
+  holds(plans, 120, async ({ old, fresh, replays, redrives, ...faultPlan }) => {
     const scripts = new Map<number | undefined, string[]>()
     const handleIn =
       (process: Process): HandleFunction =>
       async (event, context) => {
-        const run = site.isCalm() ? undefined : scripts.get(event.sequence)?.shift()
-        site.story.tell(process.name, `runs ${event.sequence}: ${run ?? 'ok'}`)
+        const run = site.faultsAreOff() ? undefined : scripts.get(event.sequence)?.shift()
+        site.transcript.tell(process.name, `runs ${event.sequence}: ${run ?? 'ok'}`)
         await process.clock.sleep(2000)
         if (run === 'permanent') throw permanentError('no')
         if (run !== 'die') await count('h', event, context)
         if (run?.endsWith('die')) await new Promise(() => process.kill('by its handler'))
       }
     const site: Site = openSite({
-      ...troubles,
+      ...faultPlan,
       runner: 'Lambda consumer',
       handlers: (process) => [on('t', 'h', handleIn(process), { onDeadLetter: 'hold' })],
     })
-    const { scheduler, breach, operate, pass } = site
+    const { scheduler, violation, operate, pass } = site
     const write = (runs: readonly string[]) => void scripts.set(site.write('g').sequence, [...runs])
     const redriveAll = (system: OutboxSystem) => redrive(system, { select: { all: true }, by: 'me' })
 
@@ -54,20 +54,20 @@ it("a group's newest event is always handled last, even if a replay causes dead 
     for (let n = 0; n < replays; n++)
       await operate((system) =>
         replay(system, { source: 'shop', group: 'g', handlers: ['c/h'], by: 'me', again: true }),
-      ).catch((error) => /holds group/.test(error.message) || breach(`replay threw ${error}`))
+      ).catch((error) => /holds group/.test(error.message) || violation(`replay threw ${error}`))
     await pass(5 * MINUTE)
-    await site.calm()
+    await site.stopFaults()
     await pass(10 * MINUTE)
     await operate(redriveAll)
     await pass(10 * MINUTE)
 
     const order = site.effects.map((effect) => Number(effect.slice('h g'.length)))
-    if ([...new Set(order)].join() !== [...scripts.keys()].join()) breach(`reordered: the first runs of ${order}`)
-    if (order.at(-1) !== scripts.size) breach(`reordered: ${order} ends with an old event`)
+    if ([...new Set(order)].join() !== [...scripts.keys()].join()) violation(`reordered: the first runs of ${order}`)
+    if (order.at(-1) !== scripts.size) violation(`reordered: ${order} ends with an old event`)
     for (const [sequence, { length }] of Map.groupBy(order, (one) => one))
-      if (length > 1 + replays) breach(`doubled: ${sequence} in ${order}`)
-    for (const { state } of (await operate(listDeadLetters)).items) breach(`stuck: an event is listed as ${state}`)
-    for (const { sk, data } of site.ledger.items()) if (data !== undefined) breach(`stuck: ${sk?.S} is still stored`)
+      if (length > 1 + replays) violation(`doubled: ${sequence} in ${order}`)
+    for (const { state } of (await operate(listDeadLetters)).items) violation(`stuck: an event is listed as ${state}`)
+    for (const { sk, data } of site.ledger.items()) if (data !== undefined) violation(`stuck: ${sk?.S} is still stored`)
     return site
   }),
 )

@@ -6,8 +6,8 @@ import { replay } from '../../src/ops/index.ts'
 import { rowKey } from '../../src/table/row.ts'
 import { bodyFor } from '../support/identity.ts'
 import { row } from '../support/outbox-rows.ts'
-import { holds } from './stage/holds.ts'
-import { DAY, nameOf, openSite } from './stage/site.ts'
+import { holds } from './simulator/holds.ts'
+import { DAY, nameOf, openSite } from './simulator/site.ts'
 
 const discard = { M: { at: { N: '1' }, action: { S: 'discard' }, by: { S: 'me' } } }
 /** For each state of an outbox row, the attributes that differ from those of a pending row. */
@@ -56,7 +56,7 @@ const plans = fc.record({
 it('a replay reports accurate counts of sent and skipped events', () =>
   holds(plans, 200, async ({ seed, rows, throwsAt }) => {
     const site = openSite({ seed, runner: 'Lambda consumer', handlers: () => [on('t', 'h', () => {})] })
-    const { breach } = site
+    const { violation } = site
     const stored = rows.flatMap(({ source, group, state, days }, n) => {
       const isOrdered = group !== undefined && !['foreign', 'waiting', 'canceled'].includes(state)
       const names = isOrdered ? { source, group, sequence: n + 10 } : { source, key: `k${n}` }
@@ -70,7 +70,7 @@ it('a replay reports accurate counts of sent and skipped events', () =>
     let calls = 0
     let hasThrown = false
     const handle = (event: Event): void => {
-      if (hasThrown) breach('called after it has thrown')
+      if (hasThrown) violation('called after it has thrown')
       hasThrown = throwsAt.includes(++calls)
       if (hasThrown) throw new Error('mine')
       handled.push(nameOf(event))
@@ -88,26 +88,26 @@ it('a replay reports accurate counts of sent and skipped events', () =>
     const pending = stored.filter(({ state }) => PENDING.includes(state))
     const planned = await run(true)
     const { replayed, left, whole } = await run()
-    if (planned.replayed !== handled.length) breach(`untrue: planned ${planned.replayed}, sent ${handled.length}`)
+    if (planned.replayed !== handled.length) violation(`untrue: planned ${planned.replayed}, sent ${handled.length}`)
     if (calls === handled.length && (replayed !== calls || replayed + left !== stored.length))
-      breach(`untrue: replayed ${replayed}, left ${left} of ${stored.length}`)
-    if (whole !== (pending.length === 0)) breach(`untrue: whole is ${whole} with ${pending.length} pending`)
+      violation(`untrue: replayed ${replayed}, left ${left} of ${stored.length}`)
+    if (whole !== (pending.length === 0)) violation(`untrue: whole is ${whole} with ${pending.length} pending`)
 
     for (const { image } of pending) {
       const { shard: _, ...relayed } = image
       site.outbox.put(relayed as never)
     }
-    if (!(await run()).whole) breach('stuck: not whole, although nothing is pending')
+    if (!(await run()).whole) violation('stuck: not whole, although nothing is pending')
     const begun = new Set<string | undefined>()
     for (const { name, state, group, isStale } of stored) {
       const times = handled.filter((one) => one === name).length
       const isSent = [...DELIVERED, ...PENDING].includes(state) && (!isStale || begun.has(group))
       if (isSent && state !== 'foreign') begun.add(group)
-      if (times !== Number(isSent)) breach(`${state}: sent ${times} times`)
+      if (times !== Number(isSent)) violation(`${state}: sent ${times} times`)
     }
     for (const group of ['g', 'h']) {
       const order = handled.filter((name) => name.startsWith(group))
-      if (order.join() !== order.toSorted().join()) breach(`reordered: ${order}`)
+      if (order.join() !== order.toSorted().join()) violation(`reordered: ${order}`)
     }
     return site
   }))

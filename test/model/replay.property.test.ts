@@ -4,13 +4,13 @@ import { replay } from '../../src/ops/replay/replay.ts'
 import type { LocalQueue } from '../../src/testing/sqs/local-queue.ts'
 import { orderedRow, relayedRow, unorderedRow } from '../support/outbox-rows.ts'
 import { runs } from './runs.ts'
-import { openStage, REGION, type Troubles } from './stage/stage.ts'
-import { faultsOf, outagesOf } from './stage/troubles.ts'
+import { faultsOf, outagesOf } from './simulator/fault-arbitraries.ts'
+import { type FaultPlan, openSimulator, REGION } from './simulator/simulator.ts'
 
 const OPERATIONS = { operator: ['SendMessageBatch', 'SendMessageBatch', 'Query', 'Scan', 'UpdateItem', 'any'] }
 
 const plan = fc.record({
-  troubles: fc.record<Troubles>({
+  faultPlan: fc.record<FaultPlan>({
     seed: fc.nat(),
     faults: faultsOf(OPERATIONS, [1, 4, 12, 25]),
     outages: outagesOf('dynamo', 'q.fifo'),
@@ -25,13 +25,13 @@ const plan = fc.record({
 })
 
 it('a replay that is rerun after crashes eventually resends every event', async () => {
-  const property = fc.asyncProperty(plan, async ({ troubles, stored, followers, perSecond }) => {
+  const property = fc.asyncProperty(plan, async ({ faultPlan, stored, followers, perSecond }) => {
     const arrived: string[] = []
-    const stage = openStage({
-      ...troubles,
+    const simulator = openSimulator({
+      ...faultPlan,
       onAccept: ({ entry, isNew }) => void (isNew && arrived.push(entry.MessageBody)),
     })
-    const { scheduler, outbox, sqs, dynamo, spawn } = stage
+    const { scheduler, outbox, sqs, dynamo, spawn } = simulator
     const [queue, letters] = ['q.fifo', 'dead.fifo'].map((name) => sqs.create(name, {})) as [LocalQueue, LocalQueue]
     const row = (n: number) => orderedRow('g', n, { region: REGION, body: String(n) })
     for (let n = 1; n <= stored; n += 1) outbox.put(relayedRow(row(n)) as never)
@@ -60,7 +60,7 @@ it('a replay that is rerun after crashes eventually resends every event', async 
       }
       const options = { source: 'shop', handlers: ['c/h'], by: 'me', perSecond, onEstimate: () => true }
       const { whole = false } = await replay(system, options).catch((error) => {
-        stage.story.tell('operator', () => String(error))
+        simulator.transcript.tell('operator', () => String(error))
         return { whole: false }
       })
       over ||= whole
@@ -71,16 +71,16 @@ it('a replay that is rerun after crashes eventually resends every event', async 
       scheduler.in(120_000, again)
     }
     scheduler.at(begun, again)
-    scheduler.at(begun + 600_000, stage.calm)
+    scheduler.at(begun + 600_000, simulator.stopFaults)
     await scheduler.run(() => over && scheduler.now() > begun + 20_000, begun + 4 * 3_600_000)
     const total = stored + followers.length
-    expect(over, stage.story.text()).toBe(true)
+    expect(over, simulator.transcript.text()).toBe(true)
     for (let n = 1; n <= stored; n += 1) expect(arrived).toContain(String(n))
     expect(arrived).toContain('k')
     if (total > 0)
       expect(
         arrived.findLast((body) => body !== 'k'),
-        stage.story.text(),
+        simulator.transcript.text(),
       ).toBe(String(total))
   })
   await fc.assert(property, runs(100))

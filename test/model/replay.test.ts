@@ -4,7 +4,7 @@ import { type Handler, on } from '../../src/handler/define/handler.ts'
 import { forget, type ReplayOptions, redrive, replay } from '../../src/ops/index.ts'
 import { bodyFor } from '../support/identity.ts'
 import { orderedRow, relayedRow, unorderedRow } from '../support/outbox-rows.ts'
-import { count, DAY, MINUTE, nameOf, openSite } from './stage/site.ts'
+import { count, DAY, MINUTE, nameOf, openSite } from './simulator/site.ts'
 
 const counting = (type: string | string[], name: string) =>
   on(type, name, (event, context) => count(name, event, context))

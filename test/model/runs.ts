@@ -23,17 +23,17 @@ export function seeds(count: number): readonly number[] {
   return Array.from({ length: numRuns }, (_, n) => seed + n)
 }
 
-/** Whether this run tries all plans, sweeps and volumes, and not a sample. */
+/** Whether this run tries all plans, fault matrices and volumes, and not a sample. */
 export const TRIES_ALL: boolean = Number(MODEL_RUNS) >= 1
 
 /** A volume of a test: `all` in a full run, and `fewer` in a sample. */
 export const volume = (all: number, fewer: number): number => (TRIES_ALL ? all : fewer)
 
-/** A sweep over all requests takes every so many. */
-export const SWEEP_STEP: number = TRIES_ALL ? 1 : 7
+/** A fault matrix fails each request of an operation in turn. A sample of it takes one request in this many. */
+export const SAMPLE_STEP: number = TRIES_ALL ? 1 : 7
 
-/** The steps or variants of a sweep that this run tries: all, or one in `step`. At least one. */
-export function sweep<Step>(steps: readonly Step[], step: number = SWEEP_STEP): Step[] {
+/** The steps or variants of a fault matrix that this run tries: all, or one in `step`. At least one. */
+export function sampleOf<Step>(steps: readonly Step[], step: number = SAMPLE_STEP): Step[] {
   const every = TRIES_ALL ? 1 : Math.min(steps.length, step)
   return steps.filter((_, n) => n % every === Number(MODEL_SEED) % every)
 }

@@ -9,16 +9,16 @@ import * as ops from '../../src/ops/index.ts'
 import type { StoredMessage } from '../../src/testing/sqs/queue-state.ts'
 import { runWorker } from '../../src/worker/index.ts'
 import { peakOf } from '../support/starts.ts'
-import { sweep } from './runs.ts'
-import { count, DAY, MINUTE, nameOf, OWN_LOOPS, openSite, RUNNERS, type Runner } from './stage/site.ts'
+import { sampleOf } from './runs.ts'
+import { count, DAY, MINUTE, nameOf, OWN_LOOPS, openSite, RUNNERS, type Runner } from './simulator/site.ts'
 
 const SECRET = 'ann@example.com'
 const by = 'me'
 
 /** Faulty behavior that the `mail` handler runs before its commit, until the test calls `fix()`. */
-type Trouble = (name: string, context: HandlerContext, clock: Clock) => unknown
+type HandlerFault = (name: string, context: HandlerContext, clock: Clock) => unknown
 
-function open(runner: Runner, trouble: Trouble, { options, ...more }: Pick<Scenario, 'workers' | 'options'>) {
+function open(runner: Runner, handlerFault: HandlerFault, { options, ...more }: Pick<Scenario, 'workers' | 'options'>) {
   let isFixed = false
   const attempts: number[] = []
   const starts: number[] = []
@@ -30,7 +30,7 @@ function open(runner: Runner, trouble: Trouble, { options, ...more }: Pick<Scena
       const mail = async (event: Event, context: HandlerContext) => {
         attempts.push(context.attempt)
         starts.push(clock.now())
-        if (!isFixed && (await trouble(nameOf(event), context, clock)) === 'return') return
+        if (!isFixed && (await handlerFault(nameOf(event), context, clock)) === 'return') return
         await count('mail', event, context)
       }
       return [
@@ -68,7 +68,7 @@ function open(runner: Runner, trouble: Trouble, { options, ...more }: Pick<Scena
 }
 
 type Scenario = {
-  readonly trouble?: Trouble
+  readonly handlerFault?: HandlerFault
   readonly workers?: number
   readonly options?: HandlerOptions
   /** The runners (ways to run a handler) for which this scenario is skipped, each with the reason. */
@@ -77,7 +77,7 @@ type Scenario = {
 }
 
 const throwing =
-  (error: () => unknown, events = /./): Trouble =>
+  (error: () => unknown, events = /./): HandlerFault =>
   (name) =>
     events.test(name) && Promise.reject(error())
 const broken = () => new TypeError('fetch failed', { cause: new Error(SECRET) })
@@ -90,7 +90,7 @@ const NO_SCHEDULE = { claimer: 'its user decides what runs when', processOnce: '
 
 const doubling = (error: () => Error): Scenario => ({
   not: NO_CONTEXT,
-  trouble: throwing(error),
+  handlerFault: throwing(error),
   play: async (site) => {
     site.write()
     await site.until(() => site.attempts.length === 6, 10 * MINUTE)
@@ -103,7 +103,7 @@ const doubling = (error: () => Error): Scenario => ({
 const SCENARIOS: Readonly<Record<string, Scenario>> = {
   "stores each failed attempt's error for operators, but keeps the error message out of the logs": {
     not: { ...NO_CONTEXT, ...NO_LETTERS },
-    trouble: throwing(broken, /g1/),
+    handlerFault: throwing(broken, /g1/),
     play: async (site) => {
       const [{ id }] = [site.write('g'), site.write('g')]
       await site.pass(12_000)
@@ -121,7 +121,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   'keeps handling other events while a handler hangs, and dead-letters the hanging event': {
     not: NO_SCHEDULE,
     workers: 3,
-    trouble: (name) => name === 'k1' && new Promise(() => {}),
+    handlerFault: (name) => name === 'k1' && new Promise(() => {}),
     play: async (site) => {
       const { id } = site.write()
       await site.pass(10_000)
@@ -135,7 +135,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
   'redrives an event only to the failed handler, even after the idempotency records have expired': {
     not: { ...NO_CONTEXT, ...NO_LETTERS },
-    trouble: throwing(refused),
+    handlerFault: throwing(refused),
     play: async (site) => {
       site.write()
       await site.pass(MINUTE)
@@ -147,9 +147,9 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
   "keeps the order of each group's dead letters when many groups are redriven": {
     not: NO_LETTERS,
-    trouble: throwing(refused, /[13]$/),
+    handlerFault: throwing(refused, /[13]$/),
     play: async (site) => {
-      site.calm()
+      site.stopFaults()
       const many = 100
       for (let n = 0; n < 3 * many; n += 1) site.write(`g${n % many}-`)
       await site.pass(3 * MINUTE)
@@ -163,7 +163,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
   'handles a new event without waiting for the backlog of other groups': {
     not: NO_SCHEDULE,
-    trouble: (name, _, clock) => name.startsWith('g') && clock.sleep(2000),
+    handlerFault: (name, _, clock) => name.startsWith('g') && clock.sleep(2000),
     play: async (site) => {
       for (let n = 0; n < 1000; n += 1) site.write(`g${n % 10}-`)
       await site.pass(5000)
@@ -180,7 +180,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
   'counts no failed attempt while a handler throws retryLater': {
     not: NO_CONTEXT,
-    trouble: throwing(() => retryLater({ seconds: 60, all: true })),
+    handlerFault: throwing(() => retryLater({ seconds: 60, all: true })),
     play: async (site) => {
       for (const group of ['g', 'g', 'g']) site.write(group)
       await site.pass(20 * MINUTE)
@@ -197,7 +197,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   ),
   'randomly shortens retry delays when `jitter` is set': {
     options: { maxAttempts: 9, backoff: { firstSeconds: 100, capSeconds: 100, jitter: true } },
-    trouble: throwing(broken),
+    handlerFault: throwing(broken),
     play: async (site) => {
       site.write()
       await site.until(() => site.attempts.length === 9, 20 * MINUTE)
@@ -206,7 +206,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
     },
   },
   'reports handled events and failed attempts in metrics, and failures in the log': {
-    trouble: throwing(broken, /g1/),
+    handlerFault: throwing(broken, /g1/),
     play: async (site) => {
       for (const group of ['g', 'g']) site.write(group)
       await site.pass(2 * MINUTE)
@@ -217,7 +217,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
     },
   },
   'stores no error message if a handler fails on an event that `forget` has erased': {
-    trouble: throwing(broken),
+    handlerFault: throwing(broken),
     play: async (site) => {
       await site.operate((system) => ops.pause(system, { name: 'c/mail', by }))
       await site.pass(MINUTE)
@@ -239,7 +239,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   'fails an attempt at its timeout, even if the handler ignores the abort and tries to commit': {
     not: NO_OPTIONS,
     options: { timeoutSeconds: 3 },
-    trouble: (name, { signal }) => name === 'g1' && once(signal, 'abort'),
+    handlerFault: (name, { signal }) => name === 'g1' && once(signal, 'abort'),
     play: async (site) => {
       for (const group of ['g', 'g']) site.write(group)
       await site.pass(MINUTE)
@@ -251,7 +251,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
     not: NO_OPTIONS,
     workers: 3,
     options: { rateLimit: { runs: 2, perSeconds: 3 } },
-    trouble: (name, { attempt }) => name.endsWith('2') && attempt === 1 && Promise.reject(broken()),
+    handlerFault: (name, { attempt }) => name.endsWith('2') && attempt === 1 && Promise.reject(broken()),
     play: async (site) => {
       for (let n = 0; n < 24; n += 1) site.write(`g${n % 8}-`)
       await site.until(() => site.mails().length === 24, 5 * MINUTE)
@@ -286,7 +286,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
   'commits all pages of a paginated handler before it starts the next event of the group': {
     not: NO_CONTEXT,
-    trouble: async (name, context) => {
+    handlerFault: async (name, context) => {
       const page = (context.cursor ?? 0) + 1
       if (page === 4) return undefined
       await count('mail', { key: `${name}.${page}` } as Event, context, { next: page })
@@ -315,7 +315,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
   'neither retries nor stores an event that `forget` erases between two attempts': {
     not: { processOnce: 'it knows only the id, which does not lead `forget` to the outbox row' },
-    trouble: throwing(broken, /g1/),
+    handlerFault: throwing(broken, /g1/),
     play: async (site) => {
       const [{ id }] = [site.write('g', { data: SECRET }), site.write('g')]
       await site.pass(8000)
@@ -339,7 +339,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
   "lets `forget` erase the reason that an event's handler gave for pausing itself": {
     not: NO_CONTEXT,
-    trouble: throwing(() => retryLater({ seconds: 600, all: true, reason: SECRET })),
+    handlerFault: throwing(() => retryLater({ seconds: 600, all: true, reason: SECRET })),
     play: async (site) => {
       const { id } = site.write()
       await site.pass(MINUTE)
@@ -352,7 +352,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
   'leaves no unfinished ledger row after a dead letter is discarded': {
     not: NO_LETTERS,
-    trouble: throwing(refused),
+    handlerFault: throwing(refused),
     play: async (site) => {
       site.write()
       await site.pass(MINUTE)
@@ -375,7 +375,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
   'fails the attempt if DynamoDB rejects a commit that the handler did not await': {
     not: { ...NO_CONTEXT, ...NO_LETTERS },
-    trouble: (_, { commit }) => {
+    handlerFault: (_, { commit }) => {
       const Item = { pk: { S: 'none' }, sk: { S: '-' } }
       void commit([{ Put: { TableName: 'data', Item, ConditionExpression: 'attribute_exists(pk)' } }])
       return 'return'
@@ -394,14 +394,14 @@ const RUNNER_LABELS: Record<Runner, string> = {
   claimer: 'a custom loop around `createClaimer`',
   processOnce: 'a custom loop around `processOnce`',
 }
-const LABELED_RUNNERS = [...RUNNERS, ...sweep(OWN_LOOPS)].map((runner) => [RUNNER_LABELS[runner], runner] as const)
+const LABELED_RUNNERS = [...RUNNERS, ...sampleOf(OWN_LOOPS)].map((runner) => [RUNNER_LABELS[runner], runner] as const)
 
 describe.for(LABELED_RUNNERS)('%s', ([, runner]) => {
   const scenarios = Object.entries(SCENARIOS).filter(([, { not }]) => not?.[runner] === undefined)
-  it.for(scenarios)('%s', async ([, { trouble = () => {}, play, not: _, ...more }]) => {
-    const site = open(runner, trouble, more)
+  it.for(scenarios)('%s', async ([, { handlerFault = () => {}, play, not: _, ...more }]) => {
+    const site = open(runner, handlerFault, more)
     await play(site)
-    expect(site.breaches).toEqual([])
+    expect(site.violations).toEqual([])
   })
 })
 

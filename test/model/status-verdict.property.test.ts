@@ -6,7 +6,7 @@ import { readStatus } from '../../src/ops/index.ts'
 import { upTo } from '../support/up-to.ts'
 import { asks, refused } from '../support/wire.ts'
 import { MINUTE, openWiredShop, type WiredShop } from '../support/wired-shop.ts'
-import { runs, sweep } from './runs.ts'
+import { runs, sampleOf } from './runs.ts'
 
 /* The model records every call of a handler, and compares the verdict of `status` with that record about once a minute. */
 
@@ -181,7 +181,7 @@ async function verdictOf({ direct }: WiredShop) {
 }
 
 const crossed = <Name extends string>(all: Record<Name, unknown>) =>
-  sweep(
+  sampleOf(
     (Object.keys(all) as Name[])
       .flatMap((name) => OPTIONS.map((option) => [name, option] as const))
       .map((pair, n) => [...pair, n] as const),

@@ -4,10 +4,10 @@ import { type Handler, on } from '../../src/handler/define/handler.ts'
 import { readManifests } from '../../src/ledger/manifests/dynamo-manifests.ts'
 import { discardRelated, type OutboxSystem, showEvent, verify } from '../../src/ops/index.ts'
 import { declared, openFanOut } from '../support/fan-out.ts'
-import { precededBy, refused, type Trouble, unanswered } from '../support/wire.ts'
+import { precededBy, refused, unanswered, type WireFault } from '../support/wire.ts'
 import { DAY, HOUR, WHY } from '../support/wired-shop.ts'
 import { runs } from './runs.ts'
-import { chance } from './stage/chance.ts'
+import { chance } from './simulator/chance.ts'
 
 const { numRuns, seed: first } = runs(60)
 const MAILS = 20
@@ -20,10 +20,10 @@ it.each(Array.from({ length: numRuns }, (_, n) => first * 1000 + n))(
   'with random seed %i, `discard --related` stops one fan-out without affecting another in the same groups',
   async (seed) => {
     let draws = 0
-    const luck = (): number => chance(seed, draws++)
-    const groups = Math.floor(luck() * 4)
+    const random = (): number => chance(seed, draws++)
+    const groups = Math.floor(random() * 4)
     const world = openFanOut({
-      send: { maxAttempts: 2, ...(luck() < 0.5 && { onDeadLetter: 'hold' }) },
+      send: { maxAttempts: 2, ...(random() < 0.5 && { onDeadLetter: 'hold' }) },
       mail: (n) => (groups === 0 ? {} : { group: `g${n % groups}` }),
     })
     const { shop } = world
@@ -32,7 +32,7 @@ it.each(Array.from({ length: numRuns }, (_, n) => first * 1000 + n))(
     // Only emails of the stopped campaign may fail. The process crashes at most once, so that crashes cannot use up the
     // attempts of any other email.
     let kills = 1
-    const mayKill = () => isRough && luck() < 0.1 && kills-- > 0 && shop.crash()
+    const mayKill = () => isRough && random() < 0.1 && kills-- > 0 && shop.crash()
     world.beforePage = mayKill
     world.onSend = async (key) => {
       await mayKill()
@@ -41,7 +41,7 @@ it.each(Array.from({ length: numRuns }, (_, n) => first * 1000 + n))(
     }
     shop.consumer.always(
       () => true,
-      (send, request) => (isRough && luck() < 0.04 ? unanswered(send, request) : send()),
+      (send, request) => (isRough && random() < 0.04 ? unanswered(send, request) : send()),
     )
     const declares = (['types', 'hash', 'names', 'nothing'] as const)[seed % 4] ?? 'types'
     const extra = (name: string, types: string[]) =>
@@ -53,7 +53,7 @@ it.each(Array.from({ length: numRuns }, (_, n) => first * 1000 + n))(
     let extras: readonly Handler[] = []
     const removed = new Set<string>()
     const deploy = (): void => {
-      const next = versions[Math.floor(luck() * versions.length)] ?? []
+      const next = versions[Math.floor(random() * versions.length)] ?? []
       for (const handler of extras) if (!next.includes(handler)) removed.add(`c/${handler.name}`)
       extras = next
       const handlers = [...world.handlers, ...extras]
@@ -62,9 +62,9 @@ it.each(Array.from({ length: numRuns }, (_, n) => first * 1000 + n))(
       system = declared(shop.system, [{ name: 'c', handlers }], declares)
     }
     const step = async (): Promise<void> => {
-      if (luck() < 0.6) await shop.relayPending()
-      await shop.deliver(1 + Math.floor(luck() * 10))
-      if (luck() < 0.3) shop.skip(luck() * HOUR)
+      if (random() < 0.6) await shop.relayPending()
+      await shop.deliver(1 + Math.floor(random() * 10))
+      if (random() < 0.3) shop.skip(random() * HOUR)
     }
     isRough = false
     deploy()
@@ -73,11 +73,11 @@ it.each(Array.from({ length: numRuns }, (_, n) => first * 1000 + n))(
     isRough = true
     const id = await shop.write({ key: 'a' })
     await shop.write({ key: 'b' })
-    for (let steps = Math.floor(luck() * 12); steps > 0; steps -= 1) {
+    for (let steps = Math.floor(random() * 12); steps > 0; steps -= 1) {
       await step()
-      if (luck() < 0.3) deploy()
+      if (random() < 0.3) deploy()
     }
-    if (luck() < 0.5) deploy()
+    if (random() < 0.5) deploy()
     const manifests = await readManifests({
       client: shop.direct.dynamo,
       tableName: shop.ledgerTable,
@@ -89,16 +89,16 @@ it.each(Array.from({ length: numRuns }, (_, n) => first * 1000 + n))(
     const { rows, precautions = 0 } = await discardRelated(system, { id: finished }, { ...WHY, dryRun: true })
     expect(precautions).toBe(rows)
 
-    let interruptions = Math.floor(luck() * 3)
+    let interruptions = Math.floor(random() * 3)
     let steps: Promise<void> = Promise.resolve()
     let isStopping = true
-    const trouble: Trouble = (send, request) => {
+    const fault: WireFault = (send, request) => {
       const weight = request.action.startsWith('Transact') ? 0.3 : 0.01
       if (!isStopping) return send()
-      if (luck() < weight && interruptions-- > 0) return (luck() < 0.5 ? unanswered : refused())(send, request)
-      return luck() < weight ? precededBy(() => (steps = steps.then(step)))(send, request) : send()
+      if (random() < weight && interruptions-- > 0) return (random() < 0.5 ? unanswered : refused())(send, request)
+      return random() < weight ? precededBy(() => (steps = steps.then(step)))(send, request) : send()
     }
-    shop.operator.always(() => true, trouble)
+    shop.operator.always(() => true, fault)
     for (let tries = 1; !(await discardRelated(system, { id }, WHY).catch(() => undefined))?.stopped; tries += 1) {
       expect(tries).toBeLessThan(5)
       steps = steps.then(step)

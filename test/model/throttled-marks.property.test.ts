@@ -4,7 +4,7 @@ import { arrivals } from '../support/fake-queue.ts'
 import { orderedRow, stateOf } from '../support/outbox-rows.ts'
 import { createRelayWorld } from '../support/relay-world.ts'
 import { runs } from './runs.ts'
-import { chance } from './stage/chance.ts'
+import { chance } from './simulator/chance.ts'
 
 const GROUPS = ['a', 'b', 'c', 'd', 'e', 'f']
 

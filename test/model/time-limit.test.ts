@@ -3,8 +3,8 @@ import { describe, expect, it } from 'vitest'
 import { type HandlerContext, type HandlerOptions, on, permanentError, retryLater } from '../../src/consumer/index.ts'
 import type { Event } from '../../src/event/event.ts'
 import { stateOf } from '../../src/ledger/format/state.ts'
-import type { Process } from './stage/process.ts'
-import { blockEventLoop, count, MINUTE, nameOf, openSite, RUNNERS } from './stage/site.ts'
+import type { Process } from './simulator/process.ts'
+import { blockEventLoop, count, MINUTE, nameOf, openSite, RUNNERS } from './simulator/site.ts'
 
 type SiteOptions = Partial<Parameters<typeof openSite>[0]>
 type First = (context: HandlerContext, event: Event, process: Process) => unknown
@@ -145,7 +145,7 @@ describe('a timed-out handler that ignores its abort signal', () => {
 
   it('makes the process exit only after the other running handlers have finished', async () => {
     const site = open((context, event) => count('h', event, context).then(never), options, { atOnce: 1 }, 2700)
-    site.calm()
+    site.stopFaults()
     site.write('g')
     for (const group of [undefined, 'a', 'a', 'a', 'a']) site.write(group)
     await site.pass(MINUTE)
@@ -256,7 +256,7 @@ it('no failed attempt is counted for an event that hits the Lambda timeout becau
     return [on('t', 'h', handle, { timeoutSeconds: 10 })]
   }
   const site = openSite({ runner: 'Lambda consumer', handlers })
-  site.calm()
+  site.stopFaults()
   for (let n = 0; n < 9; n += 1) site.write('g')
   await site.pass(MINUTE)
   expect([attempts, site.effects]).toEqual([[1, 1], [1, 2, 3, 4, 5, 6, 7, 8, 9].map((n) => `h g${n}`)])
@@ -273,7 +273,7 @@ describe.for(RUNNERS)('when a handler in a %s times out,', (runner) => {
     const others = site.rows().filter(({ event }) => event?.group !== 'g')
     expect(others.map((row) => [stateOf(row), row.attempts])).toEqual(Array(9).fill(['handled', 0]))
     expect([stateOf(site.row()), site.row()?.failure]).toEqual(['dead', expect.stringContaining('(timeoutSeconds)')])
-    expect([site.effects.length, site.breaches, site.counts.get('crashed')]).toEqual([9, [], undefined])
+    expect([site.effects.length, site.violations, site.counts.get('crashed')]).toEqual([9, [], undefined])
     expect(site.runs.length).toBeLessThanOrEqual(22)
     expect(site.logged('the event loop was blocked').length).toBeGreaterThan(8)
   })

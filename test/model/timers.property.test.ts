@@ -4,11 +4,11 @@ import { createOutbox, isOutboxError } from '../../src/index.ts'
 import { createSqsPublisher, createSweeper } from '../../src/relay/index.ts'
 import { rowState } from '../../src/table/row.ts'
 import { runs } from './runs.ts'
-import { chance } from './stage/chance.ts'
-import { consume } from './stage/consume.ts'
-import type { Fault, FaultKind, Role } from './stage/faults.ts'
-import type { Process } from './stage/process.ts'
-import { openStage, REGION, silent } from './stage/stage.ts'
+import { chance } from './simulator/chance.ts'
+import { consume } from './simulator/consume.ts'
+import type { Fault, FaultKind, Role } from './simulator/faults.ts'
+import type { Process } from './simulator/process.ts'
+import { openSimulator, REGION, silent } from './simulator/simulator.ts'
 
 const MINUTE = 60_000
 const CALLS = Math.max(300, runs(1200).numRuns)
@@ -30,8 +30,8 @@ it('a rescheduled timer never fires its old event afterwards, despite races and 
 }, async () => {
   const { seed } = runs(1)
   const faults = (['writer', 'consumer', 'sweeper'] as const).flatMap((role) => faultsOf(seed, role))
-  const stage = openStage({ seed, outages: [], faults })
-  const { scheduler, dynamo, sqs, outbox, spawn, luck, breach } = stage
+  const simulator = openSimulator({ seed, outages: [], faults })
+  const { scheduler, dynamo, sqs, outbox, spawn, randomAt, violation } = simulator
   const queue = sqs.create('q.fifo', { VisibilityTimeout: '60' })
   const begun = scheduler.now()
   const wiring = (by: Process) => ({
@@ -40,7 +40,7 @@ it('a rescheduled timer never fires its old event afterwards, despite races and 
     region: REGION,
     clock: by.clock,
   })
-  const whole = (below: number, ...about: (string | number)[]) => Math.floor(luck(...about) * below)
+  const whole = (below: number, ...about: (string | number)[]) => Math.floor(randomAt(...about) * below)
 
   /**
    * Every update of the row that points to a named timer's current event: the writing process, and the old and new
@@ -69,7 +69,7 @@ it('a rescheduled timer never fires its old event afterwards, despite races and 
           ({ duplicate, events, cancels }) =>
             told.set(writer, duplicate ? 'nothing' : (cancels?.[0]?.status ?? events[0]?.previous)),
           (error) => {
-            if (!isOutboxError(error) || !error.retryable) breach(`a writer got ${String(error)}`)
+            if (!isOutboxError(error) || !error.retryable) violation(`a writer got ${String(error)}`)
             if (error.code !== 'OUTCOME_UNKNOWN') told.set(writer, 'nothing')
           },
         )
@@ -89,7 +89,7 @@ it('a rescheduled timer never fires its old event afterwards, despite races and 
     const { events } = await ctx.commit([{ Update: count }], { events: data === null ? [again] : [] })
     rearmed.add(events[0]?.state)
   })
-  consume(stage, {
+  consume(simulator, {
     queue,
     consumerOf: (process) => {
       const { client, clock } = wiring(process)
@@ -118,8 +118,8 @@ it('a rescheduled timer never fires its old event afterwards, despite races and 
     scheduler.in(MINUTE, sweep)
   }
   sweep()
-  await scheduler.run(() => stage.breaches.length > 0, begun + TICKS * TICK_MS + 30 * MINUTE)
-  expect(stage.breaches).toEqual([])
+  await scheduler.run(() => simulator.violations.length > 0, begun + TICKS * TICK_MS + 30 * MINUTE)
+  expect(simulator.violations).toEqual([])
 
   const rows = outbox.items().filter(({ id }) => id !== undefined)
   const canceled = new Set(rows.filter((row) => row.canceled !== undefined).map(({ id }) => id?.S))

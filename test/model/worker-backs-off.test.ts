@@ -2,13 +2,13 @@ import { describe, expect, it } from 'vitest'
 import { permanentError } from '../../src/base/errors.ts'
 import { seededRandom } from '../../src/cli/demo/chance.ts'
 import { createClaimer } from '../../src/worker/index.ts'
-import { asks, type Match, readsIndex, refused, type Trouble } from '../support/wire.ts'
+import { asks, type Match, readsIndex, refused, type WireFault } from '../support/wire.ts'
 import { openWiredWorkers, type WiredWorkers } from '../support/wired-workers.ts'
 
 const MINUTE = 60_000
 const ROWS = 60
 const marks = asks('BatchExecuteStatement', 'outbox', 'REMOVE', 'w#shop')
-const hangs: Trouble = () => new Promise(() => {})
+const hangs: WireFault = () => new Promise(() => {})
 
 async function withBacklog(isGrouped: boolean, rows = ROWS): Promise<WiredWorkers> {
   const kit = openWiredWorkers()
@@ -32,9 +32,9 @@ const rowsWith =
     }
   }
 const failing =
-  (match: Match, trouble = refused('AccessDeniedException')): Fault =>
+  (match: Match, wireFault = refused('AccessDeniedException')): Fault =>
   ({ wire }) =>
-    wire.always(match, trouble)
+    wire.always(match, wireFault)
 
 describe.each([
   ['ungrouped rows', false],

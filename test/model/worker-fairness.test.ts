@@ -3,8 +3,8 @@ import { on } from '../../src/consumer/index.ts'
 import { pause } from '../../src/ops/index.ts'
 import { upTo } from '../support/up-to.ts'
 import { runs } from './runs.ts'
-import { MINUTE } from './stage/site.ts'
-import { neighborsOf, openWorkerSite, VOLUME, type WorkerSite } from './stage/worker-site.ts'
+import { MINUTE } from './simulator/site.ts'
+import { neighborsOf, openWorkerSite, VOLUME, type WorkerSite } from './simulator/worker-site.ts'
 
 /** Three polls of an idle worker, in virtual time. */
 const FEW_POLLS_MS = 15_000

@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { on, retryLater } from '../../src/consumer/index.ts'
-import { holds } from './stage/holds.ts'
-import { MINUTE, nameOf, openSite } from './stage/site.ts'
+import { holds } from './simulator/holds.ts'
+import { MINUTE, nameOf, openSite } from './simulator/site.ts'
 
 /** Three polls of an idle worker, in virtual time. */
 const FEW_POLLS_MS = 15_000
@@ -59,7 +59,7 @@ describe.each([1, 3, 20])('in a fleet of %i', (workers) => {
         await site.pass(data.gapMs)
       }
       const isDone = (): boolean => runs.filter(({ isLast }) => isLast).length === events.length * handlers.length
-      if (!(await site.until(isDone, 10 * MINUTE))) site.breach('late: some events have not finished')
+      if (!(await site.until(isDone, 10 * MINUTE))) site.violation('late: some events have not finished')
       for (const { name, group, sequence, at } of written) {
         const before = [name, `${group}${sequence - 1}`]
         for (const run of runs.filter(({ event }) => event === name)) {
@@ -67,7 +67,7 @@ describe.each([1, 3, 20])('in a fleet of %i', (workers) => {
             .filter(({ event, start }) => before.includes(event) && start < run.start)
             .map(({ end, handler, isLast }) => end + (handler === run.handler && !isLast ? retrySeconds * 1000 : 0))
           const lateMs = run.start - Math.max(at, ...waits)
-          if (lateMs > FEW_POLLS_MS) site.breach(`late: ${run.handler} ${name} by ${lateMs} ms`)
+          if (lateMs > FEW_POLLS_MS) site.violation(`late: ${run.handler} ${name} by ${lateMs} ms`)
         }
       }
       return site

@@ -3,9 +3,9 @@ import { it } from 'vitest'
 import { permanentError } from '../../src/base/errors.ts'
 import { on } from '../../src/handler/define/handler.ts'
 import { redrive } from '../../src/ops/index.ts'
-import { holds } from './stage/holds.ts'
-import { count, DAY, MINUTE, nameOf, openSite } from './stage/site.ts'
-import { faultsOf } from './stage/troubles.ts'
+import { faultsOf } from './simulator/fault-arbitraries.ts'
+import { holds } from './simulator/holds.ts'
+import { count, DAY, MINUTE, nameOf, openSite } from './simulator/site.ts'
 
 const SECRET = 'ann@example.com'
 const HANDLERS = ['charge', 'mail']
@@ -54,7 +54,7 @@ it('workers keep handling events despite hanging handlers and long backlogs', { 
         ),
       ],
     })
-    const { breach, effects } = site
+    const { violation, effects } = site
     for (let n = 0; n < backlogs * 150; n += 1) site.write(`long${n % backlogs}-`, { type: 'slow' })
     await site.pass(1000)
     const written = events.map(({ group, fate }) => ({ ...site.write(group, { data: fate }), fate }))
@@ -63,12 +63,12 @@ it('workers keep handling events despite hanging handlers and long backlogs', { 
     const settle = async (): Promise<void> => {
       const hung = written.filter(({ fate }) => fate === 'hangs').length
       if (!(await site.until(() => inShard('w#').length === 0, (10 + 2 * hung) * MINUTE)))
-        breach(`stuck: ${inShard('w#').map(({ name }) => name)} beside ${hung} hung, ${backlogs} backlogs`)
+        violation(`stuck: ${inShard('w#').map(({ name }) => name)} beside ${hung} hung, ${backlogs} backlogs`)
       await site.pass(5000)
     }
     await settle()
-    if (site.breaches.length > 0) return site
-    site.calm()
+    if (site.violations.length > 0) return site
+    site.stopFaults()
     await site.restart(daysUntilRedrive * DAY)
     isFixed = true
     const dead = inShard('d#')
@@ -76,16 +76,16 @@ it('workers keep handling events despite hanging handlers and long backlogs', { 
     const { done } = await site.operate((system) => redrive(system, { select: { all: true }, by: 'me' }))
     await settle()
 
-    if (done !== dead.length) breach(`untrue: the redrive reports ${done} of ${dead.length}`)
+    if (done !== dead.length) violation(`untrue: the redrive reports ${done} of ${dead.length}`)
     for (const effect of written.flatMap(({ name }) => HANDLERS.map((handler) => `${handler} ${name}`))) {
       const times = effects.filter((one) => one === effect).length
-      if (times !== 1) breach(`${times === 0 ? 'lost' : 'doubled'}: ${effect}`)
+      if (times !== 1) violation(`${times === 0 ? 'lost' : 'doubled'}: ${effect}`)
     }
     for (const group of ['g', 'h']) {
       const order = effects.slice(before).filter((effect) => effect.startsWith(`mail ${group}`))
-      if (order.join() !== order.toSorted().join()) breach(`reordered: ${order}`)
+      if (order.join() !== order.toSorted().join()) violation(`reordered: ${order}`)
     }
-    if (site.logs.some((line) => line.includes(SECRET))) breach('leaked: a log has the text of an error')
+    if (site.logs.some((line) => line.includes(SECRET))) violation('leaked: a log has the text of an error')
     return site
   }),
 )

@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { on, retryLater } from '../../src/consumer/index.ts'
 import { upTo } from '../support/up-to.ts'
 import { runs } from './runs.ts'
-import { MINUTE } from './stage/site.ts'
-import { openWorkerSite, VOLUME, type WorkerSite } from './stage/worker-site.ts'
+import { MINUTE } from './simulator/site.ts'
+import { openWorkerSite, VOLUME, type WorkerSite } from './simulator/worker-site.ts'
 
 const { seed } = runs(1)
 const EVENTS = 100 * VOLUME

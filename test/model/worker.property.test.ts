@@ -9,9 +9,9 @@ import { runWorker } from '../../src/worker/worker.ts'
 import { eventId } from '../support/identity.ts'
 import { row } from '../support/outbox-rows.ts'
 import { runs } from './runs.ts'
-import type { Process } from './stage/process.ts'
-import { openStage, REGION, type Stage, silent, type Troubles } from './stage/stage.ts'
-import { faultsOf, outagesOf } from './stage/troubles.ts'
+import { faultsOf, outagesOf } from './simulator/fault-arbitraries.ts'
+import type { Process } from './simulator/process.ts'
+import { type FaultPlan, openSimulator, REGION, type Simulator, silent } from './simulator/simulator.ts'
 
 const OPERATIONS = {
   consumer: ['BatchExecuteStatement', 'BatchExecuteStatement', 'TransactWriteItems', 'Query', 'BatchGetItem', 'any'],
@@ -20,7 +20,7 @@ const HANDLERS = ['one', 'two']
 const RESTART_MS = 3000
 
 const plan = fc.record({
-  troubles: fc.record<Troubles>({
+  faultPlan: fc.record<FaultPlan>({
     seed: fc.nat(),
     faults: faultsOf(OPERATIONS, [1, 4, 12, 70]),
     outages: outagesOf('dynamo'),
@@ -59,9 +59,9 @@ async function act(process: Process, what: string | undefined, commit: () => Pro
 it('workers commit every event once and in group order, despite crashes and lost responses', {
   timeout: 600_000,
 }, async () => {
-  const property = fc.asyncProperty(plan, async ({ troubles, workers, events, acts }) => {
-    const stage: Stage = openStage(troubles)
-    const { scheduler, outbox, data, dynamo, spawn, story } = stage
+  const property = fc.asyncProperty(plan, async ({ faultPlan, workers, events, acts }) => {
+    const simulator: Simulator = openSimulator(faultPlan)
+    const { scheduler, outbox, data, dynamo, spawn, transcript } = simulator
     const begun = scheduler.now()
     const sequences = new Map<string, number>()
     const written = events
@@ -99,30 +99,30 @@ it('workers commit every event once and in group order, despite crashes and lost
       const ledger = createLedger({ client, tableName: 'ledger', clock })
       const table = { client, tableName: 'outbox', source: 'shop', region: REGION, ledger, clock, logger: silent }
       runWorker({ ...table, name: 'c', handlers, signal: stop.signal, concurrency: 4 }).catch((error) =>
-        stage.breach(`${process.name} threw ${String(error)}`),
+        simulator.violation(`${process.name} threw ${String(error)}`),
       )
     }
     for (let n = 0; n < workers; n += 1) scheduler.in(n * 7, employ)
-    scheduler.at(begun + 200_000, stage.calm)
+    scheduler.at(begun + 200_000, simulator.stopFaults)
     const isOver = (): boolean =>
       scheduler.steps() % 10 === 0 &&
       scheduler.now() > begun + 41_000 &&
       outbox.items().every(({ shard }) => shard === undefined)
-    await scheduler.run(() => isOver() || stage.breaches.length > 0, begun + 6 * 3_600_000)
+    await scheduler.run(() => isOver() || simulator.violations.length > 0, begun + 6 * 3_600_000)
     // Runs five more seconds, because the simulated DynamoDB makes a transaction's items visible one at a time.
     await scheduler.run(() => false, scheduler.now() + 5000)
-    expect(stage.breaches, story.text()).toEqual([])
+    expect(simulator.violations, transcript.text()).toEqual([])
     expect(
       outbox.items().filter(({ shard }) => shard !== undefined),
-      story.text(),
+      transcript.text(),
     ).toEqual([])
     for (const { id } of written)
-      for (const name of HANDLERS) expect(data.get(`${id} ${name}`, '-')?.n?.N, story.text()).toBe('1')
+      for (const name of HANDLERS) expect(data.get(`${id} ${name}`, '-')?.n?.N, transcript.text()).toBe('1')
     for (const group of ['g', 'h']) {
       const ids = written.filter((event) => event.group === group).map(({ id }) => id)
       expect(
         done.filter((id) => ids.includes(id)),
-        story.text(),
+        transcript.text(),
       ).toEqual(ids)
     }
   })

@@ -1,12 +1,12 @@
 import { expect, onTestFinished } from 'vitest'
-import { sweep } from '../model/runs.ts'
+import { sampleOf } from '../model/runs.ts'
 import { commandName } from './fast-client.ts'
 import { awsError, networkError } from './faults.ts'
 
 /** `text`: its input as JSON. */
 export type Request = { readonly action: string; readonly input: object; readonly text: string }
 export type Match = (request: Request) => boolean
-export type Trouble = (send: () => Promise<unknown>, request: Request) => Promise<unknown>
+export type WireFault = (send: () => Promise<unknown>, request: Request) => Promise<unknown>
 
 /** Requests whose action begins like this, and whose input has all these texts. */
 export const asks =
@@ -15,18 +15,18 @@ export const asks =
     request.action.startsWith(action) && texts.every((text) => request.text.includes(text))
 
 export const refused =
-  (name = 'InternalServerError'): Trouble =>
+  (name = 'InternalServerError'): WireFault =>
   () =>
     Promise.reject(awsError(name))
 
 /** The request is applied, and its answer is lost. */
-export const unanswered: Trouble = async (send) => {
+export const unanswered: WireFault = async (send) => {
   await send().catch(() => {})
   throw networkError()
 }
 
 export const precededBy =
-  (other: () => unknown): Trouble =>
+  (other: () => unknown): WireFault =>
   async (send) => {
     await other()
     return send()
@@ -34,7 +34,7 @@ export const precededBy =
 
 /** Something else happens while the answer is on its way. */
 export const followedBy =
-  (other: () => unknown): Trouble =>
+  (other: () => unknown): WireFault =>
   async (send) => {
     const answer = send()
     await answer.catch(() => {})
@@ -44,18 +44,18 @@ export const followedBy =
 
 export type Wire = ReturnType<typeof createWire>
 
-/** The requests of one party to AWS. The test fails if it adds a trouble that no request meets. */
+/** The requests of one party to AWS. The test fails if it adds a fault that no request meets. */
 export function createWire() {
   const requests: Request[] = []
-  const rules: { readonly match: Match; readonly trouble: Trouble; left: number }[] = []
-  const add = (match: Match, trouble: Trouble, left: number): (() => void) => {
-    const rule = { match, trouble, left, isMet: false }
-    rule.trouble = (send, request) => {
+  const rules: { readonly match: Match; readonly fault: WireFault; left: number }[] = []
+  const add = (match: Match, fault: WireFault, left: number): (() => void) => {
+    const rule = { match, fault, left, isMet: false }
+    rule.fault = (send, request) => {
       rule.isMet = true
-      return trouble(send, request)
+      return fault(send, request)
     }
     rules.push(rule)
-    const unmet = new Error('no request has met this trouble')
+    const unmet = new Error('no request has met this fault')
     onTestFinished(() => expect(rule.isMet, unmet.stack).toBe(true))
     return () => {
       rule.left = 0
@@ -63,9 +63,9 @@ export function createWire() {
   }
   return {
     requests,
-    once: (match: Match, trouble: Trouble): void => void add(match, trouble, 1),
-    /** Returns a function that ends the trouble. */
-    always: (match: Match, trouble: Trouble): (() => void) => add(match, trouble, Number.POSITIVE_INFINITY),
+    once: (match: Match, fault: WireFault): void => void add(match, fault, 1),
+    /** Returns a function that ends the fault. */
+    always: (match: Match, fault: WireFault): (() => void) => add(match, fault, Number.POSITIVE_INFINITY),
     /** A client whose requests go through this wire. Once `isAlive` returns false, it neither sends nor answers. */
     tap: <Client extends { readonly config: object }>(client: Client, isAlive = (): boolean => true): Client => {
       const ifAlive = async <T>(next: () => T): Promise<T> => (isAlive() ? next() : new Promise(() => {}))
@@ -78,7 +78,7 @@ export function createWire() {
         const rule = rules.find(({ left, match }) => left > 0 && match(request))
         if (rule === undefined) return pass()
         rule.left -= 1
-        return rule.trouble(pass, request)
+        return rule.fault(pass, request)
       }
       return {
         config: client.config,
@@ -89,7 +89,7 @@ export function createWire() {
 }
 
 /**
- * Plays a story once without trouble, and then once for each request that `act` has sent, unless it is `skipped`.
+ * Plays a scenario once without faults, and then once for each request that `act` has sent, unless it is `skipped`.
  * A run that takes samples, such as `npm test`, tries only every seventh request.
  */
 export async function atEachRequest<World>(
@@ -99,12 +99,12 @@ export async function atEachRequest<World>(
   play: (world: World, match: Match, where: string) => Promise<void>,
   skipped: Match = () => false,
 ): Promise<void> {
-  const calm = await open()
-  const first = wireOf(calm).requests.length
-  await act(calm)
-  const requests = wireOf(calm).requests.filter((request, n) => n >= first && !skipped(request))
+  const faultFree = await open()
+  const first = wireOf(faultFree).requests.length
+  await act(faultFree)
+  const requests = wireOf(faultFree).requests.filter((request, n) => n >= first && !skipped(request))
   expect(requests.length).toBeGreaterThan(0)
-  for (const [n, { action }] of sweep([...requests.entries()])) {
+  for (const [n, { action }] of sampleOf([...requests.entries()])) {
     let seen = 0
     await play(await open(), (request) => !skipped(request) && seen++ === n, `request ${n}, ${action}`)
   }

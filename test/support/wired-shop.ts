@@ -15,10 +15,10 @@ import { createManualClock, skippingClock } from '../../src/testing/clocks.ts'
 import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
 import { streamRecord } from '../../src/testing/lambda-events.ts'
 import { createSqsService } from '../../src/testing/sqs/sqs-server.ts'
-import { sqsRecord } from '../model/stage/sqs-record.ts'
+import { sqsRecord } from '../model/simulator/sqs-record.ts'
 import { fastClient, fastSqs } from './fast-client.ts'
 import { REGION } from './outbox-rows.ts'
-import { createWire, type Trouble } from './wire.ts'
+import { createWire, type WireFault } from './wire.ts'
 
 export const MINUTE = 60_000
 export const HOUR = 3_600_000
@@ -57,7 +57,7 @@ export const fail = ({ event }: Run): never => {
 }
 
 /** SQS accepts a batch request, and refuses each of its entries. */
-export const entriesRefused: Trouble = async (_, { input }) => ({
+export const entriesRefused: WireFault = async (_, { input }) => ({
   Successful: [],
   Failed: (input as { Entries: { Id: string }[] }).Entries.map(({ Id }) => ({
     Id,
@@ -69,8 +69,8 @@ export const entriesRefused: Trouble = async (_, { input }) => ({
 export type WiredShop = ReturnType<typeof openWiredShop>
 
 /**
- * An outbox with the real relay and the consumer `c`, all in memory and in virtual time. The requests of relay, consumer
- * and operator go through wires, where a test adds its troubles. Handlers fail until `fix` is called.
+ * An outbox with the real relay and the consumer `c`, all in memory and in virtual time. The requests of relay,
+ * consumer and operator go through wires, where a test adds its faults. Handlers fail until `fix` is called.
  */
 export function openWiredShop({
   consumers: names = ['c'],

@@ -17,7 +17,7 @@ export type WiredWorkers = ReturnType<typeof openWiredWorkers>
 
 /**
  * Workers with the fake DynamoDB, and a clock that only moves when told. Their requests go through a wire, where a test
- * adds its troubles. `row`, `isDead` and `runs` take the data of an event for its name.
+ * adds its faults. `row`, `isDead` and `runs` take the data of an event for its name.
  */
 export function openWiredWorkers() {
   const clock = createManualClock()

@@ -8,7 +8,7 @@ import { pause } from '../../../src/ops/index.ts'
 import { runVerifier } from '../../../src/ops/verify/verifier.ts'
 import { createSqsPublisher, createSweeper } from '../../../src/relay/index.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
-import { MINUTE, openOnCall, type Service } from '../../support/on-call.ts'
+import { MINUTE, type Service, startSystem } from '../../support/system.ts'
 import { checkAll, examine, open, ROOT, say, shows } from './kit.ts'
 
 const NAMES =
@@ -30,7 +30,7 @@ function serviceOf(name: string): Service {
 
 /** A purged queue, a stopped sweeper, held groups, an outage, a pause and a forgotten route, all at once. */
 async function breakSystem() {
-  const world = await openOnCall(
+  const world = await startSystem(
     createFakeDynamo().client,
     Object.fromEntries(NAMES.map((name) => [name, serviceOf(name)])),
   )

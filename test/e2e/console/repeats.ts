@@ -5,7 +5,7 @@ import type { Page } from 'playwright-core'
 import { serveConsole } from '../../../src/console/serve.ts'
 import { on } from '../../../src/consumer/index.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
-import { MINUTE, openOnCall } from '../../support/on-call.ts'
+import { MINUTE, startSystem } from '../../support/system.ts'
 import { examine, open, ROOT, say, shows } from './kit.ts'
 
 const mails = Array.from({ length: 60 }, (_, n) => ({ source: 'mail', type: 'mail.requested', data: n }))
@@ -30,7 +30,7 @@ const BROKEN_WORDS = `(() => {
 
 /** An event with 120 effects, six equal errors, a line at a rate limit, and many handlers. */
 export async function foldRepeats(page: Page): Promise<void> {
-  const world = await openOnCall(createFakeDynamo().client, {
+  const world = await startSystem(createFakeDynamo().client, {
     newsletter: {
       handlers: [
         on('campaign.started', 'fan-out', (_, ctx) => ctx.commit([], { events: mails })),

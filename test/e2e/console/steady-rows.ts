@@ -5,12 +5,12 @@ import type { Page } from 'playwright-core'
 import { serveConsole } from '../../../src/console/serve.ts'
 import { on } from '../../../src/consumer/index.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
-import { DAY, MINUTE, openOnCall } from '../../support/on-call.ts'
+import { DAY, MINUTE, startSystem } from '../../support/system.ts'
 import { checkAll, open, press, ROOT, say, shows } from './kit.ts'
 
 /** A new row arrives above the one that the user has chosen. Then a queue is purged. */
 export async function keepRows(page: Page): Promise<void> {
-  const world = await openOnCall(createFakeDynamo().client, {
+  const world = await startSystem(createFakeDynamo().client, {
     shop: { handlers: [on('order.placed', 'pay', () => {})] },
   })
   const schedule = (key: string, days: number) =>

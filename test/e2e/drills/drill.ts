@@ -7,8 +7,8 @@ import { shellWord } from '../../../src/ops/words.ts'
 import { heartbeatUpdate } from '../../../src/table/heartbeat.ts'
 import { type RouteOutline, routesHash, routesUpdate } from '../../../src/table/stored-routes.ts'
 import { startDynamo } from '../../support/dynamo.ts'
-import { openOnCall, type Service } from '../../support/on-call.ts'
 import { linkedSections, readCommands, withYes } from '../../support/pages.ts'
+import { type Service, startSystem } from '../../support/system.ts'
 import { comparePermissions, REQUEST } from './operator-role.ts'
 
 const COMMAND = [
@@ -25,7 +25,7 @@ type Typed = { code: number; out: string; words: string; peakMb: number }
 export async function openDrill(services: Record<string, Service>, options?: { fifo: boolean }) {
   const engine = await startDynamo()
   onTestFinished(engine.stop)
-  const world = await openOnCall(engine.client, services, options)
+  const world = await startSystem(engine.client, services, options)
   onTestFinished(world.stop)
   const { outboxTable, consumers } = world.system
   const region = await engine.client.config.region()

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import type { Handler } from '../../../src/consumer/index.ts'
-import { DAY, MINUTE } from '../../support/on-call.ts'
-import { createRecorder, HOUR, LATER } from '../../support/verified.ts'
+import { createRecorder, HOUR, LATER } from '../../support/lossy-system.ts'
+import { DAY, MINUTE } from '../../support/system.ts'
 import { openDrill } from './drill.ts'
 
 /* Each drill loses events in another way. `verify` names them, and its repair runs these and no others. */

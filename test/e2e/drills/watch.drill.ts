@@ -3,10 +3,10 @@ import { expect, it } from 'vitest'
 import { type Pulse, readPulse } from '../../../src/ops/status/status.ts'
 import { runVerifier } from '../../../src/ops/verify/verifier.ts'
 import { awsError } from '../../support/faults.ts'
-import { DAY, MINUTE } from '../../support/on-call.ts'
+import { createRecorder, LATER } from '../../support/lossy-system.ts'
 import { consumerAlarm, goesOff, type Periods } from '../../support/queue-alarms.ts'
+import { DAY, MINUTE } from '../../support/system.ts'
 import { through } from '../../support/through.ts'
-import { createRecorder, LATER } from '../../support/verified.ts'
 import { openDrill } from './drill.ts'
 
 it('the MessagesStuck alarm fires while a consumer cannot access the ledger table', async () => {

@@ -7,8 +7,8 @@ import { Duration } from 'aws-cdk-lib'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { askCloudWatch } from '../../../src/cli/oldest-message.ts'
 import { pause, readStatus } from '../../../src/ops/index.ts'
+import { createRecorder, startLossySystem } from '../../support/lossy-system.ts'
 import { consumerAlarm, goesOff, type Periods } from '../../support/queue-alarms.ts'
-import { createRecorder, openVerified } from '../../support/verified.ts'
 
 const series = (held: readonly number[], deleted: readonly number[]): Periods =>
   held.map((messages, n) => ({
@@ -57,7 +57,7 @@ describe('on a standard SQS queue', () => {
   })
 
   it('`status` reports an event as stuck after 21 minutes in flight', async () => {
-    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } }, { fifo: false })
+    const world = await startLossySystem({ shop: { handlers: [createRecorder().handler('pay')] } }, { fifo: false })
     const read = async () => {
       const { concerns, unchecked } = await readStatus({ ...world.system, readOldestMessage: async () => 0 })
       return { concerns: concerns.filter(({ kind }) => kind !== 'no-sweeper'), unchecked }
@@ -83,7 +83,7 @@ describe('a queue nearing the SQS in-flight message limit', () => {
   })
 
   it('makes the `status` and `pause` commands warn at half of the limit', async () => {
-    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
+    const world = await startLossySystem({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.deliver({})
     const counting = (visible: number, inFlight: number) => {
       const send = async (command: { readonly input: { readonly QueueUrl?: string } }): Promise<unknown> => {

@@ -5,7 +5,7 @@ import { Construct } from 'constructs'
 import { expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
 import { policyUse } from '../../../cdk/role-policies.ts'
-import { sweep } from '../../model/runs.ts'
+import { sampleOf } from '../../model/runs.ts'
 import { createApp, type Resource, someFunction } from '../../support/cdk.ts'
 
 const env = { account: '111111111111', region: 'ap-southeast-2' }
@@ -76,7 +76,7 @@ function synthesize({ apart = 0, near = 0, keys, role: kind }: Plan) {
 }
 
 it.each(
-  sweep<[string, Plan]>([
+  sampleOf<[string, Plan]>([
     ['that each have their own stack and KMS key', { apart: 25, keys: 'own' }],
     ['in several stacks that share a KMS key', { apart: 13, near: 12, keys: 'shared' }],
     ['in one stack, using a custom role', { near: 25, role: 'created' }],

@@ -11,8 +11,8 @@ import { type LocalAws, processFunction, startLocalAws, waitFor } from '../../..
 import { createHintQueues } from '../../../src/testing/kit/local-hints.ts'
 import { ensureTemplates } from '../../support/cdk.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
-import { serveParameters } from '../../support/commanded.ts'
 import { deployedText, type Resources, resourceNamed } from '../../support/routed-functions.ts'
+import { serveParameters } from '../../support/system-with-cli.ts'
 import { upTo } from '../../support/up-to.ts'
 
 /* Runs a template that has routes and no consumer on local services, with its own settings and zip files. */

@@ -20,10 +20,10 @@ import {
   textOf,
 } from '../../support/cdk.ts'
 import { awsError } from '../../support/faults.ts'
-import { DAY } from '../../support/on-call.ts'
+import { LATER, startSystemWithVerifier } from '../../support/lossy-system.ts'
 import { neededFor, resourceName } from '../../support/policies.ts'
+import { DAY } from '../../support/system.ts'
 import { through } from '../../support/through.ts'
-import { LATER, openWatched } from '../../support/verified.ts'
 
 const withVerify = (verify: boolean): Template =>
   synthesise((stack) => {
@@ -122,7 +122,7 @@ describe('the scheduled Lambda function that runs `verify`', () => {
    * allow.
    */
   async function openFunction(around: Parameters<typeof through>[1] = (_, send) => send()) {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     const { outboxTable, consumers, sqs, clock } = world.system
     const ids = { [outboxTable]: 'OutboxTable', [world.ledger.tableName]: 'OutboxShopLedger' }
     const used = new Set<string>()

@@ -15,8 +15,8 @@ import { readMap } from '../../../src/ops/map/read-map.ts'
 import { checkRoutes } from '../../../src/ops/status/wiring-notes.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
+import { ANN, createRecorder, HOUR, LATER, startLossySystem } from '../../support/lossy-system.ts'
 import { silent } from '../../support/pipeline.ts'
-import { ANN, createRecorder, HOUR, LATER, openVerified } from '../../support/verified.ts'
 
 /** The event types of each handler of one version. */
 type Version = Readonly<Record<string, readonly string[]>>
@@ -26,7 +26,7 @@ async function open(first: Version) {
   const recorder = createRecorder()
   const handlersOf = (version: Version): Handler[] =>
     Object.entries(version).flatMap(([name, types]) => types.map((type) => recorder.handler(name, type)))
-  const world = await openVerified({ shop: { handlers: handlersOf(first) } })
+  const world = await startLossySystem({ shop: { handlers: handlersOf(first) } })
   const { system, clock } = world
   const sweep = async () => {
     const table = { client: system.dynamo, tableName: system.outboxTable, region: await system.dynamo.config.region() }
@@ -206,7 +206,7 @@ describe("the console's search and timeline give an event one state", () => {
     async ([holding = '', dying = '']) => {
       const { handler, refusing } = createRecorder()
       const handlers = [handler(holding, 'order.placed', { onDeadLetter: 'hold' }), handler(dying)]
-      const world = await openVerified({ shop: { handlers } })
+      const world = await startLossySystem({ shop: { handlers } })
       refusing.add(`${holding} 1`).add(`${dying} 2`)
       await world.deliver({ key: '1', group: 'g' })
       const id = await world.deliver({ key: '2', group: 'g' })

@@ -5,18 +5,18 @@ import { proves } from '../../support/cases.ts'
 import { connectCommand, runCommand } from '../../support/command-line.ts'
 import { bodyOf, rowNames } from '../../support/consumer-kit.ts'
 import { eventId } from '../../support/identity.ts'
-import { deadAs, type Operated, openOperated } from '../../support/operated.ts'
 import { orderedRow, relayedRow, unorderedRow } from '../../support/outbox-rows.ts'
+import { deadAs, startTablesAndQueues, type TablesAndQueues } from '../../support/tables-and-queues.ts'
 
 const MAIL = 'shop/send-confirmation-mail'
 const FULL = 'Error: the mailbox of customer-17 is full, says the provider of the mail service in its answer 552'
 const idOf = (n: number) => eventId(rowNames({ n }))
 
-let world: Operated
+let world: TablesAndQueues
 let where: readonly string[]
 /** All tests share these events, so the tests that change data come last. */
 beforeAll(async () => {
-  world = await openOperated()
+  world = await startTablesAndQueues()
   where = await connectCommand(world.system)
   await world.die({ n: 1 }, MAIL, FULL)
   await world.die({ n: 2 }, MAIL, FULL.replace('17', '18'))

@@ -3,9 +3,9 @@ import { on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { createPublisher, createSweeper } from '../../../src/relay/index.ts'
 import { runCommand } from '../../support/command-line.ts'
-import { openCommanded } from '../../support/commanded.ts'
 import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
-import { MINUTE } from '../../support/on-call.ts'
+import { MINUTE } from '../../support/system.ts'
+import { startSystemWithCli } from '../../support/system-with-cli.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {
@@ -14,7 +14,7 @@ beforeAll(async () => {
 afterAll(() => engine.stop())
 
 it('`dead-letters` and `show` name the destination that rejected an event, and the reason keeps its text', async () => {
-  const world = await openCommanded(engine.client, { shop: { handlers: [on('order.placed', 'pay', () => {})] } })
+  const world = await startSystemWithCli(engine.client, { shop: { handlers: [on('order.placed', 'pay', () => {})] } })
   const { dynamo: client, outboxTable: tableName } = world.system
   const rejecting = (name: string) =>
     createPublisher({ name, send: async () => ({ status: 'refused', reason: 'too large' }) })

@@ -3,7 +3,7 @@ import { permanentError } from '../../../src/base/errors.ts'
 import { on, retryLater } from '../../../src/consumer/index.ts'
 import { connectCommand, runCommand } from '../../support/command-line.ts'
 import { startDynamo } from '../../support/dynamo.ts'
-import { openOnCall } from '../../support/on-call.ts'
+import { startSystem } from '../../support/system.ts'
 
 it('`discard --all` reports the events it skips, and the flag that would include them', async () => {
   const engine = await startDynamo()
@@ -13,7 +13,7 @@ it('`discard --all` reports the events it skips, and the flag that would include
   }
   const hold = on('order.placed', 'hold', (event) => event.group === 'held' && handle(event), { onDeadLetter: 'hold' })
   const pay = on('order.placed', 'pay', (event) => event.group !== 'held' && handle(event))
-  const world = await openOnCall(engine.client, { c: { handlers: [hold, pay] } })
+  const world = await startSystem(engine.client, { c: { handlers: [hold, pay] } })
   onTestFinished(world.stop)
   const resources = await connectCommand(world.system)
   onTestFinished(() => void vi.unstubAllEnvs())

@@ -25,12 +25,12 @@ import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
 import { type Heartbeat, heartbeatUpdate } from '../../../src/table/heartbeat.ts'
 import { someFunction, synthesise, textOf } from '../../support/cdk.ts'
 import { connectCommand, EXIT, runCommand } from '../../support/command-line.ts'
-import { serveParameters } from '../../support/commanded.ts'
-import { type Operated, openOperated } from '../../support/operated.ts'
+import { serveParameters } from '../../support/system-with-cli.ts'
+import { startTablesAndQueues, type TablesAndQueues } from '../../support/tables-and-queues.ts'
 
-let world: Operated
+let world: TablesAndQueues
 beforeAll(async () => {
-  world = await openOperated()
+  world = await startTablesAndQueues()
 })
 afterAll(() => world.aws.stop())
 afterEach(() => {

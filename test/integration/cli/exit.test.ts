@@ -10,8 +10,8 @@ import { EXIT } from '../../../src/cli/io.ts'
 import type { DynamoItem } from '../../../src/testing/dynamodb/dynamo-values.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
-import { openOperated } from '../../support/operated.ts'
 import { orderedRow, relayedRow } from '../../support/outbox-rows.ts'
+import { startTablesAndQueues } from '../../support/tables-and-queues.ts'
 
 const BIN = join(import.meta.dirname, '../../../src/cli/bin.ts')
 const TABLE = ['--outbox-table', 'outbox']
@@ -166,7 +166,7 @@ describe.concurrent('after SIGTERM', () => {
     ['read', /GetItem|Query/],
     ['send', /SendMessage/],
   ] as const)('a replay whose %s gets no answer saves its checkpoint, and continues', async ([, stuck], context) => {
-    const { aws, system, putRow } = await openOperated()
+    const { aws, system, putRow } = await startTablesAndQueues()
     context.onTestFinished(aws.stop)
     for (const n of [1, 2, 3]) await putRow(relayedRow(orderedRow('g', n, { source: 'shop' })))
     const { ledgerTable, queueUrl, deadLetterQueueUrl } = system.consumers[0] ?? context.expect.fail()

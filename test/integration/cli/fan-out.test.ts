@@ -4,10 +4,10 @@ import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { on } from '../../../src/handler/define/handler.ts'
 import { runCommand } from '../../support/command-line.ts'
-import { openCommanded, serveParameters } from '../../support/commanded.ts'
 import { startDynamo } from '../../support/dynamo.ts'
 import { declared } from '../../support/fan-out.ts'
-import { MINUTE } from '../../support/on-call.ts'
+import { MINUTE } from '../../support/system.ts'
+import { serveParameters, startSystemWithCli } from '../../support/system-with-cli.ts'
 
 let engine: Awaited<ReturnType<typeof startDynamo>>
 beforeAll(async () => {
@@ -23,7 +23,7 @@ async function openBacklog() {
     on('order.placed', 'fan-out', (_, ctx) => ctx.commit([], { events })),
     on('mail', 'send', refuse, { rateLimit: { runs: 1, perSeconds: 3600 } }),
   ]
-  const world = await openCommanded(engine.client, { shop: { handlers } })
+  const world = await startSystemWithCli(engine.client, { shop: { handlers } })
   await world.write({ key: 'spring' })
   await world.run(3 * MINUTE)
   return async (line: string) => {
@@ -72,7 +72,7 @@ it('`discard --related` exits with 1 when a DynamoDB write is denied', async () 
 it('`discard --related` warns about a scheduled follow-up event that has no known handler', async () => {
   const events = [{ source: 'mail', type: 'mail', data: {}, deliverAt: new Date(Date.now() + 60 * MINUTE) }]
   const handlers = [on('order.placed', 'fan-out', (_, ctx) => ctx.commit([], { events }))]
-  const world = await openCommanded(engine.client, { shop: { handlers } })
+  const world = await startSystemWithCli(engine.client, { shop: { handlers } })
   await world.write({ key: 'spring' })
   await world.run()
   const line = 'discard shop spring --related --reason test --yes'
@@ -94,7 +94,7 @@ it.each([
     on('mail', 'send', ({ data }) => Number(data) < open && Promise.reject(new Error('no credit'))),
     on('user.added', 'welcome', () => {}),
   ]
-  const world = await openCommanded(engine.client, { shop: { handlers } })
+  const world = await startSystemWithCli(engine.client, { shop: { handlers } })
   await world.write({ key: 'spring' })
   await world.run()
   const { outboxTable, consumers } = declared(world.system, [{ name: 'shop', handlers }], 'names')

@@ -8,9 +8,9 @@ import { createPublisher, createSqsPublisher, createSweeper } from '../../../src
 import { createEventBridgePublisher } from '../../../src/relay/publishers/event-bridge-publisher.ts'
 import { createFakeEventBridge } from '../../../src/testing/index.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
-import { openCommanded } from '../../support/commanded.ts'
 import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
-import { MINUTE } from '../../support/on-call.ts'
+import { MINUTE } from '../../support/system.ts'
+import { startSystemWithCli } from '../../support/system-with-cli.ts'
 import { asks, createWire, refused } from '../../support/wire.ts'
 
 let engine: TestDynamo
@@ -21,7 +21,7 @@ afterAll(() => engine.stop())
 
 /** A consumer of `order.placed` that has already run, and destinations that belong to other programs. */
 async function openRouted() {
-  const world = await openCommanded(engine.client, { shop: { handlers: [on('order.placed', 'pay', () => {})] } })
+  const world = await startSystemWithCli(engine.client, { shop: { handlers: [on('order.placed', 'pay', () => {})] } })
   const { dynamo: client, sqs, outboxTable: tableName } = world.system
   await world.write({ key: 'first' })
   await world.run()
@@ -105,13 +105,13 @@ it.each([
   ['is denied', refused('AccessDeniedException')],
   ['fails', refused()],
   ['returns nothing', async () => undefined],
-])('erases a partly sent event, although the read for the warning %s', async (_, trouble) => {
+])('erases a partly sent event, although the read for the warning %s', async (_, fault) => {
   const { send, system } = await openRouted()
   await send('order.placed', 'own', 'legacy', 'strict')
   const wire = createWire()
   const tapped = { ...system, dynamo: wire.tap(system.dynamo) }
   const { report, trace } = await forgetAndTrace(tapped, { source: 'shop', key: 'k' }, { by: 'ann', undelivered: true })
   expect(report.row).toBe('forgotten')
-  wire.always(asks('Query'), trouble)
+  wire.always(asks('Query'), fault)
   expect(await trace()).toEqual([])
 })

@@ -3,9 +3,9 @@ import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { forget } from '../../../src/ops/index.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
-import { openCommanded } from '../../support/commanded.ts'
 import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
-import { DAY, MINUTE } from '../../support/on-call.ts'
+import { DAY, MINUTE } from '../../support/system.ts'
+import { startSystemWithCli } from '../../support/system-with-cli.ts'
 import { openWiredShop, WHY } from '../../support/wired-shop.ts'
 
 let engine: TestDynamo
@@ -23,7 +23,7 @@ it('`forget --related` warns before erasing a follow-up event that is a dead let
     on('mail', 'mail', () => {}),
     on('refund', 'refund', () => Promise.reject(permanentError('the bank is closed'))),
   ]
-  const world = await openCommanded(engine.client, { shop: { handlers } })
+  const world = await startSystemWithCli(engine.client, { shop: { handlers } })
   await world.write({ key: 'k' })
   await world.run(MINUTE)
   const forget = (...more: string[]) =>
@@ -58,7 +58,7 @@ async function openQueuedMails() {
     on('order.placed', 'fan-out', (_, ctx) => ctx.commit([], { events })),
     on('mail', 'send', ({ key }) => void sent.push(key)),
   ]
-  const world = await openCommanded(engine.client, { shop: { handlers } })
+  const world = await startSystemWithCli(engine.client, { shop: { handlers } })
   const type = async (line: string) => (await runCommand([...line.split(' '), ...world.where])).out
   await type('pause shop/send --reason test --yes')
   const id = await world.write({ key: 'spring' })
@@ -94,7 +94,7 @@ it('`forget --undelivered` keeps a queued event from being handled, but plain `f
 })
 
 it('`forget` does not promise to stop a sent event if no ledger is known', async () => {
-  const world = await openCommanded(engine.client, { shop: { handlers: [on('order.placed', 'pay', () => {})] } })
+  const world = await startSystemWithCli(engine.client, { shop: { handlers: [on('order.placed', 'pay', () => {})] } })
   for (const [n, flags] of [[], ['--yes'], ['--undelivered', '--yes']].entries()) {
     await world.write({ key: `k${n}` })
     await world.run()

@@ -8,9 +8,9 @@ import { on } from '../../../src/consumer/index.ts'
 import { discard, listDeadLetters, readStatus, verify } from '../../../src/ops/index.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
-import { openCommanded } from '../../support/commanded.ts'
 import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
 import { type Fate, openGate } from '../../support/slow-aws.ts'
+import { startSystemWithCli } from '../../support/system-with-cli.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {
@@ -73,7 +73,7 @@ async function openHeld(groups: number) {
     if (key?.startsWith('dead') && !isFixed) throw permanentError('refused')
     handled.push(key)
   }
-  const world = await openCommanded(engine.client, {
+  const world = await startSystemWithCli(engine.client, {
     shop: { handlers: [on('order.placed', 'pay', pay, { onDeadLetter: 'hold' })] },
   })
   for (let n = 0; n < groups; n++)

@@ -4,7 +4,7 @@ import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/consumer/index.ts'
 import { connectCommand, EXIT, runCommand } from '../../support/command-line.ts'
 import { startDynamo } from '../../support/dynamo.ts'
-import { openOnCall } from '../../support/on-call.ts'
+import { startSystem } from '../../support/system.ts'
 
 it('a redrive whose send is cut off after Ctrl-C says so, and a second run finishes it', async () => {
   const engine = await startDynamo()
@@ -15,7 +15,7 @@ it('a redrive whose send is cut off after Ctrl-C says so, and a second run finis
     if (!isFixed) throw permanentError('refused')
     paid.push(key)
   })
-  const world = await openOnCall(engine.client, { c: { handlers: [pay] } })
+  const world = await startSystem(engine.client, { c: { handlers: [pay] } })
   onTestFinished(world.stop)
   const argv = ['redrive', '--all', '--yes', ...(await connectCommand(world.system))]
   onTestFinished(() => void vi.unstubAllEnvs().restoreAllMocks())

@@ -15,7 +15,7 @@ import { whoGets } from '../../../src/ops/map/who-gets.ts'
 import { createSweeper } from '../../../src/relay/index.ts'
 import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import { runCommand } from '../../support/command-line.ts'
-import { openVerified } from '../../support/verified.ts'
+import { startLossySystem } from '../../support/lossy-system.ts'
 
 const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
 const rowsIn = (out: string) =>
@@ -29,7 +29,7 @@ const print = (map: ReturnType<typeof whoGets>) => render(describeMap(map), { wi
 async function openShop() {
   const paid = { source: 'payment', type: 'order.paid', data: {} }
   const charge = on('order.placed', 'charge', (_, ctx) => ctx.commit([], { events: [paid] }))
-  const world = await openVerified({
+  const world = await startLossySystem({
     payment: { handlers: [charge, on('order.lost', 'refund', () => {})] },
     shipping: { handlers: [on('order.paid', 'ship', () => {})] },
     mail: { handlers: [on('order.shipped', 'notify', () => {})] },

@@ -7,8 +7,8 @@ import { listDeadLetters } from '../../../src/ops/dead-letters/list-dead-letters
 import { pause } from '../../../src/ops/pause/pause.ts'
 import { readStatus } from '../../../src/ops/status/status.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
-import { openCommanded, serveParameters } from '../../support/commanded.ts'
 import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
+import { serveParameters, startSystemWithCli } from '../../support/system-with-cli.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {
@@ -30,7 +30,7 @@ const type = (line: string, env: Record<string, string> = {}) => runCommand(line
  */
 async function openAccount({ stages = ['Blue', 'Green'] } = {}) {
   const service = { handlers: [fail] }
-  const world = await openCommanded(engine.client, { shop: service, blue: service, green: service })
+  const world = await startSystemWithCli(engine.client, { shop: service, blue: service, green: service })
   const [shop, blue, green] = world.system.consumers.map((one) => ({ kind: 'consumer', ...one, handler: 'function' }))
   const outbox = (stage: string) => ({
     kind: 'outbox',

@@ -3,7 +3,7 @@ import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { connectCommand, runCommand } from '../../support/command-line.ts'
 import { startDynamo } from '../../support/dynamo.ts'
-import { openOnCall } from '../../support/on-call.ts'
+import { startSystem } from '../../support/system.ts'
 
 it('the CLI keeps --system and --region in suggested commands', async () => {
   const engine = await startDynamo()
@@ -11,7 +11,7 @@ it('the CLI keeps --system and --region in suggested commands', async () => {
   const pay = on('order.placed', 'pay', ({ key }, { redriven }) => {
     if (key === '1' && !redriven) throw permanentError('refused')
   })
-  const world = await openOnCall(engine.client, { c: { handlers: [pay] } })
+  const world = await startSystem(engine.client, { c: { handlers: [pay] } })
   onTestFinished(world.stop)
   const resources = await connectCommand({
     ...world.system,

@@ -12,10 +12,10 @@ import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
 import { createTables } from '../../../src/table/dynamo-create-tables.ts'
 import { createClaimer } from '../../../src/worker/index.ts'
 import { runCommand } from '../../support/command-line.ts'
-import { openCommanded } from '../../support/commanded.ts'
 import { startDynamo } from '../../support/dynamo.ts'
 import { awsError } from '../../support/faults.ts'
 import { silent } from '../../support/pipeline.ts'
+import { startSystemWithCli } from '../../support/system-with-cli.ts'
 
 const dynamo = await startDynamo()
 afterAll(dynamo.stop)
@@ -24,7 +24,7 @@ const NO_ROUTE = 'No route takes order.lost of shop.'
 
 async function open() {
   const service = { handlers: [on('order.placed', 'pay', () => {})], ignore: ['order.seen'] }
-  const world = await openCommanded(dynamo.client, { shop: service })
+  const world = await startSystemWithCli(dynamo.client, { shop: service })
   const { system, routes, clock, where } = world
   const options = { client: system.dynamo, tableName: system.outboxTable, region: 'eu-west-1', clock, logger: silent }
   return {

@@ -5,17 +5,17 @@ import { redrive } from '../../../src/ops/index.ts'
 import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
 import { runCommand } from '../../support/command-line.ts'
-import { openCommanded } from '../../support/commanded.ts'
 import { startDynamo } from '../../support/dynamo.ts'
 import { createFakeQueue } from '../../support/fake-queue.ts'
-import { MINUTE, type Service } from '../../support/on-call.ts'
 import { silent } from '../../support/pipeline.ts'
+import { MINUTE, type Service } from '../../support/system.ts'
+import { startSystemWithCli } from '../../support/system-with-cli.ts'
 
 const dynamo = await startDynamo()
 afterAll(dynamo.stop)
 
 async function open(services: Record<string, Service>) {
-  const world = await openCommanded(dynamo.client, services)
+  const world = await startSystemWithCli(dynamo.client, services)
   const type = async (line: string): Promise<string> => {
     const { code, out, err } = await runCommand([...line.split(' '), ...world.where])
     return `${out} ${err} exit ${code}`.replace(/[│\s]+/g, ' ')

@@ -4,12 +4,12 @@ import { permanentError } from '../../../src/base/errors.ts'
 import { SYSTEMS_PATH } from '../../../src/deployment/deployed-names.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { pause, readStatus, replay } from '../../../src/ops/index.ts'
-import { sweep } from '../../model/runs.ts'
+import { sampleOf } from '../../model/runs.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
-import { openCommanded, serveParameters } from '../../support/commanded.ts'
 import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
-import { MINUTE, type OnCall, openOnCall } from '../../support/on-call.ts'
 import { HARMFUL } from '../../support/pages.ts'
+import { MINUTE, startSystem, type TestSystem } from '../../support/system.ts'
+import { serveParameters, startSystemWithCli } from '../../support/system-with-cli.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {
@@ -30,7 +30,7 @@ const SERVICES = { shop: { handlers: [pay] } }
  * Creates four problems: a dead letter overtaken by a later event, a lost event, an interrupted replay, and a paused
  * consumer.
  */
-async function getIntoTrouble(world: OnCall): Promise<void> {
+async function getIntoTrouble(world: TestSystem): Promise<void> {
   for (const key of ['dead', 'fine']) await world.write({ key, group: GROUP })
   await world.run()
   await world.write({ key: 'lost', group: GROUP })
@@ -47,7 +47,7 @@ async function getIntoTrouble(world: OnCall): Promise<void> {
   await pause(world.system, { name: 'shop', by: 'ann' })
 }
 
-function parametersOf(stack: string, { system: { outboxTable, consumers } }: OnCall) {
+function parametersOf(stack: string, { system: { outboxTable, consumers } }: TestSystem) {
   const queues = consumers.map(({ queueUrl }) => queueUrl)
   return {
     [`${stack}/Outbox`]: { kind: 'outbox', outboxTable, relay: 'relay', sweeper: 'sweeper', queues },
@@ -57,9 +57,9 @@ function parametersOf(stack: string, { system: { outboxTable, consumers } }: OnC
 
 /** Sets up two outboxes in one account, with identical consumer names and identical problems. */
 async function openAccount(isListed: boolean) {
-  const other = await openOnCall(engine.client, SERVICES)
+  const other = await startSystem(engine.client, SERVICES)
   onTestFinished(other.stop)
-  const mine = await openCommanded(engine.client, SERVICES)
+  const mine = await startSystemWithCli(engine.client, SERVICES)
   await Promise.all([mine, other].map(getIntoTrouble))
   await serveParameters({ ...parametersOf('Other', other), ...(isListed && parametersOf('Mine', mine)) })
   const stateOfOther = async () => [
@@ -90,7 +90,7 @@ const NAMINGS: readonly [string, boolean, (mine: Mine) => Naming][] = [
   ['the --system value from a consumer alarm', true, () => ({ flags: ['--system', `${SYSTEMS_PATH}Mine/Consumer`] })],
 ]
 
-it.each(sweep(NAMINGS, 2))(
+it.each(sampleOf(NAMINGS, 2))(
   "the CLI's suggested commands affect only the outbox that was selected with %s",
   async (_, isListed, name) => {
     const { mine, stateOfOther } = await openAccount(isListed)
@@ -134,7 +134,7 @@ it.each(sweep(NAMINGS, 2))(
 it('`replay` warns how many already handled events will run again', async () => {
   const runs: unknown[] = []
   const handlers = [on('order.placed', 'pay', ({ key }) => void runs.push(key)), on('order.paid', 'ship', () => {})]
-  const shop = await openCommanded(engine.client, { shop: { handlers } })
+  const shop = await startSystemWithCli(engine.client, { shop: { handlers } })
   for (const [key, type] of Object.entries({ 1: 'order.placed', 2: 'order.paid', 3: 'order.paid' }))
     await shop.write({ key, type })
   await shop.run()

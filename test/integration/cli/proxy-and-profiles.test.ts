@@ -13,7 +13,7 @@ import { createCredentials } from '../../../src/cli/credentials.ts'
 import { systemFlagsOf } from '../../../src/cli/find-system.ts'
 import { createProxyAgent, proxyFor } from '../../../src/cli/proxy.ts'
 import { listen } from '../../../src/testing/dynamodb/dynamo-engine.ts'
-import { sweep } from '../../model/runs.ts'
+import { sampleOf } from '../../model/runs.ts'
 import { runCommand } from '../../support/command-line.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'access-'))
@@ -98,7 +98,7 @@ async function startProxy(server: Server = createServer()) {
 
 describe('HTTPS_PROXY', () => {
   it.each(
-    sweep<[string, string]>([
+    sampleOf<[string, string]>([
       ['has no scheme', ''],
       ['starts with https://', 'https://'],
       ['starts with http://', 'http://'],

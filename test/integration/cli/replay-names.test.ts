@@ -3,8 +3,8 @@ import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
-import { openCommanded } from '../../support/commanded.ts'
 import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
+import { startSystemWithCli } from '../../support/system-with-cli.ts'
 import { upTo } from '../../support/up-to.ts'
 
 let engine: TestDynamo
@@ -27,7 +27,7 @@ async function openShop(keys: readonly string[], source = 'shop') {
       name === 'mail' ? { emits: ['mail.sent'] } : {},
     ),
   )
-  const world = await openCommanded(engine.client, { shop: { handlers } })
+  const world = await startSystemWithCli(engine.client, { shop: { handlers } })
   const ids: string[] = []
   for (const key of keys) ids.push(await world.write({ source, key }))
   await world.run()

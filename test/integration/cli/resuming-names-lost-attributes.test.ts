@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
-import { openCommanded } from '../../support/commanded.ts'
 import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
+import { startSystemWithCli } from '../../support/system-with-cli.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {
@@ -19,7 +19,7 @@ async function blockedGroup(attributes: number) {
     if (data === 'bad') throw new Error('refused')
     handled.push(data)
   }
-  const world = await openCommanded(engine.client, {
+  const world = await startSystemWithCli(engine.client, {
     shop: { handlers: [on('order.placed', 'pay', pay, { maxAttempts: 1, onDeadLetter: 'hold' })] },
   })
   const dead = await world.write({ group: 'ann', data: 'bad' })

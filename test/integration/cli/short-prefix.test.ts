@@ -5,8 +5,8 @@ import type { NewEvent } from '../../../src/event/event.ts'
 import { replay } from '../../../src/ops/index.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
-import { openCommanded } from '../../support/commanded.ts'
 import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
+import { startSystemWithCli } from '../../support/system-with-cli.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {
@@ -19,7 +19,7 @@ async function openShop() {
     if (data === 'cause') await ctx.commit([], { events: [{ source: 'shop', type: 'order.placed', data: 'bad' }] })
     if (data === 'bad') throw permanentError('refused')
   })
-  const world = await openCommanded(engine.client, { shop: { handlers: [pay] } })
+  const world = await startSystemWithCli(engine.client, { shop: { handlers: [pay] } })
   const tableName = world.system.outboxTable
   return {
     ...world,

@@ -1,16 +1,16 @@
 import { execFileSync } from 'node:child_process'
 import { afterAll, expect, it } from 'vitest'
 import { runCommand } from '../../support/command-line.ts'
-import { openCommanded } from '../../support/commanded.ts'
 import { startDynamo } from '../../support/dynamo.ts'
-import { createRecorder } from '../../support/verified.ts'
+import { createRecorder } from '../../support/lossy-system.ts'
+import { startSystemWithCli } from '../../support/system-with-cli.ts'
 
 const engine = await startDynamo()
 afterAll(engine.stop)
 
 async function openShop() {
   const recorder = createRecorder()
-  const shop = await openCommanded(engine.client, { shop: { handlers: [recorder.handler('pay')] } })
+  const shop = await startSystemWithCli(engine.client, { shop: { handlers: [recorder.handler('pay')] } })
   return { ...shop, ...recorder, show: (...args: string[]) => runCommand(['show', ...args, ...shop.where]) }
 }
 

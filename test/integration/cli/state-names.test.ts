@@ -6,8 +6,8 @@ import { on, retryLater } from '../../../src/consumer/index.ts'
 import { listRows } from '../../../src/ops/index.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
-import { openCommanded } from '../../support/commanded.ts'
 import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
+import { startSystemWithCli } from '../../support/system-with-cli.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {
@@ -23,7 +23,7 @@ async function openStates() {
     if (key?.startsWith('refuses')) throw permanentError('no')
   }
   const handlers = [on('order.placed', 'pay', handle, { onDeadLetter: 'hold' })]
-  const world = await openCommanded(engine.client, { shop: { handlers } })
+  const world = await startSystemWithCli(engine.client, { shop: { handlers } })
   const type = async (line: string) => {
     const { code, out, err } = await runCommand([...line.split(' '), ...world.where])
     return { code, out: out.replace(/[\s─-╿]+/g, ' '), err: err.replace(/\s+/g, ' ') }

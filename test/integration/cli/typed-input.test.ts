@@ -5,8 +5,8 @@ import { findEvents } from '../../../src/console/views/event-lists.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { discard, forget, listDeadLetters, listRetries, redrive, replay, showEvent } from '../../../src/ops/index.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
-import { openCommanded } from '../../support/commanded.ts'
 import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
+import { startSystemWithCli } from '../../support/system-with-cli.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {
@@ -28,7 +28,7 @@ async function openShop(fail?: () => Error) {
       ran.push(`${name} ${type}`)
     }),
   )
-  const world = await openCommanded(engine.client, { shop: { handlers } })
+  const world = await startSystemWithCli(engine.client, { shop: { handlers } })
   const ids: string[] = []
   for (const type of TYPES) ids.push(await world.write({ type, key: type, group: type }))
   await world.run()

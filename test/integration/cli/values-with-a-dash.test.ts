@@ -1,12 +1,12 @@
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { connectCommand, EXIT, runCommand } from '../../support/command-line.ts'
-import { type Operated, openOperated } from '../../support/operated.ts'
 import { relayedRow, unorderedRow } from '../../support/outbox-rows.ts'
+import { startTablesAndQueues, type TablesAndQueues } from '../../support/tables-and-queues.ts'
 
-let world: Operated
+let world: TablesAndQueues
 let where: readonly string[]
 beforeAll(async () => {
-  world = await openOperated()
+  world = await startTablesAndQueues()
   where = await connectCommand(world.system)
 })
 afterAll(() => {

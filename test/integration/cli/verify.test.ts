@@ -3,9 +3,9 @@ import { consentToScan } from '../../../src/cli/render.ts'
 import { describeVerified } from '../../../src/cli/render-verified.ts'
 import { render } from '../../../src/cli/report.ts'
 import { runCommand } from '../../support/command-line.ts'
-import { openCommanded } from '../../support/commanded.ts'
 import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
-import { createRecorder } from '../../support/verified.ts'
+import { createRecorder } from '../../support/lossy-system.ts'
+import { startSystemWithCli } from '../../support/system-with-cli.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {
@@ -16,7 +16,7 @@ afterAll(() => engine.stop())
 /** Sets up a group whose first event was lost in a queue purge, and whose second event was handled. */
 async function open() {
   const { handler, runs } = createRecorder()
-  const world = await openCommanded(engine.client, { shop: { handlers: [handler('pay')] } })
+  const world = await startSystemWithCli(engine.client, { shop: { handlers: [handler('pay')] } })
   const id = await world.write({ key: '1', group: 'customer 7' })
   await world.relayPending()
   world.queue.purge()
@@ -67,7 +67,7 @@ it('`verify` resends a lost event only with --repair --yes', async () => {
 it('`verify` keeps --after-seconds and --except in suggested commands', async () => {
   const { handler } = createRecorder()
   const services = { shop: { handlers: [handler('pay')] }, audit: { handlers: [handler('log')] } }
-  const world = await openCommanded(engine.client, services)
+  const world = await startSystemWithCli(engine.client, services)
   await world.write({ key: '1' })
   await world.relayPending()
   const same = 'verify --after-seconds 0 --except audit'
@@ -99,7 +99,7 @@ it.each([0, 1])("`verify` ends with the repair's command, and names --accept onl
 
 it("`verify --repair` resends events that were purged from a paused consumer's queue", async () => {
   const { handler, runs } = createRecorder()
-  const world = await openCommanded(engine.client, { shop: { handlers: [handler('pay')] } })
+  const world = await startSystemWithCli(engine.client, { shop: { handlers: [handler('pay')] } })
   const type = (line: string) => runCommand([...line.split(' '), ...world.where])
   await world.write({ key: 'first' })
   await world.run()

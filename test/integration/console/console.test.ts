@@ -4,15 +4,15 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type RunningConsole, serveConsole } from '../../../src/console/serve.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
-import { type Operated, openOperated } from '../../support/operated.ts'
+import { startTablesAndQueues, type TablesAndQueues } from '../../support/tables-and-queues.ts'
 
 const EVENT = { source: 'shop', type: 'order.placed', key: 'order/1', group: 'customer-1', data: { item: 'tea' } }
 
-let operated: Operated
+let resources: TablesAndQueues
 let consoles: { readonly dev: RunningConsole; readonly deployed: RunningConsole }
 beforeAll(async () => {
-  operated = await openOperated()
-  const { system, aws } = operated
+  resources = await startTablesAndQueues()
+  const { system, aws } = resources
   const outbox = createOutbox({ client: aws.dynamo, tableName: aws.outboxTable })
   const options = {
     system,
@@ -32,11 +32,11 @@ beforeAll(async () => {
     // This server falls back to another port, because the first server uses the default port.
     deployed: await serveConsole({ ...options, about: { ...about, mode: 'console' } }),
   }
-  await operated.die({ n: 2 }, 'shop/ship', 'The truck is full')
+  await resources.die({ n: 2 }, 'shop/ship', 'The truck is full')
 })
 afterAll(async () => {
   await Promise.all([consoles.dev.stop(), consoles.deployed.stop()])
-  await operated.aws.stop()
+  await resources.aws.stop()
 })
 
 type Sent = {

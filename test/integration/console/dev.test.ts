@@ -7,7 +7,7 @@ import { startDev } from '../../../src/console/dev/start-dev.ts'
 import { watchSources } from '../../../src/console/dev/watch-sources.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
-import { sweep } from '../../model/runs.ts'
+import { sampleOf } from '../../model/runs.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'dev-'))
 afterAll(() => rmSync(folder, { recursive: true }))
@@ -64,7 +64,7 @@ const MISTAKES = [
   ['a handler throws after ctx.commit', consumer(FAIL_AFTER_COMMIT), 'done, but it threw after ctx.commit'],
 ] as const
 
-it.each(sweep(MISTAKES, 3))('`dev` prints a clear message when %s', async (_, code, message) => {
+it.each(sampleOf(MISTAKES, 3))('`dev` prints a clear message when %s', async (_, code, message) => {
   writeFileSync(entry, code)
   const printed: string[] = []
   const print = (text: string): void => void printed.push(text)

@@ -1,14 +1,14 @@
 import { expect, it } from 'vitest'
 import { readEventDetails } from '../../../src/console/views/event-details.ts'
 import { findGroups, readGroup } from '../../../src/console/views/groups.ts'
+import { createRecorder, startLossySystem } from '../../support/lossy-system.ts'
 import { deny } from '../../support/through.ts'
-import { createRecorder, openVerified } from '../../support/verified.ts'
 
 const GROUP = { source: 'Web Shop', group: 'São Paulo/9' }
 
 async function openShop() {
   const { handler } = createRecorder()
-  const shop = await openVerified({ shop: { handlers: [handler('pay')] } })
+  const shop = await startLossySystem({ shop: { handlers: [handler('pay')] } })
   await shop.deliver({ ...GROUP, sequence: 1, data: 'zoe' })
   return shop
 }

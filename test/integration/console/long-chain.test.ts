@@ -6,7 +6,7 @@ import { findEvents, readLastEvent } from '../../../src/console/views/event-list
 import { on } from '../../../src/handler/define/handler.ts'
 import { readMap } from '../../../src/ops/map/read-map.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
-import { MINUTE, openOnCall } from '../../support/on-call.ts'
+import { MINUTE, startSystem } from '../../support/system.ts'
 import { deny } from '../../support/through.ts'
 
 const event = (type: string, data: unknown = {}) => ({ source: 'mail', type, data })
@@ -32,7 +32,7 @@ const send = on(
   { maxAttempts: 1 },
 )
 const others = [on('campaign.ended', 'report', () => {}), on('mail.bounced', 'block', fail, { maxAttempts: 1 })]
-const shop = await openOnCall(createFakeDynamo().client, { mail: { handlers: [fanOut, send, ...others] } })
+const shop = await startSystem(createFakeDynamo().client, { mail: { handlers: [fanOut, send, ...others] } })
 afterAll(shop.stop)
 const { system } = shop
 const id = await shop.write({ source: 'campaigns', type: 'campaign.started', data: { subject: 'Tea' } })

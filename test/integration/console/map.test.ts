@@ -8,7 +8,7 @@ import { createManifests } from '../../../src/ledger/manifests/dynamo-manifests.
 import { readMap } from '../../../src/ops/map/read-map.ts'
 import { createSweeper } from '../../../src/relay/index.ts'
 import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
-import { openVerified } from '../../support/verified.ts'
+import { startLossySystem } from '../../support/lossy-system.ts'
 
 const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
 const paid = { source: 'payment', type: 'order.paid', data: {} }
@@ -19,7 +19,7 @@ const charge = on('order.placed', 'charge', (_, ctx) => ctx.commit([], { events:
  * `payment/refund` has never run.
  */
 async function openShop() {
-  const world = await openVerified({
+  const world = await startLossySystem({
     payment: { handlers: [charge, on(['order.returned', 'order.lost'], 'refund', () => {})] },
     shipping: { handlers: [on('order.paid', 'ship', () => {})] },
     mail: { handlers: [on('order.shipped', 'notify', () => {})] },

@@ -3,7 +3,7 @@ import { type ConsoleOptions, createConsoleApp } from '../../../src/console/app.
 import { serveConsole } from '../../../src/console/serve.ts'
 import type { Answers } from '../../../src/console/views/api.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
-import { LATER, openWatched } from '../../support/verified.ts'
+import { LATER, startSystemWithVerifier } from '../../support/lossy-system.ts'
 
 const host = '127.0.0.1:4870'
 const SHOWN = {
@@ -30,7 +30,7 @@ function pageOf(options: Pick<ConsoleOptions, 'system' | 'dev'>) {
 }
 
 /** A system whose scans wait until `release` is called. */
-function withSlowScan(world: Awaited<ReturnType<typeof openWatched>>) {
+function withSlowScan(world: Awaited<ReturnType<typeof startSystemWithVerifier>>) {
   const { promise, resolve: release } = Promise.withResolvers<void>()
   const requests: string[] = []
   const dynamo = world.dynamoWith((name) => requests.push(name) && name === 'Scan' && promise)
@@ -38,7 +38,7 @@ function withSlowScan(world: Awaited<ReturnType<typeof openWatched>>) {
 }
 
 it('the console of a deployed system can find lost events, but cannot resend or acknowledge them', async () => {
-  const world = await openWatched()
+  const world = await startSystemWithVerifier()
   const id = await world.lose({ key: 'lost' })
   const { system, requests, release } = withSlowScan(world)
   const { ask, ended, check } = pageOf({ system })
@@ -65,7 +65,7 @@ it('the console of a deployed system can find lost events, but cannot resend or 
 })
 
 it('the console does not report success for a `verify` run that was stopped or has failed', async () => {
-  const world = await openWatched()
+  const world = await startSystemWithVerifier()
   const { system, requests, release } = withSlowScan(world)
   const { ask, ended } = pageOf({ system })
   await ask('verify', { afterSeconds: 0 })
@@ -81,7 +81,7 @@ it('the console does not report success for a `verify` run that was stopped or h
 })
 
 it('stopping the console server aborts a `verify` run in progress', async () => {
-  const world = await openWatched()
+  const world = await startSystemWithVerifier()
   const { system, requests, release } = withSlowScan(world)
   const running = await serveConsole({ ...SHOWN, system }, 0)
   const { origin, hash } = new URL(running.url())
@@ -97,7 +97,7 @@ it('stopping the console server aborts a `verify` run in progress', async () => 
 })
 
 it("the dev console's repair action resends a lost event, except in a dry run", async () => {
-  const world = await openWatched()
+  const world = await startSystemWithVerifier()
   await world.lose({ key: 'lost', group: 'ann' })
   await world.deliver({ key: 'later', group: 'ann' })
   const { ask, check } = pageOf({ system: world.system, ...DEV })
@@ -112,7 +112,7 @@ it("the dev console's repair action resends a lost event, except in a dry run", 
 })
 
 it("the console's overview shows lost events until a later `verify` run finds none", async () => {
-  const world = await openWatched()
+  const world = await startSystemWithVerifier()
   for (const key of ['1', '2', '3']) await world.lose({ key })
   const { ask, check } = pageOf({ system: world.system, ...DEV })
   await check(0)
@@ -127,7 +127,7 @@ it("the console's overview shows lost events until a later `verify` run finds no
 })
 
 it('the dev console requires a reason to acknowledge a lost event', async () => {
-  const world = await openWatched()
+  const world = await startSystemWithVerifier()
   await world.lose({ key: 'lost' })
   const { ask, check } = pageOf({ system: world.system, ...DEV })
   await ask('accept', { afterSeconds: 0, reason: 'by hand', dryRun: true })
@@ -141,7 +141,7 @@ it('the dev console requires a reason to acknowledge a lost event', async () => 
 })
 
 it("a lost event that the scheduled `verify` function has found comes first in the console's problem list", async () => {
-  const world = await openWatched()
+  const world = await startSystemWithVerifier()
   const id = await world.lose({ key: 'lost' })
   world.skip(LATER)
   await world.invoke()

@@ -3,11 +3,11 @@ import { readEventDetails } from '../../../src/console/views/event-details.ts'
 import { findEvents, listTimers } from '../../../src/console/views/event-lists.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
-import { DAY, openOnCall } from '../../support/on-call.ts'
+import { DAY, startSystem } from '../../support/system.ts'
 
 const fail = () => Promise.reject(new Error('The truck is full'))
 const paid = { source: 'payment', type: 'order.paid', data: {} }
-const shop = await openOnCall(createFakeDynamo().client, {
+const shop = await startSystem(createFakeDynamo().client, {
   shipping: { handlers: [on(['order.paid', 'parcel.lost'], 'ship', fail, { maxAttempts: 1 })] },
   mail: { handlers: [on('order.placed', 'notify', () => {})] },
   payment: { handlers: [on('order.placed', 'charge', (_, ctx) => ctx.commit([], { events: [paid] }))] },

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { createLedger, retryLater } from '../../../src/consumer/index.ts'
 import { discard, listRetries, pause, redrive, replay, resume } from '../../../src/ops/index.ts'
-import { asks, atEachRequest, followedBy, refused, type Trouble, unanswered } from '../../support/wire.ts'
+import { asks, atEachRequest, followedBy, refused, unanswered, type WireFault } from '../../support/wire.ts'
 import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop, type Run, type WiredShop } from '../../support/wired-shop.ts'
 
 const ALL = { ...ANN, select: { all: true } } as const
@@ -12,19 +12,19 @@ const effects = ({ outboxRows }: WiredShop) =>
 const expiresInDays = (shop: WiredShop, id: string) =>
   Math.round((Number(shop.rows.get(id, 'c/pay')?.['expires']?.N) * 1000 - shop.clock.now()) / DAY)
 
-describe.each<[string, (shop: WiredShop) => Trouble]>([
+describe.each<[string, (shop: WiredShop) => WireFault]>([
   ['fails', () => refused()],
   ['is throttled', () => refused('ThrottlingException')],
   ['loses its response', () => unanswered],
   ['is followed by a crash', (shop) => followedBy(shop.crash)],
-])('even if any one AWS request %s,', (_, trouble) => {
+])('even if any one AWS request %s,', (_, fault) => {
   const story = (open: () => Promise<WiredShop>, check: (shop: WiredShop, where: string) => Promise<void>) =>
     atEachRequest(
       open,
       (shop) => shop.consumer,
       (shop) => shop.run(HOUR),
       async (shop, match, where) => {
-        shop.consumer.once(match, trouble(shop))
+        shop.consumer.once(match, fault(shop))
         await shop.run(2 * HOUR)
         expect(shop.queue.depth(), where).toMatchObject({ visible: 0, invisible: 0 })
         await check(shop, where)

@@ -119,9 +119,9 @@ describe("releasing an unused ledger claim on a group's next event", () => {
   it.for([
     ['fails', refused()],
     ['gets no response', unanswered],
-  ] as const)('is retried if the first request %s', async ([, trouble]) => {
+  ] as const)('is retried if the first request %s', async ([, fault]) => {
     const shop = await openFailingOnce()
-    shop.consumer.once(WITHDRAWAL, trouble)
+    shop.consumer.once(WITHDRAWAL, fault)
     await expectBothHandled(shop, 6000)
   })
 

@@ -122,9 +122,9 @@ it.for([
   ['fails', refused()],
 ] as const)(
   'the consumer finishes the batch if the request that claims the next event in advance %s',
-  async ([, trouble]) => {
+  async ([, fault]) => {
     const shop = await openOrderedGroup(2)
-    shop.consumer.once(claimOf(shop, 2), trouble)
+    shop.consumer.once(claimOf(shop, 2), fault)
     await shop.deliver()
     expect(shop.effects).toEqual(['pay 1', 'pay 2'])
   },

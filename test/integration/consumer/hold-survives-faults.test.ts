@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { encodeRerun, RERUN_ATTRIBUTE } from '../../../src/event/codec.ts'
 import { discard, forget, redrive, replay } from '../../../src/ops/index.ts'
-import { asks, atEachRequest, followedBy, precededBy, refused, type Trouble, unanswered } from '../../support/wire.ts'
+import { asks, atEachRequest, followedBy, precededBy, refused, unanswered, type WireFault } from '../../support/wire.ts'
 import {
   ANN,
   DAY,
@@ -45,14 +45,14 @@ async function held(keys = [1, 2, 3], options: Parameters<typeof openWiredShop>[
   return Object.assign(shop, { ids, head: { ...WHY, select: { ids: [ids[0]] } } })
 }
 
-const TROUBLES: [string, (shop: WiredShop) => Trouble][] = [
+const WIRE_FAULTS: [string, (shop: WiredShop) => WireFault][] = [
   ['fails', () => refused()],
   ['is denied', () => refused('AccessDeniedException')],
   ['loses its response', () => unanswered],
   ['is followed by a crash', (shop) => followedBy(shop.crash)],
 ]
 
-describe.each(TROUBLES)('even if any one AWS request %s,', (_, trouble) => {
+describe.each(WIRE_FAULTS)('even if any one AWS request %s,', (_, fault) => {
   it('a dead letter blocks the later events of its group', () =>
     atEachRequest(
       async () => {
@@ -64,7 +64,7 @@ describe.each(TROUBLES)('even if any one AWS request %s,', (_, trouble) => {
       (shop) => shop.consumer,
       (shop) => shop.run(HOUR),
       async (shop, match, where) => {
-        shop.consumer.once(match, trouble(shop))
+        shop.consumer.once(match, fault(shop))
         await shop.run(2 * HOUR)
         expect([shop.done, await shop.listed()], where).toEqual([[], ['1 dead', '2 parked']])
         expect(shop.deadLetters.depth().visible, where).toBeGreaterThan(0)
@@ -82,7 +82,7 @@ describe.each(TROUBLES)('even if any one AWS request %s,', (_, trouble) => {
       (shop) => shop.consumer,
       (shop) => shop.run(HOUR),
       async (shop, match, where) => {
-        shop.consumer.once(match, trouble(shop))
+        shop.consumer.once(match, fault(shop))
         await shop.run(2 * HOUR)
         expect([...new Set(shop.done)], where).toEqual(['pay 1', 'pay 2', 'pay 3'])
         expect(shop.done, where).toEqual(shop.done.toSorted())
@@ -185,9 +185,9 @@ describe('discarding a dead letter that blocks its group', () => {
   it.each([
     ['the batch entry', entriesRefused],
     ['the request', refused()],
-  ])('throws if SQS rejects %s that would resume the group', async (_, trouble) => {
+  ])('throws if SQS rejects %s that would resume the group', async (_, fault) => {
     const shop = await held()
-    shop.operator.once(asks('SendMessage'), trouble)
+    shop.operator.once(asks('SendMessage'), fault)
     await expect(discard(shop.system, shop.head)).rejects.toThrow()
     expect(await shop.listed()).toEqual(['2 parked', '3 parked'])
   })

@@ -15,7 +15,7 @@ import { type ExpectedRow, guardedStatement, guardedUpdate } from '../../../src/
 import { describeOnBoth } from '../../support/both-dynamos.ts'
 import { testClock } from '../../support/clock.ts'
 import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
-import { MINUTE, openOnCall } from '../../support/on-call.ts'
+import { MINUTE, startSystem } from '../../support/system.ts'
 import { through } from '../../support/through.ts'
 
 describeOnBoth('the write condition on an outbox row', 'outboxTable', (open) => {
@@ -83,7 +83,7 @@ describe('on a DynamoDB emulator', () => {
   afterAll(() => engine.stop())
 
   async function open(handle: HandleFunction) {
-    const world = await openOnCall(engine.client, { c: { handlers: [on('order.placed', 'pay', handle)] } })
+    const world = await startSystem(engine.client, { c: { handlers: [on('order.placed', 'pay', handle)] } })
     onTestFinished(world.stop)
     const read = async (id: string) => (await readLedgerEntry(world.ledger, { id, name: 'c/pay' })) ?? expect.fail(id)
     return { ...world, read }

@@ -4,9 +4,9 @@ import { readManifests } from '../../../src/ledger/manifests/dynamo-manifests.ts
 import { replay } from '../../../src/ops/index.ts'
 import { checkSystem, type OutboxSystem } from '../../../src/ops/system.ts'
 import { readWiring } from '../../../src/ops/wiring/wiring.ts'
-import { rowOf } from '../../model/stage/edges.ts'
-import type { Fault } from '../../model/stage/faults.ts'
-import { MINUTE, openSite, type Runner } from '../../model/stage/site.ts'
+import { rowOf } from '../../model/simulator/edges.ts'
+import type { Fault } from '../../model/simulator/faults.ts'
+import { MINUTE, openSite, type Runner } from '../../model/simulator/site.ts'
 import { createFailureKit } from '../../support/failure-kit.ts'
 import { awsError } from '../../support/faults.ts'
 

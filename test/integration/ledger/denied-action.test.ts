@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { processOnce } from '../../../src/consumer/index.ts'
 import { awsError } from '../../support/faults.ts'
-import { asks, type Trouble } from '../../support/wire.ts'
+import { asks, type WireFault } from '../../support/wire.ts'
 import { openWiredShop } from '../../support/wired-shop.ts'
 import { openWiredWorkers } from '../../support/wired-workers.ts'
 
@@ -10,22 +10,22 @@ const EVENT = { consumer: 'c', handler: 'pay', eventId: 'e-1' }
 
 const denial = (action: string): string => `User: secret-role is not authorized to perform: ${action} on resource: x`
 const requestDenied =
-  (action: string): Trouble =>
+  (action: string): WireFault =>
   () =>
     Promise.reject(awsError('AccessDeniedException', { message: denial(action) }))
 const statementDenied =
-  (Message?: string): Trouble =>
+  (Message?: string): WireFault =>
   async () => ({ Responses: [{ Error: { Code: 'AccessDenied', Message } }] })
 const naming = (action: string): unknown => expect.objectContaining({ message: 'ledger unavailable', action })
 
-describe.each<[string, Trouble, action: string]>([
+describe.each<[string, WireFault, action: string]>([
   ['a request', requestDenied('dynamodb:PartiQLInsert'), 'dynamodb:PartiQLInsert'],
   ['a statement', statementDenied(), 'dynamodb:PartiQLInsert'],
   ["the table's key", statementDenied(denial('kms:Decrypt')), 'kms:Decrypt'],
-])('if IAM denies %s of the ledger, the log names the action', (_, trouble, action) => {
+])('if IAM denies %s of the ledger, the log names the action', (_, fault, action) => {
   it('in `processOnce`', async () => {
     const world = openWiredWorkers()
-    world.wire.always(CLAIM, trouble)
+    world.wire.always(CLAIM, fault)
     const { ledger, logger, clock } = world.wired()
     await processOnce(ledger, { ...EVENT, logger, clock }, () => {})
     expect(world.logs).toEqual([naming(action)])
@@ -33,14 +33,14 @@ describe.each<[string, Trouble, action: string]>([
 
   it('in a consumer', async () => {
     const shop = openWiredShop()
-    shop.consumer.always(CLAIM, trouble)
+    shop.consumer.always(CLAIM, fault)
     await shop.order([1])
     expect(shop.logs).toContainEqual(naming(action))
   })
 
   it('in a worker', async () => {
     const world = openWiredWorkers()
-    world.wire.always(CLAIM, trouble)
+    world.wire.always(CLAIM, fault)
     await world.write({})
     const worker = world.start([world.handler('pay')])
     await world.until(() => world.logs.length > 0)

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { discard, forget, redrive } from '../../../src/ops/index.ts'
-import { asks, type Request, readsIndex, type Trouble } from '../../support/wire.ts'
+import { asks, type Request, readsIndex, type WireFault } from '../../support/wire.ts'
 import { ANN, HOUR, openWiredShop, WHY } from '../../support/wired-shop.ts'
 
 const isRead = (request: Request): boolean => /Get|Query/.test(request.action) && !readsIndex(request)
@@ -24,7 +24,7 @@ it('the consumer and operator commands use strongly consistent reads for event s
 })
 
 /** Simulates a throttled BatchGetItem, which succeeds but returns every key in `UnprocessedKeys`. */
-const throttled: Trouble = async (_, { input }) => ({ Responses: {}, UnprocessedKeys: Object(input).RequestItems })
+const throttled: WireFault = async (_, { input }) => ({ Responses: {}, UnprocessedKeys: Object(input).RequestItems })
 
 it('a group stays blocked by its dead letter when a ledger read is throttled', async () => {
   const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })

@@ -133,7 +133,7 @@ describe('a dead letter from a polling worker', () => {
   it.each([
     ['fails', refused('Error')],
     ['loses its response', unanswered],
-  ])('is fully discarded by rerunning `discard` after an AWS request %s', async (_, trouble) => {
+  ])('is fully discarded by rerunning `discard` after an AWS request %s', async (_, fault) => {
     await atEachRequest(
       () => openWithDeadRow('pay', 'mail'),
       ({ operator }) => operator,
@@ -143,7 +143,7 @@ describe('a dead letter from a polling worker', () => {
       },
       async (shop, match, where) => {
         expect(statesIn(shop)).toEqual(['dead', 'dead'])
-        shop.operator.once(match, trouble)
+        shop.operator.once(match, fault)
         await discard(shop.system, ALL).catch(() => {})
         await discard(shop.direct, ALL)
         expect(statesIn(shop), where).toEqual(['discarded', 'discarded'])

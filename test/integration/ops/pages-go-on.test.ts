@@ -105,13 +105,13 @@ describe('redriving a half-finished fan-out to a renamed handler', () => {
   test.each([
     ['fails', refused()],
     ['loses its response', unanswered],
-  ])('writes each page only once, even if one AWS request %s and the redrive is repeated', async (_, trouble) => {
+  ])('writes each page only once, even if one AWS request %s and the redrive is repeated', async (_, fault) => {
     await atEachRequest(
       openRenamed,
       ({ shop }) => shop.operator,
       ({ shop }) => redrive(shop.system, AS),
       async ({ shop, written }, match, where) => {
-        shop.operator.once(match, trouble)
+        shop.operator.once(match, fault)
         await redrive(shop.system, AS).catch(() => {})
         await shop.run(HOUR)
         await redrive(shop.system, AS)

@@ -10,12 +10,12 @@ import { bodyOf, rowNames } from '../../support/consumer-kit.ts'
 import { sendLetter } from '../../support/dead-letters.ts'
 import { addFaults } from '../../support/faults.ts'
 import { eventId } from '../../support/identity.ts'
-import { deadAs, type Operated, openOperated } from '../../support/operated.ts'
 import { orderedRow, relayedRow, row, unorderedRow } from '../../support/outbox-rows.ts'
+import { deadAs, startTablesAndQueues, type TablesAndQueues } from '../../support/tables-and-queues.ts'
 
-let world: Operated
+let world: TablesAndQueues
 beforeEach(async () => {
-  world = await openOperated()
+  world = await startTablesAndQueues()
 })
 afterEach(() => world.aws.stop())
 

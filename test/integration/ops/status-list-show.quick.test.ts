@@ -6,12 +6,12 @@ import { showEvent } from '../../../src/ops/show/show-event.ts'
 import { readStatus } from '../../../src/ops/status/status.ts'
 import { bodyOf } from '../../support/consumer-kit.ts'
 import { eventId } from '../../support/identity.ts'
-import { deadAs, type Operated, openOperated } from '../../support/operated.ts'
 import { orderedRow, relayedRow, unorderedRow } from '../../support/outbox-rows.ts'
+import { deadAs, startTablesAndQueues, type TablesAndQueues } from '../../support/tables-and-queues.ts'
 
-let world: Operated
+let world: TablesAndQueues
 beforeEach(async () => {
-  world = await openOperated()
+  world = await startTablesAndQueues()
 })
 afterEach(() => world.aws.stop())
 

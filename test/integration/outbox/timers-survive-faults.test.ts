@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
-import { asks, atEachRequest, refused, type Trouble, unanswered } from '../../support/wire.ts'
+import { asks, atEachRequest, refused, unanswered, type WireFault } from '../../support/wire.ts'
 import { HOUR, openWiredShop } from '../../support/wired-shop.ts'
 
 const TIMER = { source: 'shop', timer: 'reminder' }
@@ -24,11 +24,11 @@ async function withTimer() {
   return Object.assign(shop, { at, waiting, writer })
 }
 
-describe.each<[string, Trouble]>([
+describe.each<[string, WireFault]>([
   ['fails', refused()],
   ['is denied', refused('AccessDeniedException')],
   ['loses its response', unanswered],
-])('when any single DynamoDB request %s', (_, trouble) => {
+])('when any single DynamoDB request %s', (_, fault) => {
   it.each([
     ['reschedules', (shop: Awaited<ReturnType<typeof withTimer>>) => shop.writer.transact(shop.at(2)), [2]],
     ['cancels', (shop: Awaited<ReturnType<typeof withTimer>>) => shop.writer.transact({ cancels: [TIMER] }), []],
@@ -38,7 +38,7 @@ describe.each<[string, Trouble]>([
       (shop) => shop.operator,
       call,
       async (shop, match, where) => {
-        shop.operator.once(match, trouble)
+        shop.operator.once(match, fault)
         const expected = await call(shop).then(
           () => waiting,
           () => [1],

@@ -27,8 +27,8 @@ import {
   followedBy,
   precededBy,
   refused,
-  type Trouble,
   unanswered,
+  type WireFault,
 } from '../../support/wire.ts'
 import { ANN, HOUR, MINUTE, openWiredShop, type WiredShop } from '../../support/wired-shop.ts'
 import { openPage, repeat, writePage } from './open-page.ts'
@@ -185,9 +185,9 @@ describe('the sharded counter recipe', () => {
    * Injects a TransactionConflict whenever another in-flight transaction is updating the same counter item. `count` is
    * the number of conflicts.
    */
-  function conflicts(): Trouble & { count: number } {
+  function conflicts(): WireFault & { count: number } {
     const held = new Set<string>()
-    const trouble: Trouble = async (send, { input }) => {
+    const wireFault: WireFault = async (send, { input }) => {
       const { TransactItems = [] } = input as TransactWriteItemsInput
       const counter = TransactItems.find(({ Update }) => Update?.TableName === 'counters')
       const key = JSON.stringify(counter?.Update?.Key)
@@ -200,7 +200,7 @@ describe('the sharded counter recipe', () => {
       await nextTurn()
       return send().finally(() => held.delete(key))
     }
-    const counted = Object.assign(trouble, { count: 0 })
+    const counted = Object.assign(wireFault, { count: 0 })
     return counted
   }
 
@@ -224,7 +224,7 @@ describe('the sharded counter recipe', () => {
     })
     const commits = asks('TransactWriteItems', 'counters')
     const conflict = conflicts()
-    for (const trouble of [unanswered, refused(), unanswered]) shop.consumer.once(commits, trouble)
+    for (const wireFault of [unanswered, refused(), unanswered]) shop.consumer.once(commits, wireFault)
     shop.consumer.always(commits, conflict)
     const ids = []
     for (const n of upTo(40)) ids.push(await shop.write({ type: 'page.viewed', group: `visitor-${n}` }))
@@ -302,8 +302,8 @@ describe('the recipe that combines many events into one API call', () => {
         throw signal.reason
       },
     ],
-  ])('recovers after a combined call that %s', async (_, trouble) => {
-    const answers = [trouble]
+  ])('recovers after a combined call that %s', async (_, wireFault) => {
+    const answers = [wireFault]
     const { shop, change, sizes } = await openIndex((...call) => (answers.shift() ?? accept)(...call))
     await change(upTo(3))
     await shop.run(HOUR)
@@ -545,22 +545,25 @@ it('the saga sample compensates immediately after a definite rejection', async (
   expect([shop.calls.length, failures(shop), await shop.listed()]).toEqual([1, 1, []])
 })
 
-it.each<[string, (shop: WiredShop) => Trouble]>([
+it.each<[string, (shop: WiredShop) => WireFault]>([
   ['fails', () => refused()],
   ['loses its response', () => unanswered],
   ['is followed by a crash', (shop) => followedBy(shop.crash)],
-])('the saga sample emits `reservation.failed` exactly once, even if any single AWS request %s', async (_, trouble) => {
-  await atEachRequest(
-    () => openWarehouse(500),
-    (shop) => shop.consumer,
-    (shop) => shop.run(HOUR),
-    async (shop, match, where) => {
-      shop.consumer.once(match, trouble(shop))
-      await shop.run(3 * HOUR)
-      expect([failures(shop), await shop.listed()], where).toEqual([1, []])
-    },
-  )
-})
+])(
+  'the saga sample emits `reservation.failed` exactly once, even if any single AWS request %s',
+  async (_, wireFault) => {
+    await atEachRequest(
+      () => openWarehouse(500),
+      (shop) => shop.consumer,
+      (shop) => shop.run(HOUR),
+      async (shop, match, where) => {
+        shop.consumer.once(match, wireFault(shop))
+        await shop.run(3 * HOUR)
+        expect([failures(shop), await shop.listed()], where).toEqual([1, []])
+      },
+    )
+  },
+)
 
 it('the sample alarm watches the HandlerFailed metric', async () => {
   const { alarmOnFailures } = await load('failure-alarm.ts')

@@ -79,7 +79,7 @@ export const COMMITTING: ReadonlySet<string> = new Set<HandlerName>([
 ])
 
 /** How a handler misbehaves, and how likely that is. */
-export const TROUBLES = {
+export const HANDLER_FAULTS = {
   /** Throws in its first `times` attempts. */
   fails: 0.02,
   /** Throws until its cause is fixed at the end of the run. */
@@ -103,9 +103,9 @@ export const TROUBLES = {
   /** Throws after its commit. */
   'throws-after': 0.01,
 }
-export type Trouble = {
+export type HandlerFault = {
   readonly handler: HandlerName
-  readonly kind: keyof typeof TROUBLES
+  readonly kind: keyof typeof HANDLER_FAULTS
   readonly times: number
 }
 
@@ -116,7 +116,7 @@ export type EventData = {
   readonly variant?: number
   /** The event whose handler wrote this one. */
   readonly of?: string
-  readonly trouble?: Trouble | undefined
+  readonly handlerFault?: HandlerFault | undefined
   /** Its handler writes a keyed event. */
   readonly follow?: boolean | undefined
   /** Its handler writes an event of this ordered group. */

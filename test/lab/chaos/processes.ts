@@ -8,7 +8,7 @@ import type { Runner } from '../../../src/testing/lambda/function.ts'
 import type { FaultLayer } from './faults/fault-layer.ts'
 import type { Role } from './plan.ts'
 import type { Call, Invoke, MethodName, Methods, Reply } from './worker/main.ts'
-import type { Assignment } from './worker/station.ts'
+import type { Assignment } from './worker/process-context.ts'
 
 /** A process that can take any role. */
 type Worker = {
@@ -106,7 +106,7 @@ const AFTERLIFE_MS = 20_000
 
 export type Crew = ReturnType<typeof createCrew>
 
-/** All processes of a round. */
+/** All processes of an iteration. */
 export function createCrew({ spares, layer, clock, nextSkew, common }: CrewOptions) {
   const members = new Set<Member>()
   /** Until when each frozen process is frozen. */

@@ -7,7 +7,7 @@ import { decodeBody } from '../../../src/index.ts'
 import { type SqsEvent, startLocalAws } from '../../../src/testing/index.ts'
 import { connectHints, createHintQueues } from '../../../src/testing/kit/local-hints.ts'
 import { relayFilter } from '../../../src/testing/kit/start-parts.ts'
-import type { JournalLine } from './audit/books.ts'
+import type { JournalLine } from './audit/observations.ts'
 import { randomFor } from './faults/decide-fault.ts'
 import { startFaultLayer } from './faults/fault-layer.ts'
 import type { Counts } from './faults/kills.ts'
@@ -41,9 +41,10 @@ export type RigOptions = {
   readonly folder: string
 }
 
+/** A rig is everything that one iteration runs on: the local engines, the fault layer and the processes. */
 export type Rig = Awaited<ReturnType<typeof openRig>>
 
-/** Engines, fault layer, functions and writers of one round. No fault strikes yet. */
+/** Engines, fault layer, functions and writers of one iteration. No fault strikes yet. */
 export async function openRig({ spares, counts, seed, speed, folder }: RigOptions) {
   const aws = await startLocalAws({ tables: { [EFFECTS_TABLE]: ['pk'] }, speed, onFunctionError: () => {} })
   const { clock } = aws

@@ -4,14 +4,14 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import Table from 'cli-table3'
-import type { Breach } from './audit/audit.ts'
+import type { Violation } from './audit/audit.ts'
 import { type Counts, MOMENTS, newCounts } from './faults/kills.ts'
+import { type IterationResult, runIteration } from './iteration.ts'
 import { openSpares } from './processes.ts'
-import { type RoundResult, runRound } from './round.ts'
 
 /**
  * `npm run chaos [-- --seconds N] [--seed S] [--speed X] [--json]` runs everything with faults and crashes. `--seconds`
- * counts only the time with faults. `--minutes N` instead starts new rounds until so much real time has passed.
+ * counts only the time with faults. `--minutes N` instead starts new iterations until so much real time has passed.
  *
  * Writers, relay, sweeper, consumers, workers and operators run in their own processes, on local engines. Their
  * requests fail, they are killed and frozen, and their clocks are wrong. Then everything is delivered, and the
@@ -22,8 +22,8 @@ import { type RoundResult, runRound } from './round.ts'
  * no process was killed.
  */
 
-/** Each round has its own engines, because the local DynamoDB gets slower the more records its streams have. */
-const ROUND_SECONDS = 30
+/** Each iteration has its own engines, because the local DynamoDB gets slower the more records its streams have. */
+const ITERATION_SECONDS = 30
 /** The distance between the seeds of two runs. */
 const SEEDS_APART = 1000
 /**
@@ -58,32 +58,33 @@ async function main(): Promise<void> {
   const counts = newCounts()
   const spares = await openSpares(folder)
   const bearable = Math.round(Math.min(FASTEST, Math.max(SLOWEST, (FASTEST * START_MS) / spares.startMs)))
-  const rounds: RoundResult[] = []
-  const count = Math.ceil(seconds / ROUND_SECONDS)
-  const goesOn = (): boolean => (minutes > 0 ? process.uptime() < minutes * 60 : rounds.length < count)
-  for (let n = 0; goesOn() && rounds.every(({ breaches }) => breaches.length === 0); n++) {
+  const iterations: IterationResult[] = []
+  const count = Math.ceil(seconds / ITERATION_SECONDS)
+  const goesOn = (): boolean => (minutes > 0 ? process.uptime() < minutes * 60 : iterations.length < count)
+  for (let n = 0; goesOn() && iterations.every(({ violations }) => violations.length === 0); n++) {
     const options = { spares, counts, folder, seed: seed * SEEDS_APART + n, speed: speed || bearable }
-    rounds.push(await runRound(options, minutes > 0 ? ROUND_SECONDS : seconds / count))
-    const events = rounds.reduce((sum, round) => sum + round.events, 0)
+    iterations.push(await runIteration(options, minutes > 0 ? ITERATION_SECONDS : seconds / count))
+    const events = iterations.reduce((sum, iteration) => sum + iteration.events, 0)
     process.stderr.write(
-      `round ${n + 1}${minutes > 0 ? '' : ` of ${count}`}: ${events} events, ${counts.kills} processes killed\n`,
+      `iteration ${n + 1}${minutes > 0 ? '' : ` of ${count}`}: ${events} events, ${counts.kills} processes killed\n`,
     )
   }
   spares.stop()
 
-  const breaches = rounds.flatMap((round) => round.breaches)
-  const broken = (kind: Breach['kind']): number => breaches.filter((breach) => breach.kind === kind).length
+  const violations = iterations.flatMap((iteration) => iteration.violations)
+  const broken = (kind: Violation['kind']): number => violations.filter((violation) => violation.kind === kind).length
   const noted = (kind: string): number =>
-    rounds.flatMap(({ journal }) => journal.filter((line) => line.kind === kind)).length
+    iterations.flatMap(({ journal }) => journal.filter((line) => line.kind === kind)).length
   const figures = {
     seed,
-    rounds: rounds.length,
-    events: rounds.reduce((sum, { events }) => sum + events, 0),
+    iterations: iterations.length,
+    events: iterations.reduce((sum, { events }) => sum + events, 0),
     requests: counts.requests,
     faults: [...counts.faults.values()].reduce((sum, times) => sum + times, 0),
     kills: counts.kills,
-    parked: new Set(rounds.flatMap(({ journal }) => journal.flatMap((line) => (line.kind === 'parked' ? line.id : []))))
-      .size,
+    parked: new Set(
+      iterations.flatMap(({ journal }) => journal.flatMap((line) => (line.kind === 'parked' ? line.id : []))),
+    ).size,
     blocked: noted('blocked'),
     wornOut: noted('worn out'),
     discarded: noted('discarded'),
@@ -91,7 +92,7 @@ async function main(): Promise<void> {
     forgotten: noted('forgotten'),
     paused: noted('paused'),
     retried: noted('retried'),
-    verified: rounds.reduce((sum, { verified }) => sum + verified, 0),
+    verified: iterations.reduce((sum, { verified }) => sum + verified, 0),
     lost: broken('lost'),
     doubled: broken('doubled'),
     reordered: broken('reordered'),
@@ -101,13 +102,13 @@ async function main(): Promise<void> {
     unverified: broken('unverified'),
   }
   process.stdout.write(values.json ? `${JSON.stringify(figures)}\n` : renderTables(figures, counts))
-  if (breaches.length > 0) process.stderr.write(renderBreaches(breaches, seed))
+  if (violations.length > 0) process.stderr.write(renderViolations(violations, seed))
   // A run in which nothing happened proves nothing.
   const missing = (['events', 'kills', 'parked', 'blocked', 'wornOut', 'retried'] as const).filter(
     (name) => figures[name] === 0,
   )
   if (missing.length > 0) process.stderr.write(`FAILED: these figures must not be 0: ${missing.join(', ')}.\n`)
-  process.exitCode = breaches.length === 0 && missing.length === 0 ? 0 : 1
+  process.exitCode = violations.length === 0 && missing.length === 0 ? 0 : 1
 }
 
 /** How often there was each fault, at which requests processes died, and the figures. */
@@ -129,14 +130,14 @@ function renderTables(figures: Readonly<Record<string, number>>, { faults, killP
   ].join('')
 }
 
-function renderBreaches(breaches: RoundResult['breaches'], seed: number): string {
-  const describe = ({ kind, id, tx, what }: Breach): string => [kind, id, tx, what].filter(Boolean).join('  ')
-  const traced = breaches.filter(({ trace }) => trace.length > 0)
+function renderViolations(violations: IterationResult['violations'], seed: number): string {
+  const describe = ({ kind, id, tx, what }: Violation): string => [kind, id, tx, what].filter(Boolean).join('  ')
+  const traced = violations.filter(({ trace }) => trace.length > 0)
   return [
-    `FAILED: ${breaches.length} events or transactions are not as they should be.`,
+    `FAILED: ${violations.length} events or transactions are not as they should be.`,
     `Keep this output. --seed ${seed} draws the same random numbers again, but processes race, so no run repeats.`,
-    ...breaches.map(describe),
-    ...traced.flatMap((breach) => ['', describe(breach), ...breach.trace]),
+    ...violations.map(describe),
+    ...traced.flatMap((violation) => ['', describe(violation), ...violation.trace]),
     '',
   ].join('\n')
 }

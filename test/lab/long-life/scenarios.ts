@@ -20,7 +20,7 @@ const RUNAWAY_REQUESTS = 2000
 
 /** The rounds take turns with these. If all requests always failed, a part would never get past its first one. */
 const TARGETS: readonly Target[] = [
-  ({ luck }) => luck < 0.2,
+  ({ draw }) => draw < 0.2,
   ({ action, isMark }) => isMark || action === 'TransactWriteItems',
   ({ action }) => !/Get|Query/.test(action),
   () => true,

@@ -2,7 +2,7 @@ import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import type { SQSClient } from '@aws-sdk/client-sqs'
 import type { Clock } from '../../../src/base/clock.ts'
 import { createFakeDynamo, type FakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
-import { createScheduler, type Scheduler } from '../../model/stage/scheduler.ts'
+import { createScheduler, type Scheduler } from '../../model/simulator/scheduler.ts'
 import { commandName } from '../../support/fast-client.ts'
 import { awsError } from '../../support/faults.ts'
 
@@ -12,8 +12,8 @@ const LATENCY_MS = 10
 export const FAULTS = ['throttled', 'denied', 'unanswered'] as const
 export type Fault = (typeof FAULTS)[number]
 
-/** `isMark` is true for a batch of updates to outbox rows. `luck` is a random number below 1. */
-type Request = { readonly action: string; readonly isMark: boolean; readonly luck: number }
+/** `isMark` is true for a batch of updates to outbox rows. `draw` is a random number below 1. */
+type Request = { readonly action: string; readonly isMark: boolean; readonly draw: number }
 
 /** Selects the requests that a fault hits. */
 export type Target = (request: Request) => boolean
@@ -53,7 +53,7 @@ export function createWorld(seed: number): World {
     send: async (command: { readonly input: Input }, options?: { readonly abortSignal?: AbortSignal }) => {
       const action = commandName(command)
       const isMark = command.input.Statements?.[0]?.Statement.includes(`"${tables.outboxTable}"`) === true
-      const fault = faultOf({ action, isMark, luck: clock.random() })
+      const fault = faultOf({ action, isMark, draw: clock.random() })
       counts.requests += 1
       if (fault !== undefined) counts.faults += 1
       await clock.sleep(fault === 'unanswered' ? Number.POSITIVE_INFINITY : LATENCY_MS, options?.abortSignal)

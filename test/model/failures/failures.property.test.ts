@@ -1,7 +1,7 @@
 import { it } from 'vitest'
 import { redrive, resume } from '../../../src/ops/index.ts'
-import { holds } from '../stage/holds.ts'
-import { DAY, MINUTE, RUNNERS } from '../stage/site.ts'
+import { holds } from '../simulator/holds.ts'
+import { DAY, MINUTE, RUNNERS } from '../simulator/site.ts'
 import { hasOnlyCopies, repeatForgets, startActs } from './operator.ts'
 import { type Plan, plansFor } from './plan.ts'
 import { checkEnd, checkListing, watch } from './rules.ts'
@@ -33,7 +33,7 @@ async function play(plan: Plan): Promise<World> {
   const unfinishedActs = startActs(world)
   const steps = [
     () => world.pass(5 * MINUTE),
-    world.calm,
+    world.stopFaults,
     () => {
       world.told.pausedAt = undefined
       return world.pass(3 * MINUTE)
@@ -47,7 +47,7 @@ async function play(plan: Plan): Promise<World> {
     () => settle(world),
     () => checkEnd(world),
   ]
-  for (const step of steps) if (world.breaches.length === 0) await step()
+  for (const step of steps) if (world.violations.length === 0) await step()
   return world
 }
 
@@ -55,10 +55,10 @@ async function play(plan: Plan): Promise<World> {
  * Waits until the queue and the workers' backlog are empty. Records a violation if that takes more than 20 simulated
  * minutes.
  */
-async function settle({ until, pass, queue, outbox, breach }: World): Promise<void> {
+async function settle({ until, pass, queue, outbox, violation }: World): Promise<void> {
   const isQuiet = (): boolean =>
     queue.depth().visible + queue.depth().invisible === 0 &&
     !outbox.items().some(({ shard }) => shard?.S?.startsWith('w#'))
-  if (!(await until(isQuiet, 20 * MINUTE))) breach('stuck: events still wait after 20 minutes without trouble')
+  if (!(await until(isQuiet, 20 * MINUTE))) violation('stuck: events still wait after 20 minutes without faults')
   await pass(5000)
 }

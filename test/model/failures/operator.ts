@@ -1,6 +1,6 @@
 import { discard, type EventRef, forget, type OutboxSystem, pause, redrive, resume } from '../../../src/ops/index.ts'
 import { bodyFor } from '../../support/identity.ts'
-import { placesOf } from '../stage/places.ts'
+import { placesOf } from '../simulator/places.ts'
 import type { Act } from './plan.ts'
 import type { World, Written } from './world.ts'
 
@@ -49,7 +49,8 @@ const COMMANDS: Readonly<Record<Act, Command>> = {
     const report = await forget(system, names as EventRef, { by, undelivered: true })
     world.told.forgetting.delete(event)
     if (report.unchecked !== undefined) return report
-    for (const place of placesOf(world, secret)) world.breach(`untrue: ${secret} is forgotten, and still in ${place}`)
+    for (const place of placesOf(world, secret))
+      world.violation(`untrue: ${secret} is forgotten, and still in ${place}`)
     world.told.forgotten.set(secret, world.scheduler.now())
     if (report.remains === undefined) world.told.gone.add(name)
     return report
@@ -72,24 +73,24 @@ export async function repeatForgets(world: World): Promise<void> {
 
 /** Runs the acts of the plan, each in its own process. Returns a function that counts those that have not succeeded. */
 export function startActs(world: World): () => number {
-  const { plan, scheduler, written, story } = world
+  const { plan, scheduler, written, transcript } = world
   let unfinished = 0
   for (const { at, ms, act, event: n } of plan.acts)
     scheduler.in(at * 1000 + ms + 1, async () => {
       const event = written[n % written.length]
       if (event === undefined) return
       const process = world.spawn('operator')
-      const isTroubled = (): boolean => world.wire.met(process).length > 0
-      story.tell(process.name, `${act} (${event.name})`)
+      const hadFault = (): boolean => world.wire.met(process).length > 0
+      transcript.tell(process.name, `${act} (${event.name})`)
       unfinished += 1
       try {
         const result = await COMMANDS[act](world, world.systemOf(process), event)
-        story.tell(process.name, `${act}: ${JSON.stringify(result)}`)
-        if (!isTroubled()) unfinished -= 1
+        transcript.tell(process.name, `${act}: ${JSON.stringify(result)}`)
+        if (!hadFault()) unfinished -= 1
       } catch (error) {
-        story.tell(process.name, `${act}: ${error}`)
+        transcript.tell(process.name, `${act}: ${error}`)
         // A command may also give up if another transaction holds its items.
-        if (!isTroubled() && !/Transaction|kept changing/.test(String(error))) world.breach(`${act} threw ${error}`)
+        if (!hadFault() && !/Transaction|kept changing/.test(String(error))) world.violation(`${act} threw ${error}`)
       }
     })
   return () => unfinished

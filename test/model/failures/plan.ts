@@ -1,13 +1,13 @@
 import fc from 'fast-check'
-import type { Runner } from '../stage/site.ts'
-import { faultsOf, outagesOf } from '../stage/troubles.ts'
+import { faultsOf, outagesOf } from '../simulator/fault-arbitraries.ts'
+import type { Runner } from '../simulator/site.ts'
 
 /** Behind a queue, `strict` holds its group after a dead letter. `loose` continues. */
 export const HANDLERS = ['strict', 'loose'] as const
 export const MAX_ATTEMPTS = 2
 export const LATER_SECONDS = 20
 
-/** What a handler does in one run. After its script, and once the stage is calm, it commits. */
+/** What a handler does in one run. After its script, and once faults have stopped, it commits. */
 const RUNS = [
   'permanent',
   'permanent',

@@ -1,8 +1,8 @@
 import { permanentError } from '../../../src/base/errors.ts'
 import { type HandlerContext, on, retryLater } from '../../../src/consumer/index.ts'
 import type { Event } from '../../../src/event/event.ts'
-import type { Process } from '../stage/process.ts'
-import { count, nameOf, openSite, type Site } from '../stage/site.ts'
+import type { Process } from '../simulator/process.ts'
+import { count, nameOf, openSite, type Site } from '../simulator/site.ts'
 import { HANDLERS, LATER_SECONDS, MAX_ATTEMPTS, type Plan } from './plan.ts'
 
 /** A process reads pauses every 10 s, and a read takes a moment. */
@@ -33,23 +33,23 @@ export function openWorld(plan: Plan) {
 
   const checkStart = (process: Process, job: string, attempt: number): void => {
     const now = site.scheduler.now()
-    const isUntroubled = (one: Process): boolean => site.wire.met(one).length === 0 && one.isAlive()
+    const isFaultFree = (one: Process): boolean => site.wire.met(one).length === 0 && one.isAlive()
     if (attempt - 1 > (failures.get(job) ?? 0) + stops && plan.outages.length + plan.faults.length === 0)
-      site.breach(`deadUnrun: ${job} is in attempt ${attempt}`)
-    if (job.startsWith('strict') && now > (told.pausedAt ?? now) + PAUSE_READ_MS && isUntroubled(process))
-      site.breach(`early: ${job} runs although it is paused`)
+      site.violation(`deadUnrun: ${job} is in attempt ${attempt}`)
+    if (job.startsWith('strict') && now > (told.pausedAt ?? now) + PAUSE_READ_MS && isFaultFree(process))
+      site.violation(`early: ${job} runs although it is paused`)
     const wait = notBefore.get(job)
-    if (wait !== undefined && now < wait.at && [wait.process, process].every(isUntroubled))
-      site.breach(`early: ${job} has not waited`)
+    if (wait !== undefined && now < wait.at && [wait.process, process].every(isFaultFree))
+      site.violation(`early: ${job} has not waited`)
   }
   const handle = async (process: Process, handler: string, event: Event, context: HandlerContext): Promise<void> => {
     const job = `${handler} ${nameOf(event)}`
-    const run = site.isCalm() ? undefined : scripts.get(job)?.shift()
+    const run = site.faultsAreOff() ? undefined : scripts.get(job)?.shift()
     const reason = String(event.data)
-    site.story.tell(process.name, `runs ${job}: ${run ?? 'ok'}`)
+    site.transcript.tell(process.name, `runs ${job}: ${run ?? 'ok'}`)
     checkStart(process, job, context.attempt)
     if (told.gone.has(nameOf(event)) && site.wire.met(process).length === 0)
-      site.breach(`untrue: nothing remained of ${nameOf(event)}, and ${handler} gets it`)
+      site.violation(`untrue: nothing remained of ${nameOf(event)}, and ${handler} gets it`)
     if (run === 'permanent' || run === 'throw') {
       failures.set(job, (failures.get(job) ?? 0) + 1)
       throw run === 'throw' ? new Error('broken', { cause: new Error(reason) }) : permanentError(reason)
@@ -77,7 +77,7 @@ export function openWorld(plan: Plan) {
     onAccept: ({ queue, entry, by }) => {
       for (const [secret, at] of told.forgotten)
         if (by !== undefined && by.born > at && JSON.stringify(entry).includes(secret))
-          site.breach(`reappeared: ${by.name} sent ${secret} to ${queue}`)
+          site.violation(`reappeared: ${by.name} sent ${secret} to ${queue}`)
     },
   })
   site.onStop(() => (stops += 1))

@@ -1,5 +1,5 @@
 import * as ops from '../../../src/ops/index.ts'
-import { placesOf } from '../stage/places.ts'
+import { placesOf } from '../simulator/places.ts'
 import { runCut } from './interrupt.ts'
 import type { Command, Cut, Target } from './plan.ts'
 import { mayDiscard } from './rules.ts'
@@ -18,7 +18,7 @@ export async function runCommand(world: World, command: Command, cut?: Cut): Pro
   const { isStalled } = world.deployed
   const once = async (cutAt?: Cut) => {
     await world.stall()
-    world.story.tell('operator', JSON.stringify(command))
+    world.transcript.tell('operator', JSON.stringify(command))
     const ended = await runCut(world, await prepare(world, command, cutAt !== undefined), cutAt)
     world.record.mayDiscard.clear()
     world.deployed.isStalled = isStalled
@@ -89,7 +89,7 @@ type Collected = ReturnType<typeof collect>
 
 function compare(world: World, planned: Collected, done: Collected): void {
   if (planned.names() !== done.names())
-    world.breach(`untrue: the dry run has [${planned.names()}], the run [${done.names()}]`)
+    world.violation(`untrue: the dry run has [${planned.names()}], the run [${done.names()}]`)
 }
 
 async function prepareRedrive(
@@ -114,7 +114,7 @@ async function prepareDiscard(world: World, command: Only<'discard'>, mayBeCut: 
   await world.operate((system) => ops.discard(system, { ...options, dryRun: true, onOutcome: planned.onOutcome }))
   for (const job of planned.jobs) {
     if (!mayDiscard(world, options, job))
-      world.breach(`unasked: discard plans to take ${job.name}, which is ${world.stateOf(job)}`)
+      world.violation(`unasked: discard plans to take ${job.name}, which is ${world.stateOf(job)}`)
     world.record.mayDiscard.add(job.name)
   }
   return async (system) => {
@@ -122,7 +122,7 @@ async function prepareDiscard(world: World, command: Only<'discard'>, mayBeCut: 
     if (!mayBeCut) compare(world, planned, done)
     for (const job of done.jobs)
       if (!['discarded', 'parked'].includes(world.stateOf(job)))
-        world.breach(`untrue: ${job.name} is ${world.stateOf(job)} after its discard`)
+        world.violation(`untrue: ${job.name} is ${world.stateOf(job)} after its discard`)
   }
 }
 
@@ -135,7 +135,7 @@ async function prepareForget(world: World, event: Written): Promise<Run> {
     const { unchecked, remains } = await ops.forget(system, names, options)
     if (unchecked !== undefined || remains !== undefined) return
     for (const place of placesOf(world, event.secret))
-      world.breach(`untrue: ${event.name} is forgotten, and still in ${place}`)
+      world.violation(`untrue: ${event.name} is forgotten, and still in ${place}`)
   }
 }
 

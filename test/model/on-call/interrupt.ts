@@ -1,6 +1,6 @@
 import type { OutboxSystem } from '../../../src/ops/index.ts'
-import { noAnswer } from '../stage/faults.ts'
-import { MINUTE, type Site } from '../stage/site.ts'
+import { noAnswer } from '../simulator/faults.ts'
+import { MINUTE, type Site } from '../simulator/site.ts'
 import type { Cut } from './plan.ts'
 
 type Client = { readonly send: (command: object, options?: object) => Promise<{ readonly Count?: number }> }
@@ -38,11 +38,11 @@ export async function runCut(
       await command({ ...system, dynamo: cutting(system.dynamo), sqs: cutting(system.sqs) } as OutboxSystem)
       ended.isWhole = true
     } catch (error) {
-      if (!ended.wasCut) site.breach(`the command threw ${error}`)
+      if (!ended.wasCut) site.violation(`the command threw ${error}`)
     }
     process.kill('at its end')
   })
-  if (!(await site.until(() => !process.isAlive(), 30 * MINUTE))) site.breach('stuck: the command did not end')
+  if (!(await site.until(() => !process.isAlive(), 30 * MINUTE))) site.violation('stuck: the command did not end')
   // Requests that were on their way still arrive.
   await site.pass(100)
   return ended

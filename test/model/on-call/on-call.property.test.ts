@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { SWEEP_STEP, sweep } from '../runs.ts'
-import { holds } from '../stage/holds.ts'
+import { SAMPLE_STEP, sampleOf } from '../runs.ts'
+import { holds } from '../simulator/holds.ts'
 import { type Command, plans, type Step } from './plan.ts'
 import { play } from './play.ts'
 
@@ -37,18 +37,18 @@ it.for<[string, readonly Step[], Command]>([
   ['`pause`', HELD, { do: 'pause', lane: 'strict' }],
   ['`resume`', [...HELD, { do: 'pause', lane: 'strict' }], { do: 'resume', lane: 'strict' }],
 ])('it is safe to rerun an interrupted %s', { timeout: 600_000 }, async ([, before, command]) => {
-  for (const [how, againAfterSeconds] of sweep([
+  for (const [how, againAfterSeconds] of sampleOf([
     ['after', 0],
     ['lost', 400],
   ] as const)) {
     let at = 0
-    for (; ; at += SWEEP_STEP) {
-      const { breaches, story, cuts } = await play({
+    for (; ; at += SAMPLE_STEP) {
+      const { violations, transcript, cuts } = await play({
         seed: 1,
         batch: 10,
         steps: [...before, { ...command, cut: { at, how, againAfterSeconds } }],
       })
-      if (breaches.length > 0) expect.fail(`${how} request ${at}: ${breaches.join('\n')}\n\n${story.text()}`)
+      if (violations.length > 0) expect.fail(`${how} request ${at}: ${violations.join('\n')}\n\n${transcript.text()}`)
       if (cuts === 0) break
     }
     expect(at).toBeGreaterThan(0)

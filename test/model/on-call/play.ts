@@ -16,7 +16,7 @@ export async function play(plan: Plan): Promise<World & { readonly cuts: number 
     () => finishAll(world),
     () => checkListing(world),
     () => {
-      world.calm()
+      world.stopFaults()
       world.deployed.hasLoose = true
     },
     () => runCommand(world, { do: 'redrive --as' }),
@@ -24,7 +24,7 @@ export async function play(plan: Plan): Promise<World & { readonly cuts: number 
     world.settle,
     () => checkEnd(world),
   ]
-  for (const act of acts) if (world.breaches.length === 0) await act()
+  for (const act of acts) if (world.violations.length === 0) await act()
   return { ...world, cuts }
 }
 
@@ -67,6 +67,6 @@ async function take(world: World, step: Step): Promise<boolean> {
     default:
       return runCommand(world, step, step.cut)
   }
-  world.story.tell('—', JSON.stringify(step))
+  world.transcript.tell('—', JSON.stringify(step))
   return false
 }

@@ -1,6 +1,6 @@
 import { isClaimed, isGivenUp, type State, stateOf } from '../../../src/ledger/format/state.ts'
 import { listDeadLetters, listRetries, readStatus, type Selection } from '../../../src/ops/index.ts'
-import { rowOf } from '../stage/edges.ts'
+import { rowOf } from '../simulator/edges.ts'
 import { LANES } from './plan.ts'
 import { type Job, jobOf, laneOf, type World } from './world.ts'
 
@@ -23,7 +23,7 @@ export function mayDiscard(world: World, { select, retrying, parked }: Discardin
 }
 
 /** The rules that hold at every moment. */
-export function watch({ ledger, data, record, effects, breach }: World): void {
+export function watch({ ledger, data, record, effects, violation }: World): void {
   ledger.onChange(({ before, after }) => {
     const row = rowOf(after)
     const event = record.written.find(({ id }) => id === row?.id)
@@ -31,20 +31,20 @@ export function watch({ ledger, data, record, effects, breach }: World): void {
     const { name, lane } = jobOf(row.name, event)
     if (isClaimed(row)) record.redriven.delete(name)
     if (isGivenUp(row)) record.died.add(name)
-    if (stateOf(row) === 'forgotten' && !record.forgetting.has(event)) breach(`unasked: ${name} is forgotten`)
+    if (stateOf(row) === 'forgotten' && !record.forgetting.has(event)) violation(`unasked: ${name} is forgotten`)
     if (stateOf(row) !== 'discarded' || stateOf(rowOf(before)) === 'discarded') return
-    if (!record.mayDiscard.has(name)) breach(`unasked: ${name} is discarded, and no dry run has counted it`)
+    if (!record.mayDiscard.has(name)) violation(`unasked: ${name} is discarded, and no dry run has counted it`)
     record.givenUp.add(`${lane} ${event.name}`)
     record.redriven.delete(name)
     if (!effects.includes(name)) record.discarded.add(name)
   })
   data.onChange(({ after }) => {
     const name = after?.pk?.S ?? ''
-    if (record.discarded.has(name)) breach(`unasked: ${name} was discarded, and has run`)
+    if (record.discarded.has(name)) violation(`unasked: ${name} was discarded, and has run`)
     const [handler = '', event = ''] = name.split(' ')
     const lane = laneOf(handler)
     const times = effects.filter((other) => laneEffect(other) === `${lane} ${event}`).length
-    if (times > 1 + (record.replays.get(`${lane} ${event[0]}`) ?? 0)) breach(`doubled: ${name}`)
+    if (times > 1 + (record.replays.get(`${lane} ${event[0]}`) ?? 0)) violation(`doubled: ${name}`)
   })
 }
 
@@ -61,30 +61,31 @@ function owed({ record, effects }: World) {
 
 /** When nothing moves any more, each unfinished job is listed, and only a dead letter holds a group. */
 export async function checkListing(world: World): Promise<void> {
-  const { breach, operate } = world
+  const { violation, operate } = world
   const { items } = await operate((system) => listDeadLetters(system))
   const { concerns = [], holds = [] } = await operate((system) => readStatus(system))
   for (const { event, lane, name } of owed(world)) {
     if (!items.some(({ id, handler }) => id === event.id && laneOf(handler) === lane))
-      breach(`untrue: ${name} is not finished, and not listed`)
-    if (concerns.every(({ kind }) => kind === 'no-sweeper')) breach(`untrue: ${name} is not finished, and all is well`)
+      violation(`untrue: ${name} is not finished, and not listed`)
+    if (concerns.every(({ kind }) => kind === 'no-sweeper'))
+      violation(`untrue: ${name} is not finished, and all is well`)
   }
   for (const { state, group } of holds)
-    if (state !== 'dead') breach(`stuck: group ${group} is held, and its first event is ${state}`)
+    if (state !== 'dead') violation(`stuck: group ${group} is held, and its first event is ${state}`)
 }
 
 /** After the last redrive, each job has had its effect in order, and nothing is left of its failures. */
 export async function checkEnd(world: World): Promise<void> {
-  const { breach, operate } = world
-  for (const { name } of owed(world)) breach(`lost: ${name}`)
+  const { violation, operate } = world
+  for (const { name } of owed(world)) violation(`lost: ${name}`)
   const listed = await operate((system) => Promise.all([listDeadLetters(system), listRetries(system, {})]))
   for (const { items } of listed)
-    for (const { handler, state } of items) breach(`stuck: ${handler} is listed as ${state}`)
-  for (const { sk, data } of world.ledger.items()) if (data !== undefined) breach(`stuck: ${sk?.S} is still stored`)
+    for (const { handler, state } of items) violation(`stuck: ${handler} is listed as ${state}`)
+  for (const { sk, data } of world.ledger.items()) if (data !== undefined) violation(`stuck: ${sk?.S} is still stored`)
   for (const group of ['g', 'h']) checkOrder(world, group)
 }
 
-function checkOrder({ effects, record, deployed, breach }: World, group: string): void {
+function checkOrder({ effects, record, deployed, violation }: World, group: string): void {
   const isReplayed = record.replays.has(`strict ${group}`)
   // Under its new name, the handler gets new events before the old hold is moved. A replay then starts from the first.
   if (deployed.strict !== 'strict' && isReplayed) return
@@ -94,10 +95,10 @@ function checkOrder({ effects, record, deployed, breach }: World, group: string)
     .filter((event) => deployed.strict === 'strict' || record.beforeRename.has(event))
     .map((event) => Number(event.slice(1)))
   const first = [...new Set(order)]
-  if (first.some((sequence, n) => sequence < (first[n - 1] ?? 0))) breach(`reordered: ${group} ran as ${order}`)
+  if (first.some((sequence, n) => sequence < (first[n - 1] ?? 0))) violation(`reordered: ${group} ran as ${order}`)
   const isWhole = record.written.every(
     (event) => event.group !== group || !(record.forgetting.has(event) || record.givenUp.has(`strict ${event.name}`)),
   )
   if (isWhole && order.at(-1) !== first.at(-1))
-    breach(`reordered: ${group} ran as ${order}, and ends with an old event`)
+    violation(`reordered: ${group} ran as ${order}, and ends with an old event`)
 }

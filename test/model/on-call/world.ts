@@ -1,8 +1,8 @@
 import { type HandleFunction, on, permanentError, retryLater } from '../../../src/consumer/index.ts'
 
 import { isClaimed, type State, stateOf } from '../../../src/ledger/format/state.ts'
-import { rowOf } from '../stage/edges.ts'
-import { count, DAY, MINUTE, nameOf, openSite, type Site } from '../stage/site.ts'
+import { rowOf } from '../simulator/edges.ts'
+import { count, DAY, MINUTE, nameOf, openSite, type Site } from '../simulator/site.ts'
 import { type Group, LANES, type Lane, type Plan, type Script } from './plan.ts'
 
 export type Written = ReturnType<Site['write']> & { readonly secret: string }
@@ -47,8 +47,8 @@ export function openWorld({ seed, batch }: Plan) {
   const handleAs =
     (handler: string): HandleFunction =>
     async (event, context) => {
-      const run = site.isCalm() ? undefined : scripts.get(`${laneOf(handler)} ${nameOf(event)}`)?.shift()
-      site.story.tell('handler', `runs ${handler} ${nameOf(event)}: ${run ?? 'ok'}`)
+      const run = site.faultsAreOff() ? undefined : scripts.get(`${laneOf(handler)} ${nameOf(event)}`)?.shift()
+      site.transcript.tell('handler', `runs ${handler} ${nameOf(event)}: ${run ?? 'ok'}`)
       if (run === 'later') throw retryLater({ seconds: 100 })
       if (run !== undefined) throw run === 'throw' ? new Error(String(event.data)) : permanentError(String(event.data))
       await count(handler, event, context)
@@ -64,7 +64,7 @@ export function openWorld({ seed, batch }: Plan) {
       ...(deployed.hasLoose ? [on('t', 'loose', handleAs('loose'), options)] : []),
     ],
   })
-  const { ledger, outbox, queue, scheduler, until, pass, breach } = site
+  const { ledger, outbox, queue, scheduler, until, pass, violation } = site
   const isQuiet = (): boolean => queue.depth().visible + queue.depth().invisible === 0
   const isRunning = (): boolean => ledger.items().some((item) => isClaimed(rowOf(item)))
 
@@ -92,7 +92,7 @@ export function openWorld({ seed, batch }: Plan) {
     /** Everything that can make progress does so in bounded time. */
     settle: async (): Promise<void> => {
       deployed.isStalled = false
-      if (!(await until(isQuiet, 120 * MINUTE))) breach('stuck: events still wait after two hours without trouble')
+      if (!(await until(isQuiet, 120 * MINUTE))) violation('stuck: events still wait after two hours without faults')
       await pass(5000)
     },
     age: async (days: number): Promise<void> => {

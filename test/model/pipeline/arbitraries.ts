@@ -1,22 +1,22 @@
 import fc from 'fast-check'
-import type { Fault, FaultKind, Outage, Role } from '../stage/faults.ts'
-import { HINT_PLANS } from '../stage/hints.ts'
-import type { Act, Chapter, EventType, Plan, Step, StreamPlan, Trait } from './plan.ts'
+import type { Fault, FaultKind, Outage, Role } from '../simulator/faults.ts'
+import { HINT_PLANS } from '../simulator/hints.ts'
+import type { Act, EventType, Phase, Plan, Step, StreamPlan, Trait } from './plan.ts'
 
 /** The mix of steps and faults from which one test's random plans are generated. */
-export type Focus = {
+export type Workload = {
   readonly steps: fc.Arbitrary<Step>
   /** Generates the faults of single requests. Default: no such faults. */
   readonly faults?: fc.Arbitrary<Fault>
   readonly acts: readonly Act[]
-  readonly maxChapters: number
+  readonly maxPhases: number
   /** Generates the idle time after each phase, in seconds. Default: 0 to 40 days. */
   readonly rests?: fc.Arbitrary<number>
   /**
    * Generates the outages of a phase. If `faults` is set, only half of the phases get them. Default: up to two outages
    * of DynamoDB, a queue or the external service.
    */
-  readonly trouble?: fc.Arbitrary<readonly Outage[]>
+  readonly phaseOutages?: fc.Arbitrary<readonly Outage[]>
   readonly skews?: fc.Arbitrary<Plan['skews']>
   readonly stream?: fc.Arbitrary<StreamPlan>
   /** Generates the plan's `refusesFor`: for how many seconds `q2.fifo` rejects events with the trait `refused`. */
@@ -83,7 +83,12 @@ export const STEPS = {
     onExisting: fc.constant('cancel' as const),
     trait: refused,
   }),
-  grave: step('auto', { group: fc.constant('g'), count: fc.integer({ min: 2, max: 3 }), type: forTwo, trait: refused }),
+  rejectedEvent: step('auto', {
+    group: fc.constant('g'),
+    count: fc.integer({ min: 2, max: 3 }),
+    type: forTwo,
+    trait: refused,
+  }),
 }
 
 /** Where a fault can be injected: a role and an AWS operation. `any` matches every operation of the role. */
@@ -173,28 +178,28 @@ const clocks = fc.record({ writer: writerSkew, relay: skew, sweeper: skew, consu
 const refusing = fc.constantFrom(0, 60, 200, 1000)
 const hidden = fc.constantFrom(900, 900, 20)
 
-export function planOf(focus: Focus): fc.Arbitrary<Plan> {
+export function planOf(workload: Workload): fc.Arbitrary<Plan> {
   const {
     steps,
     faults,
     acts,
-    maxChapters,
+    maxPhases,
     rests = rest,
-    trouble = outages,
+    phaseOutages = outages,
     refuses = refusing,
     visibility = hidden,
     skews = clocks,
     stream = lossy,
-  } = focus
-  const chapter: fc.Arbitrary<Chapter> = fc.record({
+  } = workload
+  const phase: fc.Arbitrary<Phase> = fc.record({
     steps: fc.array(steps, { minLength: 1, maxLength: 5 }),
-    outages: faults === undefined ? trouble : fc.oneof(fc.constant([]), trouble),
+    outages: faults === undefined ? phaseOutages : fc.oneof(fc.constant([]), phaseOutages),
     rest: rests,
     keepsDead: fc.boolean(),
   })
   return fc.record({
     seed: fc.nat(),
-    chapters: fc.array(chapter, { minLength: 1, maxLength: maxChapters }),
+    phases: fc.array(phase, { minLength: 1, maxLength: maxPhases }),
     faults: faults === undefined ? fc.constant([]) : fc.array(faults, { maxLength: 6 }),
     skews,
     stream,

@@ -4,9 +4,9 @@ import { createSqsQueue } from '../../../src/consumer/sqs-queue.ts'
 import { decodeBody } from '../../../src/event/codec.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
-import { consume } from '../stage/consume.ts'
-import type { Process } from '../stage/process.ts'
-import { REGION, silent } from '../stage/stage.ts'
+import { consume } from '../simulator/consume.ts'
+import type { Process } from '../simulator/process.ts'
+import { REGION, silent } from '../simulator/simulator.ts'
 import { createHandlers } from './handlers.ts'
 import { CONSUMERS } from './plan.ts'
 import type { World } from './world.ts'
@@ -24,7 +24,7 @@ export function startConsumers(world: World): void {
 type Named = { readonly name: string; readonly queue: string }
 
 function startConsumer(world: World, named: Named): void {
-  const { scheduler, plan, isCalm, breach, wire, sqs } = world
+  const { scheduler, plan, faultsAreOff, violation, wire, sqs } = world
   const queue = world.queue(named.queue)
   /**
    * Per message id, when the process that held the message crashed. The message must reappear soon after the lease
@@ -35,15 +35,15 @@ function startConsumer(world: World, named: Named): void {
     const late = scheduler.now() - (abandoned.get(messageId) ?? scheduler.now())
     abandoned.delete(messageId)
     if (late > LONGEST_RETURN_MS)
-      breach(
+      violation(
         `a message was redelivered ${Math.round(late / 1000)} s after consumer ${named.name} crashed; the limit is ${LONGEST_RETURN_MS / 1000} s`,
       )
   }
   consume(world, {
     queue,
     consumerOf: (process) => consumerOf(world, process, named),
-    atOnce: () => (isCalm() ? 3 : plan.concurrency),
-    batch: () => (isCalm() ? 10 : plan.batch),
+    atOnce: () => (faultsAreOff() ? 3 : plan.concurrency),
+    batch: () => (faultsAreOff() ? 10 : plan.batch),
     onReceive: (process, records) => {
       for (const record of records) checkReturn(record)
       process.onEnd(() => {
@@ -68,19 +68,19 @@ function firstOfGroups(records: readonly SqsRecord[]): string[] {
 }
 
 /** Checks that a consumer has finished or released all its claims when it returns, unless faults prevented that. */
-function checkLeftovers({ ledger, books, wire, story }: World, process: Process): void {
-  const troubles = wire.met(process).filter((met) => !HARMLESS.test(met))
-  const hasLuck = wire.met(process).filter((met) => met === 'partial BatchExecuteStatement').length <= 1
+function checkLeftovers({ ledger, observations, wire, transcript }: World, process: Process): void {
+  const faults = wire.met(process).filter((met) => !HARMLESS.test(met))
+  const hadAtMostOnePartial = wire.met(process).filter((met) => met === 'partial BatchExecuteStatement').length <= 1
   // If a claim is applied but reported as failed, its retry fails the condition, and only a `BatchGetItem` shows who
   // owns the row. If that read fails too, the process cannot know that it has a claim.
   const isBlind = ['partial BatchExecuteStatement', 'BatchGetItem'].every((end) =>
     wire.met(process).some((met) => met.endsWith(end)),
   )
-  if (troubles.length > 0 || !hasLuck || isBlind) return
+  if (faults.length > 0 || !hadAtMostOnePartial || isBlind) return
   for (const { token, status, pk, sk } of ledger.items())
     if (process.owns(token?.S ?? '') && (status?.S === 'running' || status?.S === 'alone'))
-      books.breach(
-        `${process.name} returned without finishing or releasing its claim of ${story.nameOf(pk?.S ?? '')} for ${sk?.S} (status ${status.S})`,
+      observations.violation(
+        `${process.name} returned without finishing or releasing its claim of ${transcript.nameOf(pk?.S ?? '')} for ${sk?.S} (status ${status.S})`,
       )
 }
 

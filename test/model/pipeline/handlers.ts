@@ -2,9 +2,9 @@ import { OutboxError, permanentError } from '../../../src/base/errors.ts'
 import type { Event } from '../../../src/event/event.ts'
 import { type Handler, type HandlerContext, on } from '../../../src/handler/define/handler.ts'
 import { fromItem } from '../../../src/ledger/dynamo-ledger.ts'
-import { chance } from '../stage/chance.ts'
-import type { Process } from '../stage/process.ts'
-import { count, luckName, roundKey } from './books.ts'
+import { chance } from '../simulator/chance.ts'
+import type { Process } from '../simulator/process.ts'
+import { count, randomLabel, roundKey } from './observations.ts'
 import { type Act, HANDLERS, MAX_ATTEMPTS, ROUTES } from './plan.ts'
 import type { World } from './world.ts'
 
@@ -52,8 +52,8 @@ function checkAlone({ world, process, name, event }: Call, active: ReadonlySet<s
     return status?.S === 'alone' && process.owns(token?.S ?? '')
   }
   if (isAlone(`${event.id} ${name}`) || [...active].some(isAlone))
-    world.books.breach(
-      `${process.name} ran ${name} for ${world.story.nameOf(event.id)} concurrently with another handler, although one of them must run in isolation`,
+    world.observations.violation(
+      `${process.name} ran ${name} for ${world.transcript.nameOf(event.id)} concurrently with another handler, although one of them must run in isolation`,
     )
 }
 
@@ -61,10 +61,10 @@ function perform(call: Call): Promise<unknown> | unknown {
   const { world, name, event, process } = call
   const act = nextAct(call)
   if (world.lost.get(process)?.has(event.id))
-    world.books.breach(
+    world.observations.violation(
       `${process.name} ran ${name} after SQS rejected the receipt handle; another process may have the message`,
     )
-  world.story.tell(process.name, () => `${name} runs for ${world.story.nameOf(event.id)}: ${act}`)
+  world.transcript.tell(process.name, () => `${name} runs for ${world.transcript.nameOf(event.id)}: ${act}`)
   switch (act) {
     case 'ok':
       return effect(call)
@@ -81,7 +81,7 @@ function perform(call: Call): Promise<unknown> | unknown {
     case 'hang':
       return new Promise(() => {})
     case 'die':
-      world.scheduler.in(0, () => process.kill(`in mid-handler, ${name} for ${world.story.nameOf(event.id)}`))
+      world.scheduler.in(0, () => process.kill(`in mid-handler, ${name} for ${world.transcript.nameOf(event.id)}`))
       return new Promise(() => {})
     default:
       return name.endsWith('/commit') ? commitOddly(call, act) : effect(call)
@@ -104,7 +104,7 @@ async function commitOddly(call: Call, act: Act): Promise<unknown> {
       return undefined
     case 'commit-after': {
       // Commit a second after the handler has returned. That call may fail, but if it resolves, its write must exist.
-      world.books.waived.add(`${event.id} ${name}`)
+      world.observations.waived.add(`${event.id} ${name}`)
       const late = (): Promise<void> =>
         effect(call).then(
           () => checkLanded(call),
@@ -126,8 +126,8 @@ async function commitOddly(call: Call, act: Act): Promise<unknown> {
 
 function checkLanded({ world, process, name, event }: Call): void {
   if (world.data.get(`effect ${event.id} ${name}`, '-') === undefined)
-    world.books.breach(
-      `${process.name}: ctx.commit of ${name} resolved for ${world.story.nameOf(event.id)}, but its write was not applied`,
+    world.observations.violation(
+      `${process.name}: ctx.commit of ${name} resolved for ${world.transcript.nameOf(event.id)}, but its write was not applied`,
     )
 }
 
@@ -140,10 +140,10 @@ function effect(call: Call): Promise<unknown> {
   const { idempotencyKey, commit } = context
   if (name.endsWith('/plain')) {
     const apply = (): object => {
-      world.books.effects.push({ id: event.id, name, key: idempotencyKey })
+      world.observations.effects.push({ id: event.id, name, key: idempotencyKey })
       return {}
     }
-    const about = (): string => `for ${name}, ${world.story.nameOf(event.id)}`
+    const about = (): string => `for ${name}, ${world.transcript.nameOf(event.id)}`
     // The consumer cannot recognize an outage of an external service, so this failure may use up an attempt.
     return world.wire
       .call(process, { service: 'sqs', target: 'outside', op: 'Effect', about, apply })
@@ -165,11 +165,11 @@ function effect(call: Call): Promise<unknown> {
 
 /** Returns the next act in the script for this event and handler. After faults have stopped, it is always `ok`. */
 function nextAct({ world, name, event }: Call): Act {
-  if (world.isCalm()) return 'ok'
+  if (world.faultsAreOff()) return 'ok'
   const { scripts, seed } = world.plan
   const run = world.runs.get(`${event.id} ${name}`) ?? 0
   world.runs.set(`${event.id} ${name}`, run + 1)
-  const place = Math.floor(chance(seed === 0 ? 1 : seed, 'script', luckName(event), name) * scripts.length)
+  const place = Math.floor(chance(seed === 0 ? 1 : seed, 'script', randomLabel(event), name) * scripts.length)
   return scripts[place]?.[run] ?? 'ok'
 }
 
@@ -177,7 +177,7 @@ function nextAct({ world, name, event }: Call): Act {
 function spend({ world, process, event, name }: Call): void {
   const item = world.ledger.get(event.id, name)
   const entry = item === undefined ? undefined : fromItem(item)
-  if (entry !== undefined && process.owns(entry.token)) count(world.books.spent, roundKey(entry))
+  if (entry !== undefined && process.owns(entry.token)) count(world.observations.spent, roundKey(entry))
 }
 
 function key(name: string) {

@@ -2,8 +2,8 @@ import { isDeepStrictEqual } from 'node:util'
 import { fromItem } from '../../../src/ledger/dynamo-ledger.ts'
 import { FOREVER, type LedgerRow, NEVER, WITHDRAWN } from '../../../src/ledger/format/ledger-row.ts'
 import { isDead, isFirstClaim, isGivenUp } from '../../../src/ledger/format/state.ts'
-import type { Table } from '../stage/dynamo.ts'
-import { type Books, count, roundKey } from './books.ts'
+import type { Table } from '../simulator/dynamo.ts'
+import { count, type Observations, roundKey } from './observations.ts'
 import { MAX_ATTEMPTS } from './plan.ts'
 
 const STATE = ['status', 'token', 'lease', 'attempts', 'runs', 'due', 'changed', 'round', 'failure'] as const
@@ -19,23 +19,25 @@ export type LedgerRules = {
  * Checks every change of a ledger row against the rules for claims, attempts and expiry, which `decide-claim.ts`
  * implements. The checks of leases and due times allow for clock skew.
  */
-export function watchLedger(table: Table, books: Books, { skew, nameOf }: LedgerRules): void {
+export function watchLedger(table: Table, observations: Observations, { skew, nameOf }: LedgerRules): void {
   table.onChange(({ before: old, after: now, at, by }) => {
     if (now === undefined || now.sk?.S?.startsWith('! ')) return
     const before = old === undefined ? undefined : fromItem(old)
     const after = fromItem(now)
-    if (after === undefined) return books.breach('a ledger row was written in a format that cannot be parsed')
+    if (after === undefined) return observations.violation('a ledger row was written in a format that cannot be parsed')
     if ((after.letter !== undefined) !== (after.expires === FOREVER))
-      books.breach('a ledger row must expire if and only if it has no stored message')
+      observations.violation('a ledger row must expire if and only if it has no stored message')
     // The row's state is unchanged, as when a write only stores or removes a message, or records an operator's action.
     if (STATE.every((name) => before?.[name] === after[name])) return
     // An operator's command may store a message from the DLQ in the ledger. Of the state, that changes only the token.
     const isAdopted = by?.role === 'operator' && before?.letter === undefined && after.letter !== undefined
     if (isAdopted && STATE.every((name) => name === 'token' || before?.[name] === after[name])) return
     if (by?.role === 'operator' && isRedriveMark(before, after))
-      return void books.displaced.add(`${after.id} ${after.name}`)
+      return void observations.displaced.add(`${after.id} ${after.name}`)
     const wrong = (text: string): void =>
-      books.breach(`ledger row ${nameOf(after.id)} ${after.name}: ${text} (${stateOf(before)} → ${stateOf(after)})`)
+      observations.violation(
+        `ledger row ${nameOf(after.id)} ${after.name}: ${text} (${stateOf(before)} → ${stateOf(after)})`,
+      )
     if (after.token === WITHDRAWN) {
       const isOwn = before !== undefined && isFirstClaim(before) && by?.owns(before.token)
       if (!isOwn || after.attempts > 0)
@@ -52,20 +54,20 @@ export function watchLedger(table: Table, books: Books, { skew, nameOf }: Ledger
       wrong(`${by?.name} changed the row, although another process owns the claim`)
     if (fault !== undefined) wrong(fault)
     if (isClaim) {
-      count(books.claims, roundKey(after))
+      count(observations.claims, roundKey(after))
       // The claim arrived after its process crashed or froze. To other processes, that looks like a crash of the
       // handler, so it may use up an attempt.
       if (after.status === 'alone' && by !== undefined && (!by.isAlive() || by.isFrozen()))
-        count(books.spent, roundKey(after))
+        count(observations.spent, roundKey(after))
       const seconds = after.expires - at / 1000
       if (after.letter === undefined && !(seconds > KEEP_SECONDS.min && seconds < KEEP_SECONDS.max))
         wrong(`the claim set a TTL of ${seconds} s; expected 30 days`)
     }
-    if (after.status === 'dead') books.displaced.add(`${after.id} ${after.name}`)
-    const spent = books.spent.get(roundKey(after)) ?? 0
+    if (after.status === 'dead') observations.displaced.add(`${after.id} ${after.name}`)
+    const spent = observations.spent.get(roundKey(after)) ?? 0
     if (skew === 0 && Math.min(after.attempts, MAX_ATTEMPTS) > spent)
       wrong(`${after.attempts} attempts are used up, but the handler itself failed or crashed only ${spent} times`)
-    if (after.attempts > Math.max(MAX_ATTEMPTS, books.claims.get(roundKey(after)) ?? 0))
+    if (after.attempts > Math.max(MAX_ATTEMPTS, observations.claims.get(roundKey(after)) ?? 0))
       wrong('the row counts more attempts than it had claims in this round')
   })
 }

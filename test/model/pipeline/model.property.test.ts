@@ -1,65 +1,66 @@
 import { describe, expect, it } from 'vitest'
 import { proves } from '../../support/cases.ts'
-import { holds } from '../stage/holds.ts'
+import { holds } from '../simulator/holds.ts'
 import { planOf } from './arbitraries.ts'
-import { FOCI } from './foci.ts'
 import { play } from './play.ts'
+import { WORKLOADS } from './workloads.ts'
 
 describe('in a pipeline simulation with random faults,', { timeout: 600_000 }, () => {
-  it('a producer is never told a wrong outcome for its transaction', () => holds(planOf(FOCI.writers), 120, play))
+  it('a producer is never told a wrong outcome for its transaction', () => holds(planOf(WORKLOADS.writers), 120, play))
 
   it(
     'the relay and the sweeper keep each group in order during a queue outage',
     proves('many-relays-at-once', 'crossed-destinations', 'one-destination-down'),
-    () => holds(planOf(FOCI.order), 100, play),
+    () => holds(planOf(WORKLOADS.order), 100, play),
   )
 
   it(
     'no event is lost if the stream drops, duplicates, reorders or replays its records',
     proves('records-shuffled', 'records-dropped-or-doubled'),
-    () => holds(planOf(FOCI.stream), 90, play),
+    () => holds(planOf(WORKLOADS.stream), 90, play),
   )
 
-  it('an event that the relay dead-lettered is sent again after a redrive', () => holds(planOf(FOCI.rounds), 200, play))
+  it('an event that the relay dead-lettered is sent again after a redrive', () =>
+    holds(planOf(WORKLOADS.rounds), 200, play))
 
   it('a stale stream record does not change the state of a redriven outbox row', () =>
-    holds(planOf(FOCI.returns), 120, play))
+    holds(planOf(WORKLOADS.returns), 120, play))
 
-  it('a group is sent in order despite clock skew', () => holds(planOf(FOCI.clocks), 50, play))
+  it('a group is sent in order despite clock skew', () => holds(planOf(WORKLOADS.clocks), 50, play))
 
   it(
     "the relay sends a group's earlier events before it dead-letters an event that SQS rejects",
     proves('refused-for-content'),
-    () => holds(planOf(FOCI.graves), 170, play),
+    () => holds(planOf(WORKLOADS.rejectedEvents), 170, play),
   )
 
   it('an event routed to two queues is marked as relayed only after both have accepted it', () =>
-    holds(planOf(FOCI.wide), 16, play))
+    holds(planOf(WORKLOADS.wide), 16, play))
 
   it('an outage of one queue does not delay the events for a healthy queue', () =>
-    holds(planOf(FOCI.oneDown), 24, play))
+    holds(planOf(WORKLOADS.oneDown), 24, play))
 
-  it('a group with a large backlog of unsent events is sent in order', () => holds(planOf(FOCI.backlog), 6, play))
+  it('a group with a large backlog of unsent events is sent in order', () => holds(planOf(WORKLOADS.backlog), 6, play))
 
   it('a relay invocation finishes even if a producer writes faster than the relay can send', () =>
-    holds(planOf(FOCI.pace), 10, play))
+    holds(planOf(WORKLOADS.pace), 10, play))
 
   it("a handler's commit is applied exactly once despite failures and lost responses", () =>
-    holds(planOf(FOCI.commits), 130, play))
+    holds(planOf(WORKLOADS.commits), 130, play))
 
   it(
     'a handler that fails, hangs or crashes does not use up the attempts of other events',
     proves('one-failure-in-batch', 'crashing-neighbor', 'crash-while-dead-lettering'),
-    () => holds(planOf(FOCI.crashes), 150, play),
+    () => holds(planOf(WORKLOADS.crashes), 150, play),
   )
 
   it("a consumer does not change a message's visibility timeout after SQS has redelivered the message elsewhere", () =>
-    holds(planOf(FOCI.hidden), 70, play))
+    holds(planOf(WORKLOADS.hidden), 70, play))
 
   it('dead letters can be redriven even if every send to the DLQ was denied', async () => {
-    const { breaches } = await play({
+    const { violations } = await play({
       seed: 0,
-      chapters: [
+      phases: [
         {
           steps: [{ do: 'auto', at: 0, group: 'g', count: 8, type: 'one' }],
           outages: [{ target: 'q1-dead.fifo', from: 0, seconds: 240, kind: 'denied' }],
@@ -76,12 +77,12 @@ describe('in a pipeline simulation with random faults,', { timeout: 600_000 }, (
       concurrency: 1,
       batch: 1,
     })
-    expect(breaches).toEqual([])
+    expect(violations).toEqual([])
   })
 
   it("once TTL has deleted an event's outbox row, writing the same event delivers it again", () =>
-    holds(planOf(FOCI.expiry), 90, play))
+    holds(planOf(WORKLOADS.expiry), 90, play))
 
   it('delivery finishes and every guarantee holds when all kinds of fault are combined', () =>
-    holds(planOf(FOCI.all), 70, play))
+    holds(planOf(WORKLOADS.all), 70, play))
 })

@@ -1,5 +1,5 @@
 import { redrive } from '../../../src/ops/dead-letters/redrive.ts'
-import { count } from './books.ts'
+import { count } from './observations.ts'
 import { CONSUMERS, HANDLERS } from './plan.ts'
 import type { World } from './world.ts'
 
@@ -31,7 +31,7 @@ export async function redriveLetters(world: World, all = true): Promise<void> {
     const system = { ...clients, consumers: [{ name: queue, ledgerTable: 'ledger', ...urls }] }
     await redrive(system, { select: all ? { all } : { ids: ['none'] }, by: 'me' }).catch(() => undefined)
     if (!all && held === 0 && deadLetters.depth().invisible > 0)
-      world.books.breach(
+      world.observations.violation(
         `${deadLetters.name}: a redrive that selected nothing left messages invisible; it must release them`,
       )
   }
@@ -58,8 +58,8 @@ export async function redriveByHand(world: World): Promise<void> {
  * Resends the message of a handled event, as if from an archive. The consumer must skip it while its ledger rows are
  * valid, and handle it again if they have expired.
  */
-export async function sendAgain({ books, scheduler, sqs, ledger }: World): Promise<void> {
-  const row = books.committed.find(({ type, identity }) => type === 'one' && 'group' in identity)
+export async function sendAgain({ observations, scheduler, sqs, ledger }: World): Promise<void> {
+  const row = observations.committed.find(({ type, identity }) => type === 'one' && 'group' in identity)
   if (row === undefined || !('group' in row.identity)) return
   const at = scheduler.now()
   const entries = HANDLERS.map((handler) => ledger.get(row.id, `a/${handler}`))
@@ -67,8 +67,8 @@ export async function sendAgain({ books, scheduler, sqs, ledger }: World): Promi
   const forgotten = entries.map((entry) => Number(entry?.expires?.N) * 1000 <= at - CLOCKS_MS)
   if (forgotten.includes(true) && forgotten.includes(false)) return
   if (forgotten[0] === true) {
-    if (books.again.has(row.id)) return
-    count(books.again, row.id)
+    if (observations.again.has(row.id)) return
+    count(observations.again, row.id)
   }
   const MessageGroupId = `shop/${row.identity.group}`
   await sqs.put('q1.fifo', { Id: '0', MessageBody: row.body, MessageGroupId, MessageDeduplicationId: `again-${at}` })

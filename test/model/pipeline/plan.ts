@@ -1,5 +1,5 @@
-import type { Fault, Outage, Role } from '../stage/faults.ts'
-import type { HintPlan } from '../stage/hints.ts'
+import type { Fault, Outage, Role } from '../simulator/faults.ts'
+import type { HintPlan } from '../simulator/hints.ts'
 
 /**
  * A plan is the complete input of one run: the same plan always gives the same run. fast-check generates plans, and
@@ -8,7 +8,7 @@ import type { HintPlan } from '../stage/hints.ts'
 export type Plan = {
   /** Determines all random values, such as latencies, transaction durations and read lag. 0 turns randomness off. */
   readonly seed: number
-  readonly chapters: readonly Chapter[]
+  readonly phases: readonly Phase[]
   readonly faults: readonly Fault[]
   /** The clock skew of each role's processes, in seconds. */
   readonly skews: Readonly<Partial<Record<Role, number>>>
@@ -38,7 +38,7 @@ export type StreamPlan = {
 }
 
 /** A phase runs its steps under faults. Then the faults stop, the system recovers, and the final checks run. */
-export type Chapter = {
+export type Phase = {
   readonly steps: readonly Step[]
   readonly outages: readonly Outage[]
   /** The idle time after the phase's work is done, in seconds. Outbox rows whose TTL has passed are then deleted. */

@@ -1,6 +1,6 @@
 import { GRACE_MS } from '../../../src/table/row.ts'
-import { REGION, type Stage } from '../stage/stage.ts'
-import { committedOf } from './books.ts'
+import { REGION, type Simulator } from '../simulator/simulator.ts'
+import { committedOf } from './observations.ts'
 import type { Plan } from './plan.ts'
 import { destinationsOf } from './row-rules.ts'
 
@@ -12,11 +12,11 @@ const BY_SWEEPER_MS = GRACE_MS + 110_000
  * Checks that each event is sent to a healthy queue within a time limit, even while another queue is down. Plans with
  * request faults, a DynamoDB outage or clock skew are not checked, because those can delay any event.
  */
-export function watchProgress({ outbox, scheduler, story, breach }: Stage, plan: Plan) {
+export function watchProgress({ outbox, scheduler, transcript, violation }: Simulator, plan: Plan) {
   const offers = new Set<string>()
-  const down = new Set(plan.chapters.flatMap(({ outages }) => outages.map(({ target }) => target)))
+  const down = new Set(plan.phases.flatMap(({ outages }) => outages.map(({ target }) => target)))
   const isJudged = plan.faults.length === 0 && !down.has('dynamo') && !Object.values(plan.skews).some(Boolean)
-  const hasFlood = plan.chapters.some(({ steps }) => steps.some((step) => step.do === 'flood'))
+  const hasFlood = plan.phases.some(({ steps }) => steps.some((step) => step.do === 'flood'))
   const losesHints = plan.stream.drops > 0 || hasFlood || plan.hints === 'lossy' || plan.hints === 'lost'
   const bound = losesHints ? BY_SWEEPER_MS : BY_STREAM_MS
 
@@ -26,8 +26,8 @@ export function watchProgress({ outbox, scheduler, story, breach }: Stage, plan:
     scheduler.in(bound, () => {
       const starved = destinationsOf(row).filter((queue) => !down.has(queue) && !offers.has(`${queue} ${row.body}`))
       if (starved.length > 0)
-        breach(
-          `${starved} is healthy, but ${story.nameOf(row.id)} was not sent to it within ${bound / 1000} s of its commit`,
+        violation(
+          `${starved} is healthy, but ${transcript.nameOf(row.id)} was not sent to it within ${bound / 1000} s of its commit`,
         )
     })
   })

@@ -1,9 +1,9 @@
 import type { Publisher } from '../../../src/relay/destinations.ts'
 import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import type { RelayOptions } from '../../../src/relay/run.ts'
-import { hintsOf } from '../stage/hints.ts'
-import type { Process } from '../stage/process.ts'
-import { REGION, silent } from '../stage/stage.ts'
+import { hintsOf } from '../simulator/hints.ts'
+import type { Process } from '../simulator/process.ts'
+import { REGION, silent } from '../simulator/simulator.ts'
 import { CONSUMERS, ROUTES } from './plan.ts'
 import type { World } from './world.ts'
 

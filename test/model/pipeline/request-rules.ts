@@ -1,17 +1,17 @@
 import type { WireEntry } from '../../../src/testing/sqs/sqs-rules.ts'
-import type { Process } from '../stage/process.ts'
-import type { Accepted } from '../stage/sqs.ts'
-import type { Wire } from '../stage/wire.ts'
+import type { Process } from '../simulator/process.ts'
+import type { Accepted } from '../simulator/sqs.ts'
+import type { Wire } from '../simulator/wire.ts'
 
 export type RequestRules = {
   readonly wire: Pick<Wire, 'met'>
-  readonly breach: (text: string) => void
+  readonly violation: (text: string) => void
 }
 
 /**
  * If SQS rejects a whole batch because of one invalid entry, checks that the same invocation resends the valid ones.
  */
-export function watchRequests({ wire, breach }: RequestRules) {
+export function watchRequests({ wire, violation }: RequestRules) {
   const open = new Map<Process, Set<string>>()
   const keyOf = (queue: string, { MessageDeduplicationId }: WireEntry): string => `${queue} ${MessageDeduplicationId}`
   return {
@@ -29,7 +29,7 @@ export function watchRequests({ wire, breach }: RequestRules) {
     ended: (by: Process): void => {
       const left = open.get(by)?.size ?? 0
       if (left > 0 && wire.met(by).length === 0)
-        breach(`${by.name} did not resend ${left} valid entries of a batch that SQS rejected for one invalid entry`)
+        violation(`${by.name} did not resend ${left} valid entries of a batch that SQS rejected for one invalid entry`)
     },
   }
 }

@@ -1,6 +1,6 @@
 import { GRACE_MS, rowNames, rowState } from '../../../src/table/row.ts'
-import type { Item, Table } from '../stage/dynamo.ts'
-import { type Books, type Committed, committedOf } from './books.ts'
+import type { Item, Table } from '../simulator/dynamo.ts'
+import { type Committed, committedOf, type Observations } from './observations.ts'
 import { ROUTES } from './plan.ts'
 
 /** The allowed TTL of a relayed row: seven days, with a margin for clock skew. */
@@ -27,9 +27,9 @@ type Move = {
  *                 ▲  └───▶ dead
  *                 └── redrive ┘
  */
-export function watchRows(table: Table, books: Books, broker: Broker): void {
+export function watchRows(table: Table, observations: Observations, broker: Broker): void {
   const names = (row: Committed): string => `${row.pk} ${Number(row.sk) || ''}`
-  const wrong = (row: Committed, text: string): void => books.breach(`outbox row ${names(row)}: ${text}`)
+  const wrong = (row: Committed, text: string): void => observations.violation(`outbox row ${names(row)}: ${text}`)
 
   table.onChange(({ before, after, at }) => {
     const item = after ?? before
@@ -51,11 +51,11 @@ export function watchRows(table: Table, books: Books, broker: Broker): void {
       item.expires !== undefined
     )
       wrong(row, 'a new row must be pending, be due for the sweeper after the grace period, and have no TTL')
-    if ('group' in row.identity && books.committed.some(({ pk, sk }) => pk === row.pk && sk === row.sk))
+    if ('group' in row.identity && observations.committed.some(({ pk, sk }) => pk === row.pk && sk === row.sk))
       wrong(row, 'its sequence number was already used by an earlier event of the group')
     // An event that is written after a higher sequence number of its group is exempt from the order checks.
-    if (books.committed.some(({ pk, sk }) => pk === row.pk && sk > row.sk)) books.displaced.add(row.id)
-    books.committed.push(row)
+    if (observations.committed.some(({ pk, sk }) => pk === row.pk && sk > row.sk)) observations.displaced.add(row.id)
+    observations.committed.push(row)
   }
   const moved = (move: Move, transition: string): void => {
     const { row, before, after } = move
@@ -83,7 +83,7 @@ export function watchRows(table: Table, books: Books, broker: Broker): void {
     }
   }
   const died = ({ row, before, after, destinations }: Move): void => {
-    books.displaced.add(row.id)
+    observations.displaced.add(row.id)
     if (after.expires !== undefined) wrong(row, 'marked as dead with a TTL, so it could be deleted before a redrive')
     if (after.failure?.S === undefined) wrong(row, 'marked as dead without a reason in its failure attribute')
     const malformed = before.body?.S === ''
@@ -109,7 +109,7 @@ export function watchRows(table: Table, books: Books, broker: Broker): void {
   const noted = ({ row, before, after, destinations }: Move): void => {
     for (const queue of after.refused?.SS ?? []) {
       // A rejected event will become a dead letter, so it is exempt from the order checks.
-      books.displaced.add(row.id)
+      observations.displaced.add(row.id)
       if (!broker.refuses(queue, row.body))
         wrong(row, `records a rejection by ${queue}, but that queue does not reject this event`)
     }
@@ -135,9 +135,9 @@ export function watchRows(table: Table, books: Books, broker: Broker): void {
    * lower sequence number, and were never redriven.
    */
   const earlierPending = (row: Committed): Item[] =>
-    books.committed
-      .filter((other) => other.pk === row.pk && other.sk < row.sk && wasFirst(books, other, row))
-      .filter(({ id }) => !books.displaced.has(id))
+    observations.committed
+      .filter((other) => other.pk === row.pk && other.sk < row.sk && wasFirst(observations, other, row))
+      .filter(({ id }) => !observations.displaced.has(id))
       .flatMap(({ pk, sk }): Item[] => {
         const item = table.get(pk, sk)
         return item === undefined ? [] : [item]
@@ -145,7 +145,7 @@ export function watchRows(table: Table, books: Books, broker: Broker): void {
       .filter((item) => rowState(item.shard?.S) === 'pending' && item.redrives === undefined)
 }
 
-export function wasFirst({ committed }: Books, earlier: Committed, later: Committed): boolean {
+export function wasFirst({ committed }: Observations, earlier: Committed, later: Committed): boolean {
   const own = committed.findIndex(({ id }) => id === later.id)
   return committed.findIndex(({ id }) => id === earlier.id) < (own < 0 ? committed.length : own)
 }

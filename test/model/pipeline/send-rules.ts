@@ -1,15 +1,15 @@
 import { decodeBody } from '../../../src/event/codec.ts'
 import { DUE_HORIZON_MS, eventRowKey, rowState } from '../../../src/table/row.ts'
-import { type Item, type ItemChange, keyOf, type Table } from '../stage/dynamo.ts'
-import type { Process } from '../stage/process.ts'
-import type { Accepted } from '../stage/sqs.ts'
+import { type Item, type ItemChange, keyOf, type Table } from '../simulator/dynamo.ts'
+import type { Process } from '../simulator/process.ts'
+import type { Accepted } from '../simulator/sqs.ts'
 import { CONSUMERS, type Plan } from './plan.ts'
 
 export type SendRules = {
   readonly rows: Table
   readonly plan: Plan
   readonly now: () => number
-  readonly breach: (text: string) => void
+  readonly violation: (text: string) => void
   readonly nameOf: (id: string) => string
 }
 
@@ -24,7 +24,7 @@ const GRACE_MS = 120_000
  * Checks that the relay and the sweeper make no needless sends. They must not send from a stale read, or long after the
  * row was marked as relayed or as accepted by that queue. The sweeper must not send an ungrouped row before it is due.
  */
-export function watchSends({ rows, plan, now, breach, nameOf }: SendRules) {
+export function watchSends({ rows, plan, now, violation, nameOf }: SendRules) {
   /** When each row was marked as accepted by a queue (`<row key> <queue>`), or as relayed (`<row key> relayed`). */
   const since = new Map<string, number>()
   const skews = Object.values(plan.skews).some((skew) => skew !== 0)
@@ -53,7 +53,7 @@ export function watchSends({ rows, plan, now, breach, nameOf }: SendRules) {
   const checkRead = (by: Process, { key, id }: SentRow): void => {
     const age = now() - (seen.get(`${by.name} ${key}`) ?? by.born)
     if (age > OLDEST_READ_MS)
-      breach(
+      violation(
         `${by.name} sent ${nameOf(id)} ${Math.round(age / 1000)} s after reading its row; the limit is ${OLDEST_READ_MS / 1000} s`,
       )
   }
@@ -87,7 +87,7 @@ export function watchSends({ rows, plan, now, breach, nameOf }: SendRules) {
     const last = lastReads.get(`${by.name} ${group}`) ?? read
     lastReads.set(`${by.name} ${group}`, last)
     if (read > last)
-      breach(
+      violation(
         `${by.name} kept reading and sending rows written after it began, such as ${nameOf(id)}, so it might never finish`,
       )
   }
@@ -108,13 +108,13 @@ export function watchSends({ rows, plan, now, breach, nameOf }: SendRules) {
     const short = nameOf(row.id)
     const old = (mark: string): number => now() - (since.get(`${key} ${mark}`) ?? now())
     if (old('relayed') > READ_AGE_MS + GRACE_MS + late)
-      breach(`${by.name} sent ${short} again, although its row was marked as relayed minutes ago`)
+      violation(`${by.name} sent ${short} again, although its row was marked as relayed minutes ago`)
     if (old(queue) > READ_AGE_MS + GRACE_MS + late)
-      breach(`${by.name} sent ${short} to ${queue} again, minutes after its row recorded that the queue accepted it`)
+      violation(`${by.name} sent ${short} to ${queue} again, minutes after its row recorded that the queue accepted it`)
     const due = Number(rows.at(key)?.due?.N ?? 0)
     const isInGrace = due > now() && due < now() + DUE_HORIZON_MS
     if (by.role === 'sweeper' && !skews && group === undefined && isInGrace)
-      breach(`${by.name} sent ${short} before it was due; a sweeper must leave new rows to the relay`)
+      violation(`${by.name} sent ${short} before it was due; a sweeper must leave new rows to the relay`)
   }
   const looks = (by: Process): void => void looking.add(by)
   return { changed, accepted, readAt, looks, sending }

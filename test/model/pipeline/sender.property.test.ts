@@ -7,7 +7,7 @@ import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.
 import { createSender } from '../../../src/relay/sender.ts'
 import { bodyFor } from '../../support/identity.ts'
 import { runs } from '../runs.ts'
-import { silent } from '../stage/stage.ts'
+import { silent } from '../simulator/simulator.ts'
 import { faultsOf } from './arbitraries.ts'
 import type { Plan } from './plan.ts'
 import { createWorld } from './world.ts'
@@ -28,7 +28,7 @@ describe("the relay's message sender", () => {
       fc.nat(),
       async (all, faults, seed) => {
         const world = createWorld(planOf(faults, seed))
-        world.beginChapter(0)
+        world.beginPhase(0)
         const process = world.spawn('relay')
         const { clock } = process
         const queue = world.queue('q1.fifo')
@@ -54,8 +54,8 @@ describe("the relay's message sender", () => {
           world.scheduler.in(at, send)
         }
         await world.scheduler.run(() => false)
-        const twice = world.breaches.filter((breach) => breach.startsWith('two entries'))
-        expect(twice, world.story.text()).toEqual([])
+        const twice = world.violations.filter((violation) => violation.startsWith('two entries'))
+        expect(twice, world.transcript.text()).toEqual([])
         if (process.isAlive()) expect(settled).toBe(all.length)
       },
     )
@@ -65,11 +65,11 @@ describe("the relay's message sender", () => {
 
 function planOf(faults: Plan['faults'], seed: number): Plan {
   const stream = { shards: 1, drops: 0, doubles: 0, shuffled: false }
-  const chapters = [{ steps: [], outages: [], rest: 0, keepsDead: false }]
+  const phases = [{ steps: [], outages: [], rest: 0, keepsDead: false }]
   return {
     seed,
     faults,
-    chapters,
+    phases,
     skews: {},
     stream,
     scripts: [['ok']],

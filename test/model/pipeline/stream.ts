@@ -4,9 +4,9 @@ import type { RelayOptions } from '../../../src/relay/run.ts'
 import type { StreamRecord } from '../../../src/relay/stream-record.ts'
 import { GRACE_MS, rowState } from '../../../src/table/row.ts'
 import { streamRecord } from '../../../src/testing/lambda-events.ts'
-import { type Item, keyOf } from '../stage/dynamo.ts'
-import type { Process } from '../stage/process.ts'
-import { REGION, silent } from '../stage/stage.ts'
+import { type Item, keyOf } from '../simulator/dynamo.ts'
+import type { Process } from '../simulator/process.ts'
+import { REGION, silent } from '../simulator/simulator.ts'
 import { relayOptions } from './relay-options.ts'
 import { MAX_SILENT_REQUESTS, type World } from './world.ts'
 
@@ -25,7 +25,7 @@ export type Stream = { readonly replay: () => void; readonly isIdle: () => boole
  * duplicated and reordered as the plan says.
  */
 export function openStream(world: World): Stream {
-  const { scheduler, plan, luck, outbox, story } = world
+  const { scheduler, plan, randomAt, outbox, transcript } = world
   const { drops, doubles, shuffled, shards: size } = plan.stream
   const shards: Shard[] = Array.from({ length: size }, () => ({ records: [], isBusy: false }))
   const all: { readonly shard: Shard; readonly record: StreamRecord }[] = []
@@ -34,7 +34,7 @@ export function openStream(world: World): Stream {
   outbox.onChange(({ before, after }) => {
     const item = after ?? before
     number += 1
-    const at = Math.floor(luck('shard', item?.pk?.S ?? '') * size)
+    const at = Math.floor(randomAt('shard', item?.pk?.S ?? '') * size)
     const shard = shards[at]
     if (item === undefined || shard === undefined) return
     const eventName = before === undefined ? 'INSERT' : after === undefined ? 'REMOVE' : 'MODIFY'
@@ -42,23 +42,29 @@ export function openStream(world: World): Stream {
     all.push({ shard, record })
     const isSilent = after?.body?.S?.includes('"flood":true') === true || item.pk?.S?.startsWith('H#') === true
     if (isSilent) return
-    const fate = luck('fate', number)
+    const draw = randomAt('fate', number)
     const times =
-      eventName !== 'INSERT' && fate < 0.9 ? 0 : world.isCalm() || fate >= drops + doubles ? 1 : fate < drops ? 0 : 2
+      eventName !== 'INSERT' && draw < 0.9
+        ? 0
+        : world.faultsAreOff() || draw >= drops + doubles
+          ? 1
+          : draw < drops
+            ? 0
+            : 2
     if (times !== 1 && eventName === 'INSERT')
-      story.tell(
+      transcript.tell(
         'stream',
         () => `record of ${item.pk?.S} ${Number(item.sk?.S) || ''} ${times === 0 ? 'lost' : 'doubled'}`,
       )
     for (let n = 0; n < times; n++) shard.records.push(record)
-    scheduler.in(Math.floor(luck('window', number) * 400), () => poll(shard))
+    scheduler.in(Math.floor(randomAt('window', number) * 400), () => poll(shard))
   })
 
   const poll = (shard: Shard): void => {
     if (shard.isBusy || shard.records.length === 0) return
     shard.isBusy = true
-    const batch = shard.records.splice(0, BATCH_RECORDS[luck('batch', number) < 0.5 ? 'small' : 'large'])
-    if (shuffled) batch.sort((a, b) => luck('order', numberOf(a)) - luck('order', numberOf(b)))
+    const batch = shard.records.splice(0, BATCH_RECORDS[randomAt('batch', number) < 0.5 ? 'small' : 'large'])
+    if (shuffled) batch.sort((a, b) => randomAt('order', numberOf(a)) - randomAt('order', numberOf(b)))
     deliver(shard, batch, 1)
   }
   const deliver = (shard: Shard, batch: readonly StreamRecord[], delivery: number): void => {
@@ -90,13 +96,15 @@ export function openStream(world: World): Stream {
         finish(first < 0 ? [] : batch.slice(first))
       },
       (error) =>
-        world.books.breach(`the relay must report failed records in its response, but it threw ${String(error)}`),
+        world.observations.violation(
+          `the relay must report failed records in its response, but it threw ${String(error)}`,
+        ),
     )
   }
   return {
     isIdle: () => shards.every(({ records, isBusy }) => records.length === 0 && !isBusy),
     replay: () => {
-      story.tell('stream', `${all.length} records again`)
+      transcript.tell('stream', `${all.length} records again`)
       for (const { shard, record } of all) shard.records.push(record)
       for (const shard of shards) poll(shard)
     },
@@ -134,7 +142,7 @@ function isYoung({ dynamodb }: StreamRecord, { clock }: Process): boolean {
  * opened, because retrying the stream batch would delay the other queue's events.
  */
 function checkReport(
-  { wire, books, outbox, plan }: World,
+  { wire, observations, outbox, plan }: World,
   process: Process,
   {
     batch,
@@ -144,11 +152,11 @@ function checkReport(
 ): void {
   const { requests, denied, answered } = wire.tried(process)
   if (requests > MAX_SILENT_REQUESTS && !answered)
-    books.breach(
+    observations.violation(
       `${process.name} sent ${requests} SQS batches although all of them failed; the limit is ${MAX_SILENT_REQUESTS}`,
     )
-  const isTroubled = wire.met(process).some((met) => !met.endsWith('SendMessageBatch') || met.startsWith('freeze'))
-  if (requests === denied || answered || failed.size > 0 || seen.hasRetries || isTroubled) return
+  const hadFault = wire.met(process).some((met) => !met.endsWith('SendMessageBatch') || met.startsWith('freeze'))
+  if (requests === denied || answered || failed.size > 0 || seen.hasRetries || hadFault) return
   const hasWakeUps = (plan.hints ?? 'none') !== 'none' && batch.every((record) => isYoung(record, process))
   if (seen.longestPauseSeconds > (hasWakeUps ? 1 : 0)) return
   const left = batch.filter(({ eventName, dynamodb }) => {
@@ -156,7 +164,7 @@ function checkReport(
     return eventName === 'INSERT' && dynamodb?.NewImage?.region?.S === REGION && rowState(item?.shard?.S) === 'pending'
   })
   if (left.length > 0 && left.length === batch.length)
-    books.breach(
+    observations.violation(
       `${process.name} failed to send any event, but neither reported a batch item failure nor queued a retry`,
     )
 }

@@ -1,10 +1,10 @@
 import { isOutboxError } from '../../../src/base/errors.ts'
 import { createSweeper, type SweepReport } from '../../../src/relay/sweep/sweeper.ts'
 import { DUE_HORIZON_MS, rowState } from '../../../src/table/row.ts'
-import type { Item } from '../stage/dynamo.ts'
-import type { Process } from '../stage/process.ts'
-import { REGION } from '../stage/stage.ts'
-import { count } from './books.ts'
+import type { Item } from '../simulator/dynamo.ts'
+import type { Process } from '../simulator/process.ts'
+import { REGION } from '../simulator/simulator.ts'
+import { count } from './observations.ts'
 import { relayOptions } from './relay-options.ts'
 import { MAX_SILENT_REQUESTS, type World } from './world.ts'
 
@@ -16,7 +16,7 @@ const SKEW_MS = 300_000
 
 /** Runs two sweepers, each once a minute. To save time, a sweep is skipped if no row is pending. */
 export function startSweepers(world: World): void {
-  const { scheduler, outbox, luck, books } = world
+  const { scheduler, outbox, randomAt, observations } = world
   const settled = new Map<string, number>()
   outbox.onChange(({ before, after, by }) => {
     if (before?.shard?.S !== after?.shard?.S) count(settled, `${by?.name} ${rowState(after?.shard?.S)}`)
@@ -29,7 +29,9 @@ export function startSweepers(world: World): void {
     for (const state of ['relayed', 'dead'] as const) {
       const rows = settled.get(`${process.name} ${state}`) ?? 0
       if (report[state] > rows || (report[state] < rows && world.wire.met(process).length === 0))
-        books.breach(`${process.name} reported ${report[state]} rows as ${state}, but it actually marked ${rows}`)
+        observations.violation(
+          `${process.name} reported ${report[state]} rows as ${state}, but it actually marked ${rows}`,
+        )
     }
   }
   const sweep = (): void => {
@@ -45,14 +47,14 @@ export function startSweepers(world: World): void {
       world.ended(process)
       const { requests, answered } = world.wire.tried(process)
       if (requests > 2 * MAX_SILENT_REQUESTS && !answered)
-        books.breach(
+        observations.violation(
           `${process.name} sent ${requests} SQS batches although all of them failed; the limit is ${2 * MAX_SILENT_REQUESTS}`,
         )
     }
     sweeper(undefined, { getRemainingTimeInMillis: () => end - process.clock.now() }).then(finish, (error) => {
       cancel()
       if (!isOutboxError(error, 'UNAVAILABLE'))
-        books.breach(`the sweeper may throw only UNAVAILABLE, but it threw ${String(error)}`)
+        observations.violation(`the sweeper may throw only UNAVAILABLE, but it threw ${String(error)}`)
     })
   }
   const pending = (): Item[] =>
@@ -65,10 +67,10 @@ export function startSweepers(world: World): void {
       const wait = Number(due?.N) - scheduler.now()
       return wait <= SKEW_MS || wait > DUE_HORIZON_MS - SKEW_MS
     })
-    return late || (rows.length > 0 && luck('early', scheduler.now()) < 0.3)
+    return late || (rows.length > 0 && randomAt('early', scheduler.now()) < 0.3)
   }
   for (let n = 0; n < SWEEPERS; n++) {
-    const offset = Math.floor(luck('sweeper', n) * EVERY_MS)
+    const offset = Math.floor(randomAt('sweeper', n) * EVERY_MS)
     let waiting = false
     const wait = (): void => {
       if (waiting || !isPending()) return

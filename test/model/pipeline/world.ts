@@ -1,13 +1,13 @@
 import { fromItem } from '../../../src/ledger/dynamo-ledger.ts'
 import type { LocalQueue } from '../../../src/testing/sqs/local-queue.ts'
 import { createRedriveRules } from '../redrive/redrive-rules.ts'
-import type { Item } from '../stage/dynamo.ts'
-import type { Role } from '../stage/faults.ts'
-import { HINT_QUEUES } from '../stage/hints.ts'
-import type { Process } from '../stage/process.ts'
-import { openStage, type Stage } from '../stage/stage.ts'
-import { type Books, count, createBooks, roundKey } from './books.ts'
+import type { Item } from '../simulator/dynamo.ts'
+import type { Role } from '../simulator/faults.ts'
+import { HINT_QUEUES } from '../simulator/hints.ts'
+import type { Process } from '../simulator/process.ts'
+import { openSimulator, type Simulator } from '../simulator/simulator.ts'
 import { watchLedger } from './ledger-rules.ts'
+import { count, createObservations, type Observations, roundKey } from './observations.ts'
 import { CONSUMERS, type Plan } from './plan.ts'
 import { watchProgress } from './progress-rules.ts'
 import { faultOfCopy, watchHandling, watchQueues } from './queue-rules.ts'
@@ -25,12 +25,12 @@ const DAY_MS = 86_400_000
 export const REFUSED = 'refuse-me'
 
 /** A world is the whole state of one run of a model: the simulator, with the plan, the queues and the observations. */
-export type World = Stage & {
+export type World = Simulator & {
   readonly plan: Plan
-  readonly books: Books
+  readonly observations: Observations
   readonly queue: (name: string) => LocalQueue
   /** Turns fault injection on for the phase with this index. The times of its outages count from now. */
-  readonly beginChapter: (chapter: number) => void
+  readonly beginPhase: (phase: number) => void
   /** How often each handler has run for each event under faults, which is its position in its script. */
   readonly runs: Map<string, number>
   /** Per process, the ids of the events whose receipt handles SQS has rejected. The process must not work on them. */
@@ -47,16 +47,16 @@ export type World = Stage & {
 }
 
 export function createWorld(plan: Plan): World {
-  let chapterBegun = 0
+  let phaseBegun = 0
   const skew = (role: Role): number => (plan.skews[role] ?? 0) * 1000
   const refuses = (queue: string, { MessageBody }: { readonly MessageBody: string }) => {
     progress.offered(queue, MessageBody)
-    const lasts = !stage.isCalm() && scheduler.now() < chapterBegun + plan.refusesFor * 1000
+    const lasts = !simulator.faultsAreOff() && scheduler.now() < phaseBegun + plan.refusesFor * 1000
     return lasts && queue === 'q2.fifo' && MessageBody.includes(REFUSED)
       ? { code: 'InvalidMessageContents', message: 'not these characters', senderFault: true }
       : undefined
   }
-  const stage = openStage({
+  const simulator = openSimulator({
     ...plan,
     outages: [],
     /**
@@ -64,14 +64,14 @@ export function createWorld(plan: Plan): World {
      * or more applies to all producers, because sequence numbers encode the day and do not tolerate such a difference.
      */
     skewOf: (role, name) => {
-      const isOne = role === 'writer' && skew(role) < DAY_MS && stage.luck('skewed', name) < 0.5
+      const isOne = role === 'writer' && skew(role) < DAY_MS && simulator.randomAt('skewed', name) < 0.5
       return isOne ? 0 : skew(role)
     },
     onRefused: (process, item) => {
       checkOwn(process, item)
       const isOwnEnd = item.status?.S === 'done' && process.owns(item.token?.S ?? '')
       if (isOwnEnd && wire.met(process).length === 0)
-        breach(
+        violation(
           `${process.name} sent a needless ledger write for ${item.sk?.S}, whose row its own commit had already marked as done`,
         )
     },
@@ -85,7 +85,9 @@ export function createWorld(plan: Plan): World {
       ),
     onSpoilt: (by, queue, entries) => requests.condemned(by, queue, entries),
     onTwice: (queue) =>
-      breach(`two entries of one group are in one SendMessageBatch to ${queue}; a partial failure would reorder them`),
+      violation(
+        `two entries of one group are in one SendMessageBatch to ${queue}; a partial failure would reorder them`,
+      ),
     onRefuse: (entry) => redrives.notTaken(entry),
     onAccept: (accepted) => {
       if (HINT_QUEUES.includes(accepted.queue)) return
@@ -94,18 +96,18 @@ export function createWorld(plan: Plan): World {
       redrives.accepted(accepted)
       requests.accepted(accepted)
       const fault = accepted.queue.includes('-dead') ? faultOfCopy(accepted.entry, ledger) : undefined
-      if (fault !== undefined) breach(fault)
+      if (fault !== undefined) violation(fault)
     },
   })
-  const { scheduler, story, wire, sqs, outbox, ledger, breach } = stage
-  const { nameOf } = story
+  const { scheduler, transcript, wire, sqs, outbox, ledger, violation } = simulator
+  const { nameOf } = transcript
   const { now } = scheduler
-  const books = createBooks(stage)
+  const observations = createObservations(simulator)
   const lost = new Map<Process, Set<string>>()
   /** Checks that a process attempts no ledger write for an event after SQS has rejected its receipt handle. */
   const checkOwn = (process: Process | undefined, item: Item | undefined): void => {
     if (process !== undefined && lost.get(process)?.has(item?.pk?.S ?? ''))
-      breach(
+      violation(
         `${process.name} sent a ledger write for ${nameOf(item?.pk?.S ?? '')} after SQS rejected the receipt handle; another process may have the message`,
       )
   }
@@ -113,31 +115,34 @@ export function createWorld(plan: Plan): World {
   for (const { queue } of CONSUMERS)
     for (const name of [queue, queue.replace('.', '-dead.')])
       queues.set(name, sqs.create(name, { VisibilityTimeout: String(plan.visibility) }))
-  const rules = watchQueues({ rows: outbox, ledger, books, nameOf })
-  const progress = watchProgress(stage, plan)
-  const requests = watchRequests({ wire, breach })
-  const redrives = createRedriveRules(stage, true)
-  const sends = watchSends({ rows: outbox, plan, now, breach, nameOf })
-  watchRows(outbox, books, { has: rules.has, refuses: (queue, body) => queue === 'q2.fifo' && body.includes(REFUSED) })
+  const rules = watchQueues({ rows: outbox, ledger, observations, nameOf })
+  const progress = watchProgress(simulator, plan)
+  const requests = watchRequests({ wire, violation })
+  const redrives = createRedriveRules(simulator, true)
+  const sends = watchSends({ rows: outbox, plan, now, violation, nameOf })
+  watchRows(outbox, observations, {
+    has: rules.has,
+    refuses: (queue, body) => queue === 'q2.fifo' && body.includes(REFUSED),
+  })
   outbox.onChange(sends.changed)
-  watchLedger(ledger, books, { skew: Math.abs(skew('consumer')), nameOf })
+  watchLedger(ledger, observations, { skew: Math.abs(skew('consumer')), nameOf })
   ledger.onChange(({ after, by }) => checkOwn(by, after))
-  watchHandling({ rows: outbox, ledger, books, nameOf })
+  watchHandling({ rows: outbox, ledger, observations, nameOf })
   const noteCrashes = (process: Process): void => {
     for (const item of ledger.items()) {
       const entry = fromItem(item)
-      if (entry?.status === 'alone' && process.owns(entry.token)) count(books.spent, roundKey(entry))
+      if (entry?.status === 'alone' && process.owns(entry.token)) count(observations.spent, roundKey(entry))
     }
   }
-  stage.onStop(noteCrashes)
+  simulator.onStop(noteCrashes)
   return {
-    ...stage,
+    ...simulator,
     plan,
-    books,
+    observations,
     queue: (name) => queues.get(name) as LocalQueue,
-    beginChapter: (chapter) => {
-      chapterBegun = now()
-      stage.trouble(plan.chapters[chapter]?.outages ?? [])
+    beginPhase: (phase) => {
+      phaseBegun = now()
+      simulator.startFaults(plan.phases[phase]?.outages ?? [])
     },
     runs: new Map(),
     lost,

@@ -4,9 +4,9 @@ import type { NewEvent } from '../../../src/event/event.ts'
 import type { AttributeWrite } from '../../../src/outbox/item-forms.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { rowKey } from '../../../src/table/row.ts'
-import type { Process } from '../stage/process.ts'
-import { REGION } from '../stage/stage.ts'
-import type { WriteResult } from './books.ts'
+import type { Process } from '../simulator/process.ts'
+import { REGION } from '../simulator/simulator.ts'
+import type { WriteResult } from './observations.ts'
 import type { Step } from './plan.ts'
 import { REFUSED, type World } from './world.ts'
 
@@ -71,7 +71,7 @@ async function transactionOf(
       const jump = (sequence: number) => ({ ...base(step, sequence), group, sequence })
       const first: Transaction = { events: [jump(highest + 2)], writes: [setVersion(group, highest, highest + 2)] }
       const later = world.spawn('writer')
-      world.scheduler.in(Math.floor(world.luck('late', group, highest) * 5000), () => {
+      world.scheduler.in(Math.floor(world.randomAt('late', group, highest) * 5000), () => {
         void transact(world, later, { transaction: { events: [jump(highest + 1)] }, number: `${number} late` })
       })
       return first
@@ -132,13 +132,13 @@ async function transact(
   { transaction, number }: { readonly transaction: Transaction; readonly number: string },
 ): Promise<void> {
   const { events, writes = [], onExisting = 'cancel', region = REGION } = transaction
-  const { books, story } = world
+  const { observations, transcript } = world
   const client = world.dynamo.clientFor(process)
   const outbox = createOutbox({ client, tableName: 'outbox', clock: process.clock, region })
   const mark = `mark ${number}`
   const rerun = (said: WriteResult['said']): void => {
-    books.results.set(mark, { mark, said })
-    story.tell(process.name, `transact has reported: ${said}`)
+    observations.results.set(mark, { mark, said })
+    transcript.tell(process.name, `transact has reported: ${said}`)
   }
   rerun('nothing')
   const counted = {
@@ -155,16 +155,18 @@ async function transact(
     if (duplicate) checkSame(world, events)
   } catch (error) {
     if (!isOutboxError(error))
-      return books.breach(`transact may throw only an OutboxError, but it threw ${String(error)}`)
+      return observations.violation(`transact may throw only an OutboxError, but it threw ${String(error)}`)
     if (error.code.startsWith('INVALID'))
-      books.breach(`${mark}: transact rejected a valid call as invalid: ${error.message}`)
+      observations.violation(`${mark}: transact rejected a valid call as invalid: ${error.message}`)
     if (error.code === 'CONDITION_FAILED' && transaction.isJob === true && isStored(world, events))
-      books.breach(
+      observations.violation(
         `${mark}: transact threw ${error.code} for a repeated call whose event is stored; expected a duplicate`,
       )
     rerun(error.code === 'OUTCOME_UNKNOWN' ? 'unknown' : 'failed')
     if (error.code === 'OUTCOME_UNKNOWN' && isProven(world, process, { mark, events }))
-      books.breach(`${mark}: transact threw OUTCOME_UNKNOWN, although reading its rows would have confirmed the commit`)
+      observations.violation(
+        `${mark}: transact threw OUTCOME_UNKNOWN, although reading its rows would have confirmed the commit`,
+      )
   }
 }
 
@@ -214,13 +216,13 @@ function isStored({ outbox }: World, events: readonly NewEvent[]): boolean {
 }
 
 /** Checks that the events that `transact` reported as duplicates have the same data as the stored ones. */
-function checkSame({ outbox, books }: World, events: readonly NewEvent[]): void {
+function checkSame({ outbox, observations }: World, events: readonly NewEvent[]): void {
   for (const { source, key, data } of events) {
     if (key === undefined) continue
     const { pk, sk } = rowKey({ source, key })
     const body = outbox.get(pk, sk)?.body?.S
     if (body !== undefined && !body.includes(`"n":${(data as { n: number }).n},`))
-      books.breach(`${key}: transact reported a duplicate, but the stored data differs`)
+      observations.violation(`${key}: transact reported a duplicate, but the stored data differs`)
   }
 }
 

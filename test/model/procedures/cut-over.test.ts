@@ -56,7 +56,7 @@ describe.each([
 it("a disabled mapping keeps new events behind the old queue's backlog", async () => {
   const { shop, ...old } = await openRouted(1)
   // No transaction lasts, so the relay resends nothing.
-  shop.stage.calm()
+  shop.simulator.stopFaults()
   await old.fallBehind()
   await shop.deploy({ consumers: { exports: { ...old.successor, isEnabled: false } }, routes: () => [] }, { orders: 0 })
   await shop.place('a')

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { writePage } from '../../integration/pages/open-page.ts'
-import type { Item } from '../stage/dynamo.ts'
+import type { Item } from '../simulator/dynamo.ts'
 import { eventOf, MINUTE, openShop, SEEDS } from './harness/shop.ts'
 import type { Change, Order } from './harness/stack.ts'
 import { isForShop } from './old-app.ts'
@@ -25,7 +25,7 @@ async function migrate(seed: number, dropsMarker: boolean) {
         const isMigrated = migrated.includes(writer)
         const Key = { pk: { S: id }, sk: { S: 'item' } }
         const Item = { ...copied, ...Key, ...(isMigrated && { outboxMark: { S: name } }) }
-        await shop.outboxFor(shop.stage.spawn('writer')).transact({
+        await shop.outboxFor(shop.simulator.spawn('writer')).transact({
           writes: [writer === 'delete' ? { Delete: { TableName: 'data', Key } } : { Put: { TableName: 'data', Item } }],
           events: isMigrated ? [eventOf('item.changed', { name, n: order.n })] : [],
         })
@@ -39,10 +39,10 @@ async function migrate(seed: number, dropsMarker: boolean) {
     },
   })
   const shop = openShop(seed, () => writers(false))
-  shop.stage.data.onChange(({ before: OldImage, after: NewImage }) => {
+  shop.simulator.data.onChange(({ before: OldImage, after: NewImage }) => {
     const { pk, sk } = NewImage ?? OldImage ?? {}
     if (sk?.S !== 'item') return
-    shop.stage.scheduler.in(STREAM_LAG_MS, () => {
+    shop.simulator.scheduler.in(STREAM_LAG_MS, () => {
       log.mockClear()
       void printedCheck({ Records: [{ dynamodb: { OldImage, NewImage } }] })
       const isSkipped = state.hasCheck && log.mock.calls.length === 0

@@ -14,7 +14,7 @@ async function openOwnOutbox(seed: number) {
   const old = await openOldApp(seed, 'SendMessage', (order) => unsent.push(order))
   const relay = (): void => {
     unsent.splice(0, 1).forEach(old.direct)
-    old.shop.stage.scheduler.in(20_000, relay)
+    old.shop.simulator.scheduler.in(20_000, relay)
   }
   relay()
   await old.shop.deploy(old.route())

@@ -279,8 +279,8 @@ it('a loss that the verifier has recorded for the new consumer is resolved by a 
     const [deployed] = readDeployedOutboxes(shop.parameters().map(({ Name, Value }) => ({ name: Name, value: Value })))
     const consumers = deployed?.consumers.map(operatedNames) ?? []
     const { unaccounted } = await shop.perform(() => {
-      const process = shop.stage.spawn('operator')
-      const clients = { dynamo: shop.stage.dynamo.clientFor(process), sqs: shop.stage.sqs.clientFor(process) }
+      const process = shop.simulator.spawn('operator')
+      const clients = { dynamo: shop.simulator.dynamo.clientFor(process), sqs: shop.simulator.sqs.clientFor(process) }
       const system = { ...clients, outboxTable: 'outbox', consumers, clock: process.clock }
       return runVerifier(system, { until: shop.now() + 9 * MINUTE, queueUrls: [] })
     })

@@ -6,8 +6,8 @@ import type { NewEvent } from '../../../src/event/event.ts'
 import { createSqsPublisher, type Publisher } from '../../../src/relay/index.ts'
 import { createEventBridgePublisher } from '../../../src/relay/publishers/event-bridge-publisher.ts'
 import { createSnsPublisher } from '../../../src/relay/publishers/sns-publisher.ts'
-import { consume } from '../stage/consume.ts'
-import type { Process } from '../stage/process.ts'
+import { consume } from '../simulator/consume.ts'
+import type { Process } from '../simulator/process.ts'
 import { eventOf, MINUTE, openShop } from './harness/shop.ts'
 import type { Change, Order } from './harness/stack.ts'
 
@@ -55,7 +55,7 @@ export async function openOldApp(seed: number, call: Call = 'SendMessage', first
     return { batchItemFailures: [] }
   }
   const atOnce = () => (state.isSubscribed ? 2 : 0)
-  consume(shop.stage, { queue, atOnce, batch: () => 1, consumerOf: () => subscriber })
+  consume(shop.simulator, { queue, atOnce, batch: () => 1, consumerOf: () => subscriber })
 
   const topic = async ({ input: { PublishBatchRequestEntries: entries = [] } }: PublishBatchCommand) => {
     for (const { Message, MessageAttributes, MessageGroupId, MessageDeduplicationId } of entries)
@@ -74,7 +74,7 @@ export async function openOldApp(seed: number, call: Call = 'SendMessage', first
     const format = { body: 'data', ...(isMapped && { attributes: { event: 'type' } as const }) } as const
     const topicArn = `arn:aws:sns:${shop.region}:111111111111:old.fifo`
     if (call === 'SendMessage')
-      return createSqsPublisher({ client: shop.stage.sqs.clientFor(process), queueUrl: queue.url, ...format })
+      return createSqsPublisher({ client: shop.simulator.sqs.clientFor(process), queueUrl: queue.url, ...format })
     if (call === 'Publish') return createSnsPublisher({ client: { send: topic } as never, topicArn, ...format })
     const { clock } = process
     return createEventBridgePublisher({ client: { send: bus } as never, busName: 'old', detail: 'data', clock })

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { type Item, keyOf } from '../stage/dynamo.ts'
+import { type Item, keyOf } from '../simulator/dynamo.ts'
 import { kindsOf } from './harness/check.ts'
 import { idOf } from './harness/incidents.ts'
 import { openRegion } from './harness/region.ts'
@@ -10,9 +10,9 @@ const BRIEFLY = { orders: 2 }
 
 /** Adds a second Region with the same consumers. The two outbox tables replicate each other, and the last writer wins. */
 function addReplica(shop: Shop) {
-  const { stage } = shop
+  const { simulator } = shop
   const consumers = Object.fromEntries(Object.entries(shop.stack().consumers).map(([id, one]) => [`${id}-2`, one]))
-  const second = shop.operate(openRegion(stage, 'eu-central-1', { outboxTable: 'replica', consumers }))
+  const second = shop.operate(openRegion(simulator, 'eu-central-1', { outboxTable: 'replica', consumers }))
   const stamps = new Map<string, number>()
   const backlog: { to: string; item: Item; stamp: number }[] = []
   let writes = 0
@@ -21,15 +21,15 @@ function addReplica(shop: Shop) {
   const flush = (): void => {
     isApplying = true
     for (const { to, item, stamp } of isLinked ? backlog.splice(0) : [])
-      if (stamp > (stamps.get(to + keyOf(item)) ?? 0)) shop.stage.dynamo.table(to).put(item)
+      if (stamp > (stamps.get(to + keyOf(item)) ?? 0)) shop.simulator.dynamo.table(to).put(item)
     isApplying = false
   }
   for (const [from, to] of Object.entries({ outbox: 'replica', replica: 'outbox' }))
-    stage.dynamo.table(from).onChange(({ after: item }) => {
+    simulator.dynamo.table(from).onChange(({ after: item }) => {
       if (isApplying || item === undefined) return
       stamps.set(from + keyOf(item), ++writes)
       backlog.push({ to, item, stamp: writes })
-      stage.scheduler.in(1000, flush)
+      simulator.scheduler.in(1000, flush)
     })
   const link = (isUp: boolean): void => {
     isLinked = isUp

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { runWorker } from '../../../src/worker/index.ts'
-import { REGION, silent } from '../stage/stage.ts'
+import { REGION, silent } from '../simulator/simulator.ts'
 import { kindsOf, waitForStatus } from './harness/check.ts'
 import { eventOf, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
 import type { Order } from './harness/stack.ts'
@@ -24,10 +24,10 @@ async function rename(shop: Shop, name: 'charge' | 'confirm'): Promise<void> {
 /** Renames `confirm` in a worker whose other handler has a dead letter. Workers poll, so this takes only seconds. */
 async function renameInWorker(seed: number, mistake?: 'late redrive' | 'overlap') {
   const shop = openShop(seed, () => ({ produce }))
-  const { app, stage } = shop
+  const { app, simulator } = shop
   const connect = (role: 'writer' | 'consumer') => {
-    const process = stage.spawn(role)
-    return { client: stage.dynamo.clientFor(process), clock: process.clock, tableName: 'outbox' }
+    const process = simulator.spawn(role)
+    return { client: simulator.dynamo.clientFor(process), clock: process.clock, tableName: 'outbox' }
   }
   async function produce(order: Order): Promise<void> {
     const outbox = createOutbox({ ...connect('writer'), delivery: 'worker' })

@@ -21,13 +21,13 @@ const LEDGER = 'operate/restore.md#restore-a-ledger'
 const nothing = async (): Promise<void> => {}
 
 /** What a test does before the backup, between the backup and the restore, and in the restored table. */
-type Story = Partial<Record<'before' | 'meanwhile' | 'repeat', () => Promise<unknown>>>
+type Hooks = Partial<Record<'before' | 'meanwhile' | 'repeat', () => Promise<unknown>>>
 
 describe('restoring the outbox table', () => {
   /** Plays the first four steps, with a backup that is 17 minutes old. Returns the timers that are lost. */
   async function restore(
     shop: Shop,
-    { before = nothing, meanwhile = nothing, repeat = nothing }: Story = {},
+    { before = nothing, meanwhile = nothing, repeat = nothing }: Hooks = {},
     stopsSweeper = true,
   ) {
     const page = await shop.read('operate/restore.md#restore-the-outbox-table')
@@ -93,7 +93,7 @@ describe('restoring the outbox table', () => {
     const change = (outboxTable: string) => () =>
       shop.perform(() =>
         shop
-          .outboxFor(shop.stage.spawn('writer'), { ...shop.stack(), outboxTable })
+          .outboxFor(shop.simulator.spawn('writer'), { ...shop.stack(), outboxTable })
           .transact({ events: [timer('moved', DAY)], cancels: [{ source: 'shop', timer: 'canceled' }] }),
       )
     const { page } = await restore(shop, {
@@ -118,7 +118,7 @@ describe('restoring the outbox table', () => {
     const cancel = () => ({ cancels: [{ source: 'shop', timer: 'moved' }] })
     const change = (outboxTable: string, request: typeof move | typeof cancel) => () =>
       shop.perform(() =>
-        shop.outboxFor(shop.stage.spawn('writer'), { ...shop.stack(), outboxTable }).transact(request()),
+        shop.outboxFor(shop.simulator.spawn('writer'), { ...shop.stack(), outboxTable }).transact(request()),
       )
     const { page } = await restore(shop, {
       before: () => shop.perform(() => shop.publish(timer(shop.now() + 10 * MINUTE))),
@@ -143,7 +143,7 @@ describe('restoring the outbox table', () => {
         .some(({ id, shard }) => id?.S === ids.get(name) && !shard?.S?.startsWith('t#'))
     const setAll = (outboxTable: string, canceled: readonly string[] = []): Promise<void> =>
       shop.perform(async () => {
-        const outbox = shop.outboxFor(shop.stage.spawn('writer'), { ...shop.stack(), outboxTable })
+        const outbox = shop.outboxFor(shop.simulator.spawn('writer'), { ...shop.stack(), outboxTable })
         const set = async (timer: string, n: number): Promise<void> => {
           const event = eventOf('order.reminder', { name: timer, n: 0 }, { timer, deliverAt: firstAt + n * 5000 })
           const request = canceled.includes(timer) ? { cancels: [{ source: 'shop', timer }] } : { events: [event] }
@@ -151,7 +151,7 @@ describe('restoring the outbox table', () => {
         }
         await Promise.all(names.map(set))
       })
-    const story: Story = {
+    const hooks: Hooks = {
       before: () => setAll('outbox'),
       meanwhile: () => {
         firstAt = shop.now() + 17 * MINUTE
@@ -164,7 +164,7 @@ describe('restoring the outbox table', () => {
         return setAll('restored', fired)
       },
     }
-    await restore(shop, story, stopsSweeper)
+    await restore(shop, hooks, stopsSweeper)
     await shop.redriveAndFinish()
     return names.map((name) => shop.record.effects.filter(({ text }) => text === `remind ${name}`).length)
   }
@@ -191,7 +191,7 @@ describe('restoring a ledger', () => {
   const openWithKeys = (seed: number, more: (app: Shop['app']) => Handler[] = () => []) =>
     openShop(seed, (app) => ({ consumers: { shop: { handlers: [...withKeys(app), ...more(app)] } } }))
 
-  type Steps = Story & {
+  type Steps = Hooks & {
     /** The handlers of step 3. `isDone` tells whether they have had an effect for this order before. */
     readonly change?: (isDone: (effect: string, order: Order) => boolean) => readonly Handler[]
     /** Runs before the dead-letter queue is purged. */

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { createSqsPublisher } from '../../../src/relay/index.ts'
-import type { Process } from '../stage/process.ts'
+import type { Process } from '../simulator/process.ts'
 import { kindsOf } from './harness/check.ts'
 import { untilSent } from './harness/incidents.ts'
 import { DAY, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
@@ -88,7 +88,7 @@ describe('a rollback to a release without topics and attributes', () => {
   it("loses nothing if only a consumer's queue had attributes", async () => {
     const routeWith = (format: object) => (process: Process) => {
       const queueUrl = shop.queuesOf('shipping').queue.url
-      const to = createSqsPublisher({ client: shop.stage.sqs.clientFor(process), queueUrl, ...format })
+      const to = createSqsPublisher({ client: shop.simulator.sqs.clientFor(process), queueUrl, ...format })
       return [{ type: ['order.paid'], to }]
     }
     const shop: Shop = openShop(SEED, () => ({

@@ -17,7 +17,7 @@ async function beginUninstall(seed: number) {
   expect((await page.type('list --state scheduled')).words).toContain('stock.check')
   page.says('Cancel each recurring timer by its name')
   const cancels = [{ source: 'shop', timer: 'stock' }]
-  await shop.perform(() => shop.outboxFor(shop.stage.spawn('writer')).transact({ cancels }))
+  await shop.perform(() => shop.outboxFor(shop.simulator.spawn('writer')).transact({ cancels }))
   shop.traffic.hasRecurringTimer = false
   expect((await page.type('status', 'any')).words).toContain('scheduled')
   await shop.pass(HOUR)

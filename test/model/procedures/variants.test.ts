@@ -86,7 +86,7 @@ it('events that a wrong mapping of attributes has rejected are redriven with the
   const { shop, ...old } = await openOldApp(SEED)
   const page = await shop.read('guides/destinations.md#message-attributes')
   const wrong = { queueUrl: shop.queue(OLD_QUEUE).url, body: 'data', attributes: { event: 'data.absent' } } as const
-  const route = old.route((process) => createSqsPublisher({ client: shop.stage.sqs.clientFor(process), ...wrong }))
+  const route = old.route((process) => createSqsPublisher({ client: shop.simulator.sqs.clientFor(process), ...wrong }))
   await shop.deploy({ ...route, ...old.producing(old.transact) }, BRIEFLY)
   await shop.place('a', 'rejected')
   await untilSent(shop)

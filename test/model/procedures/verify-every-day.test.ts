@@ -1,19 +1,19 @@
 import { expect, it } from 'vitest'
 import { runVerifier } from '../../../src/ops/verify/verifier.ts'
 import { createSqsPublisher } from '../../../src/relay/index.ts'
-import type { Process } from '../stage/process.ts'
+import type { Process } from '../simulator/process.ts'
 import { HOUR, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
 
 /** Loses one message for `shipping`, and returns what the verifier reports before that and a day later. */
 async function loseMessage(shop: Shop, routed: readonly string[]) {
   const invoke = () =>
     shop.perform(() => {
-      const process = shop.stage.spawn('operator')
+      const process = shop.simulator.spawn('operator')
       const consumers = ['shop', 'shipping'].map((name) => {
         const { queue, deadLetters } = shop.queuesOf(name)
         return { name, ledgerTable: `${name}-ledger`, queueUrl: queue.url, deadLetterQueueUrl: deadLetters.url }
       })
-      const clients = { dynamo: shop.stage.dynamo.clientFor(process), sqs: shop.stage.sqs.clientFor(process) }
+      const clients = { dynamo: shop.simulator.dynamo.clientFor(process), sqs: shop.simulator.sqs.clientFor(process) }
       const system = { ...clients, outboxTable: 'outbox', consumers, clock: process.clock }
       const queueUrls = routed.map((name) => shop.queuesOf(name).queue.url)
       return runVerifier(system, { until: shop.now() + 9 * MINUTE, queueUrls })
@@ -28,24 +28,24 @@ async function loseMessage(shop: Shop, routed: readonly string[]) {
   await shop.deploy({ consumers: { shipping: { isEnabled: true } } }, { orders: 1 })
   expect((await shop.redriveAndFinish()).never).toHaveLength(1)
   const cancels = [{ source: 'shop', timer: 'stock' }]
-  await shop.perform(() => shop.outboxFor(shop.stage.spawn('writer')).transact({ cancels }))
+  await shop.perform(() => shop.outboxFor(shop.simulator.spawn('writer')).transact({ cancels }))
   shop.traffic.isOn = true
   await shop.pass(24 * HOUR)
   return [before, await invoke()]
 }
 
-const CALM = { unaccounted: 0, unchecked: [], isLate: false }
+const HEALTHY = { unaccounted: 0, unchecked: [], isLate: false }
 
 it.each(SEEDS)('the verifier reports a lost event, but no retry or dead letter (seed %i)', async (seed) => {
-  expect(await loseMessage(openShop(seed), ['shop', 'shipping'])).toEqual([CALM, { ...CALM, unaccounted: 1 }])
+  expect(await loseMessage(openShop(seed), ['shop', 'shipping'])).toEqual([HEALTHY, { ...HEALTHY, unaccounted: 1 }])
 })
 
 it('it reports no loss behind a bus or topic, even with access to the ledger', async () => {
   const routes = (process: Process) => {
-    const client = shop.stage.sqs.clientFor(process)
+    const client = shop.simulator.sqs.clientFor(process)
     const { queueUrl: _, ...bus } = createSqsPublisher({ client, queueUrl: shop.queuesOf('shipping').queue.url })
     return [{ type: ['order.paid'], to: { ...bus, name: 'bus' } }]
   }
   const shop: Shop = openShop(1, () => ({ routes, consumers: { shipping: { route: false } } }))
-  expect(await loseMessage(shop, ['shop'])).toEqual([CALM, CALM])
+  expect(await loseMessage(shop, ['shop'])).toEqual([HEALTHY, HEALTHY])
 })

@@ -10,10 +10,10 @@ import { createOutbox } from '../../../src/index.ts'
 import { isGivenUp } from '../../../src/ledger/format/state.ts'
 import { discard, discardRelated, type EventRef, forget, type OutboxSystem, redrive } from '../../../src/ops/index.ts'
 import { bodyFor } from '../../support/identity.ts'
-import type { Process } from '../stage/process.ts'
-import type { Act, Setting } from '../stage/search/scenario.ts'
-import { count, DAY, nameOf, openSite, type Site } from '../stage/site.ts'
-import { REGION, START } from '../stage/stage.ts'
+import type { Process } from '../simulator/process.ts'
+import type { Act, Setting } from '../simulator/search/scenario.ts'
+import { REGION, START } from '../simulator/simulator.ts'
+import { count, DAY, nameOf, openSite, type Site } from '../simulator/site.ts'
 import { watchCopies } from './copy-rules.ts'
 import { watchJobs } from './job-rules.ts'
 
@@ -64,9 +64,9 @@ export function handlers(handling: Handling): Setting {
   const handle = async (process: Process, name: string, event: Event, context: HandlerContext): Promise<unknown> => {
     if (!process.isAlive()) return new Promise(() => {})
     const job = `${name} ${nameOf(event)}`
-    const run = (site.isCalm() ? undefined : scripts.get(job)?.shift()) ?? 'commit'
+    const run = (site.faultsAreOff() ? undefined : scripts.get(job)?.shift()) ?? 'commit'
     const page: number = context.cursor ?? 1
-    site.story.tell(process.name, `runs ${job}: ${run}`)
+    site.transcript.tell(process.name, `runs ${job}: ${run}`)
     rules.starts(process, job, ['throw', 'permanent', 'conflict'].includes(run))
     switch (run) {
       case 'return':
@@ -170,7 +170,7 @@ export function handlers(handling: Handling): Setting {
   })
   const hasRows = (shards: string): boolean => outbox.items().some(({ shard }) => shard?.S?.startsWith(shards))
   return {
-    stage: site,
+    simulator: site,
     given: handling.startsAtRest ? [] : undefined,
     acts: (handling.commands ?? []).map(actOf),
     hasWork: () => (workers > 0 ? hasRows('w#') : Object.values(queue.depth()).some(Boolean)),
@@ -179,15 +179,16 @@ export function handlers(handling: Handling): Setting {
     *repairs() {
       copies?.checkAtRest()
       if (isRedriven && site.rows().some((row) => isGivenUp(row) && row.round === 0))
-        site.breach('lost: a redrive has had no effect')
+        site.violation('lost: a redrive has had no effect')
       yield* [...unfinished].map(actOf)
       if (site.rows().some(isGivenUp) || hasRows('d#')) yield actOf('redrive')
     },
     checkEnd: () => {
       rules.checkEnd()
-      if (hasRows('t#')) site.breach('stopped: a commit has canceled the timer, which is still scheduled')
+      if (hasRows('t#')) site.violation('stopped: a commit has canceled the timer, which is still scheduled')
       const { length } = outbox.items().filter(({ type }) => type?.S === 'follow-up')
-      if (handling.followsUp && length !== site.effects.length) site.breach(`lost: the commits wrote ${length} events`)
+      if (handling.followsUp && length !== site.effects.length)
+        site.violation(`lost: the commits wrote ${length} events`)
     },
   }
 }

@@ -2,10 +2,10 @@ import type { HandlerOptions } from '../../../src/consumer/index.ts'
 import type { LedgerRow } from '../../../src/ledger/format/ledger-row.ts'
 import { isClaimed, isClosed, isDone, isGivenUp, stateOf } from '../../../src/ledger/format/state.ts'
 import { peakOf } from '../../support/starts.ts'
-import { rowOf } from '../stage/edges.ts'
-import { placesOf } from '../stage/places.ts'
-import type { Process } from '../stage/process.ts'
-import type { Site } from '../stage/site.ts'
+import { rowOf } from '../simulator/edges.ts'
+import { placesOf } from '../simulator/places.ts'
+import type { Process } from '../simulator/process.ts'
+import type { Site } from '../simulator/site.ts'
 
 /** A handler can still start if an operator has closed its row this recently: docs/internals/early-claims.md. */
 const NOTICE_MS = 400
@@ -19,7 +19,7 @@ type Jobs = {
 
 /** The rules for handlers. A job is `handler event`, and the effect of one of its commits is `job.page`. */
 export function watchJobs(site: Site, { events, handlers, pages, options }: Jobs) {
-  const { ledger, data, effects, scheduler, breach } = site
+  const { ledger, data, effects, scheduler, violation } = site
   const { maxAttempts = 1, onDeadLetter, rateLimit } = options
   const jobs = events.flatMap((event) =>
     handlers.map((handler) => ({ event, handler, job: `${handler} ${event.name}` })),
@@ -52,21 +52,21 @@ export function watchJobs(site: Site, { events, handlers, pages, options }: Jobs
       const isHeld = onDeadLetter === 'hold' && earlier.handler === handler
       const isForgotten = told.abandoned.has(earlier.event.name) && rowFor(earlier.job) === undefined
       if (!isDone(rowFor(earlier.job)) && !isForgotten && (isHeld || !displaced.has(earlier.job)))
-        breach(`reordered: ${job} runs before ${earlier.job} is finished`)
+        violation(`reordered: ${job} runs before ${earlier.job} is finished`)
     }
   }
   const checkStart = (process: Process, job: string, fails: boolean): void => {
     checkOrder(job)
     starts.push(scheduler.now())
     if (rateLimit && peakOf(starts, rateLimit.perSeconds * 1000) > rateLimit.runs)
-      breach(`early: ${job} exceeds its rate limit`)
+      violation(`early: ${job} exceeds its rate limit`)
     const row = rowFor(job)
     if (row !== undefined && isClaimed(row) && process.owns(row.token)) {
-      if (started.has(row.token)) breach(`doubled: ${job} starts twice under one claim`)
+      if (started.has(row.token)) violation(`doubled: ${job} starts twice under one claim`)
       started.add(row.token)
       if (fails) failed.add(row.token)
     } else if (!interrupted.has(process) && !(isClosed(row) && scheduler.now() - (row?.changed ?? 0) < NOTICE_MS))
-      breach(`doubled: ${job} starts without a claim, and is ${stateOf(row)}`)
+      violation(`doubled: ${job} starts without a claim, and is ${stateOf(row)}`)
   }
 
   data.onChange(({ after, by }) => {
@@ -74,17 +74,17 @@ export function watchJobs(site: Site, { events, handlers, pages, options }: Jobs
     const [job = '', page] = effect.split('.')
     const row = rowFor(job)
     const { name } = byName(job).event
-    if (after?.n?.N !== '1') breach(`doubled: ${effect}`)
-    if (page !== '1' && !effects.includes(`${job}.${Number(page) - 1}`)) breach(`reordered: ${effect} skips a page`)
-    if (told.stopped.has(name)) breach(`stopped: ${job} commits`)
-    if (!isClaimed(row) || !by?.owns(row?.token ?? '')) breach(`stale: ${job} commits without its claim`)
+    if (after?.n?.N !== '1') violation(`doubled: ${effect}`)
+    if (page !== '1' && !effects.includes(`${job}.${Number(page) - 1}`)) violation(`reordered: ${effect} skips a page`)
+    if (told.stopped.has(name)) violation(`stopped: ${job} commits`)
+    if (!isClaimed(row) || !by?.owns(row?.token ?? '')) violation(`stale: ${job} commits without its claim`)
     checkOrder(job)
   })
   ledger.onChange(({ before, after, by, at }) => {
     const [from, to] = [rowOf(before), rowOf(after)]
     const job = jobs.find(({ event, handler }) => event.id === after?.pk?.S && `c/${handler}` === after.sk?.S)
     if (job === undefined) return
-    const wrong = (text: string): void => breach(`${text} (${job.job}: ${stateOf(from)} → ${stateOf(to)})`)
+    const wrong = (text: string): void => violation(`${text} (${job.job}: ${stateOf(from)} → ${stateOf(to)})`)
     if (isGivenUp(to)) displaced.add(job.job)
     if (from === undefined) return
     if (isDone(from) && stateOf(to) !== stateOf(from)) wrong('doubled: a finished row has changed its state')
@@ -112,10 +112,10 @@ export function watchJobs(site: Site, { events, handlers, pages, options }: Jobs
   })
   ledger.onChange(({ before, after }) => {
     if (['head', 'tail'].some((end) => Number(after?.[end]?.N) < Number(before?.[end]?.N)))
-      breach('stale: a hold goes back to an earlier position')
+      violation('stale: a hold goes back to an earlier position')
     const isStored = before?.data === undefined && after?.data !== undefined
     if (isStored && ledger.get(after.pk?.S ?? '', '! forgotten')?.forgotten !== undefined)
-      breach('reappeared: the message of a forgotten event is stored')
+      violation('reappeared: the message of a forgotten event is stored')
   })
 
   const checkEnd = (): void => {
@@ -127,12 +127,12 @@ export function watchJobs(site: Site, { events, handlers, pages, options }: Jobs
         !told.returned.has(job) &&
         !(isStopped && told.abandoned.has(event.name))
       )
-        breach(`lost: ${job} is ${stateOf(row)}, and has no effect`)
-      if (row !== undefined && !isDone(row)) breach(`stuck: ${job} is ${stateOf(row)}`)
+        violation(`lost: ${job} is ${stateOf(row)}, and has no effect`)
+      if (row !== undefined && !isDone(row)) violation(`stuck: ${job} is ${stateOf(row)}`)
     }
-    for (const item of ledger.items()) if (item.data !== undefined) breach(`stuck: ${item.sk?.S} is still stored`)
+    for (const item of ledger.items()) if (item.data !== undefined) violation(`stuck: ${item.sk?.S} is still stored`)
     for (const name of told.forgotten)
-      for (const place of placesOf(site, `secret-${name}`)) breach(`reappeared: ${name} in ${place}`)
+      for (const place of placesOf(site, `secret-${name}`)) violation(`reappeared: ${name} in ${place}`)
   }
   const memory = (): unknown => [
     [...Object.values(told), displaced].map((names) => [...names]),

@@ -5,19 +5,19 @@ import { GRACE_MS, rowKey, rowState } from '../../../src/table/row.ts'
 import { streamRecord } from '../../../src/testing/lambda-events.ts'
 import { bodyFor } from '../../support/identity.ts'
 import { row } from '../../support/outbox-rows.ts'
-import { createBooks } from '../pipeline/books.ts'
+import { createObservations } from '../pipeline/observations.ts'
 import { CONSUMERS, type EventType, ROUTES } from '../pipeline/plan.ts'
 import { watchQueues } from '../pipeline/queue-rules.ts'
 import { destinationsOf, watchRows } from '../pipeline/row-rules.ts'
-import type { Item } from '../stage/dynamo.ts'
-import { HINT_QUEUES, type HintPlan, hintsOf, startHints } from '../stage/hints.ts'
-import type { Process } from '../stage/process.ts'
-import type { Act, Setting } from '../stage/search/scenario.ts'
-import { openStage, REGION, type Stage, silent } from '../stage/stage.ts'
+import type { Item } from '../simulator/dynamo.ts'
+import { HINT_QUEUES, type HintPlan, hintsOf, startHints } from '../simulator/hints.ts'
+import type { Process } from '../simulator/process.ts'
+import type { Act, Setting } from '../simulator/search/scenario.ts'
+import { openSimulator, REGION, type Simulator, silent } from '../simulator/simulator.ts'
 import { type Call, watchProducers } from './producers.ts'
 
 const FUNCTION_MS = 58_000
-const NO_TROUBLES = { seed: 0, faults: [], outages: [] }
+const NO_FAULTS = { seed: 0, faults: [], outages: [] }
 const REJECTION = { code: 'InvalidMessageContents', message: 'not these characters', senderFault: true }
 const THROTTLING = { code: 'RequestThrottled', message: 'slow down', senderFault: false }
 
@@ -36,25 +36,25 @@ type Group = {
 /** Relays and sweepers that race for a group, under the row and queue rules of the pipeline model. */
 export function relays({ types, acts, hints = 'none', rejects, throttledMs }: Group): Setting {
   const refuses = (queue: string, body: string): boolean => queue === 'q2.fifo' && body.includes('reject-me')
-  const stage: Stage = openStage({
-    ...NO_TROUBLES,
+  const simulator: Simulator = openSimulator({
+    ...NO_FAULTS,
     refuses: (queue, { MessageBody, MessageDeduplicationId = '' }) => {
-      if (queue === 'q2.fifo' && stage.scheduler.now() < throttledUntil) return THROTTLING
+      if (queue === 'q2.fifo' && simulator.scheduler.now() < throttledUntil) return THROTTLING
       return refuses(queue, MessageBody) && !/-r\d$/.test(MessageDeduplicationId) ? REJECTION : undefined
     },
-    onTwice: (queue) => stage.breach(`reordered: two events of one group in one request to ${queue}`),
+    onTwice: (queue) => simulator.violation(`reordered: two events of one group in one request to ${queue}`),
     onAccept: (accepted) => HINT_QUEUES.includes(accepted.queue) || queues.accepted(accepted),
   })
-  const { outbox, ledger, story, scheduler, breach } = stage
+  const { outbox, ledger, transcript, scheduler, violation } = simulator
   const throttledUntil = scheduler.now() + (throttledMs ?? 0)
-  const books = createBooks(stage)
-  const queues = watchQueues({ rows: outbox, ledger, books, nameOf: story.nameOf })
-  watchRows(outbox, books, { has: queues.has, refuses })
+  const observations = createObservations(simulator)
+  const queues = watchQueues({ rows: outbox, ledger, observations, nameOf: transcript.nameOf })
+  watchRows(outbox, observations, { has: queues.has, refuses })
   outbox.onChange(({ after }) => {
     if (after?.redrives !== undefined && rowState(after.shard?.S) === 'dead')
-      breach('lost: a rejection from before the redrive has made the event a dead letter again')
+      violation('lost: a rejection from before the redrive has made the event a dead letter again')
   })
-  const { relay, sweep, redriveRows, ...setting } = deploy(stage, hints)
+  const { relay, sweep, redriveRows, ...setting } = deploy(simulator, hints)
   const rows = types.map((type, n) => {
     const names = { source: 'shop', group: 'g', sequence: n + 1 }
     const body = bodyFor(names, { type, data: n + 1 === rejects ? 'reject-me' : null })
@@ -69,13 +69,13 @@ export function relays({ types, acts, hints = 'none', rejects, throttledMs }: Gr
         ? { sweep, redrive: redriveRows }[act]
         : relay(() => rows.filter((_, n) => act.includes(n + 1))),
     ),
-    memory: () => [...books.displaced],
+    memory: () => [...observations.displaced],
     checkEnd: () => {
       setting.checkEnd()
       // The row rules believe what a dead letter says in `accepted`.
-      for (const event of books.committed)
+      for (const event of observations.committed)
         for (const queue of destinationsOf(event))
-          if (!queues.hasAny(queue, event.id)) breach(`lost: ${queue} never got ${story.nameOf(event.id)}`)
+          if (!queues.hasAny(queue, event.id)) violation(`lost: ${queue} never got ${transcript.nameOf(event.id)}`)
     },
   }
 }
@@ -83,10 +83,13 @@ export function relays({ types, acts, hints = 'none', rejects, throttledMs }: Gr
 /** A timer that fires while producers cancel it or set it again. */
 export function firing(set: Call, acts: readonly (Call | 'sweep' | 'wake-up')[]): Setting {
   const sent = new Set<string | undefined>()
-  const stage = openStage({ ...NO_TROUBLES, onAccept: ({ entry }) => void sent.add(entry.MessageDeduplicationId) })
-  const { transact, memory } = watchProducers(stage)
-  const { relay, sweep, ...setting } = deploy(stage, acts.includes('wake-up') ? 'working' : 'none')
-  const events = (): Item[] => stage.outbox.items().filter(({ id }) => id !== undefined)
+  const simulator = openSimulator({
+    ...NO_FAULTS,
+    onAccept: ({ entry }) => void sent.add(entry.MessageDeduplicationId),
+  })
+  const { transact, memory } = watchProducers(simulator)
+  const { relay, sweep, ...setting } = deploy(simulator, acts.includes('wake-up') ? 'working' : 'none')
+  const events = (): Item[] => simulator.outbox.items().filter(({ id }) => id !== undefined)
   return {
     ...setting,
     given: [transact(set)],
@@ -96,15 +99,15 @@ export function firing(set: Call, acts: readonly (Call | 'sweep' | 'wake-up')[])
       setting.checkEnd()
       for (const { id, pk, shard, canceled } of events()) {
         const state = rowState(shard?.S, canceled)
-        if (state === 'relayed' && !sent.has(id?.S)) stage.breach(`lost: ${pk?.S} was not sent`)
-        if (state !== 'relayed' && sent.has(id?.S)) stage.breach(`stopped: ${pk?.S} is ${state}, and was sent`)
+        if (state === 'relayed' && !sent.has(id?.S)) simulator.violation(`lost: ${pk?.S} was not sent`)
+        if (state !== 'relayed' && sent.has(id?.S)) simulator.violation(`stopped: ${pk?.S} is ${state}, and was sent`)
       }
     },
   }
 }
 
-function deploy(stage: Stage, hints: HintPlan) {
-  const { sqs, dynamo, outbox, scheduler, breach } = stage
+function deploy(simulator: Simulator, hints: HintPlan) {
+  const { sqs, dynamo, outbox, scheduler, violation } = simulator
   const destinations = CONSUMERS.map(({ queue }) => sqs.create(queue, {}))
   const optionsOf = (process: Process): RelayOptions => {
     const client = sqs.clientFor(process)
@@ -118,13 +121,13 @@ function deploy(stage: Stage, hints: HintPlan) {
         type,
         to: to.flatMap((name) => publishers.get(name) ?? []),
       })),
-      hints: hintsOf(stage, hints, process),
+      hints: hintsOf(simulator, hints, process),
       region: REGION,
       clock: process.clock,
       logger: silent,
     }
   }
-  startHints(stage, hints, optionsOf)
+  startHints(simulator, hints, optionsOf)
   const invocation = () => {
     const end = scheduler.now() + FUNCTION_MS
     return { getRemainingTimeInMillis: () => end - scheduler.now() }
@@ -156,7 +159,7 @@ function deploy(stage: Stage, hints: HintPlan) {
   const unsent = (): Item[] =>
     outbox.items().filter(({ shard, due }) => shard !== undefined && Number(due?.N) <= scheduler.now() + 3_600_000)
   return {
-    stage,
+    simulator,
     relay,
     sweep,
     redriveRows,
@@ -167,7 +170,7 @@ function deploy(stage: Stage, hints: HintPlan) {
       if (unsent().some(({ shard }) => rowState(shard?.S) === 'dead')) yield* [redriveRows, laterSweep]
     },
     checkEnd: (): void => {
-      for (const { pk, sk, shard } of unsent()) breach(`stuck: ${pk?.S} ${sk?.S} is ${rowState(shard?.S)}`)
+      for (const { pk, sk, shard } of unsent()) violation(`stuck: ${pk?.S} ${sk?.S} is ${rowState(shard?.S)}`)
     },
   }
 }

@@ -2,9 +2,9 @@ import { once } from 'node:events'
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { isMainThread, Worker, workerData } from 'node:worker_threads'
-import type { Scenario } from '../stage/search/scenario.ts'
-import { formatSchedule, parseSchedule } from '../stage/search/schedule.ts'
-import { play, type Run, search } from '../stage/search/search.ts'
+import type { Scenario } from '../simulator/search/scenario.ts'
+import { formatSchedule, parseSchedule } from '../simulator/search/schedule.ts'
+import { play, type Run, search } from '../simulator/search/search.ts'
 import { SCENARIOS } from './scenarios.ts'
 
 const USAGE = `npm run test:schedules -- [protocol or scenario ...] [--faults N] [--threads N]
@@ -47,8 +47,8 @@ function wholeNumber(flag: string, text: string | undefined): number | undefined
   return text === undefined ? undefined : Number(text)
 }
 
-function storyOf({ name }: Scenario, { story, schedule }: Run): string {
-  return `\n${story.text()}\n\nReplay: npm run test:schedules -- ${name} --replay ${formatSchedule(schedule)}\n`
+function transcriptOf({ name }: Scenario, { transcript, schedule }: Run): string {
+  return `\n${transcript.text()}\n\nReplay: npm run test:schedules -- ${name} --replay ${formatSchedule(schedule)}\n`
 }
 
 async function searchNext(): Promise<void> {
@@ -59,7 +59,7 @@ async function searchNext(): Promise<void> {
   for (const count of counts) Atomics.add(counters, PLAYED, count)
   if (failure !== undefined) Atomics.add(counters, FAILED, 1)
   const line = `${scenario.name.padEnd(32)} ${counts.join(' + ').padEnd(24)} ${(process.threadCpuUsage(begun).user / 1e6).toFixed(1)} s of CPU`
-  console.log(failure === undefined ? `✓ ${line}` : `✗ ${line}\n${storyOf(scenario, failure)}`)
+  console.log(failure === undefined ? `✓ ${line}` : `✗ ${line}\n${transcriptOf(scenario, failure)}`)
   return searchNext()
 }
 
@@ -69,9 +69,9 @@ if (replay === undefined) Error.stackTraceLimit = 0
 
 if (help) console.log(USAGE)
 else if (replay !== undefined) {
-  const { story, breaches } = await play(scenarios[0] as Scenario, replay)
-  console.log(story.text())
-  process.exitCode = breaches.length > 0 ? 1 : 0
+  const { transcript, violations } = await play(scenarios[0] as Scenario, replay)
+  console.log(transcript.text())
+  process.exitCode = violations.length > 0 ? 1 : 0
 } else if (isMainThread) {
   console.log('Schedules with no fault + with one + with two, and so on:')
   const start = (): Worker => new Worker(import.meta.filename, { workerData: counters, argv: process.argv.slice(2) })

@@ -1,6 +1,6 @@
 import type { NewEvent } from '../../../src/event/event.ts'
-import type { Scenario } from '../stage/search/scenario.ts'
-import { START } from '../stage/stage.ts'
+import type { Scenario } from '../simulator/search/scenario.ts'
+import { START } from '../simulator/simulator.ts'
 import { handlers } from './handlers.ts'
 import { type Call, producers } from './producers.ts'
 import { firing, relays } from './relays.ts'

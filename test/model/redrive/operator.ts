@@ -1,6 +1,6 @@
 import { redrive } from '../../../src/ops/dead-letters/redrive.ts'
 import type { Selection } from '../../../src/ops/selection.ts'
-import type { Process } from '../stage/process.ts'
+import type { Process } from '../simulator/process.ts'
 import type { Pass } from './plan.ts'
 import { CONSUMER, type World } from './world.ts'
 
@@ -9,7 +9,7 @@ const HOLD_MS = 120_000
 /** Matches the faults that are only delays. Despite those, a redrive must examine every dead letter. */
 const SLOW = /^slow/
 
-type Begun = { readonly at: number; readonly letters: number; readonly troubledAt: number }
+type Begun = { readonly at: number; readonly letters: number; readonly lastFaultAt: number }
 
 export type Operators = { readonly pass: (select: Pass['select']) => Promise<void> }
 
@@ -18,30 +18,30 @@ export type Operators = { readonly pass: (select: Pass['select']) => Promise<voi
  * examined every DLQ message, and left none invisible.
  */
 export function createOperators(world: World): Operators {
-  const { spawn, sqs, dynamo, dead, scheduler, queue, deadLetters, luck, wire, onStop } = world
+  const { spawn, sqs, dynamo, dead, scheduler, queue, deadLetters, randomAt, wire, onStop } = world
   let under = 0
   /** When a redrive last started, or ended while another was running. This shows whether redrives overlapped. */
   let changed = Number.NEGATIVE_INFINITY
-  let troubledAt = Number.NEGATIVE_INFINITY
+  let lastFaultAt = Number.NEGATIVE_INFINITY
   onStop((process) => {
-    if (process.role === 'operator') troubledAt = scheduler.now()
+    if (process.role === 'operator') lastFaultAt = scheduler.now()
   })
   const passed = (process: Process, begun: Begun, seen: number): void => {
-    const troubles = wire.met(process)
-    const isAlone = under === 0 && changed === begun.at && begun.troubledAt < begun.at - HOLD_MS
+    const faults = wire.met(process)
+    const isAlone = under === 0 && changed === begun.at && begun.lastFaultAt < begun.at - HOLD_MS
     const { invisible } = deadLetters.depth()
-    if (isAlone && troubles.length === 0 && invisible > 0)
-      world.breach(
+    if (isAlone && faults.length === 0 && invisible > 0)
+      world.violation(
         `${process.name} finished its redrive, but left ${invisible} DLQ messages invisible instead of releasing them`,
       )
-    if (isAlone && troubles.every((trouble) => SLOW.test(trouble)) && seen < begun.letters)
-      world.breach(
+    if (isAlone && faults.every((fault) => SLOW.test(fault)) && seen < begun.letters)
+      world.violation(
         `${process.name} finished its redrive, but its report covers only ${seen} of ${begun.letters} DLQ messages`,
       )
   }
   const pass: Operators['pass'] = async (select) => {
     const process = spawn('operator')
-    const begun = { at: scheduler.now(), letters: deadLetters.depth().visible, troubledAt }
+    const begun = { at: scheduler.now(), letters: deadLetters.depth().visible, lastFaultAt }
     changed = begun.at
     under += 1
     let ended = false
@@ -54,7 +54,7 @@ export function createOperators(world: World): Operators {
     process.onEnd(end)
     const consumer = { name: CONSUMER, ledgerTable: 'ledger', queueUrl: queue.url, deadLetterQueueUrl: deadLetters.url }
     const clients = { dynamo: dynamo.clientFor(process), sqs: sqs.clientFor(process), clock: process.clock }
-    const half = dead.flatMap(({ id }) => (luck('half', id) < 0.5 ? [id] : []))
+    const half = dead.flatMap(({ id }) => (randomAt('half', id) < 0.5 ? [id] : []))
     const selections: Record<Pass['select'], Selection> = {
       all: { all: true },
       none: { ids: ['none'] },
@@ -65,7 +65,7 @@ export function createOperators(world: World): Operators {
     const report = await redrive({ ...clients, consumers: [consumer] }, options).catch(() => undefined)
     end()
     // After a fault, the command may have left messages invisible for `HOLD_MS`, just as after a crash.
-    if (wire.met(process).length > 0) troubledAt = scheduler.now()
+    if (wire.met(process).length > 0) lastFaultAt = scheduler.now()
     if (report !== undefined) passed(process, begun, report.done + report.kept + report.left + (report.cleared ?? 0))
   }
   return { pass }

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
-import type { Troubles } from '../stage/stage.ts'
-import { faultsOf, outagesOf } from '../stage/troubles.ts'
+import { faultsOf, outagesOf } from '../simulator/fault-arbitraries.ts'
+import type { FaultPlan } from '../simulator/simulator.ts'
 
 export type Letter = {
   /** The event's group, or undefined for an ungrouped event. */
@@ -23,7 +23,7 @@ export type Pass = {
 export type Act = 'ok' | 'permanent' | 'throw'
 
 /** The complete input of one run: the initial dead letters, the redrives, the handlers' scripts and the faults. */
-export type RedrivePlan = Troubles & {
+export type RedrivePlan = FaultPlan & {
   readonly fifo: boolean
   readonly letters: readonly Letter[]
   /** The number of ungrouped dead letters to create in addition to `letters`. */
@@ -33,7 +33,7 @@ export type RedrivePlan = Troubles & {
 }
 
 /** The mix of dead letters, redrives and faults from which one test's random plans are generated. */
-export type Focus = {
+export type Workload = {
   readonly letters: fc.Arbitrary<Letter>
   readonly more: readonly number[]
   readonly selects: readonly Pass['select'][]
@@ -49,7 +49,7 @@ const OF_ONE = fc.record({
   from: fc.constant('one' as const),
 })
 
-export const FOCI = {
+export const WORKLOADS = {
   any: {
     letters: ANY,
     more: [0, 0, 3],
@@ -59,7 +59,7 @@ export const FOCI = {
   },
   order: { letters: OF_ONE, more: [0], selects: ['all'], acts: ['ok'], slow: false },
   many: { letters: ANY, more: [12, 25, 35, 35], selects: ['none', 'half'], acts: ['ok'], slow: true },
-} satisfies Record<string, Focus>
+} satisfies Record<string, Workload>
 
 const SECONDS = [1, 12, 70, 130]
 const OPERATIONS = [
@@ -81,7 +81,7 @@ const oneLapse = faultsOf({ operator: ['ReceiveMessage'] }, [121], true).map((fa
   faults.slice(0, 1).map((fault) => ({ ...fault, times: 1 })),
 )
 
-export function planOf({ letters, more, selects, acts, slow }: Focus): fc.Arbitrary<RedrivePlan> {
+export function planOf({ letters, more, selects, acts, slow }: Workload): fc.Arbitrary<RedrivePlan> {
   const pass = fc.record({
     at: fc.nat({ max: slow ? 900 : 200 }),
     operators: slow ? fc.constant(1) : fc.constantFrom(1, 1, 2),

@@ -4,34 +4,34 @@ import { createSqsQueue } from '../../../src/consumer/sqs-queue.ts'
 import type { Event } from '../../../src/event/event.ts'
 import { type Handler, type HandlerContext, on } from '../../../src/handler/define/handler.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
-import { consume } from '../stage/consume.ts'
-import type { Process } from '../stage/process.ts'
-import { type Stage, silent } from '../stage/stage.ts'
+import { consume } from '../simulator/consume.ts'
+import type { Process } from '../simulator/process.ts'
+import { type Simulator, silent } from '../simulator/simulator.ts'
 import { checkEnd, unfinished, watchEffects } from './end-rules.ts'
 import { createOperators } from './operator.ts'
 import type { RedrivePlan } from './plan.ts'
 import { CONSUMER, HANDLERS, MAX_ATTEMPTS, openWorld, TYPE, type World } from './world.ts'
 
 /** How long fault injection continues after the last planned redrive starts. */
-const TROUBLE_MS = 300_000
+const FAULTS_MS = 300_000
 const DRAIN_MS = 4 * 3_600_000
 const EVERY_MS = 150_000
 
 /** Runs the plan's redrives under faults. Then stops the faults, redrives all that is left, and checks the result. */
-export async function play(plan: RedrivePlan): Promise<Stage> {
+export async function play(plan: RedrivePlan): Promise<Simulator> {
   const world = await openWorld(plan)
-  const { scheduler, breaches, queue } = world
+  const { scheduler, violations, queue } = world
   watchEffects(world)
   consume(world, { queue, consumerOf: (process) => consumerOf(world, process) })
   const { pass } = createOperators(world)
   const begun = scheduler.now()
-  const isBroken = (): boolean => breaches.length > 0
+  const isBroken = (): boolean => violations.length > 0
   for (const { at, operators, select } of plan.passes)
     for (let n = 0; n < operators; n++) scheduler.at(begun + at * 1000 + n, () => void pass(select))
   const last = Math.max(...plan.passes.map(({ at }) => at))
-  await scheduler.run(isBroken, begun + last * 1000 + TROUBLE_MS)
+  await scheduler.run(isBroken, begun + last * 1000 + FAULTS_MS)
   if (isBroken()) return world
-  world.calm()
+  world.stopFaults()
   let over = false
   const operate = (): void => {
     if (over) return
@@ -68,7 +68,7 @@ type Call = { readonly name: string; readonly event: Event; readonly context: Ha
 
 async function handle(world: World, { name, event, context }: Call): Promise<unknown> {
   const act = world.nextAct(event.id, name)
-  world.story.tell(name, () => `runs for ${world.story.nameOf(event.id)}: ${act}`)
+  world.transcript.tell(name, () => `runs for ${world.transcript.nameOf(event.id)}: ${act}`)
   if (act === 'permanent') throw permanentError('broken for good')
   if (act === 'throw') throw new Error('broken')
   const Update = {

@@ -2,9 +2,9 @@ import { decodeBody, decodeRerun, RERUN_ATTRIBUTE } from '../../../src/event/cod
 import { stateOf } from '../../../src/ledger/format/state.ts'
 import { DEDUPLICATION_MS } from '../../../src/testing/sqs/queue-state.ts'
 import type { WireEntry } from '../../../src/testing/sqs/sqs-rules.ts'
-import { rowOf } from '../stage/edges.ts'
-import type { Accepted } from '../stage/sqs.ts'
-import type { Stage } from '../stage/stage.ts'
+import { rowOf } from '../simulator/edges.ts'
+import type { Simulator } from '../simulator/simulator.ts'
+import type { Accepted } from '../simulator/sqs.ts'
 
 export type RedriveRules = {
   readonly accepted: (accepted: Accepted) => void
@@ -20,10 +20,10 @@ export type RedriveRules = {
  * message may have been purged. Both messages have the same round, so the ledger lets only one run.
  */
 export function createRedriveRules(
-  stage: Pick<Stage, 'scheduler' | 'breach' | 'story' | 'ledger'>,
+  simulator: Pick<Simulator, 'scheduler' | 'violation' | 'transcript' | 'ledger'>,
   fifo: boolean,
 ): RedriveRules {
-  const { scheduler, breach, story } = stage
+  const { scheduler, violation, transcript } = simulator
   /** The lowest sequence number that SQS did not accept, per operator and group. */
   const stuck = new Map<string, number>()
   const lastSent = new Map<string, number>()
@@ -35,7 +35,7 @@ export function createRedriveRules(
   const died = new Map<string, number>()
   /** Per dead letter, the operators that have marked its ledger row as redriven. */
   const marked = new Map<string, readonly (string | undefined)[]>()
-  stage.ledger.onChange(({ after, by }) => {
+  simulator.ledger.onChange(({ after, by }) => {
     const row = rowOf(after)
     if (row === undefined || stateOf(row) !== 'redriven') return
     const letter = `${row.id} ${row.name} ${row.round + 1}`
@@ -53,19 +53,19 @@ export function createRedriveRules(
     const letter = `${id} ${handlers} ${round}`
     if (queue.includes('-dead')) died.set(letter, now)
     if (by?.role !== 'operator') return
-    const short = `${story.nameOf(id)} for ${handlers || 'all'}`
+    const short = `${transcript.nameOf(id)} for ${handlers || 'all'}`
     const first = stuck.get(`${by.name} ${entry.MessageGroupId}`)
     if (first !== undefined && sequence > first)
-      breach(`${by.name} sent ${short}, although SQS had not accepted an earlier event of the group`)
+      violation(`${by.name} sent ${short}, although SQS had not accepted an earlier event of the group`)
     const work = `${by.name} ${id} ${handlers}`
     const begun = firstSent.get(work) ?? now
     firstSent.set(work, begun)
     if ((died.get(letter) ?? 0) > begun)
-      breach(`${by.name} sent ${short} again after it failed during the same redrive, which could loop forever`)
+      violation(`${by.name} sent ${short} again after it failed during the same redrive, which could loop forever`)
     if (!isNew || !fifo) return
     const isSentAnew = marked.get(letter)?.some((name) => name !== by.name) === true
     if (!isSentAnew && now - (lastSent.get(letter) ?? Number.NEGATIVE_INFINITY) < DEDUPLICATION_MS)
-      breach(
+      violation(
         `${by.name} sent ${short} again within five minutes under a new deduplication id, so SQS enqueued it twice`,
       )
     lastSent.set(letter, now)

@@ -2,7 +2,7 @@ import { encodeRerun, RERUN_ATTRIBUTE } from '../../../src/event/codec.ts'
 import { sha256 } from '../../../src/event/event.ts'
 import type { LocalQueue } from '../../../src/testing/sqs/local-queue.ts'
 import { bodyFor, eventId, eventKey, type Identity } from '../../support/identity.ts'
-import { openStage, type Stage } from '../stage/stage.ts'
+import { openSimulator, type Simulator } from '../simulator/simulator.ts'
 import type { Act, Letter, RedrivePlan } from './plan.ts'
 import { createRedriveRules, type RedriveRules } from './redrive-rules.ts'
 
@@ -18,7 +18,7 @@ const ROUND = 1000
 export type Dead = { readonly id: string; readonly identity: Identity; readonly handlers: readonly string[] }
 
 /** The whole state of one run: the simulator, with the plan, a queue, its DLQ and the initial dead letters. */
-export type World = Stage & {
+export type World = Simulator & {
   readonly plan: RedrivePlan
   readonly queue: LocalQueue
   readonly deadLetters: LocalQueue
@@ -28,19 +28,19 @@ export type World = Stage & {
 }
 
 export async function openWorld(plan: RedrivePlan): Promise<World> {
-  const stage = openStage({
+  const simulator = openSimulator({
     ...plan,
     onAccept: (accepted) => rules.accepted(accepted),
     onRefuse: (entry) => rules.notTaken(entry),
     onTwice: (name) => {
       if (plan.fifo)
-        stage.breach(
+        simulator.violation(
           `two entries of one group are in one SendMessageBatch to ${name}; a partial failure would reorder them`,
         )
     },
   })
-  const { sqs, story } = stage
-  const rules = createRedriveRules(stage, plan.fifo)
+  const { sqs, transcript } = simulator
+  const rules = createRedriveRules(simulator, plan.fifo)
   const suffix = plan.fifo ? '.fifo' : ''
   const [queue, deadLetters] = ['q', 'q-dead'].map((name) =>
     sqs.create(`${name}${suffix}`, { VisibilityTimeout: '900' }),
@@ -49,17 +49,17 @@ export async function openWorld(plan: RedrivePlan): Promise<World> {
   const runs = new Map<string, number>()
   const dead: Dead[] = []
   const world: World = {
-    ...stage,
+    ...simulator,
     plan,
     queue,
     deadLetters,
     dead,
     rules,
     nextAct: (id, handler) => {
-      if (stage.isCalm()) return 'ok'
+      if (simulator.faultsAreOff()) return 'ok'
       const run = runs.get(`${id} ${handler}`) ?? 0
       runs.set(`${id} ${handler}`, run + 1)
-      const place = Math.floor(stage.luck('script', id, handler) * plan.scripts.length)
+      const place = Math.floor(simulator.randomAt('script', id, handler) * plan.scripts.length)
       return plan.scripts[place]?.[run] ?? 'ok'
     },
   }
@@ -70,7 +70,7 @@ export async function openWorld(plan: RedrivePlan): Promise<World> {
   for (const [n, letter] of letters.entries()) {
     const { group } = letter
     const identity = group === undefined ? { source: SOURCE, key: `k${n}` } : { source: SOURCE, group, sequence: n + 1 }
-    story.name(eventId(identity), eventKey(identity))
+    transcript.name(eventId(identity), eventKey(identity))
     dead.push(await die(world, identity, letter.from))
   }
   return world

@@ -12,14 +12,14 @@ import { type Entry, HOUR, openWorld, type World } from './world.ts'
 const WHO = { by: 'ann', reason: 'test' }
 const PAUSED = ['c', 'c/ship', 'c/mail', 'c/track']
 
-type Story = {
+type RunState = {
   readonly world: World
   readonly warned: Set<string>
   /** When the simulation started, in epoch milliseconds. */
   readonly began: number
 }
 
-async function take({ world, warned, began }: Story, step: AdviceStep): Promise<unknown> {
+async function take({ world, warned, began }: RunState, step: AdviceStep): Promise<unknown> {
   const { system, record } = world
   world.skip(60_000)
   switch (step.do) {
@@ -36,7 +36,7 @@ async function take({ world, warned, began }: Story, step: AdviceStep): Promise<
     case 'resume':
       return Promise.all(PAUSED.map((name) => resume(system, { name })))
     case 'fix':
-      for (const { troubles } of record.values()) troubles.clear()
+      for (const { handlerFaults } of record.values()) handlerFaults.clear()
       return undefined
     case 'redrive':
       return redrive(system, { select: { all: true }, ...WHO })
@@ -88,12 +88,12 @@ function reordered({ finished, record }: World): readonly string[] {
  */
 async function play(steps: readonly AdviceStep[], isSlow: boolean): Promise<readonly [boolean, boolean]> {
   const world = openWorld(EVERY_HANDLER, { isSlow })
-  const story = { world, warned: new Set<string>(), began: world.now() }
+  const runState = { world, warned: new Set<string>(), began: world.now() }
   // Handles one event first, because `verify` does not report `ok` for a consumer that has never run.
-  await world.write({ type: 'a', group: undefined, handler: 'ship', trouble: undefined })
+  await world.write({ type: 'a', group: undefined, handler: 'ship', handlerFault: undefined })
   await run(world)
   const ending = [{ do: 'advice', line: 'verify' }, { do: 'fix' }, { do: 'resume' }] as const
-  for (const step of [...steps, ...ending]) await take(story, step)
+  for (const step of [...steps, ...ending]) await take(runState, step)
   do await settle(world)
   while (await redriveDead(world))
 
@@ -104,7 +104,7 @@ async function play(steps: readonly AdviceStep[], isSlow: boolean): Promise<read
     }
   for (const { type, firstPages } of world.record.values()) expect(firstPages).toBe(Number(isSlow && type === 'a'))
   const groups = reordered(world)
-  expect([...story.warned], 'the warnings').toEqual(expect.arrayContaining([...groups]))
+  expect([...runState.warned], 'the warnings').toEqual(expect.arrayContaining([...groups]))
   return [[...world.record.values()].some(({ wasPurged }) => wasPurged), groups.length > 0]
 }
 

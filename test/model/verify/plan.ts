@@ -25,7 +25,7 @@ const STEPS = [
       group: one('g', 'g', 'h', undefined),
       /** What this handler does with the event until the cause is fixed. */
       handler: one('ship', 'ship', ...HANDLERS),
-      trouble: one(undefined, undefined, 'dies', 'waits'),
+      handlerFault: one(undefined, undefined, 'dies', 'waits'),
     }),
   ],
   [7, step('run', {})],
@@ -50,7 +50,7 @@ const ADVICE_STEPS = [
       type: one('a', 'a', 'b'),
       group: one('g', 'g', 'h', undefined),
       handler: one('ship', 'ship', 'mail', 'index', 'track'),
-      trouble: one(undefined, undefined, undefined, 'dies', 'waits', 'pauses'),
+      handlerFault: one(undefined, undefined, undefined, 'dies', 'waits', 'pauses'),
     }),
   ],
   [4, step('run', {})],

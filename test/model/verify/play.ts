@@ -11,8 +11,8 @@ const AGREE = { onEstimate: () => true }
 export async function play({ first, steps }: Plan): Promise<number> {
   const world = openWorld(first)
   for (const step of steps) await take(world, step)
-  for (const { troubles } of world.record.values())
-    for (const [name, trouble] of troubles) if (trouble === 'waits') troubles.delete(name)
+  for (const { handlerFaults } of world.record.values())
+    for (const [name, handlerFault] of handlerFaults) if (handlerFault === 'waits') handlerFaults.delete(name)
   await take(world, { do: 'resume' })
   await settle(world)
   const [found, letters] = [await verify(world.system, AGREE), await lettersOf(world)]
@@ -61,7 +61,7 @@ async function take(world: World, step: Step): Promise<unknown> {
     case 'resume':
       return Promise.all(HANDLERS.map((name) => resume(system, { name: `c/${name}` })))
     case 'fix':
-      for (const { troubles } of record.values()) troubles.clear()
+      for (const { handlerFaults } of record.values()) handlerFaults.clear()
       return undefined
     case 'redrive':
       return redrive(system, { select: { all: true }, ...WHO })

@@ -19,8 +19,8 @@ import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { streamRecord } from '../../../src/testing/lambda-events.ts'
 import { createFakeSqs } from '../../../src/testing/sqs/fake-sqs.ts'
 import { fastClient } from '../../support/fast-client.ts'
-import { sqsRecord } from '../stage/sqs-record.ts'
-import { silent } from '../stage/stage.ts'
+import { silent } from '../simulator/simulator.ts'
+import { sqsRecord } from '../simulator/sqs-record.ts'
 import { type AdviceStep, VERSIONS } from './plan.ts'
 
 export const HOUR = 3_600_000
@@ -33,7 +33,7 @@ export type Entry = {
   readonly id: string
   readonly type: string
   readonly group: string | undefined
-  readonly troubles: Map<string, NonNullable<Written['trouble']>>
+  readonly handlerFaults: Map<string, NonNullable<Written['handlerFault']>>
   /** The handlers in which it has become a dead letter. */
   readonly died: Set<string>
   /** The versions that have received one of its messages. */
@@ -102,7 +102,7 @@ export function openWorld(first: number, { isSlow = false } = {}) {
   /** For `verify`, an event that `when` declines is one that the handler has finished. */
   const when = (name: string) => (event: Event) => {
     const entry = entryOf(event.id)
-    if (name !== 'track' || !/^[0-4]/.test(event.id) || entry.troubles.has(name)) return true
+    if (name !== 'track' || !/^[0-4]/.test(event.id) || entry.handlerFaults.has(name)) return true
     if (!entry.outcomes.has(name)) for (const taker of takers) entry.owed.add(taker)
     entry.runs.push(name)
     entry.outcomes.set(name, 'finished')
@@ -118,16 +118,16 @@ export function openWorld(first: number, { isSlow = false } = {}) {
       now += 590_000
       return
     }
-    const trouble = entry.troubles.get(name)
+    const handlerFault = entry.handlerFaults.get(name)
     // `ship` may run an event that another version has parked.
     if (name !== 'ship' && !entry.outcomes.has(name)) for (const taker of takers) entry.owed.add(taker)
     entry.runs.push(name)
-    entry.outcomes.set(name, trouble === 'pauses' ? 'waits' : (trouble ?? 'finished'))
-    if (trouble === 'dies') entry.died.add(name)
-    if (trouble === 'dies') throw permanentError('no')
-    if (trouble === 'waits') throw retryLater({ seconds: 4 * 3600 })
+    entry.outcomes.set(name, handlerFault === 'pauses' ? 'waits' : (handlerFault ?? 'finished'))
+    if (handlerFault === 'dies') entry.died.add(name)
+    if (handlerFault === 'dies') throw permanentError('no')
+    if (handlerFault === 'waits') throw retryLater({ seconds: 4 * 3600 })
     // The pause ends just before the next turn of the consumer, which has one every three and a half hours.
-    if (trouble === 'pauses') throw retryLater({ seconds: 3.5 * 3600 - 120, all: true })
+    if (handlerFault === 'pauses') throw retryLater({ seconds: 3.5 * 3600 - 120, all: true })
     if (hasPages) await ctx.commit([])
     finished.push({ name, entry })
   }
@@ -204,16 +204,16 @@ export function openWorld(first: number, { isSlow = false } = {}) {
     route: (types: readonly string[]): void => {
       routed = types
     },
-    write: async ({ type, group, handler, trouble }: Written): Promise<void> => {
+    write: async ({ type, group, handler, handlerFault }: Written): Promise<void> => {
       const { events } = await outbox.transact({ events: [{ source: 'shop', type, group, data: null }] })
       const id = events[0]?.id ?? ''
-      const troubles = new Map(trouble === undefined ? [] : [[handler, trouble]])
+      const handlerFaults = new Map(handlerFault === undefined ? [] : [[handler, handlerFault]])
       const sets = { versions: new Set<number>(), asked: new Set<string>(), owed: new Set<string>() }
       const entry: Entry = {
         id,
         type,
         group,
-        troubles,
+        handlerFaults,
         died: new Set(),
         ...sets,
         outcomes: new Map(),

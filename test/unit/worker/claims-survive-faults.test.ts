@@ -4,7 +4,7 @@ import { writeTombstone } from '../../../src/ledger/operations/change-ledger-ent
 import { forget, pause, redrive } from '../../../src/ops/index.ts'
 import { type ClaimedEvent, type ClaimerOptions, createClaimer } from '../../../src/worker/index.ts'
 import { withoutManifests } from '../../support/ledger-rows.ts'
-import { asks, type Request, readsIndex, refused, type Trouble, unanswered } from '../../support/wire.ts'
+import { asks, type Request, readsIndex, refused, unanswered, type WireFault } from '../../support/wire.ts'
 import { LEASE_MS, openWiredWorkers } from '../../support/wired-workers.ts'
 
 const inGroup = (data: string, group = 'g') => ({ group, key: data, data })
@@ -204,7 +204,7 @@ describe('a custom polling loop with createClaimer', () => {
     const wrongSignature = (message: string) => () =>
       Promise.reject(Object.assign(new Error(message), { name: 'InvalidSignatureException' }))
 
-    it.each<[string, Trouble]>([
+    it.each<[string, WireFault]>([
       ['throttling', refused('ThrottlingException')],
       ['a server error', refused()],
       ['an expired token', refused('ExpiredTokenException')],
@@ -212,10 +212,10 @@ describe('a custom polling loop with createClaimer', () => {
       ['an early signature', wrongSignature('Signature not yet current: 20260101T110000Z is still later than …')],
       ['a dropped connection', unanswered],
       ['a request that hangs', () => new Promise(() => {})],
-    ])('logs %s, and gets the event afterward', async (_, trouble) => {
+    ])('logs %s, and gets the event afterward', async (_, fault) => {
       const kit = openLoop()
       await kit.write(event)
-      const end = kit.wire.always(reads, trouble)
+      const end = kit.wire.always(reads, fault)
       expect([await kit.claim(), await kit.claim()]).toEqual([[], []])
       expect(kit.logs.map(({ message }) => message)).toContain('events could not be read')
       end()
@@ -240,10 +240,10 @@ describe('a custom polling loop with createClaimer', () => {
   it.each([
     ['fails', refused()],
     ['loses its response', unanswered],
-  ])("does not skip a group's first event if the claim request %s", async (_, trouble) => {
+  ])("does not skip a group's first event if the claim request %s", async (_, fault) => {
     const kit = openLoop()
     await kit.write(inGroup('a'), inGroup('b'))
-    kit.wire.once(asks('BatchExecuteStatement', 'export/write'), trouble)
+    kit.wire.once(asks('BatchExecuteStatement', 'export/write'), fault)
     expect(await kit.claim()).toEqual([])
     expect(await kit.claimOne()).toMatchObject({ event: { data: 'a' }, attempt: 1 })
   })

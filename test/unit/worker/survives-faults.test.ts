@@ -8,8 +8,8 @@ import {
   precededBy,
   readsIndex,
   refused,
-  type Trouble,
   unanswered,
+  type WireFault,
 } from '../../support/wire.ts'
 import { openWiredWorkers, type WiredWorkers } from '../../support/wired-workers.ts'
 
@@ -167,11 +167,11 @@ describe('a worker', () => {
     return { ...kit, commits, begin: () => kit.start([commit('a'), commit('b')], { leaseSeconds: 5 }) }
   }
 
-  it.each<[string, (restart: () => void) => Trouble]>([
+  it.each<[string, (restart: () => void) => WireFault]>([
     ['fails', () => refused()],
     ['loses its response', () => unanswered],
     ['is followed by a crash', followedBy],
-  ])("commits each handler's writes once and in order, even if any one DynamoDB request %s", async (_, trouble) => {
+  ])("commits each handler's writes once and in order, even if any one DynamoDB request %s", async (_, fault) => {
     await atEachRequest(
       open,
       (world) => world.wire,
@@ -185,7 +185,7 @@ describe('a worker', () => {
           worker.kill()
           worker = world.begin()
         }
-        world.wire.once(match, trouble(restart))
+        world.wire.once(match, fault(restart))
         let worker = world.begin()
         await world.drain(5 * MINUTE)
         await worker.stop()

@@ -334,13 +334,13 @@ describe('a group that is blocked by a dead letter', () => {
   }
 
   it.for(Object.entries(COMMANDS))('is unblocked by rerunning an interrupted %s', async ([, act]) => {
-    for (const trouble of [refused(), unanswered])
+    for (const fault of [refused(), unanswered])
       await atEachRequest(
         open,
         ({ shop }) => shop.operator,
         act,
         async (world, match, where) => {
-          world.shop.operator.once(match, trouble)
+          world.shop.operator.once(match, fault)
           await act(world).catch(() => {})
           world.shop.skip(3 * MINUTE)
           await act(world)
@@ -422,13 +422,13 @@ describe('redrive to a renamed handler', () => {
     async ([, by]) => {
       const act = ({ shop, id }: World) =>
         redrive(messagesOf(shop), move(by === 'id' ? { ids: [id] } : { failure: 'secret-1' }))
-      for (const trouble of [refused(), unanswered])
+      for (const fault of [refused(), unanswered])
         await atEachRequest(
           open,
           ({ shop }) => shop.operator,
           act,
           async (world, match, where) => {
-            world.shop.operator.once(match, trouble)
+            world.shop.operator.once(match, fault)
             await act(world).catch(() => {})
             await world.shop.run(3 * MINUTE)
             await act(world)

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { writeTombstone } from '../../../../src/ledger/operations/change-ledger-entry.ts'
 import { discard, listDeadLetters, redrive } from '../../../../src/ops/index.ts'
 import { awsError } from '../../../support/faults.ts'
-import { asks, precededBy, refused, type Trouble, unanswered } from '../../../support/wire.ts'
+import { asks, precededBy, refused, unanswered, type WireFault } from '../../../support/wire.ts'
 import { ANN, entriesRefused, openWiredShop, WHY, type WiredShop } from '../../../support/wired-shop.ts'
 
 const ALL = { ...WHY, select: { all: true } } as const
@@ -15,7 +15,7 @@ async function marked({ direct }: WiredShop): Promise<string[]> {
 }
 
 /** Simulates a request whose first attempt takes effect, but whose SDK retry is throttled. */
-const throttledLater: Trouble = async (send) => {
+const throttledLater: WireFault = async (send) => {
   await send()
   throw awsError('ThrottlingException', { $metadata: { httpStatusCode: 400, attempts: 2 } })
 }
@@ -34,9 +34,9 @@ describe.each<[title: string, options: { withoutLetters?: boolean }]>([
   it.for([
     ['every message of the batch', entriesRefused],
     ['the whole request', refused('AccessDenied')],
-  ] as const)('is not left marked as redriven if SQS rejects %s', async ([, trouble]) => {
+  ] as const)('is not left marked as redriven if SQS rejects %s', async ([, fault]) => {
     const { shop } = await open()
-    shop.operator.once(asks('SendMessage'), trouble)
+    shop.operator.once(asks('SendMessage'), fault)
     await redrive(shop.system, ALL).catch((error) => expect(error.name).toBe('AccessDenied'))
     expect(await marked(shop)).toEqual([])
     expect(await discard(shop.system, ALL)).toMatchObject({ done: 2 })
@@ -45,9 +45,9 @@ describe.each<[title: string, options: { withoutLetters?: boolean }]>([
   it.for([
     ['accepts the message but the response is lost', unanswered],
     ["accepts the message but throttles the SDK's retry", throttledLater],
-  ] as const)('stays marked as redriven if SQS %s', async ([, trouble]) => {
+  ] as const)('stays marked as redriven if SQS %s', async ([, fault]) => {
     const { shop } = await open()
-    shop.operator.once(asks('SendMessage'), trouble)
+    shop.operator.once(asks('SendMessage'), fault)
     await expect(redrive(shop.system, ALL)).rejects.toThrow()
     expect(await discard(shop.system, ALL)).toMatchObject({ done: 0 })
     await shop.run()

@@ -20,7 +20,7 @@ describe('a failed redrive', () => {
   describe.each([
     ['the messages of a batch', entriesRefused],
     ['the whole request', refused()],
-  ])('in which SQS rejects %s', (_, trouble) => {
+  ])('in which SQS rejects %s', (_, fault) => {
     it.each([
       ['stored in the ledger and the DLQ', false],
       ['stored only in the DLQ', true],
@@ -29,7 +29,7 @@ describe('a failed redrive', () => {
       await shop.order([1, 2], 'g')
       shop.fix()
       shop.deploy({ names: ['charge'] })
-      shop.operator.once(asks('SendMessage'), trouble)
+      shop.operator.once(asks('SendMessage'), fault)
       const first = await redrive(shop.system, RENAME).catch(() => ({ done: 0 }))
       await shop.run(HOUR)
       expect([first.done, shop.done]).toEqual([0, []])
@@ -43,7 +43,7 @@ describe('a failed redrive', () => {
       const shop = openWiredShop()
       shop.send('not an event')
       await shop.run()
-      shop.operator.once(asks('SendMessage'), trouble)
+      shop.operator.once(asks('SendMessage'), fault)
       await redrive(shop.system, ALL).catch(() => {})
       shop.deadLetters.purge()
       expect(await shop.listed()).toHaveLength(1)
@@ -113,7 +113,7 @@ const copies = ({ deadLetters }: WiredShop): number => deadLetters.depth().visib
 describe.each([
   ['fails', refused()],
   ['loses its response', unanswered],
-])('when one AWS request %s,', (_, trouble) => {
+])('when one AWS request %s,', (_, fault) => {
   it.each([
     ['dead letters', {}, ALL],
     ['dead letters that are stored only in the DLQ', { withoutLetters: true }, ALL],
@@ -129,7 +129,7 @@ describe.each([
       (shop) => shop.operator,
       (shop) => redrive(shop.system, select),
       async (shop, match, where) => {
-        shop.operator.once(match, trouble)
+        shop.operator.once(match, fault)
         const first = await redrive(shop.system, select).catch(() => undefined)
         await shop.run(10 * MINUTE)
         expect(shop.runs.length, where).toBeGreaterThanOrEqual(first?.done ?? 0)
@@ -151,7 +151,7 @@ describe.each([
       (shop) => shop.operator,
       (shop) => discard(shop.system, { ...ALL, ...WHY }),
       async (shop, match, where) => {
-        shop.operator.once(match, trouble)
+        shop.operator.once(match, fault)
         const first = await discard(shop.system, { ...ALL, ...WHY }).catch(() => undefined)
         shop.skip(10 * MINUTE)
         const left = await shop.listed()

@@ -2,8 +2,8 @@ import { randomBytes } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
 import { retryLater } from '../../../../src/consumer/index.ts'
 import { discard, type ForgetReport, forget, readStatus, redrive, showEvent } from '../../../../src/ops/index.ts'
-import { deadAs } from '../../../support/operated.ts'
 import { unorderedRow } from '../../../support/outbox-rows.ts'
+import { deadAs } from '../../../support/tables-and-queues.ts'
 import { asks, atEachRequest, precededBy, readsIndex, refused, unanswered } from '../../../support/wire.ts'
 import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/wired-shop.ts'
 
@@ -30,14 +30,14 @@ async function withChain(shop = openWiredShop()) {
 describe.each([
   ['fails', refused()],
   ['loses its response', unanswered],
-])('when one AWS request %s, running `forget` again', (_, trouble) => {
+])('when one AWS request %s, running `forget` again', (_, fault) => {
   const interrupt = (open: () => Promise<WiredShop>, ref: Parameters<typeof forget>[1], options = ANN) =>
     atEachRequest(
       open,
       (shop) => shop.operator,
       (shop) => forget(shop.system, ref, options),
       async (shop, match, where) => {
-        shop.operator.once(match, trouble)
+        shop.operator.once(match, fault)
         const first = await forget(shop.system, ref, options).catch(() => undefined)
         // Let the visibility timeout expire on the DLQ messages that the first run received.
         shop.skip(3 * MINUTE)

@@ -111,7 +111,7 @@ describe('a consumer that receives an erased event', () => {
   it.each([
     ['fails', refused()],
     ['loses its response', unanswered],
-  ])('writes no event data to the ledger or the DLQ when an AWS request %s', (_, trouble) =>
+  ])('writes no event data to the ledger or the DLQ when an AWS request %s', (_, fault) =>
     atEachRequest(
       async () => {
         const shop = await queued({ handler: { maxAttempts: 2 } })()
@@ -122,7 +122,7 @@ describe('a consumer that receives an erased event', () => {
       (shop) => shop.run(HOUR),
       async (shop, match, where) => {
         const written = watch(shop)
-        shop.consumer.once(match, trouble)
+        shop.consumer.once(match, fault)
         await shop.run(2 * HOUR)
         expect(written, where).toEqual([])
         expect(shop.search('secret'), where).toEqual([])

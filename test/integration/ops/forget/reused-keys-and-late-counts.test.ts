@@ -6,8 +6,8 @@ import { createRelay } from '../../../../src/relay/relay.ts'
 import { createSweeper } from '../../../../src/relay/sweep/sweeper.ts'
 import { GRACE_MS } from '../../../../src/table/row.ts'
 import { streamRecord } from '../../../../src/testing/lambda-events.ts'
-import { deadAs } from '../../../support/operated.ts'
 import { REGION, unorderedRow } from '../../../support/outbox-rows.ts'
+import { deadAs } from '../../../support/tables-and-queues.ts'
 import { ANN, DAY, fail, HOUR, MINUTE, openWiredShop } from '../../../support/wired-shop.ts'
 
 const K = { source: 'shop', key: 'k' }

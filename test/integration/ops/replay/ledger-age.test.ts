@@ -2,7 +2,7 @@ import { DescribeTableCommand } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
 import { type ReplayOptions, replay } from '../../../../src/ops/index.ts'
 import { passDays, sweep } from '../../../support/aging-shop.ts'
-import { asks, refused, type Trouble } from '../../../support/wire.ts'
+import { asks, refused, type WireFault } from '../../../support/wire.ts'
 import { ANN, DAY, HOUR, openWiredShop } from '../../../support/wired-shop.ts'
 
 const describesLedger = asks('DescribeTable', 'ledger-c')
@@ -28,7 +28,7 @@ async function openShop() {
       ...more,
     })
   const createdAfter =
-    (ms: number): Trouble =>
+    (ms: number): WireFault =>
     async () => ({ Table: { CreationDateTime: new Date(sentAt + ms) } })
   return { shop, start, sentAt, createdAfter }
 }
@@ -74,9 +74,9 @@ it.each([
   ['is denied', refused('AccessDeniedException')],
   ['fails', refused()],
   ['returns nothing', async () => undefined],
-])("continues if the read of the ledger's age %s", async (_, trouble) => {
+])("continues if the read of the ledger's age %s", async (_, fault) => {
   const { shop, start } = await openShop()
-  shop.operator.always(describesLedger, trouble)
+  shop.operator.always(describesLedger, fault)
   expect(await start({ dryRun: false })).toMatchObject({ replayed: 2, whole: true })
 })
 

@@ -249,13 +249,13 @@ describe('a named event runs once', () => {
   })
 
   it.each([false, true])('if any request fails, and the command is repeated. again: %s', async (again) => {
-    for (const trouble of [refused('AccessDeniedException'), unanswered])
+    for (const fault of [refused('AccessDeniedException'), unanswered])
       await atEachRequest(
         () => openHandled([1, 2, 3], 'g'),
         (shop) => shop.operator,
         (shop) => sendIds(shop, shop.ids, { again }),
         async (shop, match, where) => {
-          shop.operator.once(match, trouble)
+          shop.operator.once(match, fault)
           const first = await sendIds(shop, shop.ids, { again }).catch(() => undefined)
           await shop.run(MINUTE)
           if (first?.replayed !== 3) await sendIds(shop, shop.ids, { again })

@@ -8,13 +8,13 @@ import type { RowImage } from '../../../../src/table/read-row.ts'
 import { waitFor } from '../../../../src/testing/wait.ts'
 import { networkError } from '../../../support/faults.ts'
 import { bodyFor } from '../../../support/identity.ts'
-import { deadAs, type Operated, openOperated } from '../../../support/operated.ts'
 import { orderedRow, type RowOptions, relayedRow, unorderedRow } from '../../../support/outbox-rows.ts'
 import { silent, startPipeline } from '../../../support/pipeline.ts'
+import { deadAs, startTablesAndQueues, type TablesAndQueues } from '../../../support/tables-and-queues.ts'
 
-let world: Operated
+let world: TablesAndQueues
 beforeAll(async () => {
-  world = await openOperated()
+  world = await startTablesAndQueues()
 })
 afterAll(() => world.aws.stop())
 
@@ -31,7 +31,7 @@ const numbers = (count: number) => Array.from({ length: count }, (_, n) => n + 1
 const put = async (...rows: readonly RowImage[]) => {
   for (const row of rows) await world.putRow(row)
 }
-const start = (options: Partial<ReplayOptions> = {}, system: Partial<Operated['system']> = {}) =>
+const start = (options: Partial<ReplayOptions> = {}, system: Partial<TablesAndQueues['system']> = {}) =>
   replay(
     { ...world.system, clock: systemClock, ...system },
     { source, handlers: ['shop/count'], by: 'me', perSecond: 1000, onEstimate: () => true, ...options },
@@ -222,7 +222,7 @@ it('after a queue purge, `replay --missing` runs each event only for the handler
 })
 
 /** Returns a DynamoDB client that simulates a killed process: request number `requests` and all later requests fail. */
-function mortal(requests: number): Operated['system']['dynamo'] {
+function mortal(requests: number): TablesAndQueues['system']['dynamo'] {
   const { dynamo } = world.system
   let sent = 0
   const send = async (...given: readonly unknown[]): Promise<unknown> => {

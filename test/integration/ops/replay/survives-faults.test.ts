@@ -23,7 +23,7 @@ async function relayed(handled: number) {
 describe.each([
   ['fails', refused()],
   ['loses its response', unanswered],
-])('when one AWS request %s, running `replay` again', (_, trouble) => {
+])('when one AWS request %s, running `replay` again', (_, fault) => {
   it.each([
     ['delivers each event', {}, 3, ['pay 1', 'pay 2', 'pay 3']],
     ['with `--missing` delivers each missing event', { missing: true }, 1, ['pay 2', 'pay 3']],
@@ -33,7 +33,7 @@ describe.each([
       (shop) => shop.operator,
       (shop) => replay(shop.system, { ...REPLAY, ...more }),
       async (shop, match, where) => {
-        shop.operator.once(match, trouble)
+        shop.operator.once(match, fault)
         const first = await replay(shop.system, { ...REPLAY, ...more }).catch(() => undefined)
         // Wait out the five-minute deduplication window, so that SQS cannot mask a duplicate send.
         await shop.run(6 * MINUTE)

@@ -141,11 +141,11 @@ describe.each([
     ['is denied', refused('AccessDeniedException')],
     ['fails', refused()],
     ['returns nothing', async () => undefined],
-  ])('%s', async (_, trouble) => {
+  ])('%s', async (_, fault) => {
     const shop = await openShop()
     await shop.order([1])
     await sweep(shop, {})
-    shop.operator.always(read, trouble)
+    shop.operator.always(read, fault)
     expect(await start(shop, { dryRun: false })).toMatchObject({ replayed: 1, whole: true })
   })
 })

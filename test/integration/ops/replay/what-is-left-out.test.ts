@@ -6,10 +6,10 @@ import { discard } from '../../../../src/ops/dead-letters/redrive.ts'
 import { type ReplayOptions, replay } from '../../../../src/ops/replay/replay.ts'
 import { heartbeatUpdate } from '../../../../src/table/heartbeat.ts'
 import { runCommand } from '../../../support/command-line.ts'
-import { openCommanded } from '../../../support/commanded.ts'
 import { startDynamo, type TestDynamo } from '../../../support/dynamo.ts'
 import { awsError } from '../../../support/faults.ts'
-import { DAY } from '../../../support/on-call.ts'
+import { DAY } from '../../../support/system.ts'
+import { startSystemWithCli } from '../../../support/system-with-cli.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {
@@ -30,7 +30,7 @@ async function openShop(...keys: readonly string[]) {
       ran[name].push(key)
     }),
   )
-  const world = await openCommanded(engine.client, { shop: { handlers } })
+  const world = await startSystemWithCli(engine.client, { shop: { handlers } })
   const { system } = world
   const ids: Record<string, string> = {}
   for (const key of keys) ids[key] = await world.write({ key, group: 'g' })

@@ -4,17 +4,17 @@ import { expect, it } from 'vitest'
 import { hashedId } from '../../../../src/event/life.ts'
 import { forget, type GroupView, type ShowGroupOptions, showGroup } from '../../../../src/ops/index.ts'
 import { deadShard, rowKey } from '../../../../src/table/row.ts'
+import { ANN, createRecorder, startLossySystem } from '../../../support/lossy-system.ts'
 import { storeRoutes } from '../../../support/shown.ts'
 import { deny } from '../../../support/through.ts'
 import { upTo } from '../../../support/up-to.ts'
-import { ANN, createRecorder, openVerified } from '../../../support/verified.ts'
 
 const GROUP = { source: 'shop', group: 'customer-9' }
 
 /** Sets up two consumers. After a dead letter, the handler `shop/pay` parks the later events of the group. */
 async function openShop() {
   const recorder = createRecorder()
-  const world = await openVerified({
+  const world = await startLossySystem({
     shop: { handlers: [recorder.handler('pay', 'order.placed', { onDeadLetter: 'hold' })] },
     mail: { handlers: [recorder.handler('send')] },
   })

@@ -6,10 +6,10 @@ import { createLedger } from '../../../../src/ledger/dynamo-ledger.ts'
 import { discard, forget, type OutboxSystem, pause, resume, showEvent } from '../../../../src/ops/index.ts'
 import { createOutbox } from '../../../../src/outbox/transact/create-outbox.ts'
 import { deadShard, rowKey } from '../../../../src/table/row.ts'
-import { DAY } from '../../../support/on-call.ts'
+import { ANN, createRecorder, HOUR, LATER, startLossySystem } from '../../../support/lossy-system.ts'
 import { change, storeRoutes } from '../../../support/shown.ts'
+import { DAY } from '../../../support/system.ts'
 import { deny } from '../../../support/through.ts'
-import { ANN, createRecorder, HOUR, LATER, openVerified } from '../../../support/verified.ts'
 
 /**
  * Sets up two consumers that have each handled one event: `shop`, with the handlers `mail` and `pay`, and `stock`,
@@ -18,7 +18,7 @@ import { ANN, createRecorder, HOUR, LATER, openVerified } from '../../../support
 async function openShop() {
   const recorder = createRecorder()
   const [mail, pay] = [recorder.handler('mail'), recorder.handler('pay')]
-  const world = await openVerified({
+  const world = await startLossySystem({
     shop: { handlers: [mail, pay] },
     stock: { handlers: [recorder.handler('count', 'item.sold')] },
   })
@@ -140,7 +140,7 @@ it('`show` lists the unfinished handlers of a polling worker', async () => {
 
 it('`show` lists the unfinished handlers of follow-up events', async () => {
   const paid = { source: 'shop', type: 'order.paid', data: {} }
-  const world = await openVerified({
+  const world = await startLossySystem({
     shop: { handlers: [on('order.placed', 'pay', (_, ctx) => ctx.commit([], { events: [paid] }))] },
     mail: { handlers: [on('order.paid', 'send', () => {})] },
   })
@@ -166,7 +166,7 @@ it('`show` reports what it could not check instead of guessing which handlers ar
   shop.skip(40 * DAY)
   expect(await shop.owed('lost')).toEqual(only('older than its ledger remembers'))
 
-  const fresh = await openVerified({ shop: { handlers: [shop.mail] } })
+  const fresh = await startLossySystem({ shop: { handlers: [shop.mail] } })
   await fresh.lose({ key: 'lost' })
   expect(await shop.owed('lost', fresh.system)).toEqual(only('it has never stored its handlers'))
 })

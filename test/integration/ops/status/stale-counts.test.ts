@@ -5,7 +5,7 @@ import { readStatus, showEvent } from '../../../../src/ops/index.ts'
 import { peek } from '../../../../src/ops/store/sqs-queues.ts'
 import { startDynamo, type TestDynamo } from '../../../support/dynamo.ts'
 import { awsError } from '../../../support/faults.ts'
-import { MINUTE, openOnCall } from '../../../support/on-call.ts'
+import { MINUTE, startSystem } from '../../../support/system.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {
@@ -18,7 +18,7 @@ afterAll(() => engine.stop())
  * row for the event.
  */
 async function openMoved() {
-  const world = await openOnCall(engine.client, { shop: { handlers: [on('order.placed', 'ship', () => {})] } })
+  const world = await startSystem(engine.client, { shop: { handlers: [on('order.placed', 'ship', () => {})] } })
   onTestFinished(world.stop)
   const id = await world.write({ key: '1' })
   await world.relayPending()

@@ -2,14 +2,14 @@ import { DeleteItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
 import { type OutboxSystem, pause, readStatus } from '../../../../src/ops/index.ts'
 import { awsError } from '../../../support/faults.ts'
-import { createRecorder, HOUR, openVerified } from '../../../support/verified.ts'
+import { createRecorder, HOUR, startLossySystem } from '../../../support/lossy-system.ts'
 
 /* `status` must not exit with 1 for a sound consumer of a standard queue, only because a message is in flight. */
 
 const { handler } = createRecorder()
 
 async function open(fifo = false) {
-  const world = await openVerified({ shop: { handlers: [handler('pay')], ignore: ['order.viewed'] } }, { fifo })
+  const world = await startLossySystem({ shop: { handlers: [handler('pay')], ignore: ['order.viewed'] } }, { fifo })
   const { dynamo } = world.system
   const TableName = world.ledger.tableName
   /**

@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest'
 import { deployedFor } from '../../../../src/ops/verify/deployed.ts'
-import { ANN, createRecorder, openVerified } from '../../../support/verified.ts'
+import { ANN, createRecorder, startLossySystem } from '../../../support/lossy-system.ts'
 
 async function loseAndDeploy(after: Record<string, string>) {
   const { handler, runs } = createRecorder()
-  const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
+  const world = await startLossySystem({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
   await world.deliver({})
   await world.lose({ type: 'parcel.lost', key: 'lost' })
   world.skip(60_000)

@@ -2,12 +2,12 @@ import { PutItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { hashedId } from '../../../../src/event/life.ts'
 import { forget } from '../../../../src/ops/index.ts'
-import { DAY, MINUTE } from '../../../support/on-call.ts'
-import { ANN, HOUR, LATER, openWatched } from '../../../support/verified.ts'
+import { ANN, HOUR, LATER, startSystemWithVerifier } from '../../../support/lossy-system.ts'
+import { DAY, MINUTE } from '../../../support/system.ts'
 
 /* One id can stand for several events. What the ledger says about one of them must not hide the loss of another. */
 
-type World = Awaited<ReturnType<typeof openWatched>>
+type World = Awaited<ReturnType<typeof startSystemWithVerifier>>
 
 /**
  * Writes and relays an event, with `attributes` merged into its body. If `isLost` is true, purges the queue before the
@@ -29,7 +29,7 @@ describe('when two events from different sources have the same id,', () => {
   const id = '11111111-2222-4333-8444-555555555555'
 
   it('`verify --repair` resends the lost event although the other event was handled', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     await send(world, { source: 'shop', key: 'a' }, { id }, false)
     await send(world, { source: 'bank', key: 'b' }, { id }, true)
     world.skip(LATER)
@@ -42,7 +42,7 @@ describe('when two events from different sources have the same id,', () => {
   })
 
   it('the scheduled `verify` Lambda counts two lost events if both are lost', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     await send(world, { source: 'shop', key: 'a' }, { id }, true)
     world.skip(LATER)
     await world.invoke()
@@ -65,7 +65,7 @@ describe("an event that reuses an earlier event's id", () => {
     ['acknowledged as lost', 'accepted'],
     ['erased', 'forgotten'],
   ] as const)('is reported as lost by `verify` even if the earlier event was %s', async ([, ended]) => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     const first = await live(world, ended === 'accepted')
     world.skip(LATER)
     if (ended === 'accepted') await world.check({ accept: ANN })
@@ -83,7 +83,7 @@ describe("an event that reuses an earlier event's id", () => {
   })
 
   it('is not reported as lost for a handler that was removed between the two events', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     const [pay, mail] = [world.handler('pay'), world.handler('mail')]
     world.deploy({ handlers: [pay, mail] })
     await end(world, await live(world, false))
@@ -94,7 +94,7 @@ describe("an event that reuses an earlier event's id", () => {
   })
 
   it('is no longer reported as lost once `forget` has erased it', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     await live(world, true)
     world.skip(LATER)
     expect(await world.invoke()).toMatchObject({ unaccounted: 1 })
@@ -114,7 +114,7 @@ describe("an event that reuses an earlier event's id", () => {
 })
 
 it('the scheduled `verify` Lambda does not report an event as lost once `forget` has erased it', async () => {
-  const world = await openWatched()
+  const world = await startSystemWithVerifier()
   await world.lose({ key: 'lost' })
   world.skip(LATER)
   expect(await world.invoke()).toMatchObject({ unaccounted: 1 })

@@ -4,9 +4,16 @@ import { on, retryLater } from '../../../../src/consumer/index.ts'
 import { discard, pause, redrive, resume } from '../../../../src/ops/index.ts'
 import { isOvertaken } from '../../../../src/ops/verify/look-up.ts'
 import { awsError } from '../../../support/faults.ts'
-import { DAY, MINUTE } from '../../../support/on-call.ts'
+import {
+  ANN,
+  createRecorder,
+  HOUR,
+  LATER,
+  startLossySystem,
+  startSystemWithVerifier,
+} from '../../../support/lossy-system.ts'
+import { DAY, MINUTE } from '../../../support/system.ts'
 import { deny, through } from '../../../support/through.ts'
-import { ANN, createRecorder, HOUR, LATER, openVerified, openWatched } from '../../../support/verified.ts'
 
 const ALL = { select: { all: true }, ...ANN } as const
 const PAY = { name: 'shop/pay' }
@@ -18,7 +25,7 @@ describe('when a handler is paused, `verify`', () => {
     const pay = on('order.placed', 'pay', () => {
       if (pauses.left-- > 0) throw retryLater({ seconds, all: true })
     })
-    const world = await openVerified({ shop: { handlers: [pay] } })
+    const world = await startLossySystem({ shop: { handlers: [pay] } })
     await world.deliver({})
     return { ...world, pauses }
   }
@@ -50,7 +57,7 @@ describe('when a handler is paused, `verify`', () => {
   })
 
   it('still reports an event as lost if it was already overdue when the pause began', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     const id = await world.lose({})
     world.skip(5 * HOUR)
     await world.lose({})
@@ -67,7 +74,7 @@ describe('when a handler is paused, `verify`', () => {
   it.for(['is resumed', 'runs out'])(
     'does not report a queued event as lost if a second pause begins soon after the first %s',
     async (end) => {
-      const world = await openWatched()
+      const world = await startSystemWithVerifier()
       await pause(world.system, { ...PAY, ...ANN, ...(end === 'runs out' && { until: world.clock.now() + DAY }) })
       world.skip(MINUTE)
       await world.deliver({})
@@ -82,7 +89,7 @@ describe('when a handler is paused, `verify`', () => {
 
   it('does not report an event as lost if it was queued behind a retry before the pause', async () => {
     const { handler, retrying } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
+    const world = await startLossySystem({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
     retrying.add('pay 1')
     await world.deliver({ key: '1', group: 'g' })
     await world.write({ type: 'parcel.lost', group: 'g' })
@@ -100,7 +107,7 @@ describe('when a later event of the same group has already run, `verify`', () =>
     ['reports the earlier event as lost even if the two events are on different Scan pages', { Limit: 1 }, true],
     ['does not report the earlier event on a standard queue', {}, false],
   ] as const)('%s', async ([, paging, fifo]) => {
-    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } }, { fifo })
+    const world = await startLossySystem({ shop: { handlers: [createRecorder().handler('pay')] } }, { fifo })
     const id = await world.lose({ group: 'g' })
     world.skip(HOUR)
     await world.deliver({ group: 'g' })
@@ -114,7 +121,7 @@ describe('when a later event of the same group has already run, `verify`', () =>
   })
 
   it('reads ahead at most 100 rows at a time, and still finds that event at the end of a long group', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     const id = await world.lose({ group: 'g' })
     world.skip(HOUR)
     for (let n = 0; n < 100; n += 1) await world.lose({ group: 'g' })
@@ -132,7 +139,7 @@ describe('when a later event of the same group has already run, `verify`', () =>
   })
 
   it('reports the earlier event as lost even if the ledger still shows it as retrying', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     world.retrying.add('pay 1')
     const ids = [await world.deliver({ key: '1', group: 'g' })]
     world.queue.purge()
@@ -146,7 +153,7 @@ describe('when a later event of the same group has already run, `verify`', () =>
   })
 
   it('does not report an event that has a lower sequence number but was written last', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     await world.deliver({ group: 'g', sequence: 9 })
     await pause(world.system, { ...PAY, ...ANN })
     world.skip(MINUTE)
@@ -158,7 +165,7 @@ describe('when a later event of the same group has already run, `verify`', () =>
   it('does not report an earlier event that `discard` has only just unblocked', async () => {
     const { handler, refusing } = createRecorder()
     const handlers = [handler('pay', undefined, { onDeadLetter: 'hold' }), handler('mail')]
-    const world = await openVerified({ shop: { handlers } })
+    const world = await startLossySystem({ shop: { handlers } })
     refusing.add('pay 1')
     for (const key of ['1', '2', '3']) await world.deliver({ key, group: 'g' })
     world.skip(LATER)
@@ -177,7 +184,7 @@ describe('when a later event of the same group has already run, `verify`', () =>
   })
 
   it('does not report an earlier event that is a redriven dead letter', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     world.refusing.add('pay 1')
     for (const key of ['1', '2']) await world.deliver({ key, group: 'g' })
     await pause(world.system, { ...PAY, ...ANN })
@@ -194,7 +201,7 @@ describe.for([
 ])('after a queue purge has deleted %s,', ([, kind]) => {
   it.for(['repair', 'redrive'])('a %s that SQS denies does not hide the loss from `verify`', async (action) => {
     const { handler, refusing, runs } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
+    const world = await startLossySystem({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
     refusing.add('pay 1')
     for (const key of ['1', '2']) await world.deliver({ key, group: 'g' })
     refusing.clear()
@@ -216,7 +223,7 @@ describe.for([
 describe('`verify --repair` for a paused handler', () => {
   it('does not resend dead letters, events blocked by them, or events acknowledged as lost', async () => {
     const { handler, refusing } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
+    const world = await startLossySystem({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
     refusing.add('pay 1')
     for (const key of ['1', '2']) await world.deliver({ key, group: 'g' })
     await world.lose({})
@@ -227,7 +234,7 @@ describe('`verify --repair` for a paused handler', () => {
   })
 
   it('resends a redriven event lost in a queue purge, even after its outbox row has expired', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     world.refusing.add('pay 1')
     await world.expire(await world.deliver({ key: '1' }))
     world.refusing.clear()
@@ -242,7 +249,7 @@ describe('`verify --repair` for a paused handler', () => {
   })
 
   it('does not resend a redriven dead letter that an operator has acknowledged as lost', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     world.refusing.add('pay 1')
     await world.expire(await world.deliver({ key: '1' }))
     await redrive(world.system, ALL)
@@ -257,7 +264,7 @@ describe('`verify --repair` for a paused handler', () => {
   it.for(['succeeds', 'dies again'])(
     'does not cause a duplicate run of a redriven event that later %s',
     async (end) => {
-      const world = await openWatched()
+      const world = await startSystemWithVerifier()
       world.refusing.add('pay 1')
       await world.deliver({ key: '1', group: 'g' })
       world.refusing.clear()
@@ -276,7 +283,7 @@ describe('`verify --repair` for a paused handler', () => {
   )
 
   it('works without permission to read queue attributes or update the ledger', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     await pause(world.system, { ...PAY, ...ANN })
     await world.lose({ group: 'g' })
     const repair = { afterSeconds: 0, repair: ANN }
@@ -287,7 +294,7 @@ describe('`verify --repair` for a paused handler', () => {
   })
 
   it('warns in a dry run if resending would grow the queue to 60,000 messages', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     await pause(world.system, { ...PAY, ...ANN })
     await world.lose({})
     const planWith = (inFlight: number) => {

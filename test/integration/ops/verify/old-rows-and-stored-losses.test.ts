@@ -2,10 +2,17 @@ import { DeleteItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { NEVER } from '../../../../src/ledger/format/ledger-row.ts'
 import { discard, listDeadLetters, pause, redrive, replay } from '../../../../src/ops/index.ts'
-import { DAY, MINUTE } from '../../../support/on-call.ts'
-import { ANN, createRecorder, HOUR, LATER, openVerified, openWatched } from '../../../support/verified.ts'
+import {
+  ANN,
+  createRecorder,
+  HOUR,
+  LATER,
+  startLossySystem,
+  startSystemWithVerifier,
+} from '../../../support/lossy-system.ts'
+import { DAY, MINUTE } from '../../../support/system.ts'
 
-type World = Awaited<ReturnType<typeof openVerified>>
+type World = Awaited<ReturnType<typeof startLossySystem>>
 
 const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', handlers })
 const ALL = { select: { all: true }, ...ANN } as const
@@ -25,7 +32,7 @@ function update(world: World, TableName: string, [pk, sk]: [string, string], exp
 
 describe("when an event's handler is not deployed, `verify`", () => {
   it('reports the event as lost if it is redriven and the queue is then purged', async () => {
-    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
+    const world = await startLossySystem({ shop: { handlers: [createRecorder().handler('pay')] } })
     const id = await world.deliver({})
     const request = { source: 'shop', handlers: ['shop/next'], by: 'ann', onEstimate: () => true }
     await replay({ ...world.system, clock: world.clock }, request)
@@ -38,7 +45,7 @@ describe("when an event's handler is not deployed, `verify`", () => {
 
   it('reports a redriven event that was lost in a queue purge, even if the consumer now ignores its type', async () => {
     const { handler } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
+    const world = await startLossySystem({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
     world.deploy({ handlers: [handler('pay')] })
     const id = await world.deliver({ type: 'parcel.lost' })
     await world.run(HOUR)
@@ -54,7 +61,7 @@ describe("when an event's handler is not deployed, `verify`", () => {
 
   it('reports the event as lost if the handler was removed between two attempts', async () => {
     const { handler, retrying } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay'), handler('mail')] } })
+    const world = await startLossySystem({ shop: { handlers: [handler('pay'), handler('mail')] } })
     retrying.add('mail 1')
     const id = await world.deliver({ key: '1' })
     const TableName = world.ledger.tableName
@@ -70,7 +77,7 @@ describe("when an event's handler is not deployed, `verify`", () => {
 
 it('`verify --repair` dead-letters a lost event that has no attempts left', async () => {
   const { handler, retrying, runs } = createRecorder()
-  const world = await openVerified({ shop: { handlers: [handler('pay')] } })
+  const world = await startLossySystem({ shop: { handlers: [handler('pay')] } })
   retrying.add('pay 1')
   const id = await world.deliver({ key: '1' })
   retrying.clear()
@@ -86,7 +93,7 @@ it('`verify --repair` dead-letters a lost event that has no attempts left', asyn
 
 it("`verify` restarts an event's six-hour grace period when the previous event of its group finishes", async () => {
   const { handler, refusing, runs } = createRecorder()
-  const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
+  const world = await startLossySystem({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
   refusing.add('pay 1')
   const ids: string[] = []
   for (const key of ['1', '2', '3']) ids.push(await world.deliver({ key, group: 'g' }))
@@ -112,7 +119,7 @@ it("`verify` restarts an event's six-hour grace period when the previous event o
 })
 
 it('`verify` reports each event of a paused consumer as lost two days before its outbox row expires', async () => {
-  const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
+  const world = await startLossySystem({ shop: { handlers: [createRecorder().handler('pay')] } })
   await pause(world.system, { name: 'shop', ...ANN })
   const ids: string[] = []
   for (const days of [3, 7, 20]) {
@@ -129,7 +136,7 @@ it('`verify` reports each event of a paused consumer as lost two days before its
 
 describe('an event that the scheduled `verify` Lambda reported as lost', () => {
   it('is no longer reported once the consumer receives and ignores it', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     const [pay, track] = [world.handler('pay'), world.handler('track', 'parcel.lost')]
     world.deployRoutes({ handlers: [pay, track] })
     world.deploy({ handlers: [pay], ignore: ['parcel.lost'] })
@@ -145,7 +152,7 @@ describe('an event that the scheduled `verify` Lambda reported as lost', () => {
   })
 
   it("is still reported after a later deployment ignores the event's type", async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     world.skip(2 * HOUR)
     await world.lose({})
     world.skip(LATER)
@@ -156,7 +163,7 @@ describe('an event that the scheduled `verify` Lambda reported as lost', () => {
   })
 
   it('is mentioned in a note if a manual `verify` run excludes it or cannot repair it', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     const id = await world.lose({})
     world.skip(LATER)
     await world.invoke()
@@ -175,7 +182,7 @@ describe('an event that the scheduled `verify` Lambda reported as lost', () => {
 })
 
 it('`status` shows the number of events that the scheduled `verify` Lambda could not check', async () => {
-  const world = await openWatched()
+  const world = await startSystemWithVerifier()
   await update(world, world.system.outboxTable, ['K#shop/first', '-'], 'REMOVE sent')
   await world.invoke()
   expect(await world.status()).toMatchObject({ verified: { checked: 0, unknown: 1 }, concerns: [] })

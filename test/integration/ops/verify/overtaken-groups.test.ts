@@ -4,8 +4,8 @@ import { describeVerified } from '../../../../src/cli/render-verified.ts'
 import { render } from '../../../../src/cli/report.ts'
 import { on, retryLater } from '../../../../src/consumer/index.ts'
 import { redrive, replay, type VerifyResult } from '../../../../src/ops/index.ts'
-import { MINUTE } from '../../../support/on-call.ts'
-import { ANN, createRecorder, openVerified, openWatched } from '../../../support/verified.ts'
+import { ANN, createRecorder, startLossySystem, startSystemWithVerifier } from '../../../support/lossy-system.ts'
+import { MINUTE } from '../../../support/system.ts'
 
 const PLAN = { afterSeconds: 0, repair: ANN, dryRun: true }
 
@@ -15,7 +15,7 @@ const printed = (result: VerifyResult): string =>
 it.for(['is queued', 'is not sent yet', 'is lost too'])(
   '`verify --repair` warns that a resent event will arrive out of order if the next event of its group %s',
   async (state) => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     await world.deliver({ key: '1', group: 'g' })
     await world.lose({ key: '2', group: 'g' })
     await world.write({ key: '4', group: 'g' })
@@ -27,7 +27,7 @@ it.for(['is queued', 'is not sent yet', 'is lost too'])(
 
 it("`verify --repair` does not warn about ordering if the group's later events go only to another consumer", async () => {
   const { handler } = createRecorder()
-  const world = await openVerified({
+  const world = await startLossySystem({
     shop: { handlers: [handler('pay')] },
     mail: { handlers: [handler('thank', 'paid')] },
   })
@@ -40,7 +40,7 @@ it("`verify --repair` does not warn about ordering if the group's later events g
 
 it("a dry run of `verify --repair` names the dead letter that blocks a lost event's group", async () => {
   const { handler, refusing } = createRecorder()
-  const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
+  const world = await startLossySystem({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
   refusing.add('pay 1')
   const id = await world.deliver({ key: '1', group: 'g' })
   await world.deliver({ key: '2', group: 'g' })
@@ -52,7 +52,7 @@ it("a dry run of `verify --repair` names the dead letter that blocks a lost even
 
 it('`verify --repair` warns if the resent event will wait behind an event postponed by `retryLater`', async () => {
   const ship = on('order.paid', 'ship', () => Promise.reject(retryLater({ seconds: 60 })))
-  const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay'), ship] } })
+  const world = await startLossySystem({ shop: { handlers: [createRecorder().handler('pay'), ship] } })
   await world.lose({ group: 'g' })
   const id = await world.deliver({ type: 'order.paid', group: 'g' })
   for (const dryRun of [true, false]) {
@@ -63,7 +63,7 @@ it('`verify --repair` warns if the resent event will wait behind an event postpo
 })
 
 it("`verify --repair` warns about ordering even if the group's outbox rows have expired", async () => {
-  const world = await openWatched()
+  const world = await startSystemWithVerifier()
   world.refusing.add('pay 1')
   for (const key of ['1', '2']) await world.expire(await world.deliver({ key, group: 'g' }))
   await redrive(world.system, { select: { all: true }, ...ANN })
@@ -72,7 +72,7 @@ it("`verify --repair` warns about ordering even if the group's outbox rows have 
 })
 
 it('`verify --repair` keeps a blocked group in its output when it truncates a long list of groups', async () => {
-  const world = await openWatched()
+  const world = await startSystemWithVerifier()
   const group = { consumer: 'shop', source: 'shop', group: 'g', handlers: ['shop/pay'] }
   const blockedBy = { id: 'blocker', handler: 'shop/ship', state: 'waiting' } as const
   const overtaken = [...Array(20).fill(group), { ...group, blockedBy }]
@@ -80,7 +80,7 @@ it('`verify --repair` keeps a blocked group in its output when it truncates a lo
 })
 
 it('`verify --repair` returns all out-of-order groups, but prints only the first ten', async () => {
-  const world = await openWatched()
+  const world = await startSystemWithVerifier()
   const ids = [await world.lose({ group: 'GROUP' }), await world.lose({ group: 'GROUP' })]
   const { dynamo, outboxTable: TableName } = world.system
   const rows = (await world.scan(TableName)).filter(({ id }) => ids.includes(id?.S ?? ''))
@@ -93,7 +93,7 @@ it('`verify --repair` returns all out-of-order groups, but prints only the first
 
 it('after resending an event out of order, `verify --repair` suggests a `replay` command that restores the order', async () => {
   const { handler, runs, retrying } = createRecorder()
-  const world = await openVerified({ shop: { handlers: [handler('index'), handler('charge')] } })
+  const world = await startLossySystem({ shop: { handlers: [handler('index'), handler('charge')] } })
   await world.deliver({ key: '1', group: 'g' })
   world.skip(MINUTE)
   retrying.add('index 2')

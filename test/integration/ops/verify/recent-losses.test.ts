@@ -6,8 +6,8 @@ import { checkSystem } from '../../../../src/ops/system.ts'
 import { judge } from '../../../../src/ops/verify/words.ts'
 import { waitFor } from '../../../../src/testing/wait.ts'
 import { awsError } from '../../../support/faults.ts'
+import { createRecorder, LATER, startLossySystem, startSystemWithVerifier } from '../../../support/lossy-system.ts'
 import { through } from '../../../support/through.ts'
-import { createRecorder, LATER, openVerified, openWatched } from '../../../support/verified.ts'
 import { ANN, contains, fail, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/wired-shop.ts'
 
 const WARNING = expect.stringContaining('c has not finished 6 recent events, but its queue has 0 messages.')
@@ -150,7 +150,7 @@ describe('`verify` does not warn', () => {
   })
 
   it('about a consumer that has never stored its handlers, and may have ignored the event', async () => {
-    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
+    const world = await startLossySystem({ shop: { handlers: [createRecorder().handler('pay')] } })
     world.system.consumers = world.system.consumers.map((one) => ({
       ...one,
       handlers: ['shop/pay'],
@@ -175,7 +175,7 @@ describe('`verify` does not warn', () => {
 })
 
 it('`verify` returns the key of a lost event, but the daily verifier neither stores nor reports it', async () => {
-  const world = await openWatched()
+  const world = await startSystemWithVerifier()
   const id = await world.lose({ key: 'ann@example.com', group: 'g' })
   world.skip(LATER)
   const report = await world.invoke()

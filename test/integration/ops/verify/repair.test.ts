@@ -6,15 +6,17 @@ import { checkSystem } from '../../../../src/ops/system.ts'
 import { openCheck } from '../../../../src/ops/verify/check.ts'
 import { findingsOf } from '../../../../src/ops/verify/findings.ts'
 import { beginPass, continuePass } from '../../../../src/ops/verify/pass.ts'
-import { MINUTE } from '../../../support/on-call.ts'
-import { ANN, createRecorder, HOUR, LATER, openVerified } from '../../../support/verified.ts'
+import { ANN, createRecorder, HOUR, LATER, startLossySystem } from '../../../support/lossy-system.ts'
+import { MINUTE } from '../../../support/system.ts'
 
 const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', handlers })
 const ALL = { select: { all: true }, by: 'ann' } as const
 
 it("`replay` lists a handler as an event's recipient only if it subscribes to the event's type", async () => {
   const { handler } = createRecorder()
-  const world = await openVerified({ shop: { handlers: [handler('lend', 'lent'), handler('take-back', 'returned')] } })
+  const world = await startLossySystem({
+    shop: { handlers: [handler('lend', 'lent'), handler('take-back', 'returned')] },
+  })
   for (const type of ['lent', 'returned']) await world.deliver({ type, group: 'g' })
   const sent: string[] = []
   const selection = { source: 'shop', group: 'g', handlers: ['shop/lend', 'shop/take-back'], ...ANN }
@@ -31,7 +33,7 @@ it.each([
 ])("`replay` lists a handler of another event type as an event's recipient if %s", async (_, reading, selected) => {
   const { handler } = createRecorder()
   const handlers = [handler('lend', 'lent'), handler('take-back', 'returned')]
-  const world = await openVerified({ shop: { handlers, ...reading } })
+  const world = await startLossySystem({ shop: { handlers, ...reading } })
   await world.deliver({ type: 'lent', group: 'g' })
   const sent: string[] = []
   const selection = { source: 'shop', group: 'g', handlers: ['shop/take-back'], dryRun: true, ...selected, ...ANN }
@@ -42,7 +44,7 @@ it.each([
 describe('`verify --repair`', () => {
   it("warns about ordering if another of the consumer's handlers has already handled a later event", async () => {
     const { handler } = createRecorder()
-    const world = await openVerified({
+    const world = await startLossySystem({
       shop: { handlers: [handler('lend', 'lent'), handler('take-back', 'returned')] },
       mail: { handlers: [handler('thank', 'returned')] },
     })
@@ -68,7 +70,7 @@ describe('`verify --repair`', () => {
     const lend = [handler('lend', 'lent'), handler('lend', 'renewed')]
     const takeBack = [handler('take-back', 'returned'), handler('take-back', 'renewed')]
     const log = [handler('log', 'lent'), handler('log', 'returned')]
-    const world = await openVerified({ shop: { handlers: [...lend, ...takeBack, ...log] } })
+    const world = await startLossySystem({ shop: { handlers: [...lend, ...takeBack, ...log] } })
     refusing.add('lend 1')
     await world.deliver({ type: 'lent', group: 'g', key: '1' })
     await world.deliver({ type: 'returned', group: 'g' })
@@ -82,7 +84,7 @@ describe('`verify --repair`', () => {
 
   it('sends lost events to a renamed handler, without repeating events handled before the rename', async () => {
     const { handler, runs } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay')] } })
+    const world = await startLossySystem({ shop: { handlers: [handler('pay')] } })
     await world.deliver({ key: 'old' })
     world.release({ handlers: [handler('charge')] })
     for (const key of ['1', '2']) await world.lose({ key, group: 'g' })
@@ -108,7 +110,7 @@ describe('`verify --repair`', () => {
 
   it('resends an event only to the handlers that have not finished it', async () => {
     const { handler, runs, retrying } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay'), handler('mail')] } })
+    const world = await startLossySystem({ shop: { handlers: [handler('pay'), handler('mail')] } })
     retrying.add('mail 1')
     await world.deliver({ key: '1' })
     world.queue.purge()
@@ -124,7 +126,7 @@ describe('`verify --repair`', () => {
 
   it('resends an event to a consumer that has never run', async () => {
     const { handler, runs } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay')] } })
+    const world = await startLossySystem({ shop: { handlers: [handler('pay')] } })
     await world.lose({ key: '1' })
     world.skip(LATER)
     const system = { ...world.system, consumers: world.system.consumers.map((one) => ({ ...one, name: 'Shop' })) }
@@ -136,7 +138,7 @@ describe('`verify --repair`', () => {
 
   it('sends nothing to a handler that has been removed from the deployment', async () => {
     const { handler, retrying } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay'), handler('mail')] } })
+    const world = await startLossySystem({ shop: { handlers: [handler('pay'), handler('mail')] } })
     retrying.add('mail 1')
     await world.deliver({ key: '1' })
     world.release({ handlers: [handler('pay')] })
@@ -151,7 +153,7 @@ describe('`verify --repair`', () => {
   })
 
   it('does not resend an event that `forget` erases during the repair', async () => {
-    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
+    const world = await startLossySystem({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.deliver({})
     await world.lose({ key: '1' })
     world.skip(LATER)
@@ -173,7 +175,7 @@ describe('`verify --repair`', () => {
   ] as const)(
     "does not send a group's later events after SQS rejects the first with %s",
     async ([Code, SenderFault]) => {
-      const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
+      const world = await startLossySystem({ shop: { handlers: [createRecorder().handler('pay')] } })
       for (const key of ['1', '2']) await world.lose({ key, group: 'g' })
       world.skip(LATER)
       let requests = 0
@@ -193,7 +195,7 @@ describe.for(['is kept', 'has expired'])("when a dead letter's outbox row %s,", 
   async function openHeld(onDeadLetter: 'hold' | 'continue') {
     const recorder = createRecorder()
     const handlers = ['pay', 'mail'].map((name) => recorder.handler(name, undefined, { onDeadLetter }))
-    const world = await openVerified({ shop: { handlers } })
+    const world = await startLossySystem({ shop: { handlers } })
     recorder.refusing.add('pay 1').add('mail 1')
     const ids: string[] = []
     for (const key of ['1', '2', '3']) ids.push(await world.deliver({ key, group: 'g' }))
@@ -274,7 +276,7 @@ describe.for(['is kept', 'has expired'])("when a dead letter's outbox row %s,", 
 
 it('`verify` stops reporting a resent event as lost once it waits behind a dead letter', async () => {
   const { handler, retrying, refusing } = createRecorder()
-  const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
+  const world = await startLossySystem({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
   retrying.add('pay 1')
   refusing.add('pay 2')
   await world.deliver({ key: '1', group: 'g' })
@@ -288,7 +290,7 @@ it('`verify` stops reporting a resent event as lost once it waits behind a dead 
 
 it("`verify --repair` resends an older release's dead letter that was redriven and then lost", async () => {
   const { handler, runs, refusing } = createRecorder()
-  const world = await openVerified({ shop: { handlers: [handler('pay')], withoutLetters: true } })
+  const world = await startLossySystem({ shop: { handlers: [handler('pay')], withoutLetters: true } })
   refusing.add('pay 1')
   const id = await world.deliver({ key: '1' })
   refusing.clear()
@@ -301,7 +303,7 @@ it("`verify --repair` resends an older release's dead letter that was redriven a
 })
 
 it('`verify` resumes its table scan from a checkpoint in the middle of a group', async () => {
-  const world = await openVerified({
+  const world = await startLossySystem({
     shop: { handlers: [createRecorder().handler('pay'), createRecorder().handler('x', 'other')] },
   })
   await world.deliver({})

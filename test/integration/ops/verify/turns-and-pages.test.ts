@@ -1,8 +1,15 @@
 import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
 import { on } from '../../../../src/consumer/index.ts'
-import { DAY, MINUTE } from '../../../support/on-call.ts'
-import { ANN, createRecorder, HOUR, LATER, openVerified, openWatched } from '../../../support/verified.ts'
+import {
+  ANN,
+  createRecorder,
+  HOUR,
+  LATER,
+  startLossySystem,
+  startSystemWithVerifier,
+} from '../../../support/lossy-system.ts'
+import { DAY, MINUTE } from '../../../support/system.ts'
 
 /**
  * Sets up a handler that is limited to one run per day and has just run. The rate limiter schedules the given events
@@ -11,7 +18,7 @@ import { ANN, createRecorder, HOUR, LATER, openVerified, openWatched } from '../
 async function openLimited(...events: { readonly key: string; readonly group?: string }[]) {
   const { handler, runs } = createRecorder()
   const rateLimit = { runs: 1, perSeconds: 86_400 }
-  const world = await openVerified({ shop: { handlers: [handler('mail', undefined, { rateLimit })] } })
+  const world = await startLossySystem({ shop: { handlers: [handler('mail', undefined, { rateLimit })] } })
   await world.deliver({ key: 'first' })
   const ids: string[] = []
   for (const event of events) ids.push(await world.deliver(event))
@@ -64,7 +71,7 @@ it.for(['is kept', 'has expired'])(
 )
 
 it('`verify` does not report a queued event as lost while its group is still making progress', async () => {
-  const world = await openWatched()
+  const world = await startSystemWithVerifier()
   await world.write({ key: '1', group: 'g' })
   await world.relayPending()
   const id = await world.write({ key: '2', group: 'g' })
@@ -92,7 +99,7 @@ it('after a queue purge, `verify --repair` resumes a half-finished fan-out from 
     world.skip(590_000)
     world.queue.purge()
   })
-  const world = await openVerified({ shop: { handlers: [fanOut] } })
+  const world = await startLossySystem({ shop: { handlers: [fanOut] } })
   const id = await world.deliver({ group: 'g' })
   expect([pages, await world.check({ afterSeconds: 560 })]).toMatchObject([[1], { ok: true, waiting: 1 }])
   world.skip(LATER)

@@ -9,11 +9,11 @@ import { readWholeState, writeVerifierState } from '../../../../src/ops/verify/d
 import { runVerifier } from '../../../../src/ops/verify/verifier.ts'
 import { VERIFIER_PK } from '../../../../src/table/definition.ts'
 import { awsError } from '../../../support/faults.ts'
-import { DAY, MINUTE } from '../../../support/on-call.ts'
+import { ANN, LATER, startSystemWithVerifier } from '../../../support/lossy-system.ts'
+import { DAY, MINUTE } from '../../../support/system.ts'
 import { deny, type Request, through } from '../../../support/through.ts'
-import { ANN, LATER, openWatched } from '../../../support/verified.ts'
 
-type World = Awaited<ReturnType<typeof openWatched>>
+type World = Awaited<ReturnType<typeof startSystemWithVerifier>>
 
 async function loseSome(world: World, amount: number): Promise<string[]> {
   const ids = []
@@ -47,7 +47,7 @@ async function expectLost(world: World, ids: readonly string[]): Promise<void> {
 
 describe('the scheduled `verify` Lambda', () => {
   it('can spread one table scan over several invocations', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     const ids = await loseSome(world, 7)
     const reports = [await world.invoke(slow(world), MINUTE)]
     expect(await world.status()).toMatchObject({ verified: { checked: 0 }, concerns: [] })
@@ -67,7 +67,7 @@ describe('the scheduled `verify` Lambda', () => {
   })
 
   it('counts each event once despite repeated timeouts and crashes', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     const ids = await loseSome(world, 4)
     for (const isFatal of [false, true]) {
       let failures = 0
@@ -88,7 +88,7 @@ describe('the scheduled `verify` Lambda', () => {
   })
 
   it('saves a checkpoint before it rethrows an error', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     await loseSome(world, 5)
     let pages = 0
     const dynamo = through(world.system.dynamo, ({ name }, send) =>
@@ -99,7 +99,7 @@ describe('the scheduled `verify` Lambda', () => {
   })
 
   it('counts each event once if two invocations run at the same time', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     const ids = await loseSome(world, 7)
     const twice = () => Promise.all([1, 2].map(() => world.invoke(slow(world), 3 * MINUTE)))
     for (let isWhole = false; !isWhole; ) isWhole = (await twice()).some(({ seen }) => seen === undefined)
@@ -107,7 +107,7 @@ describe('the scheduled `verify` Lambda', () => {
   })
 
   it('does not report lost events that an operator acknowledges during the scan', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     await loseSome(world, 2)
     await world.invoke()
     world.skip(DAY)
@@ -124,7 +124,7 @@ describe('the scheduled `verify` Lambda', () => {
   })
 
   it('reports that it is behind schedule if no scan has finished for two days', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     expect(await world.invoke({}, 0)).toMatchObject({ isLate: false, seen: 0 })
     world.skip(2 * DAY)
     expect(await world.invoke({}, 0)).toMatchObject({ isLate: true })
@@ -136,7 +136,7 @@ describe('the scheduled `verify` Lambda', () => {
   })
 
   it("reports that it cannot read a consumer's ledger, until IAM grants it access", async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     const denied = denying(world, world.ledger.tableName)
     expect((await world.invoke(denied)).unchecked).toEqual([expect.stringContaining('the events of shop')])
     expect((await world.status()).concerns).toMatchObject([{ kind: 'unread' }])
@@ -148,7 +148,7 @@ describe('the scheduled `verify` Lambda', () => {
   })
 
   it('refuses to overwrite state that was saved in a newer format', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     await world.invoke()
     const { dynamo, outboxTable: TableName } = world.system
     const Key = { pk: { S: VERIFIER_PK }, sk: { S: await dynamo.config.region() } }
@@ -161,14 +161,14 @@ describe('the scheduled `verify` Lambda', () => {
 
 describe('the record that the scheduled `verify` Lambda keeps of a lost event', () => {
   it('is never written by a manual `verify` run, even with --accept', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     await loseSome(world, 1)
     await world.check({ accept: ANN })
     expect(await world.status()).not.toHaveProperty('verified')
   })
 
   it("outlives the event's outbox row, until an operator acknowledges it", async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     const sentAt = world.clock.now()
     const [id = ''] = await loseSome(world, 1)
     await world.invoke()
@@ -204,7 +204,7 @@ describe('the record that the scheduled `verify` Lambda keeps of a lost event', 
   })
 
   it('gains the event type and send time if an older release omitted them', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     const [id = ''] = await loseSome(world, 1)
     await world.invoke()
     const system = checkSystem('test', world.system)
@@ -221,7 +221,7 @@ describe('the record that the scheduled `verify` Lambda keeps of a lost event', 
   })
 
   it("does not contain the event's key, group or payload", async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     await world.lose({ key: 'ann@example.com', group: 'ann@example.com', data: 'ann@example.com' })
     await world.deliver({ group: 'ann@example.com' })
     world.skip(LATER)
@@ -235,7 +235,7 @@ describe('the record that the scheduled `verify` Lambda keeps of a lost event', 
     ['a pause has just ended', {}],
     ['the event is younger than the `afterSeconds` option', { afterSeconds: 86_400 }],
   ] as const)('makes `verify --repair` resend the event right away, even if %s', async ([, options]) => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     await loseSome(world, 1)
     await world.invoke()
     await pause(world.system, { name: 'shop/pay', by: 'ann', until: world.clock.now() + MINUTE })
@@ -252,7 +252,7 @@ describe('the record that the scheduled `verify` Lambda keeps of a lost event', 
   })
 
   it('is still reported if `verify --repair` cannot tell which handlers need the event', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     await loseSome(world, 1)
     await world.invoke()
     world.deploy({ decodeFirst: true, decode: () => undefined })
@@ -265,7 +265,7 @@ describe('the record that the scheduled `verify` Lambda keeps of a lost event', 
   })
 
   it('is cleared only after the resent event is handled', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     await loseSome(world, 1)
     await world.invoke()
     await pause(world.system, { name: 'shop/pay', by: 'ann', until: world.clock.now() + DAY + 10 * MINUTE })
@@ -279,7 +279,7 @@ describe('the record that the scheduled `verify` Lambda keeps of a lost event', 
   })
 
   it("is not cleared by a `verify --accept` that excludes the event's consumer", async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     await loseSome(world, 1)
     await world.invoke()
     const without = { ...world.system, consumers: [] }
@@ -332,7 +332,7 @@ describe('with over 1,000 lost events, the scheduled `verify` Lambda', () => {
   }
 
   it('tracks each event individually, even after the outbox rows expire', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     const { ids, table, system } = await loseMany(world)
     table.copies = []
     world.skip(8 * DAY)
@@ -349,7 +349,7 @@ describe('with over 1,000 lost events, the scheduled `verify` Lambda', () => {
   })
 
   it('keeps counting lost events whose ids it has not stored, until an operator acknowledges them', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     const { table, system } = await loseMany(world)
     await deletePages(world)
     world.skip(DAY)
@@ -366,7 +366,7 @@ describe('with over 1,000 lost events, the scheduled `verify` Lambda', () => {
   })
 
   it('keeps counting events while IAM denies access to their ledger rows', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     const { ids, system } = await loseMany(world)
     await deletePages(world)
     const dynamo = through(system.dynamo, ({ name, input }, send) =>
@@ -379,7 +379,7 @@ describe('with over 1,000 lost events, the scheduled `verify` Lambda', () => {
   })
 
   it('stops counting resolved events, even if it has not stored their ids', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     const { ids, table, system } = await loseMany(world)
     await deletePages(world)
     table.resolved = new Set(ids.slice(0, -1))

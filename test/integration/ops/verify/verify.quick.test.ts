@@ -1,8 +1,8 @@
 import { DeleteItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { forget, pause, replay, resume, verify } from '../../../../src/ops/index.ts'
-import { DAY, MINUTE } from '../../../support/on-call.ts'
-import { ANN, createRecorder, HOUR, LATER, openVerified } from '../../../support/verified.ts'
+import { ANN, createRecorder, HOUR, LATER, startLossySystem } from '../../../support/lossy-system.ts'
+import { DAY, MINUTE } from '../../../support/system.ts'
 
 const CLEAN = { ok: true, unaccounted: 0, events: [], waiting: 0, unknown: 0, skipped: {} }
 const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', handlers })
@@ -10,7 +10,7 @@ const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', han
 describe('`verify`', () => {
   it('reports the events of a purged queue as lost once they are six hours old', async () => {
     const { handler } = createRecorder()
-    const world = await openVerified({
+    const world = await startLossySystem({
       shop: { handlers: [handler('pay'), handler('mail'), handler('track', 'parcel.lost')] },
       stats: { handlers: [handler('count')] },
     })
@@ -29,7 +29,7 @@ describe('`verify`', () => {
 
   it('reports lost events even while another old message is still retrying in the queue', async () => {
     const { handler, retrying } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay')] } })
+    const world = await startLossySystem({ shop: { handlers: [handler('pay')] } })
     for (let n = 0; n < 10; n++) await world.lose({ key: `${n}` })
     retrying.add('pay old')
     await world.write({ key: 'old' })
@@ -39,7 +39,7 @@ describe('`verify`', () => {
 
   it('reports no lost events after a canary deployment, a handler rename or a backfill', async () => {
     const { handler } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay')] } })
+    const world = await startLossySystem({ shop: { handlers: [handler('pay')] } })
     await world.deliver({ key: '1' })
     world.skip(MINUTE)
     world.release({ handlers: [handler('charge'), handler('index')] })
@@ -68,7 +68,7 @@ describe('`verify`', () => {
     const { handler } = createRecorder()
     const wide = { handlers: [handler('pay'), handler('track', 'parcel.lost')] }
     const narrow = { handlers: [handler('pay')] }
-    const world = await openVerified({ shop: narrow, stats: { handlers: [handler('count', 'parcel.lost')] } })
+    const world = await startLossySystem({ shop: narrow, stats: { handlers: [handler('count', 'parcel.lost')] } })
     await world.deliver({ type: 'parcel.lost', key: 'before' })
     world.release(wide)
     await world.deliver({ key: 'first' })
@@ -80,7 +80,7 @@ describe('`verify`', () => {
 
   it("reports a removed handler's unfinished events as lost, but not its finished ones", async () => {
     const { handler, retrying } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay'), handler('mail')] } })
+    const world = await startLossySystem({ shop: { handlers: [handler('pay'), handler('mail')] } })
     await world.deliver({ key: 'done' })
     retrying.add('mail open')
     const id = await world.deliver({ key: 'open' })
@@ -90,7 +90,7 @@ describe('`verify`', () => {
   })
 
   it('reports a lost event even if its consumer has never run', async () => {
-    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
+    const world = await startLossySystem({ shop: { handlers: [createRecorder().handler('pay')] } })
     const id = await world.lose({})
     world.skip(LATER)
     const unchecked = [
@@ -101,7 +101,7 @@ describe('`verify`', () => {
 
   it("reports an incomplete check if the ledger lacks the consumer's handler list", async () => {
     const { handler } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay')] } })
+    const world = await startLossySystem({ shop: { handlers: [handler('pay')] } })
     await world.deliver({})
     const TableName = world.ledger.tableName
     for (const { pk, sk } of await world.scan(TableName))
@@ -121,7 +121,7 @@ describe('`verify`', () => {
 
   it('does not report an event whose type the consumer ignored', async () => {
     const { handler } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
+    const world = await startLossySystem({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
     world.deploy({ handlers: [handler('pay')], ignore: ['parcel.lost'] })
     await world.deliver({ type: 'parcel.lost' })
     world.skip(LATER)
@@ -136,7 +136,7 @@ describe('`verify`', () => {
 
   it('does not report an event that was dead-lettered because its handler was removed', async () => {
     const { handler, retrying } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
+    const world = await startLossySystem({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
     retrying.add('track 1')
     await world.deliver({ type: 'parcel.lost', key: '1' })
     world.deploy({ handlers: [handler('pay')] })
@@ -151,7 +151,7 @@ describe('when an event is delayed, `verify`', () => {
     ['lost on a standard queue', false, 1],
   ] as const)('reports an event behind a retry in its group as %s', async ([, fifo, unaccounted]) => {
     const { handler, retrying } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay')] } }, { fifo })
+    const world = await startLossySystem({ shop: { handlers: [handler('pay')] } }, { fifo })
     retrying.add('pay 1')
     await world.deliver({ key: '1', group: 'g' })
     await world.write({ key: '2', group: 'g' })
@@ -165,7 +165,7 @@ describe('when an event is delayed, `verify`', () => {
 
   it("reports an event behind a retry as waiting, even if the retrying event's outbox row has expired", async () => {
     const { handler, retrying } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay')] } })
+    const world = await startLossySystem({ shop: { handlers: [handler('pay')] } })
     const id = await world.lose({ key: '1', group: 'g' })
     retrying.add('pay 2')
     const second = await world.deliver({ key: '2', group: 'g' })
@@ -177,7 +177,7 @@ describe('when an event is delayed, `verify`', () => {
 
   it("reports a paused handler's events as waiting until six hours after the pause ends", async () => {
     const { handler } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
+    const world = await startLossySystem({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
     await world.deliver({})
     await pause(world.system, { name: 'shop/pay', ...ANN })
     await world.write({ group: 'g' })
@@ -193,7 +193,7 @@ describe('when an event is delayed, `verify`', () => {
 
   it('reports the event as lost if its paused handler is no longer deployed', async () => {
     const { handler } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay'), handler('mail')] } })
+    const world = await startLossySystem({ shop: { handlers: [handler('pay'), handler('mail')] } })
     await pause(world.system, { name: 'shop/mail', ...ANN })
     const id = await world.deliver({})
     world.release({ handlers: [handler('pay')] })
@@ -203,7 +203,7 @@ describe('when an event is delayed, `verify`', () => {
 
   it("reports a paused consumer's event as lost two days before its outbox row expires", async () => {
     const { handler, runs } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay')] } })
+    const world = await startLossySystem({ shop: { handlers: [handler('pay')] } })
     await pause(world.system, { name: 'shop', ...ANN })
     const id = await world.deliver({ key: '1', group: 'g' })
     world.skip(DAY)
@@ -225,7 +225,10 @@ describe('when an event is delayed, `verify`', () => {
 describe('when an event is hard to trace, `verify`', () => {
   it('reports the event as unknown if its destination is unrecognized, excluded or unrecorded', async () => {
     const { handler } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay')] }, stats: { handlers: [handler('count')] } })
+    const world = await startLossySystem({
+      shop: { handlers: [handler('pay')] },
+      stats: { handlers: [handler('count')] },
+    })
     await world.lose({ key: '1' })
     await world.lose({ key: '2' })
     const Key = { pk: { S: 'K#shop/2' }, sk: { S: '-' } }
@@ -250,7 +253,7 @@ describe('when an event is hard to trace, `verify`', () => {
   })
 
   it('reports the event as unknown if its ledger rows may have expired', async () => {
-    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
+    const world = await startLossySystem({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.deliver({})
     await world.write({ key: 'late' })
     const { dynamo, outboxTable: TableName } = world.system
@@ -266,7 +269,7 @@ describe('when an event is hard to trace, `verify`', () => {
 
   it('reports the event as unknown if a custom decoder may change its type', async () => {
     const decoding = { decodeFirst: true, decode: () => undefined }
-    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')], ...decoding } })
+    const world = await startLossySystem({ shop: { handlers: [createRecorder().handler('pay')], ...decoding } })
     await world.deliver({})
     await world.lose({})
     world.skip(LATER)
@@ -274,7 +277,7 @@ describe('when an event is hard to trace, `verify`', () => {
   })
 
   it('skips the event if `forget` has erased it', async () => {
-    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
+    const world = await startLossySystem({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.lose({ key: '1' })
     await forget(world.system, { source: 'shop', key: '1' }, { undelivered: true, by: 'ann' })
     world.skip(LATER)
@@ -282,7 +285,7 @@ describe('when an event is hard to trace, `verify`', () => {
   })
 
   it("still reports a lost event after a deployment has replaced its consumer's queue", async () => {
-    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
+    const world = await startLossySystem({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.deliver({})
     const id = await world.lose({})
     world.skip(LATER)
@@ -304,7 +307,7 @@ describe('when an event is hard to trace, `verify`', () => {
     ],
     ['BatchGetItem', { unaccounted: 1, unknown: 0, checked: 2 }],
   ] as const)('does not report success when IAM denies dynamodb:%s', async ([action, expected]) => {
-    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
+    const world = await startLossySystem({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.deliver({})
     await world.lose({})
     world.skip(LATER)
@@ -315,7 +318,7 @@ describe('when an event is hard to trace, `verify`', () => {
   })
 
   it('does not report success if it did not scan the outbox table', async () => {
-    const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
+    const world = await startLossySystem({ shop: { handlers: [createRecorder().handler('pay')] } })
     await world.deliver({})
     const { outboxTable: _, ...without } = world.system
     const results = [
@@ -343,6 +346,6 @@ it.for([
   ['the `repair` and `accept` options together', { repair: ANN, accept: ANN }, /cannot be combined/],
   ['an unknown option', { after: 1 }, /"after" is not an option/],
 ] as const)('`verify` rejects %s', async ([, options, message]) => {
-  const world = await openVerified({ shop: { handlers: [createRecorder().handler('pay')] } })
+  const world = await startLossySystem({ shop: { handlers: [createRecorder().handler('pay')] } })
   await expect(verify(world.system, options as never)).rejects.toThrow(message)
 })

@@ -8,9 +8,16 @@ import { writeLossResolution } from '../../../../src/ledger/operations/dynamo-ve
 import { discard, pause, redrive, replay } from '../../../../src/ops/index.ts'
 import { createFailureKit } from '../../../support/failure-kit.ts'
 import { awsError } from '../../../support/faults.ts'
-import { DAY, MINUTE } from '../../../support/on-call.ts'
+import {
+  ANN,
+  createRecorder,
+  HOUR,
+  LATER,
+  startLossySystem,
+  startSystemWithVerifier,
+} from '../../../support/lossy-system.ts'
+import { DAY, MINUTE } from '../../../support/system.ts'
 import { through } from '../../../support/through.ts'
-import { ANN, createRecorder, HOUR, LATER, openVerified, openWatched } from '../../../support/verified.ts'
 
 const lost = (id: string, ...handlers: string[]) => ({ id, consumer: 'shop', handlers })
 const ALL = { select: { all: true }, ...ANN } as const
@@ -31,7 +38,7 @@ describe('consumer versions in the ledger', () => {
 
   it('`verify` uses the shortest ledger retention of all consumer versions', async () => {
     const handlers = [createRecorder().handler('pay')]
-    const world = await openVerified({ shop: { handlers } })
+    const world = await startLossySystem({ shop: { handlers } })
     const running = { ...describeRunning({ name: 'shop', handlers }), queueUrl: world.queue.url }
     await createLedger({ ...world.ledger, keepDays: 20 }).noteManifest?.(running)
     world.skip(MINUTE)
@@ -43,7 +50,7 @@ describe('consumer versions in the ledger', () => {
   })
 
   it("an event's ledger row keeps its original consumer version when a newer version retries the event", async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     world.retrying.add('pay 1')
     const id = await world.deliver({ key: '1' })
     const rowOf = async () => (await world.scan(world.ledger.tableName)).find(({ pk }) => pk?.S === id)
@@ -56,7 +63,7 @@ describe('consumer versions in the ledger', () => {
 
   it('`verify` attributes a lost event to the deployed handlers, not to those of a newer canary', async () => {
     const { handler } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay')] } })
+    const world = await startLossySystem({ shop: { handlers: [handler('pay')] } })
     await world.deliver({})
     world.skip(MINUTE)
     world.deploy({ handlers: [handler('charge')] })
@@ -70,7 +77,7 @@ describe('consumer versions in the ledger', () => {
 
 describe('`verify` still reports a lost event', () => {
   it('if another consumer that shares the ledger table has handled the event', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     const id = await world.lose({})
     const ledger = createLedger(world.ledger)
     const running = describeRunning({ name: 'other', handlers: [world.handler('count')] })
@@ -87,7 +94,7 @@ describe('`verify` still reports a lost event', () => {
 
   it('if the event was once dead-lettered for lack of a handler', async () => {
     const { handler, retrying } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay')] } })
+    const world = await startLossySystem({ shop: { handlers: [handler('pay')] } })
     world.deploy({ handlers: [handler('track', 'parcel.lost')] })
     const id = await world.deliver({ key: '1' })
     await world.run(HOUR)
@@ -104,7 +111,7 @@ describe('`verify` still reports a lost event', () => {
   })
 
   it('if an earlier event of its group was redriven and has not run yet', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     world.refusing.add('pay 1')
     await world.deliver({ key: '1', group: 'g' })
     const id = await world.lose({ key: '2', group: 'g' })
@@ -115,7 +122,7 @@ describe('`verify` still reports a lost event', () => {
 
   it('if a pause delays only other events', async () => {
     const { handler } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
+    const world = await startLossySystem({ shop: { handlers: [handler('pay'), handler('track', 'parcel.lost')] } })
     await world.deliver({})
     await pause(world.system, { name: 'shop/pay', ...ANN })
     for (const group of ['g', 'h'])
@@ -126,7 +133,7 @@ describe('`verify` still reports a lost event', () => {
 
   it('if an operator acknowledged an earlier loss of the same event', async () => {
     const { handler, refusing } = createRecorder()
-    const world = await openVerified({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
+    const world = await startLossySystem({ shop: { handlers: [handler('pay', undefined, { onDeadLetter: 'hold' })] } })
     refusing.add('pay 1')
     await world.deliver({ key: '1', group: 'g' })
     const id = await world.write({ key: '2', group: 'g' })
@@ -143,7 +150,7 @@ describe('`verify` still reports a lost event', () => {
 
 describe('`verify` does not report as lost', () => {
   it('a redriven dead letter whose consumer is paused', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     world.refusing.add('pay 1')
     await world.deliver({ key: '1' })
     await pause(world.system, { name: 'shop', ...ANN })
@@ -155,7 +162,7 @@ describe('`verify` does not report as lost', () => {
   })
 
   it('a redriven event while an earlier event of its group awaits a retry', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     world.retrying.add('pay 1')
     await world.deliver({ key: '1', group: 'g' })
     world.queue.purge()
@@ -170,7 +177,7 @@ describe('`verify` does not report as lost', () => {
   it('an event that waits in its group for a new, paused handler', async () => {
     const { handler, retrying } = createRecorder()
     const [pay, track] = [handler('pay'), handler('track', 'parcel.lost')]
-    const world = await openVerified({ shop: { handlers: [pay, track] } })
+    const world = await startLossySystem({ shop: { handlers: [pay, track] } })
     retrying.add('pay 1')
     await world.deliver({ key: '1', group: 'g' })
     retrying.clear()
@@ -182,7 +189,7 @@ describe('`verify` does not report as lost', () => {
   })
 
   it('a resent event that was handled after a handler rename', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     await world.lose({})
     world.skip(LATER)
     expect(await world.invoke()).toMatchObject({ unaccounted: 1 })
@@ -195,7 +202,7 @@ describe('`verify` does not report as lost', () => {
 
 describe('`verify`', () => {
   it('reports an event as unknown if the relay has reached only some of its destinations', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     await world.write({ key: 'half' })
     const { dynamo, outboxTable: TableName } = world.system
     const accepted = { UpdateExpression: 'SET accepted = :one', ExpressionAttributeValues: { ':one': { SS: ['q'] } } }
@@ -208,7 +215,7 @@ describe('`verify`', () => {
     ['one event', 'event'],
     ['one redriven dead letter', 'letter'],
   ])('reports an incomplete check if IAM denies the ledger lookup for %s', async ([, kind]) => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     world.refusing.add('pay 1')
     const id = await (kind === 'event' ? world.lose({}) : world.deliver({ key: '1' }))
     await redrive(world.system, ALL)
@@ -228,7 +235,7 @@ describe('`verify`', () => {
   })
 
   it('reports a lost, redriven event as unrepaired if SQS rejects the resent message', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     world.refusing.add('pay 1')
     await world.deliver({ key: '1' })
     await redrive(world.system, ALL)
@@ -242,7 +249,7 @@ describe('`verify`', () => {
   })
 
   it('with `--accept` does not acknowledge lost events that a concurrent scheduled run finds', async () => {
-    const world = await openWatched()
+    const world = await startSystemWithVerifier()
     await world.lose({})
     world.skip(LATER)
     await world.invoke()
@@ -261,7 +268,7 @@ describe('`verify`', () => {
 })
 
 it("`verify --repair` does not resend a newer event that reuses the lost event's key", async () => {
-  const world = await openWatched()
+  const world = await startSystemWithVerifier()
   const id = await world.lose({ key: '1' })
   world.skip(LATER)
   let step: 'scanning' | 'counted' | 'replaced' = 'scanning'
@@ -279,7 +286,7 @@ it("`verify --repair` does not resend a newer event that reuses the lost event's
 })
 
 it('running `verify --repair` twice sends two messages, which SQS does not deduplicate', async () => {
-  const world = await openWatched()
+  const world = await startSystemWithVerifier()
   await world.lose({})
   world.skip(LATER)
   for (const _ of [1, 2]) await world.check({ repair: ANN })

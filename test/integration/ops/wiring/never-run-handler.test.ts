@@ -3,7 +3,7 @@ import { on } from '../../../../src/consumer/index.ts'
 import { discardRelated, forget, pause, replay, showEvent, showMap } from '../../../../src/ops/index.ts'
 import { createSweeper } from '../../../../src/relay/index.ts'
 import { declared, openFanOut } from '../../../support/fan-out.ts'
-import { ANN, createRecorder, HOUR, openVerified } from '../../../support/verified.ts'
+import { ANN, createRecorder, HOUR, startLossySystem } from '../../../support/lossy-system.ts'
 
 const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
 const CHANGES = ['a new handler', 'a new type', 'a new consumer'] as const
@@ -33,7 +33,7 @@ async function openCampaign(
   const events = ['a', 'b', 'c'].map((key) => ({ source: 'mail', type: 'mail.due', key, data: {}, ...when }))
   const plan = on('order.placed', 'plan', (_, ctx) => ctx.commit([], { events }))
   const ofShop = isShared ? [plan, handler('audit', 'mail.due')] : [plan]
-  const world = await openVerified({ mail: { handlers: [before] }, shop: { handlers: ofShop } })
+  const world = await startLossySystem({ mail: { handlers: [before] }, shop: { handlers: ofShop } })
   const { dynamo: client, outboxTable: tableName } = world.system
   const sweep = () =>
     createSweeper({ client, tableName, clock: world.clock, routes: world.routes(), logger: QUIET })(

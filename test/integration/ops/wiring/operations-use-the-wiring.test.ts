@@ -10,9 +10,9 @@ import { createSqsPublisher } from '../../../../src/relay/publishers/sqs-publish
 import { createSweeper } from '../../../../src/relay/sweep/sweeper.ts'
 import { queueHash, readSent } from '../../../../src/table/sent.ts'
 import { runCommand } from '../../../support/command-line.ts'
-import { openCommanded, serveParameters } from '../../../support/commanded.ts'
 import { startDynamo, type TestDynamo } from '../../../support/dynamo.ts'
-import { DAY, MINUTE, type Service } from '../../../support/on-call.ts'
+import { DAY, MINUTE, type Service } from '../../../support/system.ts'
+import { serveParameters, startSystemWithCli } from '../../../support/system-with-cli.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {
@@ -32,7 +32,7 @@ async function open(more: Partial<Service> = {}, others: Record<string, Service>
       if (key === 'dead' && name === 'pay') throw permanentError('refused')
       runs.push(`${name} ${key}`)
     })
-  const world = await openCommanded(engine.client, { shop: { handlers: [handler('pay')], ...more }, ...others })
+  const world = await startSystemWithCli(engine.client, { shop: { handlers: [handler('pay')], ...more }, ...others })
   // Use a clock that really waits. With a clock that skips sleeps, a replay's requests would time out immediately.
   const system = { ...world.system, clock: world.clock }
   const changed = (change: object): OutboxSystem => ({

@@ -8,7 +8,7 @@ import { createSqsPublisher } from '../../../../src/relay/publishers/sqs-publish
 import { createSweeper } from '../../../../src/relay/sweep/sweeper.ts'
 import { heartbeatUpdate } from '../../../../src/table/heartbeat.ts'
 import { startDynamo, type TestDynamo } from '../../../support/dynamo.ts'
-import { MINUTE, openOnCall } from '../../../support/on-call.ts'
+import { MINUTE, startSystem } from '../../../support/system.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {
@@ -20,7 +20,7 @@ const bus = createPublisher({ name: 'bus', send: async () => ({ status: 'accepte
 
 async function open() {
   const handlers = [on('order.placed', 'pay', () => {}), on('parcel.lost', 'track', () => {})]
-  const world = await openOnCall(engine.client, { shop: { handlers } })
+  const world = await startSystem(engine.client, { shop: { handlers } })
   onTestFinished(world.stop)
   await world.write({})
   await world.run()

@@ -5,7 +5,7 @@ import { createLedger } from '../../../../src/ledger/dynamo-ledger.ts'
 import { forget, type OutboxSystem, pause, readStatus, redrive, replay } from '../../../../src/ops/index.ts'
 import { startDynamo, type TestDynamo } from '../../../support/dynamo.ts'
 import { awsError } from '../../../support/faults.ts'
-import { DAY, MINUTE, openOnCall, type Service } from '../../../support/on-call.ts'
+import { DAY, MINUTE, type Service, startSystem } from '../../../support/system.ts'
 import { type Request, through } from '../../../support/through.ts'
 
 /* What the commands do where the record of the wiring is missing, denied, or has several versions. */
@@ -21,7 +21,7 @@ const MISSING = { ...ANN, source: 'shop', handlers: ['shop/pay'], missing: true,
 const handler = (name: string, type = 'order.placed') => on(type, name, () => {})
 
 async function open(shop: Service = { handlers: [handler('pay')] }, others: Record<string, Service> = {}) {
-  const world = await openOnCall(engine.client, { shop, ...others })
+  const world = await startSystem(engine.client, { shop, ...others })
   onTestFinished(world.stop)
   const { system, ledger } = world
   return {

@@ -12,7 +12,7 @@ import { createSweeper } from '../../../../src/relay/index.ts'
 import { createSqsPublisher } from '../../../../src/relay/publishers/sqs-publisher.ts'
 import { heartbeatUpdate } from '../../../../src/table/heartbeat.ts'
 import { startDynamo, type TestDynamo } from '../../../support/dynamo.ts'
-import { DAY, MINUTE, openOnCall } from '../../../support/on-call.ts'
+import { DAY, MINUTE, startSystem } from '../../../support/system.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {
@@ -22,7 +22,7 @@ afterAll(() => engine.stop())
 
 async function openShop() {
   const handlers = [on('order.placed', 'pay', () => {})]
-  const world = await openOnCall(engine.client, {
+  const world = await startSystem(engine.client, {
     shop: { handlers },
     mail: { handlers: [on('other', 'send', () => {})] },
   })

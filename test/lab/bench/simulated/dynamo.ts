@@ -3,7 +3,7 @@ import type { Clock } from '../../../../src/base/clock.ts'
 import { itemSize } from '../../../../src/outbox/check-transaction.ts'
 import { createTableInput, LEDGER_TABLE } from '../../../../src/table/definition.ts'
 import { createFakeDynamo } from '../../../../src/testing/index.ts'
-import { awsError } from '../../../model/stage/faults.ts'
+import { awsError } from '../../../model/simulator/faults.ts'
 import type { Item } from '../events.ts'
 
 /** `orders` is the application's own table, and is not billed here. The other two are those of the peer. */

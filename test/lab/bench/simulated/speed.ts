@@ -1,4 +1,4 @@
-import { sqsRecord } from '../../../model/stage/sqs-record.ts'
+import { sqsRecord } from '../../../model/simulator/sqs-record.ts'
 import { SOURCE } from '../events.ts'
 import { type Setup, type System, simulate } from './system.ts'
 import { consumerQueues } from './wiring.ts'

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { COMMITTING, type EventData, TYPES } from '../plan.ts'
 import { audit } from './audit.ts'
-import type { Books, JournalLine, StoredEffect, StoredEntry, StoredRow } from './books.ts'
+import type { JournalLine, Observations, StoredEffect, StoredEntry, StoredRow } from './observations.ts'
 
 type Place = { readonly key: string } | { readonly group: string; readonly sequence: number }
 
@@ -71,7 +71,7 @@ const whole = {
   ],
   data: [{ id: step.id, place: 'row' }],
   left: { main: 0, 'main-dead': 0 },
-} satisfies Books
+} satisfies Observations
 const { entries, effects, transactions, journal } = whole
 
 type About = { readonly id?: string; readonly handler?: string }
@@ -87,16 +87,16 @@ const changed = <Item extends object>(
   change: Partial<Item>,
   handler?: string,
 ) => items.map((item) => (isOf(row, handler)(item) ? { ...item, ...change } : item))
-const withoutRow = (row: StoredRow): Partial<Books> => ({
+const withoutRow = (row: StoredRow): Partial<Observations> => ({
   rows: without(rows, row),
   entries: without(entries, row),
   effects: without(effects, row),
   journal: without(journal, row),
 })
-const withTransaction = (tx: string, change: object): Partial<Books> => ({
+const withTransaction = (tx: string, change: object): Partial<Observations> => ({
   transactions: transactions.map((one) => (one.tx === tx ? { ...one, ...change } : one)),
 })
-const withLines = (...lines: JournalLine[]): Partial<Books> => ({ journal: [...journal, ...lines] })
+const withLines = (...lines: JournalLine[]): Partial<Observations> => ({ journal: [...journal, ...lines] })
 const four = Array.from({ length: 4 }, () => failure(step, 'main/apply'))
 const death: JournalLine = { kind: 'death', ids: [ping.id], invocation: 'i1' }
 const deathBehind: JournalLine = { ...death, ids: [pair.id] }
@@ -110,14 +110,14 @@ const spent = { entries: changed(entries, ping, { attempts: 1 }) }
 const second = rowOf('trail', 'shop', { group: 't1', sequence: 8 }, { of: step.id })
 
 /** Audits the records of the correct run with `changes` applied, and returns the findings as one string. */
-const findings = (changes: Partial<Books>): string =>
+const findings = (changes: Partial<Observations>): string =>
   audit({ ...whole, ...changes })
     .map(({ kind, what }) => `${kind}: ${what}`)
     .join('; ')
 
 describe('The audit of a correct chaos run', () => {
   const spare = { tx: 'w#1.8', events: 0, shared: { ...shared, mode: 'commit' } } as const
-  it.each<[title: string, changes: Partial<Books>]>([
+  it.each<[title: string, changes: Partial<Observations>]>([
     ['if all went well', {}],
     ['if a producer got OUTCOME_UNKNOWN for its transaction', withLines(outcome('w#1.2', 'OUTCOME_UNKNOWN'))],
     ['if a transaction skipped an event whose key was already stored', { transactions: [...transactions, spare] }],
@@ -187,7 +187,7 @@ describe('The audit of a faulty chaos run', () => {
   }
   const { expires: _, ...lasting } = ping
 
-  it.each<[title: string, finding: string, changes: Partial<Books>]>([
+  it.each<[title: string, finding: string, changes: Partial<Observations>]>([
     [
       'an ungrouped event that a handler never committed',
       'lost: plain/record has not handled it',
@@ -263,7 +263,7 @@ describe('The audit of a faulty chaos run', () => {
       withTransaction('w#1.1', { events: 1 }),
     ],
     ...['duplicate', 'EVENT_CONFLICT', 'CONDITION_FAILED', 'TRANSACTION_BUSY', 'UNAVAILABLE'].map(
-      (text): [string, string, Partial<Books>] => [
+      (text): [string, string, Partial<Observations>] => [
         `a committed transaction whose producer got the outcome "${text}"`,
         `doubled: its writer was told ${text}`,
         withLines(outcome('w#1.2', text)),
@@ -339,7 +339,7 @@ describe('The audit of a faulty chaos run', () => {
       'deadUnrun: main/notify has given it up, although it had receives left',
       {
         rows: changed(rows, step, {
-          data: { ...step.data, trouble: { handler: 'main/apply', kind: 'worn', times: 1 } },
+          data: { ...step.data, handlerFault: { handler: 'main/apply', kind: 'worn', times: 1 } },
         }),
         ...withLines(
           ...[wornOut(step, 'main/apply'), wornOut(pair, 'main/apply'), wornOut(ping, 'main/notify')],
@@ -412,7 +412,7 @@ describe('The audit of a faulty chaos run', () => {
       'stuck: its row is pending',
       { rows: changed(rows, note, { state: 'pending' }), effects: without(effects, note) },
     ],
-    ...(['running', 'alone', 'failed', 'dead'] as const).map((status): [string, string, Partial<Books>] => [
+    ...(['running', 'alone', 'failed', 'dead'] as const).map((status): [string, string, Partial<Observations>] => [
       `a ledger row that is left with the status "${status}"`,
       `stuck: main/notify is ${status}`,
       { entries: changed(entries, ping, { status }) },
@@ -445,8 +445,8 @@ describe('The audit of a faulty chaos run', () => {
 
 it("the chaos test's audit reports a fan-out handler that repeats or skips a page", () => {
   const paged = { ...effectOf(follow, 'side/mirror'), id: '0' }
-  const about = (books: Partial<Books>) =>
-    audit({ ...whole, ...books }).flatMap(({ kind, what }) => (what.includes('page') ? kind : []))
+  const about = (observations: Partial<Observations>) =>
+    audit({ ...whole, ...observations }).flatMap(({ kind, what }) => (what.includes('page') ? kind : []))
   expect([
     about({ pages: [{ ...paged, times: 2 }] }),
     about({ effects: [paged] }),

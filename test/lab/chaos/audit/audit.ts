@@ -1,23 +1,23 @@
 import { COMMITTING, FAR_MS, HOLDING, hasPage, isDeclined, MAX_ATTEMPTS, TYPES, WORKER_SOURCE } from '../plan.ts'
-import type { Books, StoredEntry, StoredRow } from './books.ts'
+import type { Observations, StoredEntry, StoredRow } from './observations.ts'
 
 /** Something that went wrong. */
-export type Breach = {
+export type Violation = {
   readonly kind: 'lost' | 'doubled' | 'reordered' | 'deadUnrun' | 'stuck' | 'reappeared' | 'unverified'
   readonly what: string
   readonly id?: string | undefined
   readonly tx?: string | undefined
 }
 
-type Report = (kind: Breach['kind'], what: string, about?: Pick<Breach, 'id' | 'tx'>) => void
+type Report = (kind: Violation['kind'], what: string, about?: Pick<Violation, 'id' | 'tx'>) => void
 type Handled = { readonly id: string; readonly handler: string }
-type Index = ReturnType<typeof indexBooks>
+type Index = ReturnType<typeof indexObservations>
 
 /** Compares what is stored with what should be. */
-export function audit(books: Books): readonly Breach[] {
-  const breaches: Breach[] = []
-  const report: Report = (kind, what, about = {}) => void breaches.push({ kind, what, ...about })
-  const index = indexBooks(books)
+export function audit(observations: Observations): readonly Violation[] {
+  const violations: Violation[] = []
+  const report: Report = (kind, what, about = {}) => void violations.push({ kind, what, ...about })
+  const index = indexObservations(observations)
   for (const check of [
     auditTransactions,
     auditKeys,
@@ -33,30 +33,30 @@ export function audit(books: Books): readonly Breach[] {
     auditEnds,
   ])
     check(index, report)
-  return breaches
+  return violations
 }
 
 const nameOf = ({ handler, id }: Handled): string => `${handler} ${id}`
 
 /** Indexes for fast searches. Data about a handler is found by `handler id`. */
-function indexBooks(books: Books) {
+function indexObservations(observations: Observations) {
   const linesOf = <Kind extends string>(kind: Kind) =>
-    books.journal.filter((line): line is Extract<typeof line, { kind: Kind }> => line.kind === kind)
+    observations.journal.filter((line): line is Extract<typeof line, { kind: Kind }> => line.kind === kind)
   const byName = <Item extends Handled>(items: readonly Item[]) => new Map(items.map((item) => [nameOf(item), item]))
   const heads = Map.groupBy(linesOf('head'), ({ invocation }) => invocation)
   const interrupted = linesOf('death').flatMap(({ ids, invocation }) => [
     ...new Set([...ids, ...(heads.get(invocation) ?? []).map(({ id }) => id)]),
   ])
   const stopping = new Set<string | undefined>(linesOf('stopping').map(({ id }) => id))
-  const stopped = books.rows.filter(({ id, data }) => stopping.has(id) || stopping.has(data.of))
+  const stopped = observations.rows.filter(({ id, data }) => stopping.has(id) || stopping.has(data.of))
   return {
-    ...books,
-    rowOf: new Map(books.rows.map((row) => [row.id, row])),
-    rowsOfTransaction: Map.groupBy(books.rows, ({ data }) => data.tx),
-    rowsFrom: Map.groupBy(books.rows, ({ data }) => data.of),
-    entryOf: byName(books.entries),
-    effectOf: byName(books.effects),
-    committed: new Set(books.transactions.map(({ tx }) => tx)),
+    ...observations,
+    rowOf: new Map(observations.rows.map((row) => [row.id, row])),
+    rowsOfTransaction: Map.groupBy(observations.rows, ({ data }) => data.tx),
+    rowsFrom: Map.groupBy(observations.rows, ({ data }) => data.of),
+    entryOf: byName(observations.entries),
+    effectOf: byName(observations.effects),
+    committed: new Set(observations.transactions.map(({ tx }) => tx)),
     outcomes: linesOf('outcome'),
     letters: linesOf('letter'),
     givenUp: new Set([...linesOf('giving up'), ...stopped].map(({ id }) => id)),
@@ -252,7 +252,7 @@ function auditDeadLetters(index: Index, report: Report): void {
 
 /** Only a `worn` message runs out of receives. It takes its own event along, or the head of its hold. */
 function auditReceives({ rows, rowOf, wornOut }: Index, report: Report): void {
-  const worn = rows.filter(({ data }) => data.trouble?.kind === 'worn')
+  const worn = rows.filter(({ data }) => data.handlerFault?.kind === 'worn')
   for (const { id, handler } of wornOut.values()) {
     const { source, group } = rowOf.get(id) ?? {}
     const isHeadFor = (row: StoredRow): boolean =>

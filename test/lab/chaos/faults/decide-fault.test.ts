@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../src/cli/demo/chance.ts'
 import { runs } from '../../../model/runs.ts'
-import { CALM, decideFault, type FaultRates, randomFor, STORMY, weatherAt } from './decide-fault.ts'
+import { decideFault, type FaultRates, faultWindowAt, NO_FAULTS, randomFor, STORMY } from './decide-fault.ts'
 import { writtenItems } from './in-progress.ts'
 import { createKills, newCounts } from './kills.ts'
 import { decidePartial } from './partial-answer.ts'
@@ -24,9 +24,9 @@ describe('Random fault selection', () => {
   })
 
   it('picks a fault at its configured rate', () => {
-    const dropped = draw('UpdateItem', { ...CALM, dropped: 0.1, late: 0.2 }).filter((fault) => fault === 'dropped')
+    const dropped = draw('UpdateItem', { ...NO_FAULTS, dropped: 0.1, late: 0.2 }).filter((fault) => fault === 'dropped')
     expect(dropped.length / 4000).toBeCloseTo(0.1, 1)
-    expect(new Set(draw('TransactWriteItems', CALM))).toEqual(new Set([undefined]))
+    expect(new Set(draw('TransactWriteItems', NO_FAULTS))).toEqual(new Set([undefined]))
   })
 
   it("picks only faults that are possible for the request's API operation", () => {
@@ -42,7 +42,7 @@ describe('Random fault selection', () => {
 
 it('simulated outages cover the configured fraction of the time', () => {
   const hours = (seed: number) =>
-    Array.from({ length: 2000 }, (_, n) => weatherAt(seed, n * 5000, { ...CALM, outage: 0.2 }).outage)
+    Array.from({ length: 2000 }, (_, n) => faultWindowAt(seed, n * 5000, { ...NO_FAULTS, outage: 0.2 }).outage)
   expect(hours(3)).toEqual(hours(3))
   expect(hours(3).filter((outage) => outage !== undefined).length / 2000).toBeCloseTo(0.2, 1)
 })

@@ -38,7 +38,7 @@ export const STORMY = {
 }
 
 export type FaultRates = Readonly<Record<keyof typeof STORMY, number>>
-export const CALM = Object.fromEntries(Object.keys(STORMY).map((kind) => [kind, 0])) as FaultRates
+export const NO_FAULTS = Object.fromEntries(Object.keys(STORMY).map((kind) => [kind, 0])) as FaultRates
 
 export type Random = () => number
 
@@ -85,11 +85,11 @@ export function decideFault(request: AwsRequest, rates: FaultRates, random: Rand
   })
 }
 
-/** How long weather lasts at least, in ms of the clock. */
+/** How long a fault window lasts at least, in ms of the clock. */
 const SPELL_MS = 5000
 const PARTS = 5
 
-export type Weather = {
+export type FaultWindow = {
   /** An engine is down: its connections break, it answers 503, or it does not answer before `until`. */
   readonly outage?: {
     readonly service: Service
@@ -103,7 +103,7 @@ export type Weather = {
 }
 
 /** Faults that affect many requests at once. Only the seed and the time decide about them. */
-export function weatherAt(seed: number, now: number, rates: FaultRates): Weather {
+export function faultWindowAt(seed: number, now: number, rates: FaultRates): FaultWindow {
   const spell = Math.floor(now / SPELL_MS)
   const draw = (kind: 'outage' | 'denial' | 'congestion'): Random | undefined => {
     const random = randomFor(seed, kind, spell)

@@ -14,7 +14,7 @@ import {
 } from '@aws-sdk/lib-dynamodb'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { createManualClock, type LocalAws, startLocalAws } from '../../../../src/testing/index.ts'
-import { CALM, type FaultRates } from './decide-fault.ts'
+import { type FaultRates, NO_FAULTS } from './decide-fault.ts'
 import { type FaultLayer, startFaultLayer } from './fault-layer.ts'
 import { newCounts } from './kills.ts'
 
@@ -48,7 +48,7 @@ function clientsOf(process: string, endpoint = layer.endpointFor(process)) {
   return { dynamo: DynamoDBDocumentClient.from(new DynamoDBClient(config)), sqs: new SQSClient(config) }
 }
 
-const only = (rates: Partial<FaultRates>): void => layer.setRates({ ...CALM, ...rates })
+const only = (rates: Partial<FaultRates>): void => layer.setRates({ ...NO_FAULTS, ...rates })
 const count = (kind: string): number => counts.faults.get(kind) ?? 0
 const nameOf = (call: Promise<unknown>): Promise<string> =>
   call.then(

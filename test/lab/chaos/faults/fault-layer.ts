@@ -2,7 +2,15 @@ import { setMaxListeners } from 'node:events'
 import type { Clock } from '../../../../src/base/clock.ts'
 import { FUNCTION_MS } from '../plan.ts'
 import { denied, jsonAnswer, serverError, throttled } from './aws-errors.ts'
-import { between, CALM, decideFault, type FaultRates, type Random, randomFor, weatherAt } from './decide-fault.ts'
+import {
+  between,
+  decideFault,
+  type FaultRates,
+  faultWindowAt,
+  NO_FAULTS,
+  type Random,
+  randomFor,
+} from './decide-fault.ts'
 import { createInProgress } from './in-progress.ts'
 import { type Counts, createKills, type Moment } from './kills.ts'
 import { decidePartial, failSome, membersOf, type PartialAnswer, type Refusal } from './partial-answer.ts'
@@ -41,11 +49,11 @@ export async function startFaultLayer({ dynamo, sqs, seed, clock, counts, onFroz
   const pids = new Map<string, number>()
   const indexAnswers = new Map<string, { readonly at: number; readonly answer: Answer }>()
   const underWay = new Set<Promise<unknown>>()
-  let rates = CALM
-  let calm = new AbortController()
-  setMaxListeners(0, calm.signal)
+  let rates = NO_FAULTS
+  let faultsStopped = new AbortController()
+  setMaxListeners(0, faultsStopped.signal)
 
-  const sleep = (ms: number): Promise<void> => clock.sleep(ms, calm.signal).catch(() => {})
+  const sleep = (ms: number): Promise<void> => clock.sleep(ms, faultsStopped.signal).catch(() => {})
   /** Work that `quiet` must wait for. */
   const behind = (work: Promise<unknown>): void => {
     const settled: Promise<unknown> = work.catch(() => {}).finally(() => underWay.delete(settled))
@@ -87,7 +95,7 @@ export async function startFaultLayer({ dynamo, sqs, seed, clock, counts, onFroz
   /** Undefined: the connection breaks. */
   const meetFault = async (journey: Journey): Promise<Answer | undefined> => {
     const { request, random } = journey
-    const { outage, isDenied, isCongested } = weatherAt(seed, clock.now(), rates)
+    const { outage, isDenied, isCongested } = faultWindowAt(seed, clock.now(), rates)
     if (outage?.service === request.service) {
       note(journey, `${request.service} down`)
       if (outage.manner === 'error') return serverError(request, random)
@@ -100,9 +108,11 @@ export async function startFaultLayer({ dynamo, sqs, seed, clock, counts, onFroz
     }
     if (request.operation === 'SendMessageBatch') {
       const refused = { applied: false, code: 'RequestThrottled' }
-      const fates = membersOf(request).map((entry) => (isCongested(entry.MessageGroupId) ? refused : undefined))
-      if (fates.includes(refused))
-        return pass(journey, { part: { ...failSome(request, fates), kind: 'congested groups' } })
+      const injectedResults = membersOf(request).map((entry) =>
+        isCongested(entry.MessageGroupId) ? refused : undefined,
+      )
+      if (injectedResults.includes(refused))
+        return pass(journey, { part: { ...failSome(request, injectedResults), kind: 'congested groups' } })
     }
     const fault = decideFault(request, rates, random)
     // These are counted later, when their exact kind is known.
@@ -194,10 +204,10 @@ export async function startFaultLayer({ dynamo, sqs, seed, clock, counts, onFroz
 
   /** Ends all faults and waits until everything that is late has arrived. */
   const quiet = async (): Promise<void> => {
-    rates = CALM
-    calm.abort(new Error('calm'))
-    calm = new AbortController()
-    setMaxListeners(0, calm.signal)
+    rates = NO_FAULTS
+    faultsStopped.abort(new Error('faults stopped'))
+    faultsStopped = new AbortController()
+    setMaxListeners(0, faultsStopped.signal)
     while (underWay.size > 0) await Promise.all(underWay)
   }
 

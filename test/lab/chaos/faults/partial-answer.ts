@@ -24,7 +24,7 @@ export function decidePartial(request: AwsRequest, random: Random): PartialAnswe
     case 'BatchExecuteStatement':
       return failSome(
         request,
-        someOf(membersOf(request).length, random, () => badFate(operation, random)),
+        someOf(membersOf(request).length, random, () => injectedFailure(operation, random)),
       )
     case 'ReceiveMessage': {
       const max = Number(input['MaxNumberOfMessages'] ?? 1)
@@ -57,9 +57,9 @@ function someOf<Value>(count: number, random: Random, value: () => Value): (Valu
  * What happens to one entry or statement: whether it is applied, and its error. SQS may also leave it out of the
  * answer.
  */
-export type Fate = { readonly applied: boolean; readonly code?: string }
+export type InjectedResult = { readonly applied: boolean; readonly code?: string }
 
-function badFate(operation: string, random: Random): Fate {
+function injectedFailure(operation: string, random: Random): InjectedResult {
   // Only after a server error, a statement may have been applied or not.
   if (operation === 'BatchExecuteStatement') {
     const codes = [
@@ -73,7 +73,7 @@ function badFate(operation: string, random: Random): Fate {
       : { applied: false, code: oneOf(random, codes) }
   }
   const code = oneOf(random, ['ServiceUnavailable', 'InternalError', 'RequestThrottled'])
-  return oneOf<Fate>(random, [
+  return oneOf<InjectedResult>(random, [
     { applied: false, code },
     { applied: false, code },
     { applied: true, code },
@@ -88,20 +88,22 @@ export function membersOf({ input }: Pick<AwsRequest, 'input'>): readonly Member
   return (input()['Entries'] ?? input()['Statements'] ?? []) as readonly Member[]
 }
 
-/** Lets some entries or statements of a batch fail. Each has a fate. Undefined: the engine decides. */
-export function failSome(request: AwsRequest, fates: readonly (Fate | undefined)[]): PartialAnswer {
+/** Lets some entries or statements of a batch fail. An entry without an injected result is left to the engine. */
+export function failSome(request: AwsRequest, injectedResults: readonly (InjectedResult | undefined)[]): PartialAnswer {
   const all = membersOf(request)
-  const applied = all.filter((_, n) => fates[n]?.applied !== false)
+  const applied = all.filter((_, n) => injectedResults[n]?.applied !== false)
   const list = request.operation === 'BatchExecuteStatement' ? 'Statements' : 'Entries'
   const kind = `partial ${request.operation}`
   const forwarded = applied.length === 0 ? undefined : { ...request.input(), [list]: applied }
   if (list === 'Entries') {
     const failures = all.flatMap(({ Id }, n) => {
-      const Code = fates[n]?.code
+      const Code = injectedResults[n]?.code
       return Code === undefined ? [] : [{ Id, Code, Message: MESSAGE, SenderFault: false }]
     })
     const kept = (entries: unknown): Member[] =>
-      ((entries ?? []) as Member[]).filter(({ Id }) => fates[all.findIndex((one) => one.Id === Id)] === undefined)
+      ((entries ?? []) as Member[]).filter(
+        ({ Id }) => injectedResults[all.findIndex((one) => one.Id === Id)] === undefined,
+      )
     const merge = ({ Successful, Failed }: Json) => {
       return { Successful: kept(Successful), Failed: [...kept(Failed), ...failures] }
     }
@@ -109,11 +111,11 @@ export function failSome(request: AwsRequest, fates: readonly (Fate | undefined)
   }
   const merge = ({ Responses = [] }: Json) => {
     const answers = (Responses as readonly object[]).values()
-    const answerOf = (fate: Fate | undefined) => {
-      const answer = fate?.applied === false ? undefined : answers.next().value
-      return fate === undefined ? answer : { Error: { Code: fate.code, Message: MESSAGE } }
+    const answerOf = (injectedResult: InjectedResult | undefined) => {
+      const answer = injectedResult?.applied === false ? undefined : answers.next().value
+      return injectedResult === undefined ? answer : { Error: { Code: injectedResult.code, Message: MESSAGE } }
     }
-    return { Responses: all.map((_, n) => answerOf(fates[n])) }
+    return { Responses: all.map((_, n) => answerOf(injectedResults[n])) }
   }
   return { kind, forwarded, merge }
 }

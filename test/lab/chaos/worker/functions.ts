@@ -29,8 +29,8 @@ import {
   TYPES,
   WORKER_SOURCE,
 } from '../plan.ts'
+import type { ProcessContext } from './process-context.ts'
 import { createRetryingRelay } from './retries.ts'
-import type { Station } from './station.ts'
 import { notingUnstored } from './unstored.ts'
 import { wearingOut } from './worn.ts'
 
@@ -40,8 +40,8 @@ const logger = { info: () => {}, warn: () => {}, error: () => {} }
 type AnyFunction = (event: never, context: LambdaContext) => Promise<unknown>
 
 /** The function of the process's role, if it has one. */
-export function functionOf(station: Station): AnyFunction | undefined {
-  const { role, dynamo, documentClient, sqs, clock, outbox, outboxTable, ledgerTable, queues } = station
+export function functionOf(processContext: ProcessContext): AnyFunction | undefined {
+  const { role, dynamo, documentClient, sqs, clock, outbox, outboxTable, ledgerTable, queues } = processContext
   if (role === 'relay' || role === 'sweeper') {
     const publishers = QUEUES.map((name) => {
       return createSqsPublisher({ client: sqs, queueUrl: queues[name].queueUrl, name })
@@ -51,9 +51,9 @@ export function functionOf(station: Station): AnyFunction | undefined {
       .map(([type, { to }]) => {
         return { type, to: publishers.filter((_, n) => to.some((name) => name === QUEUES[n])) }
       })
-    const hints = createSqsHints({ client: sqs, ...station.hints })
+    const hints = createSqsHints({ client: sqs, ...processContext.hints })
     const options = { client: dynamo, tableName: outboxTable, routes, hints, clock, logger }
-    return role === 'relay' ? createRetryingRelay(station, options) : createSweeper(options)
+    return role === 'relay' ? createRetryingRelay(processContext, options) : createSweeper(options)
   }
   const shared = { clock, outbox, logger, ledger: createLedger({ documentClient, tableName: ledgerTable, clock }) }
   if (role === 'worker') {
@@ -63,20 +63,20 @@ export function functionOf(station: Station): AnyFunction | undefined {
         ...shared,
         ...table,
         name: WORKER_SOURCE,
-        handlers: handlersOf(station, WORKER_SOURCE),
+        handlers: handlersOf(processContext, WORKER_SOURCE),
         idleSeconds: 15,
       })
   }
   const name = QUEUES.find((queue) => role === `consumer-${queue}`)
   if (name === undefined) return undefined
   let invocation = ''
-  const { queue, ledger, wear } = wearingOut(station, name, {
+  const { queue, ledger, wear } = wearingOut(processContext, name, {
     queue: createSqsQueue({ client: sqs, ...queues[name] }),
-    ledger: notingHolds(station, notingUnstored(station, shared.ledger), () => invocation),
+    ledger: notingHolds(processContext, notingUnstored(processContext, shared.ledger), () => invocation),
   })
   // A wrapped ledger gets no early claims, so the test would not cover them.
   allowEarlyClaims(ledger, earlyClaimWritesOf(shared.ledger) ?? assert.fail('the ledger allows no early claims'))
-  const consumer = createConsumer({ ...shared, ledger, name, queue, handlers: handlersOf(station, name) })
+  const consumer = createConsumer({ ...shared, ledger, name, queue, handlers: handlersOf(processContext, name) })
   return (event, context) => {
     invocation = context.awsRequestId
     return consumer(wear(event), context)
@@ -84,7 +84,7 @@ export function functionOf(station: Station): AnyFunction | undefined {
 }
 
 /** Notes which events are parked, and which of them an invocation runs. */
-function notingHolds({ note }: Station, ledger: Ledger, invocation: () => string): Ledger {
+function notingHolds({ note }: ProcessContext, ledger: Ledger, invocation: () => string): Ledger {
   const { letters } = ledger
   if (letters === undefined) throw new Error('the ledger stores no letters')
   return {
@@ -104,14 +104,14 @@ function notingHolds({ note }: Station, ledger: Ledger, invocation: () => string
   }
 }
 
-function handlersOf(station: Station, name: string) {
+function handlersOf(processContext: ProcessContext, name: string) {
   const options = { maxAttempts: MAX_ATTEMPTS, backoff: { firstSeconds: 5, capSeconds: 20 } }
   return Object.entries(TYPES).flatMap(([type, rule]) =>
     rule.handlers
       .filter((handler) => handler.startsWith(`${name}/`))
       .map((handler) => {
         const handle = (event: Event, ctx: HandlerContext) =>
-          run(station, { handler, event: event as Event<EventData>, ctx })
+          run(processContext, { handler, event: event as Event<EventData>, ctx })
         const onDeadLetter = handler === HOLDING ? 'hold' : 'continue'
         const own = {
           ...LIMITS[handler],
@@ -131,41 +131,41 @@ const PASSING = ['CLAIM_LOST', 'TRANSACTION_BUSY', 'UNAVAILABLE', 'OUTCOME_UNKNO
 let blocks = 0
 
 /** Runs a handler, and notes how it failed. */
-async function run(station: Station, call: Call): Promise<void> {
+async function run(processContext: ProcessContext, call: Call): Promise<void> {
   const { event, handler, ctx } = call
-  const trouble = event.data.trouble?.handler === handler ? event.data.trouble : undefined
+  const handlerFault = event.data.handlerFault?.handler === handler ? event.data.handlerFault : undefined
   // This is not noted as a failure, so the audit finds it if it uses up an attempt.
-  if (trouble?.kind === 'waits' && !station.isFixed() && station.trueClock.random() < 0.7)
-    throw retryLater({ seconds: 5, all: trouble.times === 1, reason: SECRET })
+  if (handlerFault?.kind === 'waits' && !processContext.isFixed() && processContext.trueClock.random() < 0.7)
+    throw retryLater({ seconds: 5, all: handlerFault.times === 1, reason: SECRET })
   const blocksBefore = blocks
   let isBlocked = false
   // The time limit uses up an attempt, even if the handler never ends. But not if another handler has blocked it.
   if (LIMITS[handler]?.timeoutSeconds !== undefined)
     ctx.signal.addEventListener('abort', () => {
       if (ctx.signal.reason?.name !== 'TimeoutError') return
-      isBlocked = blocks > blocksBefore && trouble?.kind !== 'blocks'
-      if (isBlocked) station.note({ kind: 'blocked', id: event.id, handler })
-      else station.note({ kind: 'failure', id: event.id, handler, isPermanent: false })
+      isBlocked = blocks > blocksBefore && handlerFault?.kind !== 'blocks'
+      if (isBlocked) processContext.note({ kind: 'blocked', id: event.id, handler })
+      else processContext.note({ kind: 'failure', id: event.id, handler, isPermanent: false })
     })
   try {
-    await meetTrouble(station, trouble, ctx.attempt)
-    const work = COMMITTING.has(handler) ? commitEffect(station, call) : actOutside(station, call)
-    await (trouble?.kind === 'swallows' ? work.catch(() => {}) : work)
+    await injectHandlerFault(processContext, handlerFault, ctx.attempt)
+    const work = COMMITTING.has(handler) ? commitEffect(processContext, call) : actOutside(processContext, call)
+    await (handlerFault?.kind === 'swallows' ? work.catch(() => {}) : work)
     // Only for handlers that commit. Otherwise, the effect outside of AWS would be repeated.
-    if (trouble?.kind === 'throws-after' && COMMITTING.has(handler)) throw new Error('throws after its commit')
+    if (handlerFault?.kind === 'throws-after' && COMMITTING.has(handler)) throw new Error('throws after its commit')
   } catch (error) {
     if (!isBlocked && !PASSING.some((code) => isOutboxError(error, code)))
-      station.note({ kind: 'failure', id: event.id, handler, isPermanent: isOutboxError(error, 'PERMANENT') })
+      processContext.note({ kind: 'failure', id: event.id, handler, isPermanent: isOutboxError(error, 'PERMANENT') })
     throw error
   }
 }
 
-async function meetTrouble(
-  { trueClock, isFixed, scale }: Station,
-  trouble: EventData['trouble'],
+async function injectHandlerFault(
+  { trueClock, isFixed, scale }: ProcessContext,
+  handlerFault: EventData['handlerFault'],
   attempt: number,
 ): Promise<void> {
-  const { kind, times = 0 } = trouble ?? {}
+  const { kind, times = 0 } = handlerFault ?? {}
   if (kind === 'fails' && attempt <= times) throw new Error(`fails for now: ${SECRET}`)
   if ((kind === 'poison' || kind === 'worn') && !isFixed()) throw new Error(`fails until it is fixed: ${SECRET}`)
   if (kind === 'permanent' && !isFixed()) throw permanentError(`refused until it is fixed: ${SECRET}`)
@@ -183,7 +183,7 @@ async function meetTrouble(
   }
 }
 
-async function actOutside({ note }: Station, { handler, event }: Call): Promise<void> {
+async function actOutside({ note }: ProcessContext, { handler, event }: Call): Promise<void> {
   const { id, source, group, sequence } = event
   note({ kind: 'effect', id, handler, group: group && `${source}/${group}`, sequence })
 }
@@ -192,7 +192,7 @@ async function actOutside({ note }: Station, { handler, event }: Call): Promise<
  * Counts the effect. For an event of a group, it also raises the highest number of the group. If that is already
  * higher, the effect is marked as late. The audit knows whether this is allowed.
  */
-async function commitEffect({ name }: Station, { handler, event, ctx }: Call): Promise<void> {
+async function commitEffect({ name }: ProcessContext, { handler, event, ctx }: Call): Promise<void> {
   const { id, source, group, sequence, data } = event
   const update = (pk: string, UpdateExpression: string, more: object): DocumentWrite => ({
     Update: { TableName: EFFECTS_TABLE, Key: { pk }, UpdateExpression, ...more } as DocumentWrite['Update'],

@@ -3,7 +3,7 @@ import type { LambdaContext } from '../../../../src/testing/index.ts'
 import type { Act } from '../plan.ts'
 import { functionOf } from './functions.ts'
 import { finish, intervene, redrive } from './operator.ts'
-import { type Assignment, openStation, type Station } from './station.ts'
+import { type Assignment, openProcessContext, type ProcessContext } from './process-context.ts'
 import { planBlock, planHolds, writeOne, writeRetried } from './writer.ts'
 
 /** One invocation of a function. `deadline`: ms of the clock. */
@@ -14,32 +14,32 @@ export type Invoke = {
   readonly deadline: number
 }
 
-let station: Station | undefined
+let processContext: ProcessContext | undefined
 let run: ReturnType<typeof functionOf>
 
 /** The methods that the rig can call. The process starts without a role, so that one is always ready. */
 const METHODS = {
   ready: async (): Promise<void> => {},
   assign: async (assignment: Assignment): Promise<void> => {
-    station = openStation(assignment)
-    run = functionOf(station)
+    processContext = openProcessContext(assignment)
+    run = functionOf(processContext)
   },
   invoke: async ({ event, functionName, requestId, deadline }: Invoke): Promise<unknown> => {
     const context: LambdaContext = {
       functionName,
       awsRequestId: requestId,
       [Symbol.for(MAPPED)]: true,
-      getRemainingTimeInMillis: () => Math.max(0, Math.floor(deadline - (station?.trueClock.now() ?? 0))),
+      getRemainingTimeInMillis: () => Math.max(0, Math.floor(deadline - (processContext?.trueClock.now() ?? 0))),
     }
     return run?.(event as never, context)
   },
-  write: async (): Promise<void> => station && writeOne(station),
-  hold: async (): Promise<void> => station && writeOne(station, planHolds),
-  block: async (): Promise<void> => station && writeOne(station, planBlock),
-  retry: async (): Promise<void> => station && writeRetried(station),
-  redrive: async (share: number): Promise<void> => station && redrive(station, share),
-  intervene: async (act: Act) => station && intervene(station, act).then(() => 'ended', String),
-  finish: async () => station && finish(station).then(() => 'ended', String),
+  write: async (): Promise<void> => processContext && writeOne(processContext),
+  hold: async (): Promise<void> => processContext && writeOne(processContext, planHolds),
+  block: async (): Promise<void> => processContext && writeOne(processContext, planBlock),
+  retry: async (): Promise<void> => processContext && writeRetried(processContext),
+  redrive: async (share: number): Promise<void> => processContext && redrive(processContext, share),
+  intervene: async (act: Act) => processContext && intervene(processContext, act).then(() => 'ended', String),
+  finish: async () => processContext && finish(processContext).then(() => 'ended', String),
 }
 export type Methods = typeof METHODS
 export type MethodName = keyof Methods

@@ -3,23 +3,23 @@ import type { Event } from '../../../../src/index.ts'
 import * as ops from '../../../../src/ops/index.ts'
 import { bodyOf } from '../../../../src/table/read-row.ts'
 import { eventRowKey, itemKey } from '../../../../src/table/row.ts'
-import { readJournal } from '../audit/books.ts'
+import { readJournal } from '../audit/observations.ts'
 import { type Act, COMMITTING, EFFECTS_TABLE, HOLDING, QUEUES, TYPES, WORKER_SOURCE } from '../plan.ts'
-import type { Station } from './station.ts'
+import type { ProcessContext } from './process-context.ts'
 
 const by = 'chaos'
 const STOP_WITHIN_MS = 8000
 const PAUSE_MS = 20_000
 
-function systemOf({ dynamo, sqs, clock, outboxTable, ledgerTable, queues }: Station): ops.OutboxSystem {
+function systemOf({ dynamo, sqs, clock, outboxTable, ledgerTable, queues }: ProcessContext): ops.OutboxSystem {
   const consumers = QUEUES.map((name) => ({ name, ledgerTable, ...queues[name] }))
   return { dynamo, sqs, clock, outboxTable, consumers, workerSources: [WORKER_SOURCE] }
 }
 
 /** Redrives a part of all dead letters, messages and rows. What fails now is redriven next time. */
-export async function redrive(station: Station, share: number): Promise<void> {
-  const { trueClock, queues, note } = station
-  const system = systemOf(station)
+export async function redrive(processContext: ProcessContext, share: number): Promise<void> {
+  const { trueClock, queues, note } = processContext
+  const system = systemOf(processContext)
   const { items } = await ops.listDeadLetters(system)
   for (const { id, handler, attempts, queueUrl, state = 'dead' } of items) {
     const queue = QUEUES.find((name) => queues[name].deadLetterQueueUrl === queueUrl)
@@ -32,10 +32,10 @@ export async function redrive(station: Station, share: number): Promise<void> {
 }
 
 /** Forgets or discards one event that is dead, parked or being retried. Or stops a fan-out, or pauses a handler. */
-export async function intervene(station: Station, act: Act): Promise<void> {
-  const { trueClock, note } = station
-  const system = systemOf(station)
-  if (act === 'stop') return stopFanOut(station)
+export async function intervene(processContext: ProcessContext, act: Act): Promise<void> {
+  const { trueClock, note } = processContext
+  const system = systemOf(processContext)
+  if (act === 'stop') return stopFanOut(processContext)
   if (act === 'pause') {
     await ops.pause(system, { name: HOLDING, by })
     note({ kind: 'paused' })
@@ -48,11 +48,11 @@ export async function intervene(station: Station, act: Act): Promise<void> {
   ])
   const items = [...dead.items, ...retries.items]
   const item = items[Math.floor(trueClock.random() * items.length)]
-  const body = item && (await readBody(station, item))
+  const body = item && (await readBody(processContext, item))
   if (item === undefined || body === undefined) return
   const { id } = item
   note({ kind: 'giving up', act, id, body })
-  if (act === 'forget') return forget(station, id)
+  if (act === 'forget') return forget(processContext, id)
   await ops.discard(system, {
     select: { ids: [id] },
     retrying: true,
@@ -66,9 +66,9 @@ export async function intervene(station: Station, act: Act): Promise<void> {
  * Writes an event with two effects, and stops it while relay and consumers work on it. Each commit that is missing after
  * the stop is noted as discarded, so the audit fails if it happens later.
  */
-async function stopFanOut(station: Station): Promise<void> {
-  const { dynamo, outbox, trueClock, note } = station
-  const system = systemOf(station)
+async function stopFanOut(processContext: ProcessContext): Promise<void> {
+  const { dynamo, outbox, trueClock, note } = processContext
+  const system = systemOf(processContext)
   const ref = { source: 'shop', key: `campaign-${trueClock.id()}` }
   const { events } = await outbox.transact({ events: [{ ...ref, type: 'step', data: { follow: true, trail: 't0' } }] })
   const root = events[0]?.id ?? ''
@@ -86,22 +86,22 @@ async function stopFanOut(station: Station): Promise<void> {
     }
 }
 
-async function forget(station: Station, id: string): Promise<void> {
-  const { row } = await ops.forget(systemOf(station), { id }, { by, undelivered: true, onEstimate: () => true })
-  if (row === 'forgotten') station.note({ kind: 'forgotten', id })
+async function forget(processContext: ProcessContext, id: string): Promise<void> {
+  const { row } = await ops.forget(systemOf(processContext), { id }, { by, undelivered: true, onEstimate: () => true })
+  if (row === 'forgotten') processContext.note({ kind: 'forgotten', id })
 }
 
 /** Does what killed commands have left undone. */
-export async function finish(station: Station): Promise<void> {
-  await ops.resume(systemOf(station), { name: HOLDING })
-  const lines = await readJournal(station.journal)
+export async function finish(processContext: ProcessContext): Promise<void> {
+  await ops.resume(systemOf(processContext), { name: HOLDING })
+  const lines = await readJournal(processContext.journal)
   const done = new Set(lines.flatMap((line) => (line.kind === 'forgotten' ? [line.id] : [])))
   for (const line of lines)
-    if (line.kind === 'giving up' && line.act === 'forget' && !done.has(line.id)) await forget(station, line.id)
+    if (line.kind === 'giving up' && line.act === 'forget' && !done.has(line.id)) await forget(processContext, line.id)
 }
 
 /** The audit needs the event after its row has lost it. */
-async function readBody({ dynamo, outboxTable }: Station, names: object): Promise<string | undefined> {
+async function readBody({ dynamo, outboxTable }: ProcessContext, names: object): Promise<string | undefined> {
   const Key = itemKey(eventRowKey(names as Event))
   const { Item } = await dynamo.send(new GetItemCommand({ TableName: outboxTable, Key, ConsistentRead: true }))
   return bodyOf(Item?.['body'])

@@ -1,7 +1,7 @@
 import { readHint } from '../../../../src/relay/hints/hint.ts'
 import { createRelay, type Publisher, type Relay, type RelayOptions } from '../../../../src/relay/index.ts'
 import { RETRIED } from '../plan.ts'
-import type { Station } from './station.ts'
+import type { ProcessContext } from './process-context.ts'
 
 /**
  * Creates a relay that notes each event that a retry has sent.
@@ -9,7 +9,7 @@ import type { Station } from './station.ts'
  * Random faults rarely lead to one. On the fast clock, errors often take over a second, and with a wrong clock, rows
  * look due. So the events that are named `RETRIED` fail at once outside a retry, and their batches get the true time.
  */
-export function createRetryingRelay({ note, trueClock }: Station, options: RelayOptions): Relay {
+export function createRetryingRelay({ note, trueClock }: ProcessContext, options: RelayOptions): Relay {
   let isRetry = false
   const count = (metric: string): void => {
     if (isRetry && metric === 'sent') note({ kind: 'retried' })

@@ -2,7 +2,7 @@ import { describe, expect, it, vi } from 'vitest'
 import type { Claim } from '../../../../src/ledger/claim/decide-claim.ts'
 import type { Ledger } from '../../../../src/ledger/ledger.ts'
 import { createManualClock } from '../../../../src/testing/index.ts'
-import type { JournalLine } from '../audit/books.ts'
+import type { JournalLine } from '../audit/observations.ts'
 import { notingUnstored } from './unstored.ts'
 
 const clock = createManualClock()

@@ -1,6 +1,6 @@
 import type { Claim } from '../../../../src/ledger/claim/decide-claim.ts'
 import type { Ledger, LedgerWriteOutcome } from '../../../../src/ledger/ledger.ts'
-import type { Station } from './station.ts'
+import type { ProcessContext } from './process-context.ts'
 
 /**
  * A consumer retries a failed ledger write until its lease has less than this left, in ms. That is its longest backoff
@@ -17,7 +17,7 @@ const BUG = /Validation|UnreadableRow|TypeError/
  *
  * A consumer that sends no result, or stops retrying too early, gets no such line, so the audit reports it.
  */
-export function notingUnstored({ note, clock }: Pick<Station, 'note' | 'clock'>, ledger: Ledger): Ledger {
+export function notingUnstored({ note, clock }: Pick<ProcessContext, 'note' | 'clock'>, ledger: Ledger): Ledger {
   const isUnstored = (claim: Claim, outcome: LedgerWriteOutcome): boolean => {
     if (outcome.status === 'written') return false
     if (outcome.status === 'unavailable') return !BUG.test(outcome.reason) && claim.lease - clock.now() <= LAST_TRY_MS

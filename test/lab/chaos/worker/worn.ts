@@ -2,7 +2,7 @@ import type { ConsumerQueue, SqsEvent, SqsRecord } from '../../../../src/consume
 import { decodeBody } from '../../../../src/index.ts'
 import type { Ledger } from '../../../../src/ledger/ledger.ts'
 import { type EventData, LIMITS, type QueueName } from '../plan.ts'
-import type { Station } from './station.ts'
+import type { ProcessContext } from './process-context.ts'
 
 /** With these, the first receive of a message is the one at which its event is given up. */
 const EARLIER_RECEIVES = 949
@@ -12,15 +12,15 @@ const WAIT = { long: 600, cut: 30 }
 type Parts = { readonly queue: ConsumerQueue; readonly ledger: Ledger }
 
 /** Lets the messages of `worn` events look as if their receives had run out, and notes what is given up for that. */
-export function wearingOut({ note, clock, isFixed }: Station, name: QueueName, { queue, ledger }: Parts) {
+export function wearingOut({ note, clock, isFixed }: ProcessContext, name: QueueName, { queue, ledger }: Parts) {
   let hasWorn = false
   const isLong = (seconds: number): boolean => hasWorn && seconds > WAIT.long
   const wear = (record: SqsRecord): SqsRecord => {
     const decoded = decodeBody(record.body)
-    const trouble = decoded.ok ? (decoded.event.data as EventData).trouble : undefined
-    if (trouble?.kind !== 'worn' || !trouble.handler.startsWith(`${name}/`) || isFixed()) return record
+    const handlerFault = decoded.ok ? (decoded.event.data as EventData).handlerFault : undefined
+    if (handlerFault?.kind !== 'worn' || !handlerFault.handler.startsWith(`${name}/`) || isFixed()) return record
     // The wait for a turn is not cut.
-    if (LIMITS[trouble.handler]?.rateLimit !== undefined) return record
+    if (LIMITS[handlerFault.handler]?.rateLimit !== undefined) return record
     hasWorn = true
     const receives = Number(record.attributes.ApproximateReceiveCount) + EARLIER_RECEIVES
     return { ...record, attributes: { ...record.attributes, ApproximateReceiveCount: String(receives) } }

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { draftEvents } from '../../../../src/outbox/call.ts'
 import { randomFor } from '../faults/decide-fault.ts'
-import { TROUBLES, TYPES } from '../plan.ts'
+import { HANDLER_FAULTS, TYPES } from '../plan.ts'
 import { planTransaction } from './writer.ts'
 
 const plans = (seed: number) => {
@@ -15,9 +15,9 @@ it('the random workload of the chaos test includes every kind of transaction, ev
   expect(new Set(all.map(({ kind }) => kind)).size).toBe(7)
   const events = all.flatMap((plan) => plan.events)
   expect(new Set(events.map(({ type }) => type)).size).toBe(8)
-  const troubles = events.flatMap(({ type, data }) => (data.trouble ? [{ type, ...data.trouble }] : []))
-  expect(new Set(troubles.map(({ kind }) => kind))).toEqual(new Set(Object.keys(TROUBLES)))
-  expect(troubles.filter(({ type, handler }) => !TYPES[type]?.handlers.includes(handler))).toEqual([])
+  const handlerFaults = events.flatMap(({ type, data }) => (data.handlerFault ? [{ type, ...data.handlerFault }] : []))
+  expect(new Set(handlerFaults.map(({ kind }) => kind))).toEqual(new Set(Object.keys(HANDLER_FAULTS)))
+  expect(handlerFaults.filter(({ type, handler }) => !TYPES[type]?.handlers.includes(handler))).toEqual([])
   for (const key of ['follow', 'trail', 'pad'] as const) expect(events.some(({ data }) => data[key])).toBe(true)
   const around = { traceparent: undefined, newId: () => 'id', now: 0 }
   for (const plan of all) expect((await draftEvents(plan.events, around))?.drafts).toHaveLength(plan.events.length)

@@ -5,15 +5,15 @@ import {
   EFFECTS_TABLE,
   type EventData,
   FAR_MS,
+  HANDLER_FAULTS,
+  type HandlerFault,
   HOLDING,
   RETRIED,
   SIDE_MAX_BYTES,
-  TROUBLES,
-  type Trouble,
   TYPES,
   WORKER_SOURCE,
 } from '../plan.ts'
-import type { Station } from './station.ts'
+import type { ProcessContext } from './process-context.ts'
 
 /** One transaction. It also writes a record of itself. */
 export type Plan = {
@@ -116,16 +116,16 @@ function mixedEvents(random: Random, tx: string): NewEvent<EventData>[] {
 function dataOf(random: Random, type: string, tx: string): EventData {
   const { to = [], handlers = [] } = TYPES[type] ?? {}
   const handler = handlers[whole(random, 0, handlers.length - 1)]
-  const none = 1 - Object.values(TROUBLES).reduce((sum, share) => sum + share, 0)
+  const none = 1 - Object.values(HANDLER_FAULTS).reduce((sum, share) => sum + share, 0)
   // Dead letters matter most where they hold a group, and in the few events of workers.
   const isFragile = handler === HOLDING || type === 'task'
-  const kind = pick(random, { none, ...TROUBLES, ...(isFragile && { permanent: 0.03 }) })
-  const trouble: Trouble | undefined =
+  const kind = pick(random, { none, ...HANDLER_FAULTS, ...(isFragile && { permanent: 0.03 }) })
+  const handlerFault: HandlerFault | undefined =
     kind === 'none' || handler === undefined ? undefined : { handler, kind, times: whole(random, 1, 3) }
   const isApplied = handlers.includes('main/apply')
   return {
     tx,
-    trouble,
+    handlerFault,
     follow: isApplied && random() < 0.08 ? true : undefined,
     trail: isApplied && random() < 0.08 ? `t${whole(random, 0, 5)}` : undefined,
     pad: to.includes('side') && random() < 0.02 ? 'x'.repeat(SIDE_MAX_BYTES) : undefined,
@@ -135,8 +135,8 @@ function dataOf(random: Random, type: string, tx: string): EventData {
 /** An event that becomes a dead letter of the holding handler, and one behind it, in a busy and in a quiet group. */
 export function planHolds(tx: string): Plan {
   const events = Object.entries({ g0: 'permanent', g3: 'worn' } as const).flatMap(([group, kind]) => {
-    const trouble: Trouble = { handler: HOLDING, kind, times: 1 }
-    return [{ tx, trouble }, { tx }].map((data) => ({ source: 'shop', type: 'step', group, data }))
+    const handlerFault: HandlerFault = { handler: HOLDING, kind, times: 1 }
+    return [{ tx, handlerFault }, { tx }].map((data) => ({ source: 'shop', type: 'step', group, data }))
   })
   return { kind: 'plain', events }
 }
@@ -144,16 +144,16 @@ export function planHolds(tx: string): Plan {
 /** An event that blocks the event loop, and a slow neighbor that would just keep its time limit. */
 export function planBlock(tx: string): Plan {
   const events = (['blocks', 'slow'] as const).map((kind) => {
-    const trouble: Trouble = { handler: 'plain/record', kind, times: 1 }
-    return { source: 'shop', type: 'note', data: { tx, trouble } }
+    const handlerFault: HandlerFault = { handler: 'plain/record', kind, times: 1 }
+    return { source: 'shop', type: 'note', data: { tx, handlerFault } }
   })
   return { kind: 'plain', events }
 }
 
 /** Writes events with and without a group that need a retry. It uses the true time, so that their rows are not due. */
-export function writeRetried(station: Station): Promise<void> {
-  const { documentClient, outboxTable: tableName, trueClock: clock } = station
-  return writeOne({ ...station, outbox: createOutbox({ documentClient, tableName, clock }) }, (tx) => {
+export function writeRetried(processContext: ProcessContext): Promise<void> {
+  const { documentClient, outboxTable: tableName, trueClock: clock } = processContext
+  return writeOne({ ...processContext, outbox: createOutbox({ documentClient, tableName, clock }) }, (tx) => {
     const name = RETRIED + tx
     const names = [{ key: name }, { group: name }, { group: name }]
     return { kind: 'plain', events: names.map((one) => ({ source: 'shop', type: 'both', data: { tx }, ...one })) }
@@ -163,19 +163,19 @@ export function writeRetried(station: Station): Promise<void> {
 let count = 0
 
 /** Sends one transaction, and notes its outcome. */
-export async function writeOne(station: Station, planned?: (tx: string) => Plan): Promise<void> {
-  const { name, trueClock, note } = station
+export async function writeOne(processContext: ProcessContext, planned?: (tx: string) => Plan): Promise<void> {
+  const { name, trueClock, note } = processContext
   const tx = `${name}.${++count}`
   const plan = planned?.(tx) ?? planTransaction(trueClock.random, tx, count)
   try {
-    const { duplicate } = await send(station, tx, plan)
+    const { duplicate } = await send(processContext, tx, plan)
     note({ kind: 'outcome', tx, outcome: duplicate ? 'duplicate' : 'committed' })
   } catch (error) {
     note({ kind: 'outcome', tx, outcome: isOutboxError(error) ? error.code : String(error) })
   }
 }
 
-async function send({ documentClient, outbox, workerOutbox, clock }: Station, tx: string, plan: Plan) {
+async function send({ documentClient, outbox, workerOutbox, clock }: ProcessContext, tx: string, plan: Plan) {
   const { kind, events, aggregate, shared, timer } = plan
   const own = shared === undefined ? events.length : events.length - 1
   const record: DocumentWrite = {

@@ -53,7 +53,7 @@ export function createBusWorld() {
   })
   const { clock, store } = world
   const contents = new Map<string, Content>()
-  const breaches = new Set<string>()
+  const violations = new Set<string>()
   /** The bodies of events that were sent before the relay noticed that the bus was deleted. These may be lost. */
   const unseen = new Set<string>()
   let goneSince: number | undefined
@@ -66,7 +66,7 @@ export function createBusWorld() {
   const noteSend = (bodies: readonly string[]): void => {
     if (goneSince === undefined) return
     if (clock.now() - goneSince > UNSEEN_MS)
-      breaches.add('the relay sent events to a bus that was deleted over a minute ago; it must notice that sooner')
+      violations.add('the relay sent events to a bus that was deleted over a minute ago; it must notice that sooner')
     for (const body of bodies) unseen.add(body)
   }
 
@@ -116,9 +116,9 @@ export function createBusWorld() {
       if (content === undefined) continue
       const state = stateOf(image)
       if (state === 'dead' && content === 'good')
-        breaches.add('an outbox row was marked as dead, although its content is valid for EventBridge')
+        violations.add('an outbox row was marked as dead, although its content is valid for EventBridge')
       if (state === 'relayed' && !isDelivered(image))
-        breaches.add('an outbox row was marked as relayed, but EventBridge never accepted its event')
+        violations.add('an outbox row was marked as relayed, but EventBridge never accepted its event')
     }
   }
   const isDelivered = (image: RowImage): boolean => {
@@ -141,10 +141,10 @@ export function createBusWorld() {
       const wanted = content === 'good' ? 'relayed' : 'dead'
       // A deleted bus reports success even for invalid content, so a row that was sent to it may be in either state.
       if (stateOf(image) !== wanted && !unseen.has(image['body']?.S ?? ''))
-        breaches.add(`after the last sweep, a row with ${content} content is ${stateOf(image)}; expected ${wanted}`)
+        violations.add(`after the last sweep, a row with ${content} content is ${stateOf(image)}; expected ${wanted}`)
     }
   }
-  return { play, end, breaches }
+  return { play, end, violations }
 }
 
 const BODIES: Readonly<Record<Content, (key: string) => string>> = {

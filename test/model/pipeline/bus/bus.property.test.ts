@@ -30,15 +30,15 @@ const step: fc.Arbitrary<BusStep> = fc.oneof(
 )
 
 /** Formats the steps one per line, for the assertion's failure message. */
-const story = (steps: readonly BusStep[]): string => steps.map((one) => JSON.stringify(one)).join('\n')
+const formatSteps = (steps: readonly BusStep[]): string => steps.map((one) => JSON.stringify(one)).join('\n')
 
 it('an event is marked as relayed only after EventBridge has accepted the event', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 10 }), async (steps) => {
-      const { play, end, breaches } = createBusWorld()
+      const { play, end, violations } = createBusWorld()
       for (const one of steps) await play(one)
       await end()
-      expect([...breaches], story(steps)).toEqual([])
+      expect([...violations], formatSteps(steps)).toEqual([])
     }),
     runs(150),
   )

@@ -1,4 +1,4 @@
-import type { Stage } from '../../stage/stage.ts'
+import type { Simulator } from '../../simulator/simulator.ts'
 import type { Order } from './stack.ts'
 
 /** A committed write of a handler. `text` is `<effect> <name>`, such as `charge o7`. */
@@ -7,7 +7,7 @@ export type Effect = Order & { readonly effect: string; readonly text: string; r
 export type EffectRecord = ReturnType<typeof createRecord>
 
 /** What should happen, and what has happened. It reads neither the outbox table nor a ledger. */
-export function createRecord({ data, scheduler }: Stage) {
+export function createRecord({ data, scheduler }: Simulator) {
   const owed = new Set<string>()
   const effects: Effect[] = []
   let writes = 0

@@ -9,10 +9,10 @@ import { createRelay, createSqsHints, createSqsPublisher, type RelayOptions } fr
 import { createSnsPublisher } from '../../../../src/relay/publishers/sns-publisher.ts'
 import { createTableInput, LEDGER_TABLE, OUTBOX_TABLE } from '../../../../src/table/definition.ts'
 import type { LocalQueue } from '../../../../src/testing/sqs/local-queue.ts'
-import { consume } from '../../stage/consume.ts'
-import type { Item, Table } from '../../stage/dynamo.ts'
-import type { Process } from '../../stage/process.ts'
-import { type Stage, silent } from '../../stage/stage.ts'
+import { consume } from '../../simulator/consume.ts'
+import type { Item, Table } from '../../simulator/dynamo.ts'
+import type { Process } from '../../simulator/process.ts'
+import { type Simulator, silent } from '../../simulator/simulator.ts'
 import { type ConsumerResources, createProvisioner, type Provisioned } from './provision.ts'
 import { type Senders, startStream, startSweeper } from './relays.ts'
 import {
@@ -31,14 +31,14 @@ const IDLE_POLL_MS = 20_000
 export type Region = ReturnType<typeof openRegion>
 
 /**
- * Runs a stack on a stage. Each function gets its settings from a synthesis of the real constructs. Regions on one stage
- * need different names for their tables and consumers' ids.
+ * Runs a stack on a simulator. Each function gets its settings from a synthesis of the real constructs. Regions on one
+ * simulator need different names for their tables and consumers' ids.
  */
-export function openRegion(stage: Stage, region: string, first: Stack) {
-  const { dynamo, sqs } = stage
-  const { stack, versionOf, begin } = createRollout(stage, first)
+export function openRegion(simulator: Simulator, region: string, first: Stack) {
+  const { dynamo, sqs } = simulator
+  const { stack, versionOf, begin } = createRollout(simulator, first)
   /** When each table was created. */
-  const tables = new Map(['outbox', 'ledger', 'data'].map((name) => [name, stage.scheduler.now()]))
+  const tables = new Map(['outbox', 'ledger', 'data'].map((name) => [name, simulator.scheduler.now()]))
   const streams = new Set<string>()
   const consumers = new Map<string, Pick<ConsumerResources, 'queue' | 'deadLetters'>>()
   const versions = new Map<Stack, Provisioned>()
@@ -48,7 +48,7 @@ export function openRegion(stage: Stage, region: string, first: Stack) {
   const table = (name: string, kind: 'outbox' | 'ledger' = 'ledger', items: readonly Item[] = []): Table => {
     if (!tables.has(name)) {
       dynamo.createTable(createTableInput(name, kind === 'outbox' ? OUTBOX_TABLE : LEDGER_TABLE))
-      tables.set(name, stage.scheduler.now())
+      tables.set(name, simulator.scheduler.now())
     }
     for (const item of items) dynamo.table(name).put(item)
     return dynamo.table(name)
@@ -117,7 +117,7 @@ export function openRegion(stage: Stage, region: string, first: Stack) {
   }
   const senders: Senders = { region, versionOf, optionsOf }
   for (const hints of [handOvers, wakeUps])
-    consume(stage, {
+    consume(simulator, {
       role: 'relay',
       queue: hints,
       functionMs: 120_000,
@@ -132,7 +132,7 @@ export function openRegion(stage: Stage, region: string, first: Stack) {
       return resources?.queue === source ? resources : undefined
     }
     let latest = created
-    consume(stage, {
+    consume(simulator, {
       queue: source,
       idlePollMs: IDLE_POLL_MS,
       atOnce: () => (mappedIn(versionOf(`mapping ${id}`))?.isEnabled ? 3 : 0),
@@ -165,7 +165,7 @@ export function openRegion(stage: Stage, region: string, first: Stack) {
   const createResources = (version: Stack): void => {
     const { outboxTable } = version
     table(outboxTable, 'outbox')
-    if (!streams.has(outboxTable)) startStream(stage, outboxTable, senders)
+    if (!streams.has(outboxTable)) startStream(simulator, outboxTable, senders)
     streams.add(outboxTable)
     versions.set(version, provision(version))
     for (const [id, { queue: source, deadLetters }] of Object.entries(provisioned(version).consumers)) {
@@ -190,7 +190,7 @@ export function openRegion(stage: Stage, region: string, first: Stack) {
     outboxFor,
     /** The metrics of relay, sweeper and consumers. */
     counts,
-    catchUpSweeper: startSweeper(stage, senders),
+    catchUpSweeper: startSweeper(simulator, senders),
     /** Starts a deployment, and returns how long it takes. */
     beginDeployment: (change: Change, overlapMs: number): number => {
       const next = applyChange(stack(), change)
@@ -203,7 +203,7 @@ export function openRegion(stage: Stage, region: string, first: Stack) {
     expire: (): void => {
       for (const one of Array.from(tables.keys(), dynamo.table))
         for (const { pk, sk, expires } of one.items())
-          if (Number(expires?.N) * 1000 <= stage.scheduler.now()) one.delete(pk?.S ?? '', sk?.S)
+          if (Number(expires?.N) * 1000 <= simulator.scheduler.now()) one.delete(pk?.S ?? '', sk?.S)
     },
   }
 }

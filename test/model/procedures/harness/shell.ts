@@ -5,7 +5,7 @@ import { expect } from 'vitest'
 import { systemClock } from '../../../../src/base/clock.ts'
 import { type Ran, runCommand } from '../../../support/command-line.ts'
 import { linkedSections, readCommands, readSection, withYes } from '../../../support/pages.ts'
-import type { Stage } from '../../stage/stage.ts'
+import type { Simulator } from '../../simulator/simulator.ts'
 import type { Region } from './region.ts'
 
 const USAGE_ERROR = 2
@@ -18,19 +18,19 @@ export type ExitCode = number | 'any'
 export type Type = (line: string, code?: ExitCode) => Promise<Typed>
 
 /**
- * Runs the CLI in this process. Until it ends, its clients for DynamoDB, SQS and SSM reach the stage, and the system
- * clock is virtual. `PROCEDURE_PRINT=1` shows each command with its output.
+ * Runs the CLI in this process. Until it ends, its clients for DynamoDB, SQS and SSM reach the simulator, and the
+ * system clock is virtual. `PROCEDURE_PRINT=1` shows each command with its output.
  */
-export async function runLine(stage: Stage, region: Region, line: string): Promise<Typed> {
+export async function runLine(simulator: Simulator, region: Region, line: string): Promise<Typed> {
   await region.catchUpSweeper()
-  const operator = stage.spawn('operator')
-  const sqs = stage.sqs.clientFor(operator)
+  const operator = simulator.spawn('operator')
+  const sqs = simulator.sqs.clientFor(operator)
   const sendToSqs = async (command: unknown, options?: object): Promise<unknown> => {
     if (!(command instanceof GetQueueAttributesCommand)) return sqs.send(command as never, options)
-    const queue = stage.sqs.queues().find(({ url }) => url === command.input.QueueUrl)
+    const queue = simulator.sqs.queues().find(({ url }) => url === command.input.QueueUrl)
     return { Attributes: { ...queue?.attributes(), ...(await sqs.send(command)).Attributes } }
   }
-  const dynamo = stage.dynamo.clientFor(operator)
+  const dynamo = simulator.dynamo.clientFor(operator)
   const sendToDynamo = async (command: unknown, options?: object): Promise<unknown> => {
     if (!(command instanceof DescribeTableCommand)) return dynamo.send(command as never, options)
     const CreationDateTime = new Date(region.createdAt(command.input.TableName ?? '') ?? 0)

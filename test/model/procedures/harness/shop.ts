@@ -2,8 +2,8 @@ import { expect, onTestFinished } from 'vitest'
 import type { NewEvent } from '../../../../src/event/event.ts'
 import type { VerifyResult } from '../../../../src/ops/index.ts'
 import { runs } from '../../runs.ts'
-import { DAY, MINUTE } from '../../stage/site.ts'
-import { openStage, REGION } from '../../stage/stage.ts'
+import { openSimulator, REGION } from '../../simulator/simulator.ts'
+import { DAY, MINUTE } from '../../simulator/site.ts'
 import { createApp, eventOf, RECURRING_MS } from './app.ts'
 import { createRecord } from './record.ts'
 import { openRegion, type Region } from './region.ts'
@@ -28,19 +28,19 @@ export type Shop = ReturnType<typeof openShop>
 
 /** The app of all procedures, with its traffic, an operator and an audit. `first` changes its first deployment. */
 export function openShop(seed: number, first: (app: ReturnType<typeof createApp>) => Change = () => ({})) {
-  const stage = openStage({ seed, faults: [], outages: [] })
-  const { scheduler, luck } = stage
+  const simulator = openSimulator({ seed, faults: [], outages: [] })
+  const { scheduler, randomAt } = simulator
   const { now } = scheduler
   onTestFinished(() => {
-    for (const process of stage.running) if (process.role === 'operator') process.kill('the test has ended')
+    for (const process of simulator.running) if (process.role === 'operator') process.kill('the test has ended')
   })
-  const record = createRecord(stage)
+  const record = createRecord(simulator)
   const app = createApp(record, now)
   const consumers = {
     shop: { name: 'shop', handlers: [app.charge(), app.confirm(), app.remind(), app.checkStock()] },
     shipping: { name: 'shipping', handlers: [app.prepareParcel()] },
   }
-  const home = openRegion(stage, REGION, applyChange({ outboxTable: 'outbox', consumers }, first(app)))
+  const home = openRegion(simulator, REGION, applyChange({ outboxTable: 'outbox', consumers }, first(app)))
   const traffic = { isOn: true, region: home, hasRecurringTimer: false }
   const owes: Record<string, readonly string[]> = {
     'order.placed': ['charge', 'confirm', 'prepare-parcel'],
@@ -52,7 +52,7 @@ export function openShop(seed: number, first: (app: ReturnType<typeof createApp>
   let producing: Promise<unknown> = Promise.resolve()
 
   const publish = async (...events: readonly NewEvent[]): Promise<void> => {
-    const result = await traffic.region.outboxFor(stage.spawn('writer')).transact({ events })
+    const result = await traffic.region.outboxFor(simulator.spawn('writer')).transact({ events })
     for (const [n, { type, data, deliverAt = 0 }] of events.entries()) {
       const order = data as Order
       written.push({ ...order, type, id: result.events[n]?.id ?? '', at: now() })
@@ -71,16 +71,16 @@ export function openShop(seed: number, first: (app: ReturnType<typeof createApp>
     const one = { name: name ?? `o${n}`, n, ...(group !== undefined && { group }) }
     producing = producing
       .then(() => (traffic.region.versionOf('producer').produce ?? order)(one))
-      .catch((error) => stage.breach(`the producer threw ${error}`))
+      .catch((error) => simulator.violation(`the producer threw ${error}`))
     return producing
   }
   const planOrders = (count: number, ms: number): void => {
-    const arrive = () => traffic.isOn && produce(GROUPS[Math.floor(luck('group', orders) * GROUPS.length)])
-    for (let n = 0; n < count; n++) scheduler.in(Math.floor(((n + luck('order', now(), n)) * ms) / count), arrive)
+    const arrive = () => traffic.isOn && produce(GROUPS[Math.floor(randomAt('group', orders) * GROUPS.length)])
+    for (let n = 0; n < count; n++) scheduler.in(Math.floor(((n + randomAt('order', now(), n)) * ms) / count), arrive)
   }
   const run = async (isOver: () => boolean, ms: number): Promise<void> => {
-    await scheduler.run(() => isOver() || stage.breaches.length > 0, now() + ms)
-    expect(stage.breaches).toEqual([])
+    await scheduler.run(() => isOver() || simulator.violations.length > 0, now() + ms)
+    expect(simulator.violations).toEqual([])
   }
   const pass = (ms: number, count = 4): Promise<void> => {
     planOrders(count, ms)
@@ -99,7 +99,7 @@ export function openShop(seed: number, first: (app: ReturnType<typeof createApp>
     const type: Type = async (line, code = 0) => {
       planOrders(1, 3000)
       await run(() => false, 2000)
-      const typed = await perform(() => runLine(stage, region, line))
+      const typed = await perform(() => runLine(simulator, region, line))
       if (code !== 'any') expect(typed.code, `${line}: ${typed.words}`).toBe(code)
       return typed
     }
@@ -128,7 +128,7 @@ export function openShop(seed: number, first: (app: ReturnType<typeof createApp>
     const verified: VerifyResult = await json('verify --after-seconds 0')
     const lastCheck = record.effects.findLast(({ effect }) => effect === 'check-stock')?.at ?? 0
     const hasStopped = traffic.hasRecurringTimer && lastCheck < now() - RECURRING_MS - 3 * MINUTE
-    const queues = stage.sqs.queues().filter(({ name }) => !/^wake-ups|-dead/.test(name) && messagesIn(name) > 0)
+    const queues = simulator.sqs.queues().filter(({ name }) => !/^wake-ups|-dead/.test(name) && messagesIn(name) > 0)
     const found: Required<Audit> = {
       ...record.compare(),
       stuck: [...queues.map(({ name }) => name), ...(hasStopped ? ['the recurring timer'] : [])],
@@ -157,7 +157,7 @@ export function openShop(seed: number, first: (app: ReturnType<typeof createApp>
 
   return {
     ...operator,
-    stage,
+    simulator,
     now,
     app,
     record,
@@ -174,7 +174,7 @@ export function openShop(seed: number, first: (app: ReturnType<typeof createApp>
     place: (group?: string, name?: string) => perform(() => produce(group, name)),
     /** Lets `ms` pass, in which `count` orders arrive. */
     pass,
-    /** Lets time pass until the action has ended. Every request to the stage needs that. */
+    /** Lets time pass until the action has ended. Every request to the simulator needs that. */
     perform,
     /** Returns the shell and the deployments of another Region. */
     operate,
@@ -189,8 +189,8 @@ export function openShop(seed: number, first: (app: ReturnType<typeof createApp>
       await pass(MINUTE)
       app.refused.add('charge held').add('confirm dead')
       app.failing.add('confirm retrying')
-      const troubled = [['held', 'held'], ['held'], ['slow', 'retrying'], [undefined, 'dead']] as const
-      for (const [group, name] of troubled) await perform(() => produce(group, name))
+      const failingOrders = [['held', 'held'], ['held'], ['slow', 'retrying'], [undefined, 'dead']] as const
+      for (const [group, name] of failingOrders) await perform(() => produce(group, name))
       await run(() => record.effects.some(({ text }) => text === 'charge retrying'), 5 * MINUTE)
       await pass(MINUTE)
     },

@@ -1,8 +1,8 @@
 import { CONSUMER_OPTIONS, type ConsumerOptions } from '../../../../src/consumer/consumer.ts'
 import type { Selection } from '../../../../src/deployment/declaration.ts'
 import type { RelayOptions } from '../../../../src/relay/index.ts'
-import type { Process } from '../../stage/process.ts'
-import type { Stage } from '../../stage/stage.ts'
+import type { Process } from '../../simulator/process.ts'
+import type { Simulator } from '../../simulator/simulator.ts'
 
 type Options = Omit<ConsumerOptions, 'queue' | 'ledger' | 'outbox'>
 
@@ -73,7 +73,7 @@ export function typesOf({ handlers, ignore = [] }: DeployedConsumer): string[] {
 const ROLLOUT_MS = 60_000
 
 /** Each part of a stack gets the new version at its own moment. For a while after that, it runs either version. */
-export function createRollout({ scheduler, luck }: Stage, first: Stack) {
+export function createRollout({ scheduler, randomAt }: Simulator, first: Stack) {
   let rollout = { from: first, to: first, at: 0, overlapMs: 0 }
   let draws = 0
   return {
@@ -82,8 +82,8 @@ export function createRollout({ scheduler, luck }: Stage, first: Stack) {
     /** The version that the next invocation of this part runs. */
     versionOf: (part: string): Stack => {
       const { from, to, at, overlapMs } = rollout
-      const sinceMs = scheduler.now() - at - luck('rollout', part, at) * ROLLOUT_MS
-      return sinceMs < 0 || (sinceMs < overlapMs && luck('version', ++draws) < 0.5) ? from : to
+      const sinceMs = scheduler.now() - at - randomAt('rollout', part, at) * ROLLOUT_MS
+      return sinceMs < 0 || (sinceMs < overlapMs && randomAt('version', ++draws) < 0.5) ? from : to
     },
     /** Returns how long it takes. */
     begin: (to: Stack, overlapMs: number): number => {

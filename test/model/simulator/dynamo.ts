@@ -28,7 +28,8 @@ export type ModelDynamo = {
   readonly clientFor: (process: Process) => DynamoDBClient
 }
 
-export type ModelDynamoOptions = Required<Pick<FakeDynamoOptions, 'clock' | 'luck'>> & {
+export type ModelDynamoOptions = Required<Pick<FakeDynamoOptions, 'clock'>> & {
+  readonly randomAt: (...parts: readonly (string | number)[]) => number
   readonly wire: Wire
   readonly region: string
   /** Called with the keys of the outbox rows that a `Query` or `BatchGetItem` returned, and the time it was sent. */
@@ -55,8 +56,8 @@ type Answer = {
 
 /** Creates an in-memory DynamoDB with the tables `outbox`, `ledger` and `data`. The last holds the app's own items. */
 export function createModelDynamo(options: ModelDynamoOptions): ModelDynamo {
-  const { clock, luck, wire, describe, region, onRead, onLook, onRefused } = options
-  const fake = createFakeDynamo({ clock, luck })
+  const { clock, randomAt, wire, describe, region, onRead, onLook, onRefused } = options
+  const fake = createFakeDynamo({ clock, luck: randomAt })
   fake.createTable(createTableInput('data', LEDGER_TABLE))
   /**
    * The process whose request is being executed. The fake reports changes synchronously, so they are this process's.
@@ -82,7 +83,7 @@ export function createModelDynamo(options: ModelDynamoOptions): ModelDynamo {
     for (const { Error: { Code = '', Item = undefined } = {} } of Responses)
       if (Code === 'ConditionalCheckFailed' && Item !== undefined) onRefused?.(process, Item)
     // Some DynamoDB emulators omit the stored item from a failed condition's error, so omit it at random.
-    const hides = ({ Error: error }: object & { Error?: object }) => error && luck('shows', ++answers) < 0.3
+    const hides = ({ Error: error }: object & { Error?: object }) => error && randomAt('shows', ++answers) < 0.3
     return { Responses: Responses.map((one) => (hides(one) ? { Error: { ...one.Error, Item: undefined } } : one)) }
   }
   const clientFor = (process: Process): DynamoDBClient => {
@@ -119,9 +120,9 @@ export function createModelDynamo(options: ModelDynamoOptions): ModelDynamo {
  * Maps a random number to the fault of one batch entry. The entry is rejected, is applied but reported as failed, or
  * has no fault.
  */
-function faultOf(luck: number) {
-  if (luck < 0.3) return { code: luck < 0.2 ? 'ThrottlingError' : 'TransactionConflict' }
-  return luck < 0.6 ? { code: 'InternalServerError', applied: true } : undefined
+function faultOf(draw: number) {
+  if (draw < 0.3) return { code: draw < 0.2 ? 'ThrottlingError' : 'TransactionConflict' }
+  return draw < 0.6 ? { code: 'InternalServerError', applied: true } : undefined
 }
 
 function keysIn(answer: object): string[] {

@@ -1,5 +1,5 @@
 /** The chronological log of a run, which is printed if the run fails. */
-export type Story = {
+export type Transcript = {
   /** Adds a line. If `text` is a function, it is called only when the transcript is printed. */
   readonly tell: (who: string, text: string | (() => string)) => void
   /** Registers a short, readable name for an event id. */
@@ -11,7 +11,7 @@ export type Story = {
 
 const LONGEST = 400
 
-export function createStory(now: () => number): Story {
+export function createTranscript(now: () => number): Transcript {
   const begun = now()
   const names = new Map<string, string>()
   const lines: { readonly at: number; readonly who: string; readonly text: string | (() => string) }[] = []

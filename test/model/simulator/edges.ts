@@ -12,7 +12,7 @@ export function rowOf(item: Item | undefined): LedgerRow | undefined {
 }
 
 /** Checks that each state change of a ledger row appears in the state diagram in docs/internals/ledger.md. */
-export function watchEdges(ledger: Table, breach: (text: string) => void): void {
+export function watchEdges(ledger: Table, violation: (text: string) => void): void {
   ledger.onChange(({ before, after, at, by }) => {
     const [row, next] = [rowOf(before), rowOf(after)]
     // Skip items that are not ledger rows, and changes that the test made directly.
@@ -20,7 +20,7 @@ export function watchEdges(ledger: Table, breach: (text: string) => void): void 
     const [from, to] = [stateOf(row), stateOf(next)]
     const isDrawn = (start: string): boolean => start === to || DRAWN.has(`${start} -> ${to}`)
     if (isDrawn(from) || (row !== undefined && isExpired(row, at) && isDrawn('none'))) return
-    breach(
+    violation(
       `ledger row ${after?.sk?.S} went from ${from} to ${to}, which the diagram in docs/internals/ledger.md does not allow`,
     )
   })

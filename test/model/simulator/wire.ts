@@ -2,7 +2,7 @@ import { chance } from './chance.ts'
 import { type Fault, faultOf, noAnswer, type Outage, type Role, refusal } from './faults.ts'
 import type { Process } from './process.ts'
 import type { Scheduler } from './scheduler.ts'
-import type { Story } from './story.ts'
+import type { Transcript } from './transcript.ts'
 
 /** A request from a process to DynamoDB or SQS. */
 export type Request<Answer> = {
@@ -48,8 +48,8 @@ export type WireOptions = {
   readonly faults: readonly Fault[]
   readonly outages: () => readonly Outage[]
   /** Returns when the current phase began, in epoch milliseconds. Returns undefined while fault injection is off. */
-  readonly chapter: () => number | undefined
-  readonly story: Story
+  readonly phaseStart: () => number | undefined
+  readonly transcript: Transcript
 }
 
 export type Outcome<Answer> = { readonly answer: Answer } | { readonly error: unknown }
@@ -66,7 +66,7 @@ const UNREACHED: ReadonlySet<string> = new Set([
 /** The maximum one-way latency without a fault. Latency is random, so concurrent requests arrive in any order. */
 const LATENCY_MS = 30
 
-export function createWire({ scheduler, seed, faults, outages, chapter, story }: WireOptions): Wire {
+export function createWire({ scheduler, seed, faults, outages, phaseStart, transcript }: WireOptions): Wire {
   const counts = new Map<string, number>()
   const count = (role: Role, op: string): number => {
     const key = `${role} ${op}`
@@ -105,11 +105,11 @@ export function createWire({ scheduler, seed, faults, outages, chapter, story }:
       const { role } = from
       const nth = count(role, op)
       const nthOfAny = count(role, 'any')
-      const begun = chapter()
+      const begun = phaseStart()
       const fault = begun === undefined ? undefined : faultOf(faults, { role, op, nth, nthOfAny })
       if (fault !== undefined) met.set(from, [...(met.get(from) ?? []), `${fault.kind} ${op}`])
-      const luck = (part: string): number => chance(seed, role, op, nth, part)
-      const delay = (part: string): number => 1 + Math.floor(luck(part) ** 2 * LATENCY_MS)
+      const randomAt = (part: string): number => chance(seed, role, op, nth, part)
+      const delay = (part: string): number => 1 + Math.floor(randomAt(part) ** 2 * LATENCY_MS)
       const slow = (kind: Fault['kind']): number => (fault?.kind === kind ? fault.seconds * 1000 : 0)
 
       const deliver = (outcome: Outcome<never> | Outcome<unknown>): void => {
@@ -130,7 +130,7 @@ export function createWire({ scheduler, seed, faults, outages, chapter, story }:
         const { about } = request
         const what = fault === undefined ? '' : ` [${fault.kind}]`
         if (about !== undefined || error !== '' || what !== '')
-          story.tell(from.name, () => `${op} ${about?.() ?? ''}${what}${error}`)
+          transcript.tell(from.name, () => `${op} ${about?.() ?? ''}${what}${error}`)
       }
       const carryOut = async (partial?: (part: number) => number): Promise<Outcome<unknown>> => {
         try {
@@ -141,7 +141,7 @@ export function createWire({ scheduler, seed, faults, outages, chapter, story }:
       }
       const arrive = async (): Promise<void> => {
         if ((cutOff.get(from) ?? 0) > scheduler.now()) return deliver({ error: noAnswer() })
-        const outage = begun === undefined || chapter() === undefined ? undefined : outageOf(target, begun)
+        const outage = begun === undefined || phaseStart() === undefined ? undefined : outageOf(target, begun)
         if (outage !== undefined) met.set(from, [...(met.get(from) ?? []), `outage ${op}`])
         if (outage !== undefined)
           return deliver({ error: outage.kind === 'dropped' ? noAnswer() : refusal(outage.kind, service) })
@@ -160,12 +160,12 @@ export function createWire({ scheduler, seed, faults, outages, chapter, story }:
             return deliver({ error: noAnswer() })
           case 'retried': {
             await carryOut()
-            if (luck('second') < 0.3) return deliver({ error: refusal('throttled', service, 2) })
-            if (luck('second') < 0.6) return deliver({ error: refusal('denied', service, 2) })
+            if (randomAt('second') < 0.3) return deliver({ error: refusal('throttled', service, 2) })
+            if (randomAt('second') < 0.6) return deliver({ error: refusal('denied', service, 2) })
             return deliver(await carryOut())
           }
           case 'partial':
-            return deliver(await carryOut((part) => luck(`part ${part}`)))
+            return deliver(await carryOut((part) => randomAt(`part ${part}`)))
           case 'crash-before':
             return from.kill(`before ${op}${request.about === undefined ? '' : ` ${request.about()}`}`)
           case 'crash-after':

@@ -7,7 +7,7 @@ import { createOutbox } from '../../../../src/index.ts'
 import { rowState } from '../../../../src/table/row.ts'
 import { scaledClock, type TimeScale } from '../../../../src/testing/clocks.ts'
 import type { HintUrls } from '../../../../src/testing/kit/local-hints.ts'
-import type { JournalLine } from '../audit/books.ts'
+import type { JournalLine } from '../audit/observations.ts'
 import { randomFor } from '../faults/decide-fault.ts'
 import type { QueueName, Role } from '../plan.ts'
 
@@ -29,10 +29,10 @@ export type Assignment = {
   readonly fixed: string
 }
 
-export type Station = ReturnType<typeof openStation>
+export type ProcessContext = ReturnType<typeof openProcessContext>
 
 /** Everything that a process works with. */
-export function openStation(assignment: Assignment) {
+export function openProcessContext(assignment: Assignment) {
   const { name, seed, skewMs, scale, endpoint, outboxTable, journal, fixed } = assignment
   // The deployed functions wait 2 seconds. Commands wait longer, because they also poll queues and scan tables.
   const requestTimeout = assignment.role === 'operator' ? 15_000 : 2000

@@ -1,7 +1,7 @@
 import { createRelay, createSqsHints, type HintQueues, type RelayOptions } from '../../../src/relay/index.ts'
 import { consume } from './consume.ts'
 import type { Process } from './process.ts'
-import type { Stage } from './stage.ts'
+import type { Simulator } from './simulator.ts'
 
 /**
  * How the queues for hints (the relay's hand-overs and wake-ups) behave. `none`: the relay is configured without them.
@@ -14,24 +14,24 @@ export type HintPlan = (typeof HINT_PLANS)[number]
 export const HINT_QUEUES = ['hand-overs.fifo', 'wake-ups']
 
 /** Returns the relay's `hints` option for one process. */
-export function hintsOf({ sqs }: Stage, plan: HintPlan, process: Process): HintQueues {
+export function hintsOf({ sqs }: Simulator, plan: HintPlan, process: Process): HintQueues {
   const [handOverQueueUrl, wakeUpQueueUrl] = HINT_QUEUES.map((name) => `http://127.0.0.1/000000000000/${name}`)
   return plan === 'none' ? {} : createSqsHints({ client: sqs.clientFor(process), handOverQueueUrl, wakeUpQueueUrl })
 }
 
 /** Creates the hand-over and wake-up queues, and the event source mappings that invoke the relay from them. */
-export function startHints(stage: Stage, plan: HintPlan, optionsOf: (process: Process) => RelayOptions): void {
+export function startHints(simulator: Simulator, plan: HintPlan, optionsOf: (process: Process) => RelayOptions): void {
   if (plan === 'none' || plan === 'missing') return
   for (const name of HINT_QUEUES)
-    consume(stage, {
+    consume(simulator, {
       role: 'relay',
-      queue: stage.sqs.create(name, { VisibilityTimeout: '180' }),
+      queue: simulator.sqs.create(name, { VisibilityTimeout: '180' }),
       // Try both batch sizes for hand-overs: a deployment uses 10 if the mapping has a maximum concurrency, else 1.
-      batch: () => (name.endsWith('.fifo') && stage.luck('hand-overs') < 0.5 ? 1 : 10),
+      batch: () => (name.endsWith('.fifo') && simulator.randomAt('hand-overs') < 0.5 ? 1 : 10),
       consumerOf: (process) => async (event, context) => {
-        const fate = { working: 0.5, lost: 0, lossy: stage.luck('hint', process.name) }[plan]
-        if (fate > 1 / 3) await createRelay(optionsOf(process))(event, context)
-        const again = fate > 2 / 3 ? event.Records : []
+        const draw = { working: 0.5, lost: 0, lossy: simulator.randomAt('hint', process.name) }[plan]
+        if (draw > 1 / 3) await createRelay(optionsOf(process))(event, context)
+        const again = draw > 2 / 3 ? event.Records : []
         return { batchItemFailures: again.map(({ messageId }) => ({ itemIdentifier: messageId })) }
       },
     })

@@ -4,7 +4,7 @@ import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { onTestFinished, vi } from 'vitest'
 import { SYSTEMS_PATH } from '../../src/deployment/deployed-names.ts'
 import { connectCommand } from './command-line.ts'
-import { openOnCall, type Service } from './on-call.ts'
+import { type Service, startSystem } from './system.ts'
 
 /** Lets the command find these parameters in SSM, by their paths, until the end of the test. */
 export async function serveParameters(parameters: Readonly<Record<string, object>>): Promise<void> {
@@ -27,8 +27,8 @@ export async function serveParameters(parameters: Readonly<Record<string, object
 }
 
 /** An outbox with real consumers. The command reaches it until the end of the test: `where` has the flags. */
-export async function openCommanded(dynamo: DynamoDBClient, services: Record<string, Service>) {
-  const world = await openOnCall(dynamo, services)
+export async function startSystemWithCli(dynamo: DynamoDBClient, services: Record<string, Service>) {
+  const world = await startSystem(dynamo, services)
   const where = await connectCommand(world.system)
   onTestFinished(async () => {
     vi.unstubAllEnvs()

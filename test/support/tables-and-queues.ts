@@ -11,7 +11,7 @@ import { sendLetter } from './dead-letters.ts'
 import { eventId, type Identity } from './identity.ts'
 
 /** An outbox with one consumer. No function runs: the test itself adds rows, ledger rows and dead letters. */
-export async function openOperated() {
+export async function startTablesAndQueues() {
   const aws = await startLocalAws()
   const { dynamo, sqs, clock, outboxTable, ledgerTable } = aws
   const queue = await createQueue(sqs, 'shop', { deadLetter: true })
@@ -71,7 +71,7 @@ export async function openOperated() {
   }
 }
 
-export type Operated = Awaited<ReturnType<typeof openOperated>>
+export type TablesAndQueues = Awaited<ReturnType<typeof startTablesAndQueues>>
 
 /** A row that became dead because a destination refused it. */
 export function deadAs(image: RowImage, failure: string): RowImage {

@@ -94,7 +94,7 @@ export type StoredTransaction = {
 }
 
 /** Everything that is stored at the end. */
-export type Books = {
+export type Observations = {
   readonly rows: readonly StoredRow[]
   readonly entries: readonly StoredEntry[]
   readonly effects: readonly StoredEffect[]
@@ -117,7 +117,11 @@ export async function readJournal(path: string): Promise<readonly JournalLine[]>
     .map((line) => JSON.parse(line))
 }
 
-export async function readBooks(aws: LocalAws, journal: string, left: Books['left']): Promise<Books> {
+export async function readObservations(
+  aws: LocalAws,
+  journal: string,
+  left: Observations['left'],
+): Promise<Observations> {
   const client = DynamoDBDocumentClient.from(aws.dynamo)
   const scan = async (TableName: string): Promise<Record<string, unknown>[]> => {
     const items: Record<string, unknown>[] = []
@@ -155,7 +159,7 @@ export async function readBooks(aws: LocalAws, journal: string, left: Books['lef
   const data = [
     ...items.map((item) => ({ item, id: String(item['id']) })),
     ...ledger.map((item) => ({ item, id: String(item['pk']) })),
-  ].flatMap(({ item, id }): Books['data'] => {
+  ].flatMap(({ item, id }): Observations['data'] => {
     if (item['body'] !== undefined) return [{ id, place: 'row' }]
     if (item['data'] !== undefined) return [{ id, place: 'letter' }]
     return JSON.stringify(item).includes(SECRET) ? [{ id, place: 'error' }] : []

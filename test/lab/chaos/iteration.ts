@@ -3,8 +3,8 @@ import { QueryCommand } from '@aws-sdk/client-dynamodb'
 import { listOpen } from '../../../src/ledger/operations/list-open.ts'
 import { verify } from '../../../src/ops/index.ts'
 import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS, workerShards } from '../../../src/table/row.ts'
-import { audit, type Breach } from './audit/audit.ts'
-import { type Books, type JournalLine, readBooks, readJournal } from './audit/books.ts'
+import { audit, type Violation } from './audit/audit.ts'
+import { type JournalLine, type Observations, readJournal, readObservations } from './audit/observations.ts'
 import { STORMY } from './faults/decide-fault.ts'
 import { ACTS, FAR_MS, WORKER_SOURCE } from './plan.ts'
 import { openRig, type Rig, type RigOptions } from './rig.ts'
@@ -27,20 +27,20 @@ const TRIES = 10
 const PARKED_AT_FIRST = 3
 const MOST_WRITES = { hold: 240, block: 40, retry: 40 }
 const POLL_MS = 1000
-/** How many breaches are traced. */
+/** How many violations are traced. */
 const TRACED = 5
 
-export type RoundResult = {
+export type IterationResult = {
   readonly events: number
   /** Deliveries that `verify` has looked up in the ledger. */
   readonly verified: number
-  readonly journal: Books['journal']
+  readonly journal: Observations['journal']
   /** The first ones have a trace with everything that is known about their events. */
-  readonly breaches: readonly (Breach & { readonly trace: readonly string[] })[]
+  readonly violations: readonly (Violation & { readonly trace: readonly string[] })[]
 }
 
 /** Writes events with faults for some seconds. Then waits until all are delivered, and counts what went wrong. */
-export async function runRound(options: RigOptions, seconds: number): Promise<RoundResult> {
+export async function runIteration(options: RigOptions, seconds: number): Promise<IterationResult> {
   const rig = await openRig(options)
   try {
     await Promise.all([holdGroups(rig), blockNeighbor(rig), retryEvents(rig)])
@@ -53,21 +53,21 @@ export async function runRound(options: RigOptions, seconds: number): Promise<Ro
     rig.fix()
     await insist(rig.finish)
     // Redrives delete letters. So data that has come back is looked for before them too.
-    const early = audit(await readBooks(rig.aws, rig.journal, {})).filter(({ kind }) => kind === 'reappeared')
+    const early = audit(await readObservations(rig.aws, rig.journal, {})).filter(({ kind }) => kind === 'reappeared')
     await drain(rig)
-    const books = await readBooks(rig.aws, rig.journal, rig.left())
-    const { verified, unverified } = await verifyRound(rig)
-    const breaches = [...early, ...audit(books), ...unverified].map((breach, n) => {
-      return { ...breach, trace: n < TRACED ? traceOf(rig, books, breach) : [] }
+    const observations = await readObservations(rig.aws, rig.journal, rig.left())
+    const { verified, unverified } = await verifyIteration(rig)
+    const violations = [...early, ...audit(observations), ...unverified].map((violation, n) => {
+      return { ...violation, trace: n < TRACED ? traceOf(rig, observations, violation) : [] }
     })
-    return { events: books.rows.length, verified, journal: books.journal, breaches }
+    return { events: observations.rows.length, verified, journal: observations.journal, violations }
   } finally {
     await rig.close()
   }
 }
 
 /** A wrong clock may have marked the last rows, which then count as young. But most must be looked up. */
-async function verifyRound({ system }: Rig): Promise<{ verified: number; unverified: readonly Breach[] }> {
+async function verifyIteration({ system }: Rig): Promise<{ verified: number; unverified: readonly Violation[] }> {
   const found = await verify(system, { afterSeconds: 0, onEstimate: () => true })
   const { checked, waiting, unknown, events, unchecked = [] } = found
   const verified = checked - waiting - unknown
@@ -197,10 +197,16 @@ async function countRows({ dynamo, outboxTable, clock }: Rig['aws'], shards: rea
 }
 
 /** What is stored about an event, what the processes wrote down, and every request that touched it. */
-function traceOf({ layer }: Rig, books: Books, { id, tx }: Breach): readonly string[] {
-  const rows = books.rows.filter((row) => row.id === id || (tx !== undefined && row.data.tx === tx))
+function traceOf({ layer }: Rig, observations: Observations, { id, tx }: Violation): readonly string[] {
+  const rows = observations.rows.filter((row) => row.id === id || (tx !== undefined && row.data.tx === tx))
   const names = [id, tx, ...rows.flatMap((row) => [row.id, row.place])].filter((name) => name !== undefined)
-  const stored = [books.rows, books.entries, books.effects, books.transactions, books.journal].flat()
+  const stored = [
+    observations.rows,
+    observations.entries,
+    observations.effects,
+    observations.transactions,
+    observations.journal,
+  ].flat()
   const lines = stored.map((item) => JSON.stringify(item)).filter((line) => names.some((name) => line.includes(name)))
   return [...lines, ...layer.trace(names)]
 }

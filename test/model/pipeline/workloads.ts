@@ -1,5 +1,5 @@
 import fc from 'fast-check'
-import { type Focus, faultsAt, faultsOf, outageOf, STEPS } from './arbitraries.ts'
+import { faultsAt, faultsOf, outageOf, STEPS, type Workload } from './arbitraries.ts'
 import type { Act, StreamPlan } from './plan.ts'
 
 const CRASHES: readonly Act[] = ['ok', 'throw', 'permanent', 'busy', 'hang', 'die', 'slow']
@@ -43,40 +43,40 @@ function losing(drops: readonly number[], doubles: number): fc.Arbitrary<StreamP
 }
 
 /** One workload for each test. Each stresses one part of the pipeline, but the whole pipeline runs and is checked. */
-export const FOCI = {
+export const WORKLOADS = {
   writers: {
     steps: fc.oneof(STEPS.keyed, STEPS.job, STEPS.auto, STEPS.numbered, STEPS.doomed),
     faults: faultsOf('writer'),
     acts: ['ok'],
-    maxChapters: 2,
+    maxPhases: 2,
   },
   order: {
     steps: fc.oneof(STEPS.auto, STEPS.burst, STEPS.numbered, STEPS.sparse, STEPS.sparse, STEPS.redriveRows),
     faults: faultsOf('relay', 'sweeper'),
     acts: ['ok'],
-    maxChapters: 1,
-    trouble: fc.array(outageOf('q1.fifo', 'q2.fifo'), { minLength: 1, maxLength: 2 }),
+    maxPhases: 1,
+    phaseOutages: fc.array(outageOf('q1.fifo', 'q2.fifo'), { minLength: 1, maxLength: 2 }),
   },
   stream: {
     steps: fc.oneof(STEPS.auto, STEPS.keyed, STEPS.late, STEPS.replay, STEPS.replay, STEPS.elsewhere, STEPS.many),
     faults: faultsOf('relay', 'sweeper'),
     acts: ['ok'],
-    maxChapters: 2,
+    maxPhases: 2,
     rests: fc.constantFrom(0, 360),
-    trouble: fc.array(outageOf('q1.fifo', 'q2.fifo'), { minLength: 1, maxLength: 2 }),
+    phaseOutages: fc.array(outageOf('q1.fifo', 'q2.fifo'), { minLength: 1, maxLength: 2 }),
   },
   rounds: {
     steps: fc.oneof(STEPS.refused, STEPS.refused, STEPS.keyed, STEPS.redriveRows, STEPS.replay),
     faults: faultsOf('relay', 'sweeper'),
     acts: ['ok'],
-    maxChapters: 1,
+    maxPhases: 1,
   },
   returns: {
     steps: fc.oneof(STEPS.refused, STEPS.redriveSoon, STEPS.replayLate),
     faults: faultsOf('relay'),
     acts: ['ok'],
-    maxChapters: 1,
-    trouble: fc.constant([]),
+    maxPhases: 1,
+    phaseOutages: fc.constant([]),
     skews: fc.constant({}),
     stream: losing([0.4, 0.6], 0.3),
     refuses: fc.constant(60),
@@ -85,12 +85,12 @@ export const FOCI = {
     steps: STEPS.sparse,
     faults: faultsOf('sweeper'),
     acts: ['ok'],
-    maxChapters: 1,
+    maxPhases: 1,
     skews: fc.record({ writer: fc.constantFrom(120, -120), sweeper: fc.constantFrom(0, 0, 120, -120) }),
     stream: losing([0.6, 0.9], 0),
   },
-  graves: {
-    steps: fc.oneof(STEPS.grave, STEPS.grave, STEPS.redriveRows),
+  rejectedEvents: {
+    steps: fc.oneof(STEPS.rejectedEvent, STEPS.rejectedEvent, STEPS.redriveRows),
     faults: faultsAt(
       { role: 'relay', op: 'BatchExecuteStatement' },
       { role: 'relay', op: 'UpdateItem' },
@@ -98,21 +98,21 @@ export const FOCI = {
       { role: 'sweeper', op: 'UpdateItem' },
     ),
     acts: ['ok'],
-    maxChapters: 1,
-    trouble: fc.array(outageOf('q1.fifo'), { minLength: 1, maxLength: 1 }),
+    maxPhases: 1,
+    phaseOutages: fc.array(outageOf('q1.fifo'), { minLength: 1, maxLength: 1 }),
   },
   wide: {
     steps: fc.oneof(STEPS.mixed, STEPS.mixed, STEPS.last),
     faults: faultsOf('relay', 'sweeper'),
     acts: ['ok'],
-    maxChapters: 1,
-    trouble: fc.array(outageOf('q2.fifo'), { minLength: 1, maxLength: 1 }),
+    maxPhases: 1,
+    phaseOutages: fc.array(outageOf('q2.fifo'), { minLength: 1, maxLength: 1 }),
   },
   oneDown: {
-    steps: fc.oneof(STEPS.long, STEPS.long, STEPS.long, STEPS.auto, STEPS.grave, STEPS.refused),
+    steps: fc.oneof(STEPS.long, STEPS.long, STEPS.long, STEPS.auto, STEPS.rejectedEvent, STEPS.refused),
     acts: ['ok'],
-    maxChapters: 1,
-    trouble: outageOf('q1.fifo', 'q2.fifo').map((outage) => [{ ...outage, from: 0, seconds: 1000 }]),
+    maxPhases: 1,
+    phaseOutages: outageOf('q1.fifo', 'q2.fifo').map((outage) => [{ ...outage, from: 0, seconds: 1000 }]),
     skews: fc.constant({}),
     stream: losing([0, 0, 0.6], 0),
   },
@@ -120,13 +120,13 @@ export const FOCI = {
     steps: fc.oneof(STEPS.flood, STEPS.last),
     faults: faultsOf('relay', 'sweeper'),
     acts: ['ok'],
-    maxChapters: 1,
+    maxPhases: 1,
   },
   pace: {
     steps: STEPS.steady,
     faults: faultsOf('relay'),
     acts: ['ok'],
-    maxChapters: 1,
+    maxPhases: 1,
   },
   commits: {
     steps: fc.oneof(STEPS.keyed, STEPS.auto),
@@ -136,32 +136,32 @@ export const FOCI = {
       { role: 'consumer', op: 'BatchExecuteStatement' },
     ),
     acts: COMMITS,
-    maxChapters: 1,
+    maxPhases: 1,
   },
   crashes: {
     steps: fc.oneof(STEPS.burst, STEPS.auto, STEPS.keyed),
     faults: faultsOf('consumer'),
     acts: CRASHES,
-    maxChapters: 1,
+    maxPhases: 1,
   },
   hidden: {
     steps: fc.oneof(STEPS.keyed, STEPS.burst, STEPS.auto),
     faults: faultsAt({ role: 'consumer', op: 'ChangeMessageVisibilityBatch' }),
     acts: ['ok', 'throw', 'busy', 'slow'],
-    maxChapters: 1,
+    maxPhases: 1,
     visibility: fc.constant(20),
   },
   expiry: {
     steps: fc.oneof(STEPS.auto, STEPS.auto, STEPS.again, STEPS.keyed, STEPS.job),
     faults: faultsOf('writer', 'consumer'),
     acts: ['ok', 'ok', 'throw', 'permanent'],
-    maxChapters: 3,
+    maxPhases: 3,
     rests: fc.constantFrom(8 * 86_400, 40 * 86_400),
   },
   all: {
     steps: fc.oneof(...COMMON),
     faults: faultsOf('writer', 'relay', 'sweeper', 'consumer', 'operator'),
     acts: [...CRASHES, ...COMMITS],
-    maxChapters: 3,
+    maxPhases: 3,
   },
-} satisfies Record<string, Focus>
+} satisfies Record<string, Workload>

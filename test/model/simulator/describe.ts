@@ -1,8 +1,8 @@
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
 import { decodeBody } from '../../../src/event/codec.ts'
 import { rowNames } from '../../../src/table/row.ts'
-import { shortName } from '../pipeline/books.ts'
-import type { Story } from './story.ts'
+import { shortName } from '../pipeline/observations.ts'
+import type { Transcript } from './transcript.ts'
 
 type Describe = (op: string, input: unknown) => (() => string) | undefined
 type Values = Readonly<Record<string, AttributeValue>>
@@ -18,7 +18,7 @@ type DynamoInput = Action & {
 }
 
 /** Returns a function that summarizes a DynamoDB write for the transcript. Reads get no summary. */
-export function describeDynamo({ nameOf }: Pick<Story, 'nameOf'>): Describe {
+export function describeDynamo({ nameOf }: Pick<Transcript, 'nameOf'>): Describe {
   const target = (pk = '', sk = ''): string => {
     const identity = rowNames({ pk, sk })
     return identity === undefined ? nameOf(sk === '-' ? pk : `${pk} ${sk}`) : shortName(identity)
@@ -60,7 +60,7 @@ type SqsInput = {
 }
 
 /** Returns a function that summarizes an SQS send for the transcript, by naming the queue and the events. */
-export function describeSqs({ nameOf }: Pick<Story, 'nameOf'>): Describe {
+export function describeSqs({ nameOf }: Pick<Transcript, 'nameOf'>): Describe {
   const event = (body = ''): string => {
     const decoded = decodeBody(body)
     return decoded.ok ? nameOf(decoded.event.id) : 'something'

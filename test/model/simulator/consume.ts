@@ -4,8 +4,8 @@ import type { SqsRecord } from '../../../src/consumer/queue.ts'
 import type { LocalQueue } from '../../../src/testing/sqs/local-queue.ts'
 import type { StoredMessage } from '../../../src/testing/sqs/queue-state.ts'
 import type { Process } from './process.ts'
+import type { Simulator } from './simulator.ts'
 import { sqsRecord } from './sqs-record.ts'
-import type { Stage } from './stage.ts'
 
 const FUNCTION_MS = 30_000
 const POLL_MS = 700
@@ -35,8 +35,8 @@ export type Mapping = {
  * Simulates a Lambda event source mapping for SQS. It polls while the queue has messages, and passes each batch to a
  * new process.
  */
-export function consume(stage: Stage, mapping: Mapping): void {
-  const { scheduler, spawn, luck, breach } = stage
+export function consume(simulator: Simulator, mapping: Mapping): void {
+  const { scheduler, spawn, randomAt, violation } = simulator
   const {
     queue,
     consumerOf,
@@ -59,7 +59,7 @@ export function consume(stage: Stage, mapping: Mapping): void {
   }
   const plan = (withinMs = POLL_MS): void => {
     const shows = queue.depth().visible > 0 ? scheduler.now() : queue.nextVisibleAt(scheduler.now())
-    const at = (shows ?? Number.POSITIVE_INFINITY) + 1 + Math.floor(luck('poll', queue.name, ++polls) * withinMs)
+    const at = (shows ?? Number.POSITIVE_INFINITY) + 1 + Math.floor(randomAt('poll', queue.name, ++polls) * withinMs)
     if (at >= next) return
     next = at
     // Only one poll is scheduled at a time, so this earlier poll replaces the later one.
@@ -92,14 +92,14 @@ export function consume(stage: Stage, mapping: Mapping): void {
     }
     consumerOf(process)({ Records }, context).then(
       ({ batchItemFailures }) => {
-        stage.running.delete(process)
+        simulator.running.delete(process)
         if (ended) return
         onAnswer?.(process)
         const kept = new Set(batchItemFailures.map(({ itemIdentifier }) => itemIdentifier))
         for (const { messageId, receiptHandle } of Records) if (!kept.has(messageId)) queue.delete(receiptHandle)
         finish()
       },
-      (error) => breach(`the function must report failed messages in its response, but it threw ${String(error)}`),
+      (error) => violation(`the function must report failed messages in its response, but it threw ${String(error)}`),
     )
   }
   queue.onChange(() => plan())

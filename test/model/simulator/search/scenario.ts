@@ -1,6 +1,6 @@
 import type { Role } from '../faults.ts'
 import type { Process } from '../process.ts'
-import type { Stage } from '../stage.ts'
+import type { Simulator } from '../simulator.ts'
 
 /**
  * One action of a scenario, such as a `transact` call, a command or an invocation. It runs in its own process, and
@@ -14,7 +14,7 @@ export type Act = {
 
 /** The simulator and the acts for one run of a scenario. Its invariants report through `simulator.violation`. */
 export type Setting = {
-  readonly stage: Stage
+  readonly simulator: Simulator
   /** Setup acts, which run one at a time without faults. An empty list only waits until the simulator is idle. */
   readonly given?: readonly Act[] | undefined
   /**

@@ -2,7 +2,7 @@ import type { Event } from '../../../src/event/event.ts'
 import type { LedgerRow } from '../../../src/ledger/format/ledger-row.ts'
 import { rowNames } from '../../../src/table/row.ts'
 import { eventKey, type Identity } from '../../support/identity.ts'
-import type { Item } from '../stage/dynamo.ts'
+import type { Item } from '../simulator/dynamo.ts'
 
 /** An outbox row that a producer committed. The invariants compare all messages and handler effects with these. */
 export type Committed = {
@@ -24,7 +24,7 @@ export type WriteResult = {
 }
 
 /** What a run has committed and handled so far, recorded for the invariants and the final checks. */
-export type Books = {
+export type Observations = {
   readonly committed: Committed[]
   /** The calls that handlers made to the external service, each with its event id, handler name and idempotency key. */
   readonly effects: { readonly id: string; readonly name: string; readonly key: string }[]
@@ -47,11 +47,14 @@ export type Books = {
   readonly again: Map<string, number>
   /** The `<id> <handler>` pairs that may have no effect, because the handler returned before it called `commit`. */
   readonly waived: Set<string>
-  readonly breaches: readonly string[]
-  readonly breach: (text: string) => void
+  readonly violations: readonly string[]
+  readonly violation: (text: string) => void
 }
 
-export function createBooks({ breaches, breach }: Pick<Books, 'breaches' | 'breach'>): Books {
+export function createObservations({
+  violations,
+  violation,
+}: Pick<Observations, 'violations' | 'violation'>): Observations {
   return {
     committed: [],
     effects: [],
@@ -61,8 +64,8 @@ export function createBooks({ breaches, breach }: Pick<Books, 'breaches' | 'brea
     displaced: new Set(),
     again: new Map(),
     waived: new Set(),
-    breaches,
-    breach,
+    violations,
+    violation,
   }
 }
 
@@ -99,7 +102,7 @@ export function shortName(identity: Identity): string {
  * Returns the label for an event's random choices: the end of its key or sequence number. Unlike the event id, that
  * usually stays the same when a plan shrinks.
  */
-export function luckName({ id, key, sequence }: Pick<Event, 'id' | 'key' | 'sequence'>): string {
+export function randomLabel({ id, key, sequence }: Pick<Event, 'id' | 'key' | 'sequence'>): string {
   return (key ?? String(sequence ?? id)).slice(-3)
 }
 

@@ -4,7 +4,7 @@ import { type Handler, type HandlerOptions, on, permanentError } from '../../src
 import { type OutboxSystem, readStatus, type VerifyOptions, verify } from '../../src/ops/index.ts'
 import { runVerifier } from '../../src/ops/verify/verifier.ts'
 import { startDynamo } from './dynamo.ts'
-import { openOnCall, type Service } from './on-call.ts'
+import { type Service, startSystem } from './system.ts'
 import { through } from './through.ts'
 
 export const HOUR = 3_600_000
@@ -28,10 +28,10 @@ export function createRecorder() {
 }
 
 /** A system to lose events in. */
-export async function openVerified(services: Record<string, Service>, { fifo = true } = {}) {
+export async function startLossySystem(services: Record<string, Service>, { fifo = true } = {}) {
   const { client, stop } = await startDynamo()
   onTestFinished(stop)
-  const world = await openOnCall(client, services, { fifo })
+  const world = await startSystem(client, services, { fifo })
   onTestFinished(world.stop)
   const check = (more: VerifyOptions = {}, system: OutboxSystem = world.system) =>
     verify(system, { onEstimate: () => true, ...more })
@@ -71,9 +71,9 @@ export async function openVerified(services: Record<string, Service>, { fifo = t
 }
 
 /** The consumer `shop` with the handler `pay`, which has run once, and the verifier. */
-export async function openWatched() {
+export async function startSystemWithVerifier() {
   const recorder = createRecorder()
-  const world = await openVerified({ shop: { handlers: [recorder.handler('pay')] } })
+  const world = await startLossySystem({ shop: { handlers: [recorder.handler('pay')] } })
   await world.deliver({ key: 'first' })
   const queueUrls = [world.queue.url]
   return {

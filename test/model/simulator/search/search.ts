@@ -1,4 +1,4 @@
-import type { Stage } from '../stage.ts'
+import type { Simulator } from '../simulator.ts'
 import { direct } from './director.ts'
 import type { Act, Scenario } from './scenario.ts'
 import { type Branch, follow, type Schedule } from './schedule.ts'
@@ -8,7 +8,7 @@ const STUCK_STEPS = 20_000
 /** How long the simulator keeps running after it becomes idle, so that lagging indexes catch up. */
 const REST_MS = 1000
 
-export type Run = Pick<Stage, 'breaches' | 'story'> & {
+export type Run = Pick<Simulator, 'violations' | 'transcript'> & {
   readonly schedule: Schedule
   readonly branches: readonly Branch[]
 }
@@ -16,7 +16,7 @@ export type Run = Pick<Stage, 'breaches' | 'story'> & {
 /** Runs one schedule. It stops early if it reaches a state in `known`, which an earlier run has already explored. */
 export async function play(scenario: Scenario, schedule: Schedule, known = new Set<string>()): Promise<Run> {
   const setting = scenario.open()
-  const { scheduler, breaches, breach, story, calm } = setting.stage
+  const { scheduler, violations, violation, transcript, stopFaults } = setting.simulator
   const course = follow(schedule)
   const states: string[] = []
   let isSearching = false
@@ -30,7 +30,7 @@ export async function play(scenario: Scenario, schedule: Schedule, known = new S
       isKnown = known.has(state)
     },
   })
-  const isOver = (): boolean => isKnown || breaches.length > 0
+  const isOver = (): boolean => isKnown || violations.length > 0
   /** Calls `step`, and advances virtual time until the simulator is idle. */
   const settle = async (step = (): void => {}): Promise<void> => {
     const end = scheduler.now() + STUCK_MS
@@ -41,7 +41,7 @@ export async function play(scenario: Scenario, schedule: Schedule, known = new S
       await scheduler.run(() => isOver() || isStuck() || director.isAtRest(), end)
       await scheduler.run(() => isOver() || isStuck(), scheduler.now() + REST_MS)
       if (isStuck() && !isOver())
-        breach('stuck: the system was still busy at the limit of virtual time or scheduler steps')
+        violation('stuck: the system was still busy at the limit of virtual time or scheduler steps')
     } while (!isOver() && !director.isAtRest())
   }
   const perform = async (acts: Iterable<Act> = []): Promise<void> => {
@@ -54,14 +54,14 @@ export async function play(scenario: Scenario, schedule: Schedule, known = new S
   await settle()
   while (isSearching && !isOver()) await settle(() => (isSearching = director.proceed()))
   if (!isOver()) {
-    calm()
+    stopFaults()
     await perform(setting.repairs?.())
   }
   if (!isOver()) setting.checkEnd?.()
   if (!course.isSpent() && !isOver())
-    breach('the run ended with steps of the schedule unused; the code or scenario has changed since it was recorded')
+    violation('the run ended with steps of the schedule unused; the code or scenario has changed since it was recorded')
   for (const state of states) known.add(state)
-  return { schedule, breaches, story, branches: course.branches }
+  return { schedule, violations, transcript, branches: course.branches }
 }
 
 export type Result = {
@@ -79,7 +79,7 @@ export async function search(scenario: Scenario, maxFaults: number): Promise<Res
     const deeper: Schedule[] = []
     for (const [n, schedule] of schedules.entries()) {
       const run = await play(scenario, schedule, known)
-      if (run.breaches.length > 0) return { counts: [...counts, n + 1], failure: run }
+      if (run.violations.length > 0) return { counts: [...counts, n + 1], failure: run }
       for (const branch of run.branches) {
         if (!branch.isFault) schedules.push([...schedule, branch])
         else if (faults < maxFaults) deeper.push([...schedule, branch])

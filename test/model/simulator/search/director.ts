@@ -21,7 +21,7 @@ const LATENCY_MS = 4
 /** The maximum duration of a freeze or of a request's delay. It is longer than a lease and a visibility timeout. */
 const LONGEST_MS = 240_000
 /** A value for the random number of a batch entry that makes the simulated DynamoDB or SQS reject the entry. */
-const FAILING_LUCK = 0.1
+const FAILING_DRAW = 0.1
 
 type Call = { readonly from: Process; readonly request: AnyRequest }
 /** A write for which the caller got an error. It may still reach the service ("land") before the time `until`. */
@@ -51,14 +51,14 @@ export type DirectorOptions = {
  * decides whether something else happens first, and which fault is injected.
  */
 export function direct(setting: Setting, { course, onState }: DirectorOptions): Director {
-  const { stage } = setting
-  const { scheduler, story, running } = stage
-  const state = watchState(stage)
+  const { simulator } = setting
+  const { scheduler, transcript, running } = simulator
+  const state = watchState(simulator)
   const acts = [...setting.acts]
-  const troubled = new Set<Process>()
+  const faulted = new Set<Process>()
   /** The acts and held-back requests that had a chance to go first since the tables last changed. */
   const passedOver = new Set<object>()
-  for (const table of [stage.outbox, stage.ledger]) table.onChange(() => passedOver.clear())
+  for (const table of [simulator.outbox, simulator.ledger]) table.onChange(() => passedOver.clear())
   let late: Late[] = []
   let frozen: Frozen[] = []
   /** The request with the fault `all-tries`, whose retries all fail too. Once it is set, no other fault is injected. */
@@ -71,22 +71,21 @@ export function direct(setting: Setting, { course, onState }: DirectorOptions): 
    * no latency, and other processes wait. With `isWhole`, it keeps priority until it ends or gets a fault.
    */
   let first: { readonly process: Process; readonly at: number; readonly isWhole?: boolean } | undefined
-  const staysFirst = (): boolean =>
-    first?.isWhole === true && running.has(first.process) && !troubled.has(first.process)
+  const staysFirst = (): boolean => first?.isWhole === true && running.has(first.process) && !faulted.has(first.process)
   const goesFirst = (): Process | undefined =>
     first?.at === scheduler.now() || staysFirst() ? first?.process : undefined
   const wait = (ms: number): Promise<void> => new Promise((resolve) => void scheduler.in(ms, resolve))
 
   const begin = ({ name, role, run }: Act, isWhole = false): void => {
-    const process = stage.spawn(role)
+    const process = simulator.spawn(role)
     first = { process, at: scheduler.now(), isWhole }
     passedOver.clear()
-    story.tell(process.name, `begins: ${name}`)
+    transcript.tell(process.name, `begins: ${name}`)
     run(process)
       .catch((error) =>
-        troubled.has(process)
-          ? story.tell(process.name, String(error))
-          : stage.breach(`${name} threw although no fault was injected into its process: ${error}`),
+        faulted.has(process)
+          ? transcript.tell(process.name, String(error))
+          : simulator.violation(`${name} threw although no fault was injected into its process: ${error}`),
       )
       .finally(() => running.delete(process))
   }
@@ -94,7 +93,7 @@ export function direct(setting: Setting, { course, onState }: DirectorOptions): 
     if (!frozen.includes(one)) return
     frozen = frozen.filter((other) => other !== one)
     first = { process: one.from, at: scheduler.now() }
-    story.tell(one.from.name, 'thaws')
+    transcript.tell(one.from.name, 'thaws')
     one.from.thaw()
     one.release()
   }
@@ -118,22 +117,26 @@ export function direct(setting: Setting, { course, onState }: DirectorOptions): 
     if (remark === undefined && (!isWrite(request) || isBookkeeping(request))) return
     const places = (): string =>
       placesOf(request)
-        .map(({ store, pk }) => story.nameOf(pk ?? store))
+        .map(({ store, pk }) => transcript.nameOf(pk ?? store))
         .join(', ')
     const { op, about = places } = request
-    story.tell(from.name, () => `${remark ? `[${remark}] ` : ''}${op} ${about()}${result()}`)
+    transcript.tell(from.name, () => `${remark ? `[${remark}] ` : ''}${op} ${about()}${result()}`)
   }
-  const carryOut = async (call: Call, remark?: string, luck?: (part: number) => number): Promise<Outcome<unknown>> => {
+  const carryOut = async (
+    call: Call,
+    remark?: string,
+    randomAt?: (part: number) => number,
+  ): Promise<Outcome<unknown>> => {
     let outcome: Outcome<unknown> | undefined
     tell(call, remark, () => rejectionsOf(outcome))
     try {
-      outcome = { answer: await call.request.apply(luck) }
+      outcome = { answer: await call.request.apply(randomAt) }
       // DynamoDB applies a `ClientRequestToken` only once, so drop the delayed copies of this transaction.
       const token = tokenOf(call.request)
       if (token !== undefined) late = late.filter(({ request }) => tokenOf(request) !== token)
     } catch (error) {
       if (error instanceof TypeError)
-        stage.breach(`bug in the test: an invariant check or a simulated service threw ${error}`)
+        simulator.violation(`bug in the test: an invariant check or a simulated service threw ${error}`)
       outcome = { error }
     }
     return outcome
@@ -178,7 +181,7 @@ export function direct(setting: Setting, { course, onState }: DirectorOptions): 
       ...frozen.filter(touches).map((one, n) => ({ name: `thaw-${n}`, subject: one, make: () => thaw(one) })),
       ...late.filter(touches).map((one, n) => ({ name: `land-${n}`, subject: one, make: () => land(one) })),
     ]
-    const changes = ({ request }: Call): boolean => isWrite(request) && wouldChange(stage.dynamo, request)
+    const changes = ({ request }: Call): boolean => isWrite(request) && wouldChange(simulator.dynamo, request)
     const isWorthTrying = (subject: object): boolean => {
       if (late.some((one) => one === subject && !changes(one))) return false
       // Consumers and commands read often. To limit the search, interrupt a series of reads only at its start or end.
@@ -203,7 +206,7 @@ export function direct(setting: Setting, { course, onState }: DirectorOptions): 
     } while (interpose(call))
     const fault = course()?.decide('fault', () => (failing === undefined ? faultsOf(from, request) : []))
     if (fault === undefined) return carryOut(call)
-    troubled.add(from)
+    faulted.add(from)
     switch (fault) {
       case 'lost-request':
         lose(call, fault)
@@ -235,11 +238,11 @@ export function direct(setting: Setting, { course, onState }: DirectorOptions): 
         await freeze(call)
         return carryOut(call, 'sent before the freeze')
       default:
-        return carryOut(call, fault, (part) => (fault === `failed-entry-${part}` ? FAILING_LUCK : 1))
+        return carryOut(call, fault, (part) => (fault === `failed-entry-${part}` ? FAILING_DRAW : 1))
     }
   }
 
-  stage.wire.takeOver(async (from, request) => {
+  simulator.wire.takeOver(async (from, request) => {
     const travel = (): Promise<void> => wait(goesFirst() === from ? 0 : LATENCY_MS)
     inFlight += 1
     state.note(from, request.op)

@@ -2,7 +2,7 @@ import { hash } from 'node:crypto'
 import type { LocalQueue } from '../../../../src/testing/sqs/local-queue.ts'
 import type { StoredMessage } from '../../../../src/testing/sqs/queue-state.ts'
 import type { Process } from '../process.ts'
-import type { Stage } from '../stage.ts'
+import type { Simulator } from '../simulator.ts'
 
 export type State = {
   /** Records a request or response of a process. The code is deterministic, so these records determine its state. */
@@ -14,7 +14,7 @@ export type State = {
 const digest = (value: unknown): string =>
   hash('md5', JSON.stringify(value).replace(/\b(17\d{8})\d{3}\b/g, '$1'), 'base64')
 
-export function watchState({ scheduler, outbox, ledger, data, sqs, running }: Stage): State {
+export function watchState({ scheduler, outbox, ledger, data, sqs, running }: Simulator): State {
   const queues = sqs.queues().map(watchQueue)
   const facts = new Map<Process, object[]>()
   const digests = new WeakMap<object, string>()

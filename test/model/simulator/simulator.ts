@@ -1,6 +1,6 @@
 import type { Clock } from '../../../src/base/clock.ts'
 import { rowNames } from '../../../src/table/row.ts'
-import { shortName } from '../pipeline/books.ts'
+import { shortName } from '../pipeline/observations.ts'
 import { chance } from './chance.ts'
 import { describeDynamo, describeSqs } from './describe.ts'
 import { createModelDynamo, type ModelDynamo, type ModelDynamoOptions, type Table } from './dynamo.ts'
@@ -9,7 +9,7 @@ import type { Fault, Outage, Role } from './faults.ts'
 import { createProcess, type Process } from './process.ts'
 import { createScheduler, type Scheduler } from './scheduler.ts'
 import { createModelSqs, type ModelSqs, type ModelSqsOptions } from './sqs.ts'
-import { createStory, type Story } from './story.ts'
+import { createTranscript, type Transcript } from './transcript.ts'
 import { createWire, type Wire } from './wire.ts'
 
 export const REGION = 'eu-west-1'
@@ -22,7 +22,7 @@ export const START = Date.UTC(2026, 5, 1, 23, 59)
 export const silent = { info: () => {}, warn: () => {}, error: () => {} }
 
 /** The seed, faults and outages of one run. A model's plan usually includes these. */
-export type Troubles = {
+export type FaultPlan = {
   /** Determines all random values, such as latencies, transaction durations and read lag. 0 turns randomness off. */
   readonly seed: number
   readonly faults: readonly Fault[]
@@ -30,7 +30,7 @@ export type Troubles = {
   readonly outages: readonly Outage[]
 }
 
-export type StageOptions = Troubles &
+export type SimulatorOptions = FaultPlan &
   Pick<ModelDynamoOptions, 'onRead' | 'onLook' | 'onRefused'> &
   Pick<ModelSqsOptions, 'refuses' | 'onAccept' | 'onSend' | 'onSpoilt' | 'onTwice' | 'onRefuse'> & {
     /** Returns the clock skew of a new process, in milliseconds. Default: 0. */
@@ -38,9 +38,9 @@ export type StageOptions = Troubles &
   }
 
 /** Simulated DynamoDB, SQS, processes and time, with fault injection. The package's real code runs on it. */
-export type Stage = {
+export type Simulator = {
   readonly scheduler: Scheduler
-  readonly story: Story
+  readonly transcript: Transcript
   readonly wire: Wire
   readonly sqs: ModelSqs
   readonly dynamo: ModelDynamo
@@ -53,49 +53,49 @@ export type Stage = {
   /** Calls `listener` just before any process crashes or freezes. */
   readonly onStop: (listener: (process: Process) => void) => void
   /** Returns a random number in [0, 1) that is determined by the seed and these labels. */
-  readonly luck: (...parts: readonly (string | number)[]) => number
-  readonly breaches: readonly string[]
+  readonly randomAt: (...parts: readonly (string | number)[]) => number
+  readonly violations: readonly string[]
   /** Reports a broken invariant, which fails the run. It does not throw, so the code under test cannot catch it. */
-  readonly breach: (text: string) => void
-  readonly isCalm: () => boolean
+  readonly violation: (text: string) => void
+  readonly faultsAreOff: () => boolean
   /** Turns fault injection on, and replaces the outages. Their times count from now. */
-  readonly trouble: (outages: readonly Outage[]) => void
+  readonly startFaults: (outages: readonly Outage[]) => void
   /** Turns off all faults and outages, so that the system can recover. */
-  readonly calm: () => void
+  readonly stopFaults: () => void
 }
 
-export function openStage(options: StageOptions): Stage {
+export function openSimulator(options: SimulatorOptions): Simulator {
   const { seed, faults, skewOf = () => 0 } = options
   const scheduler = createScheduler(START)
-  const story = createStory(scheduler.now)
-  const breaches: string[] = []
+  const transcript = createTranscript(scheduler.now)
+  const violations: string[] = []
   const stops: ((process: Process) => void)[] = []
   let { outages } = options
   let begun: number | undefined = START
   let processes = 0
-  const luck: Stage['luck'] = (...parts) => chance(seed, ...parts)
-  const wire = createWire({ scheduler, seed, faults, outages: () => outages, story, chapter: () => begun })
+  const randomAt: Simulator['randomAt'] = (...parts) => chance(seed, ...parts)
+  const wire = createWire({ scheduler, seed, faults, outages: () => outages, transcript, phaseStart: () => begun })
   const clock: Clock = {
     now: scheduler.now,
     sleep: (ms) => new Promise((resolve) => void scheduler.in(ms, resolve)),
     random: () => 0.5,
     id: () => 'none',
   }
-  const isCalm = (): boolean => begun === undefined
-  const calmLuck: Stage['luck'] = (...parts) => (isCalm() ? 0.5 : luck(...parts))
+  const faultsAreOff = (): boolean => begun === undefined
+  const randomDuringFaults: Simulator['randomAt'] = (...parts) => (faultsAreOff() ? 0.5 : randomAt(...parts))
   const shared = { ...options, clock, wire, region: REGION }
-  const dynamo = createModelDynamo({ ...shared, luck: calmLuck, describe: describeDynamo(story) })
-  const sqs = createModelSqs({ ...shared, luck, describe: describeSqs(story) })
+  const dynamo = createModelDynamo({ ...shared, randomAt: randomDuringFaults, describe: describeDynamo(transcript) })
+  const sqs = createModelSqs({ ...shared, randomAt, describe: describeSqs(transcript) })
   const [outbox, ledger, data] = ['outbox', 'ledger', 'data'].map(dynamo.table) as [Table, Table, Table]
   outbox.onChange(({ after }) => {
     const identity = rowNames({ pk: after?.pk?.S ?? '', sk: after?.sk?.S ?? '' })
-    if (identity !== undefined && after?.body !== undefined) story.name(after.id?.S ?? '', shortName(identity))
+    if (identity !== undefined && after?.body !== undefined) transcript.name(after.id?.S ?? '', shortName(identity))
   })
-  const breach = (text: string): void => {
-    story.tell('VIOLATION', text)
-    breaches.push(text)
+  const violation = (text: string): void => {
+    transcript.tell('VIOLATION', text)
+    violations.push(text)
   }
-  watchEdges(ledger, breach)
+  watchEdges(ledger, violation)
   const running = new Set<Process>()
   const spawn = (role: Role): Process => {
     processes += 1
@@ -106,8 +106,8 @@ export function openStage(options: StageOptions): Stage {
       role,
       name,
       skew: skewOf(role, name),
-      random: () => luck('random', name, ++draws),
-      tell: story.tell,
+      random: () => randomAt('random', name, ++draws),
+      tell: transcript.tell,
       stops: (process) => {
         for (const stop of stops) stop(process)
       },
@@ -118,7 +118,7 @@ export function openStage(options: StageOptions): Stage {
   }
   return {
     scheduler,
-    story,
+    transcript,
     wire,
     dynamo,
     sqs,
@@ -128,16 +128,16 @@ export function openStage(options: StageOptions): Stage {
     spawn,
     running,
     onStop: (listener) => void stops.push(listener),
-    luck,
-    breaches,
-    breach,
-    isCalm,
-    trouble: (given) => {
+    randomAt,
+    violations,
+    violation,
+    faultsAreOff,
+    startFaults: (given) => {
       outages = given
       begun = scheduler.now()
     },
-    calm: () => {
-      story.tell('—', 'faults stop')
+    stopFaults: () => {
+      transcript.tell('—', 'faults stop')
       begun = undefined
     },
   }

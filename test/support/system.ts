@@ -13,7 +13,7 @@ import { createRelay } from '../../src/relay/relay.ts'
 import { createTables } from '../../src/table/dynamo-create-tables.ts'
 import { streamRecord } from '../../src/testing/lambda-events.ts'
 import { startSqsServer } from '../../src/testing/sqs/sqs-server.ts'
-import { sqsRecord } from '../model/stage/sqs-record.ts'
+import { sqsRecord } from '../model/simulator/sqs-record.ts'
 
 export const MINUTE = 60_000
 export const DAY = 86_400_000
@@ -25,13 +25,13 @@ export type Service = Omit<ConsumerOptions, 'name' | 'queue' | 'ledger'> & {
   readonly client?: DynamoDBClient
 }
 
-export type OnCall = Awaited<ReturnType<typeof openOnCall>>
+export type TestSystem = Awaited<ReturnType<typeof startSystem>>
 
 /**
  * An outbox with the real relay and real consumers, each with its own queues and ledger. Nothing runs by itself: `run`
  * plays Lambda, and skips the time in which nothing happens.
  */
-export async function openOnCall(dynamo: DynamoDBClient, services: Record<string, Service>, { fifo = true } = {}) {
+export async function startSystem(dynamo: DynamoDBClient, services: Record<string, Service>, { fifo = true } = {}) {
   let skipped = 0
   const skip = (ms: number) => {
     skipped += Math.max(0, Math.ceil(ms))

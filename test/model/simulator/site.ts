@@ -14,7 +14,7 @@ import { consume } from './consume.ts'
 import { rowOf } from './edges.ts'
 import { createOnceLoop, runClaimLoop } from './own-loops.ts'
 import type { Process } from './process.ts'
-import { openStage, REGION, type StageOptions } from './stage.ts'
+import { openSimulator, REGION, type SimulatorOptions } from './simulator.ts'
 
 export const RUNNERS = ['Lambda consumer', 'worker'] as const
 /** The APIs for which users write their own loop. `own-loops.ts` has those loops. */
@@ -25,7 +25,7 @@ export const MINUTE = 60_000
 export const DAY = 86_400_000
 const RESTART_MS = 3000
 
-type SiteOptions = Partial<StageOptions> & {
+type SiteOptions = Partial<SimulatorOptions> & {
   readonly runner: Runner
   readonly handlers: (process: Process) => readonly Handler[]
   readonly workers?: number
@@ -71,10 +71,10 @@ export function openSite(options: SiteOptions) {
     retentionSeconds = 1_209_600,
     isStalled,
     slowLedgerMs,
-    ...troubles
+    ...simulatorOptions
   } = options
-  const stage = openStage({ seed: 1, faults: [], outages: [], ...troubles })
-  const { scheduler, dynamo, sqs, spawn } = stage
+  const simulator = openSimulator({ seed: 1, faults: [], outages: [], ...simulatorOptions })
+  const { scheduler, dynamo, sqs, spawn } = simulator
   const attributes = { VisibilityTimeout: '180', MessageRetentionPeriod: String(retentionSeconds) }
   const ending = isStandard ? '' : '.fifo'
   const deadLetters = sqs.create(`q-dead${ending}`, attributes)
@@ -119,7 +119,7 @@ export function openSite(options: SiteOptions) {
     const table = { client: dynamo.clientFor(process), tableName: 'outbox', source: 'shop', region: REGION }
     const run = runner === 'claimer' ? runClaimLoop : runWorker
     run({ ...optionsOf(process), ...table, ...(signal && { signal }), concurrency, leaseSeconds }).catch((error) =>
-      stage.breach(`${process.name} must keep polling after any fault, but its loop threw ${String(error)}`),
+      simulator.violation(`${process.name} must keep polling after any fault, but its loop threw ${String(error)}`),
     )
   }
   const consumerOf = (process: Process) =>
@@ -130,7 +130,7 @@ export function openSite(options: SiteOptions) {
     })
   if (!hasQueue) for (let n = 0; n < workers; n += 1) scheduler.in(n * 7, employ)
   else
-    consume(stage, {
+    consume(simulator, {
       queue,
       consumerOf,
       functionMs,
@@ -143,7 +143,7 @@ export function openSite(options: SiteOptions) {
    * Advances virtual time until `holds` returns true or an invariant is violated, for at most `ms`. Returns `holds()`.
    */
   const until = async (holds: () => boolean, ms: number): Promise<boolean> => {
-    await scheduler.run(() => holds() || stage.breaches.length > 0, scheduler.now() + ms)
+    await scheduler.run(() => holds() || simulator.violations.length > 0, scheduler.now() + ms)
     return holds()
   }
   const pass = (ms: number) => until(() => false, ms)
@@ -157,11 +157,11 @@ export function openSite(options: SiteOptions) {
   })
   /** The writes that handlers have committed with `count`, in order. Each has the form `<handler> <event name>`. */
   const effects: string[] = []
-  stage.data.onChange(({ after }) => void effects.push(after?.pk?.S ?? ''))
+  simulator.data.onChange(({ after }) => void effects.push(after?.pk?.S ?? ''))
   const sequences = new Map<string | undefined, number>()
 
   return {
-    ...stage,
+    ...simulator,
     queue,
     deadLetters,
     logs,
@@ -173,7 +173,7 @@ export function openSite(options: SiteOptions) {
     /** Starts one more worker. */
     employ,
     /** Returns the ledger rows, without the ledger's other items such as stored messages and holds. */
-    rows: () => stage.ledger.items().flatMap((item) => rowOf(item) ?? []),
+    rows: () => simulator.ledger.items().flatMap((item) => rowOf(item) ?? []),
     /**
      * Puts an event directly into the outbox table, and into the queue if the runner reads one. The events of group `g`
      * are named `g1`, `g2` and so on. Those without a group are named `k1`, `k2` and so on.
@@ -184,7 +184,7 @@ export function openSite(options: SiteOptions) {
       const names = group === undefined ? { source: 'shop', key: `k${sequence}` } : { source: 'shop', group, sequence }
       const [id, key, body, created] = [eventId(names), rowKey(names), bodyFor(names, { type, data }), scheduler.now()]
       const image = row(key, { body, type, shard: workerShard(key), created, due: created, region: REGION })
-      stage.outbox.put((hasQueue ? relayedRow(image) : image) as never)
+      simulator.outbox.put((hasQueue ? relayedRow(image) : image) as never)
       const MessageGroupId = group === undefined ? id : `shop/${group}`
       const order = isStandard ? {} : { MessageGroupId, MessageDeduplicationId: id }
       if (hasQueue) void sqs.put(queue.name, { Id: '0', MessageBody: body, ...order })
@@ -205,7 +205,7 @@ export function openSite(options: SiteOptions) {
       scheduler.in(0, () => result.resolve(command(systemOf(spawn('operator')))))
       if (await until(() => isOver, 30 * MINUTE)) return result.promise
       throw new Error(
-        `the command did not return before a violation or the 30-minute limit: ${stage.breaches.join('; ')}`,
+        `the command did not return before a violation or the 30-minute limit: ${simulator.violations.join('; ')}`,
       )
     },
     /**
@@ -218,8 +218,8 @@ export function openSite(options: SiteOptions) {
       restartMs = RESTART_MS
       await pass(ms)
       if (ms > 14 * DAY) deadLetters.purge()
-      for (const { pk, sk, expires } of stage.ledger.items())
-        if (Number(expires?.N) * 1000 <= scheduler.now()) stage.ledger.delete(pk?.S ?? '', sk?.S)
+      for (const { pk, sk, expires } of simulator.ledger.items())
+        if (Number(expires?.N) * 1000 <= scheduler.now()) simulator.ledger.delete(pk?.S ?? '', sk?.S)
     },
   }
 }

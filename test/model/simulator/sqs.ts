@@ -31,7 +31,7 @@ export type ModelSqs = {
 
 export type ModelSqsOptions = {
   readonly clock: Clock
-  readonly luck: (...parts: readonly (string | number)[]) => number
+  readonly randomAt: (...parts: readonly (string | number)[]) => number
   readonly wire: Wire
   /** Returns an error if the queue should currently reject this message for its content. */
   readonly refuses?: (queue: string, entry: WireEntry) => SqsFault | undefined
@@ -54,7 +54,7 @@ type Command = { readonly constructor: { readonly name: string }; readonly input
 
 /** Creates an in-memory SQS from the test kit's queues and validation. Its clients send through the wire. */
 export function createModelSqs(options: ModelSqsOptions): ModelSqs {
-  const { clock, luck, wire, refuses, onAccept, onRefuse, onSend, onTwice, onSpoilt, describe } = options
+  const { clock, randomAt, wire, refuses, onAccept, onRefuse, onSend, onTwice, onSpoilt, describe } = options
   let messages = 0
   const registry = createQueueRegistry({ ...clock, id: () => `m-${++messages}` })
   const losses = new Map<Process, (handle: string) => void>()
@@ -81,7 +81,7 @@ export function createModelSqs(options: ModelSqsOptions): ModelSqs {
     if (new Set(groups).size < groups.length) onTwice?.(queue.name)
     // SQS may reject a whole batch for one invalid entry, or only that entry. The seed decides this for each queue.
     const bad = Entries.map((entry) => refuses?.(queue.name, entry)).find((found) => found !== undefined)
-    if (bad !== undefined && luck('whole', queue.name) < 0.5) {
+    if (bad !== undefined && randomAt('whole', queue.name) < 0.5) {
       const innocent = Entries.filter((entry) => faultOf(queue, entry) === undefined)
       onSpoilt?.(author, queue.name, innocent)
       throw thrown(bad)
@@ -89,16 +89,16 @@ export function createModelSqs(options: ModelSqsOptions): ModelSqs {
     const Successful: object[] = []
     const Failed: object[] = []
     for (const [n, entry] of Entries.entries()) {
-      const luck = partial?.(n) ?? 1
-      if (luck < 0.2) Failed.push(failedEntry(entry.Id, fault('InternalError', 'try again', false)))
+      const draw = partial?.(n) ?? 1
+      if (draw < 0.2) Failed.push(failedEntry(entry.Id, fault('InternalError', 'try again', false)))
       // From 0.2 to 0.4, the response lists the entry as neither failed nor successful. It is enqueued only from 0.3.
-      if (luck < 0.3) {
+      if (draw < 0.3) {
         onRefuse?.({ queue: queue.name, entry, by: author })
         continue
       }
       const refused = faultOf(queue, entry)
       const answer = refused === undefined ? { Id: entry.Id, ...accept(queue, entry) } : undefined
-      if (luck < 0.4) continue
+      if (draw < 0.4) continue
       if (answer !== undefined) Successful.push(answer)
       else if (refused !== undefined) Failed.push(failedEntry(entry.Id, refused))
     }
