@@ -58,7 +58,8 @@ it("the deployment test's cleanup continues after a failed deletion, and lists t
     ...more,
   })
   const all = [thing('table'), thing('stuck', { isStack: true, remove: fail }), thing('stack', { isStack: true })]
-  expect([await removeAll(all), removed]).toEqual([['stuck: Error: no'], ['stack', 'table']])
+  expect(await removeAll(all)).toEqual(['stuck: Error: no'])
+  expect(removed).toEqual(['stack', 'table'])
 })
 
 it("the deployment test's helper `untilTableRests` waits for a GSI to finish backfilling", async () => {
@@ -94,7 +95,8 @@ it('the GitHub workflow for AWS tests has timeouts and credentials that outlast 
   expect(Math.min(test, cleanUp) * 60).toBeGreaterThan(AWS_PACE.changeSeconds)
   expect(job).toBeGreaterThan(test + cleanUp)
   const [forTest = 0, forCleanUp = 0] = numbers('role-duration-seconds')
-  expect([forTest > test * 60, forCleanUp > cleanUp * 60]).toEqual([true, true])
+  expect(forTest > test * 60).toEqual(true)
+  expect(forCleanUp > cleanUp * 60).toEqual(true)
 })
 
 it('the GitHub workflow for AWS tests deletes resources only if the deployment test has started', () => {
@@ -126,7 +128,9 @@ it.each([
   const args = ['test/e2e/deploy/run.ts', '--target', 'running-emulator', '--only', 'assumptions', '--report', report]
   const { code, out } = await run(process.execPath, args, { env })
   expect(out).toContain(said)
-  expect([code, [...actions], existsSync(report)]).toEqual([2, ['DynamoDB_20120810.DescribeTable'], false])
+  expect(code).toEqual(2)
+  expect([...actions]).toEqual(['DynamoDB_20120810.DescribeTable'])
+  expect(existsSync(report)).toEqual(false)
 })
 
 describe('a program that hangs', () => {

@@ -114,7 +114,9 @@ describe('a consumer', () => {
       await world.drain(13 * DAY_MS)
       isDown = false
       await world.drain(0.9 * DAY_MS)
-      expect([world.handledAt.size, world.data.items().length, world.deadLetters.depth().visible]).toEqual([2, 2, 0])
+      expect(world.handledAt.size).toEqual(2)
+      expect(world.data.items().length).toEqual(2)
+      expect(world.deadLetters.depth().visible).toEqual(0)
       for (const row of world.rows()) expect(row).toMatchObject({ status: 'done', attempts: 0 })
     },
   )
@@ -146,7 +148,8 @@ describe('a consumer', () => {
       }
       const { slowest: usual } = await play(0)
       const { slowest, deaths, crashes, handledAt, deadLetters, rows } = await play(20)
-      expect([handledAt.size, deadLetters.depth().visible]).toEqual([GOOD, 20])
+      expect(handledAt.size).toEqual(GOOD)
+      expect(deadLetters.depth().visible).toEqual(20)
       const bad = rows().filter(({ status }) => status === 'dead')
       expect(bad.map(({ attempts }) => attempts)).toEqual(Array(20).fill(8))
       // Each bad event crashes 9 times for 8 attempts. Its first crash does not count, because any of the concurrent

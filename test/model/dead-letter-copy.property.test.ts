@@ -35,7 +35,8 @@ it('a message copied to the DLQ always fits the SQS size and attribute limits', 
     const row = { id: 'm', name: 'c/h', token: 't', status: 'failed', attempts: 8, round: 7, failure } as const
     const copy = deadLetterCopy(message, row)
     const names = Object.keys(copy.attributes)
-    expect([copy.body === body, copy.groupId]).toEqual([true, 'g'])
+    expect(copy.body === body).toEqual(true)
+    expect(copy.groupId).toEqual('g')
     expect(Buffer.byteLength(copy.body) + bytesOf(copy.attributes)).toBeLessThanOrEqual(MAX_BYTES)
     expect(names.length).toBeLessThanOrEqual(MAX_ATTRIBUTES)
     // The package's own attribute is dropped last. If even that does not fit, the copy has none of the sender's

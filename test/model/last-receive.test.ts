@@ -51,7 +51,8 @@ describe('a consumer whose messages approach the SQS maxReceiveCount', () => {
     expect(items.filter(({ handler }) => handler === 'sqs')).toEqual([])
     await site.redrive()
     await site.pass(30 * MINUTE)
-    expect([site.effects, site.violations]).toEqual([upTo(parked).map((n) => `h g${n}`), []])
+    expect(site.effects).toEqual(upTo(parked).map((n) => `h g${n}`))
+    expect(site.violations).toEqual([])
   })
 
   it('loses none of 1,300 redriven events in one rate-limited group', async () => {
@@ -66,7 +67,9 @@ describe('a consumer whose messages approach the SQS maxReceiveCount', () => {
     expect(site.dead()).toMatchObject([{ failure: expect.stringContaining('received 950 times') }])
     await site.redrive()
     await site.pass(30 * MINUTE)
-    expect([site.effects, site.dead(), site.violations]).toEqual([upTo(1300).map((n) => `h g${n}`), [], []])
+    expect(site.effects).toEqual(upTo(1300).map((n) => `h g${n}`))
+    expect(site.dead()).toEqual([])
+    expect(site.violations).toEqual([])
   })
 
   it.for([
@@ -77,7 +80,9 @@ describe('a consumer whose messages approach the SQS maxReceiveCount', () => {
     for (const _ of upTo(10)) site.write('g')
     await site.useUpReceives(949)
     await site.pass(MINUTE)
-    expect([site.effects.length, site.dead().length, site.dead()[0]?.runs]).toEqual([9, 1, 2])
+    expect(site.effects.length).toEqual(9)
+    expect(site.dead().length).toEqual(1)
+    expect(site.dead()[0]?.runs).toEqual(2)
     expect(site.deadLetters.depth().visible).toBe(1)
   })
 
@@ -128,7 +133,8 @@ describe('a consumer whose messages approach the SQS maxReceiveCount', () => {
     site.write('g')
     await site.useUpReceives(949)
     await site.pass(DAY)
-    expect([site.effects, site.dead()]).toEqual([['h g1'], []])
+    expect(site.effects).toEqual(['h g1'])
+    expect(site.dead()).toEqual([])
   })
 
   it('handles events after a rate-limited handler pauses itself with retryLater', async () => {
@@ -139,7 +145,8 @@ describe('a consumer whose messages approach the SQS maxReceiveCount', () => {
     for (const group of ['a', 'b']) site.write(group)
     await site.useUpReceives(949)
     await site.pass(DAY)
-    expect([site.effects.toSorted(), site.dead()]).toEqual([['h a1', 'h b1'], []])
+    expect(site.effects.toSorted()).toEqual(['h a1', 'h b1'])
+    expect(site.dead()).toEqual([])
   })
 
   it('does not dead-letter an event while a timed-out handler is still running', async () => {
@@ -147,7 +154,8 @@ describe('a consumer whose messages approach the SQS maxReceiveCount', () => {
     for (const _ of upTo(2)) site.write('g')
     await site.useUpReceives(949)
     await site.pass(8000)
-    expect([site.rows().map(({ attempts }) => attempts), site.dead()]).toEqual([[1], []])
+    expect(site.rows().map(({ attempts }) => attempts)).toEqual([1])
+    expect(site.dead()).toEqual([])
   })
 
   it('handles a redriven event that retryLater postponed for 13 days', async () => {

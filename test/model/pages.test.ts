@@ -78,8 +78,12 @@ describe.for(RUNNERS)('a paginated fan-out handler in a %s', (runner) => {
   it('gets a distinct idempotency key for each page', async () => {
     const site = open(undefined, { runner })
     await site.settle()
-    expect([site.effects, site.events(), new Set(site.runs.map(({ key }) => key)).size]).toEqual([upTo(5), 5, 5])
-    expect([stateOf(site.row()), site.row()?.cursor, site.row()?.wrote?.length]).toEqual(['handled', undefined, 1])
+    expect(site.effects).toEqual(upTo(5))
+    expect(site.events()).toEqual(5)
+    expect(new Set(site.runs.map(({ key }) => key)).size).toEqual(5)
+    expect(stateOf(site.row())).toEqual('handled')
+    expect(site.row()?.cursor).toEqual(undefined)
+    expect(site.row()?.wrote?.length).toEqual(1)
     const items = site.ledger.items().filter(({ pk }) => pk?.S?.endsWith(site.id))
     expect(items.map(({ expires }) => Number(expires?.N) < FOREVER)).toEqual(Array(5).fill(true))
     expect(items.some(({ openShard }) => openShard)).toBe(false)
@@ -98,7 +102,9 @@ describe.for(RUNNERS)('a paginated fan-out handler in a %s', (runner) => {
     for (const nth of [0, 2, 4]) {
       const site = open(undefined, { runner, workers: 2, faults: [commitFault(kind, nth, 70)] })
       await site.settle(5 * MINUTE)
-      expect([site.effects, site.events(), stateOf(site.row())]).toEqual([upTo(5), 5, 'handled'])
+      expect(site.effects).toEqual(upTo(5))
+      expect(site.events()).toEqual(5)
+      expect(stateOf(site.row())).toEqual('handled')
     }
   })
 
@@ -127,10 +133,8 @@ describe.for(RUNNERS)('a paginated fan-out handler in a %s', (runner) => {
       { runner },
     )
     await site.settle()
-    expect([stateOf(site.row()), site.row()?.failure]).toEqual([
-      'dead',
-      expect.stringContaining('commit without `next`'),
-    ])
+    expect(stateOf(site.row())).toEqual('dead')
+    expect(site.row()?.failure).toEqual(expect.stringContaining('commit without `next`'))
   })
 
   it('fails if it returns from the second page without calling ctx.commit', async () => {
@@ -144,7 +148,8 @@ describe.for(RUNNERS)('a paginated fan-out handler in a %s', (runner) => {
       runner,
     })
     await site.settle()
-    expect([site.effects, site.row()?.failure]).toEqual([upTo(1), expect.stringContaining('equals ctx.cursor')])
+    expect(site.effects).toEqual(upTo(1))
+    expect(site.row()?.failure).toEqual(expect.stringContaining('equals ctx.cursor'))
   })
 
   it('fails with an error that suggests a fix if a pagination token repeats', async () => {
@@ -153,7 +158,9 @@ describe.for(RUNNERS)('a paginated fan-out handler in a %s', (runner) => {
     expect(site.row()?.failure).toMatch(/token === ctx.cursor \? undefined : token.*page: page \+ 1 \}`\.$/)
     const cured = open(({ commit, context }) => commit(context.cursor === 'same' ? false : 'same'), { runner })
     await cured.settle()
-    expect([cured.effects.length, stateOf(cured.row()), cured.logs]).toEqual([2, 'handled', []])
+    expect(cured.effects.length).toEqual(2)
+    expect(stateOf(cured.row())).toEqual('handled')
+    expect(cured.logs).toEqual([])
   })
 
   it('gets a Date in its cursor back as an ISO string', async () => {
@@ -189,7 +196,9 @@ describe.for(RUNNERS)('a paginated fan-out handler in a %s', (runner) => {
     }
     const site = open(handle, { runner })
     await site.settle()
-    expect([keys, site.effects, site.logs]).toEqual([[undefined, { N: digits }], upTo(2), []])
+    expect(keys).toEqual([undefined, { N: digits }])
+    expect(site.effects).toEqual(upTo(2))
+    expect(site.logs).toEqual([])
   })
 
   it('logs one warning about an endless loop if its cursor returns to the first page', async () => {
@@ -202,7 +211,8 @@ describe.for(RUNNERS)('a paginated fan-out handler in a %s', (runner) => {
     await site.until(() => site.effects.length === 3, MINUTE)
     expect(site.logs).toEqual([])
     await site.settle()
-    expect([site.effects.length, site.logs]).toEqual([10, [expect.stringContaining('may go round')]])
+    expect(site.effects.length).toEqual(10)
+    expect(site.logs).toEqual([expect.stringContaining('may go round')])
     expect(JSON.stringify(site.ledger.items())).not.toContain('firstCursor')
   })
 
@@ -242,7 +252,8 @@ describe.for(RUNNERS)('a paginated fan-out handler in a %s', (runner) => {
     }
     const site = open(handle, { runner, pages: 6 })
     await site.settle()
-    expect([site.effects, Math.max(...site.runs.map(({ attempt }) => attempt))]).toEqual([upTo(6), 2])
+    expect(site.effects).toEqual(upTo(6))
+    expect(Math.max(...site.runs.map(({ attempt }) => attempt))).toEqual(2)
   })
 
   it('resumes from its checkpoint when the event is redriven after 40 days', async () => {
@@ -256,7 +267,9 @@ describe.for(RUNNERS)('a paginated fan-out handler in a %s', (runner) => {
     isBroken = false
     await site.redrive()
     await site.settle()
-    expect([site.effects, site.events(), site.row()?.expires === FOREVER]).toEqual([upTo(5), 5, false])
+    expect(site.effects).toEqual(upTo(5))
+    expect(site.events()).toEqual(5)
+    expect(site.row()?.expires === FOREVER).toEqual(false)
   })
 
   it('resumes within seconds after a ledger request fails between pages', async () => {
@@ -264,7 +277,8 @@ describe.for(RUNNERS)('a paginated fan-out handler in a %s', (runner) => {
     const site = open(undefined, { runner, faults, pages: 30, options: { rateLimit: { runs: 1, perSeconds: 5 } } })
     await site.settle(4 * MINUTE)
     const gaps = site.runs.slice(1).map(({ at }, n) => at - (site.runs[n]?.at ?? 0))
-    expect([site.counts.get('ledgerUnavailable'), site.effects]).toEqual([1, upTo(30)])
+    expect(site.counts.get('ledgerUnavailable')).toEqual(1)
+    expect(site.effects).toEqual(upTo(30))
     expect(Math.max(...gaps)).toBeLessThan(15_000)
   })
 
@@ -300,14 +314,14 @@ describe.for(RUNNERS)('a paginated fan-out handler in a %s', (runner) => {
     const options = { timeoutSeconds: 2, rateLimit: { runs: 1, perSeconds: 10 } }
     const site = open(({ commit, process }) => process.clock.sleep(1500).then(() => commit()), { runner, options })
     await site.settle()
-    expect([
-      site.effects,
+    expect(site.effects).toEqual(upTo(5))
+    expect(
       peakOf(
         site.runs.map(({ at }) => at),
         10_000,
       ),
-      site.runs.length,
-    ]).toEqual([upTo(5), 1, 5])
+    ).toEqual(1)
+    expect(site.runs.length).toEqual(5)
   })
 })
 
@@ -324,7 +338,8 @@ it('a worker handles a new event promptly while long fan-outs are in progress', 
   site.write()
   expect(await site.until(() => site.effects.includes('fan k1.1'), 5000)).toBe(true)
   await site.settle(MINUTE)
-  expect([site.effects.length, site.runs.length]).toEqual([401, 401])
+  expect(site.effects.length).toEqual(401)
+  expect(site.runs.length).toEqual(401)
 })
 
 it("a worker finishes all pages of a rate-limited fan-out before the group's next event", async () => {
@@ -333,7 +348,8 @@ it("a worker finishes all pages of a rate-limited fan-out before the group's nex
   for (let n = 1; n < events; n += 1) site.write('g')
   await site.settle(events * pages * 11_000)
   const inOrder = Array.from({ length: events }, (_, n) => upTo(pages, `g${n + 1}`)).flat()
-  expect([site.effects, site.rows().map(stateOf)]).toEqual([inOrder, Array(events).fill('handled')])
+  expect(site.effects).toEqual(inOrder)
+  expect(site.rows().map(stateOf)).toEqual(Array(events).fill('handled'))
 })
 
 describe('a paginated fan-out handler on an SQS queue', () => {
@@ -353,12 +369,10 @@ describe('a paginated fan-out handler on an SQS queue', () => {
   it('stops before the Lambda timeout, and resumes in the next invocation', async () => {
     const site = open(({ commit, process }) => process.clock.sleep(7000).then(() => commit()), { pages: 12 })
     await site.settle()
-    expect([site.effects, site.runs.length, site.counts.get('takenOver'), site.logs]).toEqual([
-      upTo(12),
-      12,
-      undefined,
-      [],
-    ])
+    expect(site.effects).toEqual(upTo(12))
+    expect(site.runs.length).toEqual(12)
+    expect(site.counts.get('takenOver')).toEqual(undefined)
+    expect(site.logs).toEqual([])
   })
 
   it('resumes from its checkpoint when redriven after too many SQS receives', async () => {
@@ -366,7 +380,8 @@ describe('a paginated fan-out handler on an SQS queue', () => {
     site.stopFaults()
     await site.useUpReceives(947)
     await site.settle()
-    expect([site.effects, site.row()?.failure]).toEqual([upTo(3), expect.stringContaining('received 950 times')])
+    expect(site.effects).toEqual(upTo(3))
+    expect(site.row()?.failure).toEqual(expect.stringContaining('received 950 times'))
     await site.redrive()
     await site.settle()
     expect(site.effects).toEqual(upTo(5))
@@ -377,7 +392,8 @@ describe('a paginated fan-out handler on an SQS queue', () => {
     const site = open(undefined, { pages, options: { rateLimit: { runs: 6, perSeconds: 60 } } })
     for (let n = 1; n < 10; n += 1) site.write('g')
     await site.settle(110 * MINUTE)
-    expect([site.effects.length, site.rows().map(stateOf)]).toEqual([10 * pages, Array(10).fill('handled')])
+    expect(site.effects.length).toEqual(10 * pages)
+    expect(site.rows().map(stateOf)).toEqual(Array(10).fill('handled'))
   })
 
   it('continues promptly in the next invocation, even if its message has a high receive count', async () => {
@@ -385,7 +401,8 @@ describe('a paginated fan-out handler on an SQS queue', () => {
     await site.until(() => site.queue.depth().visible > 0, MINUTE)
     for (let receives = 0; receives < 200; receives += 1) site.queue.receive(1, 0)
     await site.settle()
-    expect([site.effects, stateOf(site.row())]).toEqual([upTo(12), 'handled'])
+    expect(site.effects).toEqual(upTo(12))
+    expect(stateOf(site.row())).toEqual('handled')
   })
 
   it('finishes all pages even if the message is close to maxReceiveCount', async () => {
@@ -403,7 +420,8 @@ describe('a paginated fan-out handler on an SQS queue', () => {
     await site.settle()
     const items = site.ledger.items().filter(({ pk, wrote }) => pk?.S === site.id || wrote?.S?.includes('later'))
     const days = items.map(({ expires }) => Math.round((Number(expires?.N) * 1000 - site.scheduler.now()) / DAY))
-    expect([stateOf(site.row()), days]).toEqual(['handled', [120, 120]])
+    expect(stateOf(site.row())).toEqual('handled')
+    expect(days).toEqual([120, 120])
   })
 
   it('can commit 98 follow-up events in one page, but not 99', async () => {
@@ -412,13 +430,16 @@ describe('a paginated fan-out handler on an SQS queue', () => {
       return context.commit([], { events, next: { page: page + 1 } })
     })
     await site.settle()
-    expect([site.events(), site.row()?.failure]).toEqual([98, expect.stringContaining('101')])
+    expect(site.events()).toEqual(98)
+    expect(site.row()?.failure).toEqual(expect.stringContaining('101'))
   })
 
   it('resumes across invocations on a standard queue', async () => {
     const site = open(({ commit, process }) => process.clock.sleep(12_000).then(() => commit()), { isStandard: true })
     await site.settle()
-    expect([site.effects, site.runs.length, stateOf(site.row())]).toEqual([upTo(5), 5, 'handled'])
+    expect(site.effects).toEqual(upTo(5))
+    expect(site.runs.length).toEqual(5)
+    expect(stateOf(site.row())).toEqual('handled')
   })
 
   it('stops with a dead letter after 100,000 pages', async () => {
@@ -427,7 +448,8 @@ describe('a paginated fan-out handler on an SQS queue', () => {
     const item = site.ledger.items().find(({ cursor }) => cursor)
     site.ledger.put({ ...item, paged: { M: { ...item?.['paged']?.M, inRound: { N: '99998' } } } } as never)
     await site.settle()
-    expect([site.effects, site.row()?.failure]).toEqual([upTo(3), expect.stringContaining('100000 pages')])
+    expect(site.effects).toEqual(upTo(3))
+    expect(site.row()?.failure).toEqual(expect.stringContaining('100000 pages'))
     await site.redrive()
     await site.settle()
     expect(site.effects).toEqual(upTo(5))
@@ -438,7 +460,8 @@ describe('a paginated fan-out handler on an SQS queue', () => {
     await site.settle()
     await replay(site)
     await site.settle()
-    expect([site.effects, site.events()]).toEqual([[...upTo(5), ...upTo(5)], 5])
+    expect(site.effects).toEqual([...upTo(5), ...upTo(5)])
+    expect(site.events()).toEqual(5)
     expect(site.logs.join()).not.toContain('go round')
   })
 
@@ -467,7 +490,8 @@ describe('a paginated fan-out handler on an SQS queue', () => {
     await site.pass(1000)
     await replay(site, { again: true })
     await site.settle()
-    expect([site.effects, site.events()]).toEqual([[...upTo(5), ...upTo(2), ...upTo(5)], 5])
+    expect(site.effects).toEqual([...upTo(5), ...upTo(2), ...upTo(5)])
+    expect(site.events()).toEqual(5)
   })
 
   it('resumes from its checkpoint if a half-finished event is discarded and then replayed', async () => {
@@ -480,7 +504,9 @@ describe('a paginated fan-out handler on an SQS queue', () => {
     await site.pass(1000)
     await replay(site, { withDiscarded: true })
     await site.settle()
-    expect([site.effects, site.events(), site.row()?.expires === FOREVER]).toEqual([upTo(5), 5, false])
+    expect(site.effects).toEqual(upTo(5))
+    expect(site.events()).toEqual(5)
+    expect(site.row()?.expires === FOREVER).toEqual(false)
   })
 
   it('keeps pages and events in order when a blocked group is redriven', async () => {

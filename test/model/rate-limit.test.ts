@@ -65,7 +65,8 @@ describe.for(RUNNERS)('a rate-limited handler in a %s', (runner) => {
   ] as const)('drains a backlog at 90 to 100 percent of a %s limit', async ([, limit]) => {
     const site = open(limit, 60, { runner })
     await site.drain()
-    expect([site.runs.length, peakOf(site.starts(), limit.perSeconds * 1000)]).toEqual([60, limit.runs])
+    expect(site.runs.length).toEqual(60)
+    expect(peakOf(site.starts(), limit.perSeconds * 1000)).toEqual(limit.runs)
     expect(useOf(site.starts(), limit)).toBeGreaterThan(0.9)
     expect(new Set(site.rows().map(({ runs }) => runs))).toEqual(new Set([1]))
     // Each waiting event is redelivered at its own reserved time. Without those reservations, the whole backlog would
@@ -106,10 +107,8 @@ describe.for(RUNNERS)('a rate-limited handler in a %s', (runner) => {
     site.writeMany(1, 'bob@example.com')
     await site.pass(10_000)
     expect(site.runs.map(({ name }) => name).at(-1)).toBe('k6')
-    expect([site.runs.length, JSON.stringify([site.ledger.items(), site.logs]).includes('example.com')]).toEqual([
-      2,
-      false,
-    ])
+    expect(site.runs.length).toEqual(2)
+    expect(JSON.stringify([site.ledger.items(), site.logs]).includes('example.com')).toEqual(false)
     const days = site.ledger
       .items()
       .flatMap(({ pk, expires }) =>
@@ -124,7 +123,9 @@ describe.for(RUNNERS)('a rate-limited handler in a %s', (runner) => {
   ] as const)('fails the attempt if the `rateLimit.key` function %s', async ([, key]) => {
     const site = open({ runs: 1, perSeconds: 1, key }, 1, { runner })
     await site.pass(MINUTE)
-    expect([site.runs, site.rows().map(stateOf), site.rows()[0]?.attempts]).toEqual([[], ['dead'], 2])
+    expect(site.runs).toEqual([])
+    expect(site.rows().map(stateOf)).toEqual(['dead'])
+    expect(site.rows()[0]?.attempts).toEqual(2)
     expect(JSON.stringify(site.ledger.items())).not.toContain('! gate')
   })
 
@@ -152,7 +153,8 @@ describe.for(RUNNERS)('a rate-limited handler in a %s', (runner) => {
     // The event was redelivered and deferred only once in those five minutes.
     expect((site.counts.get('deferred') ?? 0) - before).toBe(1)
     await site.pass(3 * MINUTE)
-    expect([site.runs.length, site.rows().map(stateOf)]).toEqual([2, ['handled']])
+    expect(site.runs.length).toEqual(2)
+    expect(site.rows().map(stateOf)).toEqual(['handled'])
   })
 
   it('promptly drains a backlog that was postponed by a process whose clock ran a day fast', async () => {
@@ -177,12 +179,10 @@ describe.for(RUNNERS)('a rate-limited handler in a %s', (runner) => {
       for (let seconds = 0; seconds < 15; seconds += 1)
         await limits?.takeSlot(other, site.now() + 2000).then(() => clock?.sleep(1000))
     })
-    expect([site.runs.length, JSON.parse(site.logs[0] ?? '')]).toMatchObject([
-      1,
-      [
-        expect.stringContaining('higher rateLimit'),
-        { rateLimit: 'provider', limit: '1 in 10 s', otherLimit: '10 in 1 s' },
-      ],
+    expect(site.runs.length).toEqual(1)
+    expect(JSON.parse(site.logs[0] ?? '')).toMatchObject([
+      expect.stringContaining('higher rateLimit'),
+      { rateLimit: 'provider', limit: '1 in 10 s', otherLimit: '10 in 1 s' },
     ])
     await site.drain(2, MINUTE)
   })
@@ -211,7 +211,8 @@ describe('a rate-limited handler', () => {
     const limit = { runs: 1, perSeconds: 1 }
     const site = open(limit, 30, mapping)
     await site.drain()
-    expect([site.runs.length, peakOf(site.starts(), 1000)]).toEqual([30, 1])
+    expect(site.runs.length).toEqual(30)
+    expect(peakOf(site.starts(), 1000)).toEqual(1)
     // Ignores the first ten runs, which are slower: the simulated event source mapping polls three times a second,
     // and receives all new messages before any redelivery.
     expect(useOf(site.starts().slice(10), limit)).toBeGreaterThan(0.9)
@@ -225,7 +226,8 @@ describe('a rate-limited handler', () => {
     const site = openSite({ runner: 'Lambda consumer', handlers })
     for (let n = 0; n < 10; n += 1) site.write()
     await site.pass(MINUTE)
-    expect([starts.length, peakOf(starts, 1000)]).toEqual([20, 2])
+    expect(starts.length).toEqual(20)
+    expect(peakOf(starts, 1000)).toEqual(2)
   })
 
   it('stays within the limit when DynamoDB responses are slow or lost', async () => {
@@ -237,7 +239,8 @@ describe('a rate-limited handler', () => {
     ]
     const site = open({ runs: 14, perSeconds: 1 }, 150, { faults, atOnce: 6 })
     await site.drain()
-    expect([site.runs.length, peakOf(site.starts(), 1000)]).toEqual([150, 14])
+    expect(site.runs.length).toEqual(150)
+    expect(peakOf(site.starts(), 1000)).toEqual(14)
   })
 
   it.for([5, 100])(
@@ -267,10 +270,8 @@ describe('a rate-limited handler', () => {
   it('postpones events while IAM denies updates to the rate limit counter in DynamoDB', async () => {
     const site = open({ runs: 5, perSeconds: 1 }, 1, { faults: [gate('denied', 0, 1e6)] })
     await site.pass(MINUTE)
-    expect([site.runs, site.rows()]).toMatchObject([
-      [],
-      [{ attempts: 0, failure: expect.stringContaining('AccessDenied') }],
-    ])
+    expect(site.runs).toMatchObject([])
+    expect(site.rows()).toMatchObject([{ attempts: 0, failure: expect.stringContaining('AccessDenied') }])
     site.stopFaults()
     await site.drain()
   })
@@ -281,7 +282,8 @@ describe('a rate-limited handler', () => {
       const faults = [gate('slow-answer', nth, 1, 150)]
       const site = open({ runs: 86_400, perSeconds: 86_400 }, 1, { runner: 'worker', workers: 2, faults })
       await site.pass(5 * MINUTE)
-      expect([site.runs.length, site.rows().map(stateOf)]).toEqual([1, ['handled']])
+      expect(site.runs.length).toEqual(1)
+      expect(site.rows().map(stateOf)).toEqual(['handled'])
     },
   )
 
@@ -295,7 +297,8 @@ describe('a rate-limited handler', () => {
     const site = openSite({ runner: 'Lambda consumer', handlers })
     for (let n = 0; n < 10; n += 1) site.write()
     await site.pass(MINUTE)
-    expect([starts.length, peakOf(starts, 1000)]).toEqual([10, 2])
+    expect(starts.length).toEqual(10)
+    expect(peakOf(starts, 1000)).toEqual(2)
   })
 
   it('returns an event to the queue instead of waiting a long time in Lambda for the limit', async () => {
@@ -327,7 +330,8 @@ describe('a rate-limited handler', () => {
     await site.operate((system) => ops.redrive(system, { select: { all: true }, by: 'me' }))
     await site.pass(MINUTE)
     // The deadline is at 7 s, and no event is claimed in the 3 s before it.
-    expect([starts.length, Math.max(...starts) < 4600]).toEqual([30, true])
+    expect(starts.length).toEqual(30)
+    expect(Math.max(...starts) < 4600).toEqual(true)
   })
 
   it('starts no waiting events after the worker is told to stop', async () => {
@@ -358,7 +362,8 @@ describe('a rate-limited handler', () => {
   it('does not time out in a Lambda function with a 3-second timeout', async () => {
     const site = open({ runs: 2, perSeconds: 1 }, 20, { functionMs: 3000 })
     await site.drain()
-    expect([site.counts.get('takenOver'), site.logs]).toEqual([undefined, []])
+    expect(site.counts.get('takenOver')).toEqual(undefined)
+    expect(site.logs).toEqual([])
   })
 
   it.for([
@@ -394,14 +399,17 @@ describe('a rate-limited handler', () => {
     expect(site.rows()).toMatchObject([{ status: 'running', turn: { runs: 1 } }])
     expect((site.rows()[0]?.lease ?? 0) - site.now()).toBeLessThanOrEqual(60 * MINUTE)
     await site.pass(5 * 60 * MINUTE)
-    expect([site.rows().map(stateOf), site.runs.length, site.violations]).toEqual([['dead'], 3, []])
+    expect(site.rows().map(stateOf)).toEqual(['dead'])
+    expect(site.runs.length).toEqual(3)
+    expect(site.violations).toEqual([])
   })
 
   it("dead-letters waiting events before the queue's retention period would delete them", async () => {
     const site = open({ runs: 1, perSeconds: 100 }, 20, { retentionSeconds: 600 })
     await site.pass(11 * MINUTE)
     const states = site.rows().map(stateOf)
-    expect([site.runs.length, states.filter((state) => state === 'dead').length]).toEqual([6, 14])
+    expect(site.runs.length).toEqual(6)
+    expect(states.filter((state) => state === 'dead').length).toEqual(14)
   })
 
   it('skips a waiting event that the forget command has erased', async () => {
@@ -410,7 +418,8 @@ describe('a rate-limited handler', () => {
     const { id = '' } = site.rows().find(turnOf) ?? {}
     await site.operate((system) => ops.forget(system, { id }, { by: 'me', undelivered: true }))
     await site.pass(10 * MINUTE)
-    expect([site.runs.length, Object.values(site.queue.depth())]).toEqual([1, [0, 0, 0]])
+    expect(site.runs.length).toEqual(1)
+    expect(Object.values(site.queue.depth())).toEqual([0, 0, 0])
   })
 })
 
@@ -419,7 +428,8 @@ it('a Lambda consumer drains a rate-limited backlog even if the ledger table is 
     for (let n = 0; n < 500; n += 1) send()
   })
   const starts = calls.map(({ at }) => at)
-  expect([starts.length, calls.every(({ isAccepted }) => isAccepted)]).toEqual([500, true])
+  expect(starts.length).toEqual(500)
+  expect(calls.every(({ isAccepted }) => isAccepted)).toEqual(true)
   expect(Math.max(...starts) - Math.min(...starts)).toBeLessThan(2 * MINUTE)
 })
 

@@ -187,13 +187,13 @@ async function play({ runner, holds, rateLimit, events, acts, answers, commands,
   await redrive()
 
   expect(site.violations).toEqual([])
-  expect([
-    isOver(),
+  expect(isOver()).toEqual(true)
+  expect(
     site
       .rows()
       .filter((row) => !isDone(row))
       .map(stateOf),
-  ]).toEqual([true, []])
+  ).toEqual([])
   expect(peakOf(starts, rateLimit.perSeconds * 1000)).toBeLessThanOrEqual(rateLimit.runs)
   const follows = site.outbox
     .items()
@@ -207,8 +207,10 @@ async function play({ runner, holds, rateLimit, events, acts, answers, commands,
     // before its last page.
     expect(done).toEqual(done.map((_, n) => (n % pages) + 1))
     if (!mayRepeat) expect(done.length).toBeLessThanOrEqual(pages)
-    if (!forgotten.has(id)) expect([done.length >= pages || declined.has(id), done.length % pages]).toEqual([true, 0])
-    else expect(JSON.stringify(site.ledger.items().filter(({ pk }) => pk?.S === id))).not.toContain(SECRET)
+    if (!forgotten.has(id)) {
+      expect(done.length >= pages || declined.has(id)).toEqual(true)
+      expect(done.length % pages).toEqual(0)
+    } else expect(JSON.stringify(site.ledger.items().filter(({ pk }) => pk?.S === id))).not.toContain(SECRET)
   }
   expect(site.rows().filter(({ cursor, expires }) => cursor !== undefined || expires === FOREVER)).toEqual([])
   if (onDeadLetter === 'hold' && !mayReorder)

@@ -53,7 +53,8 @@ describe('an event near the end of the SQS retention period', () => {
     const shop = await expiring([1, 2, 3])
     shop.handle = ({ event }) => (event.key === '1' ? Promise.reject(retryLater()) : undefined)
     await shop.run(MINUTE)
-    expect([shop.done, await shop.listed()]).toEqual([['pay 2', 'pay 3'], ['1 dead']])
+    expect(shop.done).toEqual(['pay 2', 'pay 3'])
+    expect(await shop.listed()).toEqual(['1 dead'])
   })
 
   it('is dead-lettered without an attempt if the handler has just hung on another event', async () => {
@@ -62,10 +63,8 @@ describe('an event near the end of the SQS retention period', () => {
     await shop.run()
     shop.fix()
     await shop.order([3], 'g')
-    expect([shop.runs, await shop.listed()]).toEqual([
-      ['pay 1', 'pay 3'],
-      ['1 dead', '2 dead'],
-    ])
+    expect(shop.runs).toEqual(['pay 1', 'pay 3'])
+    expect(await shop.listed()).toEqual(['1 dead', '2 dead'])
   })
 
   it('is attempted normally two minutes after the handler hung on another event', async () => {
@@ -111,7 +110,8 @@ describe('an event near the end of the SQS retention period', () => {
       ctx.signal.throwIfAborted()
     }
     await shop.run(HOUR)
-    expect([shop.done, await shop.listed()]).toEqual([done, listed])
+    expect(shop.done).toEqual(done)
+    expect(await shop.listed()).toEqual(listed)
   })
 
   it('is handled in time, even if it must wait for the retry of an event that crashed the process', async () => {

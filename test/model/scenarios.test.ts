@@ -243,7 +243,8 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
     play: async (site) => {
       for (const group of ['g', 'g']) site.write(group)
       await site.pass(MINUTE)
-      expect([site.mails(), site.attempts]).toEqual([['g2'], [1, 2, 3, 1]])
+      expect(site.mails()).toEqual(['g2'])
+      expect(site.attempts).toEqual([1, 2, 3, 1])
       expect(await site.dead()).toMatchObject([{ reason: expect.stringMatching(/TimeoutError.*timeoutSeconds/) }])
     },
   },
@@ -255,7 +256,8 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
     play: async (site) => {
       for (let n = 0; n < 24; n += 1) site.write(`g${n % 8}-`)
       await site.until(() => site.mails().length === 24, 5 * MINUTE)
-      expect([site.starts.length, peakOf(site.starts, 3000)]).toEqual([32, 2])
+      expect(site.starts.length).toEqual(32)
+      expect(peakOf(site.starts, 3000)).toEqual(2)
       expect(site.mails().filter((name) => name.startsWith('g7'))).toEqual(['g7-1', 'g7-2', 'g7-3'])
     },
   },
@@ -267,8 +269,11 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       await site.pass(10_000)
       site.write('g', { data: 'critical' })
       await site.pass(20_000)
-      expect([site.mails(), site.starts.length, site.counts.get('handled')]).toEqual([['g4'], 1, 14])
-      expect([await site.dead(), await site.retrying()]).toEqual([[], []])
+      expect(site.mails()).toEqual(['g4'])
+      expect(site.starts.length).toEqual(1)
+      expect(site.counts.get('handled')).toEqual(14)
+      expect(await site.dead()).toEqual([])
+      expect(await site.retrying()).toEqual([])
     },
   },
   "dead-letters an event if the handler's `when` filter returns undefined": {
@@ -281,7 +286,8 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       expect(site.counts.has('failed')).toBe(false)
       await site.operate((system) => ops.resume(system, { name: 'c/mail' }))
       await site.pass(8 * MINUTE)
-      expect([await site.dead(), site.starts]).toMatchObject([[{ reason: expect.stringContaining('`when`') }], []])
+      expect(await site.dead()).toMatchObject([{ reason: expect.stringContaining('`when`') }])
+      expect(site.starts).toMatchObject([])
     },
   },
   'commits all pages of a paginated handler before it starts the next event of the group': {
@@ -296,7 +302,8 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       for (const group of ['g', 'g']) site.write(group)
       await site.pass(MINUTE)
       expect(site.mails()).toEqual(['g1.1', 'g1.2', 'g1.3', 'g1', 'g2.1', 'g2.2', 'g2.3', 'g2'])
-      expect([await site.retrying(), site.counts.get('handled')]).toEqual([[], 4])
+      expect(await site.retrying()).toEqual([])
+      expect(site.counts.get('handled')).toEqual(4)
     },
   },
   'does not run a paused handler until it is resumed': {
@@ -321,7 +328,9 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       await site.pass(8000)
       await site.operate((system) => ops.forget(system, { id }, { by, undelivered: true }))
       await site.pass(2 * MINUTE)
-      expect([await site.dead(), await site.retrying(), site.mails()]).toEqual([[], [], ['g2']])
+      expect(await site.dead()).toEqual([])
+      expect(await site.retrying()).toEqual([])
+      expect(site.mails()).toEqual(['g2'])
       expect(JSON.stringify([site.outbox.items(), site.ledger.items()])).not.toContain(SECRET)
     },
   },
@@ -334,7 +343,8 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       await site.operate((system) => ops.forget(system, { id }, { by, undelivered: true }))
       await site.operate((system) => ops.resume(system, { name: 'c/mail' }))
       await site.pass(7 * MINUTE)
-      expect([await site.dead(), site.mails()]).toEqual([[], ['g2']])
+      expect(await site.dead()).toEqual([])
+      expect(site.mails()).toEqual(['g2'])
     },
   },
   "lets `forget` erase the reason that an event's handler gave for pausing itself": {
@@ -358,7 +368,8 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       await site.pass(MINUTE)
       await site.operate((system) => ops.discard(system, { select: { all: true }, by, reason: 'a test' }))
       await site.fixAndRedrive()
-      expect([site.mails(), site.ledger.items().filter(({ openKey }) => openKey)]).toEqual([[], []])
+      expect(site.mails()).toEqual([])
+      expect(site.ledger.items().filter(({ openKey }) => openKey)).toEqual([])
     },
   },
   'leaves no unfinished ledger row after the redrive of an event that had no handler': {
@@ -370,7 +381,8 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
       site.types.push('new')
       await site.restart()
       await site.fixAndRedrive()
-      expect([site.mails(), site.ledger.items().filter(({ openKey }) => openKey)]).toEqual([['k1'], []])
+      expect(site.mails()).toEqual(['k1'])
+      expect(site.ledger.items().filter(({ openKey }) => openKey)).toEqual([])
     },
   },
   'fails the attempt if DynamoDB rejects a commit that the handler did not await': {

@@ -44,7 +44,8 @@ it('a handler that was only claimed when its predecessor hung does not appear to
   expect(shop.runs).toEqual(['invoice 1', 'charge 1'])
   const view = await show(shop, 1)
   const failure = expect.stringContaining('possibly before this handler started')
-  expect([listed, view.handlers[0]]).toMatchObject([[failure], { name: 'c/charge', failure }])
+  expect(listed).toMatchObject([failure])
+  expect(view.handlers[0]).toMatchObject({ name: 'c/charge', failure })
   expect(textOf(view)).toMatch(/c\/charge.*runs +at most 2\n.*c\/invoice.*runs +1\b/s)
   const runs = () => [{ at: 0, handlers: [{ name: 'c/charge', state: 'done' }] }]
   const dev = { runs, unhandled: () => [] } as unknown as DevTools

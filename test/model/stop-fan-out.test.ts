@@ -114,7 +114,8 @@ it.each(Array.from({ length: numRuns }, (_, n) => first * 1000 + n))(
     expect(world.started.slice(before).filter((key) => key.startsWith('a'))).toEqual([])
     expect(world.audited.filter((run) => known.some((name) => run.startsWith(`${name} a`)))).toEqual([])
     expect([...sent].filter((key) => key.startsWith('b'))).toHaveLength(MAILS)
-    expect([await shop.listed(), (await world.totals(id))?.unfinished ?? 0]).toEqual([[], 0])
+    expect(await shop.listed()).toEqual([])
+    expect((await world.totals(id))?.unfinished ?? 0).toEqual(0)
     // A handler that is deployed after the stop has not lost the stopped mails.
     shop.deploy({ handlers: [...world.handlers, ...extras, extra('later', ['order.placed', 'mail.due'])] })
     await shop.write({ type: 'mail.due', key: 'y' })

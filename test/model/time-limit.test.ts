@@ -70,7 +70,9 @@ describe.for(RUNNERS)('when a handler in a %s exceeds timeoutSeconds,', (runner)
   ])('the attempt fails with a TimeoutError even if the handler then %s', async (_, first) => {
     const site = limited(first)
     await site.pass(MINUTE)
-    expect([stateOf(site.row()), site.effects, site.ends]).toEqual(['dead', [], []])
+    expect(stateOf(site.row())).toEqual('dead')
+    expect(site.effects).toEqual([])
+    expect(site.ends).toEqual([])
     expect(site.row()?.failure).toMatch(/^TimeoutError: the handler has not ended after 3 s \(timeoutSeconds\)/)
   })
 
@@ -81,14 +83,18 @@ describe.for(RUNNERS)('when a handler in a %s exceeds timeoutSeconds,', (runner)
       return count('h', event, context).finally(() => Object.assign(clock, { now }))
     })
     await site.pass(MINUTE)
-    expect([stateOf(site.row()), site.effects]).toEqual(['dead', []])
+    expect(stateOf(site.row())).toEqual('dead')
+    expect(site.effects).toEqual([])
   })
 
   it('a commit that is already in flight can succeed', async () => {
     const faults = [{ role: 'consumer', op: 'TransactWriteItems', nth: 0, times: 1, kind: 'slow', seconds: 8 }] as const
     const site = limited((context, event) => count('h', event, context), { faults })
     await site.pass(MINUTE)
-    expect([stateOf(site.row()), site.effects, site.ends, site.runs.length]).toEqual(['handled', ['h g1'], [], 1])
+    expect(stateOf(site.row())).toEqual('handled')
+    expect(site.effects).toEqual(['h g1'])
+    expect(site.ends).toEqual([])
+    expect(site.runs.length).toEqual(1)
   })
 
   it('ctx.commit stops retrying a throttled transaction', async () => {
@@ -105,13 +111,15 @@ describe.for(RUNNERS)('when a handler in a %s exceeds timeoutSeconds,', (runner)
     const site = open(first, { timeoutSeconds: 3, maxAttempts: 2 }, { runner })
     site.write('g')
     await site.pass(MINUTE)
-    expect([stateOf(site.row()), site.runs.length]).toEqual(['dead', 2])
+    expect(stateOf(site.row())).toEqual('dead')
+    expect(site.runs.length).toEqual(2)
   })
 
   it('no failed attempt is counted if the aborted handler then throws retryLater', async () => {
     const site = limited(({ signal }) => once(signal, 'abort').then(() => Promise.reject(retryLater({ seconds: 600 }))))
     await site.pass(MINUTE)
-    expect([stateOf(site.row()), site.row()?.attempts]).toEqual(['waiting', 0])
+    expect(stateOf(site.row())).toEqual('waiting')
+    expect(site.row()?.attempts).toEqual(0)
   })
 })
 
@@ -131,7 +139,9 @@ describe('a timed-out handler that ignores its abort signal', () => {
     expect((site.ends[0] ?? 0) - (first?.at ?? 0)).toSatisfy((ms) => ms >= 5000 && ms < 5500)
     // Although the backoff is zero, the message stays invisible until after the process has exited.
     expect((second?.at ?? 0) - (site.ends[0] ?? 0)).toBeGreaterThan(4900)
-    expect([stateOf(site.row()), site.row()?.attempts, site.counts.get('crashed')]).toEqual(['dead', 2, undefined])
+    expect(stateOf(site.row())).toEqual('dead')
+    expect(site.row()?.attempts).toEqual(2)
+    expect(site.counts.get('crashed')).toEqual(undefined)
     expect(site.deadLetters.depth().visible).toBe(1)
   })
 
@@ -139,7 +149,9 @@ describe('a timed-out handler that ignores its abort signal', () => {
     const site = open((context, event) => count('h', event, context).then(never), options)
     for (const group of ['g', 'g']) site.write(group)
     await site.pass(MINUTE)
-    expect([site.effects, site.run('g2')?.besideFirst, site.ends.length]).toEqual([['h g1', 'h g2'], false, 1])
+    expect(site.effects).toEqual(['h g1', 'h g2'])
+    expect(site.run('g2')?.besideFirst).toEqual(false)
+    expect(site.ends.length).toEqual(1)
     expect((site.ends[0] ?? 0) - (site.run('g1')?.at ?? 0)).toBeLessThan(5500)
   })
 
@@ -156,9 +168,11 @@ describe('a timed-out handler that ignores its abort signal', () => {
         .map(({ name }) => name)
         .sort(),
     ).toEqual(['a1', 'a2', 'g1', 'k1'])
-    expect([site.effects.length, site.runs.length]).toEqual([6, 6])
+    expect(site.effects.length).toEqual(6)
+    expect(site.runs.length).toEqual(6)
     // Only the message of g1 is redelivered, and the ledger suppresses it as a duplicate.
-    expect([site.counts.get('duplicatesSuppressed'), site.counts.get('takenOver')]).toEqual([1, undefined])
+    expect(site.counts.get('duplicatesSuppressed')).toEqual(1)
+    expect(site.counts.get('takenOver')).toEqual(undefined)
   })
 
   it('is not retried until the original process has exited', async () => {
@@ -203,11 +217,9 @@ describe('a timed-out handler that ignores its abort signal', () => {
     )
     for (const group of ['g', 'g']) site.write(group)
     await site.pass(MINUTE)
-    expect([site.ends, site.run('g2')?.besideFirst, site.logged('still runs two seconds').length]).toEqual([
-      [],
-      false,
-      1,
-    ])
+    expect(site.ends).toEqual([])
+    expect(site.run('g2')?.besideFirst).toEqual(false)
+    expect(site.logged('still runs two seconds').length).toEqual(1)
     expect(site.row()?.failure).toContain('timeoutSeconds')
   })
 })
@@ -223,10 +235,8 @@ describe.for([
     const site = open(first, { maxAttempts: 1, ...limit })
     site.write('g')
     await site.pass(3 * MINUTE)
-    expect([stateOf(site.row()), site.row()?.failure]).toEqual([
-      'dead',
-      expect.stringContaining("the function's time ran out"),
-    ])
+    expect(stateOf(site.row())).toEqual('dead')
+    expect(site.row()?.failure).toEqual(expect.stringContaining("the function's time ran out"))
     expect(site.logged('time is running out')).toHaveLength(site.runs.length)
   })
 })
@@ -240,7 +250,9 @@ describe.for(RUNNERS)("when a %s runs out of time before a handler's timeoutSeco
     const site = open(first, { timeoutSeconds: 60, maxAttempts: 2 }, { runner })
     site.write('g')
     await site.pass(3 * MINUTE)
-    expect([stateOf(site.row()), site.runs.length, site.effects]).toEqual(['dead', 2, []])
+    expect(stateOf(site.row())).toEqual('dead')
+    expect(site.runs.length).toEqual(2)
+    expect(site.effects).toEqual([])
     expect(site.row()?.failure).toContain("the handler's time ended before its timeoutSeconds (60 s)")
     expect(site.row()?.failure?.includes("the function's time ran out")).toBe(runner === 'Lambda consumer')
   })
@@ -259,7 +271,8 @@ it('no failed attempt is counted for an event that hits the Lambda timeout becau
   site.stopFaults()
   for (let n = 0; n < 9; n += 1) site.write('g')
   await site.pass(MINUTE)
-  expect([attempts, site.effects]).toEqual([[1, 1], [1, 2, 3, 4, 5, 6, 7, 8, 9].map((n) => `h g${n}`)])
+  expect(attempts).toEqual([1, 1])
+  expect(site.effects).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9].map((n) => `h g${n}`))
 })
 
 describe.for(RUNNERS)('when a handler in a %s times out,', (runner) => {
@@ -272,8 +285,11 @@ describe.for(RUNNERS)('when a handler in a %s times out,', (runner) => {
     await site.pass(5 * MINUTE)
     const others = site.rows().filter(({ event }) => event?.group !== 'g')
     expect(others.map((row) => [stateOf(row), row.attempts])).toEqual(Array(9).fill(['handled', 0]))
-    expect([stateOf(site.row()), site.row()?.failure]).toEqual(['dead', expect.stringContaining('(timeoutSeconds)')])
-    expect([site.effects.length, site.violations, site.counts.get('crashed')]).toEqual([9, [], undefined])
+    expect(stateOf(site.row())).toEqual('dead')
+    expect(site.row()?.failure).toEqual(expect.stringContaining('(timeoutSeconds)'))
+    expect(site.effects.length).toEqual(9)
+    expect(site.violations).toEqual([])
+    expect(site.counts.get('crashed')).toEqual(undefined)
     expect(site.runs.length).toBeLessThanOrEqual(22)
     expect(site.logged('the event loop was blocked').length).toBeGreaterThan(8)
   })
@@ -282,14 +298,18 @@ describe.for(RUNNERS)('when a handler in a %s times out,', (runner) => {
     const site = open(blocks, options, { runner })
     site.write('g')
     await site.pass(MINUTE)
-    expect([stateOf(site.row()), site.runs.length, site.logged('blocked')]).toEqual(['dead', 2, []])
+    expect(stateOf(site.row())).toEqual('dead')
+    expect(site.runs.length).toEqual(2)
+    expect(site.logged('blocked')).toEqual([])
   })
 
   it('the log omits the warning about a blocked event loop if the handler was only awaiting a promise', async () => {
     const site = open(({ signal }) => once(signal, 'abort'), options, { runner }, 1000)
     for (const group of 'agb') site.write(group)
     await site.pass(MINUTE)
-    expect([stateOf(site.row()), site.runs.length, site.logged('blocked')]).toEqual(['dead', 4, []])
+    expect(stateOf(site.row())).toEqual('dead')
+    expect(site.runs.length).toEqual(4)
+    expect(site.logged('blocked')).toEqual([])
   })
 })
 

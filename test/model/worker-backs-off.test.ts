@@ -96,7 +96,8 @@ it('a worker marks a row as dead only after the earlier rows of its group are ma
   const end = failing(marks)(kit)
   const worker = kit.start([kit.handler('h', ({ data }) => data === 'bad' && Promise.reject(permanentError('no')))])
   await kit.pass(10_000)
-  expect([kit.runs, kit.isDead('bad')]).toEqual([['h good', 'h bad'], false])
+  expect(kit.runs).toEqual(['h good', 'h bad'])
+  expect(kit.isDead('bad')).toEqual(false)
   end()
   await kit.drain(MINUTE)
   await worker.stop()
@@ -111,7 +112,8 @@ it('an empty `claim` waits for its marks, so that a loop cannot pile them up', a
   for (const { acknowledge } of await claimer.claim()) await kit.answered(acknowledge())
   end()
   kit.wire.once(marks, (send) => kit.clock.sleep(1000).then(send))
-  expect([await kit.answered(claimer.claim()), kit.waiting()]).toEqual([[], 0])
+  expect(await kit.answered(claimer.claim())).toEqual([])
+  expect(kit.waiting()).toEqual(0)
 })
 
 it('a worker handles a long group in order, without waiting for another poll', async () => {

@@ -31,10 +31,10 @@ function run(names: readonly string[], jobs = JOBS, env = {}) {
 
 it('the CI runner runs the remaining jobs after one job fails', () => {
   const { status, stdout, table } = run(['--all'])
-  expect([status, table.join(', ')]).toEqual([
-    1,
+  expect(status).toEqual(1)
+  expect(table.join(', ')).toEqual(
     'tools passed, missing FAILED, first FAILED, waits passed, second FAILED, lacks not run, last passed',
-  ])
+  )
   expect(stdout).toMatch(/== second printed\nthe reason\n.*is last.*Not passed, .*: missing first second lacks\n$/s)
   expect(stdout).not.toMatch(/goes on|lacks nothing/)
   expect(stdout.match(/installs tools/g)).toHaveLength(1)
@@ -128,7 +128,8 @@ const HANGS = `job hangs '' 'echo has begun; tail -f /dev/null | cat' 'never end
 
 it('the CI runner kills a hanging job at the timeout, and prints its processes', () => {
   const { status, stdout } = run(['--all'], HANGS, { JOB_LIMIT_SECONDS: '1' })
-  expect([status, stdout]).toEqual([1, expect.stringMatching(/hangs was stopped.*_ tail -f \/dev\/null\n/s)])
+  expect(status).toEqual(1)
+  expect(stdout).toEqual(expect.stringMatching(/hangs was stopped.*_ tail -f \/dev\/null\n/s))
 })
 
 it.each(['SIGINT', 'SIGTERM', 'SIGHUP'] as const)(
@@ -168,7 +169,8 @@ it.each([
   const seeds = [1, 2].map(() => {
     const { status, stdout } = spawnSync('bash', ['-c', script], { cwd: ROOT, encoding: 'utf8', env })
     const [, seed] = started.exec(stdout) ?? []
-    expect([status, stdout]).toEqual([3, expect.stringMatching(`To repeat this run.*[= ]${seed}\\b.*\\n$`)])
+    expect(status).toEqual(3)
+    expect(stdout).toEqual(expect.stringMatching(`To repeat this run.*[= ]${seed}\\b.*\\n$`))
     return seed
   })
   expect(seeds[0]).not.toBe(seeds[1])

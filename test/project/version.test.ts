@@ -37,8 +37,6 @@ it('the consumer bundle inlines the package version instead of reading package.j
     write: false,
   })
   const code = outputFiles[0]?.text ?? ''
-  expect([code.includes(`"${PACKAGE_VERSION}"`), code.includes('package.json')], 'Use PACKAGE_VERSION').toEqual([
-    true,
-    false,
-  ])
+  expect(code.includes(`"${PACKAGE_VERSION}"`), 'Use PACKAGE_VERSION').toEqual(true)
+  expect(code.includes('package.json'), 'Use PACKAGE_VERSION').toEqual(false)
 })

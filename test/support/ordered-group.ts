@@ -59,7 +59,8 @@ export async function killAtEachRequest(finish: (shop: OrderedGroup) => Promise<
         const attempts = (name: string): string =>
           [1, 2, 3, 4].map((key) => shop.rows.get(shop.id(key), name)?.['attempts']?.N).join()
         expect([attempts('c/ship'), attempts('c/pay')], where).toEqual(['0,0,0,0', '0,0,1,0'])
-        expect([shop.queue.depth(), await shop.listed()], where).toMatchObject([{ visible: 0, invisible: 0 }, []])
+        expect(shop.queue.depth(), where).toMatchObject({ visible: 0, invisible: 0 })
+        expect(await shop.listed(), where).toMatchObject([])
       },
     )
 }

@@ -31,7 +31,8 @@ it('`forget --undelivered` erases an event that is still being retried, and stop
   const { calls } = provider
   await drill.run(20 * MINUTE)
   await drill.type('forget shop order/17 --yes')
-  expect([provider.calls, await drill.search(ADDRESS)]).toEqual([calls, []])
+  expect(provider.calls).toEqual(calls)
+  expect(await drill.search(ADDRESS)).toEqual([])
 })
 
 /**

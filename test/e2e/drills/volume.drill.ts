@@ -32,12 +32,15 @@ it(`the CLI lists and redrives dead letters within 256 MB of memory (${TOTAL} de
     next: expect.any(String),
   })
   const queries = dynamo.inputs('QueryCommand') as { Limit: number }[]
-  expect([dynamo.calls.length <= 16, queries.every(({ Limit }) => Limit <= 202), sqs.calls]).toEqual([true, true, []])
+  expect(dynamo.calls.length <= 16).toEqual(true)
+  expect(queries.every(({ Limit }) => Limit <= 202)).toEqual(true)
+  expect(sqs.calls).toEqual([])
   figures.push(`a page of 100: ${dynamo.calls.length} requests`)
   await measure('dead-letters --limit 100', 1)
   expect(await measure('status', 1)).toContain(`${TOTAL.toLocaleString('en')} dead letters`)
   const listing = await measure('dead-letters --each', 1)
-  expect([listing.match(/│ dead /g)?.length, listing.includes('hidden')]).toEqual([TOTAL, false])
+  expect(listing.match(/│ dead /g)?.length).toEqual(TOTAL)
+  expect(listing.includes('hidden')).toEqual(false)
 
   provider.isDown = false
   const { id } = await drill.json('show shop --group g --sequence 123')

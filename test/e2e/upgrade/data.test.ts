@@ -90,7 +90,8 @@ describe.each(CHANGES)('data written by version %s and read by version %s, on %s
     const all = { select: { all: true }, by: 'bob', reason: 'a test order' }
     expect(await now.api.discard(system, all)).toMatchObject({ done: 1 })
     await now.deliver()
-    expect([finished('mail'), await now.deadLetters()]).toEqual([['good'], []])
+    expect(finished('mail')).toEqual(['good'])
+    expect(await now.deadLetters()).toEqual([])
   })
 
   it('a DLQ redrive from the AWS console runs only the handler that failed', async () => {

@@ -65,7 +65,9 @@ describe.each(CHANGES)('ledger data written by version %s and read by version %s
       world.clock.skip(6 * MINUTE)
       expect(await next.redrive()).toMatchObject({ done: 1 })
       await world[which].deliver()
-      expect([finished('ship'), finished('mail'), await next.deadLetters()]).toEqual([['a'], ['a'], []])
+      expect(finished('ship')).toEqual(['a'])
+      expect(finished('mail')).toEqual(['a'])
+      expect(await next.deadLetters()).toEqual([])
     },
   )
 
@@ -84,7 +86,8 @@ describe.each(CHANGES)('ledger data written by version %s and read by version %s
       for (const { body, groupId, attributes } of copies)
         sqs.queue.accept({ MessageBody: body, MessageGroupId: groupId, MessageAttributes: attributes })
       await world.next.deliver()
-      expect([finished('mail'), await world.next.deadLetters()]).toEqual([[], []])
+      expect(finished('mail')).toEqual([])
+      expect(await world.next.deadLetters()).toEqual([])
     },
   )
 
@@ -108,7 +111,8 @@ describe.each(CHANGES)('ledger data written by version %s and read by version %s
       const { next, system, ids, finished } = world
       expect(await next.api.discard(system, { select: { ids: [ids[0]] }, ...BY })).toMatchObject({ done: 1 })
       await world[which].deliver()
-      expect([finished('mail'), await next.deadLetters()]).toEqual([['g2', 'g3'], []])
+      expect(finished('mail')).toEqual(['g2', 'g3'])
+      expect(await next.deadLetters()).toEqual([])
     },
   )
 
@@ -120,7 +124,8 @@ describe.each(CHANGES)('ledger data written by version %s and read by version %s
       await world[which].api.forget(system, { id: ids[1] }, { by: 'bob', undelivered: true })
       await next.redrive()
       await next.deliver()
-      expect([finished('mail'), await next.deadLetters()]).toEqual([['g1', 'g3'], []])
+      expect(finished('mail')).toEqual(['g1', 'g3'])
+      expect(await next.deadLetters()).toEqual([])
     },
   )
 
@@ -138,7 +143,9 @@ describe.each(CHANGES)('ledger data written by version %s and read by version %s
       const rename = { select: { handler: 'shop/mail' }, as: 'shop/post', by: 'bob' }
       expect(await world[which].api.redrive(system, rename)).toMatchObject({ done: 1 })
       await consume(api.createConsumer({ ...app, queue, handlers }))
-      expect([got, await first.deadLetters(), await next.deadLetters()]).toEqual([['a'], [], []])
+      expect(got).toEqual(['a'])
+      expect(await first.deadLetters()).toEqual([])
+      expect(await next.deadLetters()).toEqual([])
     },
   )
 
@@ -191,7 +198,9 @@ describe.each(programsSince('1dce0ea'))('the current version together with relea
       const got: string[] = []
       const handlers = [api.on('order.placed', 'post', ({ data }: Untyped) => got.push(data.name), HOLD)]
       await consume(api.createConsumer({ ...app, queue, handlers }))
-      expect([got, await old.deadLetters(), await now.deadLetters()]).toEqual([['g1', 'g2', 'g3'], [], []])
+      expect(got).toEqual(['g1', 'g2', 'g3'])
+      expect(await old.deadLetters()).toEqual([])
+      expect(await now.deadLetters()).toEqual([])
     },
   )
 
@@ -230,7 +239,9 @@ describe.each(programsSince('1dce0ea'))('the current version together with relea
       const post = api.on('order.placed', 'post', ({ data }: Untyped) => got.push(data.name), HOLD)
       await now.api.redrive(system, { select: { handler: 'shop/mail' }, as: 'shop/post', by: 'bob' })
       await consume(api.createConsumer({ ...app, queue, handlers: [app.handlers[0], post] }))
-      expect([got, await old.deadLetters(), await now.deadLetters()]).toEqual([['g1', 'g2', 'g3'], [], []])
+      expect(got).toEqual(['g1', 'g2', 'g3'])
+      expect(await old.deadLetters()).toEqual([])
+      expect(await now.deadLetters()).toEqual([])
     },
   )
 })

@@ -61,7 +61,9 @@ describe('a dead letter stored by the current version', () => {
     troubles.clear()
     expect(await now.redrive()).toMatchObject({ done: 1 })
     await now.deliver()
-    expect([finished('ship'), finished('mail'), await now.deadLetters()]).toEqual([['a'], ['a'], []])
+    expect(finished('ship')).toEqual(['a'])
+    expect(finished('mail')).toEqual(['a'])
+    expect(await now.deadLetters()).toEqual([])
   })
 
   it('is skipped by a consumer of release a141603 once it has been discarded', async () => {
@@ -124,7 +126,8 @@ describe('after a rollback to the old release a141603', () => {
       await now.write(inGroup('next'))
       await now.deliver()
       expect(finished('mail')).toEqual(['overtakes', 'g1', 'g2', 'g3', 'next'])
-      expect([finished('ship').length, await now.deadLetters()]).toEqual([5, []])
+      expect(finished('ship').length).toEqual(5)
+      expect(await now.deadLetters()).toEqual([])
     },
   )
 
@@ -137,7 +140,8 @@ describe('after a rollback to the old release a141603', () => {
       order('plain'),
     )
     await old.deliver()
-    expect([finished('mail'), await old.deadLetters()]).toEqual([['plain'], []])
+    expect(finished('mail')).toEqual(['plain'])
+    expect(await old.deadLetters()).toEqual([])
     await now.sweep()
     await old.consume()
     expect(finished('mail').sort()).toEqual(['group', 'key', 'plain', 'source'])

@@ -129,7 +129,9 @@ describe.each(['cf28da9', 'main'] as const)('code written for release cf28da9, r
     expect(await once(5, fail)).toEqual({ status: 'dead' })
     const { result } = await once(6, ({ commit }) => commit([], { events: [order('next')] }))
     const [first] = result
-    expect([first.inserted, result.length, result.map(({ id }: Untyped) => id)]).toEqual([true, 1, [result[0].id]])
+    expect(first.inserted).toEqual(true)
+    expect(result.length).toEqual(1)
+    expect(result.map(({ id }: Untyped) => id)).toEqual([result[0].id])
   })
 
   it('can pass a custom ledger and plain handler objects to createConsumer', async () => {
@@ -156,7 +158,8 @@ describe.each(['cf28da9', 'main'] as const)('code written for release cf28da9, r
     expect(api.decodeBody(copy?.body).own).toBe(true)
     sqs.queue.accept({ MessageBody: copy?.body ?? '', MessageGroupId: 'g', MessageAttributes: copy?.attributes ?? {} })
     await consume(consumer)
-    expect([finished('mail').at(-1), finished('ship').length]).toEqual(['dead', 3])
+    expect(finished('mail').at(-1)).toEqual('dead')
+    expect(finished('ship').length).toEqual(3)
   })
 
   it('can pass plain objects as route destinations in CDK', async () => {
@@ -196,6 +199,8 @@ it.each(programsSince('a141603'))(
     troubles.clear()
     expect(await now.redrive()).toMatchObject({ done: 1 })
     await now.consume(consumer)
-    expect([finished('ship'), finished('mail'), await now.deadLetters()]).toEqual([['a'], ['a'], []])
+    expect(finished('ship')).toEqual(['a'])
+    expect(finished('mail')).toEqual(['a'])
+    expect(await now.deadLetters()).toEqual([])
   },
 )

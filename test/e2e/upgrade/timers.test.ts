@@ -66,7 +66,8 @@ describe.each(CHANGES)('after a change from version %s to version %s, on %s', (f
       await sweep()
       await consume(api.createConsumer({ ...app, queue, outbox, handlers: [tick] }))
     }
-    expect([ticks, sqs.deadLetters.depth().visible]).toEqual([['0', '1', '2', '3'], 0])
+    expect(ticks).toEqual(['0', '1', '2', '3'])
+    expect(sqs.deadLetters.depth().visible).toEqual(0)
   })
 
   it('a timer fires from a delayed SQS message queued by the previous version', async () => {
@@ -85,7 +86,8 @@ describe.each(CHANGES)('after a change from version %s to version %s, on %s', (f
     for (const name of ['g1', 'g2', 'g3']) await first.write(order(name, { group: 'Zürich 7' }))
     await relay(first, (await inserts()).slice(-1))
     await first.consume()
-    expect([sent, finished('mail')]).toMatchObject([[{ groupId: expect.any(String) }], []])
+    expect(sent).toMatchObject([{ groupId: expect.any(String) }])
+    expect(finished('mail')).toMatchObject([])
     await relay(next, sent.splice(0))
     await next.consume()
     expect(finished('mail')).toEqual(['g1', 'g2', 'g3'])

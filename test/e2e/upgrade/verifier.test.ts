@@ -33,7 +33,8 @@ it.for(bothWaysSince('4fcef0a'))(
     const { invoke } = await open()
     let [report, turns] = [await invoke(versions[0], MINUTE), 1]
     while (report.seen !== undefined) report = await invoke(versions[turns++ % 2] ?? 'main', MINUTE)
-    expect([report, turns > 3]).toMatchObject([{ unaccounted: 3, unchecked: [] }, true])
+    expect(report).toMatchObject({ unaccounted: 3, unchecked: [] })
+    expect(turns > 3).toEqual(true)
   },
 )
 

@@ -110,7 +110,8 @@ it('`verify` works with the IAM policies that release 1dce0ea deployed', async (
   const accepted = await as('Operator', () => check({ accept: { by: 'test', reason: 'test' } }))
   spy.mockRestore()
   expect(accepted).toMatchObject({ ok: true, checked: 3, accepted: 1, unknown: 0 })
-  expect([finished('ship'), denied]).toEqual([['a', 'b'], []])
+  expect(finished('ship')).toEqual(['a', 'b'])
+  expect(denied).toEqual([])
 })
 
 /**

@@ -270,7 +270,8 @@ describe('CloudFormation deployment order', () => {
     const other = new Stack(app, 'Other')
     add('Shipping', { consumer: shipping, emitsEvents: true }, other)
     expect(deployedRoutes(resourcesIn(stack))).toEqual([{ type: ['order.paid', 'parcel.lost'], to: ['Shipping'] }])
-    expect([stack.dependencies.length, other.dependencies.map(String)]).toEqual([0, ['Stack']])
+    expect(stack.dependencies.length).toEqual(0)
+    expect(other.dependencies.map(String)).toEqual(['Stack'])
     expect(warningsOf(other)).toEqual([])
   })
 
@@ -335,5 +336,7 @@ it("a consumer's SSM parameter stores a hash instead of an oversized list of eve
   add('Large', { consumer: { name: 'shipping', handlers: handlers.toReversed(), decodeFirst: true } })
   const { takes, takesHash, decodeFirst } = parameterOf(resourcesIn(stack), 'OutboxLarge')
   // Deployed parameters contain this hash, so it must not change.
-  expect([takes, takesHash, decodeFirst]).toEqual([undefined, '72508b4584', true])
+  expect(takes).toEqual(undefined)
+  expect(takesHash).toEqual('72508b4584')
+  expect(decodeFirst).toEqual(true)
 })

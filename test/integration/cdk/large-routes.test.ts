@@ -157,7 +157,8 @@ it('the relay and the sweeper deliver 250 event types to 25 consumers, using rou
     await until(() => queues.every(([, queue]) => queue.depth().visible >= 10))
     for (const [n, queue] of queues) {
       const types = queue.receive(10).map(({ body }) => JSON.parse(body).type)
-      expect([types.sort(), queue.depth().visible]).toEqual([typesOf(n, 10).sort(), 0])
+      expect(types.sort()).toEqual(typesOf(n, 10).sort())
+      expect(queue.depth().visible).toEqual(0)
       queue.purge()
     }
   }

@@ -382,7 +382,8 @@ it('`template --json` prints a deterministic hash of the generated template', as
   const runs = []
   for (const args of [[file], [file], []]) runs.push(await write([...args, '--own-functions', '--json']))
   const [first, again, other] = runs.map(({ out }) => JSON.parse(out).hash)
-  expect([again, other]).toEqual([first, expect.stringMatching(`^(?!${first})[0-9a-f]{16}$`)])
+  expect(again).toEqual(first)
+  expect(other).toEqual(expect.stringMatching(`^(?!${first})[0-9a-f]{16}$`))
   expect(runs.map(({ err }) => err)).toEqual(['', '', ''])
   expect(Object.keys(runs[2]?.outputs ?? {})).toContain('ConsumerSettings')
   const { err, resources } = await write([file])

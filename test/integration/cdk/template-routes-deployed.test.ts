@@ -107,6 +107,7 @@ it('`doctor --strict` finds no problem', async ({ onTestFinished }) => {
   }))
 
   const { code, out, err } = await runCommand(['doctor', '--strict'])
-  expect([code, out]).toEqual([EXIT.ok, expect.stringContaining('No problems found')])
+  expect(code).toEqual(EXIT.ok)
+  expect(out).toEqual(expect.stringContaining('No problems found'))
   expect(err.replaceAll(/\s+/g, ' ')).toContain(`Looked at the outbox ${aws.outboxTable} and 0 consumers.`)
 })

@@ -187,7 +187,8 @@ it('routes join those of the consumers, also in SSM and in the check of `emits`'
 
 it('without the flag, a template has no further parameter, and the smaller code', async () => {
   const { template, resources, target } = await write(undefined, [mail])
-  expect([Object.keys(template.Parameters), template.Conditions]).toEqual([['CodeBucket', 'CodeFolder'], undefined])
+  expect(Object.keys(template.Parameters)).toEqual(['CodeBucket', 'CodeFolder'])
+  expect(template.Conditions).toEqual(undefined)
   expect(resourceNamed(resources, 'OutboxRelay').Properties['Handler']).toBe('index.handler')
   const { 'index.mjs': code = '' } = unzipSync(await readFile(join(target, 'relay.zip')))
   expect(Buffer.from(code).equals(await readFile('dist/functions/relay/index.mjs'))).toBe(true)
@@ -236,7 +237,8 @@ it.each<[string, unknown, readonly string[], RegExp]>([
   ['more queues than SSM can list', many('sqs'), [], /The SSM parameter of the outbox needs/],
 ])('`template --routes` rejects %s, and writes nothing', async (_, routes, args, message) => {
   const { code, err, target } = await run(routes, args)
-  expect([code, existsSync(target)]).toEqual([2, false])
+  expect(code).toEqual(2)
+  expect(existsSync(target)).toEqual(false)
   expect(err).toMatch(message)
 })
 
@@ -244,7 +246,8 @@ it.each([['send-mail'], ['SendMail'], ['Consumer', '--keep', 'send-mail']])(
   "`template --routes` rejects the destination %s, which has a consumer's name",
   async (name, ...args) => {
     const { code, err, target } = await run([{ to: [{ kind: 'sqs', name }] }], [mail, ...args])
-    expect([code, existsSync(target)]).toEqual([2, false])
+    expect(code).toEqual(2)
+    expect(existsSync(target)).toEqual(false)
     expect(err).toContain('has the name of the consumer send-mail')
   },
 )

@@ -49,7 +49,8 @@ describe('TransactionalOutbox with `verify: true`', () => {
       'AWS::Scheduler::Schedule',
       'VerifierSchedule',
     ).Properties
-    expect([ScheduleExpression, textOf(Object(Target).Arn)]).toEqual(['rate(15 minutes)', 'OutboxVerifier.Arn'])
+    expect(ScheduleExpression).toEqual('rate(15 minutes)')
+    expect(textOf(Object(Target).Arn)).toEqual('OutboxVerifier.Arn')
     const MetricName = 'Unverified'
     template.hasResourceProperties('AWS::CloudWatch::Alarm', { MetricName, Threshold: 1, TreatMissingData: 'ignore' })
     const late = { MetricName, ComparisonOperator: 'LessThanThreshold', TreatMissingData: 'breaching' }

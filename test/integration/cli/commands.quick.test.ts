@@ -85,7 +85,8 @@ describe('commands that only read', () => {
       expect(out).toMatch(/2 +│ shop\/send-confirmation-mail/)
       expect(out).toContain('4 dead letters with 3 kinds of failure.')
       const { groups, total } = await json('dead-letters', '--handler', 'shop/reserve-stock')
-      expect([groups, total]).toEqual([[expect.objectContaining({ count: 1 })], 1])
+      expect(groups).toEqual([expect.objectContaining({ count: 1 })])
+      expect(total).toEqual(1)
       const each = await run('dead-letters', '--each', '--failure', 'mailbox')
       expect(each.out.match(/shop\/send-/g)).toHaveLength(2)
       expect(await json('dead-letters', '--handler', 'nobody/here')).toMatchObject({ total: 0 })
@@ -163,7 +164,8 @@ it.each<[string, readonly string[], RegExp]>([
   ['an invalid --per-second rate', [...REPLAY, '--per-second', '0'], /--per-second must be/],
 ])('the CLI prints a one-line error for %s', async (_, argv, message) => {
   const { code, out, err } = await run(...argv)
-  expect([code, out]).toEqual([EXIT.refused, ''])
+  expect(code).toEqual(EXIT.refused)
+  expect(out).toEqual('')
   expect(err).toMatch(message)
   // A "did you mean" suggestion may follow, in parentheses.
   expect(err).toMatch(/^error: .+\n(\(.+\n)?$/)

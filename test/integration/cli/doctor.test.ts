@@ -154,12 +154,12 @@ const doctor = (...flags: readonly string[]) => runCommand(['doctor', ...flags])
 it('`doctor` fails on advisory findings only with --strict', async () => {
   await deploy(1)
   const { code, out } = await doctor()
-  expect([code, out.replaceAll(/\s+/g, ' ')]).toEqual([
-    EXIT.ok,
+  expect(code).toEqual(EXIT.ok)
+  expect(out.replaceAll(/\s+/g, ' ')).toEqual(
     expect.stringMatching(
       /notifies no one.*\(advice\).*No problems found in the configuration. 1 finding is advice.*--strict.*dynamodb-outbox status/,
     ),
-  ])
+  )
   const strict = await doctor('--strict', '--json')
   expect(strict.code).toBe(EXIT.incomplete)
   expect(JSON.parse(strict.out).findings).toMatchObject([{ severity: 'warning', advice: true }])
@@ -266,7 +266,8 @@ it.each([
     MetricAlarms: [dead, ...queueAlarms()],
   }))
   const { code, out } = await doctor('--strict')
-  expect([code, out]).toEqual([exit, expect.stringContaining('Managed Instances (note)')])
+  expect(code).toEqual(exit)
+  expect(out).toEqual(expect.stringContaining('Managed Instances (note)'))
 })
 
 it('`doctor` prints each fix as a one-line command that keeps the --region flag', async () => {
@@ -336,17 +337,18 @@ it("`doctor` finds a separately deployed consumer function through the queue's e
   ])
   lambda.ownError = 'InvalidParameterValueException'
   const failed = await doctor()
-  expect([failed.code === EXIT.ok, failed.out.includes('access denied')]).toEqual([false, false])
+  expect(failed.code === EXIT.ok).toEqual(false)
+  expect(failed.out.includes('access denied')).toEqual(false)
 })
 
 it('`doctor --fix` warns that the next deployment will revert a fix to an externally managed resource', async () => {
   const shop = world.system.consumers[0] ?? expect.fail()
   await deploy(0, { 'Shop/Own': { kind: 'consumer', ...shop, name: 'own', ...OWN_FUNCTION } })
   const { code, out } = await doctor('--fix', '--yes')
-  expect([code, out.replaceAll(/\s+/g, ' ')]).toEqual([
-    EXIT.ok,
+  expect(code).toEqual(EXIT.ok)
+  expect(out.replaceAll(/\s+/g, ' ')).toEqual(
     expect.stringMatching(/fixed until your next deployment: mapping .* Make the same change in your own tool/),
-  ])
+  )
 })
 
 it('`doctor` reports all alarms without actions in a single warning', async () => {
@@ -372,7 +374,8 @@ it('`doctor` reports a metric math alarm once, not once per metric', async () =>
     MetricAlarms: [...MetricAlarms, ...queueAlarms()],
   }))
   const { code, out } = await doctor('--json')
-  expect([code, JSON.parse(out).findings]).toMatchObject([EXIT.ok, [{ resource: 'alarm New', advice: true }]])
+  expect(code).toEqual(EXIT.ok)
+  expect(JSON.parse(out).findings).toMatchObject([{ resource: 'alarm New', advice: true }])
 })
 
 it('`doctor` exits with 1 while a resource is misconfigured', async () => {
@@ -471,7 +474,9 @@ it("`doctor` checks 25 consumers without exceeding the Lambda API's rate limit",
   const { lambda } = await deploy(25)
   lambda.disabled.add('function-24')
   const { code, out } = await doctor('--json')
-  expect([code, lambda.refused, lambda.accepted.length]).toEqual([EXIT.incomplete, 0, 75])
+  expect(code).toEqual(EXIT.incomplete)
+  expect(lambda.refused).toEqual(0)
+  expect(lambda.accepted.length).toEqual(75)
   expect(JSON.parse(out).findings).toMatchObject([{ resource: expect.stringContaining('c24') }, { advice: true }])
 })
 
@@ -486,7 +491,8 @@ it("`doctor --fix` says that a move disables a mapping on purpose, and to change
 it("two concurrent readDeployment calls together stay under the Lambda API's rate limit", async () => {
   const { lambda, consumers } = await deploy(5)
   await Promise.all([1, 2].map(() => readDeployment(world.system, { name: 'consumers', consumers })))
-  expect([lambda.refused, lambda.accepted.length]).toEqual([0, 30])
+  expect(lambda.refused).toEqual(0)
+  expect(lambda.accepted.length).toEqual(30)
 })
 
 it('readDeployment returns the duration of the last scheduled `verify` scan, unless that scan is stale', async () => {

@@ -50,7 +50,8 @@ function refuse(type: string, message = 'no'): void {
 /** Runs a command that is expected to fail, and returns its one-line error message. */
 async function said(...argv: readonly string[]): Promise<string> {
   const { code, out, err } = await runCommand(argv)
-  expect([code, out]).toEqual([EXIT.refused, ''])
+  expect(code).toEqual(EXIT.refused)
+  expect(out).toEqual('')
   expect(err).toMatch(/^error: [^\n]+\n$/)
   return err
 }
@@ -121,7 +122,8 @@ it.each([
       return runCommand([...line.split(' '), '--outbox-table', 'orders'])
     }
     const { code, err } = await run(seconds * 1000)
-    expect([code, err.match(/(?<=The clock of this machine )[^.]+/g)], line).toEqual([(await run(0)).code, warnings])
+    expect(code, line).toEqual((await run(0)).code)
+    expect(err.match(/(?<=The clock of this machine )[^.]+/g), line).toEqual(warnings)
   }
 })
 

@@ -77,7 +77,8 @@ it('`discard --related` warns about a scheduled follow-up event that has no know
   await world.run()
   const line = 'discard shop spring --related --reason test --yes'
   const { code, out } = await runCommand([...line.split(' '), ...world.where])
-  expect([code, out]).toEqual([0, expect.stringContaining('1 unfinished event has no known handler')])
+  expect(code).toEqual(0)
+  expect(out).toEqual(expect.stringContaining('1 unfinished event has no known handler'))
 })
 
 it.each([
@@ -115,5 +116,6 @@ it.each([
     counts: { 'shop/welcome': { 'not started': 3 } },
   })
   const { code, out } = await type('--yes')
-  expect([code, out.replace(/\s+/g, ' ')]).toEqual([0, expect.stringMatching(says)])
+  expect(code).toEqual(0)
+  expect(out.replace(/\s+/g, ' ')).toEqual(expect.stringMatching(says))
 })

@@ -61,10 +61,12 @@ it.each(['legacy', 'bus', 'kafka'] as const)('names the destination %s, and offe
   await send('order.exported', name)
   const warning = `! 1 event was sent to ${name}, which \`forget\` cannot reach.`
   const json = await forget('--json')
-  expect([JSON.parse(json.out).events.length, json.err]).toEqual([1, expect.stringContaining(warning)])
+  expect(JSON.parse(json.out).events.length).toEqual(1)
+  expect(json.err).toEqual(expect.stringContaining(warning))
   for (const flags of [[], ['--undelivered'], ['--yes'], ['--undelivered', '--yes']]) {
     const { code, out } = await forget(...flags)
-    expect([code, out]).toEqual([EXIT.ok, expect.stringContaining(warning)])
+    expect(code).toEqual(EXIT.ok)
+    expect(out).toEqual(expect.stringContaining(warning))
     expect(out).not.toContain('--undelivered')
   }
 })

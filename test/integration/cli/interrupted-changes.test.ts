@@ -106,7 +106,8 @@ describe('Ctrl-C during `discard`', () => {
       return 'answered'
     }
     const { code, out, err, ms } = await cli.ended
-    expect([code, ms]).toEqual([EXIT.interrupted, 12_000])
+    expect(code).toEqual(EXIT.interrupted)
+    expect(ms).toEqual(12_000)
     expect(err).toContain('48 held groups remain')
     expect(JSON.parse(out)).toMatchObject({ done: 48, woken: 48, aborted: true })
     expect(await run()).toHaveLength(48)
@@ -183,7 +184,8 @@ describe('Ctrl-C during `discard`', () => {
       return 'silent'
     }
     const { code, out, err } = await cli.ended
-    expect([code, JSON.parse(out).done]).toEqual([EXIT.interrupted, 10])
+    expect(code).toEqual(EXIT.interrupted)
+    expect(JSON.parse(out).done).toEqual(10)
     expect(err).toContain('10 held groups might still be blocked')
   })
 })
@@ -216,7 +218,8 @@ describe('after an error', () => {
     let writes = 0
     gate.decide = (action) => (WRITE.test(action) && ++writes === 1 ? 'denied' : 'answered')
     const { code, err } = await runCommand(argv(`discard ${items.map(({ id }) => id).join(' ')} --reason test`))
-    expect([code, err]).toEqual([EXIT.incomplete, expect.stringContaining('2 dead letters discarded')])
+    expect(code).toEqual(EXIT.incomplete)
+    expect(err).toEqual(expect.stringContaining('2 dead letters discarded'))
     expect(await run()).toHaveLength(2)
   })
 

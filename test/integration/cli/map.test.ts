@@ -144,7 +144,8 @@ it('`map` lists event types and handlers from source files alone, without callin
     file('own.cjs', `globalThis[Symbol.for('${CONSUMER_MARK}')] = true; exports.handler = async () => {}`),
   ]
   const { code, out, err } = await runCommand(['map', ...files])
-  expect([code, err]).toEqual([0, ''])
+  expect(code).toEqual(0)
+  expect(err).toEqual('')
   expect(rowsIn(out).filter((row) => !row.includes('own ('))).toEqual([
     'a | from any source | pay/charge',
     'a | from any source | shipping/ship',
@@ -178,7 +179,8 @@ it('`map` never invokes a Lambda handler that is not a consumer', async () => {
     `exports.handler = async () => require('node:fs').writeFileSync(${JSON.stringify(trace)}, '')`,
   )
   const { code, err } = await runCommand(['map', job])
-  expect([code, existsSync(trace)]).toEqual([2, false])
+  expect(code).toEqual(2)
+  expect(existsSync(trace)).toEqual(false)
   expect(err).toContain('does not export the options of createConsumer')
 })
 
@@ -234,6 +236,7 @@ it("`map` warns on stderr when the chart exceeds Mermaid's size limits", async (
     file('large.cjs', `exports.all = ${JSON.stringify(declared(501))}`),
     '--mermaid',
   ])
-  expect([code, out.includes('Mermaid')]).toEqual([0, false])
+  expect(code).toEqual(0)
+  expect(out.includes('Mermaid')).toEqual(false)
   expect(err).toMatch(/501 arrows.*--type/s)
 })

@@ -86,17 +86,20 @@ describe('two stages in one AWS account', () => {
     const forget = `forget ${world.id} --undelivered --yes ${BLUE}`
     expect((await type(forget)).code).toBe(EXIT.incomplete)
     const { code, out } = await type(`${forget} ${WITH_BLUE}`)
-    expect([code, out]).toEqual([EXIT.ok, expect.stringContaining(WITH_GREEN)])
+    expect(code).toEqual(EXIT.ok)
+    expect(out).toEqual(expect.stringContaining(WITH_GREEN))
     expect(await world.dead()).toEqual(['green/run'])
   })
 
   it('`verify --repair` exits with 1 after skipping a consumer that may belong to the other stage', async () => {
     await openAccount()
     const { code, out } = await type(`verify --repair ${BLUE} ${WITH_BLUE} --json`)
-    expect([code, JSON.parse(out)]).toMatchObject([
-      EXIT.incomplete,
-      { ok: false, unaccounted: 0, unchecked: [expect.stringContaining(WITH_GREEN)] },
-    ])
+    expect(code).toEqual(EXIT.incomplete)
+    expect(JSON.parse(out)).toMatchObject({
+      ok: false,
+      unaccounted: 0,
+      unchecked: [expect.stringContaining(WITH_GREEN)],
+    })
     expect((await type(`verify ${BLUE}`)).code).toBe(EXIT.ok)
   })
 
@@ -123,11 +126,13 @@ describe('two stages in one AWS account', () => {
       [`forget ${world.id} --undelivered`, EXIT.incomplete],
     ] as const) {
       const ran = await type(`${line} --yes ${BLUE}`)
-      expect([line, ran.code, (ran.out + ran.err).includes(WITH_GREEN)]).toEqual([line, code, true])
+      expect(ran.code, line).toEqual(code)
+      expect((ran.out + ran.err).includes(WITH_GREEN), line).toEqual(true)
     }
     expect(await world.scan(green.ledgerTable)).toEqual(before)
     const { queue, deadLetters } = (await readStatus(world.system)).consumers[2] ?? expect.fail()
-    expect([queue.visible, deadLetters.visible]).toEqual([0, 1])
+    expect(queue.visible).toEqual(0)
+    expect(deadLetters.visible).toEqual(1)
     expect(await type(`resume green --yes ${BLUE} ${WITH_GREEN}`)).toMatchObject({ code: EXIT.ok })
     expect((await type(`pause green --yes ${BLUE} ${WITH_GREEN}`)).out).toContain(`green --yes ${BLUE} ${WITH_GREEN}`)
   })
@@ -150,7 +155,8 @@ describe('two stages in one AWS account', () => {
 it('`discard --all` covers every consumer in an account that has only one outbox', async () => {
   const { dead } = await openAccount({ stages: ['Blue'] })
   const { code, out } = await type('discard --all --reason test --yes')
-  expect([code, await dead()]).toEqual([EXIT.ok, []])
+  expect(code).toEqual(EXIT.ok)
+  expect(await dead()).toEqual([])
   expect(out).toMatch(/^3 dead letters discarded/)
 })
 

@@ -107,7 +107,8 @@ describe('HTTPS_PROXY', () => {
     const aws = await startAws('https')
     const proxy = await startProxy(scheme === 'https://' ? https.createServer(identity) : undefined)
     await aws.status([], { HTTPS_PROXY: scheme + proxy.address })
-    expect([[...proxy.tunnels], aws.signers.size]).toEqual([[aws.host], 1])
+    expect([...proxy.tunnels]).toEqual([aws.host])
+    expect(aws.signers.size).toEqual(1)
   })
 
   it.each([
@@ -116,7 +117,8 @@ describe('HTTPS_PROXY', () => {
   ] as const)('is bypassed for %s', async (_, protocol, env) => {
     const [aws, proxy] = [await startAws(protocol), await startProxy()]
     await aws.status([], { HTTPS_PROXY: proxy.address, HTTP_PROXY: proxy.address, ...env })
-    expect([proxy.tunnels.size, aws.signers.size]).toEqual([0, 1])
+    expect(proxy.tunnels.size).toEqual(0)
+    expect(aws.signers.size).toEqual(1)
   })
 
   it('is not used by the AWS SDK clients of a deployed Lambda function', async () => {
@@ -130,7 +132,8 @@ describe('HTTPS_PROXY', () => {
   it('keeps the password out of the error when proxy authentication fails', async () => {
     const [aws, proxy] = [await startAws('https'), await startProxy()]
     const { code, err } = await aws.status([], { HTTPS_PROXY: proxy.address.replace('p%40ss', 'SECRET') })
-    expect([code, err]).toEqual([2, expect.stringMatching(/^error: The proxy 127[\d.:]+ wants another user name/)])
+    expect(code).toEqual(2)
+    expect(err).toEqual(expect.stringMatching(/^error: The proxy 127[\d.:]+ wants another user name/))
     expect(err).not.toContain('SECRET')
   })
 
@@ -139,7 +142,8 @@ describe('HTTPS_PROXY', () => {
     const agent = createProxyAgent({}, { HTTPS_PROXY: proxy.address })
     const address = `https://${aws.host.replace('127.0.0.1', 'localhost')}`
     const result = await new Promise((resolve) => https.get(address, { agent }, resolve).on('error', resolve))
-    expect([proxy.tunnels.size, Object(result).code]).toEqual([1, 'ERR_TLS_CERT_ALTNAME_INVALID'])
+    expect(proxy.tunnels.size).toEqual(1)
+    expect(Object(result).code).toEqual('ERR_TLS_CERT_ALTNAME_INVALID')
   })
 
   it('causes a timeout error if the proxy does not respond', async () => {
@@ -187,7 +191,9 @@ describe('AWS profiles', () => {
   it('an unknown profile is named in the error message', async () => {
     const aws = await startAws('http')
     const { code, err } = await aws.status(['--profile', 'bsae'], {})
-    expect([code, err, aws.signers.size]).toEqual([2, expect.stringContaining('There is no profile bsae'), 0])
+    expect(code).toEqual(2)
+    expect(err).toEqual(expect.stringContaining('There is no profile bsae'))
+    expect(aws.signers.size).toEqual(0)
   })
 
   it.each(['--profile', 'AWS_PROFILE'])(
@@ -220,7 +226,8 @@ describe('AWS profiles', () => {
     const aws = await startAws('http')
     const ask = vi.fn(async () => answer ?? '')
     const { code, err } = await aws.status(['--profile', 'admin'], {}, answer === undefined ? undefined : ask)
-    expect([code, err]).toEqual([2, expect.stringContaining(message)])
+    expect(code).toEqual(2)
+    expect(err).toEqual(expect.stringContaining(message))
     expect(ask).toHaveBeenCalledTimes(answer === undefined ? 0 : 1)
   })
 })

@@ -104,7 +104,8 @@ it("`replay` takes another program's id after --handler, although it looks like 
   shop.send(JSON.stringify(event))
   await shop.run()
   const { code, out } = await shop.type(...PAY, 'shop/e1', '--json')
-  expect([code, JSON.parse(out).events]).toMatchObject([EXIT.incomplete, [{ id: 'shop/e1', handlers: ['shop/pay'] }]])
+  expect(code).toEqual(EXIT.incomplete)
+  expect(JSON.parse(out).events).toMatchObject([{ id: 'shop/e1', handlers: ['shop/pay'] }])
 })
 
 it('`replay` refuses an empty list, and names together with a filter', async () => {
@@ -185,7 +186,8 @@ it('`replay` answers a list with a second column or with quoted keys with the ex
   ])
   for (const args of [...lists, ['shop', '"1"\n"2"'], ['shop', "'1'", '“2”']]) {
     const { code, said } = await type(...args, ...PAY)
-    expect([code, said.match(/without quotes, commas or other columns/g)?.length], said).toEqual([EXIT.incomplete, 1])
+    expect(code, said).toEqual(EXIT.incomplete)
+    expect(said.match(/without quotes, commas or other columns/g)?.length, said).toEqual(1)
     expect(said).not.toMatch(/never written|needs its source|scan|--yes/)
   }
   expect((await type('shop', '3', ...PAY)).said).toContain('never written')

@@ -40,7 +40,8 @@ async function blockedGroup(attributes: number) {
   return async (...args: string[]) => {
     const ran = await runCommand([...args, dead, '--yes', '--reason', 'a test', ...world.where])
     await world.run()
-    expect([ran.code, handled]).toEqual([EXIT.ok, ['good']])
+    expect(ran.code).toEqual(EXIT.ok)
+    expect(handled).toEqual(['good'])
     expect(ran.out + ran.err).not.toContain('secret')
     return ran
   }

@@ -54,7 +54,8 @@ it.for<[string, string, Partial<NewEvent>, Partial<NewEvent>]>([
   expect(await shop.stored()).toEqual(before)
 
   const { code, out } = await shop.cli(`replay ${name} --handler shop/pay --scan --yes`)
-  expect([code, out]).toEqual([EXIT.incomplete, expect.stringContaining('ambiguous')])
+  expect(code).toEqual(EXIT.incomplete)
+  expect(out).toEqual(expect.stringContaining('ambiguous'))
   expect(shop.queue.depth().visible).toBe(0)
   expect((await shop.cli(`show ${name}`)).out).toContain(name.toLowerCase())
 })
@@ -89,7 +90,8 @@ it('the other names of a list still count', async () => {
   await shop.writeAs('c33333')
   await shop.run()
   const { code, out, err } = await shop.cli('redrive 222222 111111 --yes --json')
-  expect([code, JSON.parse(out).done]).toEqual([EXIT.incomplete, 1])
+  expect(code).toEqual(EXIT.incomplete)
+  expect(JSON.parse(out).done).toEqual(1)
   expect(err).toContain('222222 is ambiguous')
   const events = [{ id: '222222' }, { id: 'c33333' }]
   const summary = await replay(
@@ -107,7 +109,8 @@ it.each(['', ' --scan'])('redrive%s takes a number for a finished cause, unless 
   const refused = { code: EXIT.refused, err: expect.stringContaining('4829137 is ambiguous') }
   expect(await shop.cli(`discard --cause 4829137 --reason test --yes${scan}`)).toMatchObject(refused)
   const { code, out } = await shop.cli(`redrive --cause 4829137 --yes --json${scan}`)
-  expect([code, JSON.parse(out).done]).toEqual([EXIT.ok, 1])
+  expect(code).toEqual(EXIT.ok)
+  expect(JSON.parse(out).done).toEqual(1)
 
   await shop.write({ key: '4829137' })
   await shop.run()

@@ -71,6 +71,7 @@ it('`show` says that it could not check the handlers of a consumer that has neve
   await shop.relayPending()
   for (const name of [['order/1'], ['--group', 'g']]) {
     const { code, out } = await shop.show('shop', ...name)
-    expect([code, out]).toEqual([0, expect.stringContaining('Not checked: which handlers of shop have not started')])
+    expect(code).toEqual(0)
+    expect(out).toEqual(expect.stringContaining('Not checked: which handlers of shop have not started'))
   }
 })

@@ -105,7 +105,8 @@ describe('repeatable filter flags such as --type and --group', () => {
       'forget shop --group a --sequence 1 --sequence 2',
     ]) {
       const { code, err } = await type(`${line} --reason test --yes`)
-      expect([code, err]).toEqual([EXIT.refused, expect.stringMatching(/takes only one --\w+\. Run it once for each/)])
+      expect(code).toEqual(EXIT.refused)
+      expect(err).toEqual(expect.stringMatching(/takes only one --\w+\. Run it once for each/))
     }
     const both = discard(system, { select: { group: ['a', 'b'] }, by: 'ann', reason: 'test' })
     await expect(both).rejects.toMatchObject({ code: 'INVALID_SETTING' })
@@ -141,7 +142,8 @@ describe('a comma in an argument', () => {
       ['dead-letters --group c,d', '3 dead letters'],
     ] as const) {
       const { said } = await type(line)
-      expect([said.includes(text), said.includes('comma')]).toEqual([true, false])
+      expect(said.includes(text)).toEqual(true)
+      expect(said.includes('comma')).toEqual(false)
     }
   })
 
@@ -210,7 +212,8 @@ describe('a pasted event id', () => {
     const file = saved(`${ids[0]}\u00A0\r\n\u00A0\r\n${ids[1]}\u00A0\r\n`)
     for (const args of [[file], file.trim().split('\n')]) {
       const { planned, missing } = await json('redrive', ...args)
-      expect([planned, missing]).toEqual([6, undefined])
+      expect(planned).toEqual(6)
+      expect(missing).toEqual(undefined)
     }
     for (const line of [
       'redrive',

@@ -118,7 +118,8 @@ it("`verify --repair` resends events that were purged from a paused consumer's q
     out: expect.stringContaining('2 more would be sent'),
   })
   const { code, out } = await type(`${check} --repair --yes --json`)
-  expect([code, JSON.parse(out)]).toMatchObject([0, { ok: true, repaired: 0, resent: 2 }])
+  expect(code).toEqual(0)
+  expect(JSON.parse(out)).toMatchObject({ ok: true, repaired: 0, resent: 2 })
   await type('resume shop --yes')
   await world.run(3_600_000)
   expect(runs.toSorted()).toEqual(['pay first', 'pay purged', 'pay queued'])
@@ -152,7 +153,8 @@ it('`verify` rejects invalid flags before scanning the outbox table', async () =
     ['--except shp', "--except must be a list of the system's consumers: shop"],
   ] as const) {
     const { code, err, out } = await type(...flags.split(' '))
-    expect([code, err], flags).toEqual([2, expect.stringContaining(message)])
+    expect(code, flags).toEqual(2)
+    expect(err, flags).toEqual(expect.stringContaining(message))
     expect(out).toBe('')
   }
 })

@@ -111,5 +111,6 @@ it.each([
   ['a folder as the value of --env-file', ['--env-file', 'src'], 'There is no file src. Check --env-file.'],
 ])('`dev` rejects %s', async (_, flags, message) => {
   const { code, err } = await runCommand(['dev', 'src/base/pool.ts', ...flags])
-  expect([code, err]).toEqual([EXIT.refused, expect.stringContaining(message)])
+  expect(code).toEqual(EXIT.refused)
+  expect(err).toEqual(expect.stringContaining(message))
 })

@@ -78,12 +78,15 @@ it("a follow-up event's timeline includes its parent and grandparent events", as
 
 it('`readEventDetails` returns only the first 50 events of a large fan-out by default', async () => {
   const details = await readEventDetails(system, { id }, undefined)
-  expect([details?.timeline.length, details?.chain?.more, details?.summary]).toEqual([50, true, undefined])
+  expect(details?.timeline.length).toEqual(50)
+  expect(details?.chain?.more).toEqual(true)
+  expect(details?.summary).toEqual(undefined)
 })
 
 it("the console's event list shows at most 200 events, but its totals count all events", async () => {
   const { events, kinds = [] } = await findEvents(system, '', dev)
-  expect([events.length, kinds.reduce((sum, { count }) => sum + count, 0)]).toEqual([200, 323])
+  expect(events.length).toEqual(200)
+  expect(kinds.reduce((sum, { count }) => sum + count, 0)).toEqual(323)
 })
 
 it('the service map in `dev` links a paginated fan-out handler to its downstream handler', async () => {

@@ -92,6 +92,7 @@ it("a handler's signal starts as aborted if middy's signal has aborted already",
   const middy = { signal: AbortSignal.abort('early') }
   const invocation = withEarlyTimeout(beginInvocation(clock, 60_000), contextOf(), middy, safeInstruments({}))
   const { signal } = startTimeLimit(clock, 5, invocation)
-  expect([invocation.signal.reason, signal.reason]).toEqual(['early', 'early'])
+  expect(invocation.signal.reason).toEqual('early')
+  expect(signal.reason).toEqual('early')
   await clock.advance(60_000)
 })

@@ -172,7 +172,8 @@ describe('after the consumer crashes', () => {
     expect(await kit.invoke()).toMatchObject({ received: 3, kept: 2 })
     expect(await kit.invoke()).toMatchObject({ received: 2, kept: 0 })
     expect(runs.slice(2, 4)).toEqual([2, 1])
-    expect([kit.counts.get('takenOver'), kit.counts.get('crashed')]).toEqual([2, undefined])
+    expect(kit.counts.get('takenOver')).toEqual(2)
+    expect(kit.counts.get('crashed')).toEqual(undefined)
   })
 
   it('the interrupted event is retried only after the earlier messages of its group', async () => {
@@ -204,7 +205,8 @@ describe('after the consumer crashes', () => {
         await kit.clock.advance(900_000)
       }
       await kit.invoke()
-      expect([runs, attempts]).toEqual([[1], [1]])
+      expect(runs).toEqual([1])
+      expect(attempts).toEqual([1])
       expect(kit.deadLetters()).toEqual([])
     },
   )
@@ -235,11 +237,14 @@ describe('a running handler', () => {
       kit.sqs.queue.changeVisibility(kit.handleOf(1), 0)
       expect(await kit.invoke()).toMatchObject({ received: 1, kept: 1 })
       expect(kit.comesBackAt()).toBe(START + LEASE_MS)
-      expect([answered, runs]).toEqual([false, [1]])
+      expect(answered).toEqual(false)
+      expect(runs).toEqual([1])
       gate.resolve()
       expect(await first).toMatchObject({ kept: 0 })
       await kit.drain()
-      expect([runs, kit.deadLetters(), kit.left()]).toEqual([[1], [], 0])
+      expect(runs).toEqual([1])
+      expect(kit.deadLetters()).toEqual([])
+      expect(kit.left()).toEqual(0)
       expect(kit.row({ n: 1 }, 'reserve')).toMatchObject({ status: 'done', attempts: 0 })
     },
   )

@@ -35,7 +35,8 @@ it.each([
 it('a consumer logs a warning and runs no handler if SQS rejects made-up receipt handles', async () => {
   const { seen, consumer, lines } = open()
   const { batchItemFailures } = await consumer({ Records }, { getRemainingTimeInMillis: () => 30_000 })
-  expect([seen.length, batchItemFailures.length]).toEqual([0, 2])
+  expect(seen.length).toEqual(0)
+  expect(batchItemFailures.length).toEqual(2)
   expect(lines).toEqual([
     { level: 'warn', message: expect.stringContaining('SQS refused the receipt handle'), fields: { messages: 2 } },
   ])

@@ -53,7 +53,8 @@ describe("a consumer's cold start", () => {
   it('the first invocation opens only one connection to DynamoDB', async () => {
     const { invoke, connections, seen } = await open(patient, async () => 200)
     await invoke('a')
-    expect([connections.size, seen.atHandler]).toEqual([1, [1]])
+    expect(connections.size).toEqual(1)
+    expect(seen.atHandler).toEqual([1])
   })
 
   it('the event is handled even if writing the list of handlers to the ledger hangs', async () => {

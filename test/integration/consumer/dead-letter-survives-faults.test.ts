@@ -62,12 +62,10 @@ describe.each<[string, (shop: WiredShop) => WireFault]>([
         return shop
       },
       async (shop, where) => {
-        expect([effects(shop), await shop.listed(), shop.search('secret-1')], where).toEqual([
-          1,
-          [],
-          // The ledger still contains the error message from before the redrive. Only `forget` erases it.
-          ['outbox', 'ledger-c'],
-        ])
+        expect(effects(shop), where).toEqual(1)
+        expect(await shop.listed(), where).toEqual([])
+        // The ledger still contains the error message from before the redrive. Only `forget` erases it.
+        expect(shop.search('secret-1'), where).toEqual(['outbox', 'ledger-c'])
         expect(
           shop.rows.items().filter(({ data, openShard }) => data ?? openShard),
           where,
@@ -100,7 +98,10 @@ describe.each<[string, (shop: WiredShop) => WireFault]>([
         await shop.write({ key: '1' })
         return shop
       },
-      async (shop, where) => expect([shop.done.at(-1), await shop.listed()], where).toEqual(['pay 1', []]),
+      async (shop, where) => {
+        expect(shop.done.at(-1), where).toEqual('pay 1')
+        expect(await shop.listed(), where).toEqual([])
+      },
     ))
 })
 
@@ -127,7 +128,8 @@ describe('the ledger row of a dead letter', () => {
     shop.handle = handle ?? shop.crash
     await redrive(shop.system, ALL)
     await shop.run()
-    expect([shop.runs.length, expiresInDays(shop, id) > 3650]).toEqual([2, true])
+    expect(shop.runs.length).toEqual(2)
+    expect(expiresInDays(shop, id) > 3650).toEqual(true)
   })
 })
 
@@ -136,7 +138,8 @@ it('an event is listed as retrying after its handler has crashed the process twi
   shop.handle = shop.crash
   await shop.order([1])
   await shop.run(70_000)
-  expect([shop.runs.length, (await listRetries(shop.system)).items.length]).toEqual([2, 1])
+  expect(shop.runs.length).toEqual(2)
+  expect((await listRetries(shop.system)).items.length).toEqual(1)
 })
 
 describe('follow-up events during a replay', () => {
@@ -152,7 +155,8 @@ describe('follow-up events during a replay', () => {
     shop.handle = followUp
     await redrive(shop.system, ALL)
     await shop.run(HOUR)
-    expect([shop.done.filter((run) => run === 'pay 1').length, effects(shop)]).toEqual([2, 1])
+    expect(shop.done.filter((run) => run === 'pay 1').length).toEqual(2)
+    expect(effects(shop)).toEqual(1)
   })
 
   it('are written again with the `withEvents` option, even if the replay fails and is redriven', async () => {
@@ -198,7 +202,8 @@ it('each handler keeps its own idempotency key across retries, redrives and repl
   await shop.run(HOUR)
   await replay(shop.system, { ...ANN, source: 'shop', group: 'g', consumer: 'c', handlers: ['c/pay'] })
   await shop.run(HOUR)
-  expect([shop.runs.length, keys.size]).toEqual([7, 2])
+  expect(shop.runs.length).toEqual(7)
+  expect(keys.size).toEqual(2)
 })
 
 describe('pausing a handler', () => {
@@ -227,7 +232,8 @@ describe('pausing a handler', () => {
     shop.handle = () => shop.runs.length > 1 || pause(shop.direct, PAY).then(() => shop.skip(11_000))
     await shop.order([1, 2], 'g')
     await shop.run(HOUR)
-    expect([shop.runs, await shop.listed()]).toEqual([['pay 1'], []])
+    expect(shop.runs).toEqual(['pay 1'])
+    expect(await shop.listed()).toEqual([])
     await resume(shop.system, { name: PAY.name })
     await shop.run(HOUR)
     expect(shop.done).toEqual(['pay 1', 'pay 2'])

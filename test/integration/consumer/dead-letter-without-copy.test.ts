@@ -24,7 +24,9 @@ describe('when sending a dead letter to the DLQ fails', () => {
     async (error) => {
       const shop = await open(error)
       await shop.run(6000)
-      expect([shop.done, await shop.listed(), alarms(shop)]).toEqual([['pay 2', 'pay 3'], ['1 dead'], 1])
+      expect(shop.done).toEqual(['pay 2', 'pay 3'])
+      expect(await shop.listed()).toEqual(['1 dead'])
+      expect(alarms(shop)).toEqual(1)
       expect(shop.queue.depth()).toEqual({ visible: 0, invisible: 0, delayed: 0 })
       expect(shop.logs).toContainEqual(
         expect.objectContaining({ message: expect.stringContaining('allow sqs:SendMessage'), reason: error }),
@@ -39,22 +41,27 @@ describe('when sending a dead letter to the DLQ fails', () => {
     shop.fix()
     await redrive(shop.system, { ...ANN, select: { all: true } })
     await shop.run()
-    expect([shop.done.at(-1), await shop.listed(), alarms(shop)]).toEqual(['pay 1', [], 1])
+    expect(shop.done.at(-1)).toEqual('pay 1')
+    expect(await shop.listed()).toEqual([])
+    expect(alarms(shop)).toEqual(1)
   })
 
   it("an SQS outage delays the group's later events by only 5 minutes", async () => {
     const shop = await open('InternalError')
     await shop.run(4.9 * MINUTE)
-    expect([shop.done, alarms(shop)]).toEqual([[], 0])
+    expect(shop.done).toEqual([])
+    expect(alarms(shop)).toEqual(0)
     await shop.run(MINUTE)
-    expect([shop.done, alarms(shop)]).toEqual([['pay 2', 'pay 3'], 1])
+    expect(shop.done).toEqual(['pay 2', 'pay 3'])
+    expect(alarms(shop)).toEqual(1)
   })
 
   it('the consumer retries the send, and raises no alarm if the retry succeeds', async () => {
     const shop = await open()
     shop.allow()
     await shop.run(MINUTE)
-    expect([shop.deadLetters.depth().visible, alarms(shop)]).toEqual([1, 0])
+    expect(shop.deadLetters.depth().visible).toEqual(1)
+    expect(alarms(shop)).toEqual(0)
   })
 
   it("the group's later events wait 30 minutes if the alarm cannot be raised either", async () => {
@@ -63,7 +70,8 @@ describe('when sending a dead letter to the DLQ fails', () => {
     await shop.run(29 * MINUTE)
     expect(shop.done).toEqual([])
     await shop.run(6 * MINUTE)
-    expect([shop.done, await shop.listed()]).toEqual([['pay 2', 'pay 3'], ['1 dead']])
+    expect(shop.done).toEqual(['pay 2', 'pay 3'])
+    expect(await shop.listed()).toEqual(['1 dead'])
   })
 
   it("the group's later events run before they expire, even with a short SQS retention period", async () => {
@@ -77,7 +85,8 @@ describe('when sending a dead letter to the DLQ fails', () => {
     const shop = await open('AccessDenied', { handler: { onDeadLetter: 'hold' } })
     await shop.run(8 * DAY)
     await shop.order([4], 'g')
-    expect([await shop.listed(), alarms(shop)]).toEqual([['1 dead', '2 parked', '3 parked', '4 parked'], 2])
+    expect(await shop.listed()).toEqual(['1 dead', '2 parked', '3 parked', '4 parked'])
+    expect(alarms(shop)).toEqual(2)
     await discard(shop.system, { ...WHY, select: { all: true } })
     await shop.run()
     expect(shop.done).toEqual(['pay 2', 'pay 3', 'pay 4'])

@@ -52,7 +52,9 @@ describeOnBoth('failure tracking in the ledger', 'ledgerTable', (open) => {
     await kit.sendLetter(key, 1)
     await kit.sendLetter(key, 1)
     await kit.drain()
-    expect([state.effects, await kit.list('dead'), await kit.letters(key)]).toEqual([1, [], []])
+    expect(state.effects).toEqual(1)
+    expect(await kit.list('dead')).toEqual([])
+    expect(await kit.letters(key)).toEqual([])
     expect((await kit.rowOf(key))?.expires).toBe(Math.floor((kit.clock.now() + 30 * DAY) / 1000))
   })
 
@@ -75,7 +77,9 @@ describeOnBoth('failure tracking in the ledger', 'ledgerTable', (open) => {
     await kit.invoke()
     expect(JSON.stringify(await readPartition(kit.table, key.id))).not.toContain('example.com')
     await kit.drain()
-    expect([kit.left(), kit.deadLetters(), await kit.letters(key)]).toEqual([0, [], []])
+    expect(kit.left()).toEqual(0)
+    expect(kit.deadLetters()).toEqual([])
+    expect(await kit.letters(key)).toEqual([])
     expect(await kit.rowOf(key)).toMatchObject({ status: 'done', closed: 'forgotten' })
   })
 
@@ -140,7 +144,9 @@ describe('dead letters', () => {
     expect(await kit.list('dead')).toMatchObject([{ state: 'done', row: { expires: FOREVER } }])
     kit.wire.around = (_, send) => send()
     await kit.drain()
-    expect([state.effects, await kit.list('dead'), await kit.letters(key)]).toEqual([1, [], []])
+    expect(state.effects).toEqual(1)
+    expect(await kit.list('dead')).toEqual([])
+    expect(await kit.letters(key)).toEqual([])
   })
 
   it('no dead letter is stored if `forget` erases the event just before it is dead-lettered', async () => {
@@ -151,7 +157,9 @@ describe('dead letters', () => {
     }
     await kit.send(EVENT)
     await kit.drain()
-    expect([kit.left(), kit.deadLetters(), await kit.letters(key)]).toEqual([0, [], []])
+    expect(kit.left()).toEqual(0)
+    expect(kit.deadLetters()).toEqual([])
+    expect(await kit.letters(key)).toEqual([])
     expect(JSON.stringify(await readPartition(kit.table, key.id))).not.toContain('example.com')
   })
 
@@ -165,7 +173,8 @@ describe('dead letters', () => {
     await kit.discard(key)
     state.isBroken = false
     await kit.drain()
-    expect([state.effects, kit.left()]).toEqual([0, 0])
+    expect(state.effects).toEqual(0)
+    expect(kit.left()).toEqual(0)
   })
 
   it('an unparsable message can be redriven after a `decode` function is deployed', async () => {
@@ -176,7 +185,8 @@ describe('dead letters', () => {
     kit.deploy({ decode: (id) => ({ id, source: 'old', type: 'order.placed', data: null }) })
     await kit.redriveAll()
     await kit.drain()
-    expect([state.effects, await kit.list('dead')]).toEqual([1, []])
+    expect(state.effects).toEqual(1)
+    expect(await kit.list('dead')).toEqual([])
   })
 
   it('a newly added handler runs once if a dead letter is both replayed and redriven', async () => {
@@ -189,7 +199,8 @@ describe('dead letters', () => {
     await kit.send({ ...event, rerun: { round: 0, handlers: ['shop/ship'] } })
     await kit.redriveAll()
     await kit.drain()
-    expect([ship.mock.calls.length, await kit.list('dead')]).toEqual([1, []])
+    expect(ship.mock.calls.length).toEqual(1)
+    expect(await kit.list('dead')).toEqual([])
   })
 
   it.each([
@@ -211,7 +222,9 @@ describe('dead letters', () => {
     pay.mockResolvedValue(undefined)
     await kit.redriveAll()
     await kit.drain()
-    expect([pay.mock.calls.length, kit.counts.get('handled'), kit.left()]).toEqual([3, 1, 0])
+    expect(pay.mock.calls.length).toEqual(3)
+    expect(kit.counts.get('handled')).toEqual(1)
+    expect(kit.left()).toEqual(0)
     expect(await kit.list('dead').catch(isIndexMissing)).toBe(true)
   })
 })

@@ -47,7 +47,9 @@ it.each<[string, Wrapper]>([
   // The finished message does not delay its group's retry until the function's timeout.
   await kit.clock.advance(10_000)
   await invoke(wrapper)
-  expect([handled, kit.left(), logged().length]).toEqual([[1, 2, 3, 10, 4], 0, 1])
+  expect(handled).toEqual([1, 2, 3, 10, 4])
+  expect(kit.left()).toEqual(0)
+  expect(logged().length).toEqual(1)
 })
 
 it.each<[string, Wrapper]>([
@@ -65,7 +67,9 @@ it.each<[string, Wrapper]>([
   ],
 ])('a wrapper that %s gets partial batch responses', async (_, wrapper) => {
   const { invoke, logged } = open()
-  expect([(await invoke(wrapper, 1, 10)).kept, (await invoke(wrapper, 2, 11)).kept, logged()]).toEqual([1, 1, []])
+  expect((await invoke(wrapper, 1, 10)).kept).toEqual(1)
+  expect((await invoke(wrapper, 2, 11)).kept).toEqual(1)
+  expect(logged()).toEqual([])
 })
 
 it('an invocation does not fail because a concurrent one has yet to return its response', async () => {
@@ -76,7 +80,8 @@ it('an invocation does not fail because a concurrent one has yet to return its r
     )
     return { batchItemFailures: responses.flatMap(({ batchItemFailures }) => batchItemFailures) }
   }
-  expect([(await invoke(overlapping, 10, 11)).kept, logged()]).toEqual([2, []])
+  expect((await invoke(overlapping, 10, 11)).kept).toEqual(2)
+  expect(logged()).toEqual([])
 })
 
 it('the first read ends the guard, if a wrapper has thrown after the consumer returned', async () => {
@@ -105,7 +110,9 @@ it("a wrapper's step after the consumer gets every message, although it threw in
   await expect(invoke(archives, 3, 11)).rejects.toThrow('must stay')
   await kit.clock.advance(900_000)
   await invoke(archives)
-  expect([archived, handled, kit.left()]).toEqual([new Set([1, 2, 3, 10, 11]), [1, 2, 3, 10, 11], 0])
+  expect(archived).toEqual(new Set([1, 2, 3, 10, 11]))
+  expect(handled).toEqual([1, 2, 3, 10, 11])
+  expect(kit.left()).toEqual(0)
   expect((await invoke(archives, 4, 12)).kept).toBe(1)
 })
 
@@ -120,10 +127,12 @@ it('a finished message that has come back many times is delayed, so that SQS doe
   await expect(invoke(hundredthReceive, 10)).rejects.toThrow('1 of 2 messages must stay')
   await kit.clock.advance(10_000)
   await invoke(drops)
-  expect([handled, kit.left()]).toEqual([[1, 2, 10], 1])
+  expect(handled).toEqual([1, 2, 10])
+  expect(kit.left()).toEqual(1)
   await kit.clock.advance(300_000)
   await invoke(drops)
-  expect([handled, kit.left()]).toEqual([[1, 2, 10], 0])
+  expect(handled).toEqual([1, 2, 10])
+  expect(kit.left()).toEqual(0)
 })
 
 it('a watched response can be logged, compared and changed like a plain one', async () => {

@@ -138,7 +138,8 @@ describe('dead-lettering', () => {
         void kit.invoke(10, dying)
         await reached.promise
         await kit.drain()
-        expect([step, doomed.state.runs, kit.left()]).toEqual([step, 1, 0])
+        expect(doomed.state.runs, `step ${step}`).toEqual(1)
+        expect(kit.left(), `step ${step}`).toEqual(0)
         expect(kit.deadLetters()).toHaveLength(1)
         expect(kit.row(EVENT, 'reserve')?.status).toBe('dead')
       }
@@ -165,7 +166,9 @@ describe('dead-lettering', () => {
     expect(kit.row(EVENT, 'reserve')).toMatchObject({ status: 'failed', attempts: 1 })
     down = false
     await kit.drain()
-    expect([doomed.state.runs, kit.deadLetters().length, kit.left()]).toEqual([1, 1, 0])
+    expect(doomed.state.runs).toEqual(1)
+    expect(kit.deadLetters().length).toEqual(1)
+    expect(kit.left()).toEqual(0)
   })
 
   it('omits message attributes that would exceed the SQS size limit', async () => {
@@ -215,7 +218,8 @@ describe('handler selection', () => {
         const kit = createConsumerKit({ handlers: [sure], consumer: { ignore } })
         await kit.send({ ...EVENT, type: 'order.shipped' }, { group: 'a', n: 2 })
         await kit.drain()
-        expect([sure.state.runs, kit.left()]).toEqual([1, 0])
+        expect(sure.state.runs).toEqual(1)
+        expect(kit.left()).toEqual(0)
         expect(kit.counts.get('unhandledType')).toBe(ignore.length === 0 ? 1 : undefined)
         expect(kit.deadLetters().map(({ rerun }) => rerun?.reason)).toEqual(
           ignore.length === 0 ? ['no handler takes this type'] : [],
@@ -236,7 +240,9 @@ describe('handler selection', () => {
       const deployed = kit.consumerWith({ handlers: [on('order.shipped', 'ship', () => shipped++)] })
       expect(await kit.invoke(10, deployed)).toMatchObject({ received: 2, kept: 1 })
       await kit.drain()
-      expect([shipped, kit.deadLetters().length, kit.clock.now()]).toEqual([1, 1, START + 600_000])
+      expect(shipped).toEqual(1)
+      expect(kit.deadLetters().length).toEqual(1)
+      expect(kit.clock.now()).toEqual(START + 600_000)
     },
   )
 
@@ -248,7 +254,8 @@ describe('handler selection', () => {
     let shipped = 0
     const deployed = kit.consumerWith({ handlers: [on('order.shipped', 'ship', () => shipped++)] })
     expect(await kit.invoke(10, deployed)).toMatchObject({ received: 1, kept: 0 })
-    expect([shipped, kit.deadLetters()]).toEqual([1, []])
+    expect(shipped).toEqual(1)
+    expect(kit.deadLetters()).toEqual([])
   })
 
   it('a replay reruns only the selected handler', proves('replay-to-done-handler'), async () => {
@@ -265,7 +272,9 @@ describe('handler selection', () => {
     const kit = createConsumerKit({ handlers: [one, two] })
     await kit.send({ ...EVENT, rerun: { round: START, handlers: ['other/one', 'shop/two'] } })
     await kit.drain()
-    expect([one.state.runs, kit.left(), kit.deadLetters()]).toEqual([0, 0, []])
+    expect(one.state.runs).toEqual(0)
+    expect(kit.left()).toEqual(0)
+    expect(kit.deadLetters()).toEqual([])
     await kit.send({ ...EVENT, rerun: { round: START, handlers: ['shop/gone'] } })
     await kit.send({ ...EVENT, n: 2, rerun: { round: START, attempts: 8, handlers: ['other/one'] } })
     await kit.drain()
@@ -315,7 +324,8 @@ describe("a consumer's queue", () => {
       const id = eventId(rowNames(EVENT))
       expect(handled.toSorted()).toEqual(['Object Created e-1', `order.placed ${id}`, 'paid 7', 'payments n-1'])
       const letters = kit.deadLetters()
-      expect([letters.length, letters[0]?.rerun?.reason]).toEqual([2, 'the body is not a CloudEvents 1.0 event'])
+      expect(letters.length).toEqual(2)
+      expect(letters[0]?.rerun?.reason).toEqual('the body is not a CloudEvents 1.0 event')
     },
   )
 })
@@ -334,9 +344,12 @@ describe('a consumer', () => {
       await kit.clock.advance(delay)
     }
     expect(delays).toEqual([5, 10, 20, 40, 80, 160, 300, 300, 300, 300])
-    expect([sure.state.runs, kit.store.all().length, kit.counts.get('ledgerUnavailable')]).toEqual([0, 0, 10])
+    expect(sure.state.runs).toEqual(0)
+    expect(kit.store.all().length).toEqual(0)
+    expect(kit.counts.get('ledgerUnavailable')).toEqual(10)
     await kit.invoke()
-    expect([sure.state.runs, kit.left()]).toEqual([1, 0])
+    expect(sure.state.runs).toEqual(1)
+    expect(kit.left()).toEqual(0)
     expect(kit.row(EVENT, 'sure')).toMatchObject({ status: 'done', attempts: 0 })
   })
 

@@ -22,7 +22,8 @@ function afterFirstCommit(shop: OrderedGroup, rest: () => unknown): void {
 
 async function expectBothHandled(shop: OrderedGroup, withinMs: number): Promise<void> {
   await shop.run(withinMs)
-  expect([shop.effects, secondRow(shop)?.['attempts']?.N]).toEqual([['pay 1', 'pay 2'], '0'])
+  expect(shop.effects).toEqual(['pay 1', 'pay 2'])
+  expect(secondRow(shop)?.['attempts']?.N).toEqual('0')
 }
 
 describe("a group's next event, claimed in the ledger in advance", () => {
@@ -66,7 +67,8 @@ describe("a group's next event, claimed in the ledger in advance", () => {
     const shop = await openOrderedGroup(2)
     afterFirstCommit(shop, () => shop.skip(30_000))
     await shop.deliver()
-    expect([shop.runs, (await listRetries(shop.direct)).items]).toEqual([['pay 1'], []])
+    expect(shop.runs).toEqual(['pay 1'])
+    expect((await listRetries(shop.direct)).items).toEqual([])
     await expectBothHandled(shop, 1000)
   })
 
@@ -89,10 +91,8 @@ describe("a group's next event, claimed in the ledger in advance", () => {
       return run.ctx.commit([], { next: 2 })
     }
     await shop.deliver()
-    expect([shop.runs, shop.effects]).toEqual([
-      ['pay 1', 'pay 1', 'pay 2'],
-      ['pay 1', 'pay 2'],
-    ])
+    expect(shop.runs).toEqual(['pay 1', 'pay 1', 'pay 2'])
+    expect(shop.effects).toEqual(['pay 1', 'pay 2'])
     expect(shop.consumer.requests.filter(claimOfSecond(shop))).toHaveLength(1)
   })
 
@@ -102,10 +102,8 @@ describe("a group's next event, claimed in the ledger in advance", () => {
     await shop.deliver()
     shop.deploy({ handler: { maxAttempts: 2, onDeadLetter: 'hold' } })
     await shop.run(HOUR)
-    expect([shop.runs, await shop.listed()]).toEqual([
-      ['pay 1', 'pay 1'],
-      ['1 dead', '2 parked'],
-    ])
+    expect(shop.runs).toEqual(['pay 1', 'pay 1'])
+    expect(await shop.listed()).toEqual(['1 dead', '2 parked'])
   })
 })
 
@@ -140,7 +138,8 @@ it('the consumer does not claim the next event while a fan-out has pages left', 
   const shop = await openOrderedGroup(2, RETRIES)
   shop.handle = ({ ctx }) => (shop.runs.length === 1 ? ctx.commit([], { next: 2 }) : Promise.reject(new Error('down')))
   await shop.deliver()
-  expect([shop.runs, secondRow(shop)]).toEqual([['pay 1', 'pay 1'], undefined])
+  expect(shop.runs).toEqual(['pay 1', 'pay 1'])
+  expect(secondRow(shop)).toEqual(undefined)
 })
 
 it('a claim made in advance for a paused handler is not reused for another handler', async () => {

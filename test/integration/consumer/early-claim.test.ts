@@ -46,7 +46,8 @@ describe('to save ledger requests, the consumer', () => {
     const shop = await openOrderedGroup(2)
     shop.consumer.always(COMMIT, refused())
     await shop.deliver()
-    expect([shop.runs, shop.consumer.requests.filter(claimOf(shop, 2)).length]).toEqual([['pay 1'], 1])
+    expect(shop.runs).toEqual(['pay 1'])
+    expect(shop.consumer.requests.filter(claimOf(shop, 2)).length).toEqual(1)
   })
 })
 
@@ -230,7 +231,8 @@ describe('a duplicate or redelivered SQS message', () => {
     await shop.relayPending()
     shop.duplicate(shop.id(1))
     await shop.deliver()
-    expect([shop.runs, rowOf(shop, 1)]).toEqual([['pay 1', 'pay 2'], before])
+    expect(shop.runs).toEqual(['pay 1', 'pay 2'])
+    expect(rowOf(shop, 1)).toEqual(before)
   })
 
   it('costs only one ledger write if the event was already handled', async () => {

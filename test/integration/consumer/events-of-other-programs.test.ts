@@ -61,7 +61,8 @@ describe("a JSON number that exceeds JavaScript's precision", () => {
   it('causes no warning when parsed by a custom `decode`', async () => {
     const decode: Decode = (text) => ({ id: '1', source: 's', type: 'weighed', data: JSON.parse(text) })
     const { events, lines } = await handle([DATA, cloudEvent({}, '0.30000000000000004')], { decode })
-    expect([events.map(({ data }) => data), lines]).toEqual([[{ kg: 2 / 3 }, 0.30000000000000004], []])
+    expect(events.map(({ data }) => data)).toEqual([{ kg: 2 / 3 }, 0.30000000000000004])
+    expect(lines).toEqual([])
   })
 
   it("is passed to a worker's handler as a string, with a warning", async () => {
@@ -202,7 +203,8 @@ describe('the headers of a follow-up event', () => {
   it('copied headers that are reserved or invalid in CloudEvents are dropped with a warning', async () => {
     const sent = { 'X-Request-Id': 'secret', note: 'a\nb', partitionkey: 'secret', sequence: '7', tenant: 'blue' }
     const { headers, lines, reasons } = await follow(sent, copy)
-    expect([headers, reasons]).toEqual([{ tenant: 'blue' }, []])
+    expect(headers).toEqual({ tenant: 'blue' })
+    expect(reasons).toEqual([])
     expect(lines).toMatchObject([
       { level: 'warn', fields: { headers: ['X-Request-Id', 'note', 'partitionkey', 'sequence'] } },
     ])

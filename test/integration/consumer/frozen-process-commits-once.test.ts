@@ -62,7 +62,8 @@ describe('a frozen consumer that resumes after another process has taken over it
         expect(letters(shop), where).toBe(0)
         shop.moveCopies()
         await shop.run(HOUR)
-        expect([receipts(shop), await shop.listed()], where).toEqual([['1'], []])
+        expect(receipts(shop), where).toEqual(['1'])
+        expect(await shop.listed(), where).toEqual([])
       },
     ))
 
@@ -77,7 +78,8 @@ describe('a frozen consumer that resumes after another process has taken over it
         expect(letters(shop), where).toBe(0)
         shop.moveCopies()
         await shop.run(HOUR)
-        expect([receipts(shop), await shop.listed()], where).toEqual([[], []])
+        expect(receipts(shop), where).toEqual([])
+        expect(await shop.listed(), where).toEqual([])
       },
     ))
 
@@ -93,10 +95,8 @@ describe('a frozen consumer that resumes after another process has taken over it
       (shop) => shop.order([3, 4], 'g'),
       async (shop, where) => {
         await shop.order([5], 'g')
-        expect([receipts(shop), await shop.listed()], where).toEqual([
-          ['1', '2'],
-          ['3 dead', '4 parked', '5 parked'],
-        ])
+        expect(receipts(shop), where).toEqual(['1', '2'])
+        expect(await shop.listed(), where).toEqual(['3 dead', '4 parked', '5 parked'])
         shop.handle = commit(shop)
         await redrive(shop.system, ALL)
         await shop.run(HOUR)
@@ -119,9 +119,11 @@ it.each([
     expect(shop.runs).toHaveLength(2)
     const end = shop.consumer.always(asks('BatchExecuteStatement', 'UPDATE', '{"S":"failed"}'), refused())
     await shop.run(10 * MINUTE)
-    expect([shop.deadLetters.depth().visible, letters(shop)]).toEqual([0, 0])
+    expect(shop.deadLetters.depth().visible).toEqual(0)
+    expect(letters(shop)).toEqual(0)
     end()
     await shop.run(HOUR)
-    expect([shop.runs.length, shop.deadLetters.depth().visible]).toEqual([2, 1])
+    expect(shop.runs.length).toEqual(2)
+    expect(shop.deadLetters.depth().visible).toEqual(1)
   },
 )

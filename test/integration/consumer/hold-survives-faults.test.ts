@@ -66,7 +66,8 @@ describe.each(WIRE_FAULTS)('even if any one AWS request %s,', (_, fault) => {
       async (shop, match, where) => {
         shop.consumer.once(match, fault(shop))
         await shop.run(2 * HOUR)
-        expect([shop.done, await shop.listed()], where).toEqual([[], ['1 dead', '2 parked']])
+        expect(shop.done, where).toEqual([])
+        expect(await shop.listed(), where).toEqual(['1 dead', '2 parked'])
         expect(shop.deadLetters.depth().visible, where).toBeGreaterThan(0)
       },
     ))
@@ -86,7 +87,8 @@ describe.each(WIRE_FAULTS)('even if any one AWS request %s,', (_, fault) => {
         await shop.run(2 * HOUR)
         expect([...new Set(shop.done)], where).toEqual(['pay 1', 'pay 2', 'pay 3'])
         expect(shop.done, where).toEqual(shop.done.toSorted())
-        expect([await shop.listed(), shop.search('secret-2')], where).toEqual([[], ['outbox']])
+        expect(await shop.listed(), where).toEqual([])
+        expect(shop.search('secret-2'), where).toEqual(['outbox'])
       },
     ))
 })
@@ -118,7 +120,8 @@ it('a duplicate of a blocked event is dropped, even with a different MessageGrou
   shop.duplicate(shop.ids[1])
   shop.send(row?.['body']?.S ?? '', 'another group')
   await shop.run(MINUTE)
-  expect([shop.runs, shop.queue.depth()]).toMatchObject([[], { visible: 0, invisible: 0 }])
+  expect(shop.runs).toMatchObject([])
+  expect(shop.queue.depth()).toMatchObject({ visible: 0, invisible: 0 })
   await redrive(shop.system, shop.head)
   await shop.run(HOUR)
   expect(shop.runs).toEqual(['pay 1', 'pay 2', 'pay 3'])
@@ -129,7 +132,8 @@ it("an event that `forget` erases at the last moment is not saved in a blocked g
   const erase = () => forget(shop.direct, { source: 'shop', key: '2' }, { ...ANN, undelivered: true })
   shop.consumer.once(asks('TransactWriteItems', '! letter'), precededBy(erase))
   await shop.order([2, 3], 'g')
-  expect([shop.inTables('secret-2'), await shop.listed()]).toEqual([[], ['1 dead', '3 parked']])
+  expect(shop.inTables('secret-2')).toEqual([])
+  expect(await shop.listed()).toEqual(['1 dead', '3 parked'])
 })
 
 it('a dead letter keeps blocking its group even if its ledger row is deleted', async () => {
@@ -137,7 +141,8 @@ it('a dead letter keeps blocking its group even if its ledger row is deleted', a
   shop.rows.delete(shop.ids[0], 'c/pay')
   await shop.order([3], 'g')
   await shop.run(HOUR)
-  expect([shop.runs, await shop.listed()]).toEqual([[], ['1 unknown', '2 parked', '3 parked']])
+  expect(shop.runs).toEqual([])
+  expect(await shop.listed()).toEqual(['1 unknown', '2 parked', '3 parked'])
 })
 
 describe('the DLQ message of a blocked group', () => {
@@ -179,7 +184,8 @@ describe('discarding a dead letter that blocks its group', () => {
     const shop = await held()
     await discard(shop.system, { ...WHY, select: { ids: shop.ids.slice(0, 2) } })
     await shop.run()
-    expect([shop.runs, await shop.listed()]).toEqual([['pay 3'], []])
+    expect(shop.runs).toEqual(['pay 3'])
+    expect(await shop.listed()).toEqual([])
   })
 
   it.each([
@@ -195,7 +201,8 @@ describe('discarding a dead letter that blocks its group', () => {
   it('sends no SQS message in a dry run', async () => {
     const shop = await held()
     await discard(shop.system, { ...shop.head, dryRun: true })
-    expect([shop.queue.depth().visible, await shop.listed()]).toEqual([0, ['1 dead', '2 parked', '3 parked']])
+    expect(shop.queue.depth().visible).toEqual(0)
+    expect(await shop.listed()).toEqual(['1 dead', '2 parked', '3 parked'])
   })
 })
 
@@ -204,7 +211,8 @@ it('discarding a blocked event does not rerun the dead letter ahead of it', asyn
   await discard(shop.system, { ...WHY, select: { ids: [shop.ids[1]] } })
   expect(shop.queue.depth().visible).toBe(0)
   await shop.run(HOUR)
-  expect([shop.runs, await shop.listed()]).toEqual([[], ['1 dead', '3 parked']])
+  expect(shop.runs).toEqual([])
+  expect(await shop.listed()).toEqual(['1 dead', '3 parked'])
 })
 
 it('`replay --missing` skips dead letters and the events that they block', async () => {
@@ -242,7 +250,8 @@ it('an event that arrives under two MessageGroupIds is either blocked or handled
       await shop.deliver()
       await shop.run(HOUR)
       const runs = isParked ? [] : ['pay 2']
-      expect([shop.runs.slice(before), shop.done], where).toEqual([runs, runs])
+      expect(shop.runs.slice(before), where).toEqual(runs)
+      expect(shop.done, where).toEqual(runs)
     },
   ))
 

@@ -53,10 +53,13 @@ describeOnBoth('a group blocked by `onDeadLetter: hold`', 'ledgerTable', (open) 
     const { kit, prices, deliver, fix, states } = setup(await open())
     await deliver(1, 2, 3)
     await deliver(4, 3)
-    expect([prices, kit.left(), await states()]).toEqual([[1], 0, ['2 dead', '3 parked', '4 parked']])
+    expect(prices).toEqual([1])
+    expect(kit.left()).toEqual(0)
+    expect(await states()).toEqual(['2 dead', '3 parked', '4 parked'])
     await fix()
     await deliver(5)
-    expect([prices, await states()]).toEqual([upTo(5), []])
+    expect(prices).toEqual(upTo(5))
+    expect(await states()).toEqual([])
   })
 
   it('new and replayed events wait, and run in arrival order after the redrive', async () => {
@@ -65,7 +68,8 @@ describeOnBoth('a group blocked by `onDeadLetter: hold`', 'ledgerTable', (open) 
     await replay(1, 2, 2, 3)
     await deliver(4)
     await fix()
-    expect([prices, await states()]).toEqual([[1, 2, 3, 1, 2, 3, 4], []])
+    expect(prices).toEqual([1, 2, 3, 1, 2, 3, 4])
+    expect(await states()).toEqual([])
   })
 })
 
@@ -84,7 +88,8 @@ describe('a pending replay of a dead letter that blocks its group', () => {
     await replay(1, 2)
     await kit.discard(key(2))
     await deliver(3)
-    expect([prices, await states()]).toEqual([[1, 1, 3], []])
+    expect(prices).toEqual([1, 1, 3])
+    expect(await states()).toEqual([])
   })
 
   it('survives the cleanup of stale messages in the ledger', async () => {
@@ -99,10 +104,8 @@ describe('a pending replay of a dead letter that blocks its group', () => {
     broken.add(1)
     await kit.redriveAll()
     await kit.drain()
-    expect([prices, await states()]).toEqual([
-      [1, 2],
-      ['1 dead', '2 parked'],
-    ])
+    expect(prices).toEqual([1, 2])
+    expect(await states()).toEqual(['1 dead', '2 parked'])
   })
 })
 
@@ -114,7 +117,8 @@ describe('when a dead letter blocks its group', () => {
     await deliver(2, 3)
     await kit.send({ group: 'milk', n: 7 })
     await kit.drain()
-    expect([prices, mail.mock.calls.length]).toEqual([[7], 3])
+    expect(prices).toEqual([7])
+    expect(mail.mock.calls.length).toEqual(3)
   })
 
   it('the group is blocked again if a waiting event is dead-lettered after the redrive', async () => {
@@ -174,7 +178,8 @@ describe('when a dead letter blocks its group', () => {
     await kit.sendLetter(key(3), 0)
     await kit.redriveAll()
     await kit.drain()
-    expect([prices, await states()]).toEqual([[1, 3, 4], []])
+    expect(prices).toEqual([1, 3, 4])
+    expect(await states()).toEqual([])
   })
 
   it("the group stays blocked even if the dead letter's ledger row is deleted", async () => {
@@ -183,7 +188,8 @@ describe('when a dead letter blocks its group', () => {
     kit.fake.table('ledger').delete(key(2).id, key(2).name)
     broken.clear()
     await deliver(4)
-    expect([prices, await states()]).toEqual([[], ['2 unknown', '3 parked', '4 parked']])
+    expect(prices).toEqual([])
+    expect(await states()).toEqual(['2 unknown', '3 parked', '4 parked'])
     await fix()
     expect(prices).toEqual([2, 3, 4])
   })
@@ -197,7 +203,8 @@ describe('when a dead letter blocks its group', () => {
     await kit.drain()
     kit.deploy()
     await deliver(4)
-    expect([prices, await states()]).toEqual([[2, 3, 4], []])
+    expect(prices).toEqual([2, 3, 4])
+    expect(await states()).toEqual([])
   })
 
   it('a waiting event is dead-lettered if it keeps crashing the process after the redrive', async () => {
@@ -211,7 +218,8 @@ describe('when a dead letter blocks its group', () => {
       await Promise.race([kit.invoke(), crash.promise])
       await kit.clock.advance(HELD_MS)
     }
-    expect([kit.left(), await states()]).toEqual([0, ['3 dead', '4 parked']])
+    expect(kit.left()).toEqual(0)
+    expect(await states()).toEqual(['3 dead', '4 parked'])
   })
 
   it("an expired DLQ message is resent when the group's next event arrives", async () => {
@@ -249,7 +257,11 @@ describe('when a dead letter blocks its group', () => {
         await kit.redriveAll()
         await drain()
         // Without `ctx.commit`, a crash may repeat the run that it has interrupted.
-        expect([at, prices.filter((one, n) => one !== prices[n - 1]), await states()]).toEqual([at, upTo(4), []])
+        expect(
+          prices.filter((one, n) => one !== prices[n - 1]),
+          `at ${at}`,
+        ).toEqual(upTo(4))
+        expect(await states(), `at ${at}`).toEqual([])
       }
     },
   )
@@ -300,6 +312,7 @@ describe("the option `onDeadLetter: 'hold'`", () => {
     const kit = createFailureKit({ handlers: [handler], sqs: { queueName: 'plain' } })
     await kit.send(price(1))
     await kit.drain()
-    expect([prices, kit.deadLetters()[0]?.rerun?.reason]).toEqual([[], expect.stringContaining('needs a FIFO queue')])
+    expect(prices).toEqual([])
+    expect(kit.deadLetters()[0]?.rerun?.reason).toEqual(expect.stringContaining('needs a FIFO queue'))
   })
 })

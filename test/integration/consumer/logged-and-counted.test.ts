@@ -27,7 +27,8 @@ const at = { eventId: id, handler: 'shop/reserve' }
 describe("the consumer's metrics and logs", () => {
   it('count a handled event and its skipped duplicate', async () => {
     const { counts, lines, kit } = await told(handling(() => {}))
-    expect([counts, lines]).toEqual([{ handled: 1 }, []])
+    expect(counts).toEqual({ handled: 1 })
+    expect(lines).toEqual([])
     await kit.send(EVENT)
     await kit.invoke()
     expect(Object.fromEntries(kit.counts)).toEqual({ handled: 1, duplicatesSuppressed: 1 })
@@ -119,7 +120,8 @@ describe("the consumer's metrics and logs", () => {
 
   it('report an event type that has no handler', async () => {
     const { counts, lines, kit } = await told(on('another.type', 'reserve', () => {}))
-    expect([counts, lines[0]?.message]).toEqual([{}, expect.stringContaining('no handler takes this type')])
+    expect(counts).toEqual({})
+    expect(lines[0]?.message).toEqual(expect.stringContaining('no handler takes this type'))
     await kit.clock.advance(600_000)
     await kit.invoke()
     expect(Object.fromEntries(kit.counts)).toEqual({ failed: 1, unhandledType: 1, deadLettered: 1 })

@@ -48,7 +48,9 @@ describe('while one slow group holds up an SQS batch,', () => {
     expect(kit.started).toEqual(['a1', 'b1', 'c1', 'b2'])
     expect(await batch.end()).toMatchObject({ received: 3, kept: 0 })
     await kit.drain()
-    expect([kit.started.slice(4), kit.left(), kit.asked('DeleteMessageBatch')]).toEqual([['a2'], 0, 1])
+    expect(kit.started.slice(4)).toEqual(['a2'])
+    expect(kit.left()).toEqual(0)
+    expect(kit.asked('DeleteMessageBatch')).toEqual(1)
   })
 
   it.each([
@@ -76,7 +78,8 @@ describe('while one slow group holds up an SQS batch,', () => {
       ),
     )
     expect(await batch.end()).toMatchObject({ received: 2, kept: 0 })
-    expect([kit.left(), kit.asked('DeleteMessageBatch')]).toEqual([0, deletes])
+    expect(kit.left()).toEqual(0)
+    expect(kit.asked('DeleteMessageBatch')).toEqual(deletes)
   })
 
   it("a consumer in the test kit's emulated Lambda deletes finished messages early", async () => {
@@ -101,7 +104,8 @@ describe('while one slow group holds up an SQS batch,', () => {
     expect(kit.started).toEqual(['a1', 'b1', 'b2', 'b2', 'b3', 'b4'])
     const asked = kit.asked('ChangeMessageVisibilityBatch')
     expect(await batch.end()).toMatchObject({ kept: 2 })
-    expect([kit.left(), kit.asked('ChangeMessageVisibilityBatch')]).toEqual([0, asked])
+    expect(kit.left()).toEqual(0)
+    expect(kit.asked('ChangeMessageVisibilityBatch')).toEqual(asked)
   })
 
   it("another group's messages are not deleted until all of them have finished", async () => {
@@ -126,7 +130,8 @@ describe('while one slow group holds up an SQS batch,', () => {
     await kit.pass(9000)
     const later = kit.invoke(1)
     await kit.pass(4000)
-    expect([(await later).received, kit.started.at(-1)]).toEqual([1, next])
+    expect((await later).received).toEqual(1)
+    expect(kit.started.at(-1)).toEqual(next)
     await batch.end()
   })
 
@@ -137,7 +142,8 @@ describe('while one slow group holds up an SQS batch,', () => {
     const kit = setUp({ sqs: { failRequest } })
     const batch = await kit.begin([SLOW, event('b', 1)])
     await kit.pass(4000)
-    expect([kit.left(), kit.lines.map(({ fields }) => fields)]).toEqual([2, [{ messages: 1 }]])
+    expect(kit.left()).toEqual(2)
+    expect(kit.lines.map(({ fields }) => fields)).toEqual([{ messages: 1 }])
     isDown = false
     await kit.pass(11_000)
     expect(kit.left()).toBe(1)
@@ -191,6 +197,7 @@ it.each<[string, TestEvent[], string?]>([
     const batch = await kit.begin(events)
     await kit.pass(1000)
     expect(await batch.end()).toMatchObject({ received: 2, kept: 0 })
-    expect([kit.asked('DeleteMessageBatch'), kit.asked('ChangeMessageVisibilityBatch')]).toEqual([0, 1])
+    expect(kit.asked('DeleteMessageBatch')).toEqual(0)
+    expect(kit.asked('ChangeMessageVisibilityBatch')).toEqual(1)
   },
 )

@@ -25,7 +25,8 @@ describe('when the check for paused handlers fails,', () => {
     shop.consumer[howOften](PAUSES, refused())
     await shop.order(KEYS)
     await shop.run(HOUR)
-    expect([shop.runs, await shop.listed()]).toEqual([[], []])
+    expect(shop.runs).toEqual([])
+    expect(await shop.listed()).toEqual([])
   })
 
   it('events stay in the queue until the ledger recovers', async () => {
@@ -34,7 +35,8 @@ describe('when the check for paused handlers fails,', () => {
     const end = shop.consumer.always(PAUSES, refused())
     await shop.order([1])
     await shop.run(HOUR)
-    expect([shop.runs, attempts(shop)]).toEqual([[], []])
+    expect(shop.runs).toEqual([])
+    expect(attempts(shop)).toEqual([])
     expect(shop.logs.at(-1)).toMatchObject({ message: 'ledger unavailable', reason: 'InternalServerError' })
     end()
     await shop.run(10 * MINUTE)
@@ -121,7 +123,8 @@ describe('when the check for events erased by `forget` fails,', () => {
     await forget(shop.direct, { source: 'shop', key: 'k' }, { ...ANN, undelivered: true })
     shop.consumer.once(TOMBSTONE, refused())
     await shop.run(HOUR)
-    expect([shop.runs, shop.search('secret')]).toEqual([[], []])
+    expect(shop.runs).toEqual([])
+    expect(shop.search('secret')).toEqual([])
   })
 
   it('the event is postponed without using up an attempt', async () => {
@@ -129,7 +132,8 @@ describe('when the check for events erased by `forget` fails,', () => {
     shop.fix()
     const end = shop.consumer.always(TOMBSTONE, refused())
     await shop.run(HOUR)
-    expect([shop.runs, attempts(shop)]).toEqual([[], ['0']])
+    expect(shop.runs).toEqual([])
+    expect(attempts(shop)).toEqual(['0'])
     expect(JSON.stringify(await listRetries(shop.direct))).toContain('waits because of InternalServerError')
     end()
     await shop.run(10 * MINUTE)
@@ -140,7 +144,9 @@ describe('when the check for events erased by `forget` fails,', () => {
     const shop = openWiredShop()
     shop.consumer.always(TOMBSTONE, refused())
     await shop.order(['k'])
-    expect([shop.runs, attempts(shop), shop.inTables('refused')]).toEqual([['pay k'], ['0'], []])
+    expect(shop.runs).toEqual(['pay k'])
+    expect(attempts(shop)).toEqual(['0'])
+    expect(shop.inTables('refused')).toEqual([])
     expect(JSON.stringify(await listRetries(shop.direct))).toContain('waits because of InternalServerError')
   })
 
@@ -157,7 +163,9 @@ describe('when the check for events erased by `forget` fails,', () => {
     const shop = await waited()
     shop.consumer.always(TOMBSTONE, DENIED)
     await shop.run()
-    expect([shop.runs, await shop.listed(), shop.inTables('refused')]).toEqual([['pay k'], ['k dead'], []])
+    expect(shop.runs).toEqual(['pay k'])
+    expect(await shop.listed()).toEqual(['k dead'])
+    expect(shop.inTables('refused')).toEqual([])
   })
 })
 
@@ -173,7 +181,8 @@ it.each([
     shop.skip(13 * DAY)
     shop.consumer.always(reads, refused())
     await shop.run(DAY)
-    expect([shop.runs, await shop.listed()]).toEqual([[], ['k dead']])
+    expect(shop.runs).toEqual([])
+    expect(await shop.listed()).toEqual(['k dead'])
   },
 )
 
@@ -187,5 +196,6 @@ it('the consumer reads the pause state only for handlers that the current batch 
   await shop.write({ type: 'type2' })
   await shop.run()
   const reads = shop.consumer.requests.filter(PAUSES).map(({ text }) => text.match(/(?<="! )[^"]+/g))
-  expect([reads, ran]).toEqual([[['c/h1', 'c'], ['c/h2']], ['type1']])
+  expect(reads).toEqual([['c/h1', 'c'], ['c/h2']])
+  expect(ran).toEqual(['type1'])
 })

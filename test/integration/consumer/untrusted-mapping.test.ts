@@ -45,7 +45,8 @@ describe.each([
     await expect(kit.invoke(10, kit.consumerWith({ queue }))).rejects.toMatchObject({ code: 'INVALID_SETTING' })
     expect(kit.left()).toBe(4)
     await kit.drain()
-    expect([runs.toSorted(), kit.left()]).toEqual([[1, 2, 2, 3, 4], 0])
+    expect(runs.toSorted()).toEqual([1, 2, 2, 3, 4])
+    expect(kit.left()).toEqual(0)
   })
 
   it.each(['false', '0', ''])(

@@ -67,10 +67,8 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       const { ledger, request, claimed } = await setup()
       const early = await claimed()
       const withdraw = () => earlyClaimWritesOf(ledger)?.withdraw(early)
-      expect([await withdraw(), await ledger.complete(early)]).toMatchObject([
-        { status: 'written' },
-        { status: 'stale' },
-      ])
+      expect(await withdraw()).toMatchObject({ status: 'written' })
+      expect(await ledger.complete(early)).toMatchObject({ status: 'stale' })
       const outcomes = await Promise.all(Array.from({ length: 4 }, () => ledger.claim(request())))
       expect(outcomes.filter(({ status }) => status === 'claimed')).toMatchObject([{ claim: { attempts: 0, runs: 1 } }])
       expect(await withdraw()).toMatchObject({ status: 'stale' })
@@ -91,7 +89,8 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       const early = claimOf(await claimFrom('shop'))
       await ledger.complete(claimOf(await claimFrom('other')))
       await earlyClaimWritesOf(ledger)?.withdraw(early)
-      expect([await claimFrom('other'), await read(key)]).toMatchObject([{ status: 'done' }, { waits: true }])
+      expect(await claimFrom('other')).toMatchObject({ status: 'done' })
+      expect(await read(key)).toMatchObject({ waits: true })
     })
 
     it("sets a row's TTL in epoch seconds, counted from when the event was claimed", proves('ttl-unit'), async () => {

@@ -129,7 +129,8 @@ describe.each(subjects)('as a stand-in for SQS, %s', (_, subject) => {
   it('returns a normal response even if every entry of a batch is rejected', async () => {
     const { send } = await start()
     const { Successful, Failed } = await send(entry('1', 'with space'))
-    expect([Successful ?? [], Failed?.map(({ Id }) => Id)]).toEqual([[], ['1']])
+    expect(Successful ?? []).toEqual([])
+    expect(Failed?.map(({ Id }) => Id)).toEqual(['1'])
   })
 
   it('throws for a send request that violates SQS limits', async () => {

@@ -154,7 +154,8 @@ describe('ctx.commit', () => {
         throw new Error('after all')
       })
       expect(await throwing.invoke()).toMatchObject({ kept: 0 })
-      expect([throwing.state.runs, throwing.counts.get('thrownAfterCommit')]).toEqual([1, 1])
+      expect(throwing.state.runs).toEqual(1)
+      expect(throwing.counts.get('thrownAfterCommit')).toEqual(1)
       for (const swallow of [false, true]) {
         const { state, committer, row, invoke, drain, counts } = await given(
           ({ commit }) => commit([]).catch((error) => (swallow ? undefined : Promise.reject(error))),
@@ -162,7 +163,9 @@ describe('ctx.commit', () => {
         )
         expect(await invoke()).toMatchObject({ kept: 0 })
         await drain()
-        expect([state.runs, committer.requests.length, row()?.status]).toEqual([1, 1, 'done'])
+        expect(state.runs).toEqual(1)
+        expect(committer.requests.length).toEqual(1)
+        expect(row()?.status).toEqual('done')
         expect(Object.fromEntries(counts)).toEqual({ handled: 1 })
       }
     },
@@ -181,7 +184,8 @@ describe('ctx.commit', () => {
         if (commits === 2) await commit([])
       }, refused)
       expect(await invoke()).toMatchObject({ kept: 0 })
-      expect([state.runs, committer.requests.length]).toEqual([1, commits - 1])
+      expect(state.runs).toEqual(1)
+      expect(committer.requests.length).toEqual(commits - 1)
     }
   })
 
@@ -240,7 +244,8 @@ describe('ctx.commit', () => {
     for (let turn = 0; turn < 50; turn++) await new Promise((resolve) => setImmediate(resolve))
     gate.resolve()
     expect(await answer).toMatchObject({ kept: 0 })
-    expect([committer.requests.length, counts.get('claimLost')]).toEqual([1, undefined])
+    expect(committer.requests.length).toEqual(1)
+    expect(counts.get('claimLost')).toEqual(undefined)
   })
 
   it('cannot write follow-up events if the consumer has no `outbox` option', async () => {

@@ -75,7 +75,8 @@ describe('follow-up events written by `ctx.commit`', () => {
     await deliver(START, asked)
     await kit.redriveAll()
     await kit.drain()
-    expect([kit.counts.get('handled'), written.length]).toEqual([2, total])
+    expect(kit.counts.get('handled')).toEqual(2)
+    expect(written.length).toEqual(total)
   })
 
   it('are written only once if the parent event is discarded and then replayed twice', async () => {

@@ -57,7 +57,8 @@ describe("a consumer's handler list in the ledger", () => {
         { name: 'b', types: ['u'] },
       ],
     ])
-    expect([before('a')?.version, after('a')?.version]).toEqual([manifests[0]?.version, manifests[0]?.version])
+    expect(before('a')?.version).toEqual(manifests[0]?.version)
+    expect(after('a')?.version).toEqual(manifests[0]?.version)
   })
 
   it("has its version recorded in an event's ledger row on first delivery, but not on a replay", async () => {
@@ -116,7 +117,8 @@ describe("a consumer's handler list in the ledger", () => {
     }
     kit.wire.around = (action, send) =>
       action === 'UpdateItem' ? Promise.reject(awsError('InternalServerError')) : send()
-    expect([await writes(1), await readManifests(kit.table)]).toEqual([1, []])
+    expect(await writes(1)).toEqual(1)
+    expect(await readManifests(kit.table)).toEqual([])
     kit.wire.around = (_, send) => send()
     expect([await writes(2), await writes(3)]).toEqual([1, 0])
     await kit.clock.advance(60 * MINUTE)

@@ -30,10 +30,12 @@ it("clearing a rate limit's backlog with `restartLine` does not let a handler ex
   await restartLine(table, rate)
   expect(await countItems()).toBe(before)
   const limits = createLimits(table)
-  expect([await limits.takeTurn(rate), await limits.takeSlot(rate, now)]).toEqual([now, now])
+  expect(await limits.takeTurn(rate)).toEqual(now)
+  expect(await limits.takeSlot(rate, now)).toEqual(now)
   expect(await limits.takeTurn(rate)).toBeGreaterThan(now)
   await restartLine(table, rate)
-  expect([await limits.takeTurn(rate), await createLimits(table).takeSlot(rate, now)]).toEqual([now, undefined])
+  expect(await limits.takeTurn(rate)).toEqual(now)
+  expect(await createLimits(table).takeSlot(rate, now)).toEqual(undefined)
 })
 
 describe("the test kit's `runHandler`", () => {

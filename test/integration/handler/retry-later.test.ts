@@ -45,7 +45,8 @@ describe('a handler that throws `retryLater` during a downstream outage', () => 
     while (kit.counts.get('handled') !== 10 * groups && kit.clock.now() < START + ms + DAY)
       if ((await kit.invoke()).received === 0) await kit.clock.advance(ms / volume(2000, 200))
     expect([...charged.values()]).toEqual(Array(groups).fill([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]))
-    expect([kit.deadLetters(), kit.counts.get('failed')]).toEqual([[], undefined])
+    expect(kit.deadLetters()).toEqual([])
+    expect(kit.counts.get('failed')).toEqual(undefined)
     return { refused, lateMs: kit.clock.now() - START - ms }
   }
 
@@ -108,7 +109,8 @@ describe('retryLater', () => {
       if (how === 'is paused') await setPause(kit.table, 'shop', { by: 'ada', since: START })
       await kit.send(...Array.from({ length: 12 }, (_, n) => ({ group: 'a', n: n + 1 })))
       await kit.drain(13 * DAY)
-      expect([kit.left(), kit.deadLetters()]).toEqual([12, []])
+      expect(kit.left()).toEqual(12)
+      expect(kit.deadLetters()).toEqual([])
       await kit.drain(2 * DAY)
       expect(await kit.list('dead')).toMatchObject(
         Array(12).fill({ parts: 1, row: { failure: expect.stringContaining('about to delete') } }),
@@ -148,7 +150,8 @@ describeOnBoth('a pause set by an operator', 'ledgerTable', (open) => {
     kit.wire.around = (_, send) => send()
     await endPause(kit.table, 'shop/pay')
     await kit.drain(360_000)
-    expect([pay.mock.calls.length, await listPauses(kit.table)]).toEqual([1, []])
+    expect(pay.mock.calls.length).toEqual(1)
+    expect(await listPauses(kit.table)).toEqual([])
   })
 })
 

@@ -71,7 +71,8 @@ describe.each(Object.entries(WAYS))('%s', (_, optionsOf) => {
     ['the `retryLater` function of another copy of the package', { retryLater() {} }.retryLater],
   ])('succeeds with a warning if it returns %s', async (_, result) => {
     const kit = await consume(optionsOf(() => result))
-    expect([kit.row(EVENT, 'h')?.status, kit.lines]).toMatchObject(['done', [{ level: 'warn', message: WARNING }]])
+    expect(kit.row(EVENT, 'h')?.status).toEqual('done')
+    expect(kit.lines).toMatchObject([{ level: 'warn', message: WARNING }])
     expect(JSON.stringify(kit.lines)).not.toContain('SECRET')
   })
 
@@ -276,6 +277,7 @@ describe('with a custom `decode` function and two handlers,', () => {
     const lengths: number[] = []
     const handlers = ['a', 'b'].map((name) => on('t', name, ({ data }) => lengths.push(Object(data).push(1))))
     await consume({ handlers, consumer: { decode, decodeFirst: true } })
-    expect([lengths, decode.mock.calls.length]).toEqual([[2, 2], 1])
+    expect(lengths).toEqual([2, 2])
+    expect(decode.mock.calls.length).toEqual(1)
   })
 })

@@ -65,7 +65,9 @@ describe("an event skipped by a handler's `when` filter", () => {
     await shop.order([1, 2])
     shop.deploy({ handler: {} })
     const summary = await replay(shop, { missing: true })
-    expect([summary.replayed, summary.mayBeLost, shop.runs]).toEqual([0, undefined, []])
+    expect(summary.replayed).toEqual(0)
+    expect(summary.mayBeLost).toEqual(undefined)
+    expect(shop.runs).toEqual([])
     expect(summary.warnings).toEqual([expect.stringContaining('`when` was false: 2 events')])
   })
 
@@ -75,7 +77,8 @@ describe("an event skipped by a handler's `when` filter", () => {
     shop.deploy({ handler: { when: () => false } })
     await ops.redrive(shop.system, { select: { all: true }, ...ANN })
     await shop.run(MINUTE)
-    expect([await shop.listed(), shop.runs]).toEqual([[], ['pay 1']])
+    expect(await shop.listed()).toEqual([])
+    expect(shop.runs).toEqual(['pay 1'])
   })
 
   it('causes no out-of-order warning when an earlier event in its group is redriven', async () => {
@@ -109,10 +112,11 @@ describe("an event skipped by a handler's `when` filter", () => {
     await world.shop.run()
     expect(await world.stop(id)).toMatchObject({ stopped: true, rows: 3 })
     await world.shop.run(HOUR)
-    expect([world.started.length, await world.totals(id)]).toMatchObject([
-      1,
-      { unfinished: 0, handlers: { 'c/send': { handled: 2, discarded: 3 } } },
-    ])
+    expect(world.started.length).toEqual(1)
+    expect(await world.totals(id)).toMatchObject({
+      unfinished: 0,
+      handlers: { 'c/send': { handled: 2, discarded: 3 } },
+    })
   })
 
   it('first waits behind a dead letter that blocks its group', async () => {
@@ -120,11 +124,13 @@ describe("an event skipped by a handler's `when` filter", () => {
     const shop = open(({ key }) => asked.push(key) && key === '1', { onDeadLetter: 'hold' })
     shop.failOnly('pay 1')
     await shop.order([1, 2], 'g')
-    expect([await shop.listed(), asked]).toEqual([['1 dead', '2 parked'], ['1']])
+    expect(await shop.listed()).toEqual(['1 dead', '2 parked'])
+    expect(asked).toEqual(['1'])
     shop.fix()
     await ops.redrive(shop.system, { select: { all: true }, ...ANN })
     await shop.run(MINUTE)
-    expect([await shop.listed(), shop.done]).toEqual([[], ['pay 1']])
+    expect(await shop.listed()).toEqual([])
+    expect(shop.done).toEqual(['pay 1'])
   })
 })
 
@@ -140,7 +146,8 @@ describe("a handler's `when` filter", () => {
     const [id] = await shop.order([1])
     await shop.run(HOUR)
     const row = await stateOf(shop, id)
-    expect([row, shop.runs]).toMatchObject([{ status: 'dead', attempts: 2 }, []])
+    expect(row).toMatchObject({ status: 'dead', attempts: 2 })
+    expect(shop.runs).toMatchObject([])
     expect(row?.failure).toContain(reason)
     expect(row?.failure).not.toContain('secret')
   })

@@ -67,7 +67,8 @@ describe('a handler', () => {
   it('can signal a permanent error with a plain object shaped like an OutboxError', async () => {
     const imitation = { name: 'OutboxError', code: 'PERMANENT', message: { toString: () => 'no' } }
     const { tries, notes } = await outcomeOf(() => Promise.reject(imitation))
-    expect([tries, notes]).toMatchObject([1, [{ reason: 'no' }]])
+    expect(tries).toEqual(1)
+    expect(notes).toMatchObject([{ reason: 'no' }])
   })
 
   it.each<[title: string, value: unknown]>([

@@ -199,7 +199,8 @@ describe('readMessage', () => {
         expect(message.receiveCount).toBeGreaterThanOrEqual(1)
         expect(Number.isSafeInteger(message.round)).toBe(true)
         for (const { dataType, stringValue, binaryValue } of Object.values(message.attributes)) {
-          expect([typeof dataType, typeof (stringValue ?? binaryValue)]).toEqual(['string', 'string'])
+          expect(typeof dataType).toEqual('string')
+          expect(typeof (stringValue ?? binaryValue)).toEqual('string')
         }
       }),
       { ...runs(1), numRuns: 500 },

@@ -34,7 +34,8 @@ it('a group stays blocked by its dead letter when a ledger read is throttled', a
   await shop.order([2], 'g')
   end()
   await shop.run(HOUR)
-  expect([shop.done, await shop.listed()]).toEqual([[], ['1 dead', '2 parked']])
+  expect(shop.done).toEqual([])
+  expect(await shop.listed()).toEqual(['1 dead', '2 parked'])
 })
 
 it('a consumer stores no error message for an event that `forget` erased, even if ledger reads are throttled', async () => {
@@ -44,7 +45,8 @@ it('a consumer stores no error message for an event that `forget` erased, even i
   await forget(shop.system, { source: 'shop', key: 'k' }, ANN)
   shop.consumer.always((request) => shop.runs.length > 0 && asks('BatchGetItem', '! forgotten')(request), throttled)
   await shop.deliver()
-  expect([shop.runs, shop.inTables('secret')]).toEqual([['pay k'], []])
+  expect(shop.runs).toEqual(['pay k'])
+  expect(shop.inTables('secret')).toEqual([])
 })
 
 it('`forget` follows Query pagination, and erases every item of a group', async () => {

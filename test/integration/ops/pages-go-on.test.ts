@@ -48,7 +48,9 @@ describe('a fan-out handler', () => {
     shop.skip(MINUTE)
     const options = { ...REPLAY, withDiscarded: true }
     const dry = await replay(shop.system, { ...options, dryRun: true })
-    expect([dry.replayed, dry.resumed, dry.repeated]).toEqual([1, 1, undefined])
+    expect(dry.replayed).toEqual(1)
+    expect(dry.resumed).toEqual(1)
+    expect(dry.repeated).toEqual(undefined)
     await replay(shop.system, options)
     await shop.run(MINUTE)
     expect(written).toEqual(ALL)
@@ -59,7 +61,8 @@ describe('a fan-out handler', () => {
     await shop.order(['a'], 'g')
     shop.skip(MINUTE)
     const summary = await replay(shop.system, REPLAY)
-    expect([summary.resumed, summary.repeated]).toEqual([undefined, 1])
+    expect(summary.resumed).toEqual(undefined)
+    expect(summary.repeated).toEqual(1)
     await shop.run(MINUTE)
     expect(written).toEqual([...ALL, ...ALL])
   })
@@ -253,7 +256,8 @@ describe.each([
   test('leaves the event as handled if the handler commits its last page first', async () => {
     const { written, row } = await race({ pages: 3 })
     expect(written).toHaveLength(3)
-    expect([row?.status, row?.closed]).toEqual(['done', undefined])
+    expect(row?.status).toEqual('done')
+    expect(row?.closed).toEqual(undefined)
   })
 
   test('leaves no dead letter if the handler fails during the command', async () => {

@@ -38,7 +38,9 @@ describe('the backlog of a rate-limited handler', () => {
     await shop.run(10 * MINUTE)
     const system = watched(shop, 10 * MINUTE)
     const status = await readNotedStatus(system)
-    expect([status.concerns, status.handlers, status.unchecked]).toEqual([[], [], undefined])
+    expect(status.concerns).toEqual([])
+    expect(status.handlers).toEqual([])
+    expect(status.unchecked).toEqual(undefined)
     expect(status.planned).toMatchObject([{ name: 'c/pay', limit: LIMIT, count: 30 - shop.done.length, late: 0 }])
     expect(textOf(describeStatus(status, undefined))).toMatch(
       /^Nothing needs attention.\n[^!]*\nc\/pay has 20 events waiting for a turn under the rate limit provider \(1 run in 1 min\).* The last turn is at about .*, in 20 min \d+ s\.\n/,
@@ -110,7 +112,8 @@ describe('the backlog of a rate-limited handler', () => {
     await shop.order([1])
     shop.skip(2 * MINUTE)
     const { planned, concerns } = await readStatus(watched(shop))
-    expect([planned, concerns.map(({ kind }) => kind)]).toEqual([undefined, ['retrying']])
+    expect(planned).toEqual(undefined)
+    expect(concerns.map(({ kind }) => kind)).toEqual(['retrying'])
   })
 
   test('is shown by `status` as "at least 1,000" when it is too large to count cheaply', async () => {
@@ -167,7 +170,8 @@ describe('the backlog of a rate-limited handler', () => {
     const [id] = await shop.order([1])
     await shop.run(5 * HOUR)
     const view = await showEvent(shop.system, { id })
-    expect([view?.handlers[0]?.status, view?.owedBy[0]?.state]).toEqual(['running', 'waiting'])
+    expect(view?.handlers[0]?.status).toEqual('running')
+    expect(view?.owedBy[0]?.state).toEqual('waiting')
     const [retry] = (await listRetries(shop.system)).items
     expect(retry?.state).toBe('waiting')
     expect(retry?.nextAt).toBeGreaterThan(shop.clock.now())
@@ -197,7 +201,8 @@ describe('`status` for a fan-out handler', () => {
     const seen: string[] = []
     const look = async () => {
       const status = await readNotedStatus(watched(shop, HOUR))
-      expect([status.concerns, status.handlers]).toEqual([[], []])
+      expect(status.concerns).toEqual([])
+      expect(status.handlers).toEqual([])
       expect(textOf(describeStatus(status, undefined))).toMatch(
         /c\/fan is writing the pages of 1 event.* written 3 pages/,
       )

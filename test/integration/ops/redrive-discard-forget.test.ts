@@ -75,7 +75,8 @@ describe('redrive', () => {
     const onOutcome = ({ outcome }: { outcome: string }) => outcomes.push(outcome)
     const planned = await redrive(world.system, { ...options, dryRun: true, onOutcome })
     const counts = { relay: { dead: 1 }, 'shop/stock': { dead: 1 } }
-    expect([planned, outcomes]).toEqual([{ ...NOTHING, counts, planned: 2, left: 2 }, ['planned', 'planned']])
+    expect(planned).toEqual({ ...NOTHING, counts, planned: 2, left: 2 })
+    expect(outcomes).toEqual(['planned', 'planned'])
     expect(world.depths()).toEqual(before)
     expect(await world.entry({ n: 3 }, 'shop/stock')).not.toHaveProperty('history')
     expect(await world.row(event4)).not.toHaveProperty('redrives')

@@ -73,7 +73,8 @@ describeOnBoth('a cancellation whose first request arrives late or twice', 'outb
       await arrive()
       if (others > 0) await other.transact({ cancels: [ref] })
     }, option)
-    expect([result.cancels?.[0]?.status, await applied()]).toEqual(['canceled', '1'])
+    expect(result.cancels?.[0]?.status).toEqual('canceled')
+    expect(await applied()).toEqual('1')
   })
 
   it('has an unknown outcome if it cannot find out who has canceled the event first', async () => {

@@ -71,6 +71,7 @@ describe('a handler that reschedules its own timer', () => {
       await ctx.commit([], shop.at(5))
     }
     await shop.run()
-    expect([shop.done.length, shop.waiting()]).toEqual([1, waiting])
+    expect(shop.done.length).toEqual(1)
+    expect(shop.waiting()).toEqual(waiting)
   })
 })

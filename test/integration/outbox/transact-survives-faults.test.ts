@@ -211,7 +211,8 @@ describe('a transaction that conflicts or is throttled', () => {
         events: [{ ...event, key: token }],
         token,
       })
-      expect([shop.faults.inputs(READ).length, tokens()]).toEqual([2, [token]])
+      expect(shop.faults.inputs(READ).length).toEqual(2)
+      expect(tokens()).toEqual([token])
     }
   })
 

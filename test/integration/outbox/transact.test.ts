@@ -160,7 +160,8 @@ describe.each(['client', 'documentClient'] as const)('`transact` on an outbox cr
       await tx.collect((inner) => inner.enqueue({ ...placed, key: 'collected' }))
       return 'done'
     })
-    expect([result, events.length]).toEqual(['done', 1])
+    expect(result).toEqual('done')
+    expect(events.length).toEqual(1)
     expect(shop.faults.calls).toEqual(['TransactWriteItemsCommand'])
     const nothing = shop.outbox.collect((tx) => {
       tx.write(shop.newOrder('dropped'))

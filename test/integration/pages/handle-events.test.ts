@@ -84,12 +84,14 @@ describe.each(UNCERTAIN)('the payment sample, if each call ends in a %s,', (faul
 
   it.each([15, 65])('outlasts an outage of %i minutes', async (minutes) => {
     const { calls, dead } = await chargeDuring(minutes * MINUTE)
-    expect([calls.filter(({ ok }) => ok).length, dead]).toEqual([1, []])
+    expect(calls.filter(({ ok }) => ok).length).toEqual(1)
+    expect(dead).toEqual([])
   })
 
   it('stops after about 70 minutes, long before a provider forgets the key', async () => {
     const { calls, dead } = await chargeDuring(DAY)
-    expect([calls.length, dead.length]).toEqual([20, 1])
+    expect(calls.length).toEqual(20)
+    expect(dead.length).toEqual(1)
     expect((calls.at(-1)?.at ?? 0) / MINUTE).toBeCloseTo(70, -1)
   })
 })
@@ -115,7 +117,8 @@ it('the payment sample honors Retry-After without using up an attempt', async ()
   await shop.run(14 * MINUTE)
   expect(keys).toEqual([expect.stringMatching(/^[0-9a-f]{64}$/)])
   await shop.run(30 * MINUTE)
-  expect([keys, await shop.listed()]).toEqual([Array(3).fill(keys[0]), []])
+  expect(keys).toEqual(Array(3).fill(keys[0]))
+  expect(await shop.listed()).toEqual([])
 })
 
 it('`rateLimit.key` gives each tenant its own quota', async () => {
@@ -177,7 +180,8 @@ it('`onDeadLetter: hold` blocks a group across event types that share a handler 
   const written = () => kit.committer.requests.flatMap(({ writes }) => writes)
   await kit.send({ group: 'o-1', n: 1, type: 'order.placed' }, { group: 'o-1', n: 2, type: 'order.shipped' })
   await kit.drain()
-  expect([written(), kit.left()]).toEqual([[], 0])
+  expect(written()).toEqual([])
+  expect(kit.left()).toEqual(0)
   await kit.redriveAll()
   await kit.drain()
   expect(written()).toMatchObject(['placed', 'shipped'].map((status) => ({ Put: { Item: { pk: 'o-1', status } } })))

@@ -16,7 +16,8 @@ it('the README sample saves and ships an order once, even if the call is repeate
   await repeat(() => placeOrder({ id: '17' }))
   await expect(placeOrder({ id: '17', item: 'tea' })).rejects.toMatchObject({ code: 'EVENT_CONFLICT' })
   await aws.idle()
-  expect([await read('orders'), log.mock.calls]).toEqual([[{ id: '17' }], [['Shipped', { id: '17' }]]])
+  expect(await read('orders')).toEqual([{ id: '17' }])
+  expect(log.mock.calls).toEqual([['Shipped', { id: '17' }]])
 })
 
 it('the sample saves a payment only after the provider accepts the charge', async () => {

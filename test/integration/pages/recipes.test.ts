@@ -127,7 +127,8 @@ describe('the read-modify-write recipe', () => {
         precededBy(() => put('wallets', { walletId: 'w', balance: n, version: n })),
       )
     await book([100])
-    expect([attempts, await read('wallets')]).toMatchObject([[1, 2], [{ balance: 110 }]])
+    expect(attempts).toMatchObject([1, 2])
+    expect(await read('wallets')).toMatchObject([{ balance: 110 }])
   })
 })
 
@@ -237,7 +238,8 @@ describe('the sharded counter recipe', () => {
     expect(conflict.count).toBeGreaterThan(0)
     expect(counters.items().length).toBeGreaterThan(1)
     for (const Item of counters.items()) await aws.dynamo.send(new PutItemCommand({ TableName: 'counters', Item }))
-    expect([await readViews(), await shop.listed()]).toEqual([40, []])
+    expect(await readViews()).toEqual(40)
+    expect(await shop.listed()).toEqual([])
   })
 })
 
@@ -309,7 +311,8 @@ describe('the recipe that combines many events into one API call', () => {
     await shop.run(HOUR)
     await change([4, 5])
     await shop.run()
-    expect([sizes(), await shop.listed()]).toEqual([[3, 1, 1, 1, 2], []])
+    expect(sizes()).toEqual([3, 1, 1, 1, 2])
+    expect(await shop.listed()).toEqual([])
   })
 
   it('does not add events to a call that is already in flight', async () => {
@@ -527,7 +530,9 @@ it.each([...UNCERTAIN.flatMap((fault) => [[fault, 6] as const, [fault, 540] as c
   async (fault, seconds) => {
     const shop = await openWarehouse(fault, seconds * 1000)
     await shop.run(HOUR)
-    expect([shop.calls.filter(({ ok }) => ok).length, failures(shop), await shop.listed()]).toEqual([1, 0, []])
+    expect(shop.calls.filter(({ ok }) => ok).length).toEqual(1)
+    expect(failures(shop)).toEqual(0)
+    expect(await shop.listed()).toEqual([])
   },
 )
 
@@ -536,13 +541,16 @@ it.each(UNCERTAIN)('the saga sample compensates after about ten minutes of a %s'
   await shop.run(10 * MINUTE)
   expect(failures(shop)).toBe(0)
   await shop.run(3 * MINUTE)
-  expect([failures(shop), await shop.listed()]).toEqual([1, []])
+  expect(failures(shop)).toEqual(1)
+  expect(await shop.listed()).toEqual([])
 })
 
 it('the saga sample compensates immediately after a definite rejection', async () => {
   const shop = await openWarehouse(422)
   await shop.run()
-  expect([shop.calls.length, failures(shop), await shop.listed()]).toEqual([1, 1, []])
+  expect(shop.calls.length).toEqual(1)
+  expect(failures(shop)).toEqual(1)
+  expect(await shop.listed()).toEqual([])
 })
 
 it.each<[string, (shop: WiredShop) => WireFault]>([
@@ -559,7 +567,8 @@ it.each<[string, (shop: WiredShop) => WireFault]>([
       async (shop, match, where) => {
         shop.consumer.once(match, wireFault(shop))
         await shop.run(3 * HOUR)
-        expect([failures(shop), await shop.listed()], where).toEqual([1, []])
+        expect(failures(shop), where).toEqual(1)
+        expect(await shop.listed(), where).toEqual([])
       },
     )
   },
@@ -598,7 +607,8 @@ it('the recipe for ReturnValues writes nothing if it loses 20 races', async () =
     return { Item }
   })
   await expect(takeStock('tea', 1)).rejects.toThrow('Too many concurrent updates')
-  expect([await read('stock'), await aws.events()]).toEqual([[{ sku: 'tea', available: 30 }], []])
+  expect(await read('stock')).toEqual([{ sku: 'tea', available: 30 }])
+  expect(await aws.events()).toEqual([])
 })
 
 it('the recipe for ReturnValues takes stock in each call, and its results stay in order after a retry', async () => {

@@ -33,9 +33,12 @@ it("the guide's samples deliver exactly one event for each successful write", as
 it('paying an unknown invoice writes nothing, and does not use up the key', async () => {
   const { aws, open, put, read } = await openNoting({ invoices: ['orderId'] })
   const { payInvoice } = await open('pay-invoice.ts')
-  expect([await payInvoice('typo'), await read('invoices'), await aws.events()]).toEqual(['not found', [], []])
+  expect(await payInvoice('typo')).toEqual('not found')
+  expect(await read('invoices')).toEqual([])
+  expect(await aws.events()).toEqual([])
   await put('invoices', { orderId: 'typo' })
-  expect([await payInvoice('typo'), await read('invoices')]).toEqual(['paid', [{ orderId: 'typo', paid: true }]])
+  expect(await payInvoice('typo')).toEqual('paid')
+  expect(await read('invoices')).toEqual([{ orderId: 'typo', paid: true }])
 })
 
 it("a key from an item's id outlives the item", async () => {

@@ -80,7 +80,8 @@ it(
     const { event } = ofFirst()[0] ?? {}
     expect(event).toMatchObject({ ...first, id })
     expect(ofFirst()[8]).toMatchObject({ attempt: 1, redriven: true, event })
-    expect([others, deadLetters('schedule')]).toEqual([[1, 2], 0])
+    expect(others).toEqual([1, 2])
+    expect(deadLetters('schedule')).toEqual(0)
   },
 )
 
@@ -113,6 +114,7 @@ it.each([
       [1, true],
     ])
     expect(ofFirst()[3]?.event).toEqual(ofFirst()[0]?.event)
-    expect([others, deadLetters(source)]).toEqual([[1], 0])
+    expect(others).toEqual([1])
+    expect(deadLetters(source)).toEqual(0)
   },
 )

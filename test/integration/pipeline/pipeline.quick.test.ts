@@ -188,6 +188,7 @@ describe('when a part of the pipeline fails,', () => {
     aws.setSqsOutage(false)
     await waitFor(() => handled.length >= 10)
     expect(handled).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10])
-    expect([...attempts, deadLetters('down')]).toEqual([1, 0])
+    expect([...attempts]).toEqual([1])
+    expect(deadLetters('down')).toEqual(0)
   })
 })

@@ -116,7 +116,8 @@ const shipping =
 async function expectShipped({ aws, write, lines }: Awaited<ReturnType<typeof deploy>>): Promise<void> {
   await write('placed')
   await aws.idle()
-  expect([lines, (await aws.events()).map(({ type }) => type)]).toEqual([[], ['placed', 'shipped']])
+  expect((await aws.events()).map(({ type }) => type)).toEqual(['placed', 'shipped'])
+  expect(lines).toEqual([])
 }
 
 it('a deployed handler can write follow-up events only if it lists them in `emits`', async () => {
@@ -193,7 +194,8 @@ it('a group is not blocked when each of its event types has a handler', async ()
   const after = await deploy((add) => add(orders))
   await after.write('placed', 'paid', 'packed')
   await after.aws.idle()
-  expect([after.lines, ran]).toEqual([[], ['placed', 'paid', 'packed']])
+  expect(after.lines).toEqual([])
+  expect(ran).toEqual(['placed', 'paid', 'packed'])
 })
 
 it('a deployed handler fails if it reads a table name from an environment variable that the function lacks', async () => {
@@ -258,7 +260,8 @@ it('`addConsumer` routes every event type to the queue if the `consumer` prop is
   const after = await deploy((add) => both.map((program) => add(program)))
   await after.write('placed', 'paid')
   await after.aws.idle()
-  expect([after.lines, after.log.filter((line) => line.includes('no handler'))]).toEqual([[], []])
+  expect(after.lines).toEqual([])
+  expect(after.log.filter((line) => line.includes('no handler'))).toEqual([])
 })
 
 it('two consumers share a named rate limit only if they use the same ledger table', async () => {
@@ -280,5 +283,6 @@ it('two consumers share a named rate limit only if they use the same ledger tabl
   await after.write('placed')
   await expect.poll(() => after.aws.idle({ timeoutMs: 100 }).catch(String)).toContain('wait')
   await waitFor(() => handle.mock.calls.length > 0)
-  expect([after.lines, handle.mock.calls.length]).toEqual([[], 1])
+  expect(after.lines).toEqual([])
+  expect(handle.mock.calls.length).toEqual(1)
 })

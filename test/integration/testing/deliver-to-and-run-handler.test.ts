@@ -114,7 +114,8 @@ it("the test kit's `speed` option shortens retry delays when `deliverTo` creates
   await aws.deliverTo({ name: 'shipping', handlers, logger: { info() {}, warn() {}, error() {} } })
   await outbox.transact({ events: [event('placed')] })
   await aws.idle()
-  expect([fail.mock.calls.length, aws.queue('dead-letters.fifo').depth().visible]).toEqual([2, 1])
+  expect(fail.mock.calls.length).toEqual(2)
+  expect(aws.queue('dead-letters.fifo').depth().visible).toEqual(1)
 })
 
 it("the test kit's `deliverTo` throws if its argument is neither a consumer nor consumer options", async () => {

@@ -52,7 +52,8 @@ it('`sent` returns the fields of Publish, SendMessage and PutEvents', async () =
   expect(aws.sent('consumers')).toStrictEqual([
     { Source: 'clinic', DetailType: 'visit.booked', Detail: body, Resources: [rest] },
   ])
-  expect([printed, aws.unhandled()]).toEqual([[], []])
+  expect(aws.unhandled()).toEqual([])
+  expect(printed).toEqual([])
   expect(() => aws.sent('visit')).toThrow(/"visit" must be the name .*: visits, ordered.fifo, jobs.fifo, consumers/)
 })
 
@@ -73,7 +74,8 @@ it('one relay serves the routes and the consumers, so each of them gets every ev
     { country: 'visit.paid' },
   ])
   expect(handled).toEqual([...data, { country: 'visit.moved' }])
-  expect([printed, aws.unhandled()]).toEqual([[], []])
+  expect(aws.unhandled()).toEqual([])
+  expect(printed).toEqual([])
 })
 
 it('a second call of `deliverTo` is rejected if either call has routes', async () => {

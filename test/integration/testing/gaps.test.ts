@@ -59,7 +59,8 @@ it('the test kit warns once about a committed event type that is missing from `e
   expect(said()).toEqual([
     expect.stringMatching(/^shipping\/ship commits 'b' .* unless a route takes it.* `emits: \['a', 'b'\]`\.$/),
   ])
-  expect([(await aws.events()).length, logger.warn.mock.calls]).toEqual([3, []])
+  expect((await aws.events()).length).toEqual(3)
+  expect(logger.warn.mock.calls).toEqual([])
 })
 
 it("runHandler warns about a missing `emits` option even if the handler's commit fails", async () => {
@@ -100,5 +101,6 @@ it('deliverTo does not warn about a consumer that sets both the `ledger` and `ou
   const options = { name: 'shipping', handlers: [ship], ignore: ['b'], ledger: createLedger({ client }) }
   await aws.deliverTo({ ...options, outbox: createOutbox({ client }) })
   await write('placed')
-  expect([said(), (await aws.events()).length]).toEqual([[], 2])
+  expect(said()).toEqual([])
+  expect((await aws.events()).length).toEqual(2)
 })

@@ -23,7 +23,8 @@ afterAll(() => database.stop())
 it('the `dev` command fails if a `--table` already exists at DYNAMODB_ENDPOINT', async () => {
   vi.stubEnv('DYNAMODB_ENDPOINT', dynamoEndpoint)
   const { code, err } = await runCommand(['dev', 'src/base/pool.ts', '--table', 'fresh=pk', 'shop=pk'])
-  expect([code, err]).toEqual([EXIT.refused, expect.stringContaining('DYNAMODB_ENDPOINT already has the table shop.')])
+  expect(code).toEqual(EXIT.refused)
+  expect(err).toEqual(expect.stringContaining('DYNAMODB_ENDPOINT already has the table shop.'))
   expect(await listTables()).toEqual(before)
 })
 

@@ -201,7 +201,8 @@ describe('a call of transact that a retry of its handler would write again', () 
     )
     ended.resolve()
     await Promise.all(calls)
-    expect([said(), (await aws.events()).length]).toEqual([[], 1])
+    expect(said()).toEqual([])
+    expect((await aws.events()).length).toEqual(1)
   })
 
   it('is not watched outside the test kit and `dev`', () => {

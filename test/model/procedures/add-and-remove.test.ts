@@ -94,7 +94,9 @@ describe.each(SEEDS)('seed %i', (seed) => {
         await shop.pass(3 * MINUTE, 1)
     }
     const { twice, late, ...rest } = await shop.redriveAndFinish()
-    expect([kindsOf(twice), kindsOf(late), rest]).toEqual([['index'], ['count', 'index'], {}])
+    expect(kindsOf(twice)).toEqual(['index'])
+    expect(kindsOf(late)).toEqual(['count', 'index'])
+    expect(rest).toEqual({})
     const indexed = shop.record.effects.filter(({ effect, group }) => effect === 'index' && group !== undefined)
     for (const effects of Map.groupBy(indexed, ({ group }) => group).values())
       expect(effects.at(-1)?.n).toBe(Math.max(...effects.map(({ n }) => n)))

@@ -45,7 +45,8 @@ it.each([
   await shop.pass(4 * MINUTE, 0)
   await shop.type('redrive redriven --yes')
   await shop.pass(MINUTE, 0)
-  expect([times.length, new Set(times).size]).toEqual([2, different])
+  expect(times.length).toEqual(2)
+  expect(new Set(times).size).toEqual(different)
 })
 
 it('a catch-all route for rows without a type makes dead letters of all other types', async () => {

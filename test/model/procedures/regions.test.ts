@@ -177,7 +177,8 @@ it.each([
   await shop.pass(MINUTE)
   if (!redrivesFirst) await redrive()
   const { late, ...rest } = await finish()
-  expect([kindsOf(late), rest]).toEqual([overtaken, {}])
+  expect(kindsOf(late)).toEqual(overtaken)
+  expect(rest).toEqual({})
 })
 
 it.each([

@@ -342,7 +342,8 @@ describe('restoring a ledger', () => {
       meanwhile: () => shop.type(backfill),
       repeat: () => shop.type(`${backfill} ${flag}`, 'any'),
     })
-    expect([audit.never ?? [], audit.twice ?? []]).toEqual([lost, []])
+    expect(audit.never ?? []).toEqual(lost)
+    expect(audit.twice ?? []).toEqual([])
   })
 
   describe.each([

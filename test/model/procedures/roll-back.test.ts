@@ -43,7 +43,8 @@ describe('a rollback has removed a consumer', () => {
     page.says('pass its retained ledger as `ledgerTable`')
     expect((await page.next('replay')).words).not.toContain('is younger than')
     const { late, ...rest } = await shop.redriveAndFinish()
-    expect([kindsOf(late), rest]).toEqual([['survey'], {}])
+    expect(kindsOf(late)).toEqual(['survey'])
+    expect(rest).toEqual({})
   })
 
   it('with a new ledger, the dry run warns, and the replay repeats what it had handled', async () => {

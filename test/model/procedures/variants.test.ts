@@ -32,7 +32,8 @@ it('a new consumer is backfilled with events from before its route', async () =>
   await untilSent(shop)
   await page.next('replay')
   const { late, ...rest } = await shop.redriveAndFinish()
-  expect([kindsOf(late), rest]).toEqual([['index'], {}])
+  expect(kindsOf(late)).toEqual(['index'])
+  expect(rest).toEqual({})
 })
 
 it('a handler is renamed, and one of another type keeps the old name and its dead letter', async () => {
@@ -79,7 +80,8 @@ it('after a rollback, a handler gets the events of its added type, and a renamed
   page.says('run the replay once more with that handler and `--type`')
   await page.next('replay')
   const { late, ...rest } = await shop.finish()
-  expect([kindsOf(late), rest]).toEqual([['survey'], {}])
+  expect(kindsOf(late)).toEqual(['survey'])
+  expect(rest).toEqual({})
 })
 
 it('events that a wrong mapping of attributes has rejected are redriven with the corrected one', async () => {

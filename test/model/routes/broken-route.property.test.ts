@@ -44,7 +44,8 @@ describe('a bus that denies one type', () => {
         expect(longestDelay(bus, healthy)).toBeLessThan(10)
         bus.failsRequest = () => undefined
         await world.pass(190)
-        expect([bus.arrivals.length, world.pending()]).toEqual([healthy.length + broken.length, 0])
+        expect(bus.arrivals.length).toEqual(healthy.length + broken.length)
+        expect(world.pending()).toEqual(0)
       })
       await fc.assert(property, runs(10))
     },
@@ -70,7 +71,8 @@ describe('a bus that denies one type', () => {
     bus.failsRequest = ({ type }) => (type === 'denied' ? 'AccessDeniedException' : undefined)
     for (let n = 0; n < 600; n += 1) world.write(n % 100 === 0 ? 'denied' : 'allowed', { isMissed: true })
     await world.pass(190)
-    expect([bus.arrivals.length, world.pending()]).toEqual([594, 6])
+    expect(bus.arrivals.length).toEqual(594)
+    expect(world.pending()).toEqual(6)
   })
 })
 
@@ -115,7 +117,8 @@ it.each<[Kind, string]>([
       expect(longestDelay(queue, healthy)).toBeLessThan(10)
       gone.failsRequest = () => undefined
       await world.pass(190)
-      expect([gone.arrivals.length, world.pending()]).toEqual([broken.length, 0])
+      expect(gone.arrivals.length).toEqual(broken.length)
+      expect(world.pending()).toEqual(0)
     })
     const oneAmongOthers = { seed: 1, isGrouped: false, bursts: [{ broken: 1, healthy: 0, seconds: 1 }] }
     await fc.assert(property, { ...runs(4), numRuns: runs(4).numRuns + 1, examples: [[oneAmongOthers]] })

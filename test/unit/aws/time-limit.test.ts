@@ -42,7 +42,8 @@ describe('the abort signal of a request with a timeout', () => {
     const hung = begin()
     vi.advanceTimersByTime(6000)
     await expect(hung.ended).rejects.toMatchObject({ name: 'TimeoutError' })
-    expect([hung.signal.aborted, (await complete()).aborted]).toEqual([true, false])
+    expect(hung.signal.aborted).toEqual(true)
+    expect((await complete()).aborted).toEqual(false)
   })
 
   it('has no listeners left over from an earlier request', async () => {

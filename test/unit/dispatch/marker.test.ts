@@ -45,7 +45,8 @@ describe('marking outbox rows as relayed', () => {
     const { store, marker, put, flush, counts, clock } = setUp()
     for (let n = 0; n < 60; n += 1) marker.mark(put(`k${n}`))
     await clock.advance(0)
-    expect([store.calls.get('markRelayed'), counts.get('relayed')]).toEqual([2, 50])
+    expect(store.calls.get('markRelayed')).toEqual(2)
+    expect(counts.get('relayed')).toEqual(50)
     await flush()
     expect(store.calls.get('markRelayed')).toBe(3)
     expect(counts.get('relayed')).toBe(60)
@@ -97,7 +98,8 @@ describe('marking outbox rows as relayed', () => {
     store.put(relayedRow(image))
     marker.mark(pending(image))
     await flush()
-    expect([marker.failed(keyOfRow(image)), counts.size]).toEqual([false, 0])
+    expect(marker.failed(keyOfRow(image))).toEqual(false)
+    expect(counts.size).toEqual(0)
   })
 
   it('does not change a row that was redriven in the meantime', async () => {
@@ -131,6 +133,7 @@ describe('marking outbox rows as relayed', () => {
     const row = put('a')
     marker.mark(row)
     await flush()
-    expect([marker.failed(row), counts.get('markFailed')]).toEqual([true, 1])
+    expect(marker.failed(row)).toEqual(true)
+    expect(counts.get('markFailed')).toEqual(1)
   })
 })

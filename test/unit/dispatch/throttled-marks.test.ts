@@ -33,7 +33,8 @@ describe('under DynamoDB write throttling,', () => {
     world.throttle(60_000)
     const begun = world.clock.now()
     await world.relay([...singles(2), ...group(1, 2)])
-    expect([world.queue.accepted.length, world.pending()]).toEqual([4, 4])
+    expect(world.queue.accepted.length).toEqual(4)
+    expect(world.pending()).toEqual(4)
     expect(world.clock.now() - begun).toBeLessThan(300)
   })
 
@@ -97,9 +98,11 @@ describe('under DynamoDB write throttling,', () => {
     })
     world.store.put(orderedRow('g', 1))
     expect(await relayInCrowd(world, 2)).toEqual(['a', 'b', 'c', 'd', 'e', 'g'])
-    expect([reads, world.store.calls.get('readGroup')]).toEqual([2, undefined])
+    expect(reads).toEqual(2)
+    expect(world.store.calls.get('readGroup')).toEqual(undefined)
     await world.relayRecords(world.hints)
-    expect([arrivals(world.queue, 'shop/g'), world.pending()]).toEqual([[1, 2], 0])
+    expect(arrivals(world.queue, 'shop/g')).toEqual([1, 2])
+    expect(world.pending()).toEqual(0)
   })
 
   it('the relay prioritizes the new groups that have the fewest events', async () => {
@@ -137,7 +140,8 @@ describe('under DynamoDB write throttling,', () => {
     await world.relay(singles(1))
     for (const name of names) world.store.put(orderedRow(name, 1))
     await world.relay(names.map((name) => orderedRow(name, 2)))
-    expect([world.hints.length, world.store.calls.get('readGroup')]).toEqual([6, undefined])
+    expect(world.hints.length).toEqual(6)
+    expect(world.store.calls.get('readGroup')).toEqual(undefined)
   })
 
   it('the relay prioritizes low-traffic groups for a minute after the latest throttled write', async () => {
@@ -171,7 +175,8 @@ describe('under DynamoDB write throttling,', () => {
     world.throttle(60_000)
     await world.relay(group(1, 2))
     await world.relay(group(3, 3))
-    expect([world.hints.length, world.store.calls.get('readGroup')]).toEqual([1, undefined])
+    expect(world.hints.length).toEqual(1)
+    expect(world.store.calls.get('readGroup')).toEqual(undefined)
   })
 
   it('the invocation that takes over a busy group retries the writes without resending events', async () => {
@@ -181,7 +186,9 @@ describe('under DynamoDB write throttling,', () => {
     world.throttle(10_000)
     for (const hint of world.hints) await world.relayRecords([hint])
     expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, 32))
-    expect([world.queue.accepted.length, world.pending(), world.counts.get('markFailed')]).toEqual([32, 0, undefined])
+    expect(world.queue.accepted.length).toEqual(32)
+    expect(world.pending()).toEqual(0)
+    expect(world.counts.get('markFailed')).toEqual(undefined)
   })
 
   it('a retried write calculates the TTL from the time of the retry', async () => {
@@ -210,14 +217,16 @@ describe('under DynamoDB write throttling,', () => {
     expect(world.counts.get('markFailed')).toBe(sent)
     world.throttle(0)
     await world.sweep()
-    expect([world.queue.delivered.length, world.pending()]).toEqual([rows.length, 0])
+    expect(world.queue.delivered.length).toEqual(rows.length)
+    expect(world.pending()).toEqual(0)
   })
 
   it('the sweeper sends an event that was left pending between two relayed events of its group', async () => {
     const world = setUp()
     await world.backlog(group(1, 4).map((row, n) => (n % 2 === 0 ? relayedRow(row) : row)))
     await world.sweep()
-    expect([arrivals(world.queue, 'shop/g'), world.pending()]).toEqual([[2, 4], 0])
+    expect(arrivals(world.queue, 'shop/g')).toEqual([2, 4])
+    expect(world.pending()).toEqual(0)
   })
 
   it('the sweeper fires every timer that becomes due during the sweep', async () => {

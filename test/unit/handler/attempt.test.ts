@@ -59,7 +59,8 @@ describe('a rate-limited handler', () => {
     const { clock, gate, attempt } = open()
     const takeSlot = gate({ afterMs: 0, inMs: 1900 })
     vi.spyOn(clock, 'sleep').mockImplementationOnce(async (ms) => clock.advance(ms + 200))
-    expect([await attempt(), takeSlot.mock.calls.length]).toMatchObject([{ because: 'turn' }, 1])
+    expect(await attempt()).toMatchObject({ because: 'turn' })
+    expect(takeSlot.mock.calls.length).toEqual(1)
   })
 
   it.for([
@@ -80,7 +81,8 @@ describe('a rate-limited handler', () => {
       vi.spyOn(ledger.pauses, 'until').mockImplementationOnce(() => clock.advance(31) ?? 0)
       return clock.now()
     })
-    expect([await attempt(), run.mock.calls]).toEqual([{ status: 'retry', due: clock.now(), because: 'stored' }, []])
+    expect(await attempt()).toEqual({ status: 'retry', due: clock.now(), because: 'stored' })
+    expect(run.mock.calls).toEqual([])
   })
 
   it('is retried only after its lease expires if the ledger cannot record a postponement', async () => {

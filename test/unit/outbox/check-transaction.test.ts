@@ -117,7 +117,9 @@ describe('itemSize', () => {
       [{ l: { L: [{ S: 'ab' }, { NULL: true }] } }, 1 + 3 + 2 + 2 + 1],
       [{ m: { M: { a: { S: 'bc' } } } }, 1 + 3 + 1 + 1 + 2],
     ]
-    for (const [item, size] of sizes) expect([item, itemSize(item)]).toEqual([item, size])
+    for (const [item, size] of sizes) {
+      expect(itemSize(item), JSON.stringify(item)).toEqual(size)
+    }
   })
 })
 

@@ -255,7 +255,8 @@ describe('outbox.transact', () => {
       onExisting: 'cancel',
       deadline: begun + 600_000,
     })
-    expect([outcome.status, Math.ceil((clock.now() - begun) / 1000)]).toEqual(['busy', 120])
+    expect(outcome.status).toEqual('busy')
+    expect(Math.ceil((clock.now() - begun) / 1000)).toEqual(120)
   })
 
   it('uses separate exponential backoffs for throttling and for lost responses', async () => {

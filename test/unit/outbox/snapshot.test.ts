@@ -59,5 +59,6 @@ it('transact is not affected if the caller mutates its arguments while the call 
   const call = outbox.transact({ writes: [{ Put: { TableName: 'ledger', Item: data } }], events })
   data.status = 'paid'
   await call
-  expect([body('b').data.status, item()?.['status']?.S]).toEqual(['placed', 'placed'])
+  expect(body('b').data.status).toEqual('placed')
+  expect(item()?.['status']?.S).toEqual('placed')
 })

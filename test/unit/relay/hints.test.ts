@@ -25,17 +25,16 @@ describe('a burst of events in one group', () => {
     await world.relay(rows(1, 25))
     await world.relay([...rows(26, 51), unorderedRow('other')])
     await world.relay(rows(52, 53))
-    expect([world.queue.accepted.length, world.sent.length]).toEqual([26, 2])
+    expect(world.queue.accepted.length).toEqual(26)
+    expect(world.sent.length).toEqual(2)
     await world.deliver()
     expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, 51))
     await world.deliver()
     await world.relay(rows(54, 54))
     expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, 54))
-    expect([world.queue.accepted.length, world.sent.length, world.counts.get('leftToSweeper')]).toEqual([
-      55,
-      0,
-      undefined,
-    ])
+    expect(world.queue.accepted.length).toEqual(55)
+    expect(world.sent.length).toEqual(0)
+    expect(world.counts.get('leftToSweeper')).toEqual(undefined)
   })
 
   it('is delivered in order even with a long non-ASCII group name', async () => {
@@ -86,14 +85,16 @@ describe('a burst of events in one group', () => {
     const world = withHints(true)
     for (const row of rows(1, 2)) world.store.put(row)
     await world.relay(rows(3, 4))
-    expect([world.sent.length, arrivals(world.queue, 'shop/g')]).toEqual([1, range(1, 4)])
+    expect(world.sent.length).toEqual(1)
+    expect(arrivals(world.queue, 'shop/g')).toEqual(range(1, 4))
   })
 
   it('is not handed off to another relay invocation if its rows are missing from the GSI', async () => {
     // The sweeper could not find these rows if the hand-off were lost.
     const world = withHints()
     await world.relay(rows(1, 40, { extra: { due: undefined, v: undefined } }))
-    expect([world.queue.accepted.length, world.sent.length]).toEqual([40, 0])
+    expect(world.queue.accepted.length).toEqual(40)
+    expect(world.sent.length).toEqual(0)
   })
 
   it('is skipped by the sweeper for five seconds after the relay sends part of it', async () => {
@@ -132,7 +133,8 @@ describe('a timer', () => {
     expect(world.sent.map(({ delaySeconds }) => delaySeconds)).toEqual([5, 9])
     await world.clock.advance(5000)
     await world.deliver()
-    expect([world.counts.get('relayed'), world.sent.length]).toEqual([2, 1])
+    expect(world.counts.get('relayed')).toEqual(2)
+    expect(world.sent.length).toEqual(1)
   })
 
   it('fires on time through a delayed SQS message that the sweeper sends', async () => {

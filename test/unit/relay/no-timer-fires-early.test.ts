@@ -29,13 +29,15 @@ describe.each([
     const world = withTimers(delays, true)
     await world.relay(world.timers)
     await world.relayRecords(world.sent)
-    expect([world.early, world.queue.accepted.length]).toEqual([[], delays.length])
+    expect(world.early).toEqual([])
+    expect(world.queue.accepted.length).toEqual(delays.length)
   })
 
   it('are not fired early by the sweeper', async () => {
     const world = withTimers(delays, false)
     for (const timer of world.timers) world.store.put(timer)
     await world.sweep()
-    expect([world.early, world.queue.accepted.length]).toEqual([[], delays.length])
+    expect(world.early).toEqual([])
+    expect(world.queue.accepted.length).toEqual(delays.length)
   })
 })

@@ -140,7 +140,8 @@ describe('when a queue has missed events in an outage, the relay', () => {
     world.down.outage = undefined
     await world.write(301)
     expect(arrivals(world.down, 'shop/g')).toEqual(range(1, 301))
-    expect([world.down.accepted.length, world.queue.accepted.length]).toEqual([301, 301])
+    expect(world.down.accepted.length).toEqual(301)
+    expect(world.queue.accepted.length).toEqual(301)
   })
 
   it('leaves the missed events to the sweeper if there are more than 1,000', async () => {
@@ -148,7 +149,8 @@ describe('when a queue has missed events in an outage, the relay', () => {
     await world.fallBehind(1050)
     world.down.outage = undefined
     await world.write(1051)
-    expect([world.down.accepted.length, world.queue.accepted.length]).toEqual([0, 1051])
+    expect(world.down.accepted.length).toEqual(0)
+    expect(world.queue.accepted.length).toEqual(1051)
     expect(await world.sweepLater()).toMatchObject({ relayed: 1051 })
   })
 
@@ -204,7 +206,8 @@ describe('when a queue has missed events in an outage, the relay', () => {
     world.down.outage = undefined
     world.counts.clear()
     await world.writeRows([world.row(51)], () => void world.store.fail('readGroup'))
-    expect([world.counts.get('leftToSweeper'), world.down.accepted.length]).toEqual([1, 0])
+    expect(world.counts.get('leftToSweeper')).toEqual(1)
+    expect(world.down.accepted.length).toEqual(0)
     world.store.fix()
     await world.write(52)
     expect(arrivals(world.down, 'shop/g')).toEqual(range(1, 52))

@@ -44,6 +44,7 @@ describe.each([
     })
     queue.outage = 'RequestThrottled'
     await relay([rowWith({ created: clock.now() - ageMs, due: clock.now() + 120_000 })])
-    expect([counts.get('sendFailed'), wakeUps.length]).toEqual([1, expected])
+    expect(counts.get('sendFailed')).toEqual(1)
+    expect(wakeUps.length).toEqual(expected)
   })
 })

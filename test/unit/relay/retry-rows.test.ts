@@ -43,7 +43,9 @@ describe('after a fast failure, the relay', () => {
       await relayRecords([message])
       await relayRecords(handOvers.splice(0))
     }
-    expect([wakeUps, counts.get('sendFailed'), counts.get('leftToSweeper')]).toEqual([[], 6, 1])
+    expect(wakeUps).toEqual([])
+    expect(counts.get('sendFailed')).toEqual(6)
+    expect(counts.get('leftToSweeper')).toEqual(1)
   })
 
   it.each([
@@ -114,7 +116,8 @@ describe('after a fast failure, the relay', () => {
     const { relay, relayRecords, wakeUps, handOvers } = setUp()
     await relay(['a', 'b', 'c'].map((group) => orderedRow(group, 1)))
     await relayRecords(wakeUps.slice(0, 1))
-    expect([wakeUps.length, handOvers]).toEqual([5, []])
+    expect(wakeUps.length).toEqual(5)
+    expect(handOvers).toEqual([])
   })
 
   it('marks a retried row while another row of the batch is still being sent', async () => {
@@ -185,7 +188,8 @@ describe('after a fast failure, the relay', () => {
     await relay([1, 2, 3].map((n) => orderedRow('g', n)))
     await recover()
     await relayRecords(wakeUps.slice(0, 1))
-    expect([handOvers.length, queue.accepted]).toEqual([1, []])
+    expect(handOvers.length).toEqual(1)
+    expect(queue.accepted).toEqual([])
     sqs.before = refuse
     await relayRecords(wakeUps.slice(1, 2))
     expect(queue.accepted).toEqual([])
@@ -246,7 +250,8 @@ describe('after a fast failure, the relay', () => {
     await relay([orderedRow('g', 4)])
     await recover()
     await relay([orderedRow('g', 6)])
-    expect([handOvers.length, queue.accepted]).toEqual([1, []])
+    expect(handOvers.length).toEqual(1)
+    expect(queue.accepted).toEqual([])
   })
 
   it('leaves a row to its next retry if the table cannot be read', async () => {
@@ -271,7 +276,8 @@ describe('after a fast failure, the relay', () => {
     expect(log.at(-1)?.fields).toMatchObject({ hint: 'retry' })
     sqs.before = async () => {}
     await relay([timer('b'), unorderedRow('c')])
-    expect([wakeUps[0]?.delaySeconds, wakeUps.length]).toEqual([0, messages])
+    expect(wakeUps[0]?.delaySeconds).toEqual(0)
+    expect(wakeUps.length).toEqual(messages)
   })
 })
 
@@ -285,7 +291,9 @@ it.each([
   const { length } = queue.requests
   await clock.advance(25_000)
   await relay([unorderedRow('d')])
-  expect([wakeUps, queue.requests.length, counts.get('leftToSweeper')]).toEqual([[], length, 4])
+  expect(wakeUps).toEqual([])
+  expect(queue.requests.length).toEqual(length)
+  expect(counts.get('leftToSweeper')).toEqual(4)
   expect(log[0]?.message).toBe(message)
 })
 
@@ -304,5 +312,6 @@ it('the sweeper schedules no retries', async () => {
   for (const row of [unorderedRow('a'), timer('b')]) store.put(row)
   await clock.advance(121_000)
   await sweep()
-  expect([counts.get('sendFailed'), wakeUps]).toEqual([2, []])
+  expect(counts.get('sendFailed')).toEqual(2)
+  expect(wakeUps).toEqual([])
 })

@@ -126,7 +126,8 @@ describe("the relay's batch sender", () => {
     queue.outage = 'AccessDenied'
     const outcomes = await sendAll(Array.from({ length: 500 }, (_, n) => message(n)))
     expect(outcomes.filter(({ status }) => status === 'unsent').length).toBeGreaterThan(300)
-    expect([sender.paused(), sender.answered()]).toEqual([true, false])
+    expect(sender.paused()).toEqual(true)
+    expect(sender.answered()).toEqual(false)
     expect(await sendAll([message(1)])).toEqual([{ status: 'unsent', reason: 'paused' }])
     const many = Array.from({ length: 50 }, (_, n) => message(1000 + n))
     const { length } = queue.requests
@@ -155,7 +156,8 @@ describe("the relay's batch sender", () => {
     await sendAll([message(0)])
     queue.outage = 'AccessDenied'
     await sendAll(Array.from({ length: 50 }, (_, n) => message(n + 1)))
-    expect([sender.paused(), sender.answered()]).toEqual([true, true])
+    expect(sender.paused()).toEqual(true)
+    expect(sender.answered()).toEqual(true)
   })
 
   it('does not open the circuit breaker for a single message that keeps failing', async () => {

@@ -54,7 +54,8 @@ describe('a timer', () => {
       return call()
     })
     await world.deliver()
-    expect([world.queue.accepted.length, world.store.get(keyOfRow(timer))]).toEqual([1, change(timer)])
+    expect(world.queue.accepted.length).toEqual(1)
+    expect(world.store.get(keyOfRow(timer))).toEqual(change(timer))
   })
 })
 
@@ -78,7 +79,8 @@ describe('the sweeper', () => {
     const world = withHints()
     await world.relay([world.timer('a', 0)])
     const end = disturb(world)
-    expect([await world.deliver(), world.queue.accepted]).toEqual([[], []])
+    expect(await world.deliver()).toEqual([])
+    expect(world.queue.accepted).toEqual([])
     end()
     await sweepLater(world)
     expect(world.queue.accepted).toHaveLength(1)
@@ -109,14 +111,17 @@ describe("the relay's SQS messages to itself", () => {
     expect(new Set(sent.map(({ deduplicationId }) => deduplicationId)).size).toBe(2)
     await world.deliver()
     await world.relayRecords(sent)
-    expect([world.queue.accepted.length, world.hints.sent]).toEqual([27, []])
+    expect(world.queue.accepted.length).toEqual(27)
+    expect(world.hints.sent).toEqual([])
   })
 
   it('are not retried after a failed table read, which leaves the events to the sweeper', async () => {
     const world = withHints()
     await world.relay(rows(1, 26))
     world.store.fail('readGroup')
-    expect([await world.deliver(), world.hints.sent, world.counts.get('leftToSweeper')]).toEqual([[], [], 26])
+    expect(await world.deliver()).toEqual([])
+    expect(world.hints.sent).toEqual([])
+    expect(world.counts.get('leftToSweeper')).toEqual(26)
     world.store.fix()
     await sweepLater(world)
     expect(world.queue.accepted).toHaveLength(26)
@@ -137,7 +142,8 @@ describe("the relay keeps a group's order", () => {
     for (const row of rows(1, 2)) world.store.put(row)
     world.store.tear(keyOfRow(orderedRow('g', 1)), 10_000)
     world.store.fail('readBefore')
-    expect([await world.relayRecords(records(rows(2, 2))), world.queue.accepted]).toEqual([[numbered(1)], []])
+    expect(await world.relayRecords(records(rows(2, 2)))).toEqual([numbered(1)])
+    expect(world.queue.accepted).toEqual([])
   })
 
   it("even if the query for the group's earlier unsent events fails", async () => {
@@ -146,7 +152,8 @@ describe("the relay keeps a group's order", () => {
     around(world, 'readGroup', (call, { descending }: { descending?: boolean }) =>
       descending ? Promise.reject(DOWN) : call(),
     )
-    expect([await world.relay(rows(5, 5)), world.queue.accepted]).toEqual([[numbered(1)], []])
+    expect(await world.relay(rows(5, 5))).toEqual([numbered(1)])
+    expect(world.queue.accepted).toEqual([])
   })
 })
 
@@ -169,7 +176,8 @@ describe('a relay with two destination queues', () => {
     await world.relay(rows(1, 1))
     world.store.fix()
     await sweepLater(world)
-    expect([world.queue.accepted.length, stateOf(world.store.get(keyOfRow(orderedRow('g', 1))))]).toEqual([1, 'dead'])
+    expect(world.queue.accepted.length).toEqual(1)
+    expect(stateOf(world.store.get(keyOfRow(orderedRow('g', 1))))).toEqual('dead')
   })
 
   it.each([
@@ -204,7 +212,8 @@ describe('a sweeper run', () => {
     for (const row of [orderedRow('g', 1, { due: 1 }), unorderedRow('k', { due: 1 })]) world.store.put(row)
     around(world, method, wrap)
     await expect(world.sweep()).rejects.toMatchObject({ code: 'UNAVAILABLE' })
-    expect([world.queue.accepted.length, world.store.all().length]).toEqual([sent, 2])
+    expect(world.queue.accepted.length).toEqual(sent)
+    expect(world.store.all().length).toEqual(2)
   })
 })
 
@@ -225,7 +234,8 @@ describe('when global table replication overwrites an outbox row,', () => {
   it('the relay reports a batch item failure until it can restore the overwritten event', async () => {
     const world = createRelayWorld()
     world.store.fail('restore')
-    expect([await world.relayRecords(change(ours)), world.counts.get('replacedRows')]).toEqual([['7'], 1])
+    expect(await world.relayRecords(change(ours))).toEqual(['7'])
+    expect(world.counts.get('replacedRows')).toEqual(1)
     world.store.fix()
     for (const _ of [1, 2]) {
       expect(await world.relayRecords(change(ours))).toEqual([])
@@ -239,6 +249,7 @@ describe('when global table replication overwrites an outbox row,', () => {
     ['erased by `forget`', { ...ours, forgotten: { N: '1' } }],
   ])('the relay does not restore an event that was already %s', async (_, old) => {
     const world = createRelayWorld()
-    expect([await world.relayRecords(change(old)), world.store.all()]).toEqual([[], []])
+    expect(await world.relayRecords(change(old))).toEqual([])
+    expect(world.store.all()).toEqual([])
   })
 })

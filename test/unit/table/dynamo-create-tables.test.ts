@@ -79,7 +79,8 @@ describe('createTables', () => {
       expect((await withExpiry(off)).sent.at(-1)).toBe('UpdateTimeToLive')
     for (const TimeToLiveStatus of ['ENABLED', 'ENABLING']) {
       const on = await withExpiry(expiry({ ...EXPIRING, TimeToLiveStatus }))
-      expect([on.sent.at(-1), on.error]).toEqual(['DescribeTimeToLive', undefined])
+      expect(on.sent.at(-1)).toEqual('DescribeTimeToLive')
+      expect(on.error).toEqual(undefined)
       expect((await withExpiry(expiry({ TimeToLiveStatus, AttributeName: 'ttl' }))).error).toMatchObject({
         code: 'INVALID_SETTING',
         message: expect.stringContaining('table outbox exists, but its TTL attribute is not expires.'),

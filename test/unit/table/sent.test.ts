@@ -41,7 +41,8 @@ describe('marking an outbox row as relayed', () => {
 
   it('records no destinations for an unsent event that `forget` erased', async () => {
     const row = await setUp().relay('placed', { extra: { body: undefined, forgotten: { N: '1' } } })
-    expect([stateOf(row), readSent(row)?.to]).toEqual(['relayed', []])
+    expect(stateOf(row)).toEqual('relayed')
+    expect(readSent(row)?.to).toEqual([])
   })
 
   it('also records an earlier delivery to a destination that is no longer in the routes', async () => {
@@ -55,7 +56,8 @@ describe('marking an outbox row as relayed', () => {
       // An invalid PartiQL statement is first retried in the local emulator's syntax, so it has to fail twice.
       store.disturbMarks(...(fault === 'invalid' ? [fault, fault] : [fault]))
       const row = await relay('placed')
-      expect([stateOf(row), readSent(row)]).toEqual(['relayed', undefined])
+      expect(stateOf(row)).toEqual('relayed')
+      expect(readSent(row)).toEqual(undefined)
       expect(log.map(({ message }) => message)).toEqual([expect.stringContaining('`verify` cannot follow them')])
       expect(counts.get('untraced')).toBe(1)
       expect(JSON.stringify(log)).not.toContain('secret')
@@ -78,7 +80,8 @@ describe('marking an outbox row as relayed', () => {
     const { relay, store } = setUp()
     vi.spyOn(store, 'markRelayed').mockRejectedValueOnce(awsError(name))
     const row = await relay('placed')
-    expect([stateOf(row), readSent(row)?.to]).toEqual(['relayed', to])
+    expect(stateOf(row)).toEqual('relayed')
+    expect(readSent(row)?.to).toEqual(to)
   })
 
   it('logs the reason if DynamoDB rejects every attempt as invalid', async () => {
@@ -114,8 +117,16 @@ describe('marking an outbox row as relayed', () => {
 
 it('a queue is identified by Region, account and name, regardless of the endpoint hostname', () => {
   const hosts = ['eu-west-1.queue.amazonaws.com', 'vpce-0a1b-x2.sqs.eu-west-1.vpce.amazonaws.com', '127.0.0.1:4566']
-  for (const url of hosts.map((host) => `https://${host}/111111111111/shipping.fifo`))
-    expect([queueHash(url, 'eu-west-1'), isSameQueue(url, queueUrl)]).toEqual([queueHash(queueUrl, 'us-east-2'), true])
-  for (const url of [queueUrl.replace('eu-west-1', 'us-gov-west-1'), queueUrl.replace('/111', '/222'), `${queueUrl}2`])
-    expect([queueHash(url, 'eu-west-1') === queueHash(queueUrl), isSameQueue(url, queueUrl)]).toEqual([false, false])
+  for (const url of hosts.map((host) => `https://${host}/111111111111/shipping.fifo`)) {
+    expect(queueHash(url, 'eu-west-1')).toEqual(queueHash(queueUrl, 'us-east-2'))
+    expect(isSameQueue(url, queueUrl)).toEqual(true)
+  }
+  for (const url of [
+    queueUrl.replace('eu-west-1', 'us-gov-west-1'),
+    queueUrl.replace('/111', '/222'),
+    `${queueUrl}2`,
+  ]) {
+    expect(queueHash(url, 'eu-west-1') === queueHash(queueUrl)).toEqual(false)
+    expect(isSameQueue(url, queueUrl)).toEqual(false)
+  }
 })

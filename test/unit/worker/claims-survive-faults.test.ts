@@ -37,7 +37,8 @@ describe.each(Object.entries(ENDS))('%s() on an event from createClaimer', (_, e
     const one = await kit.claimOne()
     await kit.clock.advance(LEASE_MS)
     const before = kit.stored()
-    expect([await kit.answered(end(one)), kit.stored()]).toEqual([false, before])
+    expect(await kit.answered(end(one))).toEqual(false)
+    expect(kit.stored()).toEqual(before)
   })
 
   it('returns false and changes nothing while the ledger is down', async () => {
@@ -57,7 +58,8 @@ describe.each(Object.entries(ENDS))('%s() on an event from createClaimer', (_, e
     const one = await kit.claimOne()
     await forget(kit.system, { source: 'shop', key: 'a' }, { by: 'ann', undelivered: true })
     const before = kit.stored()
-    expect([await kit.answered(end(one)), kit.stored()]).toEqual([false, before])
+    expect(await kit.answered(end(one))).toEqual(false)
+    expect(kit.stored()).toEqual(before)
   })
 })
 
@@ -84,9 +86,11 @@ describe('a custom polling loop with createClaimer', () => {
     await kit.write(inGroup('a'))
     const one = await kit.claimOne()
     const end = kit.wire.always(asks('BatchExecuteStatement', 'export/write'), refused())
-    expect([await kit.answered(ENDS[name](one)), kit.counts.get(metric)]).toEqual([false, undefined])
+    expect(await kit.answered(ENDS[name](one))).toEqual(false)
+    expect(kit.counts.get(metric)).toEqual(undefined)
     end()
-    expect([await kit.answered(ENDS[name](one)), kit.counts.get(metric)]).toEqual([true, 1])
+    expect(await kit.answered(ENDS[name](one))).toEqual(true)
+    expect(kit.counts.get(metric)).toEqual(1)
   })
 
   it('claims an event with a legacy id even if IAM denies reading the ledger', async () => {
@@ -141,7 +145,8 @@ describe('a custom polling loop with createClaimer', () => {
     const one = await kit.claimOne()
     for (const _ of [1, 2, 3]) {
       await kit.clock.advance(LEASE_MS - 1000)
-      expect([await kit.start()(), await kit.answered(one.renew())]).toEqual([[], true])
+      expect(await kit.start()()).toEqual([])
+      expect(await kit.answered(one.renew())).toEqual(true)
     }
     expect(await kit.answered(one.acknowledge())).toBe(true)
   })
@@ -271,7 +276,8 @@ describe('a custom polling loop with createClaimer', () => {
     for (const seconds of [20, 40]) {
       await kit.answered((await kit.claimOne()).fail('no'))
       await kit.clock.advance(seconds * 1000 - 1)
-      expect([await kit.claim(), await kit.start()()]).toEqual([[], []])
+      expect(await kit.claim()).toEqual([])
+      expect(await kit.start()()).toEqual([])
       await kit.clock.advance(1)
     }
     expect(await kit.claimOne()).toMatchObject({ event: { data: 'a' }, attempt: 3 })
@@ -295,15 +301,18 @@ describe('a custom polling loop with createClaimer', () => {
     await kit.write(inGroup('a'))
     await kit.answered((await kit.claimOne()).fail('no'))
     kit.wire.once(asks('UpdateItem', '"d#'), refused())
-    expect([await kit.claim(), kit.isDead('a')]).toEqual([[], false])
-    expect([await kit.claim(), kit.isDead('a')]).toEqual([[], true])
+    expect(await kit.claim()).toEqual([])
+    expect(kit.isDead('a')).toEqual(false)
+    expect(await kit.claim()).toEqual([])
+    expect(kit.isDead('a')).toEqual(true)
   })
 
   it('dead-letters an unparsable event without blocking its group', async () => {
     const kit = openLoop()
     await kit.write(inGroup('a'), inGroup('b'))
     kit.rows.put({ ...kit.row('a'), body: { S: 'not an event: "a"' } })
-    expect([(await kit.claimOne()).event.data, kit.isDead('a')]).toEqual(['b', true])
+    expect((await kit.claimOne()).event.data).toEqual('b')
+    expect(kit.isDead('a')).toEqual(true)
   })
 
   it.each([

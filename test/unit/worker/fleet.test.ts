@@ -69,7 +69,8 @@ describe('if another process has seen the claim,', () => {
     expect(await other.claim()).toEqual([])
     await claimed?.[method]('no')
     await kit.pass(5000)
-    expect([names(await other.claim()), kit.isDead('a')]).toEqual([next, maxAttempts === 1])
+    expect(names(await other.claim())).toEqual(next)
+    expect(kit.isDead('a')).toEqual(maxAttempts === 1)
   })
 })
 

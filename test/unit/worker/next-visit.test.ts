@@ -160,7 +160,8 @@ describe('a group whose first row waits for an hour', () => {
     const { kit, worker } = await openWaiting()
     await worker.stop()
     const before = count(kit, asks('Query'))
-    expect([await claimerOf(kit, 'h').claim(), count(kit, asks('Query')) - before]).toEqual([[], 8])
+    expect(await claimerOf(kit, 'h').claim()).toEqual([])
+    expect(count(kit, asks('Query')) - before).toEqual(8)
   })
 
   it('does not delay the redrive of an earlier row', async () => {

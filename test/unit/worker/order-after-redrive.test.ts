@@ -85,7 +85,8 @@ describe('despite GSI lag, a worker keeps redriven events in order', () => {
     const stop = new AbortController()
     const first = group.start([group.handler('h', () => stop.abort())], { signal: stop.signal })
     await group.answered(first.ended)
-    expect([group.runs.at(-1), group.waiting()]).toEqual(['h g1', 2])
+    expect(group.runs.at(-1)).toEqual('h g1')
+    expect(group.waiting()).toEqual(2)
     group.showOnly(5)
     expect(await group.work()).toEqual([3, 5])
   })
@@ -118,7 +119,8 @@ it('a worker starts the first of many redriven events without waiting for its ne
   const worker = group.start([group.handler('h', () => startedAt.push(group.clock.now()))])
   await group.drain()
   await worker.stop()
-  expect([startedAt.length, startedAt[0]]).toEqual([10, start])
+  expect(startedAt.length).toEqual(10)
+  expect(startedAt[0]).toEqual(start)
 })
 
 it('a worker does not reread the whole redriven backlog for each event', async () => {

@@ -94,7 +94,8 @@ describe('an event that was running when its worker crashed', () => {
     const { kit, worker, story } = await withSuspect()
     await kit.pass(4900)
     await worker.stop()
-    expect([story, kit.waiting()]).toEqual([['+before', '-before'], 2])
+    expect(story).toEqual(['+before', '-before'])
+    expect(kit.waiting()).toEqual(2)
   })
 })
 
@@ -110,7 +111,8 @@ describe('a worker', () => {
     await kit.pass(1000)
     const before = ledgerRequests(kit)
     await kit.pass(14 * MINUTE)
-    expect([kit.runs.length, ledgerRequests(kit) - before]).toEqual([1, 2])
+    expect(kit.runs.length).toEqual(1)
+    expect(ledgerRequests(kit) - before).toEqual(2)
     await kit.drain(2 * MINUTE)
     await worker.stop()
   })
@@ -217,7 +219,8 @@ describe('a worker that polls the outbox table', () => {
     const worker = kit.start([kit.handler('h')])
     await kit.drain(MINUTE)
     await worker.stop()
-    expect([kit.isDead('g1'), kit.runs]).toEqual([true, ['h g2']])
+    expect(kit.isDead('g1')).toEqual(true)
+    expect(kit.runs).toEqual(['h g2'])
   })
 
   it.each([
@@ -245,7 +248,8 @@ describe('a worker that polls the outbox table', () => {
     const worker = kit.start([late], { leaseSeconds: 5 })
     await kit.pass(20_000)
     await worker.stop()
-    expect([kit.isDead('a'), kit.rows.get('late', '-')]).toEqual([true, undefined])
+    expect(kit.isDead('a')).toEqual(true)
+    expect(kit.rows.get('late', '-')).toEqual(undefined)
   })
 })
 
@@ -265,7 +269,8 @@ describe("a worker's dead letter", () => {
       await redrive(kit.system, ALL)
       await runAll(kit, kit.handler('good'), doomed(kit), kit.handler('new'))
     }
-    expect([kit.runs, kit.isDead('a')]).toEqual([['good a', 'doomed a', 'doomed a', 'new a', 'doomed a'], true])
+    expect(kit.runs).toEqual(['good a', 'doomed a', 'doomed a', 'new a', 'doomed a'])
+    expect(kit.isDead('a')).toEqual(true)
   })
 
   it('is not redriven to successful handlers, even if an older release wrote it', async () => {

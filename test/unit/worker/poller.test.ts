@@ -71,7 +71,8 @@ describe('reading ahead in a long shard', () => {
     shard.hot(500, -2 * MINUTE)
     for (const n of upTo(1500)) shard.single(`k${n}`, -MINUTE)
     shard.hot(100, -MINUTE / 2)
-    expect([(await shard.poll()).length, shard.pagesAhead()]).toEqual([100, 2])
+    expect((await shard.poll()).length).toEqual(100)
+    expect(shard.pagesAhead()).toEqual(2)
   })
 })
 

@@ -28,7 +28,8 @@ it.each([
     await kit.until(() => started.length > 1, 2000)
     await kit.until(() => kit.counts.get('handled') === 3)
     await next.stop()
-    expect([started, kit.counts.get('failed')]).toEqual([['a', 'b', 'c'], undefined])
+    expect(started).toEqual(['a', 'b', 'c'])
+    expect(kit.counts.get('failed')).toEqual(undefined)
   },
 )
 

@@ -131,11 +131,13 @@ it('a worker marks an outbox row as dead only after the ledger has recorded the 
   const end = kit.wire.always(asks('BatchExecuteStatement', '{"S":"dead"}'), refused())
   const worker = kit.start([kit.handler('h', () => Promise.reject(permanentError('no')))])
   await kit.pass(20_000)
-  expect([kit.isDead('a'), kit.counts.get('deadLettered')]).toEqual([false, undefined])
+  expect(kit.isDead('a')).toEqual(false)
+  expect(kit.counts.get('deadLettered')).toEqual(undefined)
   end()
   await kit.until(() => kit.isDead('a'), MINUTE)
   await worker.stop()
-  expect([kit.runs, kit.counts.get('deadLettered')]).toEqual([['h a'], 1])
+  expect(kit.runs).toEqual(['h a'])
+  expect(kit.counts.get('deadLettered')).toEqual(1)
 })
 
 it('a worker stores no error message if `forget` erases the event just before it is dead-lettered', async () => {

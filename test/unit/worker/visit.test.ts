@@ -83,5 +83,6 @@ it('a short wait is written at once if the process already remembers 1,000 of th
     await schedule.wait(row, wait)
     return WAITS
   })
-  expect([schedule.keptEntries().length, wire.requests.filter(asks('UpdateItem')).length]).toEqual([1000, 1])
+  expect(schedule.keptEntries().length).toEqual(1000)
+  expect(wire.requests.filter(asks('UpdateItem')).length).toEqual(1)
 })

@@ -272,7 +272,9 @@ describe('a worker that polls the outbox table', () => {
     expect(ended).toBe(false)
     open.resolve()
     await stopping
-    expect([began, isRelayed(kit, 'g 1'), isRelayed(kit, 'g 2')]).toEqual([1, true, false])
+    expect(began).toEqual(1)
+    expect(isRelayed(kit, 'g 1')).toEqual(true)
+    expect(isRelayed(kit, 'g 2')).toEqual(false)
   })
 
   it("aborts a slow handler's ctx.signal before the lease expires", proves('signal-ignored'), async () => {

@@ -59,7 +59,8 @@ describe('stopping a fan-out with `discardRelated`', () => {
     world.started.length = 0
     world.onSend = () => {}
     await shop.run(HOUR)
-    expect([world.started.length, of('b', world.started).length]).toEqual([20, 20])
+    expect(world.started.length).toEqual(20)
+    expect(of('b', world.started).length).toEqual(20)
     expect(await world.totals(id)).toMatchObject({
       unfinished: 0,
       handlers: { 'c/send': { discarded: 18, handled: 2 } },
@@ -91,7 +92,8 @@ describe('stopping a fan-out with `discardRelated`', () => {
     expect(await world.stop(id)).toMatchObject({ stopped: true, effects: 15, rows: 16 })
     world.beforePage = () => {}
     await shop.run(HOUR)
-    expect([world.started, (await world.totals(id))?.effects]).toEqual([[], 15])
+    expect(world.started).toEqual([])
+    expect((await world.totals(id))?.effects).toEqual(15)
   })
 
   it('prevents a running fan-out handler from committing its next page', async () => {
@@ -101,7 +103,8 @@ describe('stopping a fan-out with `discardRelated`', () => {
     world.beforePage = async (page) => page === 2 && results.push(await world.stop(id))
     await world.shop.run(HOUR)
     expect(results).toMatchObject([{ stopped: true, running: 1, effects: 10 }])
-    expect([world.started, (await world.totals(id))?.effects]).toEqual([[], 10])
+    expect(world.started).toEqual([])
+    expect((await world.totals(id))?.effects).toEqual(10)
   })
 
   it("spares an unrelated event that has the fan-out's correlation id", async () => {
@@ -124,7 +127,8 @@ describe('stopping a fan-out with `discardRelated`', () => {
         await world.shop.run(HOUR)
         expect((await world.stop(world.id)).stopped, where).toBe(true)
         await world.shop.run(HOUR)
-        expect([of('a', world.started), of('b', world.started).length], where).toEqual([['a/0'], 5])
+        expect(of('a', world.started), where).toEqual(['a/0'])
+        expect(of('b', world.started).length, where).toEqual(5)
         expect(await world.shop.listed(), where).toEqual([])
       },
       (request) => readsIndex(request) || asks('BatchGet')(request),
@@ -155,7 +159,8 @@ describe('stopping a fan-out with `discardRelated`', () => {
     const result = await world.stop(await world.start(), { handler: 'c/send' })
     expect(result).toMatchObject({ stopped: true, rows: 20, spared: { 'c/audit': { 'not started': 20 } } })
     await world.shop.run()
-    expect([world.started.length, world.audited.length]).toEqual([0, 20])
+    expect(world.started.length).toEqual(0)
+    expect(world.audited.length).toEqual(20)
   })
 
   it('returns `stopped: false` if the `handler` option excludes the fan-out handler itself', async () => {
@@ -291,7 +296,8 @@ describe('stopping a fan-out with `discardRelated`', () => {
     await world.until(() => started.length === 1)
     await world.pass(1000)
     const result = await world.answered(discardRelated(world.system, { source: 'shop', key: 'a' }, WHY))
-    expect([result.stopped, result.counts]).toEqual([true, { 'shop/send': { waiting: 1, 'not started': 2 } }])
+    expect(result.stopped).toEqual(true)
+    expect(result.counts).toEqual({ 'shop/send': { waiting: 1, 'not started': 2 } })
     await world.drain()
     await worker.stop()
     expect(started).toEqual([1])
@@ -335,7 +341,9 @@ describe('stopping a fan-out with `discardRelated`', () => {
     const result = await discardRelated(declared(shop.system, [{ name: 'c', handlers }]), { id }, WHY)
     for (const row of shop.outboxRows.items()) if (row['body'] !== undefined) shop.send(row['body'].S ?? '')
     await shop.run()
-    expect([result.stopped, result.rows, texted]).toEqual([true, 5, []])
+    expect(result.stopped).toEqual(true)
+    expect(result.rows).toEqual(5)
+    expect(texted).toEqual([])
   })
 
   it('gives up with `stopped: false` if events remain after five tries to discard them', async () => {
@@ -384,7 +392,8 @@ describe('stopping a fan-out with `discardRelated`', () => {
     const { requests } = world.shop.operator
     const share = (pages * 50) / 10_000
     const totals = await world.totals(id)
-    expect([totals?.effects, totals?.more]).toEqual(pages > 1000 ? [50_000, true] : [pages * 50, undefined])
+    expect(totals?.effects).toEqual(pages > 1000 ? 50_000 : pages * 50)
+    expect(totals?.more).toEqual(pages > 1000 ? true : undefined)
     const forTotals = requests.splice(0).length
     expect(await world.stop(id)).toMatchObject({ stopped: true, rows: pages * 50 })
     // Subtract a fixed cost: reading the first page of related events takes about 150 requests, whatever the size of
@@ -464,10 +473,8 @@ it("`show` warns and omits a fan-out's event counts if IAM denies reading the le
   const id = await world.start()
   world.shop.operator.always(asks('BatchGet', 'c/send'), refused('AccessDeniedException'))
   const view = await showEvent(world.shop.system, { id }, { totals: true })
-  expect([view?.totals, view?.unchecked]).toEqual([
-    undefined,
-    expect.arrayContaining([expect.stringContaining('totals')]),
-  ])
+  expect(view?.totals).toEqual(undefined)
+  expect(view?.unchecked).toEqual(expect.arrayContaining([expect.stringContaining('totals')]))
 })
 
 describe('`verify` after a fan-out was discarded', () => {
@@ -484,7 +491,9 @@ describe('`verify` after a fan-out was discarded', () => {
     await shop.run(DAY)
     const { events } = await verify(shop.direct, { ...ALL, repair: ANN })
     await shop.run()
-    expect([sent, events, (await totals(id))?.unfinished]).toEqual([['reset'], [], 0])
+    expect(sent).toEqual(['reset'])
+    expect(events).toEqual([])
+    expect((await totals(id))?.unfinished).toEqual(0)
   })
 
   it('reports lost events for a handler that was excluded from the discard', async () => {

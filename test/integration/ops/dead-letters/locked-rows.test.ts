@@ -39,7 +39,8 @@ describe.each(['TransactWriteItems', 'UpdateItem'])("an operator's %s", (action)
     lock(shop, action, 4000)
     await act(shop)
     await shop.run(HOUR)
-    expect([shop.done, await shop.listed()]).toEqual([done, []])
+    expect(shop.done).toEqual(done)
+    expect(await shop.listed()).toEqual([])
   })
 
   it('fails if the conflict lasts, and can be repeated', async () => {

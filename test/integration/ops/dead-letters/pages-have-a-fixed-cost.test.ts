@@ -21,7 +21,8 @@ it.each([20, 160])(
       expect(dynamo.requests.length - before).toBeLessThanOrEqual(16)
       for (const { input } of dynamo.requests.filter(asks('Query')))
         expect(Reflect.get(input, 'Limit')).toBeLessThanOrEqual(22)
-      expect([sqs.requests, sleep.mock.calls]).toEqual([[], []])
+      expect(sqs.requests).toEqual([])
+      expect(sleep.mock.calls).toEqual([])
       before = dynamo.requests.length
       page = await listDeadLetters(system, { limit: 10, after: page.next })
     }

@@ -146,7 +146,9 @@ describe('`redrive`', () => {
     const before = await rowOf(shop, id)
     const check = async () => {
       const row = await rowOf(shop, id)
-      expect([stateOf(row), row?.round, row?.token === before?.token]).toEqual(['redriven', 0, false])
+      expect(stateOf(row)).toEqual('redriven')
+      expect(row?.round).toEqual(0)
+      expect(row?.token === before?.token).toEqual(false)
       await shop.order([3], 'g')
       expect(shop.done, 'the group is still held').toEqual([])
     }
@@ -200,7 +202,8 @@ describe('`redrive`', () => {
     )
     await shop.order([1], 'g')
     await shop.run(HOUR)
-    expect([shop.done, await shop.listed()]).toEqual([['pay 1'], []])
+    expect(shop.done).toEqual(['pay 1'])
+    expect(await shop.listed()).toEqual([])
   })
 
   it('sends nothing if a concurrent discard wins the race', async () => {
@@ -211,7 +214,8 @@ describe('`redrive`', () => {
       precededBy(() => discard(shop.direct, named(id))),
     )
     expect(await redrive(shop.system, named(id))).toMatchObject({ done: 0, left: 1 })
-    expect([stateOf(await rowOf(shop, id)), shop.queue.receive(1)]).toEqual(['discarded', []])
+    expect(stateOf(await rowOf(shop, id))).toEqual('discarded')
+    expect(shop.queue.receive(1)).toEqual([])
   })
 })
 
@@ -345,7 +349,8 @@ describe('a group that is blocked by a dead letter', () => {
           world.shop.skip(3 * MINUTE)
           await act(world)
           await world.shop.run(MINUTE)
-          expect([world.shop.done, await world.shop.listed()], where).toEqual([['pay 2', 'pay 3'], []])
+          expect(world.shop.done, where).toEqual(['pay 2', 'pay 3'])
+          expect(await world.shop.listed(), where).toEqual([])
         },
       )
   })
@@ -388,7 +393,8 @@ describe('redrive to a renamed handler', () => {
     expect(await discard(shop.system, { ...WHY, select: { group: 'g' } })).toMatchObject({ done: 0 })
     await redrive(shop.system, { ...ANN, select: { handler: 'c/charge' } })
     await shop.run()
-    expect([shop.done, await shop.listed()]).toEqual([IN_ORDER, ['4 dead']])
+    expect(shop.done).toEqual(IN_ORDER)
+    expect(await shop.listed()).toEqual(['4 dead'])
   })
 
   it('leaves the group blocked if the dead letter fails again under the new handler name', async () => {
@@ -411,7 +417,8 @@ describe('redrive to a renamed handler', () => {
     )
     await redrive(shop.system, move({ ids: [id] }))
     await shop.run()
-    expect([shop.done, await shop.listed()]).toEqual([IN_ORDER, ['4 dead']])
+    expect(shop.done).toEqual(IN_ORDER)
+    expect(await shop.listed()).toEqual(['4 dead'])
   })
 
   it.for([
@@ -433,7 +440,8 @@ describe('redrive to a renamed handler', () => {
             await world.shop.run(3 * MINUTE)
             await act(world)
             await world.shop.run(MINUTE)
-            expect([world.shop.done, await world.shop.listed()], where).toEqual([IN_ORDER, ['4 dead']])
+            expect(world.shop.done, where).toEqual(IN_ORDER)
+            expect(await world.shop.listed(), where).toEqual(['4 dead'])
           },
         )
     },

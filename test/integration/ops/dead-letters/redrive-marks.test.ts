@@ -58,7 +58,8 @@ describe.each<[title: string, options: { withoutLetters?: boolean }]>([
     const { shop, ids } = await open()
     shop.operator.once(asks('TransactWrite', ids[1]), refused('AccessDeniedException'))
     await expect(redrive(shop.system, ALL)).rejects.toThrow('AccessDeniedException')
-    expect([await marked(shop), shop.queue.receive(1)]).toEqual([[], []])
+    expect(await marked(shop)).toEqual([])
+    expect(shop.queue.receive(1)).toEqual([])
   })
 
   it('is not left marked as redriven if SQS rejects a redrive to a renamed handler', async () => {
@@ -92,7 +93,8 @@ it('a redrive skips a dead letter that failed again after a concurrent redrive',
   }
   shop.operator.once(asks('TransactWrite'), precededBy(other))
   expect(await redrive(shop.system, ALL)).toMatchObject({ done: 0 })
-  expect([await marked(shop), await shop.listed()]).toEqual([[], ['1 dead']])
+  expect(await marked(shop)).toEqual([])
+  expect(await shop.listed()).toEqual(['1 dead'])
 })
 
 it('a redrive to a renamed handler does not restore data that `forget` has just erased', async () => {

@@ -34,7 +34,10 @@ it('names the tenth attribute, for which a redrive has no room', async () => {
 
 it('keeps nine attributes without a warning', async () => {
   const { summary, logged, lost } = await redriveWith(9)
-  expect([summary.done, summary.warnings, logged, lost]).toEqual([1, undefined, [], []])
+  expect(summary.done).toEqual(1)
+  expect(summary.warnings).toEqual(undefined)
+  expect(logged).toEqual([])
+  expect(lost).toEqual([])
 })
 
 describe.each([
@@ -57,6 +60,7 @@ describe.each([
     shop.queue.purge()
     shop.skip(86_400_000)
     const result = await verify(shop.system, { repair: ANN, dryRun, onEstimate: () => true })
-    expect([(result.planned ?? result).repaired, result.warnings]).toEqual([1, expected])
+    expect((result.planned ?? result).repaired).toEqual(1)
+    expect(result.warnings).toEqual(expected)
   })
 })

@@ -175,7 +175,8 @@ describe('redrive', () => {
     const { queue, die, sqs } = open()
     for (const n of upTo(30)) await die({ n })
     const [one, two] = await Promise.all([redriveAll(queue), redriveAll(queue)])
-    expect([one.done + two.done, one.kept + two.kept]).toEqual([30, 0])
+    expect(one.done + two.done).toEqual(30)
+    expect(one.kept + two.kept).toEqual(0)
     expect(new Set(numbers(drain(sqs.queue))).size).toBe(30)
   })
 

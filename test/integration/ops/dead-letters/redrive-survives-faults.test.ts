@@ -36,7 +36,8 @@ describe('a failed redrive', () => {
       expect(await shop.listed()).toHaveLength(2)
       expect(await redrive(shop.system, RENAME)).toMatchObject({ done: 2, kept: 0 })
       await shop.run()
-      expect([shop.done, await shop.listed()]).toEqual([['charge 1', 'charge 2'], []])
+      expect(shop.done).toEqual(['charge 1', 'charge 2'])
+      expect(await shop.listed()).toEqual([])
     })
 
     it('does not lose a malformed dead letter that has no event id', async () => {
@@ -71,7 +72,8 @@ describe('a dead letter whose ledger row is missing', () => {
     expect(await redrive(shop.system, { ...ANN, select, dryRun: true })).toMatchObject({ planned: 0, kept: 1 })
     expect(await redrive(shop.system, { ...ANN, select })).toMatchObject({ done: 0, kept: 1 })
     await shop.run(HOUR)
-    expect([shop.done, await shop.listed()]).toEqual([[], ['1 unknown']])
+    expect(shop.done).toEqual([])
+    expect(await shop.listed()).toEqual(['1 unknown'])
   })
 
   it('is skipped by a redrive to a renamed handler', async () => {
@@ -86,7 +88,8 @@ describe('a dead letter whose ledger row is missing', () => {
     const { shop, id } = await withoutRow()
     for (const _ of [1, 2]) await redrive(shop.system, { ...ANN, select: { ids: [id] } })
     await shop.run(HOUR)
-    expect([shop.done, await shop.listed()]).toEqual([['pay 1'], []])
+    expect(shop.done).toEqual(['pay 1'])
+    expect(await shop.listed()).toEqual([])
   })
 
   it('does not run after a discard, even if its DLQ message is moved back to the queue', async () => {
@@ -136,7 +139,9 @@ describe.each([
         expect(shop.runs.length + copies(shop), where).toBeGreaterThanOrEqual(2)
         await redrive(shop.system, select)
         await shop.run(HOUR)
-        expect([shop.runs, await shop.listed(), copies(shop)], where).toEqual([[`${name} 1`, `${name} 2`], [], 0])
+        expect(shop.runs, where).toEqual([`${name} 1`, `${name} 2`])
+        expect(await shop.listed(), where).toEqual([])
+        expect(copies(shop), where).toEqual(0)
       },
       readsIndex,
     )
@@ -157,7 +162,8 @@ describe.each([
         const left = await shop.listed()
         expect(left.length, where).toBeLessThanOrEqual(Math.min(copies(shop), 2 - (first?.done ?? 0)))
         await discard(shop.system, { ...ALL, ...WHY })
-        expect([await shop.listed(), copies(shop)], where).toEqual([[], 0])
+        expect(await shop.listed(), where).toEqual([])
+        expect(copies(shop), where).toEqual(0)
         expect(
           shop.rows.items().filter(({ closed }) => closed?.S === 'discarded'),
           where,
@@ -206,7 +212,8 @@ describe('a redrive', () => {
     if (gone) shop.deadLetters.purge()
     shop.operator.once(asks('SendMessage', 'secret-1'), entriesRefused)
     expect(await redrive(shop.system, { ...ALL, perSecond: 1 })).toMatchObject({ done: 0, kept: 2 })
-    expect([shop.queue.depth().visible, copies(shop)]).toEqual([0, gone ? 0 : 2])
+    expect(shop.queue.depth().visible).toEqual(0)
+    expect(copies(shop)).toEqual(gone ? 0 : 2)
   })
 
   it('keeps a group in order when its first dead letter is missing from the DLQ', async () => {
@@ -235,7 +242,8 @@ describe('a redrive', () => {
     expect(await redrive(shop.system, { ...ALL, dryRun: true })).toMatchObject({ planned: 0, leftover: 2 })
     expect(await redrive(shop.system, ALL)).toMatchObject({ done: 0, cleared: 2 })
     await shop.run(HOUR)
-    expect([shop.runs, copies(shop)]).toEqual([['pay 1', 'pay 2'], 0])
+    expect(shop.runs).toEqual(['pay 1', 'pay 2'])
+    expect(copies(shop)).toEqual(0)
   })
 
   it('skips a dead letter that failed again after a concurrent redrive', async () => {
@@ -247,7 +255,9 @@ describe('a redrive', () => {
     )
     expect(await redrive(shop.system, ALL)).toMatchObject({ done: 0 })
     await shop.run(HOUR)
-    expect([shop.runs.length, await shop.listed(), copies(shop)]).toEqual([2, ['1 dead'], 1])
+    expect(shop.runs.length).toEqual(2)
+    expect(await shop.listed()).toEqual(['1 dead'])
+    expect(copies(shop)).toEqual(1)
   })
 
   it('reports correctly whether it sent a 1 MiB dead letter when DynamoDB cancels a transaction', () =>
@@ -265,7 +275,8 @@ describe('a redrive', () => {
         shop.operator.once(match, () => Promise.reject(transactionCanceled('ConditionalCheckFailed')))
         const { done } = await redrive(shop.system, ALL)
         await shop.run(HOUR)
-        expect([shop.done.length, copies(shop)], where).toEqual([done, 1 - done])
+        expect(shop.done.length, where).toEqual(done)
+        expect(copies(shop), where).toEqual(1 - done)
       },
       (request) => !asks('TransactWriteItems')(request),
     ))
@@ -285,7 +296,8 @@ describe('a redrive', () => {
     await shop.run(6 * MINUTE)
     await redrive(shop.system, ALL)
     await shop.run(2 * HOUR)
-    expect([shop.runs.length, await shop.listed()]).toEqual([4, ['1 dead']])
+    expect(shop.runs.length).toEqual(4)
+    expect(await shop.listed()).toEqual(['1 dead'])
   })
 
   it('delivers a dead letter whose handler was renamed and then renamed back', async () => {
@@ -298,7 +310,8 @@ describe('a redrive', () => {
     shop.deploy()
     await redrive(shop.system, { ...ANN, select: { handler: 'c/charge' }, as: 'c/pay' })
     await shop.run(HOUR)
-    expect([shop.done, await shop.listed()]).toEqual([['pay 1'], []])
+    expect(shop.done).toEqual(['pay 1'])
+    expect(await shop.listed()).toEqual([])
   })
 
   it('skips dead letters of a consumer whose queue is not configured', async () => {
@@ -343,7 +356,8 @@ describe('a dead letter stored only in the DLQ', () => {
     shop.rows.delete(shop.ids[0], 'c/pay')
     shop.rows.put({ ...shop.rows.get(shop.ids[1], 'c/pay'), status: { S: 'running' } })
     await redrive(shop.system, NOTHING)
-    expect([letters(shop), copies(shop)]).toEqual([0, 2])
+    expect(letters(shop)).toEqual(0)
+    expect(copies(shop)).toEqual(2)
   })
 
   it('is deleted instead of redriven if `forget` has erased the event', async () => {
@@ -353,7 +367,8 @@ describe('a dead letter stored only in the DLQ', () => {
     shop.rows.delete(shop.ids[0], 'c/pay')
     await redrive(shop.system, ALL)
     await shop.run(HOUR)
-    expect([shop.runs, copies(shop)]).toEqual([['pay 2'], 0])
+    expect(shop.runs).toEqual(['pay 2'])
+    expect(copies(shop)).toEqual(0)
   })
 })
 
@@ -368,7 +383,8 @@ describe('discarding a dead letter', () => {
     shop.operator.always(asks('DeleteMessage'), entriesRefused)
     await redrive(shop.system, { ...ANN, select: { ids: [id] } })
     await shop.run(HOUR)
-    expect([shop.runs, shop.inTables('after 1')]).toEqual([['pay 1'], []])
+    expect(shop.runs).toEqual(['pay 1'])
+    expect(shop.inTables('after 1')).toEqual([])
   })
 
   it('changes nothing if the redriven event is handled while the command runs', async () => {
@@ -386,7 +402,8 @@ describe('discarding a dead letter', () => {
     await discard(shop.system, { ...ALL, ...WHY })
     const days = (sk: string) =>
       Math.round((Number(shop.rows.get(shop.ids[0], sk)?.['expires']?.N) * 1000 - shop.clock.now()) / DAY)
-    expect([days('c/pay'), Math.abs(days('! letter c/pay 0'))]).toEqual([30, 0])
+    expect(days('c/pay')).toEqual(30)
+    expect(Math.abs(days('! letter c/pay 0'))).toEqual(0)
     expect(shop.rows.items().filter(({ data, openShard }) => data ?? openShard)).toEqual([])
   })
 })

@@ -169,7 +169,8 @@ describe('discard', () => {
     expect(await discard(shop.system, only(id))).toMatchObject({ done: 1 })
     shop.fix()
     await shop.run(MINUTE)
-    expect([shop.done, shop.queue.depth().invisible]).toEqual([[], 0])
+    expect(shop.done).toEqual([])
+    expect(shop.queue.depth().invisible).toEqual(0)
     expect(await showEvent(shop.system, { id })).toMatchObject({ handlers: [{ closed: 'discarded' }], deadLetters: [] })
   })
 

@@ -67,13 +67,16 @@ it('the dry run still warns after a redrive has failed in another way', async ()
 
 it('the dry run does not warn of ordinary errors, and says if the first errors are no longer stored', async () => {
   const ordinary = await dryRun(await openFailed(refuse))
-  expect([ordinary.planned, ordinary.warnings, ordinary.unchecked]).toEqual([2, undefined, undefined])
+  expect(ordinary.planned).toEqual(2)
+  expect(ordinary.warnings).toEqual(undefined)
+  expect(ordinary.unchecked).toEqual(undefined)
   const shop = openWiredShop({ handler: { maxAttempts: 12 } })
   shop.handle = () => Promise.reject(new Error('long '.repeat(100)))
   await shop.order(['a'])
   await shop.run(100 * MINUTE)
   const { warnings, unchecked } = await dryRun(shop)
-  expect([warnings, unchecked]).toEqual([undefined, [expect.stringContaining('first attempts of c/pay timed out')]])
+  expect(warnings).toEqual(undefined)
+  expect(unchecked).toEqual([expect.stringContaining('first attempts of c/pay timed out')])
 })
 
 it.each([
@@ -113,7 +116,8 @@ it('the dry run warns of a timeout in a worker, also if only the outbox row can 
     { ...system, ledgerTables: ['missing'] },
     { ...ANN, select: { handler: 'worker' }, dryRun: true },
   )
-  expect([warnings?.length, unchecked]).toEqual([1, [expect.stringContaining('the ledger could not be read')]])
+  expect(warnings?.length).toEqual(1)
+  expect(unchecked).toEqual([expect.stringContaining('the ledger could not be read')])
 })
 
 it('a redrive names such an event before it sends it, even if it cannot read the ledger rows', async () => {
@@ -132,7 +136,8 @@ it('a redrive names such an event before it sends it, even if it cannot read the
     { ...ANN, select: { all: true } },
     { onUncertain: ({ key }) => story.push(key) },
   )
-  expect([done, story]).toEqual([1, ['a', 'sent']])
+  expect(done).toEqual(1)
+  expect(story).toEqual(['a', 'sent'])
 })
 
 it('the dry run judges by the last failure if it may not read the ledger rows', async () => {
@@ -141,6 +146,7 @@ it('the dry run judges by the last failure if it may not read the ledger rows', 
   await shop.order(['a'])
   shop.operator.always(asks('BatchGetItem'), refused('AccessDeniedException'))
   const { planned, warnings, unchecked } = await dryRun({ ...shop, direct: shop.system })
-  expect([planned, warnings?.length]).toEqual([1, 1])
+  expect(planned).toEqual(1)
+  expect(warnings?.length).toEqual(1)
   expect(unchecked).toContainEqual(expect.stringContaining('whether earlier attempts timed out'))
 })

@@ -42,7 +42,8 @@ describe.each([
         // Let the visibility timeout expire on the DLQ messages that the first run received.
         shop.skip(3 * MINUTE)
         if (!isComplete(first)) expect(isComplete(await forget(shop.system, ref, options)), where).toBe(true)
-        expect([shop.search('secret'), shop.inTables('"hash"')], where).toEqual([[], []])
+        expect(shop.search('secret'), where).toEqual([])
+        expect(shop.inTables('"hash"'), where).toEqual([])
       },
       readsIndex,
     )
@@ -146,7 +147,8 @@ describe('`forget`', () => {
     }
     await shop.order(['k'])
     await shop.run(HOUR)
-    expect([shop.runs, shop.search('secret')]).toEqual([['pay k'], []])
+    expect(shop.runs).toEqual(['pay k'])
+    expect(shop.search('secret')).toEqual([])
   })
 })
 
@@ -164,7 +166,8 @@ describe('an erased event that is still in SQS', () => {
     for (const options of calls) await forget(shop.system, K, options)
     shop.skip(6000)
     await shop.run(HOUR)
-    expect([shop.runs.length, shop.search('secret')]).toEqual([consumers.length, []])
+    expect(shop.runs.length).toEqual(consumers.length)
+    expect(shop.search('secret')).toEqual([])
   })
 
   it('stays marked as erased in the ledger for 30 days', async () => {
@@ -185,7 +188,8 @@ describe('a `forget` call', () => {
     await redrive(shop.system, { ...ANN, reason: 'secret', select: { all: true } })
     shop.outboxRows.put(deadAs(shop.outboxRows.get('K#shop/k', '-') as never, 'secret is invalid') as never)
     expect(await forget(shop.system, K, ANN)).toEqual({ row: 'forgotten', entries: 0, messages: 0 })
-    expect([shop.inTables('secret'), await shop.listed()]).toEqual([[], []])
+    expect(shop.inTables('secret')).toEqual([])
+    expect(await shop.listed()).toEqual([])
     expect(shop.outboxRows.get('K#shop/k', '-')).toHaveProperty('expires')
   })
 
@@ -251,7 +255,8 @@ describe('a `forget` call', () => {
     shop.deploy({ names: ['mail', 'pay'] })
     await shop.run()
     expect(await forget(shop.system, K, ANN)).toEqual({ row: 'forgotten', entries: 2, messages: 2 })
-    expect([shop.inTables('of-crm'), shop.search('secret')]).toEqual([['ledger-c'], []])
+    expect(shop.inTables('of-crm')).toEqual(['ledger-c'])
+    expect(shop.search('secret')).toEqual([])
   })
 
   it("does not erase another source's event that has the same id", async () => {
@@ -261,7 +266,8 @@ describe('a `forget` call', () => {
     await shop.deliver()
     await shop.run()
     expect(await forget(shop.system, K, ANN)).toEqual({ row: 'forgotten', entries: 1, messages: 1 })
-    expect([shop.inTables('of-crm'), shop.search('secret')]).toEqual([['ledger-c'], []])
+    expect(shop.inTables('of-crm')).toEqual(['ledger-c'])
+    expect(shop.search('secret')).toEqual([])
   })
 })
 
@@ -272,7 +278,8 @@ describe('the scope of `forget`:', () => {
     await shop.order(['other'], 'g2')
     await shop.order([1, 2], 'g')
     expect(await forget(shop.system, G, ANN)).toMatchObject({ entries: 2, messages: 2 })
-    expect([await shop.listed(), shop.deadLetters.depth().visible]).toEqual([['crm dead', 'other dead'], 2])
+    expect(await shop.listed()).toEqual(['crm dead', 'other dead'])
+    expect(shop.deadLetters.depth().visible).toEqual(2)
     expect(shop.inTables('secret-crm')).toEqual(['outbox', 'ledger-c'])
   })
 
@@ -286,7 +293,8 @@ describe('the scope of `forget`:', () => {
         entries: 0,
         events: ref === K ? [{ key: 'k' }] : [{ key: 'k' }, { key: '2' }],
       })
-    expect([stored(shop), shop.deadLetters.depth().visible]).toEqual([before, 2])
+    expect(stored(shop)).toEqual(before)
+    expect(shop.deadLetters.depth().visible).toEqual(2)
   })
 
   it('a new event that concurrently reuses the idempotency key keeps its data', async () => {
@@ -319,7 +327,8 @@ describe('the scope of `forget`:', () => {
     shop.fix()
     await forget(shop.system, { source: 'shop', key }, UNDELIVERED)
     await shop.run(HOUR)
-    expect([shop.done, await shop.listed()]).toEqual([done, listed])
+    expect(shop.done).toEqual(done)
+    expect(await shop.listed()).toEqual(listed)
   })
 })
 

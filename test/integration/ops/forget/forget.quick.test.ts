@@ -199,7 +199,8 @@ it('`forget` finds a custom-format outbox row by the event id that `decode` retu
     entries: 1,
     messages: 1,
   })
-  expect([shop.search('secret'), shop.search('other')]).toEqual([[], ['outbox', 'ledger-c']])
+  expect(shop.search('secret')).toEqual([])
+  expect(shop.search('other')).toEqual(['outbox', 'ledger-c'])
 })
 
 it('`forget --related` warns if a follow-up event is missing from the outbox table', async () => {

@@ -105,7 +105,8 @@ describe('a consumer that receives an erased event', () => {
       followedBy(() => forget(shop.system, K, UNDELIVERED)),
     )
     await shop.run(HOUR)
-    expect([written, shop.runs]).toEqual([[], ['pay k']])
+    expect(written).toEqual([])
+    expect(shop.runs).toEqual(['pay k'])
   })
 
   it.each([

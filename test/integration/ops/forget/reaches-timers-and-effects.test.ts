@@ -60,7 +60,8 @@ describe('a timer that a handler set for 90 days ahead', () => {
     expect(report.events).toContainEqual(expect.objectContaining({ key: 'reminder', undelivered: true }))
     expect(isComplete(report)).toBe(true)
     await pass(shop, 51 * DAY)
-    expect([shop.runs.includes('pay reminder'), shop.search('secret')]).toEqual([false, []])
+    expect(shop.runs.includes('pay reminder')).toEqual(false)
+    expect(shop.search('secret')).toEqual([])
   }
 
   it("is erased by `forget --related` even after the ledger's usual 30-day TTL", async () => {
@@ -230,8 +231,10 @@ describe('a timer that was rescheduled many times', () => {
     shop.outboxRows.put({ ...shop.outboxRows.get(`K#shop/${other}`, '-'), canceled: { S: 'a call' } })
     expect((await forget(shop.system, ref, UNDELIVERED)).unchecked).toEqual([expect.stringContaining('--scan')])
     const report = await forget(shop.system, ref, SCAN)
-    expect([report.events?.length, isComplete(report)]).toEqual([21, true])
-    expect([shop.inTables('secret'), shop.inTables('kept')]).toEqual([[], [shop.direct.outboxTable]])
+    expect(report.events?.length).toEqual(21)
+    expect(isComplete(report)).toEqual(true)
+    expect(shop.inTables('secret')).toEqual([])
+    expect(shop.inTables('kept')).toEqual([shop.direct.outboxTable])
   })
 
   it('by an older release makes `forget` warn about its earlier payloads for 30 days', async () => {

@@ -111,7 +111,8 @@ describe('`forget` reports that data remains in the DLQ', () => {
     shop.skip(4 * DAY)
     shop.operator.once(asks('DeleteMessage'), entriesRefused)
     const { messages, remains = [] } = await forget(shop.system, K, ANN)
-    expect([messages, remains]).toMatchObject([0, [{ where: 'dead-letter queue', name: 'c-dead.fifo' }]])
+    expect(messages).toEqual(0)
+    expect(remains).toMatchObject([{ where: 'dead-letter queue', name: 'c-dead.fifo' }])
     expect(daysUntil(shop, remains[0]?.until)).toBe(10)
     expect(await forget(shop.system, K, ANN)).toEqual({ row: 'forgotten', entries: 1, messages: 1 })
   })
@@ -121,7 +122,8 @@ describe('`forget` reports that data remains in the DLQ', () => {
     shop.deadLetters.receive(1, MINUTE)
     expect(await places(shop)).toEqual(['dead-letter queue'])
     shop.skip(MINUTE)
-    expect([await places(shop), shop.search('secret')]).toEqual([undefined, []])
+    expect(await places(shop)).toEqual(undefined)
+    expect(shop.search('secret')).toEqual([])
   })
 })
 
@@ -132,7 +134,8 @@ describe('`forget` reports data remaining in the queue', () => {
     await shop.run(ms)
     // For two minutes, `forget` does not trust a message count of 0, because SQS counts can be stale.
     shop.skip(2 * MINUTE)
-    expect([await places(shop), shop.search('secret')]).toEqual([undefined, []])
+    expect(await places(shop)).toEqual(undefined)
+    expect(shop.search('secret')).toEqual([])
   }
 
   it('while the message is waiting for a retry', async () =>
@@ -173,7 +176,8 @@ describe('`forget` reports data remaining in the queue', () => {
     await shop.relayPending()
     shop.operator.always(asks('GetQueueAttributes', '/c.fifo'), refused('AccessDenied'))
     const { remains = [] } = await forget(shop.system, K, ANN)
-    expect([remains, daysUntil(shop, remains[0]?.until)]).toMatchObject([[{ where: 'queue' }], 14])
+    expect(remains).toMatchObject([{ where: 'queue' }])
+    expect(daysUntil(shop, remains[0]?.until)).toEqual(14)
   })
 
   it('only for the consumer that has not received the event yet', async () => {

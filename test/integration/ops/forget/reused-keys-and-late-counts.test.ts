@@ -36,7 +36,9 @@ describe.each([
     ]
     expect(await forget(shop.system, K, { ...ANN, dryRun: true })).toMatchObject({ events })
     const report = await forget(shop.system, K, ANN)
-    expect([report.events, report.remains, report.unchecked]).toMatchObject([events, undefined, undefined])
+    expect(report.events).toMatchObject(events)
+    expect(report.remains).toEqual(undefined)
+    expect(report.unchecked).toEqual(undefined)
     expect(await shop.listed()).toEqual([`other ${withoutLetters ? 'copy' : 'dead'}`])
     expect(shop.search('secret-k!')).toEqual([])
   })
@@ -65,8 +67,10 @@ it.each([
     shop.skip(HOUR)
     const ref = form === 'group' ? { source: 'shop', group: 'g', sequence } : { source: 'shop', key: `g ${sequence}` }
     const report = await forget(shop.system, ref, ANN)
-    expect([report.events?.map(({ id }) => id), report.remains]).toEqual([[first, second], undefined])
-    expect([shop.search('secret-old!'), shop.search('secret-new!')]).toEqual([[], []])
+    expect(report.events?.map(({ id }) => id)).toEqual([first, second])
+    expect(report.remains).toEqual(undefined)
+    expect(shop.search('secret-old!')).toEqual([])
+    expect(shop.search('secret-new!')).toEqual([])
   },
 )
 

@@ -16,7 +16,8 @@ describe('an event erased with `forget --undelivered`', () => {
     expect(shop.queue.receive(1, 1)).toHaveLength(1)
     await forget(shop.system, K, UNDELIVERED)
     await shop.run(2000)
-    expect([shop.runs, shop.search('secret')]).toEqual([[], []])
+    expect(shop.runs).toEqual([])
+    expect(shop.search('secret')).toEqual([])
   })
 
   it('does not run even if a replay queued it just before the erasure', async () => {
@@ -46,7 +47,8 @@ it('a redrive to a renamed handler does not restore an event that `forget` erase
     followedBy(() => expect(forget(shop.system, K, UNDELIVERED)).rejects.toThrow()),
   )
   await redrive(shop.system, { ...ANN, select: { handler: 'c/pay' }, as: 'c/charge' })
-  expect([shop.rows.get(id, TOMBSTONE)?.['forgotten'], await shop.listed()]).toEqual([expect.anything(), []])
+  expect(shop.rows.get(id, TOMBSTONE)?.['forgotten']).toEqual(expect.anything())
+  expect(await shop.listed()).toEqual([])
 })
 
 describe('after an older release has erased an event,', () => {

@@ -15,7 +15,8 @@ it('pausing a consumer stops all its handlers until the given time', async () =>
   expect(shop.done).toEqual([])
   expect(await showEvent(system, { source: 'shop', key: '1' })).toMatchObject({ pauses: [{ operator: { by: 'ann' } }] })
   await shop.run(15 * MINUTE)
-  expect([shop.done, (await readStatus(system)).pauses]).toEqual([['mail 1', 'pay 1'], []])
+  expect(shop.done).toEqual(['mail 1', 'pay 1'])
+  expect((await readStatus(system)).pauses).toEqual([])
 })
 
 it('an operator can resume a handler that paused itself with `retryLater({ all: true })`', async () => {

@@ -58,7 +58,8 @@ it('does not warn of older events that this ledger has recorded', async () => {
   await start({ dryRun: false })
   await shop.run()
   const second = await start()
-  expect([second.replayed, second.warnings]).toEqual([0, undefined])
+  expect(second.replayed).toEqual(0)
+  expect(second.warnings).toEqual(undefined)
 })
 
 it.each([

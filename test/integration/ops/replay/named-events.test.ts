@@ -75,7 +75,8 @@ describe('the list of a named replay', () => {
     expect(await replay(shop.system, { events, handle: ({ key }) => seen.push(key), ...ANN })).toMatchObject({
       replayed: 2,
     })
-    expect([seen, await shop.ran()]).toEqual([['1', '3'], ''])
+    expect(await shop.ran()).toEqual('')
+    expect(seen).toEqual(['1', '3'])
   })
 })
 
@@ -279,7 +280,8 @@ it.each([false, true])('`status` shows an interrupted named replay, until it is 
   expect(await shop.ran(MINUTE)).toBe('1')
   expect(await send(shop, [3, 2, 1], { again, dryRun: true })).toMatchObject({ replayed: 2 })
   expect(await send(shop, [3, 2, 1], { again })).toMatchObject({ replayed: 2, whole: true })
-  expect([await shop.ran(), await notes()]).toEqual(['2 3', []])
+  expect(await shop.ran()).toEqual('2 3')
+  expect(await notes()).toEqual([])
 })
 
 describe('a named replay leaves out', () => {
@@ -538,7 +540,8 @@ describe('a named replay warns', () => {
   it('of no follow-up event if the handler has declined the event, or declares none', async () => {
     for (const handler of [{ emits: ['mail.asked'], when: () => false }, {}]) {
       const { warnings, events } = await send(await openHandled([1], undefined, { handler }), [1], { dryRun: true })
-      expect([warnings, events?.map(({ noFollowUp }) => noFollowUp)]).toEqual([undefined, [undefined]])
+      expect(warnings).toEqual(undefined)
+      expect(events?.map(({ noFollowUp }) => noFollowUp)).toEqual([undefined])
     }
   })
 
@@ -583,7 +586,8 @@ describe('a named replay warns', () => {
     await shop.relayPending()
     expect(await warningsOf(shop, [1, 2])).toMatch(/has not started the event .* still queued.*--missing/)
     const summary = await send(shop, [1, 2], { missing: true })
-    expect([outcomes(summary), summary.warnings]).toEqual([['1 skipped finished', '2 sent'], undefined])
+    expect(outcomes(summary)).toEqual(['1 skipped finished', '2 sent'])
+    expect(summary.warnings).toEqual(undefined)
     expect(await shop.ran()).toBe('2')
   })
 
@@ -636,5 +640,6 @@ it('a dry run writes nothing, and lists up to 1,000 events', async () => {
   for (const n of upTo(1000)) await shop.write({ key: `more/${n}` })
   await shop.relayPending()
   const { replayed, events = [] } = await sendAll(shop, { dryRun: true })
-  expect([replayed, events.length]).toEqual([1001, 1000])
+  expect(replayed).toEqual(1001)
+  expect(events.length).toEqual(1000)
 })

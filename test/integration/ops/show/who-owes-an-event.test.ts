@@ -107,7 +107,9 @@ it('`show` uses the current routes to list the handlers of an unsent event', asy
   expect(await shop.owed('pending')).toEqual([...BOTH, expect.stringContaining('no sweeper has stored the routes')])
   const to = [{ name: 'shop', queueUrl: shop.queue.url }]
   await storeRoutes(shop.system, [{ type: ['order.placed'], to }])
-  expect([await shop.owed('pending'), await shop.owed('later'), await shop.owed('canceled')]).toEqual([BOTH, BOTH, []])
+  expect(await shop.owed('pending')).toEqual(BOTH)
+  expect(await shop.owed('later')).toEqual(BOTH)
+  expect(await shop.owed('canceled')).toEqual([])
   await storeRoutes(shop.system, [
     { source: ['other'], to },
     { type: ['other'], to },

@@ -145,7 +145,8 @@ it("recognizes an older release's denied commit, but not a denied read of the le
 
 it('recognizes a denied commit whose cause is too long to store', () => {
   const reason = deniedCommitReason('x'.repeat(600))
-  expect([isDeniedCommit(reason), reason.length <= 512]).toEqual([true, true])
+  expect(isDeniedCommit(reason)).toEqual(true)
+  expect(reason.length <= 512).toEqual(true)
 })
 
 it('recognizes a denial whose error has no HTTP status', async () => {

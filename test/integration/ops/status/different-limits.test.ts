@@ -51,7 +51,8 @@ test.each([
       await keepBusy(minutes)
       const { concerns, slow } = await status()
       expect(concerns).toMatchObject([{ kind: 'late', text: expect.stringMatching(DIFFERENCE) }])
-      expect([slow?.stopped, slow?.endAt]).toEqual(['late', undefined])
+      expect(slow?.stopped).toEqual('late')
+      expect(slow?.endAt).toEqual(undefined)
     }
     expect(sent).not.toContain('news')
     await shop.run(5 * MINUTE)

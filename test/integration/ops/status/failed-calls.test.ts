@@ -125,7 +125,8 @@ describe('when a rate-limited handler postpones events,', () => {
     const shop = limited(1, 60)
     shop.handle = ({ event: { id } }) => forget(shop.system, { id }, { ...WHY, undelivered: true }).then(down)
     await shop.order([1])
-    expect([shop.runs.length, shop.inTables('HTTP 503')]).toEqual([1, []])
+    expect(shop.runs.length).toEqual(1)
+    expect(shop.inTables('HTTP 503')).toEqual([])
   })
 
   test('`status`, `list` and `show` name an AccessDenied error from `ctx.commit` as the cause', async () => {

@@ -230,7 +230,9 @@ describe('`verify --repair` for a paused handler', () => {
     await world.check({ afterSeconds: 0, accept: ANN })
     await pause(world.system, { ...PAY, ...ANN })
     const result = await world.check({ afterSeconds: 0, repair: ANN })
-    expect([result.repaired, result.resent, world.queue.depth().visible]).toEqual([0, undefined, 0])
+    expect(result.repaired).toEqual(0)
+    expect(result.resent).toEqual(undefined)
+    expect(world.queue.depth().visible).toEqual(0)
   })
 
   it('resends a redriven event lost in a queue purge, even after its outbox row has expired', async () => {

@@ -87,7 +87,8 @@ it('`verify --repair` dead-letters a lost event that has no attempts left', asyn
   world.skip(LATER)
   expect(await world.check({ repair: ANN })).toMatchObject({ events: [lost(id, 'shop/pay')], repaired: 1 })
   await world.run(MINUTE)
-  expect([runs, (await listDeadLetters(world.system)).items]).toMatchObject([[], [{ id, state: 'dead' }]])
+  expect(runs).toMatchObject([])
+  expect((await listDeadLetters(world.system)).items).toMatchObject([{ id, state: 'dead' }])
   expect(await world.check()).toMatchObject({ ok: true, waiting: 0 })
 })
 

@@ -78,7 +78,9 @@ describe('after a purge of recent events', () => {
     onTestFinished(() => void vi.useRealTimers())
     const hang = () => new Promise(() => vi.advanceTimersByTime(6000))
     const { ok, warnings, notes } = await check({}, { sqs: Object.create(shop.direct.sqs, { send: { value: hang } }) })
-    expect([ok, warnings, notes]).toEqual([true, undefined, [expect.stringContaining('(TimeoutError)')]])
+    expect(ok).toEqual(true)
+    expect(warnings).toEqual(undefined)
+    expect(notes).toEqual([expect.stringContaining('(TimeoutError)')])
   })
 
   it('a queue or ledger that cannot be read gives only a note', async () => {
@@ -90,7 +92,9 @@ describe('after a purge of recent events', () => {
       aheadOf('BatchGetItem', refuse),
     ]) {
       const { ok, warnings, notes } = await check({}, change)
-      expect([ok, warnings, notes]).toEqual([true, undefined, [expect.stringContaining('could not be read')]])
+      expect(ok).toEqual(true)
+      expect(warnings).toEqual(undefined)
+      expect(notes).toEqual([expect.stringContaining('could not be read')])
     }
   })
 })
@@ -113,7 +117,8 @@ describe('`verify` does not warn', () => {
     await prepare(shop)
     for (let checks = 0; checks < 5; checks++) {
       const { warnings, notes } = await check()
-      expect([warnings, notes]).toEqual([undefined, undefined])
+      expect(warnings).toEqual(undefined)
+      expect(notes).toEqual(undefined)
       await shop.run(7 * MINUTE)
     }
   })
@@ -159,7 +164,8 @@ describe('`verify` does not warn', () => {
     await world.lose({ key: '1' })
     world.skip(6 * MINUTE)
     const { young, warnings } = await verify(world.system, { onEstimate: () => true })
-    expect([young, warnings]).toEqual([1, undefined])
+    expect(young).toEqual(1)
+    expect(warnings).toEqual(undefined)
   })
 
   it('about dead letters that are redriven after the count', async () => {

@@ -228,7 +228,8 @@ describe('the record that the scheduled `verify` Lambda keeps of a lost event', 
     await world.invoke()
     const [item] = (await world.scan(world.system.outboxTable)).filter(({ pk }) => pk?.S === VERIFIER_PK)
     const stored = gunzipSync(item?.['state']?.B ?? '').toString()
-    expect([stored.includes('order.placed'), stored.includes('ann@')]).toEqual([true, false])
+    expect(stored.includes('order.placed')).toEqual(true)
+    expect(stored.includes('ann@')).toEqual(false)
   })
 
   it.for([

@@ -83,8 +83,11 @@ describe.each(CHANGES)('right after a deployment adds %s,', (change) => {
       const { system, id, finish } = await openCampaign(change, { ...options, declares })
       const result = await discardRelated(system, { id }, ANN)
       expect(result, declares).toMatchObject({ stopped: true, counts: { 'mail/send': { 'not started': 3 } } })
-      if (declares === 'types')
-        expect([result.rows, result.withoutHandler, result.unchecked]).toEqual([3, undefined, undefined])
+      if (declares === 'types') {
+        expect(result.rows).toEqual(3)
+        expect(result.withoutHandler).toEqual(undefined)
+        expect(result.unchecked).toEqual(undefined)
+      }
       expect(await discardRelated(system, { id }, ANN), declares).toMatchObject({ stopped: true, rows: 0 })
       expect(await finish(), declares).toEqual([])
     }
@@ -183,7 +186,8 @@ describe("when a consumer's SSM parameter does not list its event types, `discar
     const system = declared(world.shop.system, [{ name: 'c', handlers }], declares)
     expect(await discardRelated(system, { id }, ANN)).toMatchObject({ stopped: true })
     await world.shop.run()
-    expect([world.started, world.audited]).toEqual([[], []])
+    expect(world.started).toEqual([])
+    expect(world.audited).toEqual([])
   })
 
   it('writes no ledger rows for handlers of unrelated event types', async () => {

@@ -77,7 +77,8 @@ describe('an unknown handler name', () => {
     const declared = changed({ handlers: ['shop/pay', 'shop/new'] })
     for (const command of commands(declared, 'shop/pya'))
       await expect(command()).rejects.toThrow(/no handler shop\/pya\. Did you mean shop\/pay\?/)
-    expect([queue.receive(1), (await readStatus(system)).pauses]).toEqual([[], []])
+    expect(queue.receive(1)).toEqual([])
+    expect((await readStatus(system)).pauses).toEqual([])
     for (const command of commands(declared, 'shop/new', true)) expect(await command()).not.toHaveProperty('warnings')
     for (const command of commands(system, 'shop/pya', true))
       expect(await command()).toMatchObject({ warnings: [expect.stringContaining('Did you mean shop/pay?')] })
@@ -89,7 +90,8 @@ describe('an unknown handler name', () => {
     await order('1')
     const line = 'replay --source shop --handler shop/pya --by ann --yes'.split(' ')
     const warned = await runCommand([...line, ...where])
-    expect([warned.code, warned.err.replace(/\s+/g, ' ')]).toEqual([0, expect.stringContaining('mean shop/pay?')])
+    expect(warned.code).toEqual(0)
+    expect(warned.err.replace(/\s+/g, ' ')).toEqual(expect.stringContaining('mean shop/pay?'))
     const { outboxTable, consumers } = system
     await serveParameters({
       'Shop/Outbox': {
@@ -169,7 +171,8 @@ it("`replay` sends to the named consumer if a namesake has the handler's other t
     runs.length = 0
     skip(1000)
     const { replayed, notTaken = 0, ...result } = await replay(pair, { ...REPLAY, ...more })
-    expect([replayed - notTaken, result.warnings?.slice(0, 1)]).toEqual([1, warnings])
+    expect(replayed - notTaken).toEqual(1)
+    expect(result.warnings?.slice(0, 1)).toEqual(warnings)
     await run()
     expect(runs).toEqual(['pay 1'])
   }
@@ -239,7 +242,8 @@ describe('`replay --missing`', () => {
     await redrive(system, { ...ANN, select: { all: true } })
     queue.purge()
     const early = await replay(system, MISSING)
-    expect([early.warnings, early.mayBeLost]).toEqual([[expect.stringContaining('run `redrive` again')], undefined])
+    expect(early.warnings).toEqual([expect.stringContaining('run `redrive` again')])
+    expect(early.mayBeLost).toEqual(undefined)
     skip(6 * MINUTE)
     expect(await replay(system, MISSING)).toMatchObject({ replayed: 0, mayBeLost: true })
   })
@@ -257,7 +261,8 @@ describe('`replay --missing`', () => {
     expect(unchecked).toEqual([expect.stringContaining('their rows have expired')])
     expect(mayBeLost).toBe(days > 0 || undefined)
     const recent = await replay(system, { ...MISSING, from: clock.now() - 6.5 * DAY })
-    expect([recent.unchecked, recent.mayBeLost]).toEqual([undefined, undefined])
+    expect(recent.unchecked).toEqual(undefined)
+    expect(recent.mayBeLost).toEqual(undefined)
   })
 })
 
@@ -292,7 +297,8 @@ it('`status` lists unrouted event types and interrupted replays', async () => {
   )
   expect(await checkRoutes(system)).toEqual({ notes: [forgotten] })
   const verified = await runCommand(['verify', '--after-seconds', '0', ...where])
-  expect([verified.code, verified.out]).toEqual([0, forgotten])
+  expect(verified.code).toEqual(0)
+  expect(verified.out).toEqual(forgotten)
   for (const options of [REPLAY, MISSING]) {
     const stop = new AbortController()
     const onProgress = () => stop.abort()
@@ -306,10 +312,8 @@ it('`status` lists unrouted event types and interrupted replays', async () => {
       notes: [forgotten, expect.stringContaining(command)],
     })
     const { code, out } = await runCommand(['status', '--region', region, ...where])
-    expect([code, out]).toEqual([
-      0,
-      expect.stringContaining(`\n  dynamodb-outbox ${command} --region ${region} --outbox-table `),
-    ])
+    expect(code).toEqual(0)
+    expect(out).toEqual(expect.stringContaining(`\n  dynamodb-outbox ${command} --region ${region} --outbox-table `))
     skip(1000)
     await replay(system, { ...options, group: 'g' })
     expect((await readStatus(system)).notes).toEqual([forgotten])

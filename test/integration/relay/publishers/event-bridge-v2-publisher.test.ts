@@ -58,7 +58,8 @@ it('the publisher returns `accepted` if the bus drops an event as a duplicate', 
   const { publish, stored, name } = await startBus()
   for (const _time of [1, 2]) expect(await publish([message('shop/ann')])).toEqual([ACCEPTED])
   const sent = Array.from(stored, ([key, { Data = [] }]) => [key, Buffer.from(Data).toString()])
-  expect([name, sent]).toEqual(['shop', [['shop/ann e-1', JSON.stringify(EVENT)]]])
+  expect(name).toEqual('shop')
+  expect(sent).toEqual([['shop/ann e-1', JSON.stringify(EVENT)]])
 })
 
 it('the publisher returns a separate outcome for each entry of a partly failed batch', async () => {

@@ -80,13 +80,15 @@ describe('The fault injection proxy', () => {
   ])('%s', async (_, rates, isAnswered, applied) => {
     only(rates)
     const { add, value } = counter()
-    expect([(await add()) === 'answered', await value()]).toEqual([isAnswered, applied])
+    expect((await add()) === 'answered').toEqual(isAnswered)
+    expect(await value()).toEqual(applied)
   })
 
   it('can return an error to the client and then apply the request anyway', async () => {
     only({ late: 1 })
     const { add, value } = counter()
-    expect([(await add()) === 'answered', await value()]).toEqual([false, 0])
+    expect((await add()) === 'answered').toEqual(false)
+    expect(await value()).toEqual(0)
     await layer.quiet()
     expect(await value()).toBe(1)
   })
@@ -98,7 +100,8 @@ describe('The fault injection proxy', () => {
     await expect.poll(clock.sleepers).toBe(1)
     expect(await value()).toBe(0)
     await clock.advance(3000)
-    expect([await added, await value()]).toEqual(['answered', 1])
+    expect(await added).toEqual('answered')
+    expect(await value()).toEqual(1)
   })
 
   it('throttles a request with the error that the real AWS service uses', async () => {
@@ -106,7 +109,8 @@ describe('The fault injection proxy', () => {
     const { add, value } = counter()
     const errors = new Set(await Promise.all(Array.from({ length: 20 }, add)))
     const known = ['ProvisionedThroughputExceededException', 'RequestLimitExceeded', 'ThrottlingException']
-    expect([[...errors].sort(), await value()]).toEqual([known, 0])
+    expect([...errors].sort()).toEqual(known)
+    expect(await value()).toEqual(0)
     const send = new SendMessageBatchCommand({ QueueUrl: 'q', Entries: [{ Id: '0', MessageBody: 'x' }] })
     expect(await nameOf(clientsOf('relay-1').sqs.send(send))).toBe('RequestThrottled')
   })
@@ -306,7 +310,8 @@ describe('A process under fault injection', () => {
     const asked = ask()
     await expect.poll(() => count('frozen')).toBe(before + 1)
     await layer.quiet()
-    expect([(await asked).answer, child.exitCode ?? child.signalCode]).toEqual(['answered', null])
+    expect((await asked).answer).toEqual('answered')
+    expect(child.exitCode ?? child.signalCode).toEqual(null)
   })
 
   it('appears in the debug trace of an item that it tried to update', async () => {

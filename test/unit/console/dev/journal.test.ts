@@ -126,7 +126,8 @@ it('`dev` does not reprint an old result when a duplicate message arrives', asyn
   expect(journal.runs(id)).toHaveLength(1)
   await clock.advance(1000)
   for (const n of [2, 3, 1]) await invoke(async () => {}, sqsRecord({ body: bodyOf({ n }) }))
-  expect([journal.runs(id), lines]).toEqual([[], ['shop/pay (0 ms): done']])
+  expect(journal.runs(id)).toEqual([])
+  expect(lines).toEqual(['shop/pay (0 ms): done'])
 })
 
 it('`dev` reports that an error thrown after ctx.commit is not retried', async () => {

@@ -28,7 +28,8 @@ describe('for events in an ordered group, the relay', () => {
     expect(await world.relay(rows)).toEqual([])
     expect(world.queue.requests.map((request) => request.length)).toEqual(Array(100).fill(10))
     expect(world.store.calls.get('markRelayed')).toBe(40)
-    expect([world.store.calls.get('readRows'), world.store.calls.get('readGroup')]).toEqual([2, undefined])
+    expect(world.store.calls.get('readRows')).toEqual(2)
+    expect(world.store.calls.get('readGroup')).toEqual(undefined)
     for (const group of range(1, 100)) expect(arrivals(world.queue, `shop/g${group}`)).toEqual(range(1, 10))
   })
 

@@ -20,7 +20,9 @@ it('completeLedger adds defaults for the methods that a custom ledger lacks', as
   const ledger = completeLedger(Object.freeze(new Own()) as unknown as Ledger)
   const claim = {} as Claim
   expect(await ledger.complete(claim)).toEqual({ status: 'written' })
-  expect([ledger.pauses.until('c/h'), ledger.pauses.failure('c/h')]).toEqual([7, undefined])
-  expect([await ledger.letters.isForgotten('e1'), await ledger.letters.isEnded('e1')]).toEqual([false, false])
+  expect(ledger.pauses.until('c/h')).toEqual(7)
+  expect(ledger.pauses.failure('c/h')).toEqual(undefined)
+  expect(await ledger.letters.isForgotten('e1')).toEqual(false)
+  expect(await ledger.letters.isEnded('e1')).toEqual(false)
   expect(() => ledger.nextPage(claim, { cursor: '1', receives: 1 })).toThrow('`next` needs a ledger of createLedger')
 })

@@ -112,7 +112,9 @@ describe('the `next` pagination cursor of ctx.commit', () => {
     (N) => {
       const stored = text({ at: NumberValue.from(N) }) ?? ''
       const cursor = parseCursor(stored) as Record<string, unknown>
-      expect([marshall(cursor), marshalItem(cursor), text(cursor)]).toEqual([{ at: { N } }, { at: { N } }, stored])
+      expect(marshall(cursor)).toEqual({ at: { N } })
+      expect(marshalItem(cursor)).toEqual({ at: { N } })
+      expect(text(cursor)).toEqual(stored)
     },
   )
 

@@ -41,7 +41,8 @@ describe('a Lambda invocation', () => {
     const { clock, invocation } = begin(30_000)
     expect(clock.sleepers()).toBe(1)
     invocation.end()
-    expect([clock.sleepers(), invocation.signal.aborted]).toEqual([0, false])
+    expect(clock.sleepers()).toEqual(0)
+    expect(invocation.signal.aborted).toEqual(false)
   })
 
   it('starts no further handler if the slowest run so far might not fit the remaining time', async () => {
@@ -114,6 +115,7 @@ describe('updating the visibility timeout of an SQS batch', () => {
     expect(await returnToQueue({ queue: failing(2), clock }, kept, 30_000)).toBe(0)
     expect(tried.splice(0)).toEqual([3, 2, 2])
     expect(await returnToQueue({ queue: failing(99), clock }, kept, clock.now() + 30_000)).toBe(2)
-    expect([tried.length > 5, clock.now() <= 31_000]).toEqual([true, true])
+    expect(tried.length > 5).toEqual(true)
+    expect(clock.now() <= 31_000).toEqual(true)
   })
 })

@@ -55,7 +55,9 @@ const ROWS: readonly (readonly [State, string, Pick<LedgerRow, 'status'> & Parti
 
 test.for(ROWS)('a ledger row has the state "%s" if %s', ([state, _, stored, listed, next]) => {
   const row = { ...base, ...stored }
-  expect([stateOf(row), openState(row), nextTry(row)]).toEqual([state, listed, next])
+  expect(stateOf(row)).toEqual(state)
+  expect(openState(row)).toEqual(listed)
+  expect(nextTry(row)).toEqual(next)
 })
 
 test('a missing ledger row has the state "none"', () => {

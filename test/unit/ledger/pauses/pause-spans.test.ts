@@ -29,7 +29,8 @@ it.for([
   const end = START + 48 * HOUR
   let spans: readonly Span[] = [[START, end]]
   for (let n = 1; n <= 30; n++) spans = withOwnPause(spans, end + n * gap, end + n * gap + 1000)
-  expect([spans.length, spans[0]]).toEqual([8, [START, end]])
+  expect(spans.length).toEqual(8)
+  expect(spans[0]).toEqual([START, end])
   expect(timeOutside(spans, START, end + 30 * gap)).toBe(30 * gap - 6000)
 })
 
@@ -41,7 +42,8 @@ it('a pause that an older release stored without a start time is assumed to star
 
 it('`resume` also ends a pause that the handler started itself with retryLater', () => {
   const item = { resumed: 4, spans: [[3, 9]] }
-  expect([ownSpans(item), operatorSpans(item)]).toEqual([[[3, 4]], []])
+  expect(ownSpans(item)).toEqual([[3, 4]])
+  expect(operatorSpans(item)).toEqual([])
 })
 
 it('the overlap of two pauses counts only once as paused time', () => {

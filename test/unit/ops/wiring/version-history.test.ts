@@ -36,7 +36,8 @@ function countReads(versions: number): number {
       (rows) => classifyDelivery(event, rows, consumer, { now: NOW, afterMs: 0 }).status,
     )
     expect(statuses).toEqual(['unaccounted', 'finished'])
-    expect([whyUnknown(event, consumer, NOW), takersSince(consumer, NOW, 't7')]).toEqual([undefined, ['c/h7']])
+    expect(whyUnknown(event, consumer, NOW)).toEqual(undefined)
+    expect(takersSince(consumer, NOW, 't7')).toEqual(['c/h7'])
   }
   check()
   reads = 0

@@ -56,7 +56,8 @@ describe('createEventBridgePublisher', () => {
     expect(createEventBridgePublisher({ client, busName, name: 'audit' }).name).toBe('audit')
     await publisher.publish([message(1)])
     expect(requests.at(-1)?.entries[0]?.EventBusName).toBe(busName)
-    expect([buses.size, delivered.length]).toEqual([1, 1])
+    expect(buses.size).toEqual(1)
+    expect(delivered.length).toEqual(1)
   })
 
   it('rejects invalid options', () => {

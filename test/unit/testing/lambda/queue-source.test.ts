@@ -151,7 +151,8 @@ describe('an emulated SQS event source mapping', () => {
     })
     run.send('a1', 'a2')
     await run.clock.advance(2 * VISIBILITY)
-    expect([run.batches, run.left()]).toEqual([[['a1'], ['a1'], ['a2']], 0])
+    expect(run.batches).toEqual([['a1'], ['a1'], ['a2']])
+    expect(run.left()).toEqual(0)
     const ids = { messageId: 'id-a1', groupId: 'a', deduplicationId: 'id-a1' }
     expect(run.dead.receive(10)).toMatchObject([{ ...ids, deadLetterSource: run.queue.arn }])
   })

@@ -61,7 +61,8 @@ it('the fake DynamoDB can fail one PartiQL statement while applying the rest of 
   }))
   const { Responses } = await client.send(new BatchExecuteStatementCommand({ Statements }))
   expect(Responses).toEqual([{ Error: { Code: 'AccessDenied', Message: 'not authorized' } }, {}])
-  expect([table('ledger').items().length, table('outbox').items().length]).toEqual([0, 1])
+  expect(table('ledger').items().length).toEqual(0)
+  expect(table('outbox').items().length).toEqual(1)
 })
 
 it('the fake DynamoDB rejects queries on a GSI that is not active yet', async () => {
@@ -87,6 +88,7 @@ it('the fake DynamoDB rejects queries on a GSI that is not active yet', async ()
   })
   expect(await status()).toBe('CREATING')
   table(TableName).setIndexState('pending', 'active')
-  expect([(await query()).Count, await status()]).toEqual([0, 'ACTIVE'])
+  expect((await query()).Count).toEqual(0)
+  expect(await status()).toEqual('ACTIVE')
   expect(() => table(TableName).setIndexState('other', 'active')).toThrow('has no index other')
 })

@@ -56,8 +56,10 @@ it('a fake FIFO queue rejects a receipt handle once its visibility timeout has e
   const firstReceivedAt = clock.now()
   const handle = queue.receive(1)[0]?.handle ?? ''
   await clock.advance(30_000)
-  const isExpired = () =>
-    expect([queue.delete(handle), queue.changeVisibility(handle, 0)]).toEqual(['expired', 'expired'])
+  const isExpired = () => {
+    expect(queue.delete(handle)).toEqual('expired')
+    expect(queue.changeVisibility(handle, 0)).toEqual('expired')
+  }
   isExpired()
   expect(queue.receive(2)).toMatchObject([{ body: 'b1' }, { body: 'a1', receiveCount: 2, firstReceivedAt }])
   isExpired()
@@ -136,7 +138,9 @@ it.each([
   seen.clear()
   state.expire(-1)
   const [first] = state.receive({ max: 1, now: 1, visibilityMs: 10 })
-  expect([first?.messageId, state.nextVisibleAt(1), state.depth(1).invisible]).toEqual(['m0', 11, 1])
+  expect(first?.messageId).toEqual('m0')
+  expect(state.nextVisibleAt(1)).toEqual(11)
+  expect(state.depth(1).invisible).toEqual(1)
   expect(state.delete(first?.handle ?? '', 2)).toBe('ok')
   expect(seen.size).toBeLessThan(5)
 })
