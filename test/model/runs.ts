@@ -1,7 +1,7 @@
 /**
  * Random tests try the same plans in each run, so that a failure comes from the change at hand. A run tries all
  * plans, unless `MODEL_RUNS` gives a share of them, as `npm test` and the gate of `.ci/run` do.
- * To try ten times as many, and other ones: `MODEL_RUNS=10 MODEL_SEED=7 npx vitest run test/model`.
+ * `README.md` in this folder explains how to try more plans, or other ones.
  */
 const MODEL_RUNS = process.env['MODEL_RUNS'] || '1'
 const MODEL_SEED = process.env['MODEL_SEED'] || '1'
