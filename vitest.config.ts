@@ -18,7 +18,7 @@ for (const name of Object.keys(process.env)) if (/^(https?|all|no)_proxy$/i.test
 
 /**
  * Runs all tests that need no deployment. `--mode quick` runs those of `npm test`, by default with a sample of their plans
- * and sweeps. `--mode rest` runs the other files.
+ * and fault matrices. `--mode rest` runs the other files.
  *
  * The folder decides what a unit test is. A test that starts an engine, a server, another process or CDK belongs in
  * `test/integration`. Engines listen on free ports of 127.0.0.1.

@@ -49,7 +49,7 @@ function checkEvent({ observations, data, outbox }: World, row: Committed): void
         observations.violation(`${short}: ${name} committed its write ${committed} times; expected ${wanted}`)
       if (handler === 'plain' && (outside.length < wanted || (wanted === 0 && outside.length > 0)))
         observations.violation(
-          `${short}: ${name} called the external service ${outside.length} times; expected ${wanted}`,
+          `${short}: ${name} called the external service ${outside.length} times; expected ${wanted === 0 ? 0 : `at least ${wanted}`}`,
         )
       if (outside.some(({ key }) => key !== sha256(`${row.id} ${name}`)))
         observations.violation(

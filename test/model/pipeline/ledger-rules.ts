@@ -26,7 +26,9 @@ export function watchLedger(table: Table, observations: Observations, { skew, na
     const after = fromItem(now)
     if (after === undefined) return observations.violation('a ledger row was written in a format that cannot be parsed')
     if ((after.letter !== undefined) !== (after.expires === FOREVER))
-      observations.violation('a ledger row must expire if and only if it has no stored message')
+      observations.violation(
+        `${nameOf(after.id)} ${after.name}: a ledger row must expire if and only if it has no stored message`,
+      )
     // The row's state is unchanged, as when a write only stores or removes a message, or records an operator's action.
     if (STATE.every((name) => before?.[name] === after[name])) return
     // An operator's command may store a message from the DLQ in the ledger. Of the state, that changes only the token.

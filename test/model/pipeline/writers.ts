@@ -136,11 +136,11 @@ async function transact(
   const client = world.dynamo.clientFor(process)
   const outbox = createOutbox({ client, tableName: 'outbox', clock: process.clock, region })
   const mark = `mark ${number}`
-  const rerun = (said: WriteResult['said']): void => {
+  const report = (said: WriteResult['said']): void => {
     observations.results.set(mark, { mark, said })
-    transcript.tell(process.name, `transact has reported: ${said}`)
+    transcript.tell(process.name, said === 'nothing' ? 'calls transact' : `transact has reported: ${said}`)
   }
-  rerun('nothing')
+  report('nothing')
   const counted = {
     Update: {
       TableName: 'data',
@@ -151,7 +151,7 @@ async function transact(
   }
   try {
     const { duplicate } = await outbox.transact({ writes: [counted, ...writes], events, onExisting })
-    rerun(duplicate ? 'duplicate' : 'committed')
+    report(duplicate ? 'duplicate' : 'committed')
     if (duplicate) checkSame(world, events)
   } catch (error) {
     if (!isOutboxError(error))
@@ -162,7 +162,7 @@ async function transact(
       observations.violation(
         `${mark}: transact threw ${error.code} for a repeated call whose event is stored; expected a duplicate`,
       )
-    rerun(error.code === 'OUTCOME_UNKNOWN' ? 'unknown' : 'failed')
+    report(error.code === 'OUTCOME_UNKNOWN' ? 'unknown' : 'failed')
     if (error.code === 'OUTCOME_UNKNOWN' && isProven(world, process, { mark, events }))
       observations.violation(
         `${mark}: transact threw OUTCOME_UNKNOWN, although reading its rows would have confirmed the commit`,

@@ -44,9 +44,9 @@ export type Fault = {
   readonly seconds: number
 }
 
-/** A period in which all requests to DynamoDB or to one queue fail. It begins `from` seconds into its phase. */
+/** A period in which all requests to one target fail. It begins `from` seconds into its phase. */
 export type Outage = {
-  /** `dynamo`, or the name of a queue. */
+  /** `dynamo`, the name of a queue, or `outside` for the external service that handlers call. */
   readonly target: string
   readonly from: number
   readonly seconds: number

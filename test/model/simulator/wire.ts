@@ -4,10 +4,10 @@ import type { Process } from './process.ts'
 import type { Scheduler } from './scheduler.ts'
 import type { Transcript } from './transcript.ts'
 
-/** A request from a process to DynamoDB or SQS. */
+/** A request from a process to a simulated service. */
 export type Request<Answer> = {
   readonly service: 'dynamo' | 'sqs'
-  /** `dynamo`, or the queue's name. */
+  /** `dynamo`, the queue's name, or `outside` for the external service that handlers call. */
   readonly target: string
   /** The AWS operation, such as `UpdateItem`. */
   readonly op: string

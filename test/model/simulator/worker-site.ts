@@ -7,7 +7,10 @@ export const VOLUME = Number(process.env['WORKER_VOLUME'] ?? 1)
 
 export type WorkerSite = ReturnType<typeof openWorkerSite>
 
-/** Creates a site with workers or claimers, which also measures their DynamoDB usage and how long each event waits. */
+/**
+ * Creates a `Site` whose consumer polls the outbox table, with `runWorker` or `createClaimer`. It also measures the
+ * DynamoDB usage, and how long each event waits.
+ */
 export function openWorkerSite(
   options: Partial<Parameters<typeof openSite>[0]> & Pick<Parameters<typeof openSite>[0], 'handlers'>,
 ) {

@@ -56,7 +56,10 @@ export function direct(setting: Setting, { course, onState }: DirectorOptions): 
   const state = watchState(simulator)
   const acts = [...setting.acts]
   const faulted = new Set<Process>()
-  /** The acts and held-back requests that had a chance to go first since the tables last changed. */
+  /**
+   * The scenario's acts and the held-back requests that the schedule could already have run early, since a table last
+   * changed or an act started. `interpose` does not offer them again within a consumer's or command's series of reads.
+   */
   const passedOver = new Set<object>()
   for (const table of [simulator.outbox, simulator.ledger]) table.onChange(() => passedOver.clear())
   let late: Late[] = []
