@@ -6,15 +6,16 @@ import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { createApp } from '../../support/cdk.ts'
 import { load, programsSince, type Untyped } from '../../support/released.ts'
-import { createWorld, type Database, logger, MINUTE, order } from './world.ts'
+import { createWorld, logger, MINUTE, order } from './world.ts'
 
 const inGroup = (name: string) => order(name, { group: 'ann', sequence: 'auto' })
 const namesOf = (claimed: Untyped[]) => claimed.map(({ event }) => event.data.name).sort()
 
 /** Each test also runs on the old release, to prove that the test uses that release's API correctly. */
 describe.each(['cf28da9', 'main'] as const)('code written for release cf28da9, running on version %s', (version) => {
-  const start = async (database?: Database) => {
-    const world = await createWorld('cf28da9', database)
+  const start = async () => {
+    // The CLI needs an endpoint. And this release's search for an id has a race, which it loses if reads take no time.
+    const world = await createWorld('cf28da9', 'a DynamoDB emulator')
     const deployed = await world.deploy(version)
     const pulled = deployed.api.createOutbox({ ...deployed.table, delivery: 'pull' })
     const pull = (options = {}) => pulled.pull({ source: 'shop', workerId: 'w', logger, ...options })
@@ -67,7 +68,7 @@ describe.each(['cf28da9', 'main'] as const)('code written for release cf28da9, r
   })
 
   it("can handle `delivery: 'pull'` events with runPullWorker", async () => {
-    const { api, system, endpoint, pulled, pull, work, finished } = await start('a DynamoDB emulator')
+    const { api, system, endpoint, pulled, pull, work, finished } = await start()
     await pulled.transact({ events: [inGroup('g1'), inGroup('g2')] })
     const named = { ...system, pullSources: ['shop'] }
     expect((await api.readStatus(named)).pull).toMatchObject([{ source: 'shop', count: 2 }])

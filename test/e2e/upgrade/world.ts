@@ -41,7 +41,7 @@ export const order = (name: string, more: object = { key: name }) => ({
   ...more,
 })
 
-export type Database = 'the fake DynamoDB' | 'a DynamoDB emulator'
+type Database = 'the fake DynamoDB' | 'a DynamoDB emulator'
 
 type Change = readonly [from: Release | 'main', to: Release | 'main']
 
