@@ -37,6 +37,8 @@ it('a failed assertion fails its test, even if the tested code catches the error
     it('function', swallow(() => expect(async () => 1).rejects.toThrow()))
     it('unreachable', swallow(() => expect.unreachable()))
     it('fail', swallow(() => expect.fail('too late')))
+    it('expected', () => expect(async () => expect(1).toBe(999)).rejects.toThrow('999'))
+    it('replaced', () => expect(swallow(() => expect(1).toBe(999))().then(() => Promise.reject(2))).rejects.toBe(2))
     it('uncaught', () => expect(1).toBe(999))
     it('sound', swallow(() => expect(Promise.reject(1)).rejects.toBe(1)))
     let calls = 0
@@ -54,6 +56,8 @@ it('a failed assertion fails its test, even if the tested code catches the error
     function: once('settled the other way'),
     unreachable: once('not to be reached'),
     fail: once('too late'),
+    expected: [],
+    replaced: once('expected 1 to be 999'),
     uncaught: once('expected 1 to be 999'),
     sound: [],
     called: [],

@@ -43,9 +43,13 @@ function watchAssertions(): Failures {
         const assertion = original?.call(this)
         if (!(subject instanceof Promise)) return assertion
         const failure = new Error(`The promise of \`expect(…).${name}\` has settled the other way`)
-        const settled = (as: string) => (): void => {
-          if (as !== name) failures.first ??= failure
-        }
+        const settled =
+          (as: string) =>
+          (outcome: unknown): void => {
+            if (as !== name) failures.first ??= failure
+            // The failure has reached a test that expects it, so it was not swallowed.
+            else if (name === 'rejects' && outcome === failures.first) failures.first = undefined
+          }
         subject.then(settled('resolves'), settled('rejects'))
         return assertion
       },
