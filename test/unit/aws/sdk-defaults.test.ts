@@ -21,7 +21,8 @@ afterEach(() => {
 
 async function setting({ config }: DynamoDBClient, name: string) {
   const value = Reflect.get(config, name)
-  return typeof value === 'function' ? value() : value
+  // The SDK caches one setting for the whole process, in which an earlier test file may have applied `aws.env`.
+  return typeof value === 'function' ? value({ forceRefresh: true }) : value
 }
 
 describe('an AWS SDK client that the package creates on Lambda', () => {
