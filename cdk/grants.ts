@@ -94,7 +94,7 @@ export const ACTIONS = {
 } as const satisfies Record<string, readonly string[]>
 
 /** Grants actions on resources. */
-export function allow(grantee: IGrantable, actions: readonly string[], ...resourceArns: string[]): Grant {
+export function grantActions(grantee: IGrantable, actions: readonly string[], ...resourceArns: string[]): Grant {
   return Grant.addToPrincipal({ grantee, actions: [...actions], resourceArns })
 }
 
@@ -110,16 +110,16 @@ type TableUse = {
 /** Grants actions on a table. */
 export function grantOnTable(table: ITable, grantee: IGrantable, { actions, index, scansIndex, key }: TableUse): Grant {
   const onIndex = ['dynamodb:Query', ...(scansIndex ? ['dynamodb:Scan'] : [])]
-  const grant = allow(grantee, actions, table.tableArn)
+  const grant = grantActions(grantee, actions, table.tableArn)
   const withIndex =
-    index === undefined ? grant : grant.combine(allow(grantee, onIndex, `${table.tableArn}/index/${index.name}`))
+    index === undefined ? grant : grant.combine(grantActions(grantee, onIndex, `${table.tableArn}/index/${index.name}`))
   return withKey(withIndex, grantee, { key: table.encryptionKey, actions: key })
 }
 
 /** Grants what an event source mapping needs to read a stream. `ListStreams` applies to all streams of a table. */
 export function grantStream(table: ITable, grantee: IGrantable, streamArn: string): Grant {
-  return allow(grantee, ACTIONS.stream, streamArn).combine(
-    allow(grantee, ACTIONS.streams, `${table.tableArn}/stream/*`),
+  return grantActions(grantee, ACTIONS.stream, streamArn).combine(
+    grantActions(grantee, ACTIONS.streams, `${table.tableArn}/stream/*`),
   )
 }
 
@@ -129,7 +129,7 @@ export function grantOnQueue(
   grantee: IGrantable,
   { actions, key }: { actions: readonly string[]; key: readonly string[] },
 ): Grant {
-  const grant = allow(grantee, actions, queue.queueArn)
+  const grant = grantActions(grantee, actions, queue.queueArn)
   return withKey(grant, grantee, { key: queue.encryptionMasterKey, actions: key })
 }
 
@@ -159,7 +159,7 @@ export function grantPublish(topic: ITopic, grantee: IGrantable): Grant {
  * Tells cdk-nag why a wildcard is necessary. This writes the same metadata as `Validations.acknowledge`, which only
  * exists since CDK 2.257.
  */
-export function acknowledge(scope: Construct, wildcard: string, reason: string): void {
+export function acknowledgeWildcard(scope: Construct, wildcard: string, reason: string): void {
   acknowledgeRule(scope, `AwsSolutions-IAM5[${wildcard}]`, reason)
 }
 

@@ -2,13 +2,13 @@ import { Annotations } from 'aws-cdk-lib'
 import type { IConstruct } from 'constructs'
 import { checkOptionsLeniently } from '../src/base/lenient-options.ts'
 
-type Allowed = Readonly<Record<string, true>>
+type AllowedProps = Readonly<Record<string, true>>
 
 /**
  * Warns about unknown props. For backward compatibility, it does not throw. `owner` is the construct or option name to
  * show in the warning.
  */
-export function checkProps(scope: IConstruct, owner: string, props: object, allowed: Allowed): void {
+export function checkProps(scope: IConstruct, owner: string, props: object, allowed: AllowedProps): void {
   checkOptionsLeniently(owner, props, allowed)
   warnOfTypos(scope, props, allowed)
 }
@@ -18,7 +18,7 @@ export function checkProps(scope: IConstruct, owner: string, props: object, allo
  * A typo would silently drop a setting such as a KMS key, a retention period or a route filter. Unrelated extra
  * properties, as in `{ ...config, handler }`, get no CDK warning.
  */
-export function warnOfTypos(scope: IConstruct, props: object, allowed: Allowed): void {
+export function warnOfTypos(scope: IConstruct, props: object, allowed: AllowedProps): void {
   const values = new Map(Object.entries(props).filter(([, value]) => value !== undefined))
   const unset = Object.keys(allowed).filter((name) => !values.has(name))
   for (const name of values.keys()) {

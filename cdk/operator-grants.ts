@@ -3,7 +3,7 @@ import type { Grant, IGrantable } from 'aws-cdk-lib/aws-iam'
 import type { CfnFunction, IEventSourceMapping, IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { Construct } from 'constructs'
 import { SYSTEMS_PATH } from '../src/deployment/deployed-names.ts'
-import { ACTIONS, allow } from './grants.ts'
+import { ACTIONS, grantActions } from './grants.ts'
 import { withinPolicyLimits } from './operator-policies.ts'
 
 /**
@@ -13,7 +13,7 @@ import { withinPolicyLimits } from './operator-policies.ts'
 export function grantParameters(scope: Construct, grantee: IGrantable): Grant {
   const path = Stack.of(scope).formatArn({ service: 'ssm', resource: `parameter${SYSTEMS_PATH}` })
   // Allow the path both with and without its trailing slash, because AWS does not document which form IAM checks.
-  return allow(grantee, ACTIONS.parameters, path.slice(0, -1), path)
+  return grantActions(grantee, ACTIONS.parameters, path.slice(0, -1), path)
 }
 
 /**
@@ -27,9 +27,9 @@ export function grantDiscovery(scope: Construct, grantee: IGrantable): Grant {
       // These actions need the resource `*`: reading metrics and Lambda's account quotas, and listing event source
       // mappings and composite alarms. Reading reserved concurrency joins them, because an ARN for each function would
       // overflow the policies at 25 consumers, and cdk-nag reports each further wildcard.
-      .combine(allow(grantee, ACTIONS.lists, '*'))
+      .combine(grantActions(grantee, ACTIONS.lists, '*'))
       // Allow all topics in the account and Region, because an alarm's topic can be changed after deployment.
-      .combine(allow(grantee, ACTIONS.topics, stack.formatArn({ service: 'sns', resource: '*' })))
+      .combine(grantActions(grantee, ACTIONS.topics, stack.formatArn({ service: 'sns', resource: '*' })))
   )
 }
 
@@ -52,9 +52,9 @@ export function withFunctions(
   )
     return grant
   return grant
-    .combine(allow(grantee, ACTIONS.operateFunction, ...functions.map(({ functionArn }) => functionArn)))
-    .combine(allow(grantee, ACTIONS.logs, ...functions.map(logGroupArn)))
-    .combine(allow(grantee, ACTIONS.operateMapping, ...mappings.map((mapping) => mapping.eventSourceMappingArn)))
+    .combine(grantActions(grantee, ACTIONS.operateFunction, ...functions.map(({ functionArn }) => functionArn)))
+    .combine(grantActions(grantee, ACTIONS.logs, ...functions.map(logGroupArn)))
+    .combine(grantActions(grantee, ACTIONS.operateMapping, ...mappings.map((mapping) => mapping.eventSourceMappingArn)))
 }
 
 /**

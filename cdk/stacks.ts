@@ -8,7 +8,7 @@ import type { IConstruct } from 'constructs'
 const used = new WeakMap<Stack, Set<Stack>>()
 
 /** Records that the stack containing the construct `user` depends on the stack containing `resource`. */
-export function noteUse(user: IConstruct, resource: IConstruct): void {
+export function noteStackDependency(user: IConstruct, resource: IConstruct): void {
   const [from, to] = sidesOf(user, resource)
   if (from !== to) used.set(from, (used.get(from) ?? new Set<Stack>()).add(to))
 }
@@ -16,11 +16,11 @@ export function noteUse(user: IConstruct, resource: IConstruct): void {
 /** Maps each top-level stack to the roles in other stacks that were granted access to one of its resources. */
 const grantees = new WeakMap<Stack, Set<IConstruct>>()
 
-/** Like {@link noteUse}, for a role whose default policy is to reference `resource`. */
+/** Like {@link noteStackDependency}, for a role whose default policy is to reference `resource`. */
 export function noteReference(role: IConstruct, resource: IConstruct): void {
-  noteUse(role, resource)
-  const from = deployedStack(Stack.of(role))
-  const to = deployedStack(Stack.of(resource))
+  noteStackDependency(role, resource)
+  const from = topLevelStack(Stack.of(role))
+  const to = topLevelStack(Stack.of(resource))
   // Between accounts or Regions, the CDK uses physical names instead.
   if (from !== to && from.environment === to.environment)
     grantees.set(to, (grantees.get(to) ?? new Set<IConstruct>()).add(role))
@@ -33,7 +33,7 @@ export function noteReference(role: IConstruct, resource: IConstruct): void {
 export function referencesStackOf(user: IConstruct, resource: IConstruct): boolean {
   const [from, to] = sidesOf(user, resource)
   return [...(grantees.get(to) ?? [])].some(
-    (role) => deployedStack(Stack.of(role)) === from && role.node.tryFindChild('DefaultPolicy') !== undefined,
+    (role) => topLevelStack(Stack.of(role)) === from && role.node.tryFindChild('DefaultPolicy') !== undefined,
   )
 }
 
@@ -54,7 +54,7 @@ export function usesStackOf(user: IConstruct, resource: IConstruct): boolean {
 function sidesOf(user: IConstruct, resource: IConstruct): readonly [Stack, Stack] {
   const from = Stack.of(user)
   const to = Stack.of(resource)
-  return deployedStack(from) === deployedStack(to) ? [from, to] : [deployedStack(from), deployedStack(to)]
+  return topLevelStack(from) === topLevelStack(to) ? [from, to] : [topLevelStack(from), topLevelStack(to)]
 }
 
 /** Whether `stack` is `parent`, or is nested in it at any depth. */
@@ -66,6 +66,6 @@ export function isWithin(stack: Stack | undefined, parent: Stack): boolean {
  * Returns the top-level stack that contains `stack`, or `stack` itself if it is not nested. Unlike a nested stack's
  * name, its name is known at synthesis.
  */
-export function deployedStack(stack: Stack): Stack {
-  return stack.nestedStackParent === undefined ? stack : deployedStack(stack.nestedStackParent)
+export function topLevelStack(stack: Stack): Stack {
+  return stack.nestedStackParent === undefined ? stack : topLevelStack(stack.nestedStackParent)
 }

@@ -3,7 +3,7 @@ import { type IStringParameter, StringParameter } from 'aws-cdk-lib/aws-ssm'
 import type { Construct } from 'constructs'
 import { type ConsumerParameter, type OutboxParameter, SYSTEMS_PATH } from '../src/deployment/deployed-names.ts'
 import { describeLargeParameter } from '../src/deployment/deployed-sizes.ts'
-import { deployedStack } from './stacks.ts'
+import { topLevelStack } from './stacks.ts'
 
 /**
  * Writes the names of a construct's tables, queues and functions to the SSM parameter `/dynamodb-outbox/<stack>/<path
@@ -25,7 +25,7 @@ export function writeSystemParameter(scope: Construct, content: OutboxParameter 
  * parameter → user's function → alarm.
  */
 export function systemName(scope: Construct): string {
-  const root = deployedStack(Stack.of(scope))
+  const root = topLevelStack(Stack.of(scope))
   // Join the construct ids with dots instead of slashes, because an SSM parameter name can have at most 15 hierarchy
   // levels.
   const path = scope.node.scopes

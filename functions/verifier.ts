@@ -2,7 +2,7 @@ import { SSMClient } from '@aws-sdk/client-ssm'
 import { clientSettings } from '../src/aws/client-settings.ts'
 import { createDynamoClient } from '../src/aws/dynamo-client.ts'
 import { createSqsClient } from '../src/aws/sqs-client.ts'
-import { required, VARIABLES } from '../src/deployment/settings.ts'
+import { requiredVariable, VARIABLES } from '../src/deployment/settings.ts'
 import { createVerifier } from './runtime/create-verifier.ts'
 
 /**
@@ -10,7 +10,7 @@ import { createVerifier } from './runtime/create-verifier.ts'
  * received it. It is invoked every 15 minutes, so that a long check can span several invocations.
  */
 export const handler = createVerifier({
-  outboxTable: required(process.env, VARIABLES.outboxTable),
+  outboxTable: requiredVariable(process.env, VARIABLES.outboxTable),
   dynamo: createDynamoClient(),
   sqs: createSqsClient(),
   ssm: new SSMClient(clientSettings()),

@@ -73,7 +73,7 @@ export function visibilityFor(handler: IFunction): Duration {
  *
  * This check runs at synthesis, because the capacity provider can be attached after the consumer is created.
  */
-export function sharedProcess(scope: Construct, handler: IFunction): readonly string[] {
+export function checkManagedInstances(scope: Construct, handler: IFunction): readonly string[] {
   // A version or alias stores its underlying function in the `lambda` property.
   const { lambda = handler } = handler as { readonly lambda?: IFunction }
   const { capacityProviderConfig: config } = (lambda.node.defaultChild ?? {}) as ManagedFunction

@@ -11,11 +11,11 @@ import {
   handledTypes,
   longestTimeLimit,
   outlineOf,
-  type Selection,
+  type RouteFilter,
 } from '../../src/deployment/declaration.ts'
 import { describePattern, patternsInHandlers } from '../../src/deployment/patterns.ts'
 import type { RouteSetting } from '../../src/deployment/settings.ts'
-import { deployedStack, usesStackOf } from '../stacks.ts'
+import { topLevelStack, usesStackOf } from '../stacks.ts'
 import { timeoutOf } from './consumer-function.ts'
 
 /*
@@ -67,7 +67,7 @@ export function readDeclaration(scope: Construct, props: DeclaredProps): Consume
  * Checks the route's `type` filter against the consumer's handlers. Throws `INVALID_SETTING` if the filter omits an
  * event type that has a handler. Warns if it includes a type that the consumer neither handles nor ignores.
  */
-export function checkTypes(scope: Construct, outline: ConsumerOutline, type: Selection['type']): void {
+export function checkTypes(scope: Construct, outline: ConsumerOutline, type: RouteFilter['type']): void {
   const handled = handledTypes(outline)
   if (type === undefined || handled === undefined) return
   const listed = [type].flat()
@@ -103,7 +103,7 @@ export function routesTo(
   routes: readonly RouteSetting[],
 ): readonly RouteSetting[] {
   const { queue } = consumer
-  const isNear = deployedStack(Stack.of(consumer)) === deployedStack(Stack.of(outbox)) || usesStackOf(consumer, outbox)
+  const isNear = topLevelStack(Stack.of(consumer)) === topLevelStack(Stack.of(outbox)) || usesStackOf(consumer, outbox)
   // Match no route if the queue is imported and the consumer's stack is unrelated to the outbox's stack. A route with
   // the same queue name or URL may mean the queue of another CDK stage.
   if (!isNear && !Resource.isOwnedResource(queue)) return []

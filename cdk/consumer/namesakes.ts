@@ -5,7 +5,7 @@ import type { IQueue } from 'aws-cdk-lib/aws-sqs'
 import type { Construct } from 'constructs'
 import type { ConsumerOutline } from '../../src/deployment/declaration.ts'
 import { type RouteSetting, VARIABLES } from '../../src/deployment/settings.ts'
-import { deployedStack } from '../stacks.ts'
+import { topLevelStack } from '../stacks.ts'
 import { warn } from './declared-consumer.ts'
 
 /*
@@ -64,7 +64,7 @@ function areNamesakes(one: Consumer, other: Consumer): boolean {
   if (one.ledgerTable === other.ledgerTable) return true
   // One app can deploy the same consumer in several environments. Those have outboxes or stacks of their own.
   const areRouted = [one, other].every((consumer) => sendersOf(consumer).length > 0)
-  const isOneStack = deployedStack(Stack.of(one)) === deployedStack(Stack.of(other))
+  const isOneStack = topLevelStack(Stack.of(one)) === topLevelStack(Stack.of(other))
   const isOneSystem = areRouted ? shareOutbox(one, other) : isOneStack
   return isOneSystem && mayBeOneTable(one.ledgerTable, other.ledgerTable)
 }

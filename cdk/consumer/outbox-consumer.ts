@@ -19,8 +19,8 @@ import { declaredDecodeFirst, declaredEmits, declaredHash, declaredTypes } from 
 import { type OwnParts, ownPartsOf } from '../../src/deployment/gaps.ts'
 import { consumerEnvironment, VARIABLES } from '../../src/deployment/settings.ts'
 import { LEDGER_TABLE } from '../../src/table/definition.ts'
-import { ifResolved, isElsewhere } from '../destinations/routes.ts'
-import { ACTIONS, allow, grantOnQueue, grantOnTable, grantSend } from '../grants.ts'
+import { ifResolved, isCrossEnvironment } from '../destinations/routes.ts'
+import { ACTIONS, grantActions, grantOnQueue, grantOnTable, grantSend } from '../grants.ts'
 import { checkProps } from '../mistyped-props.ts'
 import { createAlarms } from '../monitoring/alarms.ts'
 import { type ConsumerAlarmOptions, consumerAlarms } from '../monitoring/consumer-alarms.ts'
@@ -33,7 +33,13 @@ import { CONSUMER_RULES, checkRules } from '../rules.ts'
 import { usesStackOf } from '../stacks.ts'
 import { writeSystemParameter } from '../system-parameter.ts'
 import { createTable } from '../tables.ts'
-import { registerConsumer, setEnvironment, sharedProcess, timeoutOf, visibilityFor } from './consumer-function.ts'
+import {
+  checkManagedInstances,
+  registerConsumer,
+  setEnvironment,
+  timeoutOf,
+  visibilityFor,
+} from './consumer-function.ts'
 import { createQueues, LONGEST_RETENTION } from './consumer-queue.ts'
 import { readDeclaration } from './declared-consumer.ts'
 import { checkMove, listedName } from './namesakes.ts'
@@ -250,7 +256,7 @@ export class OutboxConsumer extends Construct {
       const all = consumersInApp(this)
       reportConsumerGaps(this, all)
       checkMove(this, all)
-      return [...sharedProcess(this, handler)]
+      return [...checkManagedInstances(this, handler)]
     }
     this.node.addValidation({ validate })
     const { alarms = {} } = props
@@ -294,7 +300,7 @@ export class OutboxConsumer extends Construct {
     }
     const onLedger = { actions: ACTIONS.operateLedger, index: LEDGER_TABLE.index, key: ACTIONS.writeKey }
     const grant = grantOnQueue(deadLetterQueue, operator, onDeadLetters)
-      .combine(allow(operator, ACTIONS.operateQueue, queue.queueArn))
+      .combine(grantActions(operator, ACTIONS.operateQueue, queue.queueArn))
       .combine(grantOnTable(ledgerTable, operator, onLedger))
       .combine(this.grantSend(operator))
       .combine(grantDiscovery(this, operator))
@@ -391,7 +397,9 @@ function check(scope: OutboxConsumer, props: OutboxConsumerProps): void {
       maxConcurrency: props.maxConcurrency,
       batchSize: props.batchSize ?? 10,
       otherConsumer: registerConsumer(scope, handler),
-      elsewhere: Object.entries(tables).flatMap(([name, table]) => (table && isElsewhere(table, stack) ? name : [])),
+      elsewhere: Object.entries(tables).flatMap(([name, table]) =>
+        table && isCrossEnvironment(table, stack) ? name : [],
+      ),
     },
     CONSUMER_RULES,
   )

@@ -2,8 +2,8 @@ import { Annotations, Resource, Stack } from 'aws-cdk-lib'
 import { Construct } from 'constructs'
 import { invalidSetting } from '../../src/base/options.ts'
 import { sha256 } from '../../src/event/event.ts'
-import { isElsewhere } from '../destinations/routes.ts'
-import { deployedStack, isWithin, noteUse } from '../stacks.ts'
+import { isCrossEnvironment } from '../destinations/routes.ts'
+import { isWithin, noteStackDependency, topLevelStack } from '../stacks.ts'
 import type { OutboxConsumerProps } from './outbox-consumer.ts'
 
 const PARENT = 'OutboxConsumers'
@@ -23,15 +23,15 @@ export function placeConsumer(
   // nested in it. Do not change this rule: a new scope means new logical ids, so CloudFormation would replace the
   // deployed queues and ledger table.
   if (isWithin(stack, Stack.of(outbox)) || !Resource.isOwnedResource(handler)) return { scope: outbox }
-  if (isElsewhere(handler, Stack.of(outbox)))
+  if (isCrossEnvironment(handler, Stack.of(outbox)))
     throw invalidSetting(
       `${outbox.node.path}/${id}: handler`,
       'is in another account or Region. Create an OutboxConsumer there, and add a route to its queue',
     )
-  noteUse(handler, outbox)
+  noteStackDependency(handler, outbox)
   const scope = stack.node.tryFindChild(PARENT) ?? new Construct(stack, PARENT)
   if (queue !== undefined || queueName !== undefined) return { scope }
-  const root = deployedStack(stack)
+  const root = topLevelStack(stack)
   // Do not change this naming scheme, because CloudFormation would replace deployed queues. The name is truncated to
   // SQS's limit of 80 characters.
   const nameAt = (stackPath: string): string => {

@@ -2,9 +2,9 @@ import { Annotations, Stack, Stage, Token } from 'aws-cdk-lib'
 import type { ITable } from 'aws-cdk-lib/aws-dynamodb'
 import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { Construct } from 'constructs'
-import type { Selection } from '../../src/deployment/declaration.ts'
+import type { RouteFilter } from '../../src/deployment/declaration.ts'
 import { findGaps, type Gap, type KnownConsumer, type OwnParts } from '../../src/deployment/gaps.ts'
-import { deployedStack } from '../stacks.ts'
+import { topLevelStack } from '../stacks.ts'
 import { lacksTimeout, outboxTableOf } from './consumer-function.ts'
 import { type Consumer as NamedConsumer, namesOfTable, withNamesakes } from './namesakes.ts'
 
@@ -18,7 +18,7 @@ type Consumer = NamedConsumer & { readonly handler: IFunction; readonly ownParts
 const DENIED = 'dynamodb-outbox:emits-no-events'
 
 /** Records in the construct's metadata that `addConsumer` was called with `emitsEvents: false`. */
-export function noteDenied(consumer: Construct): void {
+export function markEmitsNoEvents(consumer: Construct): void {
   consumer.node.addMetadata(DENIED, true)
 }
 
@@ -51,9 +51,9 @@ export function reportConsumerGaps(consumer: Consumer, all: readonly Consumer[])
  */
 export function reportRouteGaps<Routed extends Consumer>(
   { tableName }: ITable,
-  routes: readonly Selection[],
+  routes: readonly RouteFilter[],
   all: readonly Routed[],
-  routesTo: (consumer: Routed) => readonly Selection[],
+  routesTo: (consumer: Routed) => readonly RouteFilter[],
 ): void {
   const consumers = all.map(
     (consumer): KnownConsumer => ({
@@ -85,7 +85,7 @@ function peersOf(consumer: Consumer, all: readonly Consumer[]): readonly Consume
   const names = inStage
     .filter((one) => withNamesakes(one, all)[0] === one)
     .flatMap(({ outline }) => outline?.name ?? [])
-  const stackOf = (one: Construct): Stack => deployedStack(Stack.of(one))
+  const stackOf = (one: Construct): Stack => topLevelStack(Stack.of(one))
   return new Set(names).size === names.length ? inStage : inStage.filter((one) => stackOf(one) === stackOf(consumer))
 }
 

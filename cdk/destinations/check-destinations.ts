@@ -10,7 +10,7 @@ import { overlappingNames } from '../../src/deployment/overlapping-routes.ts'
 import type { DestinationSetting, RouteSetting } from '../../src/deployment/settings.ts'
 import { checkEventOrData, checkField, readAttributeMapping } from '../../src/event/attribute-mapping.ts'
 import { mayBePlaceholder, warnOfPlaceholder } from '../lookups.ts'
-import type { Bundle } from '../outbox/bundled-function.ts'
+import type { BundleKind } from '../outbox/bundled-function.ts'
 
 type Check = (path: string, value: string) => unknown
 type IsExempt = (value: string) => boolean
@@ -36,7 +36,7 @@ const KINDS: ReadonlyMap<string, Readonly<Record<string, Check>>> = new Map(
 const IN_DEFAULT_BUNDLE: readonly string[] = ['sqs', 'event-bus']
 
 /** Returns the errors of {@link findStartErrors}. If a wrong value may be a lookup's placeholder, it only warns. */
-export function checkStart(outbox: Construct, routes: readonly RouteSetting[], bundle: Bundle): string[] {
+export function checkRelayCanStart(outbox: Construct, routes: readonly RouteSetting[], bundle: BundleKind): string[] {
   const all = findStartErrors(routes, bundle)
   if (all.length === 0) return []
   const certain = findStartErrors(routes, bundle, (value) => mayBePlaceholder(outbox, value))
@@ -50,7 +50,7 @@ export function checkStart(outbox: Construct, routes: readonly RouteSetting[], b
  */
 export function findStartErrors(
   routes: readonly RouteSetting[],
-  bundle: Bundle,
+  bundle: BundleKind,
   isExempt: IsExempt = () => false,
 ): string[] {
   // The relay gets the routes as JSON, which leaves out undefined values.
@@ -70,7 +70,11 @@ function errorOf(check: () => void): string[] {
   }
 }
 
-function checkDestination({ kind, name, ...settings }: DestinationSetting, bundle: Bundle, isExempt: IsExempt): void {
+function checkDestination(
+  { kind, name, ...settings }: DestinationSetting,
+  bundle: BundleKind,
+  isExempt: IsExempt,
+): void {
   const owner = `Destination ${JSON.stringify(name)}`
   for (const [setting, value] of Object.entries({ kind, name, ...settings }))
     if (!isText(value)) throw invalidSetting(`${owner}: ${setting}`, 'must be a non-empty string')

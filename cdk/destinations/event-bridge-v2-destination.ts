@@ -4,7 +4,7 @@ import type { IConstruct } from 'constructs'
 import { readBusArn } from '../../src/aws/bus-arn.ts'
 import { checkOptions, invalidSetting } from '../../src/base/options.ts'
 import type { DestinationSetting } from '../../src/deployment/settings.ts'
-import { allow } from '../grants.ts'
+import { grantActions } from '../grants.ts'
 import { isDummyValue } from '../lookups.ts'
 import { useAllDestinations } from '../outbox/bundled-function.ts'
 import type { DestinationProps, OutboxDestination } from './routes.ts'
@@ -53,7 +53,7 @@ export class EventBridgeV2Destination implements OutboxDestination {
    * @hidden
    */
   bind(sender: IFunction): DestinationSetting {
-    allow(sender, ['events:PutRawEvents'], this.busArn)
+    grantActions(sender, ['events:PutRawEvents'], this.busArn)
     useAllDestinations(sender)
     return { kind: 'event-bus-v2', name: this.name, busArn: this.busArn }
   }

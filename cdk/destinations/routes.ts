@@ -117,7 +117,7 @@ export function ifResolved(text: string): string | undefined {
  * Returns true if the resource's account or Region differs from the stack's. An unresolved token does not count as a
  * difference.
  */
-export function isElsewhere({ env }: IResource, stack: Stack): boolean {
+export function isCrossEnvironment({ env }: IResource, stack: Stack): boolean {
   return [
     [ifResolved(env.account), ifResolved(stack.account)],
     [ifResolved(env.region), ifResolved(stack.region)],

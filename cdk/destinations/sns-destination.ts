@@ -8,7 +8,7 @@ import {
   checkField,
   encodeAttributeMapping,
 } from '../../src/event/attribute-mapping.ts'
-import { ACTIONS, allow, grantPublish } from '../grants.ts'
+import { ACTIONS, grantActions, grantPublish } from '../grants.ts'
 import { useAllDestinations } from '../outbox/bundled-function.ts'
 import { grantKey, nameToAvoidCycle } from './other-stack.ts'
 import { type DestinationProps, ResourceDestination } from './routes.ts'
@@ -79,7 +79,7 @@ function connectTopic(topic: ITopic, sender: IFunction): string {
     return topic.topicArn
   }
   const topicArn = Stack.of(topic).formatArn({ service: 'sns', resource: name })
-  allow(sender, ACTIONS.publish, topicArn)
+  grantActions(sender, ACTIONS.publish, topicArn)
   grantKey(topic, topic.masterKey, sender)
   return topicArn
 }

@@ -3,7 +3,7 @@ import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { IQueue } from 'aws-cdk-lib/aws-sqs'
 import { omitUndefined } from '../../src/base/options.ts'
 import { type AttributeMapping, checkEventOrData, encodeAttributeMapping } from '../../src/event/attribute-mapping.ts'
-import { ACTIONS, allow, grantSend } from '../grants.ts'
+import { ACTIONS, grantActions, grantSend } from '../grants.ts'
 import { grantKey, nameToAvoidCycle } from './other-stack.ts'
 import { type DestinationProps, ResourceDestination } from './routes.ts'
 
@@ -64,7 +64,7 @@ function connectQueue(queue: IQueue, sender: IFunction): string {
     return queue.queueUrl
   }
   const stack = Stack.of(sender)
-  allow(sender, ACTIONS.send, stack.formatArn({ service: 'sqs', resource: name }))
+  grantActions(sender, ACTIONS.send, stack.formatArn({ service: 'sqs', resource: name }))
   grantKey(queue, queue.encryptionMasterKey, sender)
   return `https://sqs.${stack.region}.${stack.urlSuffix}/${stack.account}/${name}`
 }

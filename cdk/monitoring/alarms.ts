@@ -145,4 +145,4 @@ export function deadLetterAlarms(
 }
 
 /** A metric period of a quarter of an hour. The alarm on unresolved dead letters fires after four such periods. */
-export const QUARTER = Duration.minutes(15)
+export const QUARTER_HOUR = Duration.minutes(15)

@@ -4,7 +4,7 @@ import type { IEventSourceMapping, IFunction } from 'aws-cdk-lib/aws-lambda'
 import type { AlarmSpec } from './alarms.ts'
 import { mappingMetric, sumOf, throttlesOf } from './metrics.ts'
 
-export type Watched = {
+export type AlarmSubject = {
   /** The prefix of the alarm's construct id, such as `Relay` in `RelayErrors`. */
   readonly id: string
   /** What the alarm description calls the monitored resource, such as "relay". */
@@ -23,7 +23,7 @@ const SUSTAINED = { threshold: 1, datapoints: [2, 3], missing: TreatMissingData.
  * Defines an alarm on a function's errors plus throttles. Lambda's `Errors` metric alone does not count throttled
  * invocations.
  */
-export function errorsAlarm(handler: IFunction, { id, name, effect }: Watched): AlarmSpec {
+export function errorsAlarm(handler: IFunction, { id, name, effect }: AlarmSubject): AlarmSpec {
   return {
     ...SUSTAINED,
     id: `${id}Errors`,
@@ -38,7 +38,7 @@ export function errorsAlarm(handler: IFunction, { id, name, effect }: Watched): 
  * mapping emits a datapoint for every poll, even an empty poll. So 15 minutes without a datapoint mean that the mapping
  * is disabled or cannot read its source.
  */
-export function mappingAlarm(mapping: IEventSourceMapping, { id, name, effect }: Watched): AlarmSpec {
+export function mappingAlarm(mapping: IEventSourceMapping, { id, name, effect }: AlarmSubject): AlarmSpec {
   return {
     id: `${id}MappingStopped`,
     metric: mappingMetric(mapping, 'PolledEventCount', { statistic: Stats.SAMPLE_COUNT, period: Duration.minutes(5) }),
@@ -51,7 +51,7 @@ export function mappingAlarm(mapping: IEventSourceMapping, { id, name, effect }:
   }
 }
 
-export function throttledAlarm(tableName: string, indexName: string | undefined, watched: Watched): AlarmSpec {
+export function throttledAlarm(tableName: string, indexName: string | undefined, watched: AlarmSubject): AlarmSpec {
   return {
     ...SUSTAINED,
     id: `${watched.id}Throttled`,

@@ -6,7 +6,7 @@ import type { IQueue } from 'aws-cdk-lib/aws-sqs'
 import { IN_FLIGHT, STUCK } from '../../src/deployment/deployed-settings.ts'
 import { LEDGER_TABLE } from '../../src/table/definition.ts'
 import { checkProps } from '../mistyped-props.ts'
-import { type AlarmOptions, type AlarmSpec, deadLetterAlarms, QUARTER } from './alarms.ts'
+import { type AlarmOptions, type AlarmSpec, deadLetterAlarms, QUARTER_HOUR } from './alarms.ts'
 import { errorsAlarm, mappingAlarm, tailLogs, throttledAlarm } from './cause-alarms.ts'
 import { failedDlqSendsOf, sumOf } from './metrics.ts'
 
@@ -44,7 +44,7 @@ export function consumerAlarms(watched: WatchedConsumer, options: ConsumerAlarmO
         deadLetterQueue.metricNumberOfMessagesSent({ period: Duration.minutes(5) }),
         failedDlqSendsOf(watched.ledgerTable.tableName),
       ]),
-      there: deadLetterQueue.metricApproximateNumberOfMessagesVisible({ statistic: 'Maximum', period: QUARTER }),
+      there: deadLetterQueue.metricApproximateNumberOfMessagesVisible({ statistic: 'Maximum', period: QUARTER_HOUR }),
       meaning:
         'A handler failed, and its events became dead letters. Fix the cause, and read the dry run of redrive before you redrive them. If an attempt timed out or crashed, its call may have succeeded, so check that first. Dead letters are kept until then, apart from two rare kinds that exist only in the dead-letter queue.',
       next: 'dynamodb-outbox dead-letters',

@@ -5,7 +5,7 @@ import { OUTBOX_TABLE } from '../../src/table/definition.ts'
 import { checkProps } from '../mistyped-props.ts'
 import type { OutboxBase } from '../outbox/outbox-base.ts'
 import type { Verifier } from '../outbox/verifier.ts'
-import { type AlarmOptions, type AlarmSpec, deadLetterAlarms, QUARTER } from './alarms.ts'
+import { type AlarmOptions, type AlarmSpec, deadLetterAlarms, QUARTER_HOUR } from './alarms.ts'
 import { errorsAlarm, mappingAlarm, tailLogs, throttledAlarm } from './cause-alarms.ts'
 
 /** Settings for the outbox's alarms, which report delayed events, dead letters, and a sweeper that is not running. */
@@ -55,7 +55,7 @@ export function outboxAlarms(watched: WatchedOutbox, options: OutboxAlarmOptions
     ...(watched.globalTable ? [replacedAlarm(watched)] : []),
     ...deadLetterAlarms('DeadRows', {
       added: outbox.metric('deadRows'),
-      there: outbox.metricDead({ period: QUARTER }),
+      there: outbox.metricDead({ period: QUARTER_HOUR }),
       meaning:
         'A destination rejected events because of their content, no route has matched them for an hour, or a handler failed in a worker. They are dead letters in the outbox table, with the reason. Fix the cause, then redrive them.',
       addedNote: 'This alarm covers a worker only if its telemetry publishes the metric RowsDeadLettered.',
@@ -88,7 +88,7 @@ function verifierAlarms({ outbox, relay }: WatchedOutbox, { handler, schedule }:
   return [
     {
       id: 'Unverified',
-      metric: outbox.metric('unverified', { period: QUARTER }),
+      metric: outbox.metric('unverified', { period: QUARTER_HOUR }),
       threshold: 1,
       // Keep this alarm's state if the metric is missing. Missing data means that the verifier has stopped, not that
       // the lost events are repaired. The `VerifierLate` alarm reports that case.

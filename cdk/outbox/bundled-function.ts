@@ -20,7 +20,7 @@ import { Asset } from 'aws-cdk-lib/aws-s3-assets'
 import type { Construct } from 'constructs'
 import { propertyOf } from '../../src/base/errors.ts'
 import { invalidSetting, omitUndefined } from '../../src/base/options.ts'
-import { ACTIONS, acknowledge, acknowledgeRule } from '../grants.ts'
+import { ACTIONS, acknowledgeRule, acknowledgeWildcard } from '../grants.ts'
 import { keepOnceCreated } from '../tables.ts'
 
 /**
@@ -167,9 +167,9 @@ function codeOf(sender: IFunction): unknown {
  * The code of a relay or sweeper: one of the two prebuilt bundles, or the user's. That comes from `entry`, or from an
  * escape hatch.
  */
-export type Bundle = 'default' | 'all-destinations' | 'entry'
+export type BundleKind = 'default' | 'all-destinations' | 'entry'
 
-export function bundleOf(sender: IFunction): Bundle {
+export function bundleOf(sender: IFunction): BundleKind {
   if (prebuiltCode.get(sender) !== codeOf(sender)) return 'entry'
   return plainFunctions.has(sender) ? 'default' : 'all-destinations'
 }
@@ -220,7 +220,7 @@ function createRole(scope: Construct, id: string, { description, options }: Bund
   const role = new Role(scope, id, { assumedBy: new ServicePrincipal('lambda.amazonaws.com'), description })
   const { vpc, tracing = Tracing.DISABLED } = options
   if (vpc !== undefined || tracing !== Tracing.DISABLED)
-    acknowledge(role, 'Resource::*', 'AWS has no narrower resource for network interfaces and traces.')
+    acknowledgeWildcard(role, 'Resource::*', 'AWS has no narrower resource for network interfaces and traces.')
   return role
 }
 

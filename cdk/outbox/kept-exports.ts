@@ -4,10 +4,10 @@ import type { IRole } from 'aws-cdk-lib/aws-iam'
 import type { IKey } from 'aws-cdk-lib/aws-kms'
 import type { ITopic } from 'aws-cdk-lib/aws-sns'
 import type { Construct, IConstruct } from 'constructs'
-import { deployedStack } from '../stacks.ts'
+import { topLevelStack } from '../stacks.ts'
 
 /** The outbox's resources that a consumer in another stack may reference. */
-type Shared = {
+type SharedResources = {
   readonly table: ITable
   readonly topic: ITopic | undefined
   readonly key: IKey | undefined
@@ -26,14 +26,14 @@ const REFERENCES = '@aws-cdk/core:defaultCrossStackReferences'
  *
  * Does nothing if the app uses the CDK's weak cross-stack references, which need no exports.
  */
-export function keepExports(outbox: Construct, { table, topic, key, role }: Shared): void {
-  const stack = deployedStack(Stack.of(outbox))
+export function keepExports(outbox: Construct, { table, topic, key, role }: SharedResources): void {
+  const stack = topLevelStack(Stack.of(outbox))
   if (['weak', 'both'].includes(stack.node.tryGetContext(REFERENCES))) return
   const isHere = (resource: IResource | undefined): boolean =>
-    resource !== undefined && Resource.isOwnedResource(resource) && deployedStack(Stack.of(resource)) === stack
+    resource !== undefined && Resource.isOwnedResource(resource) && topLevelStack(Stack.of(resource)) === stack
   const isNeighbor = (other: IConstruct): boolean =>
     Stack.isStack(other) &&
-    deployedStack(other) !== stack &&
+    topLevelStack(other) !== stack &&
     other.environment === stack.environment &&
     Stage.of(other) === Stage.of(stack)
   const values = [

@@ -4,7 +4,7 @@ import { Role } from 'aws-cdk-lib/aws-iam'
 import type { IKey } from 'aws-cdk-lib/aws-kms'
 import type { Construct } from 'constructs'
 import type { OutboxConsumerProps } from '../consumer/outbox-consumer.ts'
-import { ifResolved, isElsewhere, type OutboxRoute } from '../destinations/routes.ts'
+import { ifResolved, isCrossEnvironment, type OutboxRoute } from '../destinations/routes.ts'
 import { checkProps } from '../mistyped-props.ts'
 import type { OutboxAlarmOptions } from '../monitoring/outbox-alarms.ts'
 import { checkRules, OUTBOX_RULES } from '../rules.ts'
@@ -185,7 +185,7 @@ export function checkOutboxProps(scope: Construct, props: TransactionalOutboxPro
       reservedConcurrency: props.reservedConcurrency,
       region: ifResolved(Stack.of(scope).region),
       takeOverRegions,
-      elsewhere: table !== undefined && isElsewhere(table, Stack.of(scope)),
+      elsewhere: table !== undefined && isCrossEnvironment(table, Stack.of(scope)),
     },
     OUTBOX_RULES,
   )

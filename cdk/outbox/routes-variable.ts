@@ -7,7 +7,7 @@ import type { Construct } from 'constructs'
 import { environmentBytes, estimatedBytes, MAX_ENVIRONMENT_BYTES } from '../../src/deployment/deployed-sizes.ts'
 import { type RoutesFile, splitRoutes } from '../../src/deployment/routes-file.ts'
 import { type RouteSetting, VARIABLES } from '../../src/deployment/settings.ts'
-import { checkStart, warnOfOverlaps, warnOfSharedFifo } from '../destinations/check-destinations.ts'
+import { checkRelayCanStart, warnOfOverlaps, warnOfSharedFifo } from '../destinations/check-destinations.ts'
 import { bundleOf } from './bundled-function.ts'
 
 /** Matches a string-encoded CDK token, which is a placeholder for a value that is resolved at deployment. */
@@ -40,7 +40,9 @@ export class RoutesVariable {
   validate(): string[] {
     warnOfSharedFifo(this.outbox, this.routes)
     warnOfOverlaps(this.outbox, this.routes)
-    const startErrors = this.functions().flatMap((sender) => checkStart(this.outbox, this.routes, bundleOf(sender)))
+    const startErrors = this.functions().flatMap((sender) =>
+      checkRelayCanStart(this.outbox, this.routes, bundleOf(sender)),
+    )
     return [...new Set(startErrors), ...this.sizeErrors()]
   }
 

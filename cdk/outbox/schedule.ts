@@ -4,7 +4,7 @@ import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import { Schedule, ScheduleExpression } from 'aws-cdk-lib/aws-scheduler'
 import type { Construct } from 'constructs'
 
-type Scheduled = {
+type ScheduleProps = {
   readonly target: IFunction
   readonly minutes: number
   readonly description: string
@@ -18,7 +18,7 @@ type Scheduled = {
 export function createSchedule(
   scope: Construct,
   id: string,
-  { target, minutes, description, roleDescription }: Scheduled,
+  { target, minutes, description, roleDescription }: ScheduleProps,
 ): Schedule {
   const role = new Role(scope, `${id}Role`, {
     assumedBy: new ServicePrincipal('scheduler.amazonaws.com', {

@@ -10,7 +10,7 @@ import {
 import type { Construct } from 'constructs'
 import { omitUndefined } from '../../src/base/options.ts'
 import { streamFilters } from '../../src/table/stream-filters.ts'
-import { acknowledge, grantStream } from '../grants.ts'
+import { acknowledgeWildcard, grantStream } from '../grants.ts'
 
 type StreamMappingProps = {
   readonly table: ITable
@@ -56,7 +56,7 @@ export function createStreamMapping(scope: Construct, id: string, props: StreamM
   // Lambda checks the role's permissions when the mapping is created.
   grantStream(table, target, streamArn).applyBefore(mapping)
   const streams = `Resource::${flat(Stack.of(scope).resolve(table.tableArn))}/stream/*`
-  acknowledge(scope, streams, 'dynamodb:ListStreams is for all streams of a table.')
+  acknowledgeWildcard(scope, streams, 'dynamodb:ListStreams is for all streams of a table.')
   return mapping
 }
 

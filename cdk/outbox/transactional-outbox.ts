@@ -15,11 +15,11 @@ import { checkTypes, findDataBodies, routesTo, warnOfPatterns, warnOfUnrouted } 
 import { findSameNames, registerOutbox } from '../consumer/namesakes.ts'
 import { consumersInApp, OutboxConsumer, type OutboxConsumerProps } from '../consumer/outbox-consumer.ts'
 import { placeConsumer } from '../consumer/place-consumer.ts'
-import { noteDenied, reportRouteGaps } from '../consumer/report-gaps.ts'
+import { markEmitsNoEvents, reportRouteGaps } from '../consumer/report-gaps.ts'
 import { withDestinations } from '../deprecated.ts'
 import { bindRoute, type OutboxRoute } from '../destinations/routes.ts'
 import { SqsDestination } from '../destinations/sqs-destination.ts'
-import { ACTIONS, allow, grantOnTable } from '../grants.ts'
+import { ACTIONS, grantActions, grantOnTable } from '../grants.ts'
 import { warnOfTypos } from '../mistyped-props.ts'
 import { createAlarms } from '../monitoring/alarms.ts'
 import type { ConsumerAlarmOptions } from '../monitoring/consumer-alarms.ts'
@@ -190,7 +190,7 @@ export class TransactionalOutbox extends OutboxBase {
       alarms: this.consumerAlarms(props.alarms),
       ...(emits ? { outbox: this } : {}),
     })
-    if (!emits && emitsEvents !== undefined) noteDenied(consumer)
+    if (!emits && emitsEvents !== undefined) markEmitsNoEvents(consumer)
     warnOfTypos(consumer, { source, type, emitsEvents, ...props }, { source: true, type: true, emitsEvents: true })
     const { outline } = consumer
     const selection = omitUndefined({ source, type })
@@ -223,8 +223,9 @@ export class TransactionalOutbox extends OutboxBase {
    */
   override grantOperate(grantee: IGrantable): Grant {
     const operator = withinPolicyLimits(grantee)
-    let grant = super.grantOperate(operator).combine(allow(operator, ACTIONS.schedule, ...this.scheduleArns))
-    for (const { queue } of this.hintQueues) grant = grant.combine(allow(operator, ACTIONS.readQueue, queue.queueArn))
+    let grant = super.grantOperate(operator).combine(grantActions(operator, ACTIONS.schedule, ...this.scheduleArns))
+    for (const { queue } of this.hintQueues)
+      grant = grant.combine(grantActions(operator, ACTIONS.readQueue, queue.queueArn))
     return withFunctions(
       grant,
       operator,

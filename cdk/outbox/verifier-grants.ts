@@ -4,8 +4,8 @@ import { type IGrantable, type IRole, ManagedPolicy, Policy, type PolicyStatemen
 import type { Function as LambdaFunction } from 'aws-cdk-lib/aws-lambda'
 import { LEDGER_TABLE } from '../../src/table/definition.ts'
 import type { OutboxConsumer } from '../consumer/outbox-consumer.ts'
-import { isElsewhere } from '../destinations/routes.ts'
-import { ACTIONS, allow } from '../grants.ts'
+import { isCrossEnvironment } from '../destinations/routes.ts'
+import { ACTIONS, grantActions } from '../grants.ts'
 import { INLINE_LIMITS, MANAGED_CHARACTERS, MAX_MANAGED } from '../operator-policies.ts'
 import { policyLength, policyUse, statementsOf } from '../role-policies.ts'
 import { usesStackOf } from '../stacks.ts'
@@ -35,7 +35,7 @@ export function createLedgerGrants(
    * policy size limit of the verifier's role.
    */
   const grant = ({ ledgerTable: { tableArn, encryptionKey } }: OutboxConsumer, grantee: IGrantable): void => {
-    allow(grantee, ACTIONS.verifyLedger, tableArn, `${tableArn}/index/${LEDGER_TABLE.index?.name}`)
+    grantActions(grantee, ACTIONS.verifyLedger, tableArn, `${tableArn}/index/${LEDGER_TABLE.index?.name}`)
     if (encryptionKey !== outboxTable.encryptionKey) encryptionKey?.grant(grantee, ...ACTIONS.receiveKey)
   }
 
@@ -76,7 +76,7 @@ export function createLedgerGrants(
   return (consumers) => {
     // Skip consumers in another account or Region. The verifier function discovers consumers through the SSM parameters
     // of its own account and Region, so it would never find them.
-    const open = consumers.filter((one) => !granted.has(one) && !isElsewhere(one.queue, Stack.of(verifier)))
+    const open = consumers.filter((one) => !granted.has(one) && !isCrossEnvironment(one.queue, Stack.of(verifier)))
     // IAM limits both the size of a role's inline policies and the number of its managed policies. So give the inline
     // space to consumers in other stacks first: each such stack would need its own managed policy, but the consumers in
     // the verifier's stack can share one.

@@ -1,10 +1,10 @@
 import { Logger, type LogItem } from '@aws-lambda-powertools/logger'
 import type { LogItemExtraInput, LogItemMessage } from '@aws-lambda-powertools/logger/types'
-import { hideInUrl, isCredential } from '../../src/base/credentials.ts'
+import { isCredential, redactUrls } from '../../src/base/credentials.ts'
 import { isOutboxError } from '../../src/base/errors.ts'
 import { isObject } from '../../src/base/members.ts'
+import { createReplacer, serializableFields } from '../../src/base/serializable.ts'
 import { isError } from '../../src/base/thrown.ts'
-import { createReplacer, writableFields } from '../../src/base/writable.ts'
 
 /** The names under which HTTP clients attach a part of a request or response as text. */
 const BODY =
@@ -40,7 +40,7 @@ export class ConsumerLogger extends Logger {
       return fields
     } catch {
       const own = Object.entries(Object(fields)).filter(([, field]) => !mayHaveRequest(field))
-      return { ...writableFields(Object(fields), (error) => this.describe(error, [])), ...Object.fromEntries(own) }
+      return { ...serializableFields(Object(fields), (error) => this.describe(error, [])), ...Object.fromEntries(own) }
     }
   }
 
@@ -93,7 +93,7 @@ function isHeader(name: string, value: unknown): boolean {
   return isObject(value) && /headers$|^_header$/i.test(name)
 }
 
-const hideIfText = (value: unknown): unknown => (typeof value === 'string' ? hideInUrl(value) : value)
+const hideIfText = (value: unknown): unknown => (typeof value === 'string' ? redactUrls(value) : value)
 const isScalar = (value: unknown): boolean => Object(value) !== value || value instanceof Date
 
 function harmlessProperties(owner: object): Record<string, unknown> {

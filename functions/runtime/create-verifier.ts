@@ -4,7 +4,7 @@ import type { Context } from 'aws-lambda'
 import { systemClock } from '../../src/base/clock.ts'
 import { OutboxError } from '../../src/base/errors.ts'
 import { OUTBOX_SERVICE } from '../../src/base/telemetry.ts'
-import { operatedNames, queuesOf, readDeployedOutboxes, SYSTEMS_PATH } from '../../src/deployment/deployed-names.ts'
+import { pickOpsFields, queuesOf, readDeployedOutboxes, SYSTEMS_PATH } from '../../src/deployment/deployed-names.ts'
 import { RESERVE_SECONDS } from '../../src/deployment/verifier-pace.ts'
 import type { OutboxSystem } from '../../src/ops/system.ts'
 import { runVerifier, type VerifierReport } from '../../src/ops/verify/verifier.ts'
@@ -38,7 +38,7 @@ export function createVerifier({
         'INVALID_SETTING',
         `No SSM parameter under ${SYSTEMS_PATH} names table ${outboxTable}. Deploy the stack of the outbox again.`,
       )
-    const consumers = outbox.consumers.map(operatedNames)
+    const consumers = outbox.consumers.map(pickOpsFields)
     const ledgerTables = consumers.map(({ ledgerTable }) => ledgerTable)
     const dynamo = await pacedReads(system.dynamo, { outboxTable, ledgerTables, clock, until })
     const report = await runVerifier(

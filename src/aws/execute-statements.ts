@@ -19,7 +19,7 @@ const localClients = new WeakSet<object>()
  * Rewrites a PartiQL statement for the DynamoDB emulator dynoxide, which cannot parse `attribute_not_exists` or a
  * second SET clause. The replacements cannot alter a value, because values are passed as parameters.
  */
-export function localForm(statement: string): string {
+export function rewriteForDynoxide(statement: string): string {
   return statement
     .replace(/attribute_not_exists\(("\w+")\)/g, '$1 IS MISSING')
     .replace(/(?<== (?:\?|NULL)) SET /g, ', ')
@@ -57,7 +57,7 @@ export async function executeStatements(
 }
 
 function toLocal(statement: BatchStatementRequest): BatchStatementRequest {
-  return { ...statement, Statement: localForm(statement.Statement ?? '') }
+  return { ...statement, Statement: rewriteForDynoxide(statement.Statement ?? '') }
 }
 
 function isInvalid(response: BatchStatementResponse | undefined): boolean {

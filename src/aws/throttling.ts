@@ -2,7 +2,7 @@
  * The codes with which AWS reports throttling, either as an error name or as the error code of one statement in a
  * batch.
  */
-export const THROTTLING: readonly string[] = [
+export const THROTTLING_CODES: readonly string[] = [
   'ThrottlingException',
   'ThrottlingError',
   'ThrottledException',
@@ -16,4 +16,4 @@ export const THROTTLING: readonly string[] = [
  * Transient error codes other than throttling. A statement that fails with one of these codes may succeed if it is
  * retried.
  */
-export const BUSY: readonly string[] = ['TransactionConflict', 'InternalServerError']
+export const BUSY_CODES: readonly string[] = ['TransactionConflict', 'InternalServerError']

@@ -5,7 +5,7 @@ type Members<Value> = Readonly<Record<string, Value>>
 /**
  * Describes a conditional update of one item. The values are AttributeValues, unless the type parameter `Value` is set.
  */
-export type Change<Value = AttributeValue> = {
+export type UpdateSpec<Value = AttributeValue> = {
   readonly set?: Members<Value>
   /** Attributes to set only if the item does not have them yet (`if_not_exists`). */
   readonly defaults?: Members<Value>
@@ -55,14 +55,14 @@ const PLAIN_NAME = /^[A-Za-z]{1,16}$/
 export function asUpdate<Value = AttributeValue>(
   tableName: string,
   key: Members<NoInfer<Value>>,
-  change: Change<NoInfer<Value>> & ({ readonly expect: object } | { readonly condition: string }),
+  change: UpdateSpec<NoInfer<Value>> & ({ readonly expect: object } | { readonly condition: string }),
 ): UpdateOf<Value> & { readonly ConditionExpression: string }
 export function asUpdate<Value = AttributeValue>(
   tableName: string,
   key: Members<NoInfer<Value>>,
-  change: Change<NoInfer<Value>>,
+  change: UpdateSpec<NoInfer<Value>>,
 ): UpdateOf<Value>
-export function asUpdate<Value>(tableName: string, key: Members<Value>, change: Change<Value>): UpdateOf<Value> {
+export function asUpdate<Value>(tableName: string, key: Members<Value>, change: UpdateSpec<Value>): UpdateOf<Value> {
   const { set = {}, defaults = {}, add = {}, remove = [], condition } = change
   const names: Record<string, string> = {}
   const values: Record<string, Value> = { ...change.values }
@@ -111,7 +111,7 @@ export function asUpdate<Value>(tableName: string, key: Members<Value>, change: 
 export function asStatement(
   tableName: string,
   key: Members<AttributeValue>,
-  { set = {}, remove = [], expect, mayLack = [] }: Pick<Change, 'set' | 'remove' | 'expect' | 'mayLack'>,
+  { set = {}, remove = [], expect, mayLack = [] }: Pick<UpdateSpec, 'set' | 'remove' | 'expect' | 'mayLack'>,
 ): BatchStatementRequest {
   const Parameters: AttributeValue[] = []
   const equation = (name: string, value: AttributeValue): string => {
@@ -126,7 +126,7 @@ export function asStatement(
 }
 
 function conditionsOf<Value>(
-  { expect = {}, mayLack = [] }: Change<Value>,
+  { expect = {}, mayLack = [] }: UpdateSpec<Value>,
   path: (name: string) => string,
   equation: (name: string, value: Value) => string,
 ): string[] {

@@ -17,7 +17,7 @@ export type Clock = {
  * The abort reason for a sleep that is no longer needed. It is shared, to avoid creating a new Error for each aborted
  * sleep.
  */
-export const ENDED: Error = new Error('the wait has ended')
+export const SLEEP_CANCELED: Error = new Error('the wait has ended')
 
 /** The real system clock. */
 export const systemClock: Clock = {
@@ -58,7 +58,7 @@ export function startTimer(clock: Clock, ms: number, fire: () => void): () => vo
   }
   const timer = new AbortController()
   clock.sleep(ms, timer.signal).then(fire, () => {})
-  return () => timer.abort(ENDED)
+  return () => timer.abort(SLEEP_CANCELED)
 }
 
 /**

@@ -19,7 +19,7 @@ const NAME = /[?&;]([\w.%[\]-]+?)(?:\]|%5D)?=(?=.)/gi
  * Hides the user and password of each URL in a text, and the credentials in its query. got and ky put the request's URL
  * into their error messages. Takes linear time, and a second call changes nothing.
  */
-export function hideInUrl(text: string): string {
+export function redactUrls(text: string): string {
   return text.replace(/:\/\/[^\s/?#"]+@/g, '://[hidden]@').replace(PARAMETER, hideInParameter)
 }
 

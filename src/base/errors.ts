@@ -1,6 +1,6 @@
-import { hideInUrl } from './credentials.ts'
+import { redactUrls } from './credentials.ts'
 import { isObject } from './members.ts'
-import { CAUSED_BY, SHORTENED } from './stored-texts.ts'
+import { CAUSED_BY, ELLIPSIS } from './stored-texts.ts'
 
 /**
  * All errors of this package have one class. Recognize them by `code`, not by `instanceof`, because a process may load
@@ -177,7 +177,7 @@ const MAX_REASON_BYTES = 512
 
 /** Sanitizes a failure reason for storage. It hides credentials first, because a truncated URL may not be recognized. */
 export function failureReason(text: string, maxBytes = MAX_REASON_BYTES): string {
-  return storableText(hideInUrl(text), maxBytes)
+  return storableText(redactUrls(text), maxBytes)
 }
 
 /**
@@ -225,7 +225,7 @@ export function reasonWithCause([error = '', cause]: readonly string[]): string 
   const whole = error + CAUSED_BY + cause
   const room = Math.max(MIN_ERROR_BYTES, SHORTENED_REASON_BYTES - Buffer.byteLength(cause))
   if (Buffer.byteLength(whole) <= MAX_REASON_BYTES || Buffer.byteLength(error) <= room) return failureReason(whole)
-  return failureReason(failureReason(error, room) + SHORTENED + CAUSED_BY + cause)
+  return failureReason(failureReason(error, room) + ELLIPSIS + CAUSED_BY + cause)
 }
 
 /**

@@ -2,7 +2,7 @@
  * Adds deprecated properties to a result. They are non-enumerable, so they do not appear in its JSON, in logs or in
  * equality checks.
  */
-export function withHidden<Result extends object, Members extends object>(
+export function withNonEnumerable<Result extends object, Members extends object>(
   result: Result,
   members: Members,
 ): Result & Members {
@@ -35,5 +35,5 @@ const READS = [
 export function alsoAsList<Result extends { readonly events: readonly unknown[] }>(result: Result): Result {
   const { events } = result
   const methods = Object.fromEntries(READS.map((name) => [name, (events[name] as () => unknown).bind(events)]))
-  return withHidden(result, { ...events, ...methods, length: events.length })
+  return withNonEnumerable(result, { ...events, ...methods, length: events.length })
 }

@@ -12,7 +12,7 @@ export const RANGES = {
 } as const satisfies Record<string, Range>
 
 /** Returns the number if it is in the range, or the default if it is undefined. Otherwise throws `INVALID_SETTING`. */
-export function inRange(name: string, value: number | undefined, range: Range): number {
+export function checkRange(name: string, value: number | undefined, range: Range): number {
   if (value === undefined) return range.default
   if (Number.isInteger(value) && value >= range.min && value <= range.max) return value
   const got = typeof value === 'string' ? ', but got text. Convert it with Number()' : ''
@@ -74,7 +74,7 @@ export function checkType(path: string, value: unknown, type: 'function' | 'bool
 const SHORT_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/
 
 /** Matches a handler's full name, in the form `consumer/handler`. */
-export const HANDLER = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}\/[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/
+export const HANDLER_NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}\/[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/
 
 /** The name of a consumer, handler or worker: 1–64 letters, digits, `.`, `_` and `-`, starting with a letter or digit. */
 export function checkShortName(path: string, name: string): string {
@@ -92,14 +92,14 @@ export function checkBackoff(backoff: Partial<Backoff> = {}): Backoff {
   checkOptions('backoff', backoff, BACKOFF)
   const { jitter } = backoff
   checkType('backoff.jitter', jitter, 'boolean')
-  const firstSeconds = inRange('backoff.firstSeconds', backoff.firstSeconds, {
+  const firstSeconds = checkRange('backoff.firstSeconds', backoff.firstSeconds, {
     ...DELAY,
     default: DEFAULT_BACKOFF.firstSeconds,
   })
   const cap = { ...DELAY, default: Math.max(firstSeconds, DEFAULT_BACKOFF.capSeconds) }
   return {
     firstSeconds,
-    capSeconds: inRange('backoff.capSeconds', backoff.capSeconds, cap),
+    capSeconds: checkRange('backoff.capSeconds', backoff.capSeconds, cap),
     ...omitUndefined({ jitter }),
   }
 }

@@ -4,17 +4,17 @@
  */
 
 /** The prefix of the stored reason when an event is deferred because of an outage or a conflict. */
-export const WAITS_BECAUSE = 'waits because of '
+export const WAIT_REASON_PREFIX = 'waits because of '
 /** The suffix of such a reason if the handler has run, and its commit was denied. */
-export const AFTER_RUN = ', after the handler has run'
+export const AFTER_RUN_SUFFIX = ', after the handler has run'
 /** The suffix of the error message for a handler timeout. */
 export const TIMEOUT_SUFFIX = '(timeoutSeconds)'
 /** Separates an error from its root cause. */
 export const CAUSED_BY = '; caused by '
 /** Appended to an error message that was truncated to make room for its root cause. */
-export const SHORTENED = '…'
+export const ELLIPSIS = '…'
 /** Separates the handler's name from the error, in the failure reason that a worker stores on a dead outbox row. */
-export const AFTER_HANDLER = ': '
+export const HANDLER_SEPARATOR = ': '
 /** The stored reason when a consumer takes over a claim whose lease has expired. */
 export const LEASE_ENDED = 'the process crashed or timed out while this handler was running'
 /** The stored reason when the last attempt crashed in isolation. */

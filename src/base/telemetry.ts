@@ -1,7 +1,7 @@
 import { propertyOf } from './errors.ts'
 import { isObject, mapProperties } from './members.ts'
+import { createReplacer, serializableFields } from './serializable.ts'
 import { describeThrown, isError } from './thrown.ts'
-import { createReplacer, writableFields } from './writable.ts'
 
 /** The CloudWatch namespace of all metrics. */
 export const METRICS_NAMESPACE = 'DynamoDBOutbox'
@@ -167,7 +167,7 @@ function line(level: string, message: string, fields: Record<string, unknown>): 
   try {
     return JSON.stringify({ level, message, ...fields }, createReplacer())
   } catch {
-    return JSON.stringify({ level, message: String(message), ...writableFields(fields), toJSON: undefined })
+    return JSON.stringify({ level, message: String(message), ...serializableFields(fields), toJSON: undefined })
   }
 }
 
@@ -202,7 +202,7 @@ function write(logger: Logger, level: keyof Logger, message: string, fields: Rec
     try {
       return JSON.stringify(fields)
     } catch {
-      return pass(logger, level, message, writableFields(fields))
+      return pass(logger, level, message, serializableFields(fields))
     }
   }
 }

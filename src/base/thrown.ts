@@ -14,7 +14,7 @@ type ErrorFacts = {
 }
 
 /** A thrown value and its causes. The root cause is the last. */
-export type Thrown = ErrorFacts & { readonly causes: readonly ErrorFacts[] }
+export type ErrorChain = ErrorFacts & { readonly causes: readonly ErrorFacts[] }
 
 const MAX_FRAMES = 5
 /**
@@ -30,7 +30,7 @@ const MAX_CAUSES = 3
  * Describes any thrown value. If the chain of causes is long, only the first causes and the root cause are kept. Never
  * throws.
  */
-export function describeThrown(error: unknown): Thrown {
+export function describeThrown(error: unknown): ErrorChain {
   const all = causesOf(error)
   const causes = all.filter((_, n) => n < MAX_CAUSES - 1 || n === all.length - 1)
   return { ...factsOf(error, mainFrames(error)), causes: causes.map((cause) => factsOf(cause, causeFrame(cause))) }

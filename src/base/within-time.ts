@@ -1,4 +1,4 @@
-import { type Clock, ENDED } from './clock.ts'
+import { type Clock, SLEEP_CANCELED } from './clock.ts'
 
 /**
  * The timeout is split into this many consecutive sleeps. If the whole process is frozen for a while, only one sleep
@@ -24,6 +24,6 @@ export async function withinTime<Result>(
   try {
     return await Promise.race([work, expire()])
   } finally {
-    timer.abort(ENDED)
+    timer.abort(SLEEP_CANCELED)
   }
 }

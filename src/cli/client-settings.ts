@@ -45,7 +45,7 @@ export function currentLimits(): RequestLimits | undefined {
  * attempts that AWS is not responding. We do not rely on the SDK's `requestTimeout` option, because it stops counting
  * once the response headers arrive, and so misses a body that stalls.
  */
-export function withTimeout(): Access & Connections {
+export function cliClientConfig(): Access & Connections {
   return { ...command.access, ...connections(command) }
 }
 

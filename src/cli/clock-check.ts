@@ -1,6 +1,6 @@
 import type { Agent, ClientRequest, IncomingMessage } from 'node:http'
 import { systemClock } from '../base/clock.ts'
-import { duration } from '../ops/words.ts'
+import { formatDuration } from '../ops/format.ts'
 import type { Io } from './io.ts'
 
 const MINUTE_MS = 60_000
@@ -18,7 +18,7 @@ export function createClockCheck(io: Io): ClockCheck {
     const aheadMs = systemClock.now() - Date.parse(date)
     if (hasWarned || Number.isNaN(aheadMs) || Math.abs(aheadMs) <= MINUTE_MS) return
     hasWarned = true
-    const amount = duration(Math.round(Math.abs(aheadMs) / MINUTE_MS) * MINUTE_MS)
+    const amount = formatDuration(Math.round(Math.abs(aheadMs) / MINUTE_MS) * MINUTE_MS)
     io.err(
       `! The clock of this machine is ${amount} ${aheadMs > 0 ? 'ahead of' : 'behind'} AWS. Until you set it, ages, overdue events and recorded times are wrong.\n`,
     )

@@ -1,7 +1,7 @@
 import { userInfo } from 'node:os'
 import { Command, Option } from 'commander'
 import { beginCommand } from './client-settings.ts'
-import { ownName, withDevNames } from './dev-names.ts'
+import { resolveDevName, withDevNames } from './dev-names.ts'
 import { explainError, withFlagName } from './explain-error.ts'
 import { CONSUMER_SPEC, type FoundSystem, findSystem, type SystemOptions } from './find-system.ts'
 import { collect } from './flags.ts'
@@ -9,11 +9,11 @@ import { EXIT, type ExitCode, type Io } from './io.ts'
 import { printReport, printToStderr, type Report } from './report.ts'
 import { describeLeftAlone } from './target.ts'
 
-type About = { readonly name: string; readonly summary: string; readonly examples: readonly string[] }
+type CommandHelp = { readonly name: string; readonly summary: string; readonly examples: readonly string[] }
 
 /** Creates a command that never throws: an error becomes one line on standard error, and an exit code. */
 export function createCommand<Options extends object>(
-  { name, summary, examples }: About,
+  { name, summary, examples }: CommandHelp,
   io: Io,
   run: (options: Options, args: readonly string[]) => Promise<Report & { readonly systemFlags?: string }>,
 ): Command {
@@ -72,7 +72,7 @@ type SystemUse<Options> = {
 
 /** Creates a command that works on a deployed system. */
 export function systemCommand<Options extends object>(
-  use: About & SystemUse<Options>,
+  use: CommandHelp & SystemUse<Options>,
   io: Io,
   run: Run<Options>,
 ): Command {
@@ -81,7 +81,7 @@ export function systemCommand<Options extends object>(
     const found = await withDevNames(await findSystem(typed, io, purpose), io)
     const { handler } = typed as { readonly handler?: unknown }
     const options = Array.isArray(handler)
-      ? { ...typed, handler: handler.map((name) => ownName(found.system, io, name)) }
+      ? { ...typed, handler: handler.map((name) => resolveDevName(found.system, io, name)) }
       : typed
     const report = await run({ ...found, options, args, io }).catch((error: unknown) => {
       // The command may have failed because the CLI skipped a consumer that might belong to another outbox in this
@@ -126,10 +126,10 @@ function byName(flags: string, description: string): Option {
   )
 }
 
-export type ActFlags = { readonly yes?: boolean; readonly by?: string; readonly reason?: string }
+export type ConfirmFlags = { readonly yes?: boolean; readonly by?: string; readonly reason?: string }
 
 /** Adds the options of a command that changes data. */
-export function addActOptions(command: Command): Command {
+export function addConfirmOptions(command: Command): Command {
   return command
     .option('--yes', 'do it; without this flag, it is a dry run')
     .option('--by <name>', 'the name to record; default: your user name')

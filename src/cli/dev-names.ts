@@ -2,7 +2,7 @@ import { DEV_VARIABLE } from '../deployment/settings.ts'
 import { queueName } from '../ops/store/sqs-queues.ts'
 import { checkSystem } from '../ops/system.ts'
 import { consumerPart } from '../ops/wiring/handler-names.ts'
-import { readDeployed } from '../ops/wiring/wiring.ts'
+import { readDeployedConsumers } from '../ops/wiring/wiring.ts'
 import type { FoundSystem } from './find-system.ts'
 import type { Io } from './io.ts'
 import { consumerTitle } from './target.ts'
@@ -15,7 +15,7 @@ import { consumerTitle } from './target.ts'
 export async function withDevNames(found: FoundSystem, { env }: Io): Promise<FoundSystem> {
   const { system, target } = found
   if (!env[DEV_VARIABLE]) return found
-  const deployed = await readDeployed(checkSystem('dev', system), new Set())
+  const deployed = await readDeployedConsumers(checkSystem('dev', system), new Set())
   const names = deployed.consumers.map(({ name, nextVersion }) => nextVersion?.name ?? name)
   if (new Set(names).size < names.length) return found
   const renamed = new Map(system.consumers.map(({ name }, n) => [name, names[n] ?? name]))
@@ -32,7 +32,7 @@ export async function withDevNames(found: FoundSystem, { env }: Io): Promise<Fou
  * Under the `dev` command, lets the user refer to a consumer by its file name. For example, `ship/label` becomes
  * `shipping/label` if ship.ts defines the consumer `shipping`. Any other name is returned unchanged.
  */
-export function ownName({ consumers }: FoundSystem['system'], { env }: Io, name: string): string {
+export function resolveDevName({ consumers }: FoundSystem['system'], { env }: Io, name: string): string {
   const part = consumerPart(name)
   if (!env[DEV_VARIABLE] || consumers.some((one) => one.name === part)) return name
   const consumer = consumers.find(({ queueUrl }) => queueName(queueUrl) === `${part}.fifo`)

@@ -4,14 +4,14 @@ import { SSMClient } from '@aws-sdk/client-ssm'
 import { readSystemParameters } from '../../functions/runtime/system-parameters.ts'
 import { omitUndefined } from '../base/options.ts'
 import type { DeclaredTypes } from '../deployment/declared-types.ts'
-import { type DeployedOutbox, operatedNames, readDeployedOutboxes } from '../deployment/deployed-names.ts'
+import { type DeployedOutbox, pickOpsFields, readDeployedOutboxes } from '../deployment/deployed-names.ts'
 import { CONSUMERS_VARIABLE } from '../deployment/settings.ts'
 import { asFlags } from '../ops/command-line.ts'
-import { covers, type OutboxSystem } from '../ops/system.ts'
-import { withTimeout } from './client-settings.ts'
+import { type OutboxSystem, selectsHandler } from '../ops/system.ts'
+import { cliClientConfig } from './client-settings.ts'
 import { type Io, usageError } from './io.ts'
 import { askCloudWatch } from './oldest-message.ts'
-import { consumerTitle, type Target } from './target.ts'
+import { consumerTitle, type TargetSystem } from './target.ts'
 
 export type SystemOptions = {
   readonly system?: string
@@ -48,7 +48,7 @@ export type FoundSystem = {
   readonly system: OutboxSystem
   /** The names of the deployed resources. Unlike `system`, this includes the Lambda functions. */
   readonly entry: DeployedOutbox
-  readonly target: Target
+  readonly target: TargetSystem
   /** The AWS profile, from `--profile` or `AWS_PROFILE`. */
   readonly profile: string | undefined
   /** The flags to append to a suggested command, so that it targets the same system. */
@@ -80,13 +80,13 @@ type DeployedConsumer = DeployedOutbox['consumers'][number]
  */
 export async function findSystem(options: SystemOptions, io: Io, purpose: 'read' | 'change'): Promise<FoundSystem> {
   const region = omitUndefined({ region: options.region })
-  const sqs = new SQSClient({ ...withTimeout(), ...region })
+  const sqs = new SQSClient({ ...cliClientConfig(), ...region })
   const byName = await findByName(options, { env: options.system === undefined ? io.env : {}, sqs })
   if (byName !== undefined && options.system !== undefined)
     io.err('--system is ignored, because --outbox-table or --consumer names the resources.\n')
   const wanted = options.system ?? io.env['DYNAMODB_OUTBOX_SYSTEM']
   const whole =
-    byName?.entry ?? choose(await readSystemParameters(new SSMClient({ ...withTimeout(), ...region })), wanted)
+    byName?.entry ?? choose(await readSystemParameters(new SSMClient({ ...cliClientConfig(), ...region })), wanted)
   const left = purpose === 'change' ? leftAlone(whole, options.withConsumer) : []
   const entry = {
     ...whole,
@@ -94,7 +94,7 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
     consumers: whole.consumers.filter((consumer) => !left.includes(consumer)),
   }
   const { outboxTable } = entry
-  const consumers = entry.consumers.map(operatedNames)
+  const consumers = entry.consumers.map(pickOpsFields)
   // Without `--ledger-table`, fall back to the `LEDGER_TABLE` variable. Do so only if `OUTBOX_TABLE` matches the
   // selected outbox, because otherwise the variables describe another deployment.
   const { OUTBOX_TABLE, LEDGER_TABLE } = io.env
@@ -119,7 +119,7 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
       flag: asFlags({ 'with-consumer': untied }).trim(),
     })),
   }
-  const dynamo = new DynamoDBClient({ ...withTimeout(), ...region })
+  const dynamo = new DynamoDBClient({ ...cliClientConfig(), ...region })
   // The CLI suggests follow-up commands for the user to paste. Turn settings that came from environment variables into
   // explicit flags for those commands. If the user typed `AWS_PROFILE=prod dynamodb-outbox ...`, the variable is gone
   // when the next command runs.
@@ -148,7 +148,7 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
 function leftAlone({ consumers }: DeployedOutbox, wanted: readonly string[] = []): readonly DeployedConsumer[] {
   const loose = consumers.filter(({ untied }) => untied !== undefined)
   const named = wanted.flatMap((text) => {
-    const fitting = loose.filter(({ untied = '' }) => covers(text, untied))
+    const fitting = loose.filter(({ untied = '' }) => selectsHandler(text, untied))
     // If every consumer is known to belong to this outbox, `--with-consumer` has nothing to add. Ignore it instead of
     // failing, so that scripts that pass it keep working.
     if (fitting.length > 0 || loose.length === 0) return fitting
@@ -208,7 +208,7 @@ function choose(parameters: Parameters<typeof readDeployedOutboxes>[0], wanted: 
   const [own] = readDeployedOutboxes(parameters.filter(({ name }) => name === wanted))
   const isOwn = ({ name, consumers }: DeployedOutbox): boolean =>
     name === own?.name || consumers.some(({ queueUrl }) => queueUrl === own?.consumers[0]?.queueUrl)
-  const named = entries.filter((one) => wanted === undefined || covers(wanted, one.name) || isOwn(one))
+  const named = entries.filter((one) => wanted === undefined || selectsHandler(wanted, one.name) || isOwn(one))
   const [only, ...more] = named.length > 0 ? named : entries.filter(({ name }) => parentStackOf(name) === wanted)
   const names = entries.map(({ name }) => name).join(', ')
   if (only === undefined)

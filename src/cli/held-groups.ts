@@ -1,12 +1,12 @@
 import { commandLine } from '../ops/command-line.ts'
+import { pluralize } from '../ops/format.ts'
 import { createResumption, type Resumption } from '../ops/stored-messages/resumption.ts'
 import { PARKED_REASON } from '../ops/stored-messages/stored-letters.ts'
-import { count } from '../ops/words.ts'
 import { currentLimits } from './client-settings.ts'
 import type { Io } from './io.ts'
-import { type Block, printToStderr, toPaste } from './report.ts'
+import { type Block, commandBlock, printToStderr } from './report.ts'
 
-type Asked = {
+type ResumptionOptions = {
   readonly systemFlags: string
   /** Whether the command may remove parked events. A redrive would run those that it has not reached. */
   readonly takesParked: boolean
@@ -19,7 +19,7 @@ type Asked = {
  */
 export async function withResumption<Result>(
   io: Io,
-  { systemFlags, takesParked }: Asked,
+  { systemFlags, takesParked }: ResumptionOptions,
   run: (resumption: Resumption) => Promise<Result>,
 ): Promise<Result> {
   let isAnnounced = false
@@ -35,7 +35,7 @@ export async function withResumption<Result>(
     const groups = isAnnounced ? 0 : resumption.remaining().length
     if (groups === 0) return
     isAnnounced = true
-    const text = `${count(groups, 'held group remains', 'held groups remain')} to be resumed first. A second Ctrl-C stops at once.`
+    const text = `${pluralize(groups, 'held group remains', 'held groups remain')} to be resumed first. A second Ctrl-C stops at once.`
     print(text)
   }
   io.signal.addEventListener('abort', announce)
@@ -44,7 +44,7 @@ export async function withResumption<Result>(
   } finally {
     io.signal.removeEventListener('abort', announce)
     const groups = resumption.remaining().length
-    const text = `! ${count(groups, 'held group')} might still be blocked. ${count(resumption.woken(), 'was', 'were')} resumed.`
+    const text = `! ${pluralize(groups, 'held group')} might still be blocked. ${pluralize(resumption.woken(), 'was', 'were')} resumed.`
     if (groups > 0) print(text)
   }
 }
@@ -54,6 +54,6 @@ function redriveParked({ remaining }: Resumption): Block {
   const handler = remaining().map(({ name }) => name)
   return [
     'To resume groups later, run this, and then add --yes:',
-    toPaste(commandLine('redrive', [], { handler, failure: PARKED_REASON })),
+    commandBlock(commandLine('redrive', [], { handler, failure: PARKED_REASON })),
   ]
 }

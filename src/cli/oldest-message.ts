@@ -5,7 +5,7 @@ import { STUCK } from '../deployment/deployed-settings.ts'
 import type { Environment } from '../deployment/settings.ts'
 import { queueName } from '../ops/store/sqs-queues.ts'
 import type { OutboxSystem } from '../ops/system.ts'
-import { withTimeout } from './client-settings.ts'
+import { cliClientConfig } from './client-settings.ts'
 
 const WINDOW_MS = 600_000
 
@@ -23,7 +23,7 @@ export function askCloudWatch(
     // CloudWatch has no metrics for a queue on a local emulator.
     const isLocal = queueUrl.startsWith('http:') || Boolean(env['AWS_ENDPOINT_URL_SQS'] || env['AWS_ENDPOINT_URL'])
     if (isLocal && !env['AWS_ENDPOINT_URL_CLOUDWATCH']) return undefined
-    client ??= new CloudWatchClient({ ...withTimeout(), ...region })
+    client ??= new CloudWatchClient({ ...cliClientConfig(), ...region })
     const read = createReader(client, queueUrl)
     const ages = await read('ApproximateAgeOfOldestMessage', 'Maximum', { windowMs: WINDOW_MS, periodMs: 60_000 })
     const seconds = ages.get(Math.max(...ages.keys()))

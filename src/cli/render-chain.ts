@@ -1,21 +1,21 @@
 import { isClaimed, isDone } from '../ledger/format/state.ts'
 import type { Chain, ChainEvent } from '../ops/find/chain.ts'
-import { headwayText, nameOfRow, plannedWait } from '../ops/planned-waits.ts'
-import { nameInChain } from '../ops/state-names.ts'
-import type { Names } from '../ops/stored-messages/dead-item.ts'
-import { PAUSED, progressText, withoutRow } from '../ops/wiring/owed.ts'
-import { count, shellWord } from '../ops/words.ts'
+import { pluralize, shellQuote } from '../ops/format.ts'
+import { headwayText, plannedWait, stateNameOfRow } from '../ops/planned-waits.ts'
+import { stateNameInChain } from '../ops/state-names.ts'
+import type { PartialEventNames } from '../ops/stored-messages/dead-item.ts'
+import { handlersWithoutRow, PAUSED, progressText } from '../ops/wiring/handler-progress.ts'
 import type { Field } from './render.ts'
-import { type Block, exact, fields } from './report.ts'
+import { type Block, fields, verbatim } from './report.ts'
 
 /**
  * Formats an event as, for example, `order.placed shop order/17`. The words after the type can be pasted as CLI
  * arguments to identify the event.
  */
-export function namesText({ type, source, key, group, sequence }: Names): string {
+export function namesText({ type, source, key, group, sequence }: PartialEventNames): string {
   const place =
-    group === undefined ? '' : `--group ${shellWord(group)}${sequence === undefined ? '' : ` --sequence ${sequence}`}`
-  return [...[type, source, key].map((name) => name && shellWord(name)), key === undefined && place]
+    group === undefined ? '' : `--group ${shellQuote(group)}${sequence === undefined ? '' : ` --sequence ${sequence}`}`
+  return [...[type, source, key].map((name) => name && shellQuote(name)), key === undefined && place]
     .filter(Boolean)
     .join(' ')
 }
@@ -29,41 +29,41 @@ export function describeChain({ events, page, more, earlier }: Chain, own: strin
   const indentOf = ({ depth }: ChainEvent): string => '  '.repeat(Math.min(depth - base, MAX_INDENT))
   const describeOne = (event: ChainEvent): Block => {
     const { id, depth, handlers, forgotten } = event
-    const state = nameInChain(event)
+    const state = stateNameInChain(event)
     const indent = indentOf(event)
     const marks = [depth > MAX_INDENT && `depth ${depth}`, id === own && 'this event', forgotten && 'forgotten'].filter(
       Boolean,
     )
     const title = `${indent}${depth === 0 ? '●' : '└'} ${namesText(event)}${marks.length === 0 ? '' : ` (${marks.join(', ')})`}`
-    const missing = withoutRow(event).map((one): Field => [`${indent}  ${one.name}`, progressText(one)])
+    const missing = handlersWithoutRow(event).map((one): Field => [`${indent}  ${one.name}`, progressText(one)])
     const isUnseen = handlers.length + missing.length === 0
     const where = (state === 'relayed' && !isUnseen) || state === 'forgotten' ? '' : `  ${state ?? 'no row'}`
     const states = handlers.map(
       (row): Field => [
         `${indent}  ${row.name}`,
         // Omit the errors of the requested event (`own`), because they are already printed above the tree.
-        headwayText(nameOfRow(row), row) +
+        headwayText(stateNameOfRow(row), row) +
           (id === own || isDone(row) || row.failure === undefined ? '' : `: ${row.failure}`),
       ],
     )
     const unseen = isUnseen && state === 'relayed' ? ', no handler has it' : ''
-    return [exact(title), exact(`${indent}  ${shellWord(id)}${where}${unseen}`), fields([...states, ...missing])]
+    return [verbatim(title), verbatim(`${indent}  ${shellQuote(id)}${where}${unseen}`), fields([...states, ...missing])]
   }
   const troubled = events.filter(isTroubled)
   return [
     `Causes and effects${page > 1 || more ? `, page ${page}` : ''}:`,
-    earlier !== undefined && page === 1 && exact(`Caused by ${shellWord(earlier)}`),
+    earlier !== undefined && page === 1 && verbatim(`Caused by ${shellQuote(earlier)}`),
     groupSimilarNeighbors(events, own, more).map(([first, ...others]) =>
       others.length < MIN_FOLDED
         ? [first, ...others].map(describeOne)
         : [
             describeOne(first),
-            exact(`${indentOf(first)}└ ${count(others.length, 'more event')} like this one. --json lists them`),
+            verbatim(`${indentOf(first)}└ ${pluralize(others.length, 'more event')} like this one. --json lists them`),
           ],
     ),
     events.length === 0 && 'The chain ends before this page.',
     troubled.length > 0 &&
-      `! This chain is not finished: ${count(troubled.length, 'event is', 'events are')} retrying, waiting, parked or dead${page > 1 || more ? ' on this page alone' : ''}.`,
+      `! This chain is not finished: ${pluralize(troubled.length, 'event is', 'events are')} retrying, waiting, parked or dead${page > 1 || more ? ' on this page alone' : ''}.`,
     more && `There are more events. Add --page ${page + 1}.`,
   ]
 }
@@ -90,8 +90,16 @@ function isUnaccounted({ state, handlers, owedBy, skippedBy = [] }: ChainEvent):
  */
 function kindOf(event: ChainEvent): string {
   const { cause, source, type, state, forgotten, handlers } = event
-  const rows = handlers.map((row) => [row.name, nameOfRow(row), row.pages, isDone(row) ? undefined : row.failure])
-  return JSON.stringify([cause, source, type, state, forgotten, rows, withoutRow(event).map(({ name }) => name)])
+  const rows = handlers.map((row) => [row.name, stateNameOfRow(row), row.pages, isDone(row) ? undefined : row.failure])
+  return JSON.stringify([
+    cause,
+    source,
+    type,
+    state,
+    forgotten,
+    rows,
+    handlersWithoutRow(event).map(({ name }) => name),
+  ])
 }
 
 const isPaused = ({ owedBy }: ChainEvent): boolean =>

@@ -1,39 +1,41 @@
 import { systemClock } from '../base/clock.ts'
-import { WAITS_BECAUSE } from '../base/stored-texts.ts'
+import { WAIT_REASON_PREFIX } from '../base/stored-texts.ts'
 import type { FailedAttempt } from '../ledger/format/ledger-row.ts'
 import { hasWaited, isDeclined, isDone, redrivenAt } from '../ledger/format/state.ts'
 import type { HandlerState } from '../ledger/store/ledger-entries.ts'
+import { formatTime, pluralize, shellQuote } from '../ops/format.ts'
 import { hasUnprovenRun } from '../ops/lapsed-claim.ts'
-import { failureBeforeTurn, headwayText, nameOfRow, nextRunOf } from '../ops/planned-waits.ts'
+import { failureBeforeTurn, headwayText, nextRunOf, stateNameOfRow } from '../ops/planned-waits.ts'
 import type { HistoryEntry, RowSummary } from '../ops/row-summary.ts'
 import type { EventNote } from '../ops/show/event-notes.ts'
 import { userFrames } from '../ops/show/frame-text.ts'
-import { type EventView, type NotedEvent, notSentText } from '../ops/show/show-event.ts'
+import { type EventView, type InternalEventView, notSentText } from '../ops/show/show-event.ts'
 import type { Blocker } from '../ops/show/waits-behind.ts'
-import { nameInCounts, nameInHandler, nameInOutbox } from '../ops/state-names.ts'
+import { stateNameInCounts, stateNameInHandler, stateNameInOutbox } from '../ops/state-names.ts'
 import { pauseText } from '../ops/status/concerns.ts'
-import type { DeadItem, Names } from '../ops/stored-messages/dead-item.ts'
-import { LOST_TEXT } from '../ops/verify/words.ts'
-import { type HandlerProgress, progressText, withoutRow } from '../ops/wiring/owed.ts'
-import { count, shellWord, time } from '../ops/words.ts'
+import type { DeadItem, PartialEventNames } from '../ops/stored-messages/dead-item.ts'
+import { LOST_TEXT } from '../ops/verify/format-findings.ts'
+import { type HandlerProgress, handlersWithoutRow, progressText } from '../ops/wiring/handler-progress.ts'
 import { rowNames } from '../table/row.ts'
 import type { Field } from './render.ts'
 import { describeChain, namesText } from './render-chain.ts'
 import { describeTotals } from './render-totals.ts'
-import { type Block, exact, fields, notChecked } from './report.ts'
+import { type Block, fields, notChecked, verbatim } from './report.ts'
 
-export function describeEvent(view: EventView | NotedEvent, { isScanned = false } = {}): Block {
+export function describeEvent(view: EventView | InternalEventView, { isScanned = false } = {}): Block {
   const { id, row, event, body, handlers, deadLetters, chain, totals, owedBy, waitsBehind = [], pauses = [] } = view
-  const { source, key, group, sequence, type }: Names = event ?? { ...(row && rowNames(row)) }
+  const { source, key, group, sequence, type }: PartialEventNames = event ?? { ...(row && rowNames(row)) }
   const head: readonly Field[] = [
-    ['event', shellWord(id), 'exact'],
+    ['event', shellQuote(id), 'exact'],
     ['state', stateText(view, isScanned)],
-    ...Object.entries({ source, key, group }).map(([name, value]): Field => [name, value && shellWord(value), 'exact']),
+    ...Object.entries({ source, key, group }).map(
+      ([name, value]): Field => [name, value && shellQuote(value), 'exact'],
+    ),
     ['sequence', sequence?.toString()],
     ['type', type || row?.type],
     ...(row === undefined ? [] : rowFields(row)),
     ['not accepted by', view.notAcceptedBy?.join(', ')],
-    ['sent', view.lost?.sentAt === undefined ? undefined : time(view.lost.sentAt)],
+    ['sent', view.lost?.sentAt === undefined ? undefined : formatTime(view.lost.sentAt)],
     ['not finished by', owedBy.map(({ name }) => name).join(', ') || undefined],
     ...waitsBehind.map((blocker): Field => ['waits behind', blockerText(blocker)]),
     ...pauses.map((pause): Field => ['pause', pauseText(pause, systemClock.now())]),
@@ -47,7 +49,7 @@ export function describeEvent(view: EventView | NotedEvent, { isScanned = false 
     ...[
       head,
       ...handlers.map(handlerFields),
-      ...withoutRow(view).map(missingFields),
+      ...handlersWithoutRow(view).map(missingFields),
       ...unexplained.map(letterFields),
     ].map(fields),
     view.lost && LOST_TEXT,
@@ -56,13 +58,13 @@ export function describeEvent(view: EventView | NotedEvent, { isScanned = false 
     chain && describeChain(chain, id),
     totals && totals.effects > 1 && describeTotals(totals, id),
     view.unchecked?.length && notChecked(view),
-    body !== undefined && exact(body),
+    body !== undefined && verbatim(body),
   ]
-  return parts.filter(Boolean).map((part, n) => [n > 0 && exact(''), part])
+  return parts.filter(Boolean).map((part, n) => [n > 0 && verbatim(''), part])
 }
 
 function describeNote(note: string | EventNote): Block {
-  return typeof note === 'string' ? note : [note.text, note.shell !== undefined && exact(`  ${note.shell}`)]
+  return typeof note === 'string' ? note : [note.text, note.shell !== undefined && verbatim(`  ${note.shell}`)]
 }
 
 function stateText({ row, forgotten, lost }: Omit<EventView, 'notes'>, isScanned: boolean): string {
@@ -70,8 +72,8 @@ function stateText({ row, forgotten, lost }: Omit<EventView, 'notes'>, isScanned
   const elsewhere = isScanned ? 'or is in another outbox' : 'is in another outbox, or needs --scan'
   if (row === undefined)
     return `no row found: it has expired, ${elsewhere}${forgotten ? '. The event was forgotten' : ''}`
-  const state = nameInOutbox(row)
-  return row.forgotten === undefined ? state : `${state}, data deleted ${time(row.forgotten)}`
+  const state = stateNameInOutbox(row)
+  return row.forgotten === undefined ? state : `${state}, data deleted ${formatTime(row.forgotten)}`
 }
 
 function rowFields({
@@ -85,10 +87,10 @@ function rowFields({
   history,
 }: RowSummary): readonly Field[] {
   return [
-    ['created', created === undefined ? undefined : time(created)],
-    ['due', state === 'waiting' && due !== undefined ? time(due) : undefined],
-    ['expires', expires === undefined ? undefined : time(expires * 1000)],
-    ['sent again', redrives > 0 ? count(redrives, 'time') : undefined],
+    ['created', created === undefined ? undefined : formatTime(created)],
+    ['due', state === 'waiting' && due !== undefined ? formatTime(due) : undefined],
+    ['expires', expires === undefined ? undefined : formatTime(expires * 1000)],
+    ['sent again', redrives > 0 ? pluralize(redrives, 'time') : undefined],
     ['accepted by', accepted.join(', ') || undefined],
     ['failure', failure],
     ...history.map((act): Field => [act.action, actText(act)]),
@@ -97,8 +99,8 @@ function rowFields({
 
 function blockerText(blocker: Blocker): string {
   const { id, handler, reason } = blocker
-  const state = blocker.redriven ? nameInHandler('redriven') : nameInCounts(handler, blocker.state)
-  return `${shellWord(id)} (${namesText(blocker)}), ${headwayText(state, blocker)} in ${handler}${reason === undefined ? '' : `: ${reason}`}`
+  const state = blocker.redriven ? stateNameInHandler('redriven') : stateNameInCounts(handler, blocker.state)
+  return `${shellQuote(id)} (${namesText(blocker)}), ${headwayText(state, blocker)} in ${handler}${reason === undefined ? '' : `: ${reason}`}`
 }
 
 function missingFields(handler: HandlerProgress): readonly Field[] {
@@ -110,8 +112,8 @@ function missingFields(handler: HandlerProgress): readonly Field[] {
 
 function handlerFields(row: HandlerState): readonly Field[] {
   const { name, attempts, runs, changed, since, failure, history, errors = [], turn, pages, cursor } = row
-  const state = nameOfRow(row)
-  const next = time(nextRunOf(row) ?? changed)
+  const state = stateNameOfRow(row)
+  const next = formatTime(nextRunOf(row) ?? changed)
   const isRetried = state === 'retrying' || state === 'waiting'
   const allRuns = `${hasUnprovenRun(row) ? 'at most ' : ''}${runs}${pages === undefined ? '' : ' for all pages'}`
   const last = errors.at(-1)
@@ -120,12 +122,12 @@ function handlerFields(row: HandlerState): readonly Field[] {
   return [
     ['handler', name],
     ['  failed', failed],
-    ['  status', `${state} since ${time(isRetried ? (since ?? changed) : (redrivenAt(row) ?? changed))}`],
+    ['  status', `${state} since ${formatTime(isRetried ? (since ?? changed) : (redrivenAt(row) ?? changed))}`],
     ['  declined', isDeclined(row) ? '`when` was false, so the handler did not run' : undefined],
     ['  runs', attempts === 0 ? allRuns : `${allRuns}, and ${attempts} of them used up an attempt`],
     ['  pages', pages === undefined ? undefined : `${pages.toLocaleString('en')} written`],
     ['  cursor', cursor, 'exact'],
-    turn === undefined ? ['  next try', isRetried ? next : undefined] : ['  its turn', time(turn.at)],
+    turn === undefined ? ['  next try', isRetried ? next : undefined] : ['  its turn', formatTime(turn.at)],
     ['  lease ends', state === 'running' ? next : undefined],
     ['  moved to', state === 'moved' ? row.movedTo : undefined],
     reasonField(row, isLastError || failed !== undefined ? undefined : failure),
@@ -136,7 +138,7 @@ function handlerFields(row: HandlerState): readonly Field[] {
 
 /** A finished event keeps the reason of its last wait, which must not read as if it were still waiting. */
 function reasonField(row: HandlerState, reason: string | undefined): Field {
-  const isPast = isDone(row) && (hasWaited(row) || reason?.startsWith(WAITS_BECAUSE))
+  const isPast = isDone(row) && (hasWaited(row) || reason?.startsWith(WAIT_REASON_PREFIX))
   return isPast ? ['  last wait', reason?.replace(/^waits /, '')] : ['  reason', reason]
 }
 
@@ -148,7 +150,7 @@ function attemptFields(error: FailedAttempt, before: FailedAttempt | undefined):
     ])
   const isSame = before !== undefined && String(linesOf(before)) === String(linesOf(error))
   return [
-    [`  attempt ${error.attempt}`, `${time(error.at)}${isSame ? ', the same error' : ''}`],
+    [`  attempt ${error.attempt}`, `${formatTime(error.at)}${isSame ? ', the same error' : ''}`],
     ...(isSame ? [] : linesOf(error)),
   ]
 }
@@ -156,11 +158,11 @@ function attemptFields(error: FailedAttempt, before: FailedAttempt | undefined):
 function letterFields({ handler, since, reason }: DeadItem): readonly Field[] {
   return [
     ['dead letter', handler],
-    ['  since', time(since)],
+    ['  since', formatTime(since)],
     ['  failure', reason],
   ]
 }
 
 function actText({ at, by, reason }: HistoryEntry): string {
-  return `${time(at)} by ${by}${reason === undefined ? '' : `: ${reason}`}`
+  return `${formatTime(at)} by ${by}${reason === undefined ? '' : `: ${reason}`}`
 }

@@ -1,9 +1,9 @@
+import { countsText, formatTime, groupText, pluralize, shellQuote } from '../ops/format.ts'
 import type { GroupEvent, GroupView } from '../ops/show/show-group.ts'
 import { addOne } from '../ops/tally.ts'
-import { progressText } from '../ops/wiring/owed.ts'
-import { count, countsText, groupText, shellWord, time } from '../ops/words.ts'
+import { progressText } from '../ops/wiring/handler-progress.ts'
 import { type Field, renderEntries, renderFields } from './render.ts'
-import { type Block, exact, notChecked, toPaste } from './report.ts'
+import { type Block, commandBlock, notChecked, verbatim } from './report.ts'
 
 const EXPIRY = 'To also list handled events whose rows have expired, add --scan.'
 /** The borders and padding of the table. */
@@ -20,7 +20,7 @@ export function describeGroup(view: GroupView, { isFirst, isScanned, next }: Pag
   const { events } = view
   const listed = (width: number) =>
     events.map((event) => ({
-      cells: [String(event.sequence), shellWord(event.id), event.state],
+      cells: [String(event.sequence), shellQuote(event.id), event.state],
       text: aboutText(event),
       exact: handlersText(event, width - FRAME),
     }))
@@ -28,14 +28,14 @@ export function describeGroup(view: GroupView, { isFirst, isScanned, next }: Pag
   const summary =
     events.length === 0
       ? emptyText(view, isFirst)
-      : `${count(events.length, 'event')} of ${groupText(view)}${where}.${unfinishedText(events)}`
+      : `${pluralize(events.length, 'event')} of ${groupText(view)}${where}.${unfinishedText(events)}`
   return [
     ({ width }) => renderEntries(['sequence', 'event', 'state'], listed(width), width),
-    events.map(({ sequence, body }) => body !== undefined && exact(`${sequence} ${body}`)),
+    events.map(({ sequence, body }) => body !== undefined && verbatim(`${sequence} ${body}`)),
     summary,
     isFirst && !isScanned && EXPIRY,
     notChecked(view),
-    next !== undefined && ['There are more. Next page:', toPaste(next)],
+    next !== undefined && ['There are more. Next page:', commandBlock(next)],
   ]
 }
 
@@ -50,7 +50,7 @@ function unfinishedText(events: readonly GroupEvent[]): string {
   }
   if (unfinished === 0) return ''
   const which = states.size === 0 ? '' : ` (${countsText(Object.fromEntries(states))})`
-  return ` ${count(unfinished, 'is', 'are')} not finished${which}.`
+  return ` ${pluralize(unfinished, 'is', 'are')} not finished${which}.`
 }
 
 function emptyText(view: GroupView, isFirst: boolean): string {
@@ -60,9 +60,9 @@ function emptyText(view: GroupView, isFirst: boolean): string {
 
 function aboutText({ type, key, created, due, failure }: GroupEvent): string {
   return [
-    [type, key].flatMap((name) => (name ? [shellWord(name)] : [])).join(' '),
-    created !== undefined && `created ${time(created)}`,
-    due !== undefined && `due ${time(due)}`,
+    [type, key].flatMap((name) => (name ? [shellQuote(name)] : [])).join(' '),
+    created !== undefined && `created ${formatTime(created)}`,
+    due !== undefined && `due ${formatTime(due)}`,
     failure,
   ]
     .filter(Boolean)

@@ -1,16 +1,16 @@
 import { omitUndefined } from '../base/options.ts'
 import type { RedriveOutcome, RedriveSummary } from '../ops/dead-letters/redrive.ts'
+import { countsText, groupText, lettersText, pluralize, shellQuote } from '../ops/format.ts'
 import type { DeadItem, HandlerCounts } from '../ops/stored-messages/dead-item.ts'
 import { addOne } from '../ops/tally.ts'
-import { count, countsText, groupText, lettersText, shellWord } from '../ops/words.ts'
 import type { TextEntry } from './render.ts'
 import { namesText } from './render-chain.ts'
-import { type Block, entries, firstOf } from './report.ts'
+import { type Block, entries, truncatedList } from './report.ts'
 
 /* The parts of the report of `redrive` and `discard`. */
 
 /** Formats a dead letter's type, source and key. An outbox row without a key is stored under its id, which is left out. */
-export function deadNames({ key, ...item }: DeadItem): string {
+export function deadLetterLabel({ key, ...item }: DeadItem): string {
   return namesText({ ...item, ...(key !== item.id && omitUndefined({ key })) })
 }
 
@@ -23,12 +23,12 @@ export function describeVerdict(
     `${lettersText(done + planned, counts)} ${word}`,
     kept > 0 && `${kept} kept`,
     left > 0 && `${left} ${leftWord}`,
-    cleared !== undefined && `${count(cleared, 'copy', 'copies')} of resolved ones deleted`,
+    cleared !== undefined && `${pluralize(cleared, 'copy', 'copies')} of resolved ones deleted`,
     aborted && 'stopped before the end',
   ]
   return [
     `${parts.filter(Boolean).join('; ')}.`,
-    woken !== undefined && `${count(woken, 'held group continues', 'held groups continue')}.`,
+    woken !== undefined && `${pluralize(woken, 'held group continues', 'held groups continue')}.`,
   ]
 }
 
@@ -37,13 +37,13 @@ export function describeOutcomes(outcomes: readonly RedriveOutcome[], done: stri
   const line = (one: RedriveOutcome): TextEntry => {
     const { id, handler, outcome } = one
     return {
-      cells: [shellWord(id), handler, outcome === 'done' ? done : outcome],
+      cells: [shellQuote(id), handler, outcome === 'done' ? done : outcome],
       text: outcomeText(one),
-      exact: deadNames(one),
+      exact: deadLetterLabel(one),
     }
   }
   const sorted = outcomes.toSorted((a, b) => Number(a.note === undefined) - Number(b.note === undefined))
-  return firstOf(sorted, (first) => {
+  return truncatedList(sorted, (first) => {
     const lines = first.map(line)
     const shared = lines.length > 1 && lines.every(({ text }) => text === lines[0]?.text) && lines[0]?.text
     const shown = shared ? lines.map((one) => ({ ...one, text: '' })) : lines
@@ -74,11 +74,11 @@ export function describeTypes(outcomes: readonly RedriveOutcome[]): Block {
  * Describes the events that matched the selection but that `discard` skipped, because they are not dead letters (for
  * example, they are still being retried). Also names the flag that would discard them too.
  */
-export function sparedNotes(spared: HandlerCounts = {}, byId: boolean): readonly string[] {
+export function notDiscardedNotes(spared: HandlerCounts = {}, byId: boolean): readonly string[] {
   return Object.entries(spared).flatMap(([handler, states]) =>
     Object.entries(states).map(([state, events]) => {
-      const forParked = byId ? `--handler ${shellWord(handler)}` : '--parked'
-      return `Left alone in ${handler}: ${count(events, `${state} event`)}. To discard ${events === 1 ? 'it' : 'them'} too, add ${state === 'parked' ? forParked : '--retrying'}.`
+      const forParked = byId ? `--handler ${shellQuote(handler)}` : '--parked'
+      return `Left alone in ${handler}: ${pluralize(events, `${state} event`)}. To discard ${events === 1 ? 'it' : 'them'} too, add ${state === 'parked' ? forParked : '--retrying'}.`
     }),
   )
 }
@@ -90,14 +90,14 @@ export function orderWarnings(outcomes: readonly RedriveOutcome[]): readonly Blo
   const sent = new Set(outcomes.map(({ id }) => id))
   const heads = new Set(outcomes.flatMap(({ behind }) => (behind === undefined || sent.has(behind) ? [] : [behind])))
   const stillParked = (id: string): string =>
-    `! Parked events do not run before ${shellWord(id)}. Redrive or discard that dead letter.`
+    `! Parked events do not run before ${shellQuote(id)}. Redrive or discard that dead letter.`
   const blocked = new Map(outcomes.flatMap((one) => (one.queuedBehind ? [[one.queuedBehind.id, one] as const] : [])))
   const behindWaiting = ({ queuedBehind, ...one }: RedriveOutcome): string =>
-    `! ${shellWord(one.id)} goes to the end of its group, behind ${shellWord(queuedBehind?.id ?? '')}, which is waiting in ${queuedBehind?.handler}. If that event waits for this one, neither runs. See "A redrive waits behind a later event" in the runbook.`
+    `! ${shellQuote(one.id)} goes to the end of its group, behind ${shellQuote(queuedBehind?.id ?? '')}, which is waiting in ${queuedBehind?.handler}. If that event waits for this one, neither runs. See "A redrive waits behind a later event" in the runbook.`
   return [
     describeOvertaken(outcomes),
-    firstOf([...blocked.values()], (first) => first.map(behindWaiting), NAMED_GROUPS),
-    firstOf([...heads], (first) => first.map(stillParked), NAMED_GROUPS),
+    truncatedList([...blocked.values()], (first) => first.map(behindWaiting), NAMED_GROUPS),
+    truncatedList([...heads], (first) => first.map(stillParked), NAMED_GROUPS),
   ]
 }
 

@@ -1,9 +1,9 @@
 import { isIdPrefix, isMisencoded, isOwnId, MISENCODED, spellingsOf } from '../ops/find/pasted-id.ts'
 import { shortPrefixIn } from '../ops/find/short-prefix.ts'
+import { shellQuote } from '../ops/format.ts'
 import type { ListedEvent, NotSent } from '../ops/replay/replay-summary.ts'
-import { nameInCounts } from '../ops/state-names.ts'
-import { shellWord } from '../ops/words.ts'
-import { type Block, exact, firstOf } from './report.ts'
+import { stateNameInCounts } from '../ops/state-names.ts'
+import { type Block, truncatedList, verbatim } from './report.ts'
 
 /* Prints the events of a replay, one on a line, so that their ids can be copied. */
 
@@ -14,10 +14,10 @@ export function describePlanned(events: readonly ListedEvent[], total: number): 
   const first = events.filter(({ outcome }) => outcome === 'planned').slice(0, LISTED)
   const more = total - first.length
   return [
-    first.map((event) => exact(`  ${nameOf(event)}${event.noFollowUp ? '  no follow-up' : ''}`)),
+    first.map((event) => verbatim(`  ${nameOf(event)}${event.noFollowUp ? '  no follow-up' : ''}`)),
     first.length === LISTED &&
       more > 0 &&
-      exact(`  … and ${more.toLocaleString('en')} more (--json lists up to 1,000)`),
+      verbatim(`  … and ${more.toLocaleString('en')} more (--json lists up to 1,000)`),
   ]
 }
 
@@ -51,9 +51,9 @@ export function describeNotSent(events: readonly ListedEvent[], { again }: { rea
   const notSent = events.filter(({ because }) => because !== undefined)
   return Array.from(Map.groupBy(notSent, headingOf), ([heading, same]) => [
     heading,
-    firstOf(
+    truncatedList(
       same,
-      (first) => first.map((one) => exact(`  ${nameOf(one)}`)),
+      (first) => first.map((one) => verbatim(`  ${nameOf(one)}`)),
       same[0]?.outcome === 'left' ? same.length : LISTED,
     ),
   ])
@@ -79,11 +79,11 @@ const mayBeKey = ({ id }: ListedEvent): boolean =>
 
 /** The words for a reason in a count, such as `2 not found`. */
 export function nameOfReason(reason: string): string {
-  return nameInCounts('outbox', reason).replace('-', ' ')
+  return stateNameInCounts('outbox', reason).replace('-', ' ')
 }
 
 function nameOf({ id, source, key, group, sequence, type }: ListedEvent): string {
   const name = key ?? (group === undefined ? undefined : `${group} ${sequence}`)
-  const names = [source, name === id ? undefined : name].flatMap((word) => (word === undefined ? [] : shellWord(word)))
-  return [id && shellWord(id), type && shellWord(type), names.join(' ')].filter(Boolean).join('  ')
+  const names = [source, name === id ? undefined : name].flatMap((word) => (word === undefined ? [] : shellQuote(word)))
+  return [id && shellQuote(id), type && shellQuote(type), names.join(' ')].filter(Boolean).join('  ')
 }

@@ -1,12 +1,12 @@
 import { commandLine } from '../ops/command-line.ts'
+import { countsText, pluralize } from '../ops/format.ts'
 import type { EffectTotals } from '../ops/show/totals.ts'
-import { count, countsText } from '../ops/words.ts'
-import { type Block, indented, toPaste } from './report.ts'
+import { type Block, commandBlock, indented } from './report.ts'
 
 export function describeTotals(totals: EffectTotals, id: string): Block {
   const { effects, unfinished, dead, handlers, outbox, types, writing = [], more } = totals
   const { relayed: _, ...unusual } = outbox
-  const amount = count(effects, 'effect')
+  const amount = pluralize(effects, 'effect')
   const verdict =
     unfinished > 0
       ? `${unfinished.toLocaleString('en')} of them ${unfinished === 1 ? 'is' : 'are'} not finished.`
@@ -21,8 +21,8 @@ export function describeTotals(totals: EffectTotals, id: string): Block {
     more && `! Counting stopped after ${amount}. There are more, and their states are not known.`,
     writing.length > 0 && `More can follow from ${writing.join(', ')}.`,
     dead > 0 && [
-      `! ${count(dead, 'effect is', 'effects are')} dead. To list them:`,
-      toPaste(commandLine('dead-letters', [], { cause: id, each: true })),
+      `! ${pluralize(dead, 'effect is', 'effects are')} dead. To list them:`,
+      commandBlock(commandLine('dead-letters', [], { cause: id, each: true })),
     ],
   ]
 }

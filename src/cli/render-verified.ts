@@ -1,24 +1,24 @@
 import { commandLine, type Flags } from '../ops/command-line.ts'
+import { shellQuote } from '../ops/format.ts'
 import type { OvertakenGroup, UnaccountedEvent } from '../ops/verify/findings.ts'
-import type { VerifyResult } from '../ops/verify/verify.ts'
 import {
+  countExpectedWaits,
+  countLookedUp,
   countTexts,
-  deliveries,
-  excused,
+  deliveriesText,
   expiredText,
   groupNotice,
   headline,
-  judge,
-  lookedUp,
+  judgeFindings,
   orderWarning,
   REPLAY_WARNING,
   repairTexts,
   worstFirst,
-} from '../ops/verify/words.ts'
-import { shellWord } from '../ops/words.ts'
-import { type Block, exact, finalReport, firstOf, notChecked, notice, table, toPaste } from './report.ts'
+} from '../ops/verify/format-findings.ts'
+import type { VerifyResult } from '../ops/verify/verify.ts'
+import { type Block, commandBlock, finalReport, notChecked, notice, table, truncatedList, verbatim } from './report.ts'
 
-type Asked = {
+type ReportInput = {
   readonly action: 'repair' | 'accept' | undefined
   readonly afterSeconds: number
   /** The flags that select what `verify` checks. Suggested commands repeat them, so that they cover the same events. */
@@ -30,7 +30,7 @@ type Asked = {
 const MAX_LISTED = 50
 const MAX_GROUPS = 10
 
-export function describeVerified(result: VerifyResult, asked: Asked): Block {
+export function describeVerified(result: VerifyResult, asked: ReportInput): Block {
   const { unaccounted, events, noted, notes = [], warnings = [] } = result
   const isRepair = asked.action === 'repair'
   const isDone = (noted ?? result.repaired) !== undefined
@@ -51,20 +51,21 @@ export function describeVerified(result: VerifyResult, asked: Asked): Block {
   })
 }
 
-const verifyLine = ({ flags }: Asked, more: Flags = {}): string => commandLine('verify', [], { ...flags, ...more })
+const verifyLine = ({ flags }: ReportInput, more: Flags = {}): string =>
+  commandLine('verify', [], { ...flags, ...more })
 
 const DOUBT = 'An unaccounted event may only be late: `status` shows whether its queue has a backlog.'
 
-function describeVerdict(result: VerifyResult, { action }: Asked): Block {
+function describeVerdict(result: VerifyResult, { action }: ReportInput): Block {
   const { unaccounted, noted, planned, repaired = 0 } = result
   const counts = planned ?? { ...result, repaired }
-  if (noted?.count) return `${deliveries(noted.count)} accepted. An event that is still in its queue runs as usual.`
+  if (noted?.count) return `${deliveriesText(noted.count)} accepted. An event that is still in its queue runs as usual.`
   if (action === 'repair' && (unaccounted > 0 || (counts.resent ?? counts.notResent) !== undefined))
     return [planned && headline(result), repairTexts(counts, planned === undefined)]
-  if (unaccounted === 0) return [`${judge(result).text}.`, lookedUp(result) > 0 && headline(result)]
+  if (unaccounted === 0) return [`${judgeFindings(result).text}.`, countLookedUp(result) > 0 && headline(result)]
   return [
     headline(result),
-    action === 'accept' && `${deliveries(unaccounted)} would be accepted, and never sent again.`,
+    action === 'accept' && `${deliveriesText(unaccounted)} would be accepted, and never sent again.`,
   ]
 }
 
@@ -81,12 +82,12 @@ function describeEvents(events: readonly UnaccountedEvent[], all: number): Block
   ]
   const rows = listed.map((event) => [
     event.id,
-    ...(hasKeys ? [event.key === undefined ? '' : shellWord(event.key)] : []),
+    ...(hasKeys ? [event.key === undefined ? '' : shellQuote(event.key)] : []),
     handlersText(event),
     ...(hasExpired ? [event.expired ? expiredText(event.expired) : ''] : []),
   ])
   const more = `… and ${(all - rows.length).toLocaleString('en')} more (--json lists ${all > events.length ? `the first ${events.length.toLocaleString('en')}` : 'all'})`
-  return [table(columns, rows), all > rows.length && exact(more)]
+  return [table(columns, rows), all > rows.length && verbatim(more)]
 }
 
 /** Lists the handlers, and their consumer unless their names already say it. */
@@ -95,20 +96,20 @@ function handlersText({ consumer, handlers }: UnaccountedEvent): string {
   return handlers.join(', ') + (handlers.every((name) => name.startsWith(`${consumer}/`)) ? '' : ` (in ${consumer})`)
 }
 
-function describeNext(result: VerifyResult, asked: Asked): Block {
+function describeNext(result: VerifyResult, asked: ReportInput): Block {
   const { repaired = 0, resent = 0 } = result.planned ?? result
   if (asked.action === 'repair') {
     if (repaired + resent === 0) return ''
     return result.planned
       ? 'Add --yes to do it.'
-      : ['Check again when the handlers have run:', toPaste(verifyLine(asked))]
+      : ['Check again when the handlers have run:', commandBlock(verifyLine(asked))]
   }
   if (result.unaccounted === 0) return ''
   if (asked.action === 'accept') return 'Add --yes to do it.'
   return [
     'Only if no handler needs the unaccounted events, add --accept and --reason to accept their loss.',
     'To send them again, start with this dry run:',
-    toPaste(verifyLine(asked, { repair: true })),
+    commandBlock(verifyLine(asked, { repair: true })),
   ]
 }
 
@@ -116,13 +117,16 @@ function describeNext(result: VerifyResult, asked: Asked): Block {
  * Suggests the `verify` command to run if an SQS queue was purged. `verify` normally assumes that recent events, and
  * events that seem to be in transit, will still arrive. After a purge, those may be lost too.
  */
-function describePurge(result: VerifyResult, asked: Asked): Block {
+function describePurge(result: VerifyResult, asked: ReportInput): Block {
   const { young, unaccounted, noted } = result
   const all = young ? { 'after-seconds': 0 } : {}
-  if (asked.action !== 'repair' && unaccounted === 0 && !noted?.count && excused(result) > 0)
-    return ['If a queue was purged, start with this dry run:', toPaste(verifyLine(asked, { ...all, repair: true }))]
+  if (asked.action !== 'repair' && unaccounted === 0 && !noted?.count && countExpectedWaits(result) > 0)
+    return [
+      'If a queue was purged, start with this dry run:',
+      commandBlock(verifyLine(asked, { ...all, repair: true })),
+    ]
   const next = verifyLine(asked, { ...all, repair: asked.action === 'repair' })
-  return young && ['To look up the newest events too, for example after a purge:', toPaste(next)]
+  return young && ['To look up the newest events too, for example after a purge:', commandBlock(next)]
 }
 
 function describeOvertaken(groups: readonly OvertakenGroup[]): Block {
@@ -130,7 +134,7 @@ function describeOvertaken(groups: readonly OvertakenGroup[]): Block {
     groups.length > 0 && [
       `! ${orderWarning(groups.length)}`,
       `! ${REPLAY_WARNING}`,
-      firstOf(worstFirst(groups), (first) => first.map(groupNotice).map(notice), MAX_GROUPS),
+      truncatedList(worstFirst(groups), (first) => first.map(groupNotice).map(notice), MAX_GROUPS),
     ]
   )
 }

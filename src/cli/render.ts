@@ -1,8 +1,8 @@
 import Table from 'cli-table3'
 import { chunksOf } from '../base/chunks.ts'
+import { isTinyScan, scanText } from '../ops/format.ts'
 import { escapeBidi } from '../ops/printable.ts'
 import type { ScanEstimate } from '../ops/store/scan.ts'
-import { isTinyScan, scanText } from '../ops/words.ts'
 import type { Io } from './io.ts'
 
 /** Breaks text into lines between words. A word that is longer than a line stays whole, so that you can copy it and search for it. */

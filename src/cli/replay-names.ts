@@ -1,4 +1,4 @@
-import { HANDLER } from '../base/options.ts'
+import { HANDLER_NAME_PATTERN } from '../base/options.ts'
 import { isName } from '../event/validate.ts'
 import { checkRef, type EventRef, findRow } from '../ops/find/find-event.ts'
 import { isIdPrefix, isOwnId, spellingsOf, splitIds } from '../ops/find/pasted-id.ts'
@@ -45,7 +45,7 @@ export async function readReplayNames(system: CheckedSystem, args: readonly stri
   return { handlers, events: await readRefs(system, given) }
 }
 
-const looksLikeHandler = (value: string): boolean => value.split(',').every((part) => HANDLER.test(part))
+const looksLikeHandler = (value: string): boolean => value.split(',').every((part) => HANDLER_NAME_PATTERN.test(part))
 
 /** A key such as `order/17`, or the id of another program's event, has the same form as a handler's name. */
 async function isHandler(system: CheckedSystem, value: string, first: string, source = ''): Promise<boolean> {

@@ -1,11 +1,11 @@
 import { omitUndefined } from '../base/options.ts'
 import { isSmallTable } from '../ops/find/search.ts'
+import { formatTime, pluralize, scanText } from '../ops/format.ts'
 import { isWithEventsAdvice, WRITTEN_AGAIN } from '../ops/replay/follow-ups.ts'
 import type { ReplayOptions, ReplaySummary } from '../ops/replay/replay.ts'
 import type { ScanEstimate } from '../ops/store/scan.ts'
-import { count, scanText, time } from '../ops/words.ts'
 import { describeNotSent, describePlanned, nameOfReason } from './render-replayed.ts'
-import { type Block, exact, finalReport, notChecked } from './report.ts'
+import { type Block, finalReport, notChecked, verbatim } from './report.ts'
 
 type Run = {
   readonly request: ReplayOptions
@@ -39,7 +39,7 @@ export function describeReplay(summary: ReplaySummary, { request, plan, said, hi
         `! They may have follow-up events already. ${WRITTEN_AGAIN}`,
       dryRun && repeated && repeatWarning(repeated),
       mayRepeatEvents &&
-        `! Ledger rows may have expired for ${count(mayRepeatEvents, 'event')}. For these, the handlers write their follow-up events again.${isNamed ? '' : ' To leave these events out, set a later --from.'}`,
+        `! Ledger rows may have expired for ${pluralize(mayRepeatEvents, 'event')}. For these, the handlers write their follow-up events again.${isNamed ? '' : ' To leave these events out, set a later --from.'}`,
       ...unsaid,
     ],
     warnings: [
@@ -66,8 +66,8 @@ function describePlan(estimate: ScanEstimate, { missing }: ReplayOptions): Block
 
 const AFTER_PLAN: Block = [
   'Next, add:',
-  exact('  --scan   to read the table and count the events'),
-  exact('  --yes    to read the table and send the events'),
+  verbatim('  --scan   to read the table and count the events'),
+  verbatim('  --yes    to read the table and send the events'),
 ]
 
 const COUNTS_TWICE =
@@ -75,7 +75,7 @@ const COUNTS_TWICE =
 
 /** The ledger does not tell whether a finished handler has committed, or has only returned. */
 export function repeatWarning(repeated: number): string {
-  return `! ${count(repeated, 'finished event')} may commit again. ${COUNTS_TWICE}`
+  return `! ${pluralize(repeated, 'finished event')} may commit again. ${COUNTS_TWICE}`
 }
 
 const DOLLARS_PER_MILLION_READ_UNITS = 0.125
@@ -87,11 +87,11 @@ function priceOf({ readUnits }: ScanEstimate): string {
 
 function verdictOf(summary: ReplaySummary, { dryRun }: ReplayOptions): string {
   const { replayed, notTaken = 0, left, leftBecause = {}, events = [], tooOld = 0, ended } = summary
-  if (ended !== undefined) return `The same replay ended at ${time(ended)}.`
+  if (ended !== undefined) return `The same replay ended at ${formatTime(ended)}.`
   const reasons = Object.entries(leftBecause).map(([reason, events]) => `${events} ${nameOfReason(reason)}`)
   const skipped = new Set(events.flatMap(({ id, outcome }) => (outcome === 'skipped' ? [id] : []))).size
   const parts = [
-    `${count(replayed - notTaken, 'event')} ${dryRun ? 'would be replayed' : 'replayed'}`,
+    `${pluralize(replayed - notTaken, 'event')} ${dryRun ? 'would be replayed' : 'replayed'}`,
     ...(skipped > 0 ? [`${skipped} skipped`] : []),
     ...(left > 0 ? [`${left} left out: ${reasons.join(', ')}`] : []),
     ...(tooOld > 0 ? [`${tooOld} left out: too old for the ledger`] : []),
@@ -102,9 +102,9 @@ function verdictOf(summary: ReplaySummary, { dryRun }: ReplayOptions): string {
 function notesOn({ resumed, notTaken = 0, otherTypes }: ReplaySummary): readonly Block[] {
   return [
     resumed &&
-      `${count(resumed, 'event has', 'events have')} unfinished pages. The handler continues with the next page, and does not write the earlier pages again.`,
+      `${pluralize(resumed, 'event has', 'events have')} unfinished pages. The handler continues with the next page, and does not write the earlier pages again.`,
     notTaken > 0 &&
-      `Not counted: ${count(notTaken, 'event')} of types that the handlers did not take when they last ran. The consumer gets them too, and drops them. To send fewer, add --type.`,
+      `Not counted: ${pluralize(notTaken, 'event')} of types that the handlers did not take when they last ran. The consumer gets them too, and drops them. To send fewer, add --type.`,
     otherTypes &&
       `Skipped, because the handlers did not take these types when they last ran: ${otherTypes.map((type) => JSON.stringify(type)).join(', ')}. If they take one now, name it with --type.`,
   ]
@@ -119,7 +119,7 @@ function nextStep({ replayed, notTaken = 0, whole, ended }: ReplaySummary, reque
 function adviseOnLeft({ discarded, leftBecause = {} }: ReplaySummary): Block {
   return [
     Object.entries(discarded ?? {}).map(
-      ([name, events]) => `${name} does not get ${count(events, 'discarded event')}.`,
+      ([name, events]) => `${name} does not get ${pluralize(events, 'discarded event')}.`,
     ),
     (discarded ?? leftBecause.discarded) && 'To send discarded events too, replay with --with-discarded.',
     leftBecause.expired &&

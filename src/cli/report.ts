@@ -1,7 +1,7 @@
-import { pastable } from '../ops/command-line.ts'
+import { fullCommand } from '../ops/command-line.ts'
 import type { Notice } from '../ops/notice.ts'
 import { unicodeEscape } from '../ops/printable.ts'
-import { type MaybeUnchecked, mergeAlike } from '../ops/unchecked.ts'
+import { mergeAlike, type WithSkippedChecks } from '../ops/unchecked.ts'
 import type { Io } from './io.ts'
 import { type Column, type Field, renderEntries, renderFields, renderTable, type TextEntry, wrap } from './render.ts'
 
@@ -68,17 +68,17 @@ export function finalReport({ verdict, list, dangers = [], warnings = [], next }
 }
 
 /** A line that is never wrapped. */
-export function exact(line: string): Block {
+export function verbatim(line: string): Block {
   return () => `${line}\n`
 }
 
 /** Prints a command for the user to copy. It includes the flags that select the system, and is never wrapped. */
-export function toPaste(command: string, before = '  '): Block {
-  return ({ systemFlags }) => `${before}${pastable(command, systemFlags)}\n`
+export function commandBlock(command: string, before = '  '): Block {
+  return ({ systemFlags }) => `${before}${fullCommand(command, systemFlags)}\n`
 }
 
 export function notice({ text, command }: Pick<Notice, 'text' | 'command'>): Block {
-  return [text, command !== undefined && toPaste(command)]
+  return [text, command !== undefined && commandBlock(command)]
 }
 
 export function indented(block: Block): Block {
@@ -97,18 +97,18 @@ export function entries(head: readonly string[], all: readonly TextEntry[]): Blo
   return ({ width }) => renderEntries(head, all, width)
 }
 
-export function notChecked({ unchecked = [] }: MaybeUnchecked): Block {
+export function notChecked({ unchecked = [] }: WithSkippedChecks): Block {
   return mergeAlike(unchecked).map((what) => `Not checked: ${what}.`)
 }
 
-export function nextPage(next: string | undefined): Block {
-  return next !== undefined && exact(`There are more. For the next page, add:\n  --after ${next}`)
+export function nextPageNote(next: string | undefined): Block {
+  return next !== undefined && verbatim(`There are more. For the next page, add:\n  --after ${next}`)
 }
 
 /** Shows the first `most` items of a list, followed by the number of omitted items. */
-export function firstOf<Item>(items: readonly Item[], show: (first: readonly Item[]) => Block, most = 50): Block {
+export function truncatedList<Item>(items: readonly Item[], show: (first: readonly Item[]) => Block, most = 50): Block {
   return [
     show(items.slice(0, most)),
-    items.length > most && exact(`… and ${items.length - most} more (--json lists all)`),
+    items.length > most && verbatim(`… and ${items.length - most} more (--json lists all)`),
   ]
 }

@@ -3,11 +3,11 @@ import { omitUndefined } from '../base/options.ts'
 import { isMisencoded, MISENCODED } from '../ops/find/pasted-id.ts'
 import { oneId, resolveIds } from '../ops/find/resolve-ids.ts'
 import { isSmallTable, type SearchOptions } from '../ops/find/search.ts'
+import { pluralize, shellQuote } from '../ops/format.ts'
+import { valuesOf } from '../ops/one-or-many.ts'
 import { FILTER_NAMES, type Filter, isSelected, type Selectable } from '../ops/selection.ts'
-import { valuesOf } from '../ops/several.ts'
 import type { OnlyQueued } from '../ops/stored-messages/only-queued.ts'
 import type { OutboxSystem } from '../ops/system.ts'
-import { count, shellWord } from '../ops/words.ts'
 import { collect, withoutLineEnd } from './flags.ts'
 import { type Io, usageError } from './io.ts'
 
@@ -16,7 +16,7 @@ import { type Io, usageError } from './io.ts'
 type Values = Readonly<Record<string, readonly string[] | undefined>>
 
 /** How the user passes several values to a command: by repeating the flag, or by running the command once per value. */
-export type Lists = 'repeat' | 'one-by-one'
+export type MultiValueMode = 'repeat' | 'one-by-one'
 
 /**
  * Returns a flag parser that rejects a second, different value. Destructive commands use it, so that they never select
@@ -34,7 +34,7 @@ export function onlyOnce(command: Command, flag: string): (text: string, before:
 export function lastOf(io: Io, flag: string, values: readonly string[] = []): string | undefined {
   const last = values.at(-1)
   if (last !== undefined && values.length > 1)
-    io.err(`--${flag} takes one value here. Only the last one is used: ${shellWord(last)}.\n`)
+    io.err(`--${flag} takes one value here. Only the last one is used: ${shellQuote(last)}.\n`)
   return last
 }
 
@@ -42,17 +42,17 @@ export function lastOf(io: Io, flag: string, values: readonly string[] = []): st
  * Returns a warning for each flag value that matched nothing. If the value contains a comma, the warning explains how
  * to pass several values.
  */
-export function unmatchedHints(unmatched: Values, lists: Lists): readonly string[] {
+export function unmatchedHints(unmatched: Values, lists: MultiValueMode): readonly string[] {
   return Object.entries(unmatched).flatMap(([flag, values = []]) =>
-    values.map((value) => `! Nothing matches --${flag} ${shellWord(value)}.${likelyCause(flag, value, lists)}`),
+    values.map((value) => `! Nothing matches --${flag} ${shellQuote(value)}.${likelyCause(flag, value, lists)}`),
   )
 }
 
 /** Returns a hint about the value's encoding or its commas, with a leading space, or else ''. */
-function likelyCause(flag: string, value: string, lists: Lists): string {
+function likelyCause(flag: string, value: string, lists: MultiValueMode): string {
   if (isMisencoded(value)) return ` It ${MISENCODED}.`
   if (!value.includes(',')) return ''
-  const parts = value.split(',').flatMap((part) => (part.trim() === '' ? [] : `--${flag} ${shellWord(part.trim())}`))
+  const parts = value.split(',').flatMap((part) => (part.trim() === '' ? [] : `--${flag} ${shellQuote(part.trim())}`))
   const how = lists === 'repeat' ? `repeat the flag: ${parts.join(' ')}` : 'run the command once for each'
   return ` A comma is part of a name. For several, ${how}.`
 }
@@ -83,7 +83,7 @@ const FILTER_FLAGS: Readonly<Record<keyof Filter, readonly [value: string, help:
 }
 
 /** Adds the filter flags in `names` to a command. The default is all of them. */
-export function addFilter(command: Command, lists: Lists = 'repeat', names = FILTER_NAMES): Command {
+export function addFilter(command: Command, lists: MultiValueMode = 'repeat', names = FILTER_NAMES): Command {
   for (const name of names) {
     const [value, help] = FILTER_FLAGS[name]
     if (lists === 'repeat') command.option(`--${name} <${value}>`, `${help}; can be repeated`, collect)
@@ -102,7 +102,7 @@ export function filterOf(flags: Filter): Filter {
  * `items`. A flag with a single value needs no warning, because the empty result speaks for itself. But a value such as
  * `a,b` gets one, because the user probably meant it as a list.
  */
-export function filterHints(flags: Filter, items: readonly Selectable[], lists: Lists): readonly string[] {
+export function filterHints(flags: Filter, items: readonly Selectable[], lists: MultiValueMode): readonly string[] {
   // The alarms on dead rows name both kinds, although most systems have only one.
   const kinds = ROW_HANDLERS.every((name) => valuesOf(flags.handler).includes(name)) ? ROW_HANDLERS : []
   const unmatched = FILTER_NAMES.map((flag) => [
@@ -146,7 +146,7 @@ export async function readCause(
  */
 export function onlyQueuedNotes(queues: readonly OnlyQueued[] = []): readonly string[] {
   if (queues.length === 0) return []
-  const amounts = queues.map(({ consumer, messages }) => `${count(messages, 'more message')} for ${consumer}`)
+  const amounts = queues.map(({ consumer, messages }) => `${pluralize(messages, 'more message')} for ${consumer}`)
   return [
     `! This command cannot see events that are only queued, and they can still run: about ${amounts.join(', ')}. If one event has caused them, \`show\` with its id counts them, and \`discard\` with its id and --related stops them.`,
   ]

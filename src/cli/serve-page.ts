@@ -2,10 +2,10 @@ import { spawn } from 'node:child_process'
 import type { Command } from 'commander'
 import { currentLimits } from './client-settings.ts'
 import { type Io, usageError } from './io.ts'
-import { exact, printReport, printToStderr, type Report } from './report.ts'
+import { printReport, printToStderr, type Report, verbatim } from './report.ts'
 
 /** The folder with the console's static files, which the build puts next to the CLI. */
-export const PAGE = new URL('./console/', import.meta.url)
+export const STATIC_FILES = new URL('./console/', import.meta.url)
 
 export function addServeOptions(command: Command): Command {
   return command
@@ -21,13 +21,13 @@ export function portOf({ port }: ServeFlags): number | undefined {
   throw usageError('--port must be a whole number from 0 to 65535.')
 }
 
-export function refusePort(error: unknown): never {
+export function rethrowPortError(error: unknown): never {
   if ((error as { readonly code?: unknown })?.code !== 'EADDRINUSE') throw error
   throw usageError('This port is already in use. Use another --port, or leave it out.')
 }
 
-type Running = { readonly url: (path?: string) => string; readonly stop: () => Promise<void> }
-type Shown = {
+type RunningServer = { readonly url: (path?: string) => string; readonly stop: () => Promise<void> }
+type ServeContext = {
   readonly io: Io
   readonly options: ServeFlags
   readonly path: string
@@ -35,11 +35,14 @@ type Shown = {
   readonly remark?: string | undefined
 }
 
-export async function untilInterrupted({ url, stop }: Running, { io, options, path, remark }: Shown): Promise<Report> {
+export async function untilInterrupted(
+  { url, stop }: RunningServer,
+  { io, options, path, remark }: ServeContext,
+): Promise<Report> {
   currentLimits()?.keepWaiting()
   const address = url(path)
-  printReport(io, { json: { url: address }, text: exact(`${address}\nPress Ctrl-C to stop.`), ok: true }, options)
-  if (remark !== undefined) printToStderr(io, exact(remark))
+  printReport(io, { json: { url: address }, text: verbatim(`${address}\nPress Ctrl-C to stop.`), ok: true }, options)
+  if (remark !== undefined) printToStderr(io, verbatim(remark))
   if (options.open && io.isTerminal) openBrowser(address)
   if (!io.signal.aborted) await new Promise((resolve) => io.signal.addEventListener('abort', resolve, { once: true }))
   await stop()

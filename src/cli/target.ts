@@ -1,12 +1,12 @@
 import { omitUndefined } from '../base/options.ts'
-import { nameInCounts } from '../ops/state-names.ts'
+import { stateNameInCounts } from '../ops/state-names.ts'
 import { createTally, type Tally } from '../ops/tally.ts'
-import { ifAny, type MaybeUnchecked } from '../ops/unchecked.ts'
+import { undefinedIfEmpty, type WithSkippedChecks } from '../ops/unchecked.ts'
 import type { Io } from './io.ts'
-import { type Block, exact, indented, printToStderr } from './report.ts'
+import { type Block, indented, printToStderr, verbatim } from './report.ts'
 
 /** The system and Region that a data-changing command operates on. */
-export type Target = {
+export type TargetSystem = {
   readonly system: string
   readonly region: string
   /**
@@ -19,14 +19,14 @@ export type Target = {
 /**
  * Prints the target system before a long-running change, so that the operator can press Ctrl-C if it is the wrong one.
  */
-export function announce(io: Io, { system, region }: Target): void {
+export function printTarget(io: Io, { system, region }: TargetSystem): void {
   printToStderr(io, `Working on ${system} in ${region} …`)
 }
 
-export function describeTarget(target: Target, tally: Tally): Block {
+export function describeTarget(target: TargetSystem, tally: Tally): Block {
   const named = createTally()
   for (const [handler, states] of Object.entries(tally.counts()))
-    for (const [state, events] of Object.entries(states)) named.add(handler, nameInCounts(handler, state), events)
+    for (const [state, events] of Object.entries(states)) named.add(handler, stateNameInCounts(handler, state), events)
   const handlers = Object.entries(named.counts()).map(([handler, states]) => {
     const counts = Object.entries(states).map(([state, events]) => `${events.toLocaleString('en')} ${state}`)
     return `${handler}: ${counts.join(', ')}`
@@ -38,10 +38,10 @@ export function describeTarget(target: Target, tally: Tally): Block {
  * Warns about each consumer that the command skipped because it may belong to another outbox. The flag that would
  * include that consumer is printed without line wrapping, so that it can be copied.
  */
-export function describeLeftAlone({ leftAlone }: Target): Block {
+export function describeLeftAlone({ leftAlone }: TargetSystem): Block {
   return leftAlone.map(({ name, flag }) => [
     `! Consumer ${name} is left alone: it may belong to another outbox. To include it, add:`,
-    exact(`  ${flag}`),
+    verbatim(`  ${flag}`),
   ])
 }
 
@@ -49,12 +49,12 @@ export function describeLeftAlone({ leftAlone }: Target): Block {
  * Adds the outbox and Region that the command worked on to its `--json` result. Consumers that were skipped because
  * they might belong to another outbox are added to `unchecked`, so that scripts can tell that the result is incomplete.
  */
-export function withTarget(result: object, target: Target, tally: Tally): object {
+export function withTarget(result: object, target: TargetSystem, tally: Tally): object {
   const left = target.leftAlone.map(
     ({ name, flag }) => `consumer ${name}: it may belong to another outbox. To include it, add ${flag}`,
   )
-  const { unchecked: own = [] }: MaybeUnchecked = result
-  const unchecked = ifAny([...own, ...left])
+  const { unchecked: own = [] }: WithSkippedChecks = result
+  const unchecked = undefinedIfEmpty([...own, ...left])
   return { ...result, ...omitUndefined({ unchecked }), target: { ...target, counts: tally.counts() } }
 }
 
@@ -62,7 +62,7 @@ export function withTarget(result: object, target: Target, tally: Tally): object
  * Returns true if a `consumer/handler` name refers to a consumer that the CLI skips because it might belong to another
  * outbox. Ignores case, because the consumer `shipping` may be listed under its CDK construct id `Shipping`.
  */
-export function isLeftAlone({ leftAlone }: Target, handler: string): boolean {
+export function isLeftAlone({ leftAlone }: TargetSystem, handler: string): boolean {
   return leftAlone.some(({ name }) => name.toLowerCase() === handler.split('/', 1)[0]?.toLowerCase())
 }
 

@@ -1,6 +1,6 @@
 import { systemClock } from '../base/clock.ts'
 import { readTypedTime } from '../base/time.ts'
-import { time } from '../ops/words.ts'
+import { formatTime } from '../ops/format.ts'
 import type { Io } from './io.ts'
 
 /**
@@ -9,6 +9,6 @@ import type { Io } from './io.ts'
  */
 export function timeOption(io: Io, option: string, text: string, direction: 'past' | 'future' = 'past'): number {
   const at = readTypedTime(option, text, systemClock.now(), direction)
-  io.err(`${option} ${text.trim()} is ${time(at)} (UTC).\n`)
+  io.err(`${option} ${text.trim()} is ${formatTime(at)} (UTC).\n`)
   return at
 }

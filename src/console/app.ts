@@ -10,25 +10,25 @@ import { listDeadLetters } from '../ops/dead-letters/list-dead-letters.ts'
 import { discard, type RedriveOptions, type RedriveOutcome, redrive } from '../ops/dead-letters/redrive.ts'
 import { checkDeployment } from '../ops/doctor/check-deployment.ts'
 import type { Deployment } from '../ops/doctor/deployment.ts'
-import { inRegion } from '../ops/doctor/deployment.ts'
+import { withRegionFlags } from '../ops/doctor/deployment.ts'
+import { NOT_IN_SOURCE } from '../ops/format.ts'
 import { readMap } from '../ops/map/read-map.ts'
 import type { FindFunction } from '../ops/show/event-notes.ts'
 import { listRetries } from '../ops/show/list-retries.ts'
 import { readPulse } from '../ops/status/status.ts'
 import { checkSystem, type OutboxSystem } from '../ops/system.ts'
-import { NOT_IN_SOURCE } from '../ops/words.ts'
 import { MAX_BODY_BYTES } from '../table/row.ts'
-import type { About, Answers, DevTools } from './views/api.ts'
+import type { ApiResponses, ConsoleInfo, DevTools } from './views/api.ts'
 import { readDevMap } from './views/dev-map.ts'
 import { readEffectTotals, readEventDetails } from './views/event-details.ts'
 import { findEvents, listTimers, readLastEvent } from './views/event-lists.ts'
 import { findGroups, readGroup } from './views/groups.ts'
 import { readHealth } from './views/health.ts'
-import { createVerifyRuns, type VerifyAct, type VerifyRuns } from './views/verify-runs.ts'
+import { createVerifyRuns, type VerifyActionInput, type VerifyRuns } from './views/verify-runs.ts'
 
 export type ConsoleOptions = {
   readonly system: OutboxSystem
-  readonly about: About
+  readonly about: ConsoleInfo
   /** `127.0.0.1:<port>`. The server refuses requests to any other host name. */
   readonly host: string
   readonly token: string
@@ -125,7 +125,10 @@ function addReads(
   { system, about, deployment, profile, findFunction, declared, emits, dev }: ConsoleOptions,
   runs: VerifyRuns,
 ): void {
-  const answer = <Name extends keyof Answers>(name: Name, read: (c: Context) => Promise<Answers[Name] | undefined>) =>
+  const answer = <Name extends keyof ApiResponses>(
+    name: Name,
+    read: (c: Context) => Promise<ApiResponses[Name] | undefined>,
+  ) =>
     app.get(`/api/${name}`, async (c) => {
       const found = await read(c)
       return found === undefined ? c.json({ error: notFound(c) }, 404) : c.json(found as object)
@@ -144,7 +147,7 @@ function addReads(
   answer('findings', async () => {
     const found = await deployment?.()
     return omitUndefined({
-      findings: found && checkDeployment(found).map((finding) => inRegion(finding, found.region, profile)),
+      findings: found && checkDeployment(found).map((finding) => withRegionFlags(finding, found.region, profile)),
     })
   })
   answer('events', (c) => findEvents(checked, c.req.query('find') ?? '', dev))
@@ -176,16 +179,16 @@ function actionsOf(app: Hono): (name: string, run: (input: never) => unknown) =>
  * it requires a POST.
  */
 function addVerify(app: Hono, { dev }: ConsoleOptions, runs: VerifyRuns): void {
-  app.get('/api/verify', (c) => c.json(omitUndefined({ run: runs.latest() }) satisfies Answers['verify']))
+  app.get('/api/verify', (c) => c.json(omitUndefined({ run: runs.latest() }) satisfies ApiResponses['verify']))
   app.get('/api/verify-estimate', async (c) =>
-    c.json(omitUndefined({ estimate: await runs.estimate() }) satisfies Answers['verify-estimate']),
+    c.json(omitUndefined({ estimate: await runs.estimate() }) satisfies ApiResponses['verify-estimate']),
   )
   const act = actionsOf(app)
   act('verify', runs.start)
   act('verify-stop', runs.stop)
   if (dev === undefined) return
   for (const action of ['repair', 'accept'] as const)
-    act(action, (request: VerifyAct) => runs.act(action, { ...request, by }))
+    act(action, (request: VerifyActionInput) => runs.act(action, { ...request, by }))
 }
 
 function addActions(app: Hono, system: OutboxSystem, { send, sendNow, retry }: DevTools): void {

@@ -8,7 +8,7 @@ import { unavailable } from '../ledger/store/unavailable.ts'
 import { createEarlyClaims } from './early-claim.ts'
 import type { Message } from './message.ts'
 import { dueBeforeExpiry } from './retention.ts'
-import { type ConsumerDependencies, type Received, taskOf } from './run-job.ts'
+import { type ConsumerDependencies, type MessageContext, taskOf } from './run-job.ts'
 import { runMessage } from './run-message.ts'
 import { watchGroups } from './slow-batch.ts'
 import { deleteMessages, hideUntilLeaseEnds, type KeptMessage, returnToQueue, setVisibility } from './visibility.ts'
@@ -23,7 +23,7 @@ const MAX_GIVING_BACK_MS = 30_000
 const REFUSED_HANDLE =
   'SQS refused the receipt handle of messages, or they have no id, so no handler runs; in a test, receive them from the queue'
 
-type Batch = Omit<Received, 'message' | 'groupState' | 'isFirst'> & {
+type Batch = Omit<MessageContext, 'message' | 'groupState' | 'isFirst'> & {
   readonly messages: readonly Message[]
   /**
    * Messages that this process must not handle, because SQS rejected their receipt handle or they have no message id.

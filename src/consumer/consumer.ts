@@ -3,8 +3,8 @@ import { keepAlive } from '../base/keep-alive.ts'
 import { timeLeftIn } from '../base/lambda-context.ts'
 import {
   checkOptions,
+  checkRange,
   checkRecords,
-  inRange,
   invalidSetting,
   omitUndefined,
   RANGES,
@@ -15,14 +15,14 @@ import { usesDefaultClient } from '../deployment/default-ledger.ts'
 import { lacksVariable, readVariables } from '../deployment/first-use.ts'
 import { logPatterns, patternsInHandlers } from '../deployment/patterns.ts'
 import { expandSettings, isLocal, markConsumer, optionalNumber, VARIABLES } from '../deployment/settings.ts'
-import { warnOfText } from '../event/number-warning.ts'
+import { warnOfNumberAsString } from '../event/number-warning.ts'
 import { completeLedger } from '../handler/define/complete-ledger.ts'
-import { currentParts } from '../handler/define/former-options.ts'
+import { upgradeLegacyOptions } from '../handler/define/former-options.ts'
 import type { Around, Handler } from '../handler/define/handler.ts'
-import { awaitManifest, createManifestWriter, describeRunning } from '../handler/define/manifest.ts'
+import { awaitManifest, createManifestWriter, runningVersionOf } from '../handler/define/manifest.ts'
 import { checkRegistry } from '../handler/define/registry.ts'
 import { beginInvocation } from '../handler/task/invocation.ts'
-import { beginReports, MAPPED } from '../handler/task/local-report.ts'
+import { beginReports, LOCAL_MAPPING_KEY } from '../handler/task/local-report.ts'
 import { memoryOf } from '../handler/task/memory.ts'
 import { createLedger } from '../ledger/dynamo-ledger.ts'
 import type { Ledger } from '../ledger/ledger.ts'
@@ -32,7 +32,7 @@ import { watchCallsIn } from '../outbox/transact/local-watch.ts'
 import { runBatch } from './batch.ts'
 import { createResponder } from './dropped-response.ts'
 import { exitOnLambda } from './exit.ts'
-import { checkReading, isFromOtherService, type ReadingOptions, readMessage } from './message.ts'
+import { checkReadingOptions, isFromOtherService, type ReadingOptions, readMessage } from './message.ts'
 import { instrumentsOf, withEarlyTimeout, withTextBody } from './middy.ts'
 import { createPollerCheck } from './own-poller.ts'
 import type { BatchResponse, ConsumerQueue, LambdaContext, SqsEvent } from './queue.ts'
@@ -159,10 +159,10 @@ export type Consumer = (event: SqsEvent, context: LambdaContext) => Promise<Batc
 export function createConsumer(given: ConsumerOptions): Consumer {
   markConsumer()
   checkOptions('createConsumer', given, CONSUMER_OPTIONS)
-  const options = currentParts(given)
+  const options = upgradeLegacyOptions(given)
   let parts = connect(options)
   let isConnected = !lacksVariable(parts.ledger, parts.queue, parts.outbox)
-  const leaseSeconds = inRange('leaseSeconds', options.leaseSeconds, { ...RANGES.leaseSeconds, default: 0 })
+  const leaseSeconds = checkRange('leaseSeconds', options.leaseSeconds, { ...RANGES.leaseSeconds, default: 0 })
   logPatterns(safeInstruments(options).logger, patternsInHandlers(options))
   const writeManifest = createManifestWriter(options)
   const guardMapping = createMappingGuard()
@@ -185,7 +185,7 @@ export function createConsumer(given: ConsumerOptions): Consumer {
     const report = beginReports(options, context)
     const messages = records.map((record) => readMessage(withTextBody(record), options))
     for (const { content, hasNumberAsText } of messages)
-      if (hasNumberAsText) warnOfText(instruments.logger, options.logger, content)
+      if (hasNumberAsText) warnOfNumberAsString(instruments.logger, options.logger, content)
     const [first] = messages
     const queueUrl = (): string | undefined => queue.urlOf?.(first?.queueArn ?? '')
     let writing: Promise<undefined> | undefined =
@@ -194,7 +194,8 @@ export function createConsumer(given: ConsumerOptions): Consumer {
     // Detect whether an event source mapping sent the batch. A custom poller can run on Lambda too, but the records
     // that it builds lack fields such as `awsRegion`.
     const isMapped =
-      Symbol.for(MAPPED) in Object(context) || (exit !== undefined && Object(records[0]).awsRegion !== undefined)
+      Symbol.for(LOCAL_MAPPING_KEY) in Object(context) ||
+      (exit !== undefined && Object(records[0]).awsRegion !== undefined)
     const endPolledBatch = isMapped ? undefined : checkPoller(instruments.logger, messages)
     const timeLeftMs = timeLeftIn(context)
     const begun = beginInvocation(clock, timeLeftMs ?? UNKNOWN_TIME_MS, leaseSeconds)
@@ -231,11 +232,11 @@ function connect(options: ConsumerOptions) {
   const { outbox = tableName ? createOutbox({ tableName, clock, ...omitUndefined({ logger }) }) : undefined } = options
   if (typeof queue?.deadLetter !== 'function') throw invalidSetting('queue', 'must be made by createSqsQueue')
   const { logErrorMessages = isLocal() } = options
-  checkReading(options)
+  checkReadingOptions(options)
   checkRegistry(options, ledger, outbox)
   const retention = options.retentionSeconds ?? optionalNumber(expandSettings(), VARIABLES.queueRetentionSeconds)
-  const retentionSeconds = inRange('retentionSeconds', retention, RETENTION)
+  const retentionSeconds = checkRange('retentionSeconds', retention, RETENTION)
   const memory = memoryOf(ledger, clock)
-  const registry = { ...options, ...describeRunning(options) }
+  const registry = { ...options, ...runningVersionOf(options) }
   return { ledger: completeLedger(ledger), memory, queue, clock, registry, outbox, retentionSeconds, logErrorMessages }
 }

@@ -2,11 +2,11 @@ import { waitSeconds } from '../base/backoff.ts'
 import { omitUndefined } from '../base/options.ts'
 import { decodeRerun, encodeRerun, RERUN_ATTRIBUTE, type Rerun } from '../event/codec.ts'
 import { sha256 } from '../event/event.ts'
-import { notWritten } from '../handler/result/ledger-writes.ts'
+import { outcomeOfFailedWrite } from '../handler/result/ledger-writes.ts'
 import { RESULT_LOGS } from '../handler/result/result-logs.ts'
 import { backoffStep } from '../handler/result/waits.ts'
 import { type AttemptDependencies, claimRequest, type Task, type TaskOutcome } from '../handler/task/task.ts'
-import type { Exhausted } from '../ledger/claim/decide-claim.ts'
+import type { ExhaustedRow } from '../ledger/claim/decide-claim.ts'
 import type { Letter } from '../ledger/format/letter.ts'
 import { unavailable, wasDenied } from '../ledger/store/unavailable.ts'
 import type { ConsumerQueue, DeadLetterCopy, SqsAttribute } from './queue.ts'
@@ -26,7 +26,7 @@ export async function deadLetter(
   dependencies: Dependencies,
   letter: Letter,
   task: Task,
-  exhausted: Exhausted,
+  exhausted: ExhaustedRow,
 ): Promise<TaskOutcome> {
   const { queue, ledger, clock, logger, telemetry } = dependencies
   const { id: eventId, name: handler, attempts } = exhausted
@@ -41,11 +41,11 @@ export async function deadLetter(
     // operator has erased with `forget` must not be copied there. Keep the message in the queue if the event is erased,
     // or if that check failed. If IAM denied the check too, send the message anyway.
     if (typeof forgotten === 'object' ? !wasDenied(forgotten) : forgotten)
-      return notWritten(dependencies, task, exhausted, stored)
+      return outcomeOfFailedWrite(dependencies, task, exhausted, stored)
     const warning =
       'the dead letter is only in the dead-letter queue; allow dynamodb:UpdateItem on the ledger to store it'
     logger.warn(warning, { eventId, handler, table: ledger.tableName })
-  } else if (stored.status !== 'written') return notWritten(dependencies, task, exhausted, stored)
+  } else if (stored.status !== 'written') return outcomeOfFailedWrite(dependencies, task, exhausted, stored)
   const copy = deadLetterCopy(letter, exhausted)
   const dropped = droppedAttributes(letter, copy.attributes)
   if (dropped.length > 0)
@@ -69,7 +69,7 @@ export async function deadLetter(
   telemetry.count('deadLettered')
   logger.error(RESULT_LOGS.dead, { eventId, handler, attempts })
   const marked = await ledger.markDead(exhausted)
-  return marked.status === 'written' ? { status: 'dead' } : notWritten(dependencies, task, exhausted, marked)
+  return marked.status === 'written' ? { status: 'dead' } : outcomeOfFailedWrite(dependencies, task, exhausted, marked)
 }
 
 /** Errors of SQS that last until somebody fixes the deployment. */
@@ -94,7 +94,7 @@ const ALARMING_AGE_MS = 30 * 60_000
  */
 async function continueWithoutDlqCopy(
   dependencies: Dependencies,
-  exhausted: Exhausted,
+  exhausted: ExhaustedRow,
   letter: Letter,
   givenUpAt: number,
   reason: string,
@@ -125,7 +125,7 @@ type Attributes = Readonly<Record<string, SqsAttribute>>
  * not a duplicate. The handler then gets a fresh set of attempts. The result is deterministic, so a retry after a crash
  * builds an identical message.
  */
-export function deadLetterCopy(message: Letter, exhausted: Exhausted): DeadLetterCopy {
+export function deadLetterCopy(message: Letter, exhausted: ExhaustedRow): DeadLetterCopy {
   const { id, name, round, attempts, failure } = exhausted
   const rerun = { round: round + 1, handlers: [name], attempts, reason: failure, id }
   return {

@@ -1,13 +1,13 @@
 import { reportUnavailable, retryUntilDeadline } from '../handler/result/ledger-writes.ts'
 import { readTombstoneBeforeRun } from '../handler/result/tombstone.ts'
 import { type Job, planJobs } from '../handler/task/jobs.ts'
-import { claimRequest, type EarlyClaim, type Task, type Tombstone } from '../handler/task/task.ts'
+import { claimRequest, type EarlyClaim, type Task, type TombstoneLookup } from '../handler/task/task.ts'
 import type { Claim } from '../ledger/claim/decide-claim.ts'
 import { earlyClaimWritesOf } from '../ledger/dynamo-ledger.ts'
 import type { ClaimOutcome } from '../ledger/ledger.ts'
 import type { Message } from './message.ts'
 import { isExpiring } from './retention.ts'
-import { type ConsumerDependencies, hasTimeFor, type JobOutcome, type Received, taskOf } from './run-job.ts'
+import { type ConsumerDependencies, hasTimeFor, type JobOutcome, type MessageContext, taskOf } from './run-job.ts'
 
 /*
  * A job is one handler's run for one message, and the jobs of a group run sequentially. Each job needs two writes to
@@ -33,7 +33,11 @@ const WITHDRAW_MS = 5000
 /** The early claims of one message group. At most one is outstanding. */
 export type EarlyClaims = {
   /** Call this right before the job starts. `outcomes` contains the results of this message's earlier jobs. */
-  readonly hooksFor: (received: Received, job: Job, outcomes: ReadonlyMap<string, JobOutcome>) => Received['earlyHooks']
+  readonly hooksFor: (
+    received: MessageContext,
+    job: Job,
+    outcomes: ReadonlyMap<string, JobOutcome>,
+  ) => MessageContext['earlyHooks']
   /** Await this before returning the messages to SQS, or their next delivery could find the event still locked. */
   readonly withdraw: () => Promise<void>
 }
@@ -44,7 +48,7 @@ type OpenClaim = {
   readonly step: Step
   readonly task: Task
   readonly sentAt: number
-  readonly responses: Promise<[ClaimOutcome | undefined, Tombstone]>
+  readonly responses: Promise<[ClaimOutcome | undefined, TombstoneLookup]>
 }
 
 /**
@@ -67,7 +71,7 @@ export function createEarlyClaims(
     .flatMap((message) => planJobs(message, registry).map((job): Step => ({ message, job })))
   let open: OpenClaim | undefined
 
-  const send = (received: Received, step: Step): OpenClaim => {
+  const send = (received: MessageContext, step: Step): OpenClaim => {
     const task = taskOf({ ...received, message: step.message }, step.job)
     const claiming = writes.claimNew(claimRequest(task))
     const responses = Promise.all([claiming, readTombstoneBeforeRun(dependencies, task, step.message.id)])
@@ -125,7 +129,7 @@ function isProbablyNew(next: Message, current: Message): boolean {
 }
 
 /** Whether the step is expected to start as soon as the current one has finished. */
-function canStart(dependencies: ConsumerDependencies, received: Received, { message, job }: Step): boolean {
+function canStart(dependencies: ConsumerDependencies, received: MessageContext, { message, job }: Step): boolean {
   if (job.kind !== 'run' || job.holds || received.alone || isExpiring(dependencies, message)) return false
   return dependencies.ledger.pauses.until(job.name) === 0 && hasTimeFor(received, job)
 }

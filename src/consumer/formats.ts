@@ -2,7 +2,13 @@ import { unescape as unescapeQuery } from 'node:querystring'
 import { isText } from '../base/options.ts'
 import { type DecodedBody, decodeEvent, timeText } from '../event/codec.ts'
 import { type Event, sha256 } from '../event/event.ts'
-import { NOT_JSON, type NumberReading, type ReadJson, readJson, withoutByteOrderMark } from '../event/read-json.ts'
+import {
+  type JsonResult,
+  type LargeNumberPolicy,
+  NOT_JSON,
+  readJson,
+  withoutByteOrderMark,
+} from '../event/read-json.ts'
 import type { Envelope } from '../handler/define/envelope.ts'
 
 /**
@@ -14,7 +20,7 @@ export type ForeignEvent = Pick<Event, 'id' | 'source' | 'type' | 'data'> & Part
 type Members = Readonly<Record<string, unknown>>
 
 /** The event parsed from a message body, plus the envelopes that it arrived in, such as SNS or EventBridge. */
-type Unwrapped = Omit<Envelope, 'sqs'> & { readonly content: DecodedBody }
+type UnwrappedBody = Omit<Envelope, 'sqs'> & { readonly content: DecodedBody }
 
 type Reader = {
   /**
@@ -23,14 +29,14 @@ type Reader = {
    */
   readonly decode?: (text: string, isPlain: boolean) => DecodedBody | undefined
   readonly decodeFirst?: boolean | undefined
-  readonly largeNumbers?: NumberReading | undefined
+  readonly largeNumbers?: LargeNumberPolicy | undefined
 }
 
 /**
  * Extracts the event from an SQS message body. It yields the same event whether the message came through EventBridge,
  * through SNS, or directly to the queue. Never throws.
  */
-export function unwrapBody(body: string, reader: Reader = {}): Unwrapped {
+export function unwrapBody(body: string, reader: Reader = {}): UnwrappedBody {
   const json = readJson(body, reader.largeNumbers)
   if (!json.ok) return unwrapText(body, json, reader) ?? { content: json }
   const own = unwrapSnsNotification(json.value, reader) ?? unwrapText(body, json, reader)
@@ -47,7 +53,7 @@ export function unwrapBody(body: string, reader: Reader = {}): Unwrapped {
  * Parses a CloudEvent or an EventBridge event, and falls back to the user's `decode`. With `decodeFirst`, `decode`
  * takes precedence.
  */
-function unwrapText(text: string, json: ReadJson, reader: Reader, isPlain = false): Unwrapped | undefined {
+function unwrapText(text: string, json: JsonResult, reader: Reader, isPlain = false): UnwrappedBody | undefined {
   const known = json.ok ? unwrapEvent(json.value, reader.largeNumbers) : undefined
   if (known?.content.ok && !reader.decodeFirst) return known
   const content = reader.decode?.(withoutByteOrderMark(text), isPlain)
@@ -55,7 +61,7 @@ function unwrapText(text: string, json: ReadJson, reader: Reader, isPlain = fals
 }
 
 /** Reads a CloudEvent, an EventBridge event, or a CloudEvent inside an EventBridge event. */
-function unwrapEvent(value: unknown, largeNumbers?: NumberReading): Unwrapped | undefined {
+function unwrapEvent(value: unknown, largeNumbers?: LargeNumberPolicy): UnwrappedBody | undefined {
   if (isCloudEvent(value)) return { cloudEvent: value, content: decodeEvent(value, largeNumbers) }
   const eventBridge = Object(value)
   const { id, source, 'detail-type': type, detail, time, resources } = eventBridge
@@ -88,7 +94,7 @@ function wholeEvent(detail: unknown, resources: unknown): unknown {
  * Unwraps an SNS notification. With raw message delivery there is nothing to unwrap, because the queue gets only the
  * published message.
  */
-function unwrapSnsNotification(value: unknown, reader: Reader): Unwrapped | undefined {
+function unwrapSnsNotification(value: unknown, reader: Reader): UnwrappedBody | undefined {
   const sns = Object(value)
   const { Type, MessageId: id, TopicArn: source, Message: text, Timestamp: time } = sns
   if (Type !== 'Notification' || !isText(id) || !isText(source) || !isText(text)) return undefined
@@ -114,7 +120,7 @@ const SNS_CONFIRMATIONS: ReadonlyMap<unknown, string> = new Map([
  * Explains a message that SNS sends about the subscription itself. The reason is logged, so it quotes nothing: the
  * message has a token. It also replaces an error of the user's `decode`, which did not expect this message.
  */
-function explainSnsConfirmation(value: unknown): Unwrapped | undefined {
+function explainSnsConfirmation(value: unknown): UnwrappedBody | undefined {
   const { Type, TopicArn } = Object(value)
   const reason = isText(TopicArn) ? SNS_CONFIRMATIONS.get(Type) : undefined
   return reason === undefined ? undefined : { content: { ok: false, reason } }
@@ -124,7 +130,7 @@ function explainSnsConfirmation(value: unknown): Unwrapped | undefined {
  * Unwraps a message that a subscriber of an EventBridge V2 bus has delivered in the format `{ Data, SystemMetadata }`.
  * The event is in `Data`.
  */
-function unwrapBusSubscription(value: unknown, { largeNumbers }: Reader): Unwrapped | undefined {
+function unwrapBusSubscription(value: unknown, { largeNumbers }: Reader): UnwrappedBody | undefined {
   const subscriber = Object(value)
   const inner = subscriber.SystemMetadata ? unwrapEvent(subscriber.Data, largeNumbers) : undefined
   return inner && { ...inner, subscriber }
@@ -134,7 +140,7 @@ function unwrapBusSubscription(value: unknown, { largeNumbers }: Reader): Unwrap
  * Unwraps a message that an EventBridge pipe forwarded from another queue. The pipe sends the whole SQS record, with
  * the original message in `body`.
  */
-function unwrapPipedMessage(value: unknown, reader: Reader): Unwrapped | undefined {
+function unwrapPipedMessage(value: unknown, reader: Reader): UnwrappedBody | undefined {
   const { eventSource, body } = Object(value)
   return eventSource === 'aws:sqs' && isText(body) ? unwrapBody(body, reader) : undefined
 }

@@ -4,14 +4,14 @@ import type { Hold } from '../ledger/format/items.ts'
 import type { LedgerRow } from '../ledger/format/ledger-row.ts'
 import type { Letter } from '../ledger/format/letter.ts'
 import { isDead } from '../ledger/format/state.ts'
-import type { Held } from '../ledger/store/dynamo-reads.ts'
+import type { HeldEvent } from '../ledger/store/dynamo-reads.ts'
 import { deadLetterCopy } from './dead-letter.ts'
 import { type Message, readMessage } from './message.ts'
 import {
   type ConsumerDependencies,
   hasTimeFor,
   type JobOutcome,
-  type Received,
+  type MessageContext,
   runJob,
   taskOf,
   yieldToOthers,
@@ -35,9 +35,9 @@ const COPY_AGAIN_MS = 7 * 86_400_000
  * The current SQS message stays in the queue until no waiting event can run. While in flight, it locks its FIFO group,
  * so no later event can overtake them.
  */
-export async function runHolding(
+export async function runJobWithHold(
   dependencies: ConsumerDependencies,
-  received: Received,
+  received: MessageContext,
   job: Job,
 ): Promise<JobOutcome> {
   const { letters } = dependencies.ledger
@@ -66,10 +66,10 @@ export async function runHolding(
  */
 async function runHead(
   dependencies: ConsumerDependencies,
-  received: Received,
+  received: MessageContext,
   own: Job,
   hold: Hold,
-  { id, name, row, letter }: Held,
+  { id, name, row, letter }: HeldEvent,
 ): Promise<JobOutcome> {
   if (letter === undefined) return DONE
   // The group stays blocked while its oldest event is a dead letter. It also stays blocked if that event's ledger row

@@ -1,4 +1,4 @@
-import type { JobOutcome, Received } from './run-job.ts'
+import type { JobOutcome, MessageContext } from './run-job.ts'
 
 /*
  * After 1,000 receives, the queue's redrive policy moves a message to the DLQ without involving the consumer. The
@@ -25,7 +25,7 @@ const LONG_WAIT_MS = 11 * 3_600_000
  * event is finished or can still be retried.
  */
 export function receiveLimitReason(
-  { message: { receiveCount }, isFirst, invocation }: Received,
+  { message: { receiveCount }, isFirst, invocation }: MessageContext,
   outcome: JobOutcome | undefined,
   now: number,
 ): string | undefined {

@@ -3,7 +3,7 @@ import { checkType, invalidSetting, isText, omitUndefined } from '../base/option
 import { parseTime } from '../base/time.ts'
 import { toNumber } from '../base/to-number.ts'
 import { type DecodedBody, decodeRerun, isValidRerun, RERUN_ATTRIBUTE, type Rerun, withTime } from '../event/codec.ts'
-import { type Event, sourcedId, uniqueId } from '../event/event.ts'
+import { type Event, sourceQualifiedId, uniqueId } from '../event/event.ts'
 import { watchNumbers } from '../event/number-warning.ts'
 import { checkLargeNumbers, type LargeNumbers } from '../event/read-json.ts'
 import type { Envelope } from '../handler/define/envelope.ts'
@@ -81,7 +81,7 @@ export type ReadingOptions = {
 }
 
 /** Throws `INVALID_SETTING` if `decode`, `decodeFirst` or `largeNumbers` is invalid. */
-export function checkReading({ decode, decodeFirst, largeNumbers }: ReadingOptions): void {
+export function checkReadingOptions({ decode, decodeFirst, largeNumbers }: ReadingOptions): void {
   checkType('decode', decode, 'function')
   checkType('decodeFirst', decodeFirst, 'boolean')
   if (decodeFirst && decode === undefined) throw invalidSetting('decodeFirst', 'needs a decode function')
@@ -164,7 +164,7 @@ function firstSent({ eventBridge, sns }: Omit<Envelope, 'sqs'>, sentAt: number):
  * id in `rerun.id`, to find its own row even after the first has expired.
  */
 function ledgerId(event: Event, rerun: Rerun | undefined): string {
-  return rerun?.id !== undefined && rerun.id === sourcedId(event) ? rerun.id : uniqueId(event)
+  return rerun?.id !== undefined && rerun.id === sourceQualifiedId(event) ? rerun.id : uniqueId(event)
 }
 
 function textOf(value: unknown): string {

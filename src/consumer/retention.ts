@@ -13,26 +13,26 @@ export type Retention = Pick<AttemptDependencies, 'clock'> & {
   /** The message retention period of the consumer's queue. */
   readonly retentionSeconds: number
 }
-type Sent = Pick<Message, 'sentAt'>
+type WithSentAt = Pick<Message, 'sentAt'>
 
 /**
  * The fraction of the queue's retention period after which an unfinished event is dead-lettered. The remainder (17
  * hours of 14 days) leaves time to process the messages behind it.
  */
-export const WAITING_PART = 0.95
+export const MAX_RETENTION_FRACTION = 0.95
 
-const endOfWaiting = ({ retentionSeconds }: Retention, { sentAt }: Sent): number =>
-  sentAt + retentionSeconds * 1000 * WAITING_PART
+const endOfWaiting = ({ retentionSeconds }: Retention, { sentAt }: WithSentAt): number =>
+  sentAt + retentionSeconds * 1000 * MAX_RETENTION_FRACTION
 
 /**
  * The time until SQS deletes the message, in ms. SQS never delivers an expired message, so a negative value means that
  * the timestamp or the retention setting is wrong, as in a handwritten test record.
  */
-const timeLeft = ({ clock, retentionSeconds }: Retention, { sentAt }: Sent): number =>
+const timeLeft = ({ clock, retentionSeconds }: Retention, { sentAt }: WithSentAt): number =>
   sentAt + retentionSeconds * 1000 - clock.now()
 
 /** Whether the message is so close to the end of the queue's retention period that it must not be postponed again. */
-export function isExpiring(retention: Retention, message: Sent): boolean {
+export function isExpiring(retention: Retention, message: WithSentAt): boolean {
   return timeLeft(retention, message) >= 0 && retention.clock.now() >= endOfWaiting(retention, message)
 }
 
@@ -46,7 +46,7 @@ const EXPIRING_PART = 0.05
  * Caps a retry time, so that the message is redelivered and can be dead-lettered before SQS expires it. Times are in
  * epoch milliseconds.
  */
-export function dueBeforeExpiry(retention: Retention, message: Sent, due: number): number {
+export function dueBeforeExpiry(retention: Retention, message: WithSentAt, due: number): number {
   const left = timeLeft(retention, message)
   if (left < 0) return due
   if (!isExpiring(retention, message)) return Math.min(due, endOfWaiting(retention, message))
@@ -78,7 +78,7 @@ const skipping = new WeakMap<Registry, Map<string, number>>()
 export async function runBeforeRetention(
   dependencies: AttemptDependencies & Retention & { readonly registry: Registry },
   task: Task,
-  message: Sent,
+  message: WithSentAt,
 ): Promise<TaskOutcome> {
   const { clock, registry } = dependencies
   const { name } = task.job

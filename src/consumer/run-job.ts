@@ -26,7 +26,7 @@ export type ConsumerDependencies = AttemptDependencies &
   }
 
 /** A received message, with the state of the invocation that is processing it. */
-export type Received = {
+export type MessageContext = {
   readonly message: Message
   readonly invocation: Invocation
   /** True if the message is retried in isolation after a crash, with no other handler running in this process. */
@@ -52,7 +52,11 @@ export type Received = {
 export type JobOutcome = { readonly status: 'done' | 'dead' } | (Omit<Retry, 'because'> & Partial<Retry>)
 
 /** Runs one handler for one message. If the handler's last attempt fails, turns the event into a dead letter. */
-export async function runJob(dependencies: ConsumerDependencies, received: Received, job: Job): Promise<JobOutcome> {
+export async function runJob(
+  dependencies: ConsumerDependencies,
+  received: MessageContext,
+  job: Job,
+): Promise<JobOutcome> {
   const { clock, logger } = dependencies
   const { message, invocation, checkedForSuspects, groupState } = received
   const waitsUntil = message.sentAt + HANDLER_MISSING_MS
@@ -92,7 +96,7 @@ export async function runJob(dependencies: ConsumerDependencies, received: Recei
 }
 
 export function taskOf(
-  { message, invocation, alone, groupState, parked }: Omit<Received, 'checkedForSuspects' | 'isFirst'>,
+  { message, invocation, alone, groupState, parked }: Omit<MessageContext, 'checkedForSuspects' | 'isFirst'>,
   job: Job,
 ): Task {
   const { id, receiveCount, groupId, sentAt, content, rerun, envelope } = message
@@ -128,7 +132,7 @@ export function taskOf(
  * Whether the invocation has enough time left to start a handler, including a possible rate-limit wait. Always true if
  * the job is only to dead-letter a message that SQS is about to remove, because there may be no next delivery.
  */
-export function hasTimeFor({ invocation }: Received, job: Job): boolean {
+export function hasTimeFor({ invocation }: MessageContext, job: Job): boolean {
   return isEarlyDeadLetterJob(job) || invocation.hasTime(rateOf(job) && 1.5 * invocation.sleepMs)
 }
 
@@ -136,7 +140,7 @@ export function hasTimeFor({ invocation }: Received, job: Job): boolean {
  * Returns a `retry` outcome that requeues the message, although nothing has failed. The message is due at once if its
  * group has finished an event or a page in this invocation. Otherwise the delay grows with the receive count.
  */
-export function yieldToOthers({ clock }: AttemptDependencies, { message, groupState }: Received): JobOutcome {
+export function yieldToOthers({ clock }: AttemptDependencies, { message, groupState }: MessageContext): JobOutcome {
   return {
     status: 'retry',
     due: clock.now() + (groupState.hasProgressed ? 0 : yieldSeconds(message.receiveCount) * 1000),

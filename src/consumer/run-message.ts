@@ -2,19 +2,19 @@ import { waitSeconds } from '../base/backoff.ts'
 import { isFifo } from '../base/options.ts'
 import { thrownFields } from '../base/thrown.ts'
 import { dueBetweenPages } from '../handler/pages/pages.ts'
-import { reportUnavailable, waitForLedger } from '../handler/result/ledger-writes.ts'
+import { reportUnavailable, retryAfterOutage } from '../handler/result/ledger-writes.ts'
 import { dueAfterOutage } from '../handler/result/waits.ts'
 import { deadLetterJob, earlyDeadLetterJob, type Job, planJobs } from '../handler/task/jobs.ts'
 import { unavailable } from '../ledger/store/unavailable.ts'
 import type { EarlyClaims } from './early-claim.ts'
-import { runHolding } from './hold.ts'
+import { runJobWithHold } from './hold.ts'
 import { receiveLimitReason } from './last-receive.ts'
 import { type Message, readMessage } from './message.ts'
 import {
   type ConsumerDependencies,
   hasTimeFor,
   type JobOutcome,
-  type Received,
+  type MessageContext,
   runJob,
   taskOf,
   yieldToOthers,
@@ -29,7 +29,7 @@ import {
  */
 export async function runMessage(
   dependencies: ConsumerDependencies,
-  received: Received,
+  received: MessageContext,
   early: EarlyClaims | undefined,
 ): Promise<number | undefined> {
   const { clock, logger, registry } = dependencies
@@ -58,7 +58,7 @@ export async function runMessage(
   }
 }
 
-async function startJob(dependencies: ConsumerDependencies, received: Received, job: Job): Promise<JobOutcome> {
+async function startJob(dependencies: ConsumerDependencies, received: MessageContext, job: Job): Promise<JobOutcome> {
   const { message } = received
   if (!hasTimeFor(received, job)) return yieldToOthers(dependencies, received)
   if (!job.holds) return runJob(dependencies, received, job)
@@ -71,9 +71,9 @@ async function startJob(dependencies: ConsumerDependencies, received: Received, 
   const hasNoGroup = message.groupId === message.id && message.content.ok && message.content.event.group === undefined
   if (hasNoGroup) return runJob(dependencies, received, { ...job, holds: false })
   try {
-    return await runHolding(dependencies, received, job)
+    return await runJobWithHold(dependencies, received, job)
   } catch (error) {
-    return waitForLedger(dependencies, taskOf(received, job), unavailable(error))
+    return retryAfterOutage(dependencies, taskOf(received, job), unavailable(error))
   }
 }
 

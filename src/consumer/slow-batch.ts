@@ -1,4 +1,4 @@
-import { ENDED } from '../base/clock.ts'
+import { SLEEP_CANCELED } from '../base/clock.ts'
 import { isFifo } from '../base/options.ts'
 import type { Invocation } from '../handler/task/invocation.ts'
 import type { Message } from './message.ts'
@@ -88,7 +88,7 @@ export function watchGroups(
       running -= 1
       if (isStopped()) untilExit.push(...waiting)
       else for (const message of waiting) kept.add(message)
-      if (running === 0) return timer?.abort(ENDED)
+      if (running === 0) return timer?.abort(SLEEP_CANCELED)
       if (isMapped && queue.deleteMessages !== undefined)
         for (const message of finished.filter(locksOthers)) done.add(message)
       if (timer !== undefined || done.size + kept.size === 0) return

@@ -1,4 +1,4 @@
-import { checkShortName, HANDLER, invalidSetting, isText, omitUndefined } from '../base/options.ts'
+import { checkShortName, HANDLER_NAME_PATTERN, invalidSetting, isText, omitUndefined } from '../base/options.ts'
 
 /** The subset of the `createConsumer` options that is needed to deploy a consumer. */
 export type ConsumerDeclaration = {
@@ -107,7 +107,7 @@ export function emittedTypes(handlers: ConsumerDeclaration['handlers']): string[
 
 /** Whether the value is an array of qualified handler names, such as `['shipping/ship']`. */
 export function isHandlerList(value: unknown): value is readonly string[] {
-  return Array.isArray(value) && value.every((name) => typeof name === 'string' && HANDLER.test(name))
+  return Array.isArray(value) && value.every((name) => typeof name === 'string' && HANDLER_NAME_PATTERN.test(name))
 }
 
 /** A handler's name and its `timeoutSeconds`, which `ConsumerOutline` does not include. */
@@ -143,7 +143,7 @@ export function handledTypes({ handlers, decodeFirst }: ConsumerOutline): string
 }
 
 /** A route's filter on event source and type. */
-export type Selection = { readonly source?: string | readonly string[]; readonly type?: string | readonly string[] }
+export type RouteFilter = { readonly source?: string | readonly string[]; readonly type?: string | readonly string[] }
 
 /**
  * Derives a consumer's routes from its handlers. The CDK constructs, the `template` and `dev` commands and the test kit
@@ -154,8 +154,8 @@ export type Selection = { readonly source?: string | readonly string[]; readonly
 export function deriveRoutes<Destination>(
   outline: ConsumerOutline,
   destination: Destination,
-  { source, type = handledTypes(outline) }: { readonly [Key in keyof Selection]?: Selection[Key] | undefined } = {},
-): (Selection & { readonly to: readonly Destination[] })[] {
+  { source, type = handledTypes(outline) }: { readonly [Key in keyof RouteFilter]?: RouteFilter[Key] | undefined } = {},
+): (RouteFilter & { readonly to: readonly Destination[] })[] {
   const route = { ...omitUndefined({ source, type }), to: [destination] }
   if (type === undefined || outline.decodeFirst) return [route]
   const routed = [type].flat()

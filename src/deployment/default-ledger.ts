@@ -1,4 +1,4 @@
-import { withHidden } from '../base/hidden-members.ts'
+import { withNonEnumerable } from '../base/hidden-members.ts'
 import { watchProperties } from '../base/members.ts'
 
 /** A global symbol, because the CDK and the CLI may have loaded another copy of this package than the consumer. */
@@ -7,7 +7,7 @@ export const DEFAULT_CLIENT: symbol = Symbol.for('dynamodb-outbox.default-client
 export function markDefaultClient(ledger: { readonly committer: object }): void {
   const checks = [ledger, ledger.committer].map(watchProperties)
   const isSame = (given: unknown): boolean => given === ledger && checks.every((isUnmodified) => isUnmodified())
-  withHidden(ledger, { [DEFAULT_CLIENT]: isSame })
+  withNonEnumerable(ledger, { [DEFAULT_CLIENT]: isSame })
 }
 
 /**

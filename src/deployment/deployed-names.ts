@@ -143,7 +143,7 @@ export function queuesOf(parameters: readonly Parameter[], outbox: DeployedOutbo
 function namesOf(content: ConsumerParameter): DeployedOutbox['consumers'][number] {
   const { handler, ownFunction, timeLimit, emits } = content
   return {
-    ...operatedNames(content),
+    ...pickOpsFields(content),
     ...(ownFunction === true ? { ownFunction } : { handler }),
     ...(isTimeLimit(timeLimit) && { timeLimit }),
     ...(isDeclaredTypes(emits) && { emits }),
@@ -154,7 +154,7 @@ function namesOf(content: ConsumerParameter): DeployedOutbox['consumers'][number
  * Picks the consumer fields that operations such as redrive need. The omitted fields are only for `doctor` and the
  * console.
  */
-export function operatedNames({
+export function pickOpsFields({
   name,
   ledgerTable,
   queueUrl,

@@ -12,7 +12,7 @@ import { expandSettings, fromEnvironment } from './settings.ts'
  */
 const READ = Symbol.for('dynamodb-outbox.read-variable')
 
-type Missing = {
+type OmittedOption = {
   /**
    * The name of the option that the user has omitted, such as `tableName`. `variable` is the environment variable that
    * supplies its default.
@@ -35,7 +35,7 @@ type Missing = {
  * first used. If the variable is still missing then, that use fails with `INVALID_SETTING`, and the next use checks
  * again.
  */
-export function withVariable<Made extends object>(missing: Missing, create: (value: string) => Made): Made {
+export function withVariable<Made extends object>(missing: OmittedOption, create: (value: string) => Made): Made {
   const value = expandSettings()[missing.variable]
   if (value) return create(value)
   let made: Made | undefined
@@ -49,7 +49,7 @@ export function withVariable<Made extends object>(missing: Missing, create: (val
 /**
  * Builds a lazy proxy with the same properties as `shape`, which forwards each call to the object that `read` returns.
  */
-function forward<Made extends object>(shape: Made, read: () => Made, missing: Missing): Made {
+function forward<Made extends object>(shape: Made, read: () => Made, missing: OmittedOption): Made {
   const members = Object.entries(shape).map(([name, member]): [string, PropertyDescriptor] => {
     const get = () => Reflect.get(read(), name) as never
     const call = (...given: unknown[]): unknown => {

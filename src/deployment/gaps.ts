@@ -1,4 +1,4 @@
-import { type ConsumerDeclaration, type ConsumerOutline, emittedTypes, type Selection } from './declaration.ts'
+import { type ConsumerDeclaration, type ConsumerOutline, emittedTypes, type RouteFilter } from './declaration.ts'
 import { usesDefaultClient } from './default-ledger.ts'
 
 /*
@@ -24,7 +24,7 @@ export type KnownConsumer = OwnParts & {
   readonly isGranted?: boolean
   readonly lacksTimeout?: boolean
   /** The routes that send to the consumer's queue. */
-  readonly routes?: readonly Selection[]
+  readonly routes?: readonly RouteFilter[]
 }
 
 /** Whether the user passed a custom `ledger` or `outbox` to `createConsumer`. */
@@ -65,11 +65,11 @@ export type KnownTable = {
 /** A call of `transact` in a consumer whose handlers have no `emits`. */
 type KnownTransact = { readonly caller: string; readonly types: readonly string[] }
 
-export type Facts = {
+export type AppFacts = {
   readonly tool: 'cdk' | 'template' | 'dev' | 'kit'
   readonly consumers?: readonly KnownConsumer[]
   /** All routes of the outbox to which the consumers write. */
-  readonly routes?: readonly Selection[]
+  readonly routes?: readonly RouteFilter[]
   readonly commits?: readonly KnownCommits[]
   readonly tables?: readonly KnownTable[]
   /** The types of events that the app has written, but that no consumer handles or ignores. */
@@ -89,7 +89,7 @@ export type Gap = {
   readonly text: string
 }
 
-export function findGaps(facts: Facts): Gap[] {
+export function findGaps(facts: AppFacts): Gap[] {
   const { tool, consumers = [], routes, commits = [], tables = [], unhandled = [] } = facts
   const { transacts = [], droppedResponses = [] } = facts
   return [
@@ -113,7 +113,8 @@ export function findGaps(facts: Facts): Gap[] {
 }
 
 const FAILS = 'Deployed, each attempt fails at the commit, and the event becomes a dead letter'
-export const WAITS = 'Deployed, such an event stops its group for an hour, and then becomes a dead letter'
+export const UNROUTED_EFFECT_TEXT =
+  'Deployed, such an event stops its group for an hour, and then becomes a dead letter'
 
 function deniedOutbox(consumer: KnownConsumer): Gap[] {
   const { name, deniedBy, ownOutbox } = consumer
@@ -131,7 +132,7 @@ function deniedOutbox(consumer: KnownConsumer): Gap[] {
  * Reports a consumer that has a custom `ledger` but no `outbox`, and therefore cannot write events. `createConsumer`
  * adds no default outbox in this case, because the custom ledger may use a different DynamoDB client.
  */
-function ownLedger(consumer: KnownConsumer, tool: Facts['tool']): Gap[] {
+function ownLedger(consumer: KnownConsumer, tool: AppFacts['tool']): Gap[] {
   const { name, ownLedger, ownOutbox, isGranted } = consumer
   const writers = writersOf(consumer)
   if (!ownLedger || ownOutbox || !(tool === 'kit' || isGranted || writers !== '')) return []
@@ -145,7 +146,7 @@ function ownLedger(consumer: KnownConsumer, tool: Facts['tool']): Gap[] {
   return [{ id: 'own-ledger', level: writers ? 'warning' : 'info', text: `${cause}. ${effect}. ${cure}.${keep}` }]
 }
 
-function unroutedTypes(consumer: KnownConsumer, routes: readonly Selection[], tool: Facts['tool']): Gap[] {
+function unroutedTypes(consumer: KnownConsumer, routes: readonly RouteFilter[], tool: AppFacts['tool']): Gap[] {
   const { outline, ownOutbox, isGranted = true } = consumer
   const isTaken = (one: string): boolean => routes.some(({ type = one }) => [type].flat().includes(one))
   const unrouted = (isGranted && outline && emittedTypes(outline.handlers)) || []
@@ -157,7 +158,7 @@ function unroutedTypes(consumer: KnownConsumer, routes: readonly Selection[], to
         tool === 'cdk'
           ? 'Add a handler or a route for it'
           : 'Name the file of a consumer that handles it, give it a route with --routes'
-      const text = `No route takes the type ${quote(type)}, which is in \`emits\` of ${writersOf(consumer, type)}. ${WAITS}${unless}. ${add}, or add ${ignoring(type)}.`
+      const text = `No route takes the type ${quote(type)}, which is in \`emits\` of ${writersOf(consumer, type)}. ${UNROUTED_EFFECT_TEXT}${unless}. ${add}, or add ${ignoring(type)}.`
       return { id: 'unrouted-emit', level: ownOutbox ? 'info' : 'warning', text }
     })
 }
@@ -177,7 +178,7 @@ function missingTimeout({ name, outline, lacksTimeout }: KnownConsumer): Gap[] {
 
 function everyType(consumer: KnownConsumer, consumers: readonly KnownConsumer[]): Gap[] {
   const { name, outline, routes = [] } = consumer
-  const meets = ({ source: one }: Selection, { source: other }: Selection): boolean =>
+  const meets = ({ source: one }: RouteFilter, { source: other }: RouteFilter): boolean =>
     one === undefined || other === undefined || [one].flat().some((source) => [other].flat().includes(source))
   const open = routes.filter(({ type }) => type === undefined)
   const others = consumers.filter(
@@ -193,7 +194,7 @@ function everyType(consumer: KnownConsumer, consumers: readonly KnownConsumer[])
  * Reports a named rate limit that is used with several ledger tables. Each table has its own counter, so the combined
  * rate would exceed the limit.
  */
-function splitLimits(consumers: readonly KnownConsumer[], tool: Facts['tool']): Gap[] {
+function splitLimits(consumers: readonly KnownConsumer[], tool: AppFacts['tool']): Gap[] {
   const names = consumers.flatMap(
     ({ outline }) => outline?.handlers.flatMap(({ rateLimit }) => rateLimit?.name ?? []) ?? [],
   )
@@ -243,7 +244,7 @@ function undeclared({ handler, declared, isGranted, types, cancels }: KnownCommi
     ? `${FAILS}, unless its function may already write events, as with \`emitsEvents\`, its own outbox or \`template\``
     : missing.length === 0
       ? 'Deployed, that works only while another handler of its consumer has `emits`'
-      : `${WAITS}, unless a route takes it. \`cdk synth\` checks that only for declared types`
+      : `${UNROUTED_EFFECT_TEXT}, unless a route takes it. \`cdk synth\` checks that only for declared types`
   const emits = `\`emits: [${[...(declared ?? []), ...missing].map(quote).join(', ')}]\``
   const cure = `Give the handler the option ${emits}${isGranted ? '' : ', and pass `consumer` to addConsumer'}`
   return [
@@ -267,7 +268,7 @@ function usedTable({ name, handler, actions, variable }: KnownTable): Gap {
 }
 
 function unhandledType(type: string): Gap {
-  const text = `${WAITS}, unless a route takes it. Add a handler for ${quote(type)}, or add ${ignoring(type)}.`
+  const text = `${UNROUTED_EFFECT_TEXT}, unless a route takes it. Add a handler for ${quote(type)}, or add ${ignoring(type)}.`
   return { id: 'unhandled', level: 'warning', text }
 }
 
@@ -281,9 +282,9 @@ function droppedResponse(consumer: string): Gap {
   return { id: 'dropped-response', level: 'warning', text }
 }
 
-type Outlined = ConsumerOutline['handlers'][number]
+type HandlerOutline = ConsumerOutline['handlers'][number]
 
-function namesOf({ name, handlers }: ConsumerOutline, fits: (handler: Outlined) => boolean): string[] {
+function namesOf({ name, handlers }: ConsumerOutline, fits: (handler: HandlerOutline) => boolean): string[] {
   return [...new Set(handlers.filter(fits).map((handler) => `${name}/${handler.name}`))]
 }
 
@@ -292,7 +293,8 @@ function namesOf({ name, handlers }: ConsumerOutline, fits: (handler: Outlined) 
  * there are none.
  */
 function writersOf({ outline }: KnownConsumer, type?: string): string {
-  const fits = ({ emits }: Outlined): boolean => emits !== undefined && (type === undefined || emits.includes(type))
+  const fits = ({ emits }: HandlerOutline): boolean =>
+    emits !== undefined && (type === undefined || emits.includes(type))
   return outline === undefined ? '' : listed(namesOf(outline, fits))
 }
 

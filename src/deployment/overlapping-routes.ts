@@ -1,6 +1,6 @@
-import type { Selection } from './declaration.ts'
+import type { RouteFilter } from './declaration.ts'
 
-type NamedRoute = Selection & { readonly to: readonly { readonly name: string }[] }
+type NamedRoute = RouteFilter & { readonly to: readonly { readonly name: string }[] }
 
 /**
  * Returns the destinations among `names` that can get the same event as another one of them. If they share a FIFO
@@ -14,6 +14,6 @@ export function overlappingNames(routes: readonly NamedRoute[], names: readonly 
 }
 
 /** A missing filter matches every name, and an empty list matches none. */
-function intersect(a: Selection['type'], b: Selection['type']): boolean {
+function intersect(a: RouteFilter['type'], b: RouteFilter['type']): boolean {
   return [a ?? b].flat().some((name) => [b ?? a].flat().includes(name))
 }

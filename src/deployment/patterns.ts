@@ -1,5 +1,5 @@
 import type { Logger } from '../base/telemetry.ts'
-import { type ConsumerDeclaration, emittedTypes, type Selection } from './declaration.ts'
+import { type ConsumerDeclaration, emittedTypes, type RouteFilter } from './declaration.ts'
 
 const WILDCARDS: readonly RegExp[] = [
   /\*/,
@@ -17,7 +17,7 @@ const WILDCARDS: readonly RegExp[] = [
  * Returns the route sources and types that look like patterns, such as `order.*` or `{ prefix: 'order' }`. Routes only
  * match exact names, so these are probably mistakes.
  */
-export function patternsInRoutes(routes: readonly Selection[]): string[] {
+export function patternsInRoutes(routes: readonly RouteFilter[]): string[] {
   return patternsAmong(routes.flatMap(({ source = [], type = [] }) => [source, type].flat()))
 }
 

@@ -122,7 +122,7 @@ export type Environment = Readonly<Record<string, string | undefined>>
 export function readRelaySettings(env: Environment, readFile?: ReadFile): RelaySettings {
   const takeOverRegions = readJson(env, VARIABLES.takeOverRegions)
   return {
-    tableName: required(env, VARIABLES.outboxTable),
+    tableName: requiredVariable(env, VARIABLES.outboxTable),
     routes: checkRoutes(joinRoutes(VARIABLES.routes, readJson(env, VARIABLES.routes), readFile)),
     ...(takeOverRegions === undefined ? {} : { takeOverRegions: textList(VARIABLES.takeOverRegions, takeOverRegions) }),
     ...omitUndefined({ keepRelayedSeconds: optionalNumber(env, VARIABLES.keepRelayedSeconds) }),
@@ -186,7 +186,7 @@ export function trustsMapping(env: Environment): boolean {
 }
 
 /** Returns an environment variable's value. Throws `INVALID_SETTING` if it is not set. */
-export function required(env: Environment, variable: string): string {
+export function requiredVariable(env: Environment, variable: string): string {
   const text = env[variable]
   if (!text) throw invalidSetting(variable, 'is not set in the environment of this function')
   return text

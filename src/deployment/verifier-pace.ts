@@ -12,7 +12,7 @@ export type TableLoad = {
   readonly readCapacity: number | undefined
 }
 
-type Described = {
+type DescribedTable = {
   readonly ItemCount?: number | undefined
   readonly TableSizeBytes?: number | undefined
   readonly BillingModeSummary?: { readonly BillingMode?: string | undefined } | undefined
@@ -20,7 +20,7 @@ type Described = {
   readonly OnDemandThroughput?: { readonly MaxReadRequestUnits?: number | undefined } | undefined
 }
 
-export function loadOf(table: Described): TableLoad {
+export function loadOf(table: DescribedTable): TableLoad {
   const units =
     table.BillingModeSummary?.BillingMode === 'PAY_PER_REQUEST'
       ? table.OnDemandThroughput?.MaxReadRequestUnits
@@ -46,7 +46,7 @@ const ROWS_A_SECOND = 2000
  * The largest number of outbox rows that the verifier can scan at its default memory size before the `VerifierLate`
  * alarm fires (`lateDays`).
  */
-export const mostRows = (): number => ROWS_A_SECOND * WORKING_SECONDS_A_DAY * VERIFIER.lateDays
+export const maxVerifiableRows = (): number => ROWS_A_SECOND * WORKING_SECONDS_A_DAY * VERIFIER.lateDays
 
 /**
  * Returns how many read units per second the verifier may consume on a table, or undefined for no limit.

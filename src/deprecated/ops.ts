@@ -9,7 +9,7 @@ import { createRedriveTracker } from '../ops/dead-letters/redrive-tracker.ts'
 import { maskValues } from '../ops/failure-kind.ts'
 import { resolveIds as completeIds } from '../ops/find/resolve-ids.ts'
 import type { ProgressOptions } from '../ops/progress.ts'
-import { type DeadLetterQueue as Queues, remove } from '../ops/store/sqs-queues.ts'
+import { deleteFromDlq, type DeadLetterQueue as Queues } from '../ops/store/sqs-queues.ts'
 import { readDeadLetter } from '../ops/stored-messages/read-copy.ts'
 import { createOrderedSend, messageFromDlqCopy } from '../ops/stored-messages/send-again.ts'
 import { walkDeadLetters } from '../ops/stored-messages/walk-queue.ts'
@@ -71,7 +71,7 @@ export async function redriveMessages(
     const chosen = messages.filter((message) => !returns.has(message) && select(readDeadLetter(message)))
     for (const message of chosen) returns.add(message)
     const copies = chosen.map((message) => messageFromDlqCopy(message))
-    const moved = await remove(queue, await send(queue, copies))
+    const moved = await deleteFromDlq(queue, await send(queue, copies))
     report.redriven += moved.length
     report.failed += chosen.length - moved.length
     report.left += messages.length - chosen.length

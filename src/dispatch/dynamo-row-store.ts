@@ -10,8 +10,8 @@ import {
 import { batchRead } from '../aws/batch-read.ts'
 import { executeStatements } from '../aws/execute-statements.ts'
 import { refusalReason } from '../aws/refused-statement.ts'
-import { BUSY, THROTTLING } from '../aws/throttling.ts'
-import type { Change } from '../aws/update.ts'
+import { BUSY_CODES, THROTTLING_CODES } from '../aws/throttling.ts'
+import type { UpdateSpec } from '../aws/update.ts'
 import type { Clock } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
 import { omitUndefined } from '../base/options.ts'
@@ -20,7 +20,7 @@ import { groupQuery, type IndexEntry, indexQuery, pairRead, STATE_ONLY } from '.
 import { keyOf, numberOf, type RowImage, textOf } from '../table/read-row.ts'
 import { restoreUpdate } from '../table/replaced-row.ts'
 import { itemKey } from '../table/row.ts'
-import type { Explain, MarkAnswer, RowStore, WriteResult } from '../table/row-store.ts'
+import type { MarkAnswer, OnRowFailure, RowStore, WriteResult } from '../table/row-store.ts'
 import { fireStatements, markStatements, toDeadLetter, toProgress, toSchedule } from '../table/transitions.ts'
 
 type DynamoRowStoreOptions = {
@@ -45,12 +45,12 @@ export function createDynamoRowStore({ client, tableName, clock }: DynamoRowStor
       throw error
     }
   }
-  const update = (guard: ExpectedRow, change: Change, signal: AbortSignal): Promise<WriteResult> =>
+  const update = (guard: ExpectedRow, change: UpdateSpec, signal: AbortSignal): Promise<WriteResult> =>
     write(guardedUpdate(tableName, guard, change), signal)
   const execute = async (
     { Statements = [] }: BatchExecuteStatementCommandInput,
     signal: AbortSignal,
-    explain?: Explain,
+    explain?: OnRowFailure,
   ): Promise<MarkAnswer[]> => {
     const responses = await executeStatements(client, Statements, { abortSignal: signal })
     return responses.map((response, n) => {
@@ -101,8 +101,8 @@ function markAnswer(response: BatchStatementResponse | undefined): MarkAnswer {
   if (response.Error === undefined) return 'written'
   const { Code = '' } = response.Error
   if (Code === 'ConditionalCheckFailed') return 'stale'
-  if (THROTTLING.includes(Code)) return 'throttled'
-  return BUSY.includes(Code) ? 'busy' : 'failed'
+  if (THROTTLING_CODES.includes(Code)) return 'throttled'
+  return BUSY_CODES.includes(Code) ? 'busy' : 'failed'
 }
 
 function indexEntry(item: RowImage): IndexEntry[] {

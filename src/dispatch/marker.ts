@@ -6,7 +6,7 @@ import type { TimeBudget } from '../base/time-budget.ts'
 import { type ExpectedRow, expectedOf } from '../table/guard.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { keyText, type RowKey } from '../table/row.ts'
-import type { Explain, MarkAnswer, RowStore } from '../table/row-store.ts'
+import type { MarkAnswer, OnRowFailure, RowStore } from '../table/row-store.ts'
 import { ROWS_PER_WRITE, writeBatch } from './write-batch.ts'
 
 const CONCURRENT_REQUESTS = 8
@@ -97,7 +97,7 @@ export function createMarker(options: MarkerOptions): Marker {
    * Makes one attempt to mark the rows as relayed. The TTL (`expires`) is recalculated for each attempt, because the
    * sweeper subtracts the retention period from it to learn when a row was marked.
    */
-  const write = async (rows: readonly RowToMark[], explain: Explain): Promise<readonly MarkAnswer[]> => {
+  const write = async (rows: readonly RowToMark[], explain: OnRowFailure): Promise<readonly MarkAnswer[]> => {
     const at = clock.now()
     const expires = Math.floor(at / 1000) + keepSeconds
     const marks = rows.map(({ row, to }) => ({ ...row, expires, sent: { at, to } }))

@@ -1,10 +1,10 @@
 import { errorName, failureReason } from '../base/errors.ts'
 import { MALFORMED, NO_ROUTE } from '../base/stored-texts.ts'
 import { expectedOf } from '../table/guard.ts'
-import type { PendingRow, RowReading } from '../table/read-row.ts'
+import type { ParsedRow, PendingRow } from '../table/read-row.ts'
 import { DUE_HORIZON_MS, deadShard, keyText, type RowKey } from '../table/row.ts'
 import type { DestinationProgress } from '../table/transitions.ts'
-import type { DeliveryResult, Run } from './run.ts'
+import type { DeliveryResult, DispatchRun } from './run.ts'
 
 /**
  * A row that was read more than this many milliseconds ago is not sent. Another process may have sent it in the
@@ -16,10 +16,10 @@ export const READ_AGE_MS = 60_000
  * A parsed outbox row that has a valid primary key. On a pending row, `ahead` lists the destinations that are up to
  * date: they need neither this event nor an earlier one of its group.
  */
-export type KeyedReading = Exclude<RowReading, { kind: 'unreadable' }> & { readonly ahead?: ReadonlySet<string> }
+export type ParsedKeyedRow = Exclude<ParsedRow, { kind: 'unreadable' }> & { readonly ahead?: ReadonlySet<string> }
 
 /** The delivery state of one ordered series of rows: either a group, or a single ungrouped event. */
-export type Lane = {
+export type SendState = {
   /** True if an earlier row is still pending, so that no later row may be marked as relayed or dead. */
   blocked: boolean
   /**
@@ -35,7 +35,7 @@ export type Lane = {
   marked: RowKey[]
 }
 
-export function openLane(settled = new Set<string>()): Lane {
+export function createSendState(settled = new Set<string>()): SendState {
   return { blocked: false, heldBack: new Set(), settled, marked: [] }
 }
 
@@ -46,7 +46,7 @@ export function openLane(settled = new Set<string>()): Lane {
 const ROUTE_WAIT_MS = 3_600_000
 
 /** An outbox row that is not yet relayed or dead. `answers` holds each destination's response. */
-type OpenRow = { readonly reading: KeyedReading; readonly answers: Map<string, DeliveryResult> } & (
+type OpenRow = { readonly reading: ParsedKeyedRow; readonly answers: Map<string, DeliveryResult> } & (
   | { readonly kind: 'sendable'; readonly row: PendingRow; readonly destinations: readonly string[] }
   /** It may be sent later, so its group waits: it has no route yet, has a newer format, or is another Region's. */
   | { readonly kind: 'blocking'; readonly row?: PendingRow }
@@ -56,11 +56,11 @@ type OpenRow = { readonly reading: KeyedReading; readonly answers: Map<string, D
 
 /** Sends one row without a group, and marks it as relayed or dead. `heldBack` names the destinations that still need it. */
 export async function relayUngrouped(
-  run: Run,
-  reading: RowReading,
+  run: DispatchRun,
+  reading: ParsedRow,
   readAt: number,
 ): Promise<{ readonly isSettled: boolean; readonly heldBack: ReadonlySet<string> }> {
-  const lane = openLane()
+  const lane = createSendState()
   await relayRows(run, lane, { readings: [reading], readAt })
   return { isSettled: lane.settled.size > 0, heldBack: lane.heldBack }
 }
@@ -75,9 +75,9 @@ export async function relayUngrouped(
  * could not be marked as dead.
  */
 export async function relayRows(
-  run: Run,
-  lane: Lane,
-  { readings, readAt }: { readonly readings: readonly RowReading[]; readonly readAt: number },
+  run: DispatchRun,
+  lane: SendState,
+  { readings, readAt }: { readonly readings: readonly ParsedRow[]; readonly readAt: number },
 ): Promise<boolean> {
   let open = readings.map((reading) => openRow(run, lane, reading)).filter((row) => row !== undefined)
   const notAfter = Math.min(readAt + READ_AGE_MS, run.sendsUntil ?? Number.POSITIVE_INFINITY)
@@ -96,11 +96,11 @@ export async function relayRows(
  * Returns the destinations that may receive the group's next row. Leaves out any destination that still needs an
  * earlier row, and those that share their order with it.
  */
-export function reachable(run: Run, lane: Lane): readonly string[] {
+export function unblockedDestinations(run: DispatchRun, lane: SendState): readonly string[] {
   return run.namesInOneOrder.flatMap((names) => (isHeldBack(lane, names) ? [] : names))
 }
 
-function isHeldBack({ heldBack }: Lane, names: readonly string[]): boolean {
+function isHeldBack({ heldBack }: SendState, names: readonly string[]): boolean {
   return names.some((name) => heldBack.has(name))
 }
 
@@ -116,7 +116,12 @@ function upTo(rows: readonly OpenRow[], isInTheWay: (row: OpenRow) => boolean): 
  * An undeliverable row is skipped. It becomes a dead letter later, once no earlier row is pending. A blocking row stops
  * the sending, and the function then returns false.
  */
-async function sendAhead(run: Run, lane: Lane, open: readonly OpenRow[], notAfter: number): Promise<boolean> {
+async function sendAhead(
+  run: DispatchRun,
+  lane: SendState,
+  open: readonly OpenRow[],
+  notAfter: number,
+): Promise<boolean> {
   const rows = upTo(open, ({ kind }) => kind === 'blocking')
   await sendToAll(run, lane, rows, notAfter)
   for (const { row, answers } of rows) {
@@ -129,11 +134,11 @@ async function sendAhead(run: Run, lane: Lane, open: readonly OpenRow[], notAfte
       await sendToAll(run, lane, rows, notAfter)
     }
   }
-  await recordAccepted(run, rows, reachable(run, lane))
+  await recordAccepted(run, rows, unblockedDestinations(run, lane))
   return rows.length === open.length
 }
 
-function sendToAll(run: Run, lane: Lane, rows: readonly OpenRow[], notAfter: number): Promise<unknown> {
+function sendToAll(run: DispatchRun, lane: SendState, rows: readonly OpenRow[], notAfter: number): Promise<unknown> {
   return Promise.all(run.namesInOneOrder.map((names) => sendInOrder(run, lane, names, { rows, notAfter })))
 }
 
@@ -141,7 +146,7 @@ function sendToAll(run: Run, lane: Lane, rows: readonly OpenRow[], notAfter: num
  * Prepares a row for sending, and looks up its destinations. Returns undefined for a row that is relayed, dead,
  * unreadable or meant for a worker.
  */
-function openRow(run: Run, lane: Lane, reading: RowReading): OpenRow | undefined {
+function openRow(run: DispatchRun, lane: SendState, reading: ParsedRow): OpenRow | undefined {
   const answers = new Map<string, DeliveryResult>()
   switch (reading.kind) {
     case 'unreadable':
@@ -177,8 +182,8 @@ function openRow(run: Run, lane: Lane, reading: RowReading): OpenRow | undefined
  * does not accept.
  */
 async function sendInOrder(
-  run: Run,
-  lane: Lane,
+  run: DispatchRun,
+  lane: SendState,
   names: readonly string[],
   { rows, notAfter }: { readonly rows: readonly OpenRow[]; readonly notAfter: number },
 ): Promise<void> {
@@ -203,7 +208,7 @@ async function sendInOrder(
  *
  * Returns how many rows are now relayed or dead, or undefined if dead-lettering failed.
  */
-async function settleInOrder(run: Run, lane: Lane, open: readonly OpenRow[]): Promise<number | undefined> {
+async function settleInOrder(run: DispatchRun, lane: SendState, open: readonly OpenRow[]): Promise<number | undefined> {
   for (const [index, openRow] of open.entries()) {
     const { reading, answers } = openRow
     const next = decideRowState(openRow)
@@ -277,8 +282,8 @@ function namesWith(answers: ReadonlyMap<string, DeliveryResult>, wanted: Deliver
  * because an operator has to resolve it.
  */
 async function deadLetterInOrder(
-  run: Run,
-  lane: Lane,
+  run: DispatchRun,
+  lane: SendState,
   open: OpenRow,
   { reason: cause, logged }: Refusal,
 ): Promise<boolean> {
@@ -325,7 +330,7 @@ async function deadLetterInOrder(
  * group, the last row also records which destinations are up to date (`ahead`). The next invocation can then send them
  * new events without rereading the earlier rows.
  */
-async function recordAccepted(run: Run, rows: readonly OpenRow[], ahead: readonly string[]): Promise<void> {
+async function recordAccepted(run: DispatchRun, rows: readonly OpenRow[], ahead: readonly string[]): Promise<void> {
   const last = rows.findLast(({ row }) => row?.group !== undefined)
   const write = async (open: OpenRow): Promise<void> => {
     const accepted = namesWith(open.answers, 'accepted')
@@ -335,7 +340,7 @@ async function recordAccepted(run: Run, rows: readonly OpenRow[], ahead: readonl
   await Promise.all(rows.map(write))
 }
 
-async function record(run: Run, row: PendingRow | undefined, progress: DestinationProgress): Promise<boolean> {
+async function record(run: DispatchRun, row: PendingRow | undefined, progress: DestinationProgress): Promise<boolean> {
   if (row === undefined) return false
   const guard = { ...expectedOf(row), hasData: progress.refused !== undefined }
   try {
@@ -346,7 +351,7 @@ async function record(run: Run, row: PendingRow | undefined, progress: Destinati
   }
 }
 
-function reportFailure(run: Run, message: string, error: unknown): void {
+function reportFailure(run: DispatchRun, message: string, error: unknown): void {
   run.telemetry.count('markFailed')
   run.logger.warn(message, { reason: errorName(error) })
 }

@@ -1,7 +1,7 @@
 import type { Clock } from '../base/clock.ts'
 import { createPool } from '../base/pool.ts'
 import type { Logger, Telemetry } from '../base/telemetry.ts'
-import type { PendingRow, RowImage, RowReading } from '../table/read-row.ts'
+import type { ParsedRow, PendingRow, RowImage } from '../table/read-row.ts'
 import type { RowStore } from '../table/row-store.ts'
 import { createMarker, type Marker, type MarkerOptions } from './marker.ts'
 
@@ -36,7 +36,7 @@ export type DeliveryResult =
  * The context for sending rows. It lasts for one invocation of the relay or the sweeper, or for the lifetime of a
  * worker.
  */
-export type Run = {
+export type DispatchRun = {
   readonly clock: Clock
   readonly telemetry: Telemetry
   readonly logger: Logger
@@ -44,7 +44,7 @@ export type Run = {
    * Parses and classifies a raw table item. It is injected because a relay and a worker are responsible for different
    * rows.
    */
-  readonly read: (image: RowImage) => RowReading
+  readonly read: (image: RowImage) => ParsedRow
   readonly destinations: ReadonlyMap<string, Destination>
   /**
    * Each destination's name once, in a list with those that send to the same FIFO queue, topic or bus. The destinations
@@ -71,7 +71,7 @@ export type Run = {
   readonly callStore: <T>(request: (store: RowStore, signal: AbortSignal) => Promise<T>) => Promise<T>
 }
 
-export function openRun(options: Omit<Run, 'marker' | 'callStore'> & MarkerOptions): Run {
+export function createDispatchRun(options: Omit<DispatchRun, 'marker' | 'callStore'> & MarkerOptions): DispatchRun {
   const { store, budget } = options
   const reads = createPool(CONCURRENT_READS)
   return {

@@ -2,7 +2,7 @@ import { errorName } from '../base/errors.ts'
 import type { IndexEntry } from '../table/queries.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { ALL_PENDING_SHARDS, DUE_HORIZON_MS, GRACE_MS, isDueAt, isOrderedKey, keyText, rowNames } from '../table/row.ts'
-import type { Run } from './run.ts'
+import type { DispatchRun } from './run.ts'
 
 /**
  * The page size when querying one shard of the GSI `pending`. One page from each of the 64 shards totals at most 32,000
@@ -40,7 +40,7 @@ export type IndexPage = {
  * If a shard has more than one page, a second query reads its last entries. The GSI is sorted by time, so that finds
  * the rows of a producer whose clock was far ahead.
  */
-export async function queryShards(run: Run, cursors: readonly ShardCursor[]): Promise<IndexPage> {
+export async function queryShards(run: DispatchRun, cursors: readonly ShardCursor[]): Promise<IndexPage> {
   const reasons = new Set<string>()
   const looks = await Promise.all(cursors.map((cursor) => queryShard(run, cursor, reasons)))
   const unread = looks.reduce((sum, look) => sum + look.unread, 0)
@@ -54,7 +54,7 @@ export async function queryShards(run: Run, cursors: readonly ShardCursor[]): Pr
 }
 
 async function queryShard(
-  run: Run,
+  run: DispatchRun,
   { shard, after, limit = ENTRIES_PER_QUERY }: ShardCursor,
   reasons: Set<string>,
 ): Promise<IndexPage> {
@@ -72,7 +72,7 @@ async function queryShard(
   }
 }
 
-async function queryFarFuture(run: Run, shard: string): Promise<readonly IndexEntry[]> {
+async function queryFarFuture(run: DispatchRun, shard: string): Promise<readonly IndexEntry[]> {
   const range = { shard, limit: FAR_ENTRIES, latestBeyond: run.clock.now() + DUE_HORIZON_MS }
   return (await run.callStore((store, signal) => store.readIndex(range, signal))).entries
 }
@@ -96,7 +96,7 @@ export type SweepWork = {
  * Whether every destination of this event has a circuit breaker that stops it. If so, the event cannot be sent, and the
  * sweeper need not read its row.
  */
-export function areDestinationsPaused(run: Run, entry: IndexEntry): boolean {
+export function areDestinationsPaused(run: DispatchRun, entry: IndexEntry): boolean {
   const event = indexedEvent(entry)
   const destinations = run.destinationsOf(event) ?? []
   return destinations.length > 0 && destinations.every((name) => run.destinations.get(name)?.paused(event))

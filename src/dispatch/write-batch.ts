@@ -1,8 +1,8 @@
-import { THROTTLING } from '../aws/throttling.ts'
+import { THROTTLING_CODES } from '../aws/throttling.ts'
 import { jitter } from '../base/backoff.ts'
 import type { Clock } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
-import type { Explain, MarkAnswer } from '../table/row-store.ts'
+import type { MarkAnswer, OnRowFailure } from '../table/row-store.ts'
 
 /** The maximum number of statements in one `BatchExecuteStatement` request. */
 export const ROWS_PER_WRITE = 25
@@ -28,7 +28,7 @@ const LONGEST_PAUSE_MS = 500
 export async function writeBatch<Row>(
   clock: Clock,
   rows: readonly Row[],
-  write: (rows: readonly Row[], explain: Explain) => Promise<readonly MarkAnswer[]>,
+  write: (rows: readonly Row[], explain: OnRowFailure) => Promise<readonly MarkAnswer[]>,
   report: (reason: string, rows: number) => void,
   outlast: () => boolean = () => false,
 ): Promise<ReadonlyMap<Row, MarkAnswer>> {
@@ -37,7 +37,7 @@ export async function writeBatch<Row>(
   let open = rows
   let isReported = false
   const answersTo = (error: unknown): readonly MarkAnswer[] => {
-    const isThrottled = THROTTLING.includes(errorName(error))
+    const isThrottled = THROTTLING_CODES.includes(errorName(error))
     // Report throttling only once, because it can last for hundreds of attempts.
     if (!(isThrottled && isReported)) report(errorName(error), open.length)
     isReported ||= isThrottled

@@ -1,4 +1,4 @@
-import { MAX_DEPTH, NOT_JSON, type NumberReading, type ReadJson, readJson } from './read-json.ts'
+import { type JsonResult, type LargeNumberPolicy, MAX_DEPTH, NOT_JSON, readJson } from './read-json.ts'
 
 const BASE64 = /^[\w+/-]*={0,2}$/
 const JSON_TYPE = /^[^;]*[/+]json\s*(?:;|$)/i
@@ -9,7 +9,7 @@ const CHARSET = /;\s*charset="?([\w.:-]+)/i
  * Decodes a CloudEvent's `data_base64` according to its content type. JSON is parsed, text is returned as a string, and
  * anything else as a `Uint8Array`. Never throws.
  */
-export function readBase64Data(encoded: unknown, contentType: unknown, largeNumbers?: NumberReading): ReadJson {
+export function readBase64Data(encoded: unknown, contentType: unknown, largeNumbers?: LargeNumberPolicy): JsonResult {
   // Ignore line breaks, which some base64 encoders insert.
   if (typeof encoded !== 'string' || !BASE64.test(encoded.replace(/\r?\n/g, '')))
     return { ok: false, reason: 'data_base64 is not base64 text' }

@@ -1,11 +1,11 @@
-import { withHidden } from '../base/hidden-members.ts'
+import { withNonEnumerable } from '../base/hidden-members.ts'
 import { isObject } from '../base/members.ts'
 import { isText } from '../base/options.ts'
 import { parseTime } from '../base/time.ts'
 import { readBase64Data } from './base64-data.ts'
 import { type Event, type EventAttributes, formatSequence, uniqueId } from './event.ts'
-import { withLife } from './life.ts'
-import { type NumberReading, type ReadJson, readJson } from './read-json.ts'
+import { withLife } from './legacy-id.ts'
+import { type JsonResult, type LargeNumberPolicy, readJson } from './read-json.ts'
 import { OWN_EXTENSIONS, STANDARD_ATTRIBUTES, TIMER_EXTENSION } from './validate.ts'
 
 /** The input of `encodeBody`. It has already been validated, so encoding cannot fail. */
@@ -65,17 +65,17 @@ export type DecodedBody =
  */
 export function decodeBody(text: string): DecodedBody {
   const decoded = readBody(text)
-  return decoded.ok ? withHidden(decoded, { own: uniqueId(decoded.event) === decoded.event.id }) : decoded
+  return decoded.ok ? withNonEnumerable(decoded, { own: uniqueId(decoded.event) === decoded.event.id }) : decoded
 }
 
 /** Like {@link decodeBody}, but `largeNumbers` controls how to parse numbers that JavaScript would round. */
-export function readBody(text: string, largeNumbers?: NumberReading): DecodedBody {
+export function readBody(text: string, largeNumbers?: LargeNumberPolicy): DecodedBody {
   const json = readJson(text, largeNumbers)
   return json.ok ? decodeEvent(json.value, largeNumbers) : json
 }
 
 /** Like {@link decodeBody}, for JSON that is parsed already. */
-export function decodeEvent(parsed: unknown, largeNumbers?: NumberReading): DecodedBody {
+export function decodeEvent(parsed: unknown, largeNumbers?: LargeNumberPolicy): DecodedBody {
   if (!isObject(parsed) || Array.isArray(parsed)) return { ok: false, reason: 'the body is not a JSON object' }
   const body = parsed as Readonly<Record<string, unknown>>
   if (body.specversion !== '1.0') return { ok: false, reason: 'the body is not a CloudEvents 1.0 event' }
@@ -130,7 +130,7 @@ export function timeText(time: unknown): string {
  * Returns an event's payload from `data` or `data_base64`. Null counts as absent, because some programs set the unused
  * field to null.
  */
-function dataOf(body: Readonly<Record<string, unknown>>, largeNumbers?: NumberReading): ReadJson {
+function dataOf(body: Readonly<Record<string, unknown>>, largeNumbers?: LargeNumberPolicy): JsonResult {
   const { data = null, data_base64: encoded = null, datacontenttype } = body
   if (data !== null || encoded === null) return { ok: true, value: data }
   return readBase64Data(encoded, datacontenttype, largeNumbers)

@@ -115,7 +115,7 @@ const MAX_KEY_BYTES = 1024
  * unique only within their source.
  *
  * Events from two sources can still get the same result, for example if both use the same UUID. The ledger then stores
- * the later event under its {@link sourcedId}.
+ * the later event under its {@link sourceQualifiedId}.
  */
 export function uniqueId({ source, id, life }: Pick<Event, 'source' | 'id' | 'life'>): string {
   const name = UUID.test(id) || life !== undefined ? id : `${source}/${id}`
@@ -126,7 +126,7 @@ export function uniqueId({ source, id, life }: Pick<Event, 'source' | 'id' | 'li
  * Returns a ledger id that includes a hash of the event's source, so that it cannot collide with an event from another
  * source.
  */
-export function sourcedId({ source, id }: Pick<Event, 'source' | 'id'>): string {
+export function sourceQualifiedId({ source, id }: Pick<Event, 'source' | 'id'>): string {
   return `${uniqueId({ source, id })}@${sha256(source).slice(0, 16)}`
 }
 

@@ -1,6 +1,6 @@
 import type { Logger } from '../base/telemetry.ts'
 import type { DecodedBody } from './codec.ts'
-import type { LargeNumbers, NumberReading } from './read-json.ts'
+import type { LargeNumberPolicy, LargeNumbers } from './read-json.ts'
 
 /**
  * The loggers that have already received the warning below, so that it is logged only once. Consumers and workers that
@@ -15,7 +15,10 @@ const WARNING =
  * Returns how to parse numbers that JavaScript would round. If the user has not set `largeNumbers`, they are parsed as
  * strings, and `gaveText` becomes true so that the caller can log a warning.
  */
-export function watchNumbers(largeNumbers: LargeNumbers | undefined): { reading: NumberReading; gaveText: boolean } {
+export function watchNumbers(largeNumbers: LargeNumbers | undefined): {
+  reading: LargeNumberPolicy
+  gaveText: boolean
+} {
   const asText = (digits: string): string => {
     watch.gaveText = true
     return digits
@@ -30,7 +33,7 @@ export function watchNumbers(largeNumbers: LargeNumbers | undefined): { reading:
  * The warning is written to `logger`, and normally only once per process. `configured`, the logger from the user's
  * options, serves as the key for remembering that, because it lives as long as the process.
  */
-export function warnOfText(logger: Logger, configured: Logger | undefined, content: DecodedBody): void {
+export function warnOfNumberAsString(logger: Logger, configured: Logger | undefined, content: DecodedBody): void {
   const key = configured ?? warned
   if (!content.ok || warned.has(Object(key))) return
   warned.add(Object(key))

@@ -12,7 +12,7 @@ export type LargeNumbers = 'string' | 'bigint' | 'round'
  * How to parse a large JSON number: a {@link LargeNumbers} mode, or a function that converts the number's digits to a
  * value.
  */
-export type NumberReading = LargeNumbers | ((digits: string) => unknown)
+export type LargeNumberPolicy = LargeNumbers | ((digits: string) => unknown)
 
 /** Validates the option `largeNumbers`. Throws `INVALID_SETTING` for an unknown value. */
 export function checkLargeNumbers(value: LargeNumbers = 'string'): void {
@@ -27,7 +27,9 @@ export function checkLargeNumbers(value: LargeNumbers = 'string'): void {
 export const MAX_DEPTH = 1000
 
 /** The result of parsing JSON. On failure, `reason` never quotes the input. */
-export type ReadJson = { readonly ok: true; readonly value: unknown } | { readonly ok: false; readonly reason: string }
+export type JsonResult =
+  | { readonly ok: true; readonly value: unknown }
+  | { readonly ok: false; readonly reason: string }
 
 export const NOT_JSON = { ok: false, reason: 'the body is not JSON' } as const
 const TOO_DEEP = { ok: false, reason: `the body is nested more than ${MAX_DEPTH} levels deep` } as const
@@ -45,7 +47,7 @@ const LONG_NUMBER = /(?:^|[:,[\s])-?(?:[\d.]{16}|[\d.]{1,15}e[+-]?\d{3})/i
 const OWN_LAYOUT = /"time\\?": ?\\?"[^"]{20,36}", ?\\?"datacontenttype\\?"/
 
 /** Parses JSON from any producer. By default, large numbers keep their exact digits. Never throws. */
-export function readJson(given: string, largeNumbers: NumberReading = 'string'): ReadJson {
+export function readJson(given: string, largeNumbers: LargeNumberPolicy = 'string'): JsonResult {
   const text = withoutByteOrderMark(given)
   let value: unknown
   try {

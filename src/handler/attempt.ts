@@ -2,7 +2,7 @@ import { permanentError } from '../base/errors.ts'
 import { beginAttempt } from './begin-attempt.ts'
 import { callHandler } from './call-handler.ts'
 import { type Slot, waitForSlot } from './rate-limit.ts'
-import { decideResult, failure } from './result/decide-result.ts'
+import { decideResult, failedResult } from './result/decide-result.ts'
 import { endAttempt } from './result/end-attempt.ts'
 import { releaseUnusedClaim } from './result/ledger-writes.ts'
 import type { Attempt, AttemptDependencies, Task, TaskOutcome } from './task/task.ts'
@@ -33,7 +33,7 @@ export async function runAttempt(dependencies: AttemptDependencies, task: Task):
  */
 export function giveUp(dependencies: AttemptDependencies, attempt: Attempt): Promise<TaskOutcome> {
   const { reason = 'it has no handler' } = attempt.job
-  return endAttempt(dependencies, attempt, failure(dependencies, permanentError(reason)))
+  return endAttempt(dependencies, attempt, failedResult(dependencies, permanentError(reason)))
 }
 
 /**

@@ -2,7 +2,7 @@ import { waitSeconds, yieldSeconds } from '../base/backoff.ts'
 import type { ClaimRequest } from '../ledger/claim/decide-claim.ts'
 import type { ClaimOutcome } from '../ledger/ledger.ts'
 import { REFRESH_MS } from '../ledger/pauses/dynamo-pauses.ts'
-import type { Unavailable } from '../ledger/store/unavailable.ts'
+import type { LedgerUnavailable } from '../ledger/store/unavailable.ts'
 import { createHandlerLogger } from './define/handler-logger.ts'
 import { dueWithJitter } from './define/retry-later.ts'
 import { readByLongId } from './long-id.ts'
@@ -10,11 +10,11 @@ import { pageLimitReason } from './pages/pages.ts'
 import { isTurnLost, scheduleRecheck } from './rate-limit.ts'
 import { outageBackoff } from './result/handler-outage.ts'
 import {
-  dropLetter,
+  deleteStoredMessage,
+  releaseAfterFailedRead,
   releaseFailedClaim,
-  releaseUnchecked,
   releaseUnusedClaim,
-  waitForLedger,
+  retryAfterOutage,
 } from './result/ledger-writes.ts'
 import { readTombstoneBeforeRun } from './result/tombstone.ts'
 import { backoffStep } from './result/waits.ts'
@@ -44,7 +44,7 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   const { id, event } = task.arrival
   const pauses = isEarlyDeadLetterJob(task.job) ? undefined : ledger.pauses
   const isPaused = (): boolean => (pauses?.until(name) ?? 0) > 0
-  const pauseFailure = (): Unavailable | undefined => pauses?.failure(name)
+  const pauseFailure = (): LedgerUnavailable | undefined => pauses?.failure(name)
   // The process caches which handlers are paused. Normally, refresh that cache while claiming the ledger row, to add no
   // latency. But if the cache says that this handler is paused, or its last refresh failed, refresh it first and claim
   // afterward.
@@ -53,7 +53,7 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   if (isPaused() || pauseFailure() !== undefined) await refreshed
   if (isPaused()) return waitForResume(dependencies, task)
   const unread = pauseFailure()
-  if (unread !== undefined) return waitForLedger(dependencies, task, unread)
+  if (unread !== undefined) return retryAfterOutage(dependencies, task, unread)
 
   const request = claimRequest(task)
   // An event from this package's first release (`life` is set) may have been handled under a longer ledger id, which an
@@ -83,7 +83,7 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
     return waitForResume(dependencies, task)
   }
   const unanswered = tombstone.status === 'unavailable' ? tombstone : pauseFailure()
-  if (unanswered !== undefined) return releaseUnchecked(dependencies, task, claim, unanswered)
+  if (unanswered !== undefined) return releaseAfterFailedRead(dependencies, task, claim, unanswered)
   const reason =
     tombstone.status === 'forgotten' ? FORGOTTEN : task.job.kind === 'run' ? pageLimitReason(claim) : undefined
   const fields = { eventId: claim.id, handler: name, attempt: claim.attempts + 1 }
@@ -149,7 +149,7 @@ async function notClaimed(
   switch (outcome.status) {
     case 'done':
       telemetry.count('duplicatesSuppressed')
-      return outcome.letter === undefined ? outcome : dropLetter(dependencies, task, outcome.letter, outcome)
+      return outcome.letter === undefined ? outcome : deleteStoredMessage(dependencies, task, outcome.letter, outcome)
     case 'dead':
       telemetry.count('deadSuppressed')
       return outcome
@@ -164,6 +164,6 @@ async function notClaimed(
       return outcome
     case 'unavailable':
       await releaseFailedClaim(dependencies, task, outcome)
-      return waitForLedger(dependencies, task, outcome)
+      return retryAfterOutage(dependencies, task, outcome)
   }
 }

@@ -1,7 +1,7 @@
 import { type Event, uniqueId } from '../event/event.ts'
 import type { ClaimRequest } from '../ledger/claim/decide-claim.ts'
 import type { Ledger } from '../ledger/ledger.ts'
-import type { Unavailable } from '../ledger/store/unavailable.ts'
+import type { LedgerUnavailable } from '../ledger/store/unavailable.ts'
 import { MAX_COUNT } from '../old-formats/hashed-id.ts'
 
 /**
@@ -9,7 +9,7 @@ import { MAX_COUNT } from '../old-formats/hashed-id.ts'
  * handler has finished the event. `begun`: the handler has started under that id, so retries must use it too to derive
  * the same `ctx.idempotencyKey`.
  */
-type FormerRow = { readonly status: 'done' } | { readonly status: 'begun'; readonly id: string } | Unavailable
+type FormerRow = { readonly status: 'done' } | { readonly status: 'begun'; readonly id: string } | LedgerUnavailable
 
 /**
  * Checks whether a handler has started or finished an event under the ledger id `source/id`. An older release used that

@@ -1,7 +1,15 @@
 import type { Backoff } from '../base/backoff.ts'
 import { type Clock, systemClock } from '../base/clock.ts'
 import { keepAlive } from '../base/keep-alive.ts'
-import { checkBackoff, checkOptions, checkShortName, inRange, invalidSetting, isText, RANGES } from '../base/options.ts'
+import {
+  checkBackoff,
+  checkOptions,
+  checkRange,
+  checkShortName,
+  invalidSetting,
+  isText,
+  RANGES,
+} from '../base/options.ts'
 import { type Logger, safeInstruments, type Telemetry } from '../base/telemetry.ts'
 import { readVariables } from '../deployment/first-use.ts'
 import { currentLedger } from '../ledger/former-ledger.ts'
@@ -161,9 +169,9 @@ export async function processOnce<Result>(
   }
   if (!Number.isSafeInteger(round) || round < 0) throw invalidSetting('round', 'must be whole milliseconds since 1970')
   const backoff = checkBackoff(options.backoff)
-  const maxAttempts = inRange('maxAttempts', options.maxAttempts, RANGES.maxAttempts)
-  const receiveCount = inRange('receiveCount', options.receiveCount, RECEIVES)
-  const leaseMs = inRange('leaseSeconds', options.leaseSeconds, RANGES.leaseSeconds) * 1000
+  const maxAttempts = checkRange('maxAttempts', options.maxAttempts, RANGES.maxAttempts)
+  const receiveCount = checkRange('receiveCount', options.receiveCount, RECEIVES)
+  const leaseMs = checkRange('leaseSeconds', options.leaseSeconds, RANGES.leaseSeconds) * 1000
   const lease = clock.now() + leaseMs
   const deadline = lease - Math.min(1000, leaseMs / 5)
   let ran: { result?: Result; error?: unknown } = {}

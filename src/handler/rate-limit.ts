@@ -5,9 +5,9 @@ import { extendSeries } from '../ledger/format/series.ts'
 import { type KeyedRate, toleranceOf } from '../ledger/rate-limits/dynamo-limits.ts'
 import { unavailable } from '../ledger/store/unavailable.ts'
 import { dueWithJitter } from './define/retry-later.ts'
-import { failure } from './result/decide-result.ts'
+import { failedResult } from './result/decide-result.ts'
 import { endAttempt } from './result/end-attempt.ts'
-import { notWritten, releaseUnchecked, retryUntilDeadline } from './result/ledger-writes.ts'
+import { outcomeOfFailedWrite, releaseAfterFailedRead, retryUntilDeadline } from './result/ledger-writes.ts'
 import { endOutage } from './result/waits.ts'
 import type { HandlerJob } from './task/jobs.ts'
 import type { Attempt, AttemptDependencies, Retry, Task, TaskOutcome } from './task/task.ts'
@@ -36,12 +36,12 @@ export async function waitForSlot(
   job: HandlerJob,
 ): Promise<Slot | TaskOutcome> {
   if (job.rate === undefined) return UNLIMITED
-  const rate = await keyedRate(job, job.rate).catch((error) => failure(dependencies, error))
+  const rate = await keyedRate(job, job.rate).catch((error) => failedResult(dependencies, error))
   if ('status' in rate) return endAttempt(dependencies, attempt, rate)
   try {
     return await takeSlot(dependencies, attempt, rate)
   } catch (error) {
-    return releaseUnchecked(dependencies, attempt, attempt.claim, unavailable(error))
+    return releaseAfterFailedRead(dependencies, attempt, attempt.claim, unavailable(error))
   }
 }
 
@@ -138,7 +138,7 @@ async function awaitTurn(
   const written = await retryUntilDeadline(dependencies, time.deadline, () =>
     ledger.limits.awaitTurn(claim, stored, due),
   )
-  if (written.status !== 'written') return notWritten(dependencies, attempt, claim, written)
+  if (written.status !== 'written') return outcomeOfFailedWrite(dependencies, attempt, claim, written)
   endOutage(dependencies)
   telemetry.count('deferred')
   return scheduleRecheck(dependencies, attempt, due)

@@ -1,6 +1,6 @@
 import { cursorOf } from '../ledger/format/state.ts'
 import { checkWhenResult } from './define/check-result.ts'
-import { failure } from './result/decide-result.ts'
+import { failedResult } from './result/decide-result.ts'
 import type { AttemptResult } from './result/end-attempt.ts'
 import type { HandlerJob } from './task/jobs.ts'
 import type { Attempt, AttemptDependencies } from './task/task.ts'
@@ -21,6 +21,6 @@ export async function evaluateWhen(
   try {
     return checkWhenResult(await when?.()) ? undefined : { status: 'declined' }
   } catch (error) {
-    return failure(dependencies, error)
+    return failedResult(dependencies, error)
   }
 }

@@ -2,11 +2,11 @@ import type { AttributeValue, BatchStatementRequest, BatchStatementResponse } fr
 import { executeStatements } from '../aws/execute-statements.ts'
 import { marshalItem, plainItem } from '../aws/marshal.ts'
 import { refusalReason } from '../aws/refused-statement.ts'
-import { BUSY, THROTTLING } from '../aws/throttling.ts'
+import { BUSY_CODES, THROTTLING_CODES } from '../aws/throttling.ts'
 import { asStatement, RETURN_STORED } from '../aws/update.ts'
 import { type Clock, systemClock } from '../base/clock.ts'
 import { watchProperties } from '../base/members.ts'
-import { checkOptions, inRange, invalidSetting, omitUndefined, type Range } from '../base/options.ts'
+import { checkOptions, checkRange, invalidSetting, omitUndefined, type Range } from '../base/options.ts'
 import { markDefaultClient } from '../deployment/default-ledger.ts'
 import { withVariable } from '../deployment/first-use.ts'
 import { expandSettings, markConsumer, optionalNumber, VARIABLES } from '../deployment/settings.ts'
@@ -16,7 +16,7 @@ import type { ClientChoice } from '../outbox/item-forms.ts'
 import { commitTransaction } from '../outbox/transact/commit-transaction.ts'
 import { completionAction, pageActions } from './claim/commit-actions.ts'
 import { createLetters } from './dead-letters/letters.ts'
-import { type Item, type LedgerTable, rowKey } from './format/items.ts'
+import { type Item, type LedgerTable, ledgerRowKey } from './format/items.ts'
 import {
   type LedgerKey,
   type LedgerRow,
@@ -110,7 +110,7 @@ function openLedger(tableName: string, options: LedgerOptions): Ledger & FormerM
   if (typeof tableName !== 'string' || !TABLE_NAME.test(tableName))
     throw invalidSetting('tableName', 'must be 3–255 letters, digits, "_", "-" and "."')
   const keepDays = options.keepDays ?? optionalNumber(expandSettings(), VARIABLES.ledgerKeepDays)
-  const keepSeconds = inRange('keepDays', keepDays, KEEP_DAYS) * 86_400
+  const keepSeconds = checkRange('keepDays', keepDays, KEEP_DAYS) * 86_400
   const session = createSession(chosen)
   const table = { client: chosen.client, tableName, clock }
   const { awaitTurn, claimNew, withdraw, ...claims } = createClaims({
@@ -143,7 +143,7 @@ const MAX_STATEMENTS = 25
  */
 const REFUSED: ReadonlySet<unknown> = new Set(['ConditionalCheckFailed', 'DuplicateItem'])
 /** The PartiQL error codes that are worth retrying. With any other code, the same statement would fail again. */
-const TRANSIENT_CODES: ReadonlySet<string> = new Set([...BUSY, ...THROTTLING])
+const TRANSIENT_CODES: ReadonlySet<string> = new Set([...BUSY_CODES, ...THROTTLING_CODES])
 
 /**
  * Stores the ledger in DynamoDB, batching up to 25 writes into one request.
@@ -160,7 +160,7 @@ export function createDynamoStore(options: LedgerTable): LedgerStore {
         const { Code, Item } = responses[n]?.Error ?? {}
         return REFUSED.has(Code) && Item === undefined
       })
-      const rows = refused.length === 0 ? [] : await readItems(options, refused.map(rowKey)).catch(unavailable)
+      const rows = refused.length === 0 ? [] : await readItems(options, refused.map(ledgerRowKey)).catch(unavailable)
       return writes.map((write, n): WriteAnswer => {
         if (!refused.includes(write)) return toAnswer(responses[n], Statements[n], undefined)
         if ('status' in rows) return { ...rows, status: 'failed', reason: 'RowNotRead', retryable: false }

@@ -9,16 +9,16 @@ import {
   type ClaimRequest,
   CONTENDED_MS,
   decideClaim,
-  type Exhausted,
+  type ExhaustedRow,
   type Failure,
   idAfterCollision,
   type Refusal,
-  type TakenOver,
+  type TakeoverReason,
   turnUnder,
 } from './claim/decide-claim.ts'
 import {
-  byOwner,
   expiry,
+  fencedWrite,
   toAwaitingTurn,
   toClaimed,
   toDead,
@@ -29,23 +29,23 @@ import {
   toWithdrawn,
 } from './claim/transitions.ts'
 import type { Letters } from './dead-letters/letters.ts'
-import { rowKey } from './format/items.ts'
-import type { NextPage, Written } from './format/ledger-row.ts'
+import { ledgerRowKey } from './format/items.ts'
+import type { CommitEffects, NextPage } from './format/ledger-row.ts'
 import {
   type LedgerRow,
   type LedgerStore,
   type LedgerWrite,
-  NEVER,
+  NEVER_DUE,
   parseLedgerRow,
   type Turn,
   type WrittenEvent,
 } from './format/ledger-row.ts'
-import type { Ordered } from './format/open-index.ts'
+import type { OrderFields } from './format/open-index.ts'
 import type { NoteManifest } from './manifests/dynamo-manifests.ts'
 import type { SwapWorkerName } from './manifests/dynamo-worker-names.ts'
 import type { Pauses } from './pauses/dynamo-pauses.ts'
 import type { Limits } from './rate-limits/dynamo-limits.ts'
-import { type Unavailable, unavailable } from './store/unavailable.ts'
+import { type LedgerUnavailable, unavailable } from './store/unavailable.ts'
 
 /**
  * The idempotency store that `createLedger` returns. It decides which process may run a handler for an event, and
@@ -61,7 +61,7 @@ export type Ledger = {
    * A read-only version of `claim`: returns for each request whether the handler could run now, and if not, why. The
    * consumer uses it to find events that a crash has interrupted.
    */
-  readonly look: (requests: readonly ClaimRequest[]) => Promise<readonly ClaimDecision[] | Unavailable>
+  readonly look: (requests: readonly ClaimRequest[]) => Promise<readonly ClaimDecision[] | LedgerUnavailable>
   /** Claims the event for a handler in this process, or returns why it may not run. */
   readonly claim: (request: ClaimRequest) => Promise<ClaimOutcome>
   /** Extends a claim's lease until `lease`, in epoch milliseconds. */
@@ -78,7 +78,7 @@ export type Ledger = {
    * Marks the row as dead. Call it after sending the event to the dead-letter queue. Returns `stale` if another process
    * has changed the row.
    */
-  readonly markDead: (exhausted: Exhausted) => Promise<LedgerWriteOutcome>
+  readonly markDead: (exhausted: ExhaustedRow) => Promise<LedgerWriteOutcome>
   /**
    * Builds the transaction action with which `ctx.commit` marks the event as handled, on the condition that the caller
    * still owns the claim. If the commit schedules events, `lastDeliverAt` is their latest `deliverAt`, in epoch
@@ -89,7 +89,7 @@ export type Ledger = {
    * Builds the transaction actions for a `ctx.commit` with a `next` cursor. They store the cursor instead of marking
    * the event as handled. Pass `written` only if the commit includes events.
    */
-  readonly nextPage?: (claim: Claim, page: NextPage, written?: Written) => readonly InternalWrite[]
+  readonly nextPage?: (claim: Claim, page: NextPage, written?: CommitEffects) => readonly InternalWrite[]
   /**
    * Records that the handler was still running when Lambda was about to time out, so that a dead letter can later give
    * this as its reason. The claim stays valid.
@@ -126,31 +126,31 @@ export function failureOf({
   retryAt,
   ...rest
 }: Omit<Failure, 'due'> & { readonly retryAt: number | undefined }): Failure {
-  return { ...rest, due: retryAt ?? NEVER }
+  return { ...rest, due: retryAt ?? NEVER_DUE }
 }
 
 export type ClaimOutcome =
-  | { readonly status: 'claimed'; readonly claim: Claim; readonly takenOver?: TakenOver }
+  | { readonly status: 'claimed'; readonly claim: Claim; readonly takenOver?: TakeoverReason }
   | Refusal
   /**
    * The request failed, but DynamoDB may still have written `claim`. If that claim is for a retry in isolation (status
    * `alone`), the caller must release it. An expired claim of that kind counts as a crash, and would use up an attempt
    * although the handler never ran.
    */
-  | (Unavailable & { readonly claim?: Claim })
+  | (LedgerUnavailable & { readonly claim?: Claim })
 
 export type LedgerWriteOutcome =
   | { readonly status: 'written' }
   /** Another process has taken over the event. Nothing was changed. `entry` is the current row. */
   | { readonly status: 'stale'; readonly entry: LedgerRow | undefined }
-  | Unavailable
+  | LedgerUnavailable
 
 /** How many times to try a claim while other processes keep changing the row. */
 const MAX_CLAIM_TRIES = 5
 /** How many times to try a write that fails with throttling, a conflict or a missing response. */
 const MAX_TRIES = 5
 
-type Stale = Extract<LedgerWriteOutcome, { status: 'stale' }>
+type StaleWrite = Extract<LedgerWriteOutcome, { status: 'stale' }>
 
 /** These are separate from `Ledger`, so that custom ledgers need not implement them. */
 export type EarlyClaimWrites = {
@@ -196,7 +196,7 @@ export function createClaims(options: ClaimsOptions): Claims {
   /** The writes of claims in isolation that got no response, and so may still arrive. */
   const unanswered = new WeakMap<Claim, LedgerWrite>()
 
-  const look = async (requests: readonly ClaimRequest[]): Promise<readonly ClaimDecision[] | Unavailable> => {
+  const look = async (requests: readonly ClaimRequest[]): Promise<readonly ClaimDecision[] | LedgerUnavailable> => {
     try {
       const rows = await store.read(requests)
       const keys = requests.map((request, n) => ({
@@ -242,7 +242,7 @@ export function createClaims(options: ClaimsOptions): Claims {
     return mustStay ? write(toWaiting(claim, wait, times())) : outcome
   }
 
-  const claimRow = async (seen: LedgerRow | undefined, request: ClaimRequest): Promise<ClaimOutcome | Stale> => {
+  const claimRow = async (seen: LedgerRow | undefined, request: ClaimRequest): Promise<ClaimOutcome | StaleWrite> => {
     const now = clock.now()
     const { id, name, lease, about } = request
     const beside = idAfterCollision(seen, request, now)
@@ -262,7 +262,7 @@ export function createClaims(options: ClaimsOptions): Claims {
     // the row, a late copy of that takeover would fit again.
     const token = clock.id()
     const change = toClaimed(seen, request, { ...state, token }, { now, keepSeconds })
-    const row = seen && parseLedgerRow({ ...rowKey(seen), ...seen, ...change.set })
+    const row = seen && parseLedgerRow({ ...ledgerRowKey(seen), ...seen, ...change.set })
     const claimed: Claim = {
       id,
       name,
@@ -299,13 +299,13 @@ export function createClaims(options: ClaimsOptions): Claims {
    */
   const fence = async (
     row: LedgerRow,
-    exhausted: Exhausted,
-    about: Ordered | undefined,
-  ): Promise<ClaimOutcome | Stale> => {
+    exhausted: ExhaustedRow,
+    about: OrderFields | undefined,
+  ): Promise<ClaimOutcome | StaleWrite> => {
     const { attempts, failure: reason } = exhausted
     const outcome = await fail(
       { ...row, status: 'alone', row, ...omitUndefined({ about }) },
-      { attempts, due: NEVER, reason },
+      { attempts, due: NEVER_DUE, reason },
     )
     if (outcome.status !== 'written') return outcome
     return { status: 'exhausted', exhausted: { ...exhausted, status: 'failed' }, crashed: true }
@@ -341,13 +341,13 @@ export function createClaims(options: ClaimsOptions): Claims {
     claim,
     claimNew,
     withdraw,
-    renew: (claim, lease) => write(byOwner(claim, { status: claim.status, lease }, clock.now())),
+    renew: (claim, lease) => write(fencedWrite(claim, { status: claim.status, lease }, clock.now())),
     complete: (claim) => write(toHandled(claim, clock.now())),
     decline: (claim) => write(toDeclined(claim, clock.now())),
     fail,
     release,
     awaitTurn: (claim, turn, due) => write(toAwaitingTurn(claim, turn, due, times())),
-    noteOutOfTime: (claim) => write(byOwner(claim, { status: claim.status, outOfTime: claim.token }, clock.now())),
+    noteOutOfTime: (claim) => write(fencedWrite(claim, { status: claim.status, outOfTime: claim.token }, clock.now())),
     markDead: (exhausted) => write(toDead(exhausted, clock.now())),
   }
 }

@@ -1,4 +1,4 @@
-import { shellWord } from './words.ts'
+import { shellQuote } from './format.ts'
 
 /* Builds the CLI commands that are printed for the user to copy. Also used in the browser. */
 
@@ -13,7 +13,7 @@ export type Flags = Readonly<Record<string, string | number | boolean | readonly
  * say which deployment to connect to.
  */
 export function commandLine(name: string, args: readonly string[] = [], flags: Flags = {}): string {
-  const words = args.map((arg) => ` ${shellWord(arg)}`).join('')
+  const words = args.map((arg) => ` ${shellQuote(arg)}`).join('')
   return args.some(looksLikeFlag) ? `${name}${asFlags(flags)} --${words}` : name + words + asFlags(flags)
 }
 
@@ -22,7 +22,7 @@ export function asFlags(flags: Flags): string {
   const words = Object.entries(flags).flatMap(([name, value = false]) => {
     if (typeof value === 'boolean') return value ? [` --${name}`] : []
     const values = [...new Set([value].flat())].map(String)
-    return values.map((one) => ` --${name}${looksLikeFlag(one) ? '=' : ' '}${shellWord(one)}`)
+    return values.map((one) => ` --${name}${looksLikeFlag(one) ? '=' : ' '}${shellQuote(one)}`)
   })
   return words.join('')
 }
@@ -31,14 +31,14 @@ export function asFlags(flags: Flags): string {
  * Adds `systemFlags`, which say which deployment to connect to, to the result of {@link commandLine}. If the command
  * has an unquoted `--` separator, the flags go before it.
  */
-export function inSystem(command: string, systemFlags: string): string {
+export function withSystemFlags(command: string, systemFlags: string): string {
   const [head = ''] = /^(?:\$'(?:\\.|[^'\\])*'|'[^']*'|\\.|(?! -- ).)*/s.exec(command) ?? []
   return head + systemFlags + command.slice(head.length)
 }
 
 /** Returns the complete command line, ready to paste into a shell. */
-export function pastable(command: string, systemFlags = ''): string {
-  return `dynamodb-outbox ${inSystem(command, systemFlags)}`
+export function fullCommand(command: string, systemFlags = ''): string {
+  return `dynamodb-outbox ${withSystemFlags(command, systemFlags)}`
 }
 
 function looksLikeFlag(word: string): boolean {

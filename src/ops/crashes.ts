@@ -2,7 +2,7 @@ import { CRASHED, LEASE_ENDED, OUT_OF_TIME } from '../base/stored-texts.ts'
 import type { LedgerRow } from '../ledger/format/ledger-row.ts'
 import { isClaimed, isGivenUp, turnOf } from '../ledger/format/state.ts'
 import { asFlags } from './command-line.ts'
-import { shellWord } from './words.ts'
+import { shellQuote } from './format.ts'
 
 /** The period in which a process ended without storing a result, in epoch milliseconds. */
 export type Crash = { readonly from: number; readonly to: number }
@@ -38,6 +38,6 @@ export type FunctionAddress = {
 /** Builds the AWS CLI command that prints a function's logs of that period. The log group may have any name. */
 export function logsCommand({ from, to }: Crash, { name = '<function>', region, profile }: FunctionAddress): string {
   const where = asFlags({ region, profile })
-  const group = `aws lambda get-function-configuration --function-name ${shellWord(name)} --query LoggingConfig.LogGroup --output text${where}`
+  const group = `aws lambda get-function-configuration --function-name ${shellQuote(name)} --query LoggingConfig.LogGroup --output text${where}`
   return `aws logs filter-log-events --log-group-name "$(${group})" --start-time ${from} --end-time ${to} --query 'events[].[message]' --output text${where}`
 }

@@ -1,20 +1,20 @@
-import { WAITS_BECAUSE } from '../base/stored-texts.ts'
+import { WAIT_REASON_PREFIX } from '../base/stored-texts.ts'
 import { isDeniedCommit } from '../ledger/format/denied-commit.ts'
 import { commandLine } from './command-line.ts'
+import { pluralize } from './format.ts'
 import type { Notice } from './notice.ts'
-import { type CheckedSystem, covers, ledgers } from './system.ts'
-import { count } from './words.ts'
+import { type CheckedSystem, ledgers, selectsHandler } from './system.ts'
 
 /** An unfinished event of a handler, and why its last run has not finished it. */
-export type Unfinished = { readonly handler: string; readonly reason: string }
+export type UnfinishedRun = { readonly handler: string; readonly reason: string }
 
 /** Before 0.9.0, only the table told a denied commit from a denied read of the ledger, which runs no handler. */
-const FORMER_REASON = new RegExp(`^${WAITS_BECAUSE}(?:AccessDenied|ResourceNotFound)Exception \\(table (.+)\\)$`)
+const FORMER_REASON = new RegExp(`^${WAIT_REASON_PREFIX}(?:AccessDenied|ResourceNotFound)Exception \\(table (.+)\\)$`)
 /** `list` prints only 100 events by default, and more can arrive before the operator runs it. */
 const WHOLE_LIST = 1_000_000
 
 /** Selects the events whose handler has run, and could not commit. */
-export function withDeniedCommit(system: CheckedSystem, events: readonly Unfinished[]): readonly Unfinished[] {
+export function withDeniedCommit(system: CheckedSystem, events: readonly UnfinishedRun[]): readonly UnfinishedRun[] {
   const ledgerTables = ledgers(system).map(({ tableName }) => tableName)
   return events.filter(({ reason }) => {
     const table = FORMER_REASON.exec(reason)?.[1]
@@ -23,16 +23,16 @@ export function withDeniedCommit(system: CheckedSystem, events: readonly Unfinis
 }
 
 /** Warns that the handlers of these events repeat their calls. The notices are in the order of the operator's steps. */
-export function aboutDeniedCommits(
-  denied: readonly Unfinished[],
+export function deniedCommitNotices(
+  denied: readonly UnfinishedRun[],
   pauses: readonly { readonly name: string; readonly operator?: object }[],
 ): readonly Notice[] {
   if (denied.length === 0) return []
   const kind = 'denied-commit'
   const handlers = Map.groupBy(denied, ({ handler }) => handler)
   const ofHandlers = Array.from(handlers, ([name, { length }]): Notice => {
-    const text = `${name} has run for ${count(length, 'event')}, but could not commit. Each retry repeats its external calls, such as a payment, and uses up no attempt.`
-    if (pauses.some((pause) => pause.operator !== undefined && covers(pause.name, name))) return { kind, text }
+    const text = `${name} has run for ${pluralize(length, 'event')}, but could not commit. Each retry repeats its external calls, such as a payment, and uses up no attempt.`
+    if (pauses.some((pause) => pause.operator !== undefined && selectsHandler(pause.name, name))) return { kind, text }
     return { kind, text: `${text} Pause it first.`, command: commandLine('pause', [name]) }
   })
   const text =

@@ -1,4 +1,4 @@
-import { CAUSED_BY, SHORTENED } from '../base/stored-texts.ts'
+import { CAUSED_BY, ELLIPSIS } from '../base/stored-texts.ts'
 
 /**
  * Replaces the ids, numbers, quoted names and email addresses in an error message with placeholders, so that dead
@@ -17,11 +17,11 @@ export function failureKind(reason: string): string {
 const COMPARED = { before: 200, afterMasking: 100 }
 
 function kindOfError(text: string, n: number, all: readonly string[]): string {
-  const isShortened = n < all.length - 1 && text.endsWith(SHORTENED)
+  const isShortened = n < all.length - 1 && text.endsWith(ELLIPSIS)
   if (!isShortened) return kindOfText(text)
-  const beginning = kindOfText(text.slice(0, -SHORTENED.length).slice(0, COMPARED.before))
+  const beginning = kindOfText(text.slice(0, -ELLIPSIS.length).slice(0, COMPARED.before))
   const withoutOpenQuote = beginning.replace(/["'`].*/, '')
-  return [...withoutOpenQuote].slice(0, COMPARED.afterMasking).join('') + SHORTENED
+  return [...withoutOpenQuote].slice(0, COMPARED.afterMasking).join('') + ELLIPSIS
 }
 
 /**

@@ -1,4 +1,4 @@
-import { pastable } from './command-line.ts'
+import { fullCommand } from './command-line.ts'
 
 /** A message for the operator. Code should branch on `kind`, and never parse `text`. */
 export type Notice<Kind extends string = string> = {
@@ -15,7 +15,7 @@ export type Notice<Kind extends string = string> = {
 
 /** Formats a notice and its suggested command as one string. */
 export function noticeText({ text, command }: Notice, systemFlags = ''): string {
-  return command === undefined ? text : `${text} ${pastable(command, systemFlags)}`
+  return command === undefined ? text : `${text} ${fullCommand(command, systemFlags)}`
 }
 
 /** A problem that `status` reports to the operator, such as a dead letter or a stopped sweeper. */
@@ -47,4 +47,4 @@ export type Concern = {
  * A problem that `status` reports, with an internal `about` field. The console uses that field to group problems by
  * root cause. Public results omit it.
  */
-export type NotedConcern = Concern & { readonly about?: 'workers' | 'verifier' }
+export type InternalConcern = Concern & { readonly about?: 'workers' | 'verifier' }

@@ -16,9 +16,9 @@ import {
   wasHandledBefore,
 } from '../ledger/format/state.ts'
 import type { HandlerState } from '../ledger/store/ledger-entries.ts'
+import { formatTime, pluralize } from './format.ts'
 import { CLAIM_LAPSED, shownFailure } from './lapsed-claim.ts'
-import { type NameInHandler, nameInHandler } from './state-names.ts'
-import { count, time } from './words.ts'
+import { type NameInHandler, stateNameInHandler } from './state-names.ts'
 
 /*
  * Describes events that are waiting for a rate limit, or between two pages of work. Such a wait is not reported as a
@@ -70,8 +70,8 @@ export function plannedWait(row: LedgerRow): 'turn' | 'page' | undefined {
  * Returns the display name of a ledger row's state. An event that is waiting for a rate limit is always shown as
  * waiting. Its stored state can still be `running` if the previous attempt crashed.
  */
-export function nameOfRow(row: LedgerRow): NameInHandler {
-  return nameInHandler(turnOf(row) === undefined ? stateOf(row) : 'waiting')
+export function stateNameOfRow(row: LedgerRow): NameInHandler {
+  return stateNameInHandler(turnOf(row) === undefined ? stateOf(row) : 'waiting')
 }
 
 /** Returns the time of the next attempt, in epoch milliseconds. For a running event, this is when its lease expires. */
@@ -143,5 +143,7 @@ export function shownRow(row: HandlerState, data = false): HandlerState {
 
 /** Formats an event's state with its progress, for example `waiting after 3 pages until 2026-11-30 20:15:00Z`. */
 export function headwayText(state: string, { turn, pages }: Headway): string {
-  return [state, pages && `after ${count(pages, 'page')}`, turn && `until ${time(turn.at)}`].filter(Boolean).join(' ')
+  return [state, pages && `after ${pluralize(pages, 'page')}`, turn && `until ${formatTime(turn.at)}`]
+    .filter(Boolean)
+    .join(' ')
 }

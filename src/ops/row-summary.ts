@@ -2,7 +2,7 @@ import { storableText } from '../base/errors.ts'
 import { invalidSetting, omitUndefined } from '../base/options.ts'
 import { type PulledRow, readPulledRow } from '../old-formats/pull/pulled-row.ts'
 import { type HistoryEntry, type OperatorAction, readHistory } from '../table/history.ts'
-import { identify, keyOf, numberOf, type RowImage } from '../table/read-row.ts'
+import { eventIdentityOf, keyOf, numberOf, type RowImage } from '../table/read-row.ts'
 import { isOrderedKey, type RowKey, type RowNames, type RowState, rowNames, rowState } from '../table/row.ts'
 
 /** An outbox row without its payload. Times are in epoch milliseconds, unless noted. */
@@ -79,7 +79,7 @@ export const SUMMARY_ATTRIBUTES = [
  * reserves the key. For a pointer row, this returns the event's source, group and sequence number. For any other row,
  * it returns undefined.
  */
-export function orderedNames(image: RowImage): RowNames | undefined {
+export function pointerTargetOf(image: RowImage): RowNames | undefined {
   const key = keyOf(image)
   const source = key === undefined ? undefined : rowNames(key)?.source
   const group = image['group']?.S
@@ -95,11 +95,11 @@ export function orderedNames(image: RowImage): RowNames | undefined {
  */
 export function summarizeRow(image: RowImage, history: unknown): RowSummary | undefined {
   const key = keyOf(image)
-  if (key === undefined || key.pk.startsWith('H#') || orderedNames(image) !== undefined) return undefined
+  if (key === undefined || key.pk.startsWith('H#') || pointerTargetOf(image) !== undefined) return undefined
   const { accepted, canceled, type, shard, region, failure, origin, created, due, expires, forgotten } = image
   return {
     ...key,
-    id: identify(image, key).id,
+    id: eventIdentityOf(image, key).id,
     ...namesOf(key),
     ...readPulledRow(image, key),
     state: rowState(shard?.S, canceled),
@@ -126,12 +126,12 @@ export type { HistoryEntry, OperatorAction }
 const MAX_REASON_BYTES = 128
 
 /** Creates the audit trail entry for an operator action. Throws `INVALID_SETTING` if `by` or `reason` is invalid. */
-export function historyEntry(action: OperatorAction, who: Parameters<typeof signature>[0]): HistoryEntry {
-  return { action, ...signature(who) }
+export function historyEntry(action: OperatorAction, who: Parameters<typeof auditFields>[0]): HistoryEntry {
+  return { action, ...auditFields(who) }
 }
 
 /** Validates and returns the operator, time and reason of an action. Throws like {@link historyEntry}. */
-export function signature({
+export function auditFields({
   by,
   reason,
   at,

@@ -1,8 +1,8 @@
 import { checkOptions, invalidSetting, isText } from '../base/options.ts'
 import type { EventNames } from '../ledger/format/ledger-row.ts'
 import { failureKind, maskValues } from './failure-kind.ts'
-import { anyOf, checkSeveral, valuesOf } from './several.ts'
-import { covers } from './system.ts'
+import { anyOf, checkOneOrMany, valuesOf } from './one-or-many.ts'
+import { selectsHandler } from './system.ts'
 
 /**
  * Selects the dead letters that match all the given fields. Set at least one. An array matches any of its values, but
@@ -43,7 +43,7 @@ export type Filter = Omit<Selection, 'ids' | 'cause' | 'all'>
  * A selection for which the follow-up events of `cause` have been looked up. `tree` contains their ids, and the id of
  * the `cause` event itself.
  */
-export type ReadSelection = Selection & { readonly tree?: ReadonlySet<string> }
+export type ExpandedSelection = Selection & { readonly tree?: ReadonlySet<string> }
 
 /** An item that a selection can be applied to. If it lacks a field, it does not match a filter on that field. */
 export type Selectable = Partial<Pick<EventNames, 'type' | 'source' | 'key' | 'group'>> & {
@@ -61,7 +61,7 @@ const FILTERS: Readonly<Record<keyof Filter, FilterRule>> = {
     rule: 'must be the name of a handler, as "consumer/handler"',
     // `pull` is the deprecated name of `worker`.
     fits: ({ where, handler = '', handlers = [] }, name) =>
-      [handler, ...handlers].some((one) => covers(name === 'pull' && where === 'row' ? 'worker' : name, one)),
+      [handler, ...handlers].some((one) => selectsHandler(name === 'pull' && where === 'row' ? 'worker' : name, one)),
   },
   failure: {
     rule: 'must be a part of the failure text',
@@ -88,7 +88,7 @@ export function checkSelection(owner: string, selection: Selection): void {
   if (ids !== undefined && !(Array.isArray(ids) && ids.length > 0 && ids.every(isText)))
     throw invalidSetting(`${owner}.ids`, 'must be a list with at least one event id')
   for (const field of FILTER_NAMES)
-    checkSeveral(`${owner}.${field}`, selection[field], (name) => {
+    checkOneOrMany(`${owner}.${field}`, selection[field], (name) => {
       if (!isText(name)) throw invalidSetting(`${owner}.${field}`, FILTERS[field].rule)
     })
   if (all !== undefined && all !== true) throw invalidSetting(`${owner}.all`, 'must be true, or left out')
@@ -97,14 +97,14 @@ export function checkSelection(owner: string, selection: Selection): void {
 }
 
 /** Whether an item, such as a dead letter or a retrying event, matches all filters of the selection. */
-export function isSelected(selection: ReadSelection, item: Selectable): boolean {
+export function isSelected(selection: ExpandedSelection, item: Selectable): boolean {
   if (selection.cause !== undefined && !selection.tree?.has(item.id)) return false
   if (selection.ids !== undefined && !selection.ids.includes(item.id)) return false
   return FILTER_NAMES.every((field) => anyOf(selection[field], (value) => FILTERS[field].fits(item, value)))
 }
 
 /** Throws `INVALID_SETTING` if a filter has several values. Destructive operations accept only one value per filter. */
-export function refuseLists(owner: string, selection: Selection): void {
+export function checkSingleValues(owner: string, selection: Selection): void {
   const field = FILTER_NAMES.find((name) => valuesOf(selection[name]).length > 1)
   if (field !== undefined) throw invalidSetting(`${owner}.${field}`, 'must be one value. Call it once for each')
 }

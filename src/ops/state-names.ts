@@ -1,4 +1,4 @@
-import type { OpenState, State } from '../ledger/format/state.ts'
+import type { LedgerState, OpenState } from '../ledger/format/state.ts'
 import type { RowState } from '../table/row.ts'
 import type { RowSummary } from './row-summary.ts'
 
@@ -30,10 +30,10 @@ const IN_HANDLER = {
   discarded: 'discarded',
   forgotten: 'forgotten',
   moved: 'moved',
-} as const satisfies Record<State, string>
+} as const satisfies Record<LedgerState, string>
 
 export type NameInOutbox = (typeof IN_OUTBOX)[RowState] | 'discarded' | 'forgotten'
-export type NameInHandler = (typeof IN_HANDLER)[State]
+export type NameInHandler = (typeof IN_HANDLER)[LedgerState]
 
 type Row = Pick<RowSummary, 'state'> & Partial<Pick<RowSummary, 'history' | 'forgotten'>>
 
@@ -41,7 +41,7 @@ type Row = Pick<RowSummary, 'state'> & Partial<Pick<RowSummary, 'history' | 'for
  * Returns the display name of an outbox row's state. It needs `history` and `forgotten` to recognize discarded and
  * erased rows.
  */
-export function nameInOutbox({ state, history, forgotten }: Row): NameInOutbox {
+export function stateNameInOutbox({ state, history, forgotten }: Row): NameInOutbox {
   if (forgotten !== undefined) return 'forgotten'
   return state === 'relayed' && history?.at(-1)?.action === 'discard' ? 'discarded' : IN_OUTBOX[state]
 }
@@ -51,13 +51,13 @@ const DISCARDED: unique symbol = Symbol('discarded')
 
 type DiscardMark = { readonly [DISCARDED]?: true }
 
-/** Lets {@link nameInChain} recognize a discarded outbox row, whose `state` is `relayed`. */
+/** Lets {@link stateNameInChain} recognize a discarded outbox row, whose `state` is `relayed`. */
 export function discardMark(row: Row | undefined): DiscardMark {
-  return row !== undefined && nameInOutbox(row) === 'discarded' ? { [DISCARDED]: true } : {}
+  return row !== undefined && stateNameInOutbox(row) === 'discarded' ? { [DISCARDED]: true } : {}
 }
 
-/** Like {@link nameInOutbox}, for an event in a tree of causes and effects. Undefined if it has no outbox row. */
-export function nameInChain(
+/** Like {@link stateNameInOutbox}, for an event in a tree of causes and effects. Undefined if it has no outbox row. */
+export function stateNameInChain(
   event: DiscardMark & { readonly state?: RowState; readonly forgotten?: true },
 ): NameInOutbox | undefined {
   if (event.state === undefined) return undefined
@@ -66,7 +66,7 @@ export function nameInChain(
 }
 
 /** Returns the display name of an event's state in a handler. Pass `stateOf(row)`. */
-export function nameInHandler(state: State): NameInHandler {
+export function stateNameInHandler(state: LedgerState): NameInHandler {
   return IN_HANDLER[state]
 }
 
@@ -76,7 +76,7 @@ type ListingItem = { readonly state?: OpenState | 'unknown' | undefined; readonl
  * Returns the display name of the state of a `listRetries` or `listDeadLetters` item. `unknown` means that its ledger
  * row is gone.
  */
-export function nameInListing({ state = 'dead', redriven }: ListingItem): NameInHandler | 'unknown' {
+export function stateNameInListing({ state = 'dead', redriven }: ListingItem): NameInHandler | 'unknown' {
   if (redriven) return 'redriven'
   return state === 'done' ? 'handled' : state
 }
@@ -86,7 +86,7 @@ export function nameInListing({ state = 'dead', redriven }: ListingItem): NameIn
  * `handled`. `where` is what was counted: a handler's name, or `outbox`. Keys that are not states are returned
  * unchanged.
  */
-export function nameInCounts(where: string, key: string): string {
+export function stateNameInCounts(where: string, key: string): string {
   const names: Readonly<Record<string, string>> =
     where === 'outbox' ? IN_OUTBOX : { ...IN_HANDLER, new: IN_HANDLER.none, done: IN_HANDLER.handled }
   return names[key] ?? key

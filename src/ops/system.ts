@@ -135,6 +135,6 @@ export function ledgerNamed({ dynamo, clock }: CheckedSystem, tableName: string)
 }
 
 /** Whether `name` selects `handler`. For example, both `shop` and `shop/mail` select `shop/mail`. */
-export function covers(name: string, handler: string): boolean {
+export function selectsHandler(name: string, handler: string): boolean {
   return handler === name || handler.startsWith(`${name}/`)
 }

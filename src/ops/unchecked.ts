@@ -4,9 +4,9 @@ import { errorName } from '../base/errors.ts'
  * Collects the checks that an operation had to skip, each as "what: why". They are returned in the result's `unchecked`
  * field.
  */
-export type Unchecked = Set<string>
+export type SkippedChecks = Set<string>
 
-export type MaybeUnchecked = {
+export type WithSkippedChecks = {
   /** What could not be checked, and why. Absent if nothing was skipped. */
   readonly unchecked?: readonly string[]
 }
@@ -19,7 +19,7 @@ export function isDenied(error: unknown): boolean {
 export async function ifAllowed<Result>(
   read: Promise<Result>,
   what: string,
-  unchecked: Unchecked,
+  unchecked: SkippedChecks,
 ): Promise<Result | undefined> {
   try {
     return await read
@@ -31,7 +31,7 @@ export async function ifAllowed<Result>(
 }
 
 /** Returns the items as an array, or undefined if there are none, so that results can omit empty lists. */
-export function ifAny<Item>(items: Iterable<Item>): readonly Item[] | undefined {
+export function undefinedIfEmpty<Item>(items: Iterable<Item>): readonly Item[] | undefined {
   const list = [...items]
   return list.length === 0 ? undefined : list
 }

@@ -38,7 +38,7 @@ type QueuedCall = {
  * A call that has stopped waiting for the in-process lock. `end` releases the lock. Calls normally start one at a time.
  * `isCrowded` is true if all waiting calls started at once, because several calls in a row had hung.
  */
-type Begun = { readonly isCrowded: boolean; readonly end: () => void }
+type LockGrant = { readonly isCrowded: boolean; readonly end: () => void }
 
 const shared = new WeakMap<Clock, CallOrder>()
 
@@ -72,7 +72,7 @@ export function createCallOrder(clock: Clock): CallOrder {
     return (await isInTime(ended, HANG_MS)) ? 0 : hung + 1
   }
 
-  const begin = async (names: readonly string[], deadline: number | undefined): Promise<Begun> => {
+  const begin = async (names: readonly string[], deadline: number | undefined): Promise<LockGrant> => {
     // Join the queues for all names in one synchronous step, so that two calls cannot deadlock.
     const before = names.flatMap((name) => last.get(name) ?? [])
     const { promise: ended, resolve: end } = Promise.withResolvers<void>()
@@ -98,7 +98,7 @@ export function createCallOrder(clock: Clock): CallOrder {
   return async (names, deadline, work) => {
     if (names.length === 0) return work()
     const first = await begin(names, deadline)
-    let second: Begun | undefined
+    let second: LockGrant | undefined
     try {
       return await work(async () => {
         if (first.isCrowded) second ??= await begin(names, deadline)

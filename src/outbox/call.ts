@@ -150,7 +150,7 @@ type Drafts = {
   readonly draftOf: readonly { readonly draft: number; readonly twin: boolean }[]
 }
 
-type Around = {
+type DraftContext = {
   readonly traceparent: string | undefined
   readonly newId: () => string
   readonly now: number
@@ -164,7 +164,7 @@ const MAX_AHEAD_MS = 366 * 86_400_000
  * Checks the events of one call. Throws `INVALID_EVENT` with a path such as `events[1].data.total` if one is wrong.
  * Returns undefined if two events have the same key but a different type, group or data.
  */
-export async function draftEvents(events: readonly NewEvent[], around: Around): Promise<Drafts | undefined> {
+export async function draftEvents(events: readonly NewEvent[], around: DraftContext): Promise<Drafts | undefined> {
   const drafts: Draft[] = []
   const draftOf: { draft: number; twin: boolean }[] = []
   const byKey = new Map<string, number>()
@@ -181,7 +181,11 @@ export async function draftEvents(events: readonly NewEvent[], around: Around): 
   return { drafts, draftOf }
 }
 
-function draftEvent(given: NewEvent, path: string, around: Around): { draft: Draft; check: DataCheck | undefined } {
+function draftEvent(
+  given: NewEvent,
+  path: string,
+  around: DraftContext,
+): { draft: Draft; check: DataCheck | undefined } {
   const { traceparent, newId, now, logger = consoleLogger } = around
   const valid = validateEvent(given, path)
   const converted = convertData(given, valid.data, path)

@@ -1,5 +1,5 @@
 import { asUpdate, RETURN_STORED } from '../aws/update.ts'
-import { KEEP_CANCELED_SECONDS, type RowKey, rowState, rowVersion, WAITING } from '../table/row.ts'
+import { KEEP_CANCELED_SECONDS, type RowKey, rowState, rowVersion, SCHEDULED_PREFIX } from '../table/row.ts'
 import type { Call } from './call.ts'
 import type { InternalItem, InternalWrite } from './item-forms.ts'
 
@@ -33,7 +33,7 @@ export function cancelByKey(call: Call, key: RowKey, expected: CancelState): Int
   if (expected === 'unknown')
     return cancelIf(call, key, `attribute_not_exists(pk) OR (attribute_not_exists(#id) AND ${byAnother})`)
   if (expected === 'canceled') return cancelIf(call, key, `attribute_exists(#id) AND ${byAnother}`)
-  return cancelIf(call, key, 'begins_with(#shard, :waiting)', { ':waiting': WAITING })
+  return cancelIf(call, key, 'begins_with(#shard, :waiting)', { ':waiting': SCHEDULED_PREFIX })
 }
 
 /**
@@ -41,7 +41,7 @@ export function cancelByKey(call: Call, key: RowKey, expected: CancelState): Int
  * not enough, because another event may reuse it after the row has expired.
  */
 export function cancelById(call: Call, key: RowKey, id: string): InternalWrite {
-  return cancelIf(call, key, '#id = :id AND begins_with(#shard, :waiting)', { ':id': id, ':waiting': WAITING })
+  return cancelIf(call, key, '#id = :id AND begins_with(#shard, :waiting)', { ':id': id, ':waiting': SCHEDULED_PREFIX })
 }
 
 /**

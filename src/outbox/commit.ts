@@ -104,7 +104,7 @@ export type CommitResult = {
   readonly tooLate: readonly EventKey[]
 }
 
-type Unproven = {
+type ResultIfApplied = {
   /**
    * The result to report if the transaction turns out to have been committed. It is set only if a request with `guards`
    * got no response. The caller can find out by reading the item that one of its guards updates, such as the ledger
@@ -134,7 +134,7 @@ export type CommitOutcome =
       readonly status: 'guard-failed'
       readonly index: number
       readonly item?: Readonly<Record<string, unknown>>
-    } & Unproven)
+    } & ResultIfApplied)
   /** The condition of `writes[index]` failed. `item` is the stored item, if the write requested it with `ALL_OLD`. */
   | { readonly status: 'condition-failed'; readonly index: number; readonly item?: unknown; readonly cause: unknown }
   /**
@@ -150,7 +150,7 @@ export type CommitOutcome =
    * DynamoDB did not respond, and reading the outbox rows did not show whether the transaction was committed. `advice`
    * describes the cause, if it is known.
    */
-  | ({ readonly status: 'unknown'; readonly advice: string; readonly cause: unknown } & Unproven)
+  | ({ readonly status: 'unknown'; readonly advice: string; readonly cause: unknown } & ResultIfApplied)
 
 /**
  * The part of an outbox that a consumer or worker needs. You get one from `createOutbox`.

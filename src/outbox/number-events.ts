@@ -48,17 +48,17 @@ export function numberingAfter(highest: number | undefined, now: number): Number
 }
 
 /** An event's position in its group: its sequence number, and the previous event's sequence number if that is known. */
-export type Place = { readonly sequence: number; readonly prev?: number }
+export type GroupPosition = { readonly sequence: number; readonly prev?: number }
 
 /**
  * Returns each event's position in its group, in the order of `drafts`. Events with `sequence: 'auto'` get their
  * group's next sequence numbers. The entry is undefined for an event that has no group or is already `stored`.
  */
-export function placeEvents(
+export function assignPositions(
   drafts: readonly Draft[],
   numberings: ReadonlyMap<string, Numbering>,
   stored: ReadonlyMap<number, unknown>,
-): (Place | undefined)[] {
+): (GroupPosition | undefined)[] {
   /** The most recently assigned sequence number in each group. */
   const last = new Map<string, number>()
   return drafts.map((draft, n) => {

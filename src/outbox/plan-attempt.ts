@@ -18,8 +18,8 @@ import {
   type RowKey,
   rowKey,
   rowVersion,
+  scheduledShard,
   UNIT_BYTES,
-  waitingShard,
   workerShard,
 } from '../table/row.ts'
 import { MARK_BYTES } from '../table/sent.ts'
@@ -28,20 +28,20 @@ import { type CancelState, cancelByKey } from './cancel-row.ts'
 import { itemSize } from './check-transaction.ts'
 import type { EnqueuedEvent, WrittenEvent } from './commit.ts'
 import type { InternalWrite } from './item-forms.ts'
-import { type Numbering, type Place, placeEvents } from './number-events.ts'
+import { assignPositions, type GroupPosition, type Numbering } from './number-events.ts'
 import type { RowAction } from './row-action.ts'
 import { isSuperseded, type StoredTimer, timerActions } from './timers.ts'
 
 /** An existing event that an earlier call wrote with the same idempotency key as one of this call's events. */
-export type StoredEvent = Pick<EnqueuedEvent, 'id' | 'sequence' | 'state' | 'deliverAt'>
+export type ExistingEvent = Pick<EnqueuedEvent, 'id' | 'sequence' | 'state' | 'deliverAt'>
 
 /**
  * What a call's failed attempts have learned about existing outbox rows. The next attempt is planned with this
  * information.
  */
-export type Findings = {
+export type ExistingRows = {
   /** The events that are already stored, by index in `drafts`. The next attempt omits them. */
-  readonly stored: ReadonlyMap<number, StoredEvent>
+  readonly stored: ReadonlyMap<number, ExistingEvent>
   /**
    * The events that were canceled by key before they were written, by index in `drafts`. Such a cancellation leaves a
    * row under the event's key, which the next attempt overwrites.
@@ -54,7 +54,7 @@ export type Findings = {
   readonly cancels: ReadonlyMap<string, CancelState>
 }
 
-export const NOTHING_FOUND: Findings = { stored: new Map(), canceled: new Set(), cancels: new Map() }
+export const NOTHING_FOUND: ExistingRows = { stored: new Map(), canceled: new Set(), cancels: new Map() }
 
 /**
  * One version of the transaction: its actions and its `ClientRequestToken`. It may be sent several times. If the
@@ -65,8 +65,8 @@ export type WriteAttempt = {
   readonly guards: readonly InternalWrite[]
   readonly actions: readonly RowAction[]
   readonly timers: readonly StoredTimer[]
-  readonly places: readonly (Place | undefined)[]
-  readonly findings: Findings
+  readonly places: readonly (GroupPosition | undefined)[]
+  readonly findings: ExistingRows
 }
 
 type Plan = Pick<WriteAttempt, 'token' | 'findings' | 'timers'> & {
@@ -79,7 +79,7 @@ type Plan = Pick<WriteAttempt, 'token' | 'findings' | 'timers'> & {
  * each group get consecutive sequence numbers.
  */
 export function planAttempt(call: Call, { token, findings, numberings, timers }: Plan): WriteAttempt {
-  const places = placeEvents(call.drafts, numberings, findings.stored)
+  const places = assignPositions(call.drafts, numberings, findings.stored)
   const superseded = timers.filter((timer) => isSuperseded(call, timer)).map(({ event }) => event)
   const written = places.map((_, n) => n).filter((n) => !findings.stored.has(n) && !superseded.includes(n))
   const actions: RowAction[] = []
@@ -100,7 +100,7 @@ export function planAttempt(call: Call, { token, findings, numberings, timers }:
   return { token, findings, places, actions, timers, guards: recording ?? guards }
 }
 
-function namesOf({ id, event: { source, type, key, group } }: Draft, place: Place | undefined): WrittenEvent {
+function namesOf({ id, event: { source, type, key, group } }: Draft, place: GroupPosition | undefined): WrittenEvent {
   return { id, source, type, ...omitUndefined({ key, group, sequence: place?.sequence }) }
 }
 
@@ -108,7 +108,7 @@ function namesOf({ id, event: { source, type, key, group } }: Draft, place: Plac
  * Whether an event was canceled before it was written, which can happen if the cancellation overtakes the write. Such
  * an early cancellation applies only to events with `deliverAt`.
  */
-export function isCanceledBefore({ drafts }: Call, { canceled }: Findings, event: number): boolean {
+export function isCanceledBefore({ drafts }: Call, { canceled }: ExistingRows, event: number): boolean {
   return canceled.has(event) && drafts[event]?.event.deliverAt !== undefined
 }
 
@@ -116,7 +116,12 @@ export function isCanceledBefore({ drafts }: Call, { canceled }: Findings, event
  * Builds the `Put` actions for one event. An event with both a key and a group needs a second row, which reserves the
  * key.
  */
-function eventActions(call: Call, findings: Findings, event: number, place: Place | undefined): RowAction[] {
+function eventActions(
+  call: Call,
+  findings: ExistingRows,
+  event: number,
+  place: GroupPosition | undefined,
+): RowAction[] {
   const replacesCancel = findings.canceled.has(event)
   const draft = call.drafts[event] as Draft
   const { path, event: content } = draft
@@ -152,7 +157,7 @@ function eventActions(call: Call, findings: Findings, event: number, place: Plac
 export function buildRow(
   call: Pick<Call, 'created' | 'region' | 'delivery'>,
   draft: Draft,
-  place: Place | undefined,
+  place: GroupPosition | undefined,
 ): OutboxRow {
   const { created, region } = call
   const { event, path, id, dataText, hash, deliverAt } = draft
@@ -195,7 +200,7 @@ function indexKeys(
   { created, delivery }: Pick<Call, 'created' | 'delivery'>,
   deliverAt: number | undefined,
 ): { readonly shard: string; readonly due: number } {
-  if (deliverAt !== undefined) return { shard: waitingShard(key), due: deliverAt }
+  if (deliverAt !== undefined) return { shard: scheduledShard(key), due: deliverAt }
   if (delivery === 'worker') return { shard: workerShard(key), due: created }
   return { shard: pendingShard(key), due: created + GRACE_MS }
 }
@@ -217,7 +222,7 @@ function asCanceled({ shard: _, due: __, body: ___, ...row }: OutboxRow): Omit<O
  * Builds an update for each entry in `cancels` that names an event by key. Skips an event if an earlier attempt found
  * that it can no longer be canceled.
  */
-function cancelActions(call: Call, findings: Findings): Iterable<RowAction> {
+function cancelActions(call: Call, findings: ExistingRows): Iterable<RowAction> {
   const actions = new Map<string, RowAction>()
   for (const [n, cancel] of call.cancels.entries()) {
     if ('timer' in cancel) continue

@@ -8,7 +8,7 @@ import { isCanceledBefore, type WriteAttempt } from './plan-attempt.ts'
 import { isSuperseded } from './timers.ts'
 
 /** Builds the caller's result for a transaction that was committed. */
-export function committed(call: Call, attempt: WriteAttempt): { readonly status: 'committed' } & CommitResult {
+export function committedResult(call: Call, attempt: WriteAttempt): { readonly status: 'committed' } & CommitResult {
   const events = call.draftOf.map(({ draft, twin }) => {
     const event = eventResult(call, attempt, draft)
     return twin ? { ...event, inserted: false } : event
@@ -20,7 +20,7 @@ export function committed(call: Call, attempt: WriteAttempt): { readonly status:
  * Builds the result for a call that duplicates an earlier call. Events without a key have no id in this result, because
  * their originals cannot be looked up.
  */
-export function duplicate(call: Call, attempt: WriteAttempt): { readonly status: 'duplicate' } & CommitResult {
+export function duplicateResult(call: Call, attempt: WriteAttempt): { readonly status: 'duplicate' } & CommitResult {
   const events = call.draftOf.map(
     ({ draft }): EnqueuedEvent => ({ inserted: false, state: 'skipped', ...attempt.findings.stored.get(draft) }),
   )

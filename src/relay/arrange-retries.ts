@@ -1,5 +1,5 @@
 import { isOrderedKey, type RowKey } from '../table/row.ts'
-import { decideRetry, type LeftRow, type Retrier, type RetryFacts } from './decide-retry.ts'
+import { decideRetry, type Retrier, type RetryFacts, type UnsettledRow } from './decide-retry.ts'
 import { retryDelays, sendRetries } from './hints/send-hints.ts'
 import type { RelayRun } from './run.ts'
 
@@ -10,7 +10,7 @@ export const STREAM_HOP = 1
  * Sorts rows by who retries them, and sends the wake-ups. `hop` is this invocation's position in its chain. Never
  * rejects.
  */
-export async function arrangeRetries<Row extends LeftRow>(
+export async function arrangeRetries<Row extends UnsettledRow>(
   run: RelayRun,
   rows: readonly Row[],
   hop: number,

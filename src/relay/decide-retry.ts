@@ -3,7 +3,7 @@ import { isDeniedByBus, isMisconfigured } from './failure-reasons.ts'
 import type { Fault } from './fault-history.ts'
 
 /** Why a row is still pending. */
-export type Obstacle =
+export type PendingReason =
   /** The table could not be read. */
   | 'unread'
   /** A destination with a brief fault has not accepted it, and the row is not yet due. */
@@ -14,7 +14,7 @@ export type Obstacle =
   | 'other'
 
 /** A row that an invocation has left pending. */
-export type LeftRow = { readonly key: RowKey; readonly obstacle: Obstacle }
+export type UnsettledRow = { readonly key: RowKey; readonly obstacle: PendingReason }
 
 /** What one invocation knows about a destination. */
 export type DestinationFacts = {
@@ -46,7 +46,7 @@ export type Retrier = 'lambda' | 'wake-up' | 'sweeper'
  * | wake-up | after 2, 7, 18, 41 and 88 s  | needs SQS, and costs invocations        |
  * | sweeper | after two to three minutes   | is late                                 |
  */
-export function decideRetry(obstacle: Obstacle, { isFromStream, wakeUps, destinations }: RetryFacts): Retrier {
+export function decideRetry(obstacle: PendingReason, { isFromStream, wakeUps, destinations }: RetryFacts): Retrier {
   const lambdaIfPossible = isFromStream ? 'lambda' : 'sweeper'
   if (obstacle === 'other') return 'sweeper'
   if (obstacle === 'unread') return lambdaIfPossible

@@ -52,7 +52,7 @@ function fifoResourceOf({ queueUrl = '', [FIFO_RESOURCE]: arn }: FifoPublisher, 
  * Returns each destination's name once, in a list with those that send to the same FIFO resource. `region` is the
  * fallback for a queue URL without a Region.
  */
-export function namesInOneOrder(all: readonly Publisher[], region?: string): readonly (readonly string[])[] {
+export function namesByFifoResource(all: readonly Publisher[], region?: string): readonly (readonly string[])[] {
   const resources = Map.groupBy(all, (publisher) => fifoResourceOf(publisher, region) ?? publisher)
   return [...resources.values()].map((sharing) => sharing.map(({ name }) => name))
 }

@@ -6,7 +6,7 @@ import type { ExpectedRow } from '../table/guard.ts'
 import { keyOf, numberOf, type RowImage, storedIdOf, textOf } from '../table/read-row.ts'
 import { isOrderedKey, type RowKey, rowState } from '../table/row.ts'
 import { pendingFrom } from '../table/transitions.ts'
-import { obstacleOf } from './obstacles.ts'
+import { pendingReasonOf } from './pending-reasons.ts'
 import { createRowPages } from './row-pages.ts'
 import type { RelayRun } from './run.ts'
 
@@ -95,7 +95,7 @@ async function fire(run: RelayRun, timers: readonly Timer[], readAt: number): Pr
     const key = { pk, sk }
     const reading = run.read({ ...image, ...pendingFrom(key, at) })
     const { isSettled, heldBack } = await relayUngrouped(run, reading, readAt)
-    if (!isSettled) run.unsentTimers?.push({ key, obstacle: obstacleOf(run, heldBack) })
+    if (!isSettled) run.unsentTimers?.push({ key, obstacle: pendingReasonOf(run, heldBack) })
   }
   await Promise.all(fired.map(send))
 }

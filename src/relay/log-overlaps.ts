@@ -1,6 +1,6 @@
 import { safeInstruments } from '../base/telemetry.ts'
 import { overlappingNames } from '../deployment/overlapping-routes.ts'
-import { compileRoutes, namesInOneOrder } from './destinations.ts'
+import { compileRoutes, namesByFifoResource } from './destinations.ts'
 import type { RelayOptions } from './run.ts'
 
 const OVERLAP =
@@ -12,7 +12,7 @@ const OVERLAP =
  */
 export function logOverlaps(options: RelayOptions): void {
   const { publishers, outline } = compileRoutes(options.routes)
-  for (const names of namesInOneOrder(publishers, options.region)) {
+  for (const names of namesByFifoResource(publishers, options.region)) {
     const destinations = overlappingNames(outline, names)
     if (destinations.length > 0) safeInstruments(options).logger.warn(OVERLAP, { destinations })
   }

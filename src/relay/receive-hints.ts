@@ -1,5 +1,5 @@
 import { arrangeRetries, STREAM_HOP } from './arrange-retries.ts'
-import type { LeftRow } from './decide-retry.ts'
+import type { UnsettledRow } from './decide-retry.ts'
 import { fireTimers } from './fire-timers.ts'
 import { type HandedGroup, mergeHints, type RetryMark, readHint } from './hints/hint.ts'
 import { retryRows } from './retry-rows.ts'
@@ -30,7 +30,7 @@ export async function receiveHints(run: RelayRun, bodies: readonly string[]): Pr
   // AWS does not say how it counts a batch whose messages come from different chains, so assume the longest.
   const hop = 1 + Math.max(STREAM_HOP, ...hints.map(({ retry }) => retry?.hop ?? 0))
   const sendTimersAndGroups = async (): Promise<void> => {
-    const unsentTimers: LeftRow[] = []
+    const unsentTimers: UnsettledRow[] = []
     const [, ...left] = await Promise.all([
       fireTimers({ ...run, unsentTimers }, timers),
       ...groups.map((group) => receiveGroup(run, group)),
@@ -42,7 +42,7 @@ export async function receiveHints(run: RelayRun, bodies: readonly string[]): Pr
 }
 
 /** Sends a group, and returns the rows that stay pending and have not been given retries yet. */
-async function receiveGroup(run: RelayRun, { pk, sequences, marks }: HandedGroup): Promise<readonly LeftRow[]> {
+async function receiveGroup(run: RelayRun, { pk, sequences, marks }: HandedGroup): Promise<readonly UnsettledRow[]> {
   const failedAt = run.hints.failedAt.get(pk) ?? 0
   // If the group has failed while a retry was queued, that was its try. Otherwise slow errors would let retries pile up
   // in front of the group's new events.

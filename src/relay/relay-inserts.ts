@@ -1,21 +1,21 @@
 import { chunksOf } from '../base/chunks.ts'
 import { errorName } from '../base/errors.ts'
 import { createPool } from '../base/pool.ts'
-import { CHUNK_ROWS, type OrderedReading, precedingSequence, sortKeyAfter } from '../dispatch/groups/read-group.ts'
-import { type GroupEnd, relayGroup } from '../dispatch/groups/relay-group.ts'
+import { CHUNK_ROWS, type ParsedGroupRow, precedingSequence, sortKeyAfter } from '../dispatch/groups/read-group.ts'
+import { type GroupResult, relayGroup } from '../dispatch/groups/relay-group.ts'
 import { relayUngrouped } from '../dispatch/relay-rows.ts'
 import { formatSequence } from '../event/event.ts'
-import type { RowReading } from '../table/read-row.ts'
+import type { ParsedRow } from '../table/read-row.ts'
 import { keyText } from '../table/row.ts'
 import { arrangeRetries, STREAM_HOP } from './arrange-retries.ts'
 import { checkReadiness, type KnownRows, type Readiness } from './check-readiness.ts'
-import type { LeftRow, Obstacle } from './decide-retry.ts'
+import type { PendingReason, UnsettledRow } from './decide-retry.ts'
 import { handOver } from './hints/send-hints.ts'
-import { obstacleOfRecord } from './obstacles.ts'
+import { classOf, interleaveByClass } from './interleave.ts'
+import { pendingReasonOfRecord } from './pending-reasons.ts'
 import { readImages } from './read-images.ts'
 import type { RelayRun } from './run.ts'
 import { type InsertedRow, readRecord, type StreamRecord } from './stream-record.ts'
-import { classOf, takeTurns } from './take-turns.ts'
 
 /**
  * How many groups are sent concurrently. Each group sends one event at a time, so this is enough to fill ten batch
@@ -29,7 +29,7 @@ const CONCURRENT_GROUPS = 100
 const READ_BACK_ROWS = 25
 
 /** A stream record whose row is still pending. */
-type LeftRecord = LeftRow & { readonly insert: InsertedRow }
+type UnsettledRecord = UnsettledRow & { readonly insert: InsertedRow }
 
 /**
  * Sends the new pending rows in a batch of stream records. Returns the `SequenceNumber`s of the records that Lambda
@@ -73,23 +73,23 @@ function readInserts(run: RelayRun, records: readonly StreamRecord[], now: numbe
 async function relaySingle(
   run: RelayRun,
   insert: InsertedRow,
-  { reading, readAt }: { readonly reading: RowReading; readonly readAt: number },
-): Promise<LeftRecord[]> {
+  { reading, readAt }: { readonly reading: ParsedRow; readonly readAt: number },
+): Promise<UnsettledRecord[]> {
   const { isSettled, heldBack } = await relayUngrouped(run, reading, readAt)
-  return isSettled ? [] : [leftRecord(insert, obstacleOfRecord(run, insert, heldBack))]
+  return isSettled ? [] : [leftRecord(insert, pendingReasonOfRecord(run, insert, heldBack))]
 }
 
 /**
  * Rereads the rows of old stream records from the table, and sends only those that are still pending. An event source
  * mapping that starts at `TRIM_HORIZON` delivers a whole day of records, and most of those rows were relayed long ago.
  */
-async function readBack(run: RelayRun, page: readonly InsertedRow[]): Promise<LeftRecord[]> {
+async function readBack(run: RelayRun, page: readonly InsertedRow[]): Promise<UnsettledRecord[]> {
   if (run.over()) return page.map((insert) => leftRecord(insert, 'other'))
   const readAt = run.clock.now()
   try {
     const keys = page.map(({ key }) => key)
     const images = await readImages(run, keys)
-    const relay = async (insert: InsertedRow): Promise<LeftRecord[]> => {
+    const relay = async (insert: InsertedRow): Promise<UnsettledRecord[]> => {
       const image = images.get(keyText(insert.key))
       if (image === undefined) return [leftRecord(insert, 'other')]
       return relaySingle(run, insert, { reading: run.read(image), readAt })
@@ -100,16 +100,16 @@ async function readBack(run: RelayRun, page: readonly InsertedRow[]): Promise<Le
   }
 }
 
-async function relayGroups(run: RelayRun, inserts: readonly InsertedRow[], readAt: number): Promise<LeftRecord[]> {
+async function relayGroups(run: RelayRun, inserts: readonly InsertedRow[], readAt: number): Promise<UnsettledRecord[]> {
   const groups = [...Map.groupBy(inserts, ({ key }) => key.pk)].map(([pk, records]) => planGroup(pk, records, readAt))
   const starts = groups.flatMap(({ start }) => start ?? [])
   const readiness = await checkReadiness(run, starts)
   const pool = createPool(CONCURRENT_GROUPS)
-  const relay = (plan: GroupPlan): Promise<LeftRecord[]> =>
+  const relay = (plan: GroupPlan): Promise<UnsettledRecord[]> =>
     relayOrHandOver(run, plan, plan.start && readiness.get(plan.start)).catch((error: unknown) =>
       afterFailedRead(run, plan.records, error),
     )
-  const inTurns = takeTurns(groups, ({ records }) => {
+  const inTurns = interleaveByClass(groups, ({ records }) => {
     const reading = records[0]?.reading
     return classOf(reading?.kind === 'pending' ? reading.row : {}, readAt)
   })
@@ -127,13 +127,13 @@ async function relayOrHandOver(
   run: RelayRun,
   { pk, records, sequences, start: known }: GroupPlan,
   readiness: Readiness | undefined,
-): Promise<LeftRecord[]> {
+): Promise<UnsettledRecord[]> {
   const start = readiness === 'next' ? known : undefined
-  const stillPending = ({ settled, heldBack }: GroupEnd): LeftRecord[] =>
+  const stillPending = ({ settled, heldBack }: GroupResult): UnsettledRecord[] =>
     records
       .filter(({ key }) => !settled.has(keyText(key)))
-      .map((insert) => leftRecord(insert, obstacleOfRecord(run, insert, heldBack)))
-  const sendHere = (from?: KnownRows): Promise<LeftRecord[]> =>
+      .map((insert) => leftRecord(insert, pendingReasonOfRecord(run, insert, heldBack)))
+  const sendHere = (from?: KnownRows): Promise<UnsettledRecord[]> =>
     relayGroup(run, { pk, sequences, start: from, reach: 'near' }).then(stillPending)
 
   // If a hand-over is lost, the sweeper must find the rows. So all of them must be in the GSI `pending`.
@@ -168,7 +168,7 @@ type GroupPlan = {
 function planGroup(pk: string, inserts: readonly InsertedRow[], readAt: number): GroupPlan {
   const records = inserts.toSorted((a, b) => (a.key.sk < b.key.sk ? -1 : 1))
   const sequences = records.map(({ key }) => Number(key.sk))
-  const readings: OrderedReading[] = []
+  const readings: ParsedGroupRow[] = []
   for (const [n, { reading }] of records.entries()) {
     if (reading?.kind !== 'pending') break
     const row = { ...reading, sequence: sequences[n] ?? 0 }
@@ -183,17 +183,17 @@ function planGroup(pk: string, inserts: readonly InsertedRow[], readAt: number):
   return { pk, records, sequences, start: { readings, next, readAt, below, first: first.key, before } }
 }
 
-function afterFailedRead(run: RelayRun, inserts: readonly InsertedRow[], error: unknown): LeftRecord[] {
+function afterFailedRead(run: RelayRun, inserts: readonly InsertedRow[], error: unknown): UnsettledRecord[] {
   run.logger.warn('table could not be read', { records: inserts.length, reason: errorName(error) })
   return inserts.map((insert) => leftRecord(insert, 'unread'))
 }
 
-function leftRecord(insert: InsertedRow, obstacle: Obstacle): LeftRecord {
+function leftRecord(insert: InsertedRow, obstacle: PendingReason): UnsettledRecord {
   return { insert, key: insert.key, obstacle }
 }
 
 /** Passes each pending row to a wake-up, the sweeper or Lambda. Returns the `SequenceNumber`s of those for Lambda. */
-async function assignRetries(run: RelayRun, left: readonly LeftRecord[]): Promise<readonly string[]> {
+async function assignRetries(run: RelayRun, left: readonly UnsettledRecord[]): Promise<readonly string[]> {
   if (left.length === 0) return []
   const { lambda = [], sweeper = [] } = await arrangeRetries(run, left, STREAM_HOP)
   const notListed = await addRowsToIndex(run, sweeper)
@@ -205,7 +205,7 @@ async function assignRetries(run: RelayRun, left: readonly LeftRecord[]): Promis
  * Adds rows that another program wrote to the GSI `pending`, by setting its sort key `due` where it is missing.
  * Otherwise the sweeper would never find these rows. Returns the stream records for which this write failed.
  */
-async function addRowsToIndex(run: RelayRun, left: readonly LeftRecord[]): Promise<LeftRecord[]> {
+async function addRowsToIndex(run: RelayRun, left: readonly UnsettledRecord[]): Promise<UnsettledRecord[]> {
   const failed = await Promise.all(
     left.map(async (record) => {
       const { key, notInIndex } = record.insert

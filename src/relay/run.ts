@@ -1,29 +1,29 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { regionOf } from '../aws/region.ts'
 import { type Clock, systemClock } from '../base/clock.ts'
-import { checkClient, checkOptions, inRange, invalidSetting, isText } from '../base/options.ts'
+import { checkClient, checkOptions, checkRange, invalidSetting, isText } from '../base/options.ts'
 import { type Logger, type MetricKey, safeInstruments, type Telemetry } from '../base/telemetry.ts'
 import { createTimeBudget } from '../base/time-budget.ts'
 import { logPatterns, patternsInRoutes } from '../deployment/patterns.ts'
 import { createDynamoRowStore } from '../dispatch/dynamo-row-store.ts'
-import { type Destination, openRun } from '../dispatch/run.ts'
-import { readRow } from '../table/read-row.ts'
+import { createDispatchRun, type Destination } from '../dispatch/run.ts'
+import { parseRow } from '../table/read-row.ts'
 import { KEEP_RELAYED_SECONDS } from '../table/row.ts'
 import type { RowStore } from '../table/row-store.ts'
 import { type Breaker, createBreaker, probeIfAllOpen } from './breaker.ts'
-import type { LeftRow } from './decide-retry.ts'
+import type { UnsettledRow } from './decide-retry.ts'
 import {
   compileRoutes,
   createSentTo,
-  namesInOneOrder,
+  namesByFifoResource,
   outgoingMessage,
   type Route,
   type Routing,
 } from './destinations.ts'
 import { type HintQueues, type Hints, openHints } from './hints/hint.ts'
 import type { HintingRun } from './hints/send-hints.ts'
+import { classOf } from './interleave.ts'
 import { createSender, type Sender } from './sender.ts'
-import { classOf } from './take-turns.ts'
 
 /** Options of the relay and the sweeper. Give both the same routes. */
 export type RelayOptions = {
@@ -96,7 +96,7 @@ export function wireRelay(
   const wiring = {
     store: createDynamoRowStore({ client, tableName, clock }),
     routing: compileRoutes(routes),
-    keepSeconds: inRange('keepRelayedSeconds', options.keepRelayedSeconds, KEEP),
+    keepSeconds: checkRange('keepRelayedSeconds', options.keepRelayedSeconds, KEEP),
     breakers: new Map(),
     hints: openHints(options.hints),
     clock,
@@ -137,7 +137,7 @@ export type RelayRun = HintingRun & {
   readonly regions: ReadonlySet<string>
   readonly senders: readonly Sender[]
   /** Collects the timers that were fired but not sent, for a caller that arranges their retries. */
-  readonly unsentTimers?: LeftRow[]
+  readonly unsentTimers?: UnsettledRow[]
   /** The deployed routes as plain data, which the sweeper stores with its heartbeat. */
   readonly routes: Routing['outline']
   /** The deadline for starting new work, in epoch milliseconds. */
@@ -174,13 +174,13 @@ export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
   const isSilent = (): boolean => senders.length > 0 && senders.every((sender) => sender.paused() && !sender.answered())
   probeIfAllOpen([...breakers.values()])
   const hints = deps.hints ?? openHints()
-  const run = openRun({
+  const run = createDispatchRun({
     ...shared,
     store,
     keepSeconds,
-    read: (image) => readRow(image, regions),
+    read: (image) => parseRow(image, regions),
     destinations,
-    namesInOneOrder: namesInOneOrder(routing.publishers, ownRegion),
+    namesInOneOrder: namesByFifoResource(routing.publishers, ownRegion),
     destinationsOf: routing.destinationsOf,
     over: () => budget.over() || isSilent(),
     logsDestinations: true,

@@ -1,6 +1,6 @@
 import { jitter } from '../base/backoff.ts'
 import { type Clock, nextImmediate } from '../base/clock.ts'
-import { hideInUrl } from '../base/credentials.ts'
+import { redactUrls } from '../base/credentials.ts'
 import { errorName } from '../base/errors.ts'
 import type { Logger, Telemetry } from '../base/telemetry.ts'
 import type { TimeBudget } from '../base/time-budget.ts'
@@ -210,7 +210,7 @@ async function publishAll(
       const outcome: { readonly status?: unknown; readonly reason?: unknown } = outcomes[n] ?? {}
       if (outcome.status === 'accepted') return { status: 'accepted' }
       const reason =
-        typeof outcome.reason === 'string' ? hideInUrl(outcome.reason) : 'the destination returned no outcome'
+        typeof outcome.reason === 'string' ? redactUrls(outcome.reason) : 'the destination returned no outcome'
       return { status: outcome.status === 'refused' ? 'refused' : 'failed', reason }
     })
   } catch (error) {

@@ -5,9 +5,9 @@ import {
   type Attribute,
   keyOf,
   numberOf,
+  type ParsedRow,
+  parseRow,
   type RowImage,
-  type RowReading,
-  readRow,
   storedIdOf,
   textOf,
 } from '../table/read-row.ts'
@@ -71,12 +71,12 @@ export type InsertedRow = {
    */
   readonly notInIndex?: Pick<ExpectedRow, 'shard' | 'storedId'>
 } & (
-  | { readonly kind: 'group'; readonly reading?: RowReading }
-  | { readonly kind: 'image'; readonly reading: RowReading }
+  | { readonly kind: 'group'; readonly reading?: ParsedRow }
+  | { readonly kind: 'image'; readonly reading: ParsedRow }
   | { readonly kind: 'read-back'; readonly reading?: never }
 )
 
-type RecordReading =
+type ParsedRecord =
   | InsertedRow
   /** Nothing to do: the record is not an INSERT, or its row is not a pending row that this relay is responsible for. */
   | { readonly kind: 'skip' }
@@ -87,7 +87,7 @@ type RecordReading =
  * Parses a stream record. Skips everything except INSERTs of pending rows that were written in one of `regions`. Never
  * throws, even for a malformed record.
  */
-export function readRecord(record: StreamRecord, at: { regions: ReadonlySet<string>; now: number }): RecordReading {
+export function readRecord(record: StreamRecord, at: { regions: ReadonlySet<string>; now: number }): ParsedRecord {
   // `null` also counts as missing, because the caller may use plain JavaScript.
   const change = record?.dynamodb ?? undefined
   if (record?.eventName !== 'INSERT' || change === undefined) return { kind: 'skip' }
@@ -101,7 +101,7 @@ export function readRecord(record: StreamRecord, at: { regions: ReadonlySet<stri
       ? { key, number }
       : { key, number, notInIndex: { shard, storedId: storedIdOf(image) } }
   if (image === undefined) return { ...taken, kind: isOrderedKey(key) ? 'group' : 'read-back' }
-  const reading = readRow(keyOf(image) === undefined ? { ...change.Keys, ...image } : image, at.regions)
+  const reading = parseRow(keyOf(image) === undefined ? { ...change.Keys, ...image } : image, at.regions)
   if (reading.kind === 'settled' || reading.kind === 'passed' || reading.kind === 'elsewhere') return { kind: 'skip' }
   // An old record's image may be outdated. Measure the record's age from the row's `created` or the stream's timestamp,
   // whichever is earlier. `created` alone is not enough, because the producer's clock may be ahead.

@@ -2,8 +2,8 @@ import { errorName } from '../base/errors.ts'
 import { relayGroup } from '../dispatch/groups/relay-group.ts'
 import { formatSequence } from '../event/event.ts'
 import { keyText } from '../table/row.ts'
-import type { LeftRow } from './decide-retry.ts'
-import { obstacleOf } from './obstacles.ts'
+import type { UnsettledRow } from './decide-retry.ts'
+import { pendingReasonOf } from './pending-reasons.ts'
 import type { RelayRun } from './run.ts'
 
 /**
@@ -21,7 +21,11 @@ const WAIT_PER_ROW_MS = 50
  * If rows stay pending anyway, the destination is probably still down, and the long search is suspended for this group.
  * The more rows the search read, the longer the suspension. Returns those of `sequences` that stay pending.
  */
-export async function takeOver(run: RelayRun, pk: string, sequences: readonly number[]): Promise<readonly LeftRow[]> {
+export async function takeOver(
+  run: RelayRun,
+  pk: string,
+  sequences: readonly number[],
+): Promise<readonly UnsettledRow[]> {
   const { nearUntil } = run.hints
   const reach = nearUntil.has(pk) ? 'near' : 'far'
   let rowsRead = 0
@@ -33,10 +37,12 @@ export async function takeOver(run: RelayRun, pk: string, sequences: readonly nu
     return reading
   }
   const keys = sequences.map((sequence) => ({ pk, sk: formatSequence(sequence) }))
-  let left: readonly LeftRow[]
+  let left: readonly UnsettledRow[]
   try {
     const { settled, heldBack } = await relayGroup({ ...run, read }, { pk, sequences, reach })
-    left = keys.filter((key) => !settled.has(keyText(key))).map((key) => ({ key, obstacle: obstacleOf(run, heldBack) }))
+    left = keys
+      .filter((key) => !settled.has(keyText(key)))
+      .map((key) => ({ key, obstacle: pendingReasonOf(run, heldBack) }))
   } catch (error) {
     run.logger.warn('group could not be read', { reason: errorName(error) })
     left = keys.map((key) => ({ key, obstacle: 'unread' }))

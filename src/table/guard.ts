@@ -1,5 +1,5 @@
 import type { AttributeValue, BatchStatementRequest, Update } from '@aws-sdk/client-dynamodb'
-import { asStatement, asUpdate, type Change } from '../aws/update.ts'
+import { asStatement, asUpdate, type UpdateSpec } from '../aws/update.ts'
 import { itemKey, type RowKey } from './row.ts'
 
 /**
@@ -46,7 +46,7 @@ export function expectedOf({ pk, sk, shard, storedId, region, redrives, redrives
 }
 
 /** The condition that the row is still as it was read. */
-function unchanged(row: ExpectedRow): Pick<Change, 'expect' | 'mayLack'> {
+function unchanged(row: ExpectedRow): Pick<UpdateSpec, 'expect' | 'mayLack'> {
   const { shard, storedId, region, redrives, redrivesStored, hasData } = row
   const expect: Record<string, AttributeValue | undefined> = { shard: shard === undefined ? undefined : { S: shard } }
   if (storedId !== undefined) expect['id'] = storedId === null ? undefined : { S: storedId }
@@ -60,7 +60,7 @@ function unchanged(row: ExpectedRow): Pick<Change, 'expect' | 'mayLack'> {
 /**
  * Builds an `UpdateItem` input that succeeds only if the row is unchanged since it was read. It never creates a row.
  */
-export function guardedUpdate(tableName: string, row: ExpectedRow, change: Change): Update {
+export function guardedUpdate(tableName: string, row: ExpectedRow, change: UpdateSpec): Update {
   const guard = unchanged(row)
   const expect = { ...guard.expect, ...change.expect }
   return asUpdate(tableName, itemKey(row), { ...change, ...guard, expect, condition: 'attribute_exists(#pk)' })
@@ -73,7 +73,7 @@ export function guardedUpdate(tableName: string, row: ExpectedRow, change: Chang
 export function guardedStatement(
   tableName: string,
   row: ExpectedRow,
-  change: Pick<Change, 'set' | 'remove'>,
+  change: Pick<UpdateSpec, 'set' | 'remove'>,
 ): BatchStatementRequest {
   return asStatement(tableName, itemKey(row), { ...change, ...unchanged(row) })
 }

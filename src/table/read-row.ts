@@ -1,5 +1,5 @@
 import { sha256 } from '../event/event.ts'
-import { hashedId } from '../event/life.ts'
+import { hashedId } from '../event/legacy-id.ts'
 import { isName } from '../event/validate.ts'
 import type { ExpectedRow } from './guard.ts'
 import {
@@ -83,7 +83,7 @@ export type PendingRow = RowKey & {
  * The result of parsing a stored row, classified for the relay or worker that reads it. Parsing never throws: an
  * invalid row is `malformed`.
  */
-export type RowReading =
+export type ParsedRow =
   | { readonly kind: 'pending'; readonly key: RowKey; readonly row: PendingRow }
   /** The row is relayed, dead or canceled, and is skipped. */
   | { readonly kind: 'settled'; readonly key: RowKey }
@@ -117,11 +117,11 @@ type MalformedRow = {
  * Parses and classifies a row for a relay or a worker. `regions` lists the Regions whose rows the caller is responsible
  * for.
  */
-export function readRow(
+export function parseRow(
   image: RowImage,
   regions: ReadonlySet<string>,
   taker: 'relay' | 'worker' = 'relay',
-): RowReading {
+): ParsedRow {
   const key = keyOf(image)
   if (key === undefined) return { kind: 'unreadable' }
   const shard = textOf(image['shard'])
@@ -143,7 +143,7 @@ export function readRow(
     const reason = fault ?? '`redrives` is not a whole number'
     return { kind: 'malformed', key, shard, storedId, reason, ...(redrives === undefined ? {} : { redrives }) }
   }
-  const identity = identify(image, key, names)
+  const identity = eventIdentityOf(image, key, names)
   // No spreads here, because they cost the relay a few percent of its CPU time.
   const row = {
     pk: key.pk,
@@ -248,7 +248,7 @@ const ID = /^[\x21-\x7e]{1,100}$/
  * Returns the id, source and group of a row's event. If another program wrote the row without an id, the id is the
  * SHA-256 of `pk|sk`. An id that is not usable as an SQS deduplication id is replaced by its SHA-256.
  */
-export function identify(
+export function eventIdentityOf(
   image: RowImage,
   key: RowKey,
   names = rowNames(key),

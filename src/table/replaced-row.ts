@@ -1,7 +1,7 @@
 import type { AttributeValue, UpdateItemCommandInput } from '@aws-sdk/client-dynamodb'
 import { asUpdate } from '../aws/update.ts'
 import { sha256 } from '../event/event.ts'
-import { type Attribute, identify, keyOf, type RowImage, textOf } from './read-row.ts'
+import { type Attribute, eventIdentityOf, keyOf, type RowImage, textOf } from './read-row.ts'
 import { isOrderedKey, itemKey, type RowKey, rowKey, rowState, rowVersion } from './row.ts'
 import { pendingFrom } from './transitions.ts'
 
@@ -30,8 +30,8 @@ export function readReplaced(before: RowImage, after: RowImage, regions: Readonl
   const isOpen = textOf(before['shard']) !== undefined && before['forgotten'] === undefined
   if (key === undefined || !isOrderedKey(key) || !isOpen) return undefined
   if (!regions.has(region) || textOf(after['region']) === region) return undefined
-  const { id: own, derivedId, source } = identify(before, key)
-  if (!derivedId && own === identify(after, key).id) return undefined
+  const { id: own, derivedId, source } = eventIdentityOf(before, key)
+  if (!derivedId && own === eventIdentityOf(after, key).id) return undefined
   // If a row has no stored event id, the id is derived from its primary key. The overwritten event and the event that
   // replaced it would then have the same id. Mix in the Region, so that SQS does not drop the restored event as a
   // duplicate.

@@ -3,7 +3,7 @@ import type { GroupRange, IndexEntry, IndexRange, PairKeys } from './queries.ts'
 import type { RowImage } from './read-row.ts'
 import type { ReplacedRow } from './replaced-row.ts'
 import type { RowKey } from './row.ts'
-import type { DeadLetterChange, DestinationProgress, Mark } from './transitions.ts'
+import type { DeadLetterChange, DestinationProgress, RelayedMark } from './transitions.ts'
 
 /**
  * The operations that the relay, the sweeper and workers perform on outbox rows. Each method makes one DynamoDB
@@ -37,9 +37,9 @@ export type RowStore = {
   readonly readBefore: (pair: PairKeys, signal: AbortSignal) => Promise<'absent' | 'present' | 'busy'>
   /** Marks up to 25 distinct pending rows as relayed. Returns one result for each row, in the same order. */
   readonly markRelayed: (
-    marks: readonly Mark[],
+    marks: readonly RelayedMark[],
     signal: AbortSignal,
-    explain?: Explain,
+    explain?: OnRowFailure,
   ) => Promise<readonly MarkAnswer[]>
   /** Records on a pending row which destinations have accepted or rejected its event. */
   readonly addProgress: (guard: ExpectedRow, progress: DestinationProgress, signal: AbortSignal) => Promise<WriteResult>
@@ -58,7 +58,7 @@ export type RowStore = {
     rows: readonly ExpectedRow[],
     at: number,
     signal: AbortSignal,
-    explain?: Explain,
+    explain?: OnRowFailure,
   ) => Promise<readonly MarkAnswer[]>
   /**
    * Restores a row that replication from another Region has overwritten. Returns `stale` if it was already restored.
@@ -90,6 +90,6 @@ export type MarkAnswer = WriteResult | 'busy' | 'throttled' | 'failed'
  * Reports why a row in a batch update could not be written. `index` is the row's position in the batch. It is not
  * called for a failed condition (`stale`). The reason never contains event data.
  */
-export type Explain = (index: number, reason: string) => void
+export type OnRowFailure = (index: number, reason: string) => void
 
 type IndexPage = { readonly entries: readonly IndexEntry[]; readonly more: boolean }

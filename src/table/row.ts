@@ -4,7 +4,7 @@ import { type EventAttributes, formatSequence, SEQUENCE_DIGITS, sha256 } from '.
 const PENDING_SHARDS = 64
 const DEAD_SHARDS = 8
 const WORKER_SHARDS = 8
-const WAITING_SHARDS = 8
+const SCHEDULED_SHARDS = 8
 /**
  * For this many milliseconds after a row is created, only the relay sends it. After that, the sweeper may send it too.
  */
@@ -116,12 +116,12 @@ export type KeyRow = RowKey &
 export const KEEP_KEY_SECONDS = 30 * 86_400
 
 /** The `shard` prefix of scheduled rows. */
-export const WAITING = 't#'
+export const SCHEDULED_PREFIX = 't#'
 
 export const ROW_STATES = ['pending', 'waiting', 'worker', 'dead', 'relayed', 'canceled'] as const
 export type RowState = (typeof ROW_STATES)[number]
 
-const STATES: Readonly<Record<string, RowState>> = { 'd#': 'dead', 'w#': 'worker', [WAITING]: 'waiting' }
+const STATES: Readonly<Record<string, RowState>> = { 'd#': 'dead', 'w#': 'worker', [SCHEDULED_PREFIX]: 'waiting' }
 
 /**
  * Derives a row's state from the prefix of its `shard`. A row without `shard` is relayed, unless it has the attribute
@@ -230,8 +230,8 @@ export function deadShard(key: RowKey): string {
 }
 
 /** Returns the index shard for a scheduled row. */
-export function waitingShard(key: RowKey): string {
-  return `${WAITING}${shardNumber(key, WAITING_SHARDS)}`
+export function scheduledShard(key: RowKey): string {
+  return `${SCHEDULED_PREFIX}${shardNumber(key, SCHEDULED_SHARDS)}`
 }
 
 /**
@@ -268,9 +268,9 @@ export const ALL_DEAD_SHARDS: readonly string[] = /* @__PURE__ */ Array.from(
   { length: DEAD_SHARDS },
   (_, n) => `d#${n}`,
 )
-export const ALL_WAITING_SHARDS: readonly string[] = /* @__PURE__ */ Array.from(
-  { length: WAITING_SHARDS },
-  (_, n) => `${WAITING}${n}`,
+export const ALL_SCHEDULED_SHARDS: readonly string[] = /* @__PURE__ */ Array.from(
+  { length: SCHEDULED_SHARDS },
+  (_, n) => `${SCHEDULED_PREFIX}${n}`,
 )
 
 /**

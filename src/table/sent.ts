@@ -8,7 +8,7 @@ import { type RowImage, textOf } from './read-row.ts'
  * `verify` needs this record because routes change. Judged by the current routes, a destination added later would seem
  * to have lost the event, and a real loss at a removed destination would go unnoticed.
  */
-export type Sent = { readonly at: number; readonly to: readonly string[] }
+export type SentRecord = { readonly at: number; readonly to: readonly string[] }
 
 const HASH_LENGTH = 7
 
@@ -19,7 +19,7 @@ export const MARK_BYTES = 40
  * Encodes the attribute `sent`: the time in epoch seconds (base 36), followed by the destination hashes, separated by
  * spaces.
  */
-export function encodeSent({ at, to }: Sent): string {
+export function encodeSent({ at, to }: SentRecord): string {
   return [Math.floor(at / 1000).toString(36), ...to].join(' ')
 }
 
@@ -27,7 +27,7 @@ export function encodeSent({ at, to }: Sent): string {
  * Parses a row's attribute `sent`. Returns undefined if it is missing, which happens if an older release relayed the
  * row, or if DynamoDB rejected the attribute.
  */
-export function readSent(image: RowImage): Sent | undefined {
+export function readSent(image: RowImage): SentRecord | undefined {
   const [time = '', ...to] = textOf(image['sent'])?.split(' ') ?? []
   return /^[0-9a-z]{1,8}$/.test(time) ? { at: Number.parseInt(time, 36) * 1000, to } : undefined
 }

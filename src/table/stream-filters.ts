@@ -1,9 +1,9 @@
-import { WAITING } from './row.ts'
+import { SCHEDULED_PREFIX } from './row.ts'
 
 /** A filter pattern of an event source mapping, before it is written as JSON. */
 export type StreamFilter = Readonly<Record<string, unknown>>
 
-type Selection = {
+type FilterOptions = {
   /** The relay's own Region, followed by any Regions whose events it sends during a failover. */
   readonly regions: readonly string[]
   /**
@@ -19,9 +19,9 @@ type Selection = {
  * Returns the event source mapping's filters, which select the stream records that invoke the relay. The CDK
  * constructs, the `doctor` command and the test kit all use them.
  */
-export function streamFilters({ regions, wakeUps, globalTable }: Selection): readonly StreamFilter[] {
+export function streamFilters({ regions, wakeUps, globalTable }: FilterOptions): readonly StreamFilter[] {
   const region = { S: [...regions] }
-  const shard = { S: [{ prefix: 'p#' }, ...(wakeUps ? [{ prefix: WAITING }] : [])] }
+  const shard = { S: [{ prefix: 'p#' }, ...(wakeUps ? [{ prefix: SCHEDULED_PREFIX }] : [])] }
   const inserted = { eventName: ['INSERT'], dynamodb: { NewImage: { shard, region } } }
   const replaced = {
     eventName: ['MODIFY'],

@@ -1,8 +1,8 @@
 import type { AttributeValue, BatchExecuteStatementCommandInput } from '@aws-sdk/client-dynamodb'
-import type { Change } from '../aws/update.ts'
+import type { UpdateSpec } from '../aws/update.ts'
 import { type ExpectedRow, guardedStatement } from './guard.ts'
 import { GRACE_MS, pendingShard, type RowKey, rowState } from './row.ts'
-import { encodeSent, type Sent } from './sent.ts'
+import { encodeSent, type SentRecord } from './sent.ts'
 
 /*
  * Describes, as plain data, the changes that the relay, the sweeper, workers and operators make to an outbox row.
@@ -10,7 +10,7 @@ import { encodeSent, type Sent } from './sent.ts'
  */
 
 /** The input for marking one row as relayed. `expires` is the row's new TTL, in epoch seconds. */
-export type Mark = ExpectedRow & { readonly expires: number; readonly sent?: Sent }
+export type RelayedMark = ExpectedRow & { readonly expires: number; readonly sent?: SentRecord }
 
 export type DeadLetterChange = {
   readonly shard: string
@@ -52,7 +52,7 @@ const OF_ONE_ROUND = ['refused', 'ahead']
  *     sweeper:             read ── send: rejected ── dead-letter
  *     operator:                                            redrive
  */
-export function markStatements(tableName: string, marks: readonly Mark[]): BatchExecuteStatementCommandInput {
+export function markStatements(tableName: string, marks: readonly RelayedMark[]): BatchExecuteStatementCommandInput {
   return {
     Statements: marks.map((mark) => {
       const { expires, sent } = mark
@@ -62,7 +62,7 @@ export function markStatements(tableName: string, marks: readonly Mark[]): Batch
   }
 }
 
-export function toProgress({ accepted = [], ahead = [], refused }: DestinationProgress): Change {
+export function toProgress({ accepted = [], ahead = [], refused }: DestinationProgress): UpdateSpec {
   const sets = Object.entries({ accepted, ahead, refused: refused === undefined ? [] : [refused.name] })
   return {
     add: Object.fromEntries(
@@ -83,7 +83,7 @@ export function toProgress({ accepted = [], ahead = [], refused }: DestinationPr
 export function toDeadLetter(
   { shard: from = '' }: ExpectedRow,
   { shard, reason, at, accepted }: DeadLetterChange,
-): Change {
+): UpdateSpec {
   const origin = rowState(from) === 'worker' ? { origin: { S: from } } : {}
   return {
     ...toProgress({ accepted }),
@@ -114,7 +114,7 @@ export function pendingFrom(key: RowKey, at: number): { readonly shard: Attribut
  * Builds the change that sets a row's `due`, the time from which the sweeper or a worker may pick it up. If the row was
  * concurrently marked as relayed, the write fails, because its condition expects the `shard` of a pending row.
  */
-export function toSchedule(due: number, ifDue?: number): Change {
+export function toSchedule(due: number, ifDue?: number): UpdateSpec {
   return {
     set: { due: number(due) },
     defaults: { created: number(due) },
@@ -126,7 +126,7 @@ export function toSchedule(due: number, ifDue?: number): Change {
  * An operator action on a row. `at` is its time in epoch milliseconds, and `history` is the row's audit history
  * including this action.
  */
-export type Act = { readonly at: number; readonly history: AttributeValue }
+export type OperatorChange = { readonly at: number; readonly history: AttributeValue }
 
 /**
  * Builds the change for a redrive, which makes a dead row pending again and increments its redrive count. The event
@@ -135,8 +135,8 @@ export type Act = { readonly at: number; readonly history: AttributeValue }
  */
 export function toRedrive(
   row: RowKey & { readonly redrives: number; readonly origin?: string; readonly claims?: number },
-  { at, history }: Act,
-): Change {
+  { at, history }: OperatorChange,
+): UpdateSpec {
   const shard = { S: row.origin ?? pendingShard(row) }
   const claims = row.claims === undefined ? {} : { claims: number(0) }
   return {
@@ -149,7 +149,7 @@ export function toRedrive(
  * Builds the change that discards a dead letter, by marking its row as relayed without sending it. The row keeps its
  * failure reason, and expires like any relayed row.
  */
-export function toDiscard({ at, history }: Act, keepSeconds: number): Change {
+export function toDiscard({ at, history }: OperatorChange, keepSeconds: number): UpdateSpec {
   return { set: { expires: expiry(at, keepSeconds), history }, remove: ['shard', 'due'] }
 }
 
@@ -160,9 +160,9 @@ export function toDiscard({ at, history }: Act, keepSeconds: number): Change {
  */
 export function toForget(
   { shard, accepted }: ExpectedRow & { readonly accepted: readonly string[] },
-  { at, history }: Act,
+  { at, history }: OperatorChange,
   keepSeconds: number,
-): Change {
+): UpdateSpec {
   const set = { forgotten: number(at), history }
   const remove = ['body', 'hash', 'failure', 'accepted']
   const state = rowState(shard)
@@ -185,7 +185,7 @@ export function toForget(
  * An event in a group has a second row that reserves its idempotency key. The `forget` command uses this update to
  * erase the content hash from that row. The key stays reserved.
  */
-export const TO_FORGET_KEY: Change = { remove: ['hash'] }
+export const TO_FORGET_KEY: UpdateSpec = { remove: ['hash'] }
 
 function expiry(now: number, keepSeconds: number): AttributeValue {
   return number(Math.floor(now / 1000) + keepSeconds)

@@ -1,5 +1,5 @@
 import { type ConsumerOutline, emittedTypes, outlineOf } from '../deployment/declaration.ts'
-import { type Facts, findGaps, type KnownTable, type OwnParts } from '../deployment/gaps.ts'
+import { type AppFacts, findGaps, type KnownTable, type OwnParts } from '../deployment/gaps.ts'
 import type { Handler } from '../handler/define/handler.ts'
 import type { Committed, Reporter } from '../handler/task/local-report.ts'
 import { repeatableWarning } from '../outbox/transact/local-watch.ts'
@@ -55,7 +55,7 @@ export function createGapWatch(
     if (!said.has(text)) say(text)
     said.add(text)
   }
-  const check = (facts: Omit<Facts, 'tool'>): void => {
+  const check = (facts: Omit<AppFacts, 'tool'>): void => {
     for (const { text } of findGaps({ tool, ...facts })) sayOnce(text)
   }
   /** Adds `names` to the set stored under `key`, up to `MAX_NAMES`, and returns the whole set in insertion order. */

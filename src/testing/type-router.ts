@@ -1,6 +1,6 @@
 import { createPool } from '../base/pool.ts'
 import { type ConsumerOutline, deriveRoutes, handledTypes } from '../deployment/declaration.ts'
-import { WAITS } from '../deployment/gaps.ts'
+import { UNROUTED_EFFECT_TEXT } from '../deployment/gaps.ts'
 import {
   compileRoutes,
   type Forwarder,
@@ -16,14 +16,14 @@ import type { GapWatch } from './gap-watch.ts'
  * The event types that a consumer subscribes to. `everything` means that its types are unknown, for example because it
  * processes SQS batches with custom code, so it receives all events.
  */
-export type Takes = ConsumerOutline | 'everything'
+export type Subscription = ConsumerOutline | 'everything'
 
 export type TypeRouter = {
   /**
    * Registers a consumer's queue. Returns a function to call whenever the consumer's event types become known or
    * change. That function also sends the consumer any events of those types that the router was holding back.
    */
-  readonly add: (queue: Publisher) => (takes: Takes) => Promise<void>
+  readonly add: (queue: Publisher) => (takes: Subscription) => Promise<void>
   /** Returns the routes to give to the relay. Call it after adding all queues. */
   readonly routes: () => readonly Route[]
   /** Returns the events that neither a consumer nor one of the user's routes takes, oldest first. */
@@ -46,7 +46,7 @@ export function createTypeRouter(
 ): TypeRouter {
   const ownRouting = own.length === 0 ? undefined : compileRoutes(own)
   const queues: Publisher[] = []
-  const known = new Map<Publisher, { readonly takes: Takes; readonly routing: Routing }>()
+  const known = new Map<Publisher, { readonly takes: Subscription; readonly routing: Routing }>()
   /**
    * The messages that are buffered until a consumer subscribes to their type, by deduplication id. `open` lists the
    * queues that may still need the message.
@@ -114,7 +114,7 @@ export function createTypeRouter(
     return messages.map((message) => outcomes.get(message) ?? { status: 'accepted' })
   }
 
-  const update = async (queue: Publisher, takes: Takes): Promise<void> => {
+  const update = async (queue: Publisher, takes: Subscription): Promise<void> => {
     const routes = takes === 'everything' ? [{ to: queue }] : deriveRoutes(takes, queue)
     known.set(queue, { takes, routing: compileRoutes(routes) })
     for (const [id, { message, open }] of kept) {
@@ -160,7 +160,7 @@ export function createTypeRouter(
   }
 }
 
-function typesOf(takes: Takes): readonly string[] {
+function typesOf(takes: Subscription): readonly string[] {
   return takes === 'everything' ? [] : (handledTypes(takes) ?? [])
 }
 
@@ -176,5 +176,5 @@ function describeUnrouted(
     return route.source === undefined ? types : `${types} from ${quoted(route.source).join(' or ')}`
   })
   const handlers = handled.length === 0 ? '' : ` Your handlers take: ${handled.join(', ')}.`
-  return `No route takes the type ${type} from the source ${source}. Your routes take: ${taken.join('; ')}.${handlers} ${WAITS}.`
+  return `No route takes the type ${type} from the source ${source}. Your routes take: ${taken.join('; ')}.${handlers} ${UNROUTED_EFFECT_TEXT}.`
 }

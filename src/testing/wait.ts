@@ -19,7 +19,7 @@ const LOOK_MS = 25
 
 export const defaultTimeoutMs = (): number => Number(process.env.OUTBOX_WAIT_MS) || 10_000
 
-export type Watched = {
+export type IdleProbe = {
   readonly sources: () => readonly Omit<Source, 'stop'>[]
   /** Returns a counter that increases whenever an event source reads records or an invocation finishes. */
   readonly activity: () => number
@@ -58,7 +58,10 @@ export async function waitFor<Value>(
  * If a stream record arrives or an invocation finishes during the check, the check starts over, because a handler may
  * have written follow-up events that must be waited for too.
  */
-export async function waitUntilIdle({ sources, activity, explain }: Watched, options: WaitOptions = {}): Promise<void> {
+export async function waitUntilIdle(
+  { sources, activity, explain }: IdleProbe,
+  options: WaitOptions = {},
+): Promise<void> {
   checkOptionsLeniently('idle', options, OPTIONS)
   const pending = (): string[] => sources().flatMap((source) => source.pending())
   let remaining: string[] = []

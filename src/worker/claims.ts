@@ -1,11 +1,11 @@
 import { isClockSkew } from '../aws/clock-skew.ts'
 import type { Backoff } from '../base/backoff.ts'
 import { errorName, failureReason } from '../base/errors.ts'
-import { checkBackoff, checkOptions, checkShortName, inRange, RANGES } from '../base/options.ts'
+import { checkBackoff, checkOptions, checkRange, checkShortName, RANGES } from '../base/options.ts'
 import { readVariables, withVariable } from '../deployment/first-use.ts'
 import { logPatterns, patternsInRoutes } from '../deployment/patterns.ts'
 import { VARIABLES } from '../deployment/settings.ts'
-import type { Run } from '../dispatch/run.ts'
+import type { DispatchRun } from '../dispatch/run.ts'
 import { type Event, uniqueId } from '../event/event.ts'
 import { giveUp } from '../handler/attempt.ts'
 import { beginAttempt } from '../handler/begin-attempt.ts'
@@ -15,8 +15,8 @@ import type { Attempt, Retry, TaskOutcome } from '../handler/task/task.ts'
 import { roundFrom } from '../old-formats/hashed-id.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { decideWait } from './decide.ts'
-import { gaveUp } from './handle-row.ts'
-import { isStuck, type Work, workName } from './progress.ts'
+import { deadLetterResult } from './handle-row.ts'
+import { isStuck, type WorkUnit, workName } from './stalls.ts'
 import { openTable, TABLE_OPTIONS, type TableOptions } from './table.ts'
 import type { RowResult } from './visit.ts'
 
@@ -106,7 +106,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
   if (options.tableName == null) return withVariable(TABLE, (tableName) => createClaimer({ ...options, tableName }))
   const { consumer, handler } = options
   const name = `${checkShortName('consumer', consumer)}/${checkShortName('handler', handler)}`
-  const maxAttempts = inRange('maxAttempts', options.maxAttempts, RANGES.maxAttempts)
+  const maxAttempts = checkRange('maxAttempts', options.maxAttempts, RANGES.maxAttempts)
   const backoff = checkBackoff(options.backoff)
   const job = { kind: 'own-loop', name, maxAttempts, backoff } as const
   const table = openTable(options)
@@ -160,10 +160,10 @@ export function createClaimer(options: ClaimerOptions): Claimer {
       case 'done':
         return { status: 'accepted' }
       case 'dead':
-        return gaveUp(name)
+        return deadLetterResult(name)
       case 'exhausted':
         await ledger.markDead(outcome.exhausted)
-        return gaveUp(name, outcome.exhausted.failure)
+        return deadLetterResult(name, outcome.exhausted.failure)
       case 'suspect':
         if (await schedule.reserve(row)) suspect = { row, reservedAt: clock.now() }
         return WAITS
@@ -174,7 +174,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
   }
 
   /** Yields the work of one poll. If none of it could be claimed, continues with the rest of the backlog. */
-  async function* findWork(run: Run, search: Search): AsyncGenerator<Work> {
+  async function* findWork(run: DispatchRun, search: Search): AsyncGenerator<WorkUnit> {
     const needsMore = (): boolean => search.found.length === 0 && !search.isBlocked && !run.over()
     if (suspect !== undefined) {
       const { pk, sk } = suspect.row
@@ -194,7 +194,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
     }
   }
 
-  const hand = (run: Run, { row, event, attempt }: ClaimedRow): ClaimedEvent => {
+  const hand = (run: DispatchRun, { row, event, attempt }: ClaimedRow): ClaimedEvent => {
     const { claim } = attempt
     let { lease } = claim
     /**
@@ -242,7 +242,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
   return {
     claim: async (claimOptions = {}) => {
       checkOptions('claim', claimOptions, CLAIM_OPTIONS)
-      const limit = inRange('limit', claimOptions.limit, LIMIT)
+      const limit = checkRange('limit', claimOptions.limit, LIMIT)
       readVariables(ledger)
       const found: ClaimedRow[] = []
       for (const [token, lease] of open) if (lease <= clock.now()) open.delete(token)

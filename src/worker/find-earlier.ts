@@ -1,5 +1,5 @@
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
-import type { Run } from '../dispatch/run.ts'
+import type { DispatchRun } from '../dispatch/run.ts'
 import { formatSequence } from '../event/event.ts'
 import { keyOf, type PendingRow, type RowImage } from '../table/read-row.ts'
 import { isOrderedKey } from '../table/row.ts'
@@ -18,7 +18,7 @@ const MAX_ROWS = 256
  * So this reads the group backward. It stops early at a row that the same `redrive` command sent back and that has
  * finished since. The rows before that one were already checked when it ran.
  */
-export async function findEarlier(run: Run, { pk, sk }: PendingRow): Promise<number | undefined> {
+export async function findEarlier(run: DispatchRun, { pk, sk }: PendingRow): Promise<number | undefined> {
   await run.marker.flush()
   let redrive: string | undefined
   let lowest: number | undefined

@@ -1,6 +1,6 @@
-import { ENDED } from '../base/clock.ts'
+import { SLEEP_CANCELED } from '../base/clock.ts'
 import { reasonWithCause } from '../base/errors.ts'
-import { AFTER_HANDLER, CAUSED_BY } from '../base/stored-texts.ts'
+import { CAUSED_BY, HANDLER_SEPARATOR } from '../base/stored-texts.ts'
 import { withinTime } from '../base/within-time.ts'
 import { type DecodedBody, decodeRerun } from '../event/codec.ts'
 import { type Event, uniqueId } from '../event/event.ts'
@@ -13,7 +13,7 @@ import { RESULT_LOGS } from '../handler/result/result-logs.ts'
 import { beginInvocation } from '../handler/task/invocation.ts'
 import { HANDLER_MISSING_MS, type Job, planJobs } from '../handler/task/jobs.ts'
 import { claimRequest, rateOf, type Task, type TaskOutcome } from '../handler/task/task.ts'
-import type { Unavailable } from '../ledger/store/unavailable.ts'
+import type { LedgerUnavailable } from '../ledger/store/unavailable.ts'
 import { roundFrom } from '../old-formats/hashed-id.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { decideRow, decideStall, dueWhilePaused, isFinished, SHORT_WAIT_MS, type Wait } from './decide.ts'
@@ -119,7 +119,7 @@ export function createRowHandler(worker: Worker): (row: PendingRow) => Promise<R
 async function lookUp(
   worker: Worker,
   { id, event, life, jobs }: OpenEvent,
-): Promise<{ readonly ends: Outcomes; readonly mustRunAlone: boolean } | Unavailable> {
+): Promise<{ readonly ends: Outcomes; readonly mustRunAlone: boolean } | LedgerUnavailable> {
   const { ledger, clock } = worker
   // Look the event up as a first delivery, even if the row was redriven. A handler that succeeded before the redrive
   // then counts as done, and does not run again.
@@ -167,7 +167,7 @@ function runReserved(
   }
   const renewing = renew().catch(() => {})
   return lock.alone(async () => {
-    waiting.abort(ENDED)
+    waiting.abort(SLEEP_CANCELED)
     await renewing
     return task()
   })
@@ -251,7 +251,7 @@ async function refuse(worker: Worker, { row, id }: OpenEvent, ends: Outcomes, is
   const { clock, ledger, logger, telemetry } = worker
   const refusals: RowResult[] = []
   for (const [name, end] of ends) {
-    if (end.status === 'dead') refusals.push(gaveUp(name))
+    if (end.status === 'dead') refusals.push(deadLetterResult(name))
     if (end.status !== 'exhausted') continue
     // Mark the event as dead in the ledger first. If the process crashes before the outbox row is marked as dead too,
     // that row is still pending, so a worker picks it up again.
@@ -260,7 +260,7 @@ async function refuse(worker: Worker, { row, id }: OpenEvent, ends: Outcomes, is
     if (marked.status !== 'written') return stall(worker, row, { isOwner })
     telemetry.count('deadLettered')
     logger.error(RESULT_LOGS.dead, { eventId: id, handler: name, attempts: end.exhausted.attempts })
-    refusals.unshift(gaveUp(name, end.exhausted.failure))
+    refusals.unshift(deadLetterResult(name, end.exhausted.failure))
   }
   return refusals[0] ?? WAITS
 }
@@ -269,13 +269,13 @@ async function refuse(worker: Worker, { row, id }: OpenEvent, ends: Outcomes, is
  * Returns the result that makes an outbox row a dead letter. The error message may contain event data, so it is stored
  * but not logged.
  */
-export function gaveUp(
+export function deadLetterResult(
   handler: string,
   failure = 'gave up; `show` has the error',
 ): Extract<RowResult, { status: 'refused' }> {
   // The stored reason has a size limit, and prefixing the handler's name may exceed it. Split the text into the error
   // and its root cause, so that `reasonWithCause` can shorten the error and keep the cause.
-  const [error = '', ...causes] = (handler + AFTER_HANDLER + failure).split(CAUSED_BY)
+  const [error = '', ...causes] = (handler + HANDLER_SEPARATOR + failure).split(CAUSED_BY)
   const reason = reasonWithCause(causes.length === 0 ? [error] : [error, causes.join(CAUSED_BY)])
   return { status: 'refused', reason, logged: `${handler} gave up` }
 }

@@ -1,11 +1,11 @@
 import type { Clock } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
-import type { Run } from '../dispatch/run.ts'
+import type { DispatchRun } from '../dispatch/run.ts'
 import { ENTRIES_PER_QUERY, queryShards, type ShardCursor } from '../dispatch/sweep-index.ts'
 import type { IndexEntry, IndexRange } from '../table/queries.ts'
 import { isDueAt, keyText, workerShards } from '../table/row.ts'
-import { firstRowOf, type Progress, type Work, workName } from './progress.ts'
 import type { Schedule } from './schedule.ts'
+import { firstRowOf, type StallTracker, type WorkUnit, workName } from './stalls.ts'
 
 /**
  * The maximum number of groups and ungrouped rows to take from one poll. A longer list would go stale, because other
@@ -25,7 +25,7 @@ const NEWEST_WORK = { created: 25, due: 60 }
 
 export type Poll = {
   /** Shuffled, so that workers rarely pick the same rows. */
-  readonly work: readonly Work[]
+  readonly work: readonly WorkUnit[]
   /** Whether `work` is all that is ready in the shards that could be read. */
   readonly isWhole: boolean
   /** Whether reading ahead has paused in a long shard, so that the next poll should follow soon. */
@@ -40,15 +40,15 @@ export type Poller = {
    * `isClogged` means that the backlog consists mostly of work that cannot be finished now, so that a random pick would
    * rarely find other work. The newest work is then preferred. Never rejects.
    */
-  readonly poll: (run: Run, isClogged: boolean) => Promise<Poll>
+  readonly poll: (run: DispatchRun, isClogged: boolean) => Promise<Poll>
   /** Yields the work of all shards, from their first page to their last. Logs and skips a shard that fails. */
-  readonly wholePass: (run: Run) => AsyncGenerator<Work>
+  readonly wholePass: (run: DispatchRun) => AsyncGenerator<WorkUnit>
 }
 
 type PollerOptions = {
   readonly source: string
   readonly clock: Clock
-  readonly progress: Progress
+  readonly progress: StallTracker
   readonly schedule: Schedule
 }
 
@@ -63,7 +63,7 @@ export function createPoller({ source, clock, progress, schedule }: PollerOption
   /** For each long shard, the entry up to which this process has read ahead. */
   const seenUpTo = new Map<string, IndexEntry>()
 
-  const readyWork = (entries: readonly IndexEntry[]): Work[] => {
+  const readyWork = (entries: readonly IndexEntry[]): WorkUnit[] => {
     const now = clock.now()
     return [...Map.groupBy(entries, workName).values()]
       .filter((work): work is [IndexEntry] => work.some(({ due }) => isDueAt(due, now)))
@@ -74,7 +74,7 @@ export function createPoller({ source, clock, progress, schedule }: PollerOption
   }
 
   /** Adds to `entries`. Returns true if it has used up its pages before it reached the shard's newest entries. */
-  const readAhead = async (run: Run, shard: string, entries: IndexEntry[]): Promise<boolean> => {
+  const readAhead = async (run: DispatchRun, shard: string, entries: IndexEntry[]): Promise<boolean> => {
     const read = (range: Omit<IndexRange, 'shard'>) =>
       run.callStore((store, signal) => store.readIndex({ shard, ...range }, signal))
     const newest = await read({ limit: NEWEST_ENTRIES, until: clock.now(), descending: true })
@@ -97,9 +97,9 @@ export function createPoller({ source, clock, progress, schedule }: PollerOption
   }
 
   /** A redriven row is new only by its `due`. So are the rows that return from a wait, which can crowd out all others. */
-  const newestFirst = (work: readonly Work[]): Work[] => {
+  const newestFirst = (work: readonly WorkUnit[]): WorkUnit[] => {
     const untried = work.filter((one) => !progress.hasStalled(one))
-    const newest = (time: 'created' | 'due'): Work[] =>
+    const newest = (time: 'created' | 'due'): WorkUnit[] =>
       untried.toSorted(([one], [other]) => (other[time] ?? 0) - (one[time] ?? 0)).slice(0, NEWEST_WORK[time])
     const chosen = new Set([...new Set([...newest('created'), ...newest('due'), ...work])].slice(0, MAX_WORK))
     // Keep the shuffle. Rows that return under a rate limit must be spread out, or the limit would go partly unused.

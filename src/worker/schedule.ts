@@ -9,7 +9,7 @@ import type { PendingRow } from '../table/read-row.ts'
 import { isDueAt, isOrderedKey, type RowKey } from '../table/row.ts'
 import type { RowStore, WriteResult } from '../table/row-store.ts'
 import { SHORT_WAIT_MS, type Wait } from './decide.ts'
-import { firstRowOf, type Work, workName } from './progress.ts'
+import { firstRowOf, type WorkUnit, workName } from './stalls.ts'
 
 /**
  * The longest that a worker postpones an outbox row at a time, in milliseconds. If the event must wait longer, a worker
@@ -29,7 +29,7 @@ type ScheduledRow = ExpectedRow & { readonly id: string }
 type Skip = { readonly until: number; readonly sk: string; readonly laterRowsUntil: number }
 
 /** `unwritten` is set if the entry's `due` is known only to this process. */
-type Kept = { readonly entry: IndexEntry; readonly unwritten?: ScheduledRow }
+type CachedEntry = { readonly entry: IndexEntry; readonly unwritten?: ScheduledRow }
 
 /**
  * Controls when workers look at a row again, through the row's `due`. That only saves reads: the ledger decides whether a
@@ -64,7 +64,7 @@ export type Schedule = {
   readonly renewReservation: (row: PendingRow) => Promise<unknown>
   readonly renewEveryMs: number
   /** Whether polls should skip this work for now. */
-  readonly isPostponed: (work: Work) => boolean
+  readonly isPostponed: (work: WorkUnit) => boolean
   /** Forgets that a row or its group has to wait. */
   readonly resume: (key: RowKey) => void
 }
@@ -80,7 +80,7 @@ type ScheduleOptions = {
 export function createSchedule({ store, budget, clock, logger, leaseMs }: ScheduleOptions): Schedule {
   const reservationMs = Math.min(leaseMs, RESERVATION_MS)
   const skipped = new Map<string, Skip>()
-  const kept = new Map<string, Kept>()
+  const kept = new Map<string, CachedEntry>()
 
   /** A wait of more than two leases cannot be another process's claim, which might end at any moment. */
   const isFirm = (due: number): boolean => due > clock.now() + 2 * leaseMs
@@ -94,7 +94,7 @@ export function createSchedule({ store, budget, clock, logger, leaseMs }: Schedu
     skipped.delete(workName(row))
     skipped.set(workName(row), { until: Math.min(due, now + SHORT_WAIT_MS), sk: row.sk, laterRowsUntil })
   }
-  const keep = (one: Kept): void => {
+  const keep = (one: CachedEntry): void => {
     const name = workName(one.entry)
     const waitsLong = (skipped.get(name)?.laterRowsUntil ?? 0) > clock.now()
     if (!kept.has(name) && kept.size < MAX_KEPT && !waitsLong) kept.set(name, one)

@@ -2,15 +2,15 @@ import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { regionOf } from '../aws/region.ts'
 import { type Clock, systemClock } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
-import { inRange, invalidSetting, isText, RANGES } from '../base/options.ts'
+import { checkRange, invalidSetting, isText, RANGES } from '../base/options.ts'
 import { type Logger, safeInstruments, type Telemetry } from '../base/telemetry.ts'
 import { createTimeBudget } from '../base/time-budget.ts'
 import { withinTime } from '../base/within-time.ts'
 import { fromEnvironment, VARIABLES } from '../deployment/settings.ts'
 import { createDynamoRowStore } from '../dispatch/dynamo-row-store.ts'
-import { openRun, type Run } from '../dispatch/run.ts'
+import { createDispatchRun, type DispatchRun } from '../dispatch/run.ts'
 import { type DecodedBody, readBody, withTime } from '../event/codec.ts'
-import { warnOfText, watchNumbers } from '../event/number-warning.ts'
+import { warnOfNumberAsString, watchNumbers } from '../event/number-warning.ts'
 import { checkLargeNumbers, type LargeNumbers } from '../event/read-json.ts'
 import { isName } from '../event/validate.ts'
 import { completeLedger } from '../handler/define/complete-ledger.ts'
@@ -20,11 +20,11 @@ import { createLedger } from '../ledger/dynamo-ledger.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import { chooseClient } from '../outbox/dynamo-session.ts'
 import type { ClientChoice } from '../outbox/item-forms.ts'
-import { numberOf, type PendingRow, readRow } from '../table/read-row.ts'
+import { numberOf, type PendingRow, parseRow } from '../table/read-row.ts'
 import { KEEP_RELAYED_SECONDS } from '../table/row.ts'
 import { createPoller, type Poller } from './poller.ts'
-import { createProgress, type Progress } from './progress.ts'
 import { createSchedule, type Schedule } from './schedule.ts'
+import { createStallTracker, type StallTracker } from './stalls.ts'
 import { type BeginVisit, createVisits } from './visit.ts'
 
 /** Which events a worker gets, and from where. */
@@ -82,7 +82,7 @@ export const TABLE_OPTIONS = {
 export type WorkerTable = AttemptDependencies & {
   readonly leaseMs: number
   readonly poller: Poller
-  readonly progress: Progress
+  readonly progress: StallTracker
   readonly schedule: Schedule
   readonly beginVisit: BeginVisit
   /**
@@ -93,7 +93,7 @@ export type WorkerTable = AttemptDependencies & {
   /** Parses the event in an outbox row. */
   readonly contentOf: (row: PendingRow) => DecodedBody
   /** Creates the context that polls and visits share. No more rows are read once `isOver` returns true. */
-  readonly begin: (isOver: () => boolean, stop?: AbortSignal) => Promise<Run>
+  readonly begin: (isOver: () => boolean, stop?: AbortSignal) => Promise<DispatchRun>
   /**
    * Whether a row is still pending and unchanged. Rereads it if the last read was more than a second ago. Never throws.
    */
@@ -127,13 +127,13 @@ export function openTable(options: TableOptions): WorkerTable {
   if (typeof ledger?.claim !== 'function') throw invalidSetting('ledger', 'must be made by createLedger')
   if (!isName(source, 'source')) throw invalidSetting('source', 'must be the source of the events')
   checkLargeNumbers(largeNumbers)
-  const leaseMs = inRange('leaseSeconds', options.leaseSeconds, { ...RANGES.leaseSeconds, default: 60 }) * 1000
+  const leaseMs = checkRange('leaseSeconds', options.leaseSeconds, { ...RANGES.leaseSeconds, default: 60 }) * 1000
   const { logger, telemetry } = safeInstruments(options)
   const store = createDynamoRowStore({ client, tableName, clock })
   const budget = createTimeBudget(clock, Number.POSITIVE_INFINITY)
   const readAt = new WeakMap<PendingRow, number>()
   const schedule = createSchedule({ store, budget, clock, logger, leaseMs })
-  const progress = createProgress(clock)
+  const progress = createStallTracker(clock)
   const complete = completeLedger(ledger)
 
   return {
@@ -157,19 +157,19 @@ export function openTable(options: TableOptions): WorkerTable {
     contentOf: ({ body, created = clock.now() }) => {
       const numbers = watchNumbers(largeNumbers)
       const content = readBody(body, numbers.reading)
-      if (numbers.gaveText) warnOfText(logger, options.logger, content)
+      if (numbers.gaveText) warnOfNumberAsString(logger, options.logger, content)
       return withTime(content, created)
     },
     begin: async (isOver, stop) => {
       const regions = new Set([region ?? (await regionOf(client))])
-      const read: Run['read'] = (image) => {
-        const reading = readRow(image, regions, 'worker')
+      const read: DispatchRun['read'] = (image) => {
+        const reading = parseRow(image, regions, 'worker')
         if (reading.kind === 'pending') readAt.set(reading.row, clock.now())
         return reading
       }
       const routing = { destinations: new Map(), namesInOneOrder: [], destinationsOf: () => undefined }
       const marking = { keepSeconds: KEEP_RELAYED_SECONDS, stop }
-      return openRun({ store, budget, clock, logger, telemetry, read, over: isOver, ...routing, ...marking })
+      return createDispatchRun({ store, budget, clock, logger, telemetry, read, over: isOver, ...routing, ...marking })
     },
     isCurrent: async (row) => {
       if (clock.now() - (readAt.get(row) ?? 0) <= FRESH_MS) return true

@@ -1,11 +1,11 @@
 import { relayGroup } from '../dispatch/groups/relay-group.ts'
-import { openLane, relayRows } from '../dispatch/relay-rows.ts'
-import type { DeliveryResult, Run } from '../dispatch/run.ts'
-import type { PendingRow, RowReading } from '../table/read-row.ts'
+import { createSendState, relayRows } from '../dispatch/relay-rows.ts'
+import type { DeliveryResult, DispatchRun } from '../dispatch/run.ts'
+import type { ParsedRow, PendingRow } from '../table/read-row.ts'
 import { isOrderedKey, type RowKey } from '../table/row.ts'
 import { findEarlier } from './find-earlier.ts'
-import { type Progress, type Work, workName } from './progress.ts'
 import type { Schedule } from './schedule.ts'
+import { type StallTracker, type WorkUnit, workName } from './stalls.ts'
 
 /*
  * The only adapter to `relayRows` and `relayGroup`, which keep a group's order, and mark rows as relayed or dead. They
@@ -27,7 +27,7 @@ export type RowResult =
   | Extract<DeliveryResult, { status: 'refused' }>
   | { readonly status: 'waits'; readonly isStall: boolean }
 
-export type Rows = { readonly readings: readonly RowReading[]; readonly readAt: number }
+export type Rows = { readonly readings: readonly ParsedRow[]; readonly readAt: number }
 
 type Visitor = {
   /** Never rejects. */
@@ -46,27 +46,27 @@ type Visit = {
   readonly ended: Promise<void>
 }
 
-export type BeginVisit = (run: Run, work: Work, visitor: Visitor) => Visit
+export type BeginVisit = (run: DispatchRun, work: WorkUnit, visitor: Visitor) => Visit
 
 /** Reads the ungrouped rows of this work with one request. */
-export async function readUngrouped(run: Run, work: readonly Work[]): Promise<Rows> {
+export async function readUngrouped(run: DispatchRun, work: readonly WorkUnit[]): Promise<Rows> {
   const keys = work.map(([key]) => key).filter((key) => !isOrderedKey(key))
   const readAt = run.clock.now()
   const images = keys.length === 0 ? [] : await run.callStore((store, signal) => store.readRows(keys, signal))
   return { readings: images.map(run.read), readAt }
 }
 
-export function createVisits(progress: Progress, schedule: Schedule): BeginVisit {
+export function createVisits(progress: StallTracker, schedule: Schedule): BeginVisit {
   /** The sequence number at which each group's last visit stopped. The next poll may show only much later rows. */
   const heads = new Map<string, number>()
 
-  const visitRow = async (run: Run, work: Work, { handle, rows = readUngrouped(run, [work]) }: Visitor) => {
+  const visitRow = async (run: DispatchRun, work: WorkUnit, { handle, rows = readUngrouped(run, [work]) }: Visitor) => {
     const { readings, readAt } = await rows
     const own = readings.filter((one) => one.kind !== 'unreadable' && workName(one.key) === workName(work[0]))
-    await relayRows(sendingTo(run, handle), openLane(), { readings: own, readAt })
+    await relayRows(sendingTo(run, handle), createSendState(), { readings: own, readAt })
   }
 
-  const visitGroup = async (run: Run, work: Work, { handle, isWanted }: Visitor) => {
+  const visitGroup = async (run: DispatchRun, work: WorkUnit, { handle, isWanted }: Visitor) => {
     const [{ pk }] = work
     const begun = run.clock.now()
     let events = 0
@@ -147,7 +147,7 @@ export function createVisits(progress: Progress, schedule: Schedule): BeginVisit
 const HERE = 'worker'
 
 /** Makes `handle` the run's only destination. It returns undefined for a row that it has not looked at. */
-function sendingTo(run: Run, handle: (row: PendingRow) => Promise<RowResult | undefined>): Run {
+function sendingTo(run: DispatchRun, handle: (row: PendingRow) => Promise<RowResult | undefined>): DispatchRun {
   const send = async (row: PendingRow): Promise<DeliveryResult> => {
     const result = await handle(row)
     return result === undefined || result.status === 'waits' ? { status: 'unsent' } : result
@@ -157,7 +157,7 @@ function sendingTo(run: Run, handle: (row: PendingRow) => Promise<RowResult | un
 }
 
 /** All visits share the marker, so that they can share its requests. This gives one visit a view of its own marks. */
-function watchMarks(shared: Run) {
+function watchMarks(shared: DispatchRun) {
   const pending = new Set<Promise<void>>()
   const marks = { hasFinishedRow: false, hasFailed: false }
   const mark = (row: PendingRow): void => {
@@ -171,7 +171,7 @@ function watchMarks(shared: Run) {
   const flush = async (): Promise<void> => {
     await Promise.all(pending)
   }
-  const run: Run = {
+  const run: DispatchRun = {
     ...shared,
     // One failed mark counts for all rows of the visit, so that no list of rows grows during an outage.
     marker: { ...shared.marker, mark, flush, failed: () => marks.hasFailed },

@@ -1,16 +1,16 @@
 import { chunksOf } from '../base/chunks.ts'
 import { errorName } from '../base/errors.ts'
-import { checkOptions, inRange, invalidSetting, omitUndefined } from '../base/options.ts'
+import { checkOptions, checkRange, invalidSetting, omitUndefined } from '../base/options.ts'
 import { createPool } from '../base/pool.ts'
 import { readVariables } from '../deployment/first-use.ts'
 import { logPatterns, patternsInHandlers, patternsInRoutes } from '../deployment/patterns.ts'
 import type { Around, Handler } from '../handler/define/handler.ts'
-import { createManifestWriter, describeRunning } from '../handler/define/manifest.ts'
+import { createManifestWriter, runningVersionOf } from '../handler/define/manifest.ts'
 import { checkRegistry } from '../handler/define/registry.ts'
 import type { Committer } from '../outbox/commit.ts'
 import { isOrderedKey } from '../table/row.ts'
 import { createRowHandler } from './handle-row.ts'
-import { isStuck, type Work, workName } from './progress.ts'
+import { isStuck, type WorkUnit, workName } from './stalls.ts'
 import { openTable, TABLE_OPTIONS, type TableOptions } from './table.ts'
 import { type Rows, readUngrouped } from './visit.ts'
 
@@ -98,8 +98,8 @@ const MAX_DOUBLINGS = 14
  */
 export async function runWorker(options: WorkerOptions): Promise<void> {
   checkOptions('runWorker', options, OPTIONS)
-  const concurrency = inRange('concurrency', options.concurrency, CONCURRENCY)
-  const idleMs = inRange('idleSeconds', options.idleSeconds, IDLE_SECONDS) * 1000
+  const concurrency = checkRange('concurrency', options.concurrency, CONCURRENCY)
+  const idleMs = checkRange('idleSeconds', options.idleSeconds, IDLE_SECONDS) * 1000
   const { outbox, logErrorMessages = false, signal = new AbortController().signal } = options
   const table = openTable(options)
   const { clock, logger, progress, schedule } = table
@@ -135,7 +135,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
     onTurn,
     outbox,
     logErrorMessages,
-    registry: { name, handlers, ...omitUndefined({ ignore, around, maxDepth }), ...describeRunning(options) },
+    registry: { name, handlers, ...omitUndefined({ ignore, around, maxDepth }), ...runningVersionOf(options) },
     stop: signal,
   })
   const run = await table.begin(() => signal.aborted, signal)
@@ -143,7 +143,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
 
   const warn = (error: unknown): void => logger.warn('events could not be read', { reason: errorName(error) })
   /** Visits work in the concurrency pool. Resolves when the visit starts, not when it ends. */
-  const start = async (work: Work, rows?: Promise<Rows>): Promise<void> => {
+  const start = async (work: WorkUnit, rows?: Promise<Rows>): Promise<void> => {
     await run.marker.caughtUp()
     busy.add(workName(work[0]))
     slotsWanted += 1
@@ -156,7 +156,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
       slotsWanted -= 1
     })
   }
-  const startPage = async (page: readonly Work[]): Promise<void> => {
+  const startPage = async (page: readonly WorkUnit[]): Promise<void> => {
     const rows = readUngrouped(run, page)
     await rows.catch(warn)
     for (const work of page.filter(([key]) => !isOrderedKey(key))) await start(work, rows)
@@ -166,7 +166,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
    * Starts all events that are ready to be handled and not running yet. Returns how many of their groups and
    * ungrouped rows have not stalled before.
    */
-  const startDue = async (work: readonly Work[]): Promise<number> => {
+  const startDue = async (work: readonly WorkUnit[]): Promise<number> => {
     const due = work.filter(([key]) => !busy.has(workName(key)))
     const fresh = due.filter((work) => !progress.hasStalled(work)).length
     for (const page of chunksOf(due, PAGE_ROWS)) if (!signal.aborted) await startPage(page)

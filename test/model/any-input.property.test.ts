@@ -11,7 +11,7 @@ import { createOutbox } from '../../src/outbox/transact/create-outbox.ts'
 import { outgoingMessage } from '../../src/relay/destinations.ts'
 import { createEventBridgePublisher } from '../../src/relay/publishers/event-bridge-publisher.ts'
 import { createSqsPublisher } from '../../src/relay/publishers/sqs-publisher.ts'
-import { readRow } from '../../src/table/read-row.ts'
+import { parseRow } from '../../src/table/read-row.ts'
 import { rowKey, rowNames, workerShard, workerShards } from '../../src/table/row.ts'
 import { timerRowKey } from '../../src/table/timer-row.ts'
 import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
@@ -70,7 +70,7 @@ it('any source, key, group and JSON payload passes through SQS and EventBridge u
     fc.asyncProperty(events, async (event) => {
       const dynamo = createFakeDynamo()
       await createOutbox({ client: dynamo.client, tableName: 'outbox', region }).transact({ events: [event] })
-      const reading = readRow(
+      const reading = parseRow(
         dynamo
           .table('outbox')
           .items()
@@ -138,7 +138,7 @@ it('parsing a corrupted message body or outbox row never throws', () => {
       const content = readContent(body)
       expect(content.ok ? content.event.id : content.reason).toBeTypeOf('string')
       expect(bus.sizeOf({ body, groupId: 'g', deduplicationId: 'd' })).toBeGreaterThan(0)
-      expect(readRow({ ...row, body: { B: packed } }, new Set([region])).kind).toMatch(/pending|malformed/)
+      expect(parseRow({ ...row, body: { B: packed } }, new Set([region])).kind).toMatch(/pending|malformed/)
     }),
     runs(2000),
   )

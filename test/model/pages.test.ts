@@ -2,7 +2,7 @@ import { NumberValue } from '@aws-sdk/lib-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { type HandlerContext, type HandlerOptions, on, permanentError, retryLater } from '../../src/consumer/index.ts'
 import type { Event } from '../../src/event/event.ts'
-import { FOREVER } from '../../src/ledger/format/ledger-row.ts'
+import { NEVER_EXPIRES } from '../../src/ledger/format/ledger-row.ts'
 import { hashCursor, stateOf } from '../../src/ledger/format/state.ts'
 import * as ops from '../../src/ops/index.ts'
 import { peakOf } from '../support/starts.ts'
@@ -85,7 +85,7 @@ describe.for(RUNNERS)('a paginated fan-out handler in a %s', (runner) => {
     expect(site.row()?.cursor).toEqual(undefined)
     expect(site.row()?.wrote?.length).toEqual(1)
     const items = site.ledger.items().filter(({ pk }) => pk?.S?.endsWith(site.id))
-    expect(items.map(({ expires }) => Number(expires?.N) < FOREVER)).toEqual(Array(5).fill(true))
+    expect(items.map(({ expires }) => Number(expires?.N) < NEVER_EXPIRES)).toEqual(Array(5).fill(true))
     expect(items.some(({ openShard }) => openShard)).toBe(false)
   })
 
@@ -269,7 +269,7 @@ describe.for(RUNNERS)('a paginated fan-out handler in a %s', (runner) => {
     await site.settle()
     expect(site.effects).toEqual(upTo(5))
     expect(site.events()).toEqual(5)
-    expect(site.row()?.expires === FOREVER).toEqual(false)
+    expect(site.row()?.expires === NEVER_EXPIRES).toEqual(false)
   })
 
   it('resumes within seconds after a ledger request fails between pages', async () => {
@@ -499,14 +499,14 @@ describe('a paginated fan-out handler on an SQS queue', () => {
     const site = open(({ page, commit }) => (page === 3 && isBroken ? Promise.reject(permanentError('no')) : commit()))
     await site.settle()
     await site.operate((system) => ops.discard(system, { select: { all: true }, by, reason: 'a test' }))
-    expect(site.row()?.expires).toBeLessThan(FOREVER)
+    expect(site.row()?.expires).toBeLessThan(NEVER_EXPIRES)
     isBroken = false
     await site.pass(1000)
     await replay(site, { withDiscarded: true })
     await site.settle()
     expect(site.effects).toEqual(upTo(5))
     expect(site.events()).toEqual(5)
-    expect(site.row()?.expires === FOREVER).toEqual(false)
+    expect(site.row()?.expires === NEVER_EXPIRES).toEqual(false)
   })
 
   it('keeps pages and events in order when a blocked group is redriven', async () => {

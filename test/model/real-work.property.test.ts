@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { isOutboxError } from '../../src/base/errors.ts'
 import { type HandlerContext, on, permanentError, retryLater } from '../../src/consumer/index.ts'
 import type { Event } from '../../src/event/event.ts'
-import { FOREVER } from '../../src/ledger/format/ledger-row.ts'
+import { NEVER_EXPIRES } from '../../src/ledger/format/ledger-row.ts'
 import { isDone, stateOf } from '../../src/ledger/format/state.ts'
 import * as ops from '../../src/ops/index.ts'
 import { encodeSent, queueHash } from '../../src/table/sent.ts'
@@ -212,7 +212,7 @@ async function play({ runner, holds, rateLimit, events, acts, answers, commands,
       expect(done.length % pages).toEqual(0)
     } else expect(JSON.stringify(site.ledger.items().filter(({ pk }) => pk?.S === id))).not.toContain(SECRET)
   }
-  expect(site.rows().filter(({ cursor, expires }) => cursor !== undefined || expires === FOREVER)).toEqual([])
+  expect(site.rows().filter(({ cursor, expires }) => cursor !== undefined || expires === NEVER_EXPIRES)).toEqual([])
   if (onDeadLetter === 'hold' && !mayReorder)
     for (const group of ['g', 'h']) {
       const ordered = site.effects.filter((effect) => effect.startsWith(`fan ${group}`))

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { describeEvent } from '../../src/cli/render-event.ts'
 import { render } from '../../src/cli/report.ts'
 import type { DevTools } from '../../src/console/views/api.ts'
-import { storyOf } from '../../src/console/views/event-story.ts'
+import { timelineEventOf } from '../../src/console/views/timeline-event.ts'
 import { type EventView, listRetries, showEvent } from '../../src/ops/index.ts'
 import { killAtEachRequest, type OrderedGroup, openOrderedGroup } from '../support/ordered-group.ts'
 import { HOUR } from '../support/wired-shop.ts'
@@ -49,5 +49,5 @@ it('a handler that was only claimed when its predecessor hung does not appear to
   expect(textOf(view)).toMatch(/c\/charge.*runs +at most 2\n.*c\/invoice.*runs +1\b/s)
   const runs = () => [{ at: 0, handlers: [{ name: 'c/charge', state: 'done' }] }]
   const dev = { runs, unhandled: () => [] } as unknown as DevTools
-  expect(storyOf({ ...view, depth: 0 }, [], dev).handlers[0]).not.toHaveProperty('runs')
+  expect(timelineEventOf({ ...view, depth: 0 }, [], dev).handlers[0]).not.toHaveProperty('runs')
 })

@@ -4,7 +4,7 @@ import { type Consumer, type ConsumerOptions, createConsumer } from '../../src/c
 import type { SqsRecord } from '../../src/consumer/queue.ts'
 import { createSqsQueue } from '../../src/consumer/sqs-queue.ts'
 import { decodeRerun, encodeRerun, RERUN_ATTRIBUTE, type Rerun } from '../../src/event/codec.ts'
-import { MAPPED } from '../../src/handler/task/local-report.ts'
+import { LOCAL_MAPPING_KEY } from '../../src/handler/task/local-report.ts'
 import { completionAction } from '../../src/ledger/claim/commit-actions.ts'
 import { createLetters } from '../../src/ledger/dead-letters/letters.ts'
 import type { LedgerRow } from '../../src/ledger/format/ledger-row.ts'
@@ -108,7 +108,7 @@ export function createConsumerKit({ handlers, consumer: more = {}, sqs: sqsOptio
     const records = receive(sqs.queue, max)
     handles.push(...records.map(({ receiptHandle }) => receiptHandle))
     const deadline = clock.now() + FUNCTION_MS
-    const context = { getRemainingTimeInMillis: () => deadline - clock.now(), [Symbol.for(MAPPED)]: true }
+    const context = { getRemainingTimeInMillis: () => deadline - clock.now(), [Symbol.for(LOCAL_MAPPING_KEY)]: true }
     const { batchItemFailures } = await using({ Records: records }, context)
     const kept = new Set(batchItemFailures.map(({ itemIdentifier }) => itemIdentifier))
     for (const { messageId, receiptHandle } of records) if (!kept.has(messageId)) sqs.queue.delete(receiptHandle)

@@ -1,7 +1,7 @@
 import { omitUndefined } from '../../src/base/options.ts'
 import { type ConsumerDeclaration, handlerNames, outlineOf } from '../../src/deployment/declaration.ts'
 import { declaredTypes, hashOfTypes } from '../../src/deployment/declared-types.ts'
-import { operatedNames } from '../../src/deployment/deployed-names.ts'
+import { pickOpsFields } from '../../src/deployment/deployed-names.ts'
 import type { NewEvent } from '../../src/event/event.ts'
 import { type HandlerOptions, on } from '../../src/handler/define/handler.ts'
 import { type DiscardRelatedOptions, discardRelated, type OutboxSystem, showEvent } from '../../src/ops/index.ts'
@@ -75,7 +75,7 @@ export function declared(
     if (outline === undefined || declares === 'nothing') return consumer
     const takes = declares === 'types' ? declaredTypes(outline) : undefined
     const takesHash = declares === 'hash' ? hashOfTypes(outline) : undefined
-    return operatedNames({
+    return pickOpsFields({
       ...consumer,
       handlers: handlerNames(outline),
       ...omitUndefined({ takes, takesHash, decodeFirst: outline.decodeFirst }),

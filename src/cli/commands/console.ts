@@ -6,7 +6,14 @@ import { explainError } from '../explain-error.ts'
 import { declaredTypesOf } from '../find-system.ts'
 import { functionsOf } from '../function-address.ts'
 import type { Io } from '../io.ts'
-import { addServeOptions, PAGE, portOf, refusePort, type ServeFlags, untilInterrupted } from '../serve-page.ts'
+import {
+  addServeOptions,
+  portOf,
+  rethrowPortError,
+  type ServeFlags,
+  STATIC_FILES,
+  untilInterrupted,
+} from '../serve-page.ts'
 
 export function consoleCommand(io: Io): Command {
   const command = systemCommand<ServeFlags & NameFlags>(
@@ -27,7 +34,7 @@ export function consoleCommand(io: Io): Command {
           title: entry.name,
           options: wholeSystemFlags,
         },
-        page: PAGE,
+        page: STATIC_FILES,
         explain: explainError,
         deployment: () => readDeployment(system, entry),
         profile,
@@ -36,7 +43,7 @@ export function consoleCommand(io: Io): Command {
         emits: declaredTypesOf(entry, 'emits'),
       } as const
       const path = pathOf(args, options)
-      const running = await serveConsole(shown, portOf(options)).catch(refusePort)
+      const running = await serveConsole(shown, portOf(options)).catch(rethrowPortError)
       return untilInterrupted(running, { io, options, path })
     },
   )

@@ -3,16 +3,16 @@ import { omitUndefined } from '../../base/options.ts'
 import { commandLine } from '../../ops/command-line.ts'
 import { type DeadLetters, listDeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
+import { formatTime, pluralize, shellQuote } from '../../ops/format.ts'
 import type { Filter } from '../../ops/selection.ts'
-import { nameInListing } from '../../ops/state-names.ts'
+import { stateNameInListing } from '../../ops/state-names.ts'
 import { holdText } from '../../ops/status/concerns.ts'
 import { eventIn } from '../../ops/store/row-event.ts'
-import { count, shellWord, time } from '../../ops/words.ts'
 import { systemCommand } from '../command.ts'
 import { wholeNumber } from '../flags.ts'
 import { type Io, showProgress } from '../io.ts'
-import { deadNames } from '../render-redriven.ts'
-import { type Block, entries, firstOf, nextPage, notChecked, toPaste } from '../report.ts'
+import { deadLetterLabel } from '../render-redriven.ts'
+import { type Block, commandBlock, entries, nextPageNote, notChecked, truncatedList } from '../report.ts'
 import { addFilter, causeOption, filterHints, filterOf, readCause } from '../selections.ts'
 
 type Options = Filter & {
@@ -66,9 +66,9 @@ function describeGroups({ groups, items }: DeadLetters): Block {
     ({ reason }) => failureKind(reason),
   )
   const lines = groups.map(({ handler, failure, count: amount, firstSince, example }) => ({
-    cells: [String(amount), handler, time(firstSince)],
+    cells: [String(amount), handler, formatTime(firstSince)],
     text: failure + destinationsText(rejected.get(failure)?.filter((item) => item.handler === handler)),
-    exact: `example: ${shellWord(example)}`,
+    exact: `example: ${shellQuote(example)}`,
   }))
   return entries(['count', 'handler', 'first seen'], lines)
 }
@@ -77,9 +77,9 @@ function describeEach({ items }: DeadLetters): Block {
   const lines = items
     .toSorted((a, b) => a.since - b.since)
     .map((item) => ({
-      cells: [shellWord(item.id), time(item.since), nameInListing(item)],
+      cells: [shellQuote(item.id), formatTime(item.since), stateNameInListing(item)],
       text: `${item.handler}: ${item.reason}${destinationsText([item])}`,
-      exact: item.body === undefined ? deadNames(item) : dataLine(item),
+      exact: item.body === undefined ? deadLetterLabel(item) : dataLine(item),
     }))
   return entries(['event', 'since', 'state'], lines)
 }
@@ -95,7 +95,9 @@ function destinationsText(items: DeadLetters['items'] = []): string {
  */
 function dataLine({ body, ...names }: DeadLetters['items'][number]): string {
   const event = eventIn(body)
-  return [deadNames(names), JSON.stringify((event === undefined ? body : event.data) ?? null)].filter(Boolean).join(' ')
+  return [deadLetterLabel(names), JSON.stringify((event === undefined ? body : event.data) ?? null)]
+    .filter(Boolean)
+    .join(' ')
 }
 
 export const SEE_ALL = '`dead-letters` without a selection shows the names and failures of all.'
@@ -104,36 +106,36 @@ export const SEE_ALL = '`dead-letters` without a selection shows the names and f
  * Input for the summary below the list of dead letters. `each` and `cause` come from the flags `--each` and `--cause`.
  * `seen` counts all ledger rows and DLQ messages that were read, whether or not they matched the filter.
  */
-type Asked = { readonly each: boolean; readonly seen: number; readonly cause: string | undefined }
+type SummaryInput = { readonly each: boolean; readonly seen: number; readonly cause: string | undefined }
 
-function describeSummary(found: DeadLetters, { each, seen, cause }: Asked): Block {
+function describeSummary(found: DeadLetters, { each, seen, cause }: SummaryInput): Block {
   const { items, groups, hidden, unchecked, aborted, holds = [], next } = found
   const parked = items.filter(({ state }) => state === 'parked').length
   const retried = items.filter(({ state = '' }) => ['retrying', 'waiting', 'running'].includes(state)).length
   const redriven = items.filter((item) => item.redriven).length
   const nothing =
     cause !== undefined
-      ? `No selected dead letter is ${shellWord(cause)}, or one of its effects.`
+      ? `No selected dead letter is ${shellQuote(cause)}, or one of its effects.`
       : seen === 0
         ? 'No dead letters.'
-        : `Nothing matches, but ${count(seen, 'other event is', 'other events are')} dead or parked. ${SEE_ALL}`
+        : `Nothing matches, but ${pluralize(seen, 'other event is', 'other events are')} dead or parked. ${SEE_ALL}`
   const none = hidden > 0 || unchecked || aborted ? 'Found no dead letters, but could not look everywhere.' : nothing
-  const some = `${count(items.length - parked, 'dead letter')} with ${count(groups.length, 'kind of failure', 'kinds of failure')}${parked > 0 ? `, and ${count(parked, 'parked event')}` : ''}.`
+  const some = `${pluralize(items.length - parked, 'dead letter')} with ${pluralize(groups.length, 'kind of failure', 'kinds of failure')}${parked > 0 ? `, and ${pluralize(parked, 'parked event')}` : ''}.`
   return [
     items.length === 0 ? none : some,
-    retried > 0 && `${count(retried, 'is', 'are')} being tried again.`,
-    redriven > 0 && `${count(redriven, 'was redriven, and has', 'were redriven, and have')} not run yet.`,
-    firstOf(holds, (first) => first.map((hold) => `! ${holdText(hold)}`)),
+    retried > 0 && `${pluralize(retried, 'is', 'are')} being tried again.`,
+    redriven > 0 && `${pluralize(redriven, 'was redriven, and has', 'were redriven, and have')} not run yet.`,
+    truncatedList(holds, (first) => first.map((hold) => `! ${holdText(hold)}`)),
     queueNotes(found),
     !each &&
       seen === 0 &&
       found.leftover && [
         'This redrive also sends every dead letter again. Read its dry run, then add --yes:',
-        toPaste('redrive --all'),
+        commandBlock('redrive --all'),
       ],
     notChecked(found),
-    nextPage(next),
-    !each && groups[0] && toPaste(commandLine('show', [groups[0].example]), 'Next: '),
+    nextPageNote(next),
+    !each && groups[0] && commandBlock(commandLine('show', [groups[0].example]), 'Next: '),
   ]
 }
 
@@ -144,8 +146,8 @@ function describeSummary(found: DeadLetters, { each, seen, cause }: Asked): Bloc
 export function queueNotes({ hidden, leftover = 0 }: Pick<DeadLetters, 'hidden' | 'leftover'>): Block {
   return [
     hidden > 0 &&
-      `! ${count(hidden, 'more message is', 'more messages are')} hidden in the dead-letter queues. SQS shows only ten messages of each group, and hides those that another process is reading. Redrive or discard the listed ones, or try again in 2 minutes.`,
+      `! ${pluralize(hidden, 'more message is', 'more messages are')} hidden in the dead-letter queues. SQS shows only ten messages of each group, and hides those that another process is reading. Redrive or discard the listed ones, or try again in 2 minutes.`,
     leftover > 0 &&
-      `${count(leftover, 'copy', 'copies')} of resolved dead letters stayed in the dead-letter queues. The next redrive or discard that sees a copy deletes it.`,
+      `${pluralize(leftover, 'copy', 'copies')} of resolved dead letters stayed in the dead-letter queues. The next redrive or discard that sees a copy deletes it.`,
   ]
 }

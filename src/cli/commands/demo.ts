@@ -1,10 +1,10 @@
 import type { Command } from 'commander'
-import { count } from '../../ops/words.ts'
+import { pluralize } from '../../ops/format.ts'
 import { createCommand, JSON_HELP } from '../command.ts'
 import type { DemoFigures } from '../demo/run-demo.ts'
 import { summarize } from '../demo/summary.ts'
 import { type Io, usageError } from '../io.ts'
-import { exact } from '../report.ts'
+import { verbatim } from '../report.ts'
 
 type Options = { readonly orders: string; readonly seed: string; readonly json?: boolean }
 
@@ -30,9 +30,9 @@ export function demoCommand(io: Io): Command {
     if (figures === undefined) return { ok: false }
     const passed = figures.orders === orders && isWhole(figures)
     const verdict = passed
-      ? `All ${count(figures.events, 'event')} took effect exactly once, in the order of each customer.`
+      ? `All ${pluralize(figures.events, 'event')} took effect exactly once, in the order of each customer.`
       : `FAILED: the figures above are not as they should be. To repeat this run: --seed ${seed} --orders ${orders}`
-    return { json: figures, text: [summarize(figures), exact(verdict)], ok: passed }
+    return { json: figures, text: [summarize(figures), verbatim(verdict)], ok: passed }
   })
     .option('--orders <number>', 'how many orders to place, 10–20000', '300')
     .option('--seed <number>', 'chooses the orders and the faults', '1')

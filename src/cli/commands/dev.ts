@@ -10,7 +10,14 @@ import { explainError } from '../explain-error.ts'
 import { collect } from '../flags.ts'
 import { type Io, usageError } from '../io.ts'
 import { printToStderr } from '../report.ts'
-import { addServeOptions, PAGE, portOf, refusePort, type ServeFlags, untilInterrupted } from '../serve-page.ts'
+import {
+  addServeOptions,
+  portOf,
+  rethrowPortError,
+  type ServeFlags,
+  STATIC_FILES,
+  untilInterrupted,
+} from '../serve-page.ts'
 
 type DevFlags = ServeFlags & {
   readonly table?: readonly string[]
@@ -41,7 +48,7 @@ export function devCommand(io: Io): Command {
       port: portOf(options),
       print: (text: string) => void process.stdout.write(text),
       isTerminal: process.stdout.isTTY,
-      page: PAGE,
+      page: STATIC_FILES,
       explain: explainError,
       signal: io.signal,
     }
@@ -49,7 +56,7 @@ export function devCommand(io: Io): Command {
     // That way, an env file cannot point the handlers at a real AWS account.
     for (const warning of loadEnvFiles(options.envFile ?? [], process.env)) io.err(`warning: ${warning}\n`)
     const { startDev } = await import('../../console/dev/start-dev.ts')
-    const running = await startDev(settings).catch(refusePort).catch(refuseExistingTable)
+    const running = await startDev(settings).catch(rethrowPortError).catch(refuseExistingTable)
     printToStderr(io, REDIRECTED)
     const remark = process.env['DYNAMODB_ENDPOINT'] ? undefined : `dev: DynamoDB runs at ${running.dynamoEndpoint}`
     return untilInterrupted(running, { io, options, path: '/', remark })

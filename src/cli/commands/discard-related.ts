@@ -1,21 +1,25 @@
 import { isOutboxError } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
-import { type DiscardRelatedSummary, type Stopped, stopFanOut } from '../../ops/dead-letters/discard-related.ts'
+import {
+  type DiscardRelatedSummary,
+  type StopFanOutResult,
+  stopFanOut,
+} from '../../ops/dead-letters/discard-related.ts'
 import { isGroup } from '../../ops/forget/forget.ts'
+import { countsText, pluralize } from '../../ops/format.ts'
+import { valuesOf } from '../../ops/one-or-many.ts'
 import { FILTER_NAMES, type Filter } from '../../ops/selection.ts'
-import { valuesOf } from '../../ops/several.ts'
 import { createTally, type Tally } from '../../ops/tally.ts'
-import { count, countsText } from '../../ops/words.ts'
-import { type ActFlags, operatorName } from '../command.ts'
+import { type ConfirmFlags, operatorName } from '../command.ts'
 import { readEventName, searchOptions } from '../event-name.ts'
 import { explainError } from '../explain-error.ts'
 import type { FoundSystem } from '../find-system.ts'
 import { withResumption } from '../held-groups.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
 import { type Block, notChecked, type Report } from '../report.ts'
-import { announce, describeTarget, withTarget } from '../target.ts'
+import { describeTarget, printTarget, withTarget } from '../target.ts'
 
-type Options = Filter & ActFlags & { readonly all?: true; readonly cause?: string; readonly scan?: boolean }
+type Options = Filter & ConfirmFlags & { readonly all?: true; readonly cause?: string; readonly scan?: boolean }
 
 /** Runs `discard <id> --related`, which discards the unfinished work of an event and of all its follow-up events. */
 export async function discardRelatedReport(
@@ -35,7 +39,7 @@ export async function discardRelatedReport(
   const search = searchOptions(io, options)
   const ref = await readEventName(system, args, {}, search, 'change')
   if (isGroup(ref)) throw usageError('--related needs one event, not a group.')
-  if (yes) announce(io, target)
+  if (yes) printTarget(io, target)
   const progress = showProgress(io, 'effects read')
   const request = {
     ...search,
@@ -72,17 +76,17 @@ function tallyOf({ counts }: Pick<DiscardRelatedSummary, 'counts'>): Tally {
 
 export const NEEDS_REASON = 'discard needs --reason. Say why you discard these events. The reason is recorded.'
 
-function describeStop({ summary, work }: Stopped, isDone: boolean): Block {
+function describeStop({ summary, work }: StopFanOutResult, isDone: boolean): Block {
   const { effects, precautions = 0, running, spared = {}, woken, leftover, withoutHandler, problems = [] } = summary
   const rows = summary.rows - precautions
   const would = isDone ? '' : 'would be '
   const sentences = [
-    `The event has ${count(effects, 'effect')}${isDone ? '' : ' so far'}.`,
+    `The event has ${pluralize(effects, 'effect')}${isDone ? '' : ' so far'}.`,
     rows === 0 && precautions > 0
       ? 'No unfinished work was found to discard.'
-      : `${count(rows, 'row')} ${would}discarded, one for each event and handler.`,
+      : `${pluralize(rows, 'row')} ${would}discarded, one for each event and handler.`,
     precautions > 0 &&
-      `${count(precautions, rows > 0 ? 'more row' : 'row')} ${would}closed only as a precaution, for handlers that could still get these events, for example after a deployment.`,
+      `${pluralize(precautions, rows > 0 ? 'more row' : 'row')} ${would}closed only as a precaution, for handlers that could still get these events, for example after a deployment.`,
   ]
   return [
     rows > 0 && `Types: ${countsText(work.types)}.`,
@@ -92,13 +96,13 @@ function describeStop({ summary, work }: Stopped, isDone: boolean): Block {
       'Their messages leave the queue without a run when they are next received. During a pause, they stay. Until they have left, `status` counts them, and new events under their rate limit can wait behind them.',
     isDone &&
       running > 0 &&
-      `! ${count(running, 'handler was', 'handlers were')} running. Such a handler can no longer commit, but may still make its call.`,
+      `! ${pluralize(running, 'handler was', 'handlers were')} running. Such a handler can no longer commit, but may still make its call.`,
     Object.entries(spared).map(([handler, states]) => `Left alone in ${handler}: ${countsText(states)}.`),
-    woken !== undefined && `${count(woken, 'held group continues', 'held groups continue')}.`,
+    woken !== undefined && `${pluralize(woken, 'held group continues', 'held groups continue')}.`,
     leftover !== undefined &&
-      `${count(leftover, 'message')} in the dead-letter queues could not be read or deleted. The next redrive or discard deletes those of these events.`,
+      `${pluralize(leftover, 'message')} in the dead-letter queues could not be read or deleted. The next redrive or discard deletes those of these events.`,
     withoutHandler !== undefined &&
-      `! ${count(withoutHandler, 'unfinished event has', 'unfinished events have')} no known handler. A new handler that is not declared can still run such an event. Pause its consumer, and run this again after that consumer has received a message. Then resume it.`,
+      `! ${pluralize(withoutHandler, 'unfinished event has', 'unfinished events have')} no known handler. A new handler that is not declared can still run such an event. Pause its consumer, and run this again after that consumer has received a message. Then resume it.`,
     notChecked(summary),
     problems.map((problem) => `! ${problem}`),
     !isDone && summary.rows > 0 && 'Add --yes to do it.',

@@ -4,19 +4,19 @@ import { DEV_VARIABLE } from '../../deployment/settings.ts'
 import { checkDeployment } from '../../ops/doctor/check-deployment.ts'
 import { upgradeAdvice } from '../../ops/doctor/check-tables.ts'
 import type { Finding } from '../../ops/doctor/deployment.ts'
-import { inRegion, OWN_TOOL, sentenceOf } from '../../ops/doctor/deployment.ts'
+import { fixTextOf, OWN_TOOL, withRegionFlags } from '../../ops/doctor/deployment.ts'
 import { readVersions } from '../../ops/doctor/versions.ts'
+import { pluralize } from '../../ops/format.ts'
 import { checkRoutes } from '../../ops/status/wiring-notes.ts'
 import { checkSystem } from '../../ops/system.ts'
 import { createTally } from '../../ops/tally.ts'
 import { splitLedgerNotes } from '../../ops/wiring/namesakes.ts'
-import { count } from '../../ops/words.ts'
 import { systemCommand } from '../command.ts'
 import { type AppliedFix, fixDeployment } from '../doctor/fix-deployment.ts'
 import { readDeployment } from '../doctor/read-deployment.ts'
-import { describeVersions, mixNotes } from '../doctor/render-versions.ts'
+import { describeVersions, mixedVersionNotes } from '../doctor/render-versions.ts'
 import { type Io, usageError } from '../io.ts'
-import { type Block, exact, fields, printToStderr, toPaste } from '../report.ts'
+import { type Block, commandBlock, fields, printToStderr, verbatim } from '../report.ts'
 import { describeTarget, withTarget } from '../target.ts'
 
 type Options = { readonly fix?: boolean; readonly yes?: boolean; readonly strict?: boolean }
@@ -39,13 +39,13 @@ export function doctorCommand(io: Io): Command {
       const advice = upgradeAdvice(deployment.outboxTable)
       printToStderr(io, advice)
       const findings = checkDeployment(deployment)
-      const withFlags = (finding: Finding): Finding => inRegion(finding, options.region, profile)
+      const withFlags = (finding: Finding): Finding => withRegionFlags(finding, options.region, profile)
       const shown = findings.map(withFlags)
       const fixes = options.fix && options.yes ? await fixDeployment(system, findings, check) : []
       const checked = checkSystem('doctor', system)
       const [routes, versions] = await Promise.all([checkRoutes(checked), readVersions(checked)])
       const tied = entry.consumers.filter(({ untied }) => untied === undefined)
-      const notes = [...routes.notes, ...splitLedgerNotes(tied), ...mixNotes(versions)]
+      const notes = [...routes.notes, ...splitLedgerNotes(tied), ...mixedVersionNotes(versions)]
       printToStderr(io, [describeScope(entry), routes.skipped])
       const result = {
         findings: shown,
@@ -77,12 +77,12 @@ export function doctorCommand(io: Io): Command {
 /** Describes what `doctor` has checked, so that the operator knows what "No problems found" covers. */
 function describeScope({ outboxTable, consumers }: DeployedOutbox): string {
   const outbox = outboxTable === undefined ? 'no outbox' : `the outbox ${outboxTable}`
-  return `Looked at ${outbox} and ${count(consumers.length, 'consumer')}. \`doctor\` does not check IAM roles, key policies, and the buses and topics that get events.`
+  return `Looked at ${outbox} and ${pluralize(consumers.length, 'consumer')}. \`doctor\` does not check IAM roles, key policies, and the buses and topics that get events.`
 }
 
 function describeFinding(finding: Finding): Block {
   const { severity, advice, note, resource, wrong, effect, property, shell, fix, ownFunction } = finding
-  const sentence = [fix && '`doctor` with --fix, or:', sentenceOf(finding)].filter(Boolean).join(' ')
+  const sentence = [fix && '`doctor` with --fix, or:', fixTextOf(finding)].filter(Boolean).join(' ')
   return [
     `${severity === 'error' ? '✗' : '!'} ${finding.label ?? resource} ${wrong}${note ? ' (note)' : advice ? ' (advice)' : ''}`,
     fields([
@@ -91,7 +91,7 @@ function describeFinding(finding: Finding): Block {
       ['  fix', sentence || 'run:'],
       ['', shell, 'exact'],
     ]),
-    exact(''),
+    verbatim(''),
   ]
 }
 
@@ -114,15 +114,15 @@ function nextStep(findings: readonly Finding[], { fix, strict }: Options): Block
   const advice = findings.filter((finding) => finding.advice && !finding.note).length
   const problems = findings.filter((finding) => !finding.advice).length
   const sentences = [
-    `${problems === 0 ? 'No problems' : count(problems, 'problem')} found${problems === 0 ? ' in the configuration' : ''}.`,
-    advice > 0 && `${count(advice, 'finding is', 'findings are')} advice.`,
+    `${problems === 0 ? 'No problems' : pluralize(problems, 'problem')} found${problems === 0 ? ' in the configuration' : ''}.`,
+    advice > 0 && `${pluralize(advice, 'finding is', 'findings are')} advice.`,
     problems === 0 && advice > 0 && !strict && 'To exit with 1 for advice, add --strict.',
   ]
   const fixAll = [
     fix && CHANGE_THE_CODE,
     `This fixes ${fixable} of them, and changes nothing else:`,
-    toPaste('doctor --fix --yes'),
+    commandBlock('doctor --fix --yes'),
   ]
-  const seeEvents = ['To see whether events are being handled, run:', toPaste('status')]
+  const seeEvents = ['To see whether events are being handled, run:', commandBlock('status')]
   return [sentences.filter(Boolean).join(' '), problems === 0 && seeEvents, fixable > 0 && fixAll]
 }

@@ -1,22 +1,22 @@
 import type { Command } from 'commander'
 import { omitUndefined } from '../../base/options.ts'
-import type { NamedEvent } from '../../ops/forget/describe.ts'
 import { type ForgetReport, forgetAndTrace, isGroup } from '../../ops/forget/forget.ts'
-import type { Remnant } from '../../ops/forget/remains.ts'
-import type { Unreachable } from '../../ops/forget/unreachable.ts'
+import type { Remnant } from '../../ops/forget/remnants.ts'
+import type { NamedEvent } from '../../ops/forget/summarize-event.ts'
+import type { UnreachableEvent } from '../../ops/forget/unreachable.ts'
+import { formatTime, pluralize, shellQuote } from '../../ops/format.ts'
 import { showEvent } from '../../ops/show/show-event.ts'
 import { createTally, type Tally } from '../../ops/tally.ts'
-import { count, shellWord, time } from '../../ops/words.ts'
-import { type ActFlags, addActOptions, operatorName, STOPPED, systemCommand } from '../command.ts'
+import { addConfirmOptions, type ConfirmFlags, operatorName, STOPPED, systemCommand } from '../command.ts'
 import { addEventName, type NameFlags, notFound, readEventName, searchOptions } from '../event-name.ts'
 import { withResumption } from '../held-groups.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
 import { namesText } from '../render-chain.ts'
 import { describeEvent } from '../render-event.ts'
-import { type Block, exact, firstOf, notChecked, printToStderr } from '../report.ts'
-import { announce, describeTarget, withTarget } from '../target.ts'
+import { type Block, notChecked, printToStderr, truncatedList, verbatim } from '../report.ts'
+import { describeTarget, printTarget, withTarget } from '../target.ts'
 
-type Options = NameFlags & ActFlags & { readonly undelivered?: boolean; readonly related?: boolean }
+type Options = NameFlags & ConfirmFlags & { readonly undelivered?: boolean; readonly related?: boolean }
 
 export function forgetCommand(io: Io): Command {
   const about = {
@@ -35,7 +35,7 @@ export function forgetCommand(io: Io): Command {
       const { yes = false, reason, undelivered, related } = options
       const search = searchOptions(io, options)
       const ref = await readEventName(system, args, options, search, 'change')
-      if (yes) announce(io, target)
+      if (yes) printTarget(io, target)
       const progress = showProgress(io, 'events and messages read')
       const request = {
         ...search,
@@ -86,7 +86,7 @@ export function forgetCommand(io: Io): Command {
       return {
         json: withTarget(plan, target, tally),
         text: [
-          planned && [describeEvent(planned), exact('')],
+          planned && [describeEvent(planned), verbatim('')],
           describeTarget(target, tally),
           describePlan(report, options, queued),
         ],
@@ -97,7 +97,7 @@ export function forgetCommand(io: Io): Command {
   addEventName(command)
     .option('--related', 'also erase all its effects: the events that its handlers wrote, and so on')
     .option('--undelivered', 'also erase events that are not finished, or only queued. They are then never handled')
-  return addActOptions(command)
+  return addConfirmOptions(command)
 }
 
 const isFound = ({ row, entries, messages }: ForgetReport): boolean => row === 'forgotten' || entries + messages > 0
@@ -129,7 +129,7 @@ const OPEN: readonly string[] = ['running', 'retrying', 'waiting', 'parked']
  */
 function describeQueued(
   { events = [] }: ForgetReport,
-  unreachable: readonly Unreachable[],
+  unreachable: readonly UnreachableEvent[],
   { undelivered, yes }: Options,
 ): Block {
   if (undelivered) return false
@@ -139,20 +139,20 @@ function describeQueued(
   const queued = events.filter(isOnlyQueued)
   const handlers = [...new Set(queued.flatMap(({ queuedFor = [] }) => queuedFor))].sort().join(', ')
   if (queued.length > 0)
-    return `! ${count(queued.length, 'event is', 'events are')} sent, but not started. ${handlers} will still run, with the data in the queue. ${cure}`
+    return `! ${pluralize(queued.length, 'event is', 'events are')} sent, but not started. ${handlers} will still run, with the data in the queue. ${cure}`
   const elsewhere = new Set(unreachable.flatMap(({ id, mayReachConsumer }) => (mayReachConsumer ? [] : id)))
   const unseen = events.filter(({ id, queuedFor }) => queuedFor?.length === 0 && !elsewhere.has(id)).length
   return (
     unseen > 0 &&
-    `No known handler has started ${count(unseen, 'event')}. An event in the queue of a known consumer will still be handled. ${cure}`
+    `No known handler has started ${pluralize(unseen, 'event')}. An event in the queue of a known consumer will still be handled. ${cure}`
   )
 }
 
-function describeUnreachable(unreachable: readonly Unreachable[]): string | false {
+function describeUnreachable(unreachable: readonly UnreachableEvent[]): string | false {
   const names = unreachable.flatMap(({ destinations }) => destinations.map((name) => name ?? 'an unknown destination'))
   return (
     unreachable.length > 0 &&
-    `! ${count(unreachable.length, 'event was', 'events were')} sent to ${[...new Set(names)].sort().join(', ')}, which \`forget\` cannot reach. Other programs that read from there have the data, or will still get it.`
+    `! ${pluralize(unreachable.length, 'event was', 'events were')} sent to ${[...new Set(names)].sort().join(', ')}, which \`forget\` cannot reach. Other programs that read from there have the data, or will still get it.`
   )
 }
 
@@ -161,7 +161,7 @@ function describeUnstoppable({ events = [] }: ForgetReport): Block {
   const sent = events.filter(({ queuedFor }) => queuedFor !== undefined).length
   return (
     sent > 0 &&
-    `No consumer is known for ${count(sent, 'event')}. An event that is in a queue will still be handled, even with --undelivered.`
+    `No consumer is known for ${pluralize(sent, 'event')}. An event that is in a queue will still be handled, even with --undelivered.`
   )
 }
 
@@ -169,11 +169,11 @@ function describePlan(report: ForgetReport, options: Options, queued: Block): Bl
   const { events = [] } = report
   const { undelivered } = options
   const open = events.filter((event) => event.undelivered && (undelivered || !isOnlyQueued(event))).length
-  const warning = `! ${count(open, 'event is', 'events are')} not finished, and would never be handled.${undelivered ? '' : ' That needs --undelivered.'}`
+  const warning = `! ${pluralize(open, 'event is', 'events are')} not finished, and would never be handled.${undelivered ? '' : ' That needs --undelivered.'}`
   const dead = events.filter((event) => event.deadLetter).length
-  const deadWarning = `! ${count(dead, 'event is a dead letter', 'events are dead letters')}, and would never be handled. If that work must still be done, redrive first.`
+  const deadWarning = `! ${pluralize(dead, 'event is a dead letter', 'events are dead letters')}, and would never be handled. If that work must still be done, redrive first.`
   return [
-    describeEvents(`The data of ${count(events.length, 'event')} would be deleted for good:`, events),
+    describeEvents(`The data of ${pluralize(events.length, 'event')} would be deleted for good:`, events),
     describeRelated(report),
     notChecked(report),
     open > 0 && warning,
@@ -187,20 +187,20 @@ function describePlan(report: ForgetReport, options: Options, queued: Block): Bl
  * Context for printing the result of `forget`. `mayBeMany` is true if the user selected a group or passed --related.
  * `none` is the message to print if no event was erased.
  */
-type Asked = { readonly mayBeMany: boolean; readonly none: string }
+type ReportInput = { readonly mayBeMany: boolean; readonly none: string }
 
-function describeDone(report: ForgetReport, { mayBeMany, none }: Asked): Block {
+function describeDone(report: ForgetReport, { mayBeMany, none }: ReportInput): Block {
   const { events = [], entries, messages, remains = [] } = report
   const row = report.row === 'forgotten' ? 'Deleted the data in the row' : 'No row was found'
-  const what = mayBeMany || events.length > 1 ? `Deleted the data of ${count(events.length, 'event')}` : row
-  const others = `${count(entries, 'ledger row')} and ${count(messages, 'message')} in dead-letter queues`
+  const what = mayBeMany || events.length > 1 ? `Deleted the data of ${pluralize(events.length, 'event')}` : row
+  const others = `${pluralize(entries, 'ledger row')} and ${pluralize(messages, 'message')} in dead-letter queues`
   const lines = isFound(report) ? [`${what}. Also cleared: ${others}.`, OUT_OF_REACH] : [none]
   const dead = events.filter((event) => event.deadLetter)
   return [
     lines,
     describeEvents('These were dead letters, and can no longer be redriven:', dead),
     describeRelated(report),
-    firstOf(remains, (some) => some.map(remnantText)),
+    truncatedList(remains, (some) => some.map(remnantText)),
     notChecked(report),
   ]
 }
@@ -209,8 +209,8 @@ const OUT_OF_REACH =
   'Source, type, key, group and timer stay until the rows expire. The stream keeps a row for 24 hours after each change. Backups are not changed.'
 
 function remnantText({ where, name, id, text, until }: Remnant): string {
-  const end = until === undefined ? '' : `, until ${time(until)} at the latest`
-  return `! Data${id === undefined ? '' : ` of ${shellWord(id)}`} may remain in ${where} ${name}${end}: ${text}.`
+  const end = until === undefined ? '' : `, until ${formatTime(until)} at the latest`
+  return `! Data${id === undefined ? '' : ` of ${shellQuote(id)}`} may remain in ${where} ${name}${end}: ${text}.`
 }
 
 function describeRelated({ related = [] }: ForgetReport): Block {
@@ -237,8 +237,8 @@ function describeEvents(title: string, events: readonly NamedEvent[]): Block {
   // List dead letters and unfinished events first, because a long list is truncated. The operator must see them: once
   // their data is deleted, they can never be handled.
   const marked = events.toSorted((a, b) => Number(markOf(a) === '') - Number(markOf(b) === ''))
-  const line = (event: NamedEvent): Block => exact(`  ${shellWord(event.id)}  ${namesText(event)}${markOf(event)}`)
-  return [exact(title), firstOf(marked, (some) => some.map(line))]
+  const line = (event: NamedEvent): Block => verbatim(`  ${shellQuote(event.id)}  ${namesText(event)}${markOf(event)}`)
+  return [verbatim(title), truncatedList(marked, (some) => some.map(line))]
 }
 
 function markOf({ undelivered, deadLetter }: NamedEvent): string {

@@ -5,10 +5,10 @@ import { omitUndefined } from '../../base/options.ts'
 import { LEDGER_TABLE } from '../../table/definition.ts'
 import { ensureIndex } from '../../table/dynamo-add-index.ts'
 import { createTables } from '../../table/dynamo-create-tables.ts'
-import { withTimeout } from '../client-settings.ts'
+import { cliClientConfig } from '../client-settings.ts'
 import { createCommand, JSON_HELP, PROFILE_HELP } from '../command.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
-import { exact } from '../report.ts'
+import { verbatim } from '../report.ts'
 
 type Options = {
   readonly outboxTable: string | false
@@ -36,7 +36,7 @@ export function installCommand(io: Io): Command {
     const tables =
       outboxTable === undefined ? `table ${ledgerTable} is` : `tables ${outboxTable} and ${ledgerTable} are`
     const json = { outboxTable, ledgerTable, ...(options.yes && { region }) }
-    return { json, text: exact(`The ${tables} ready${where}.`), ok: true }
+    return { json, text: verbatim(`The ${tables} ready${where}.`), ok: true }
   })
     .option('--outbox-table <name>', 'the name of the outbox table', 'outbox')
     .option('--no-outbox-table', 'create only the ledger table')
@@ -78,7 +78,7 @@ function connect({ endpoint: named, region, yes }: Options, { env }: Io): Dynamo
   if (endpoint !== undefined && isLoopback(endpoint)) {
     const credentials = env['AWS_ACCESS_KEY_ID'] ? undefined : LOCAL
     return new DynamoDBClient({
-      ...withTimeout(),
+      ...cliClientConfig(),
       endpoint,
       region: region ?? env['AWS_REGION'] ?? 'us-east-1',
       ...omitUndefined({ credentials }),
@@ -88,7 +88,7 @@ function connect({ endpoint: named, region, yes }: Options, { env }: Io): Dynamo
     throw usageError(
       `${endpoint === undefined ? 'This would create the tables in AWS' : `The endpoint ${endpoint} is on another machine`}. Add --yes to do that, or use a DynamoDB on this machine: --endpoint http://127.0.0.1:8000.`,
     )
-  return new DynamoDBClient({ ...withTimeout(), ...omitUndefined({ endpoint, region }) })
+  return new DynamoDBClient({ ...cliClientConfig(), ...omitUndefined({ endpoint, region }) })
 }
 
 /** Whether an endpoint is on this machine. Throws a usage error if it is not a URL. */

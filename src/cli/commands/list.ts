@@ -1,26 +1,26 @@
 import type { Command } from 'commander'
 import { omitUndefined } from '../../base/options.ts'
-import { aboutDeniedCommits, withDeniedCommit } from '../../ops/denied-commits.ts'
-import { failedBeforeTurn } from '../../ops/limit-words.ts'
+import { deniedCommitNotices, withDeniedCommit } from '../../ops/denied-commits.ts'
+import { formatTime, pluralize, shellQuote } from '../../ops/format.ts'
+import { failedBeforeTurn } from '../../ops/format-limits.ts'
 import { readPauses } from '../../ops/pause/pause.ts'
 import { headwayText } from '../../ops/planned-waits.ts'
 import { listRetries, type Retry, type RetryList } from '../../ops/show/list-retries.ts'
 import { LISTED_STATES, listRows, type RowList } from '../../ops/show/list-rows.ts'
-import { nameInListing, nameInOutbox } from '../../ops/state-names.ts'
+import { stateNameInListing, stateNameInOutbox } from '../../ops/state-names.ts'
 import { readRoutes } from '../../ops/store/dynamo-routes.ts'
-import type { Names } from '../../ops/stored-messages/dead-item.ts'
+import type { PartialEventNames } from '../../ops/stored-messages/dead-item.ts'
 import { type OnlyQueued, readOnlyQueued } from '../../ops/stored-messages/only-queued.ts'
 import { checkSystem, type OutboxSystem } from '../../ops/system.ts'
-import { ifAny } from '../../ops/unchecked.ts'
+import { undefinedIfEmpty } from '../../ops/unchecked.ts'
 import { lacksRoute, noRouteText } from '../../ops/wiring/unrouted.ts'
-import { count, shellWord, time } from '../../ops/words.ts'
 import { ROW_STATES, rowNames } from '../../table/row.ts'
 import { systemCommand } from '../command.ts'
 import { collect, wholeNumber } from '../flags.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
 import { consentToScan, renderEntries, renderTable, widthOf } from '../render.ts'
 import { namesText } from '../render-chain.ts'
-import { type Block, entries, nextPage, notChecked, notice, printToStderr, toPaste } from '../report.ts'
+import { type Block, commandBlock, entries, nextPageNote, notChecked, notice, printToStderr } from '../report.ts'
 import { filterHints, unmatchedHints, unmatchedIn } from '../selections.ts'
 
 type Options = {
@@ -101,7 +101,10 @@ export function listCommand(io: Io): Command {
         json: {
           ...(lists.length > 0 && joinLists(lists.map(([, list]) => list))),
           ...retries,
-          ...omitUndefined({ onlyQueued: ifAny(onlyQueued), unrouted: ifAny(unrouted.map(({ id }) => id)) }),
+          ...omitUndefined({
+            onlyQueued: undefinedIfEmpty(onlyQueued),
+            unrouted: undefinedIfEmpty(unrouted.map(({ id }) => id)),
+          }),
         },
         text: [
           lists.map(([state, list]) => [title(flagValue(state)), describeRows(list)]),
@@ -110,7 +113,7 @@ export function listCommand(io: Io): Command {
           retries && [title('retrying'), describeRetries(retries)],
           dangers,
           describeOnlyQueued(onlyQueued),
-          states.has('dead') && toPaste('dead-letters', 'For the dead letters of handlers: '),
+          states.has('dead') && commandBlock('dead-letters', 'For the dead letters of handlers: '),
         ],
         hints: [isWhole && filterHints(options, retries.items, 'repeat'), unmatchedHints(unmatched, 'repeat')],
         ok: retries?.unchecked === undefined,
@@ -133,11 +136,11 @@ async function warnOfDeniedCommits(system: OutboxSystem, { items }: RetryList): 
   const denied = withDeniedCommit(checked, items)
   // The pauses only decide whether to offer one, so a failure to read them is ignored.
   const pauses = denied.length === 0 ? [] : await readPauses(checked, new Set()).catch(() => [])
-  return aboutDeniedCommits(denied, pauses).map((one) => notice({ ...one, text: `! ${one.text}` }))
+  return deniedCommitNotices(denied, pauses).map((one) => notice({ ...one, text: `! ${one.text}` }))
 }
 
 function describeOnlyQueued(queues: readonly OnlyQueued[]): Block {
-  const amounts = queues.map(({ consumer, messages }) => `${count(messages, 'more message')} for ${consumer}`)
+  const amounts = queues.map(({ consumer, messages }) => `${pluralize(messages, 'more message')} for ${consumer}`)
   return queues.length > 0 && `This command cannot see events that are only queued: about ${amounts.join(', ')}.`
 }
 
@@ -149,7 +152,7 @@ type RowState = (typeof ROW_STATES)[number]
  * name, "pending", already selects another state.
  */
 function flagValue(state: RowState): string {
-  return state === 'worker' ? state : nameInOutbox({ state })
+  return state === 'worker' ? state : stateNameInOutbox({ state })
 }
 
 /** Throws a usage error if the rows of this state cannot be listed. */
@@ -176,7 +179,7 @@ function checkState({ workerSources, outboxTable }: OutboxSystem, typed: string,
 }
 
 function joinLists(lists: readonly RowList[]): RowList {
-  const unchecked = ifAny(new Set(lists.flatMap((list) => list.unchecked ?? [])))
+  const unchecked = undefinedIfEmpty(new Set(lists.flatMap((list) => list.unchecked ?? [])))
   return {
     rows: lists.flatMap(({ rows }) => rows),
     more: lists.some(({ more }) => more),
@@ -192,26 +195,28 @@ export function describeRows({ rows, more }: RowList): Block {
   // Normally all listed rows have the requested state, so the output needs no state column. But a row that an operator
   // has discarded or erased with `forget` is stored under an ordinary state, such as `relayed`. If the list has such a
   // row, add the column to mark it.
-  const isMixed = rows.some((row) => nameInOutbox(row) !== nameInOutbox({ state: row.state }))
+  const isMixed = rows.some((row) => stateNameInOutbox(row) !== stateNameInOutbox({ state: row.state }))
   // Show no event key (the producer's idempotency key) for an event in a group. Its outbox row is keyed by sequence
   // number instead. The event key is only in the row's `body` attribute, which `list` does not read.
-  const named = rows.map((row): Names => ({ ...row, ...(row.group !== undefined && { key: '', ...rowNames(row) }) }))
+  const named = rows.map(
+    (row): PartialEventNames => ({ ...row, ...(row.group !== undefined && { key: '', ...rowNames(row) }) }),
+  )
   const names = NAMES.filter((name) => named.some((one) => one[name]))
   const head = ['event', isScheduled ? 'due' : 'created', ...names, ...(isMixed ? ['state'] : [])]
   const lines = rows.map((row, n) => [
-    shellWord(row.id),
+    shellQuote(row.id),
     timeText(isScheduled ? row.due : row.created),
-    ...names.map((name) => String(named[n]?.[name] ?? '')).map((name) => name && shellWord(name)),
-    ...(isMixed ? [nameInOutbox(row)] : []),
+    ...names.map((name) => String(named[n]?.[name] ?? '')).map((name) => name && shellQuote(name)),
+    ...(isMixed ? [stateNameInOutbox(row)] : []),
   ])
   return [
     ({ width }) => renderRows(head, lines, width),
-    `${count(rows.length, 'row')}${more ? ', and there are more' : ''}.`,
+    `${pluralize(rows.length, 'row')}${more ? ', and there are more' : ''}.`,
   ]
 }
 
 function timeText(ms: number | undefined): string {
-  return ms === undefined ? '' : time(ms)
+  return ms === undefined ? '' : formatTime(ms)
 }
 
 /**
@@ -232,9 +237,9 @@ function renderRows(head: readonly string[], lines: readonly (readonly string[])
 
 function retryText(retry: Retry): string {
   const { handler, state, turn, nextAt, reason } = retry
-  const wait = headwayText(nameInListing(retry), retry)
+  const wait = headwayText(stateNameInListing(retry), retry)
   if (failedBeforeTurn(retry)) return `${handler}, failed: ${reason}. Its retry is ${wait}, for a rate limit`
-  return `${handler}, ${wait}${state === 'running' || turn ? '' : `, next try ${time(nextAt)}`}: ${reason}`
+  return `${handler}, ${wait}${state === 'running' || turn ? '' : `, next try ${formatTime(nextAt)}`}: ${reason}`
 }
 
 function describeRetries(list: RetryList): Block {
@@ -242,15 +247,16 @@ function describeRetries(list: RetryList): Block {
   const listed = items
     .toSorted((a, b) => a.since - b.since)
     .map((retry) => ({
-      cells: [shellWord(retry.id), time(retry.since), String(retry.attempts)],
+      cells: [shellQuote(retry.id), formatTime(retry.since), String(retry.attempts)],
       text: retryText(retry),
       exact: namesText(retry),
     }))
-  const counts = [...Map.groupBy(items, nameInListing)]
+  const counts = [...Map.groupBy(items, stateNameInListing)]
     .sort(([a], [b]) => (a < b ? -1 : 1))
-    .map(([state, { length }]) => `${count(length, 'event is', 'events are')} ${state}`)
+    .map(([state, { length }]) => `${pluralize(length, 'event is', 'events are')} ${state}`)
   const summary = items.length === 0 ? !unchecked && 'No event is retrying or waiting.' : `${counts.join(', ')}.`
   const failed = items.filter(failedBeforeTurn).length
-  const failures = failed > 0 && `${count(failed, 'of them has', 'of them have')} failed, and the retry needs a turn.`
-  return [entries(['event', 'since', 'attempts'], listed), summary, failures, nextPage(next), notChecked(list)]
+  const failures =
+    failed > 0 && `${pluralize(failed, 'of them has', 'of them have')} failed, and the retry needs a turn.`
+  return [entries(['event', 'since', 'attempts'], listed), summary, failures, nextPageNote(next), notChecked(list)]
 }

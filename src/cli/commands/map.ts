@@ -3,11 +3,11 @@ import { basename, resolve } from 'node:path'
 import { type Command, Option } from 'commander'
 import { omitUndefined } from '../../base/options.ts'
 import { DEV_VARIABLE } from '../../deployment/settings.ts'
+import { shellQuote } from '../../ops/format.ts'
 import { deriveMap } from '../../ops/map/derived-map.ts'
-import { type MapFacts, type MappedConsumer, outlined, readMapFacts } from '../../ops/map/read-map.ts'
+import { consumerFromOutline, type MapFacts, type MappedConsumer, readMapFacts } from '../../ops/map/read-map.ts'
 import { whoGets } from '../../ops/map/who-gets.ts'
 import { checkSystem } from '../../ops/system.ts'
-import { shellWord } from '../../ops/words.ts'
 import { addSystemOptions, createCommand } from '../command.ts'
 import { withDevNames } from '../dev-names.ts'
 import { readResources } from '../doctor/read-deployment.ts'
@@ -16,7 +16,7 @@ import { collect, withoutLineEnd } from '../flags.ts'
 import { type Io, usageError } from '../io.ts'
 import { describeLargeChart, toMermaid } from '../map/mermaid.ts'
 import { describeGaps, describeMap } from '../map/render-map.ts'
-import { exact } from '../report.ts'
+import { verbatim } from '../report.ts'
 import { readOutlines } from '../template/read-consumers.ts'
 
 type Options = SystemOptions & {
@@ -41,7 +41,7 @@ export function mapCommand(io: Io): Command {
     const map = whoGets(facts, { types, ...omitUndefined({ source: options.source }) })
     if (!options.mermaid) return { json: map, text: describeMap(map), ok: true }
     const chart = toMermaid(map)
-    return { text: exact(chart), remarks: [describeGaps(map), describeLargeChart(chart)], ok: true }
+    return { text: verbatim(chart), remarks: [describeGaps(map), describeLargeChart(chart)], ok: true }
   })
     .argument(
       '[type or file...]',
@@ -71,8 +71,8 @@ async function readFiles(files: readonly string[], io: Io): Promise<MapFacts> {
   for (const file of new Map(files.map((one) => [resolve(one), one])).values()) {
     const { outlines, mayHaveMore } = await readOutlines(file, io)
     if (mayHaveMore)
-      unchecked.push(`whether other functions of ${shellWord(file)} are consumers: if so, export the options of each`)
-    for (const consumer of outlines.length === 0 ? [withOwnLoop(file)] : outlines.map(outlined)) {
+      unchecked.push(`whether other functions of ${shellQuote(file)} are consumers: if so, export the options of each`)
+    for (const consumer of outlines.length === 0 ? [withOwnLoop(file)] : outlines.map(consumerFromOutline)) {
       // An identical duplicate counts once, because an index file may re-export another file's consumer.
       const content = JSON.stringify(consumer)
       if (!found.has(content)) found.set(content, { consumer, file })
@@ -90,7 +90,7 @@ async function readFiles(files: readonly string[], io: Io): Promise<MapFacts> {
 function withOwnLoop(file: string): MappedConsumer {
   const name = basename(file).replace(/\.\w+$/, '')
   const note = 'Its handler is not made by createConsumer, so its types are not known.'
-  return { ...outlined({ name, handlers: [], ignore: [] }), isWhole: false, note }
+  return { ...consumerFromOutline({ name, handlers: [], ignore: [] }), isWhole: false, note }
 }
 
 async function readSystem(options: Options, io: Io): Promise<MapFacts> {

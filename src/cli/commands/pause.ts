@@ -6,20 +6,20 @@ import { commandLine } from '../../ops/command-line.ts'
 import { pause, resume } from '../../ops/pause/pause.ts'
 import { pauseText } from '../../ops/status/concerns.ts'
 import { readFailures } from '../../ops/status/failures.ts'
-import { checkSystem, covers, type OutboxSystem } from '../../ops/system.ts'
+import { checkSystem, type OutboxSystem, selectsHandler } from '../../ops/system.ts'
 import { createTally, type Tally } from '../../ops/tally.ts'
-import { ifAny, type MaybeUnchecked, type Unchecked } from '../../ops/unchecked.ts'
+import { type SkippedChecks, undefinedIfEmpty, type WithSkippedChecks } from '../../ops/unchecked.ts'
 import { consumerOf } from '../../ops/wiring/consumer-of.ts'
-import { type ActFlags, addActOptions, operatorName, systemCommand } from '../command.ts'
-import { ownName } from '../dev-names.ts'
+import { addConfirmOptions, type ConfirmFlags, operatorName, systemCommand } from '../command.ts'
+import { resolveDevName } from '../dev-names.ts'
 import { collect, withoutLineEnd } from '../flags.ts'
 import { type Io, usageError } from '../io.ts'
-import { notChecked, toPaste } from '../report.ts'
+import { commandBlock, notChecked } from '../report.ts'
 import { lastOf } from '../selections.ts'
-import { describeTarget, isLeftAlone, type Target, withTarget } from '../target.ts'
+import { describeTarget, isLeftAlone, type TargetSystem, withTarget } from '../target.ts'
 import { timeOption } from '../time-option.ts'
 
-type Options = ActFlags & { readonly handler?: readonly string[]; readonly until?: string }
+type Options = ConfirmFlags & { readonly handler?: readonly string[]; readonly until?: string }
 
 const CHANGES_PAUSE = { changes: true, ignores: ['--worker-source'] } as const
 
@@ -59,13 +59,13 @@ export function pauseCommand(io: Io): Command {
           describeTarget(target, tally),
           notChecked(open),
           lines,
-          yes && toPaste(commandLine('resume', [name], { yes })),
+          yes && commandBlock(commandLine('resume', [name], { yes })),
         ],
         ok: isPlausible,
       }
     },
   )
-  return addActOptions(
+  return addConfirmOptions(
     addName(command).option('--until <time>', 'when the pause ends, such as 2h or 2027-03-01T09:00Z'),
   )
 }
@@ -79,7 +79,9 @@ export function resumeCommand(io: Io): Command {
       const name = nameOf(io, system, args, options)
       const report = await resume(system, { name, dryRun: !options.yes })
       const wasPaused = report.ended.length > 0
-      const others = report.pauses.filter((one) => !wasPaused || covers(one.name, name) || covers(name, one.name))
+      const others = report.pauses.filter(
+        (one) => !wasPaused || selectsHandler(one.name, name) || selectsHandler(name, one.name),
+      )
       const ended = options.yes
         ? `The pause of ${name} has ended. Its events usually run within 5 minutes. If the handler asked for a longer wait, that event and its group wait longer.`
         : `The pause of ${name} would end. Add --yes to do it.`
@@ -107,19 +109,20 @@ export function resumeCommand(io: Io): Command {
 async function countOpen(
   system: OutboxSystem,
   name: string,
-): Promise<{ readonly tally: Tally; readonly open: MaybeUnchecked }> {
+): Promise<{ readonly tally: Tally; readonly open: WithSkippedChecks }> {
   const tally = createTally()
-  const unchecked: Unchecked = new Set()
+  const unchecked: SkippedChecks = new Set()
   try {
     const { handlers, planned = [] } = await readFailures(checkSystem('pause', system), unchecked)
-    for (const waits of planned.filter((one) => covers(name, one.name))) tally.add(waits.name, 'waiting', waits.count)
-    for (const handler of handlers.filter((one) => covers(name, one.name)))
+    for (const waits of planned.filter((one) => selectsHandler(name, one.name)))
+      tally.add(waits.name, 'waiting', waits.count)
+    for (const handler of handlers.filter((one) => selectsHandler(name, one.name)))
       for (const state of ['retrying', 'waiting', 'dead', 'parked'] as const)
         tally.add(handler.name, state, handler[state])
   } catch (error) {
     unchecked.add(`the unfinished events of ${name}: ${errorName(error)}`)
   }
-  return { tally, open: omitUndefined({ unchecked: ifAny(unchecked) }) }
+  return { tally, open: omitUndefined({ unchecked: undefinedIfEmpty(unchecked) }) }
 }
 
 /**
@@ -129,7 +132,7 @@ async function countOpen(
  * If those tables cannot be read, for example because IAM denies it, it assumes a pause whenever `name` belongs to a
  * skipped consumer.
  */
-async function isPausedElsewhere(system: OutboxSystem, target: Target, name: string): Promise<boolean> {
+async function isPausedElsewhere(system: OutboxSystem, target: TargetSystem, name: string): Promise<boolean> {
   const ledgerTables = target.leftAlone.map(({ ledgerTable }) => ledgerTable)
   if (ledgerTables.length === 0) return false
   return resume({ ...system, consumers: [], ledgerTables }, { name, dryRun: true }).then(
@@ -146,7 +149,7 @@ function addName(command: Command): Command {
 
 function nameOf(io: Io, system: OutboxSystem, [argument]: readonly string[], options: Options): string {
   const handler = lastOf(io, 'handler', options.handler)
-  const name = argument === undefined ? handler : ownName(system, io, withoutLineEnd(argument))
+  const name = argument === undefined ? handler : resolveDevName(system, io, withoutLineEnd(argument))
   if (name?.includes(',')) throw usageError('A name has no comma. For several, run the command once for each.')
   if (name !== undefined && (handler ?? name) === name) return name
   throw usageError('Name one handler as consumer/handler, or one consumer.')

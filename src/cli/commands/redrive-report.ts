@@ -1,30 +1,30 @@
 import type { RedriveOutcome, RedriveSummary } from '../../ops/dead-letters/redrive.ts'
 import { ambiguousText } from '../../ops/find/short-prefix.ts'
+import { lettersText, shellQuote } from '../../ops/format.ts'
+import { valuesOf } from '../../ops/one-or-many.ts'
 import { readPauses } from '../../ops/pause/pause.ts'
 import type { Filter } from '../../ops/selection.ts'
-import { valuesOf } from '../../ops/several.ts'
 import { type DeadItem, type HandlerCounts, itemState } from '../../ops/stored-messages/dead-item.ts'
-import { checkSystem, covers, type OutboxSystem } from '../../ops/system.ts'
+import { checkSystem, type OutboxSystem, selectsHandler } from '../../ops/system.ts'
 import { createTally, type Tally } from '../../ops/tally.ts'
-import { lettersText, shellWord } from '../../ops/words.ts'
 import { describeEarlyEnd, STOPPED } from '../command.ts'
 import type { FoundSystem } from '../find-system.ts'
 import type { Io } from '../io.ts'
 import {
-  deadNames,
+  deadLetterLabel,
   describeOutcomes,
   describeTypes,
   describeVerdict,
+  notDiscardedNotes,
   orderWarnings,
-  sparedNotes,
 } from '../render-redriven.ts'
-import { type Block, finalReport, notChecked, printToStderr, type Report, toPaste } from '../report.ts'
-import { filterHints, type Lists, onlyQueuedNotes } from '../selections.ts'
+import { type Block, commandBlock, finalReport, notChecked, printToStderr, type Report } from '../report.ts'
+import { filterHints, type MultiValueMode, onlyQueuedNotes } from '../selections.ts'
 import { describeLeftAlone, describeTarget, isLeftAlone, withTarget } from '../target.ts'
 import { queueNotes, SEE_ALL } from './dead-letters.ts'
 
 /** What the user has selected, with full ids. `ambiguous` has the id prefixes that were left out. */
-export type Selected = {
+export type ResolvedSelection = {
   readonly filter: Filter
   readonly ids: readonly string[] | undefined
   readonly cause: string | undefined
@@ -32,7 +32,10 @@ export type Selected = {
 }
 
 /** What a redrive or discard has done, or would do. */
-export type Acted = Selected & { readonly summary: RedriveSummary; readonly outcomes: readonly RedriveOutcome[] }
+export type ActionResult = ResolvedSelection & {
+  readonly summary: RedriveSummary
+  readonly outcomes: readonly RedriveOutcome[]
+}
 
 type Context = Pick<FoundSystem, 'system' | 'target'> & {
   readonly options: {
@@ -44,11 +47,11 @@ type Context = Pick<FoundSystem, 'system' | 'target'> & {
 }
 
 /** The parts in which the reports of the two commands differ. */
-type OwnParts = {
+type ReportWording = {
   readonly done: string
   /** The words for the dead letters that remain. */
   readonly left: string
-  readonly lists: Lists
+  readonly lists: MultiValueMode
   readonly dangers?: readonly Block[]
   readonly warnings?: readonly Block[]
   readonly next: Block
@@ -57,7 +60,7 @@ type OwnParts = {
 const ADD_YES = 'Add --yes to do it.'
 const IDS_WITH_COMMA = 'A comma is part of an id. For several, put spaces between them.'
 
-export async function redriveReport(context: Context, acted: Acted): Promise<Report> {
+export async function redriveReport(context: Context, acted: ActionResult): Promise<Report> {
   const { filter, ids, cause, summary, outcomes } = acted
   const isAll = ids === undefined && cause === undefined && Object.keys(filter).length === 0
   const handlers = outcomes.map(({ handler }) => context.options.as ?? handler)
@@ -67,11 +70,11 @@ export async function redriveReport(context: Context, acted: Acted): Promise<Rep
     lists: 'repeat',
     dangers: orderWarnings(outcomes),
     warnings: summary.aborted ? [] : await pauseNotes(context.system, handlers),
-    next: [summary.planned > 0 && ADD_YES, summary.done > 0 && toPaste('dead-letters', 'Next: ')],
+    next: [summary.planned > 0 && ADD_YES, summary.done > 0 && commandBlock('dead-letters', 'Next: ')],
   })
 }
 
-export function discardReport(context: Context, acted: Acted): Report {
+export function discardReport(context: Context, acted: ActionResult): Report {
   const { spared, missing = [], planned } = acted.summary
   const otherFlags = [
     !context.options.retrying && 'For an event that is retrying or waiting, add --retrying.',
@@ -85,7 +88,7 @@ export function discardReport(context: Context, acted: Acted): Report {
   })
 }
 
-function report({ target, options }: Context, acted: Acted, own: OwnParts): Report {
+function report({ target, options }: Context, acted: ActionResult, own: ReportWording): Report {
   const { ids, summary, outcomes } = acted
   const { done, left, dangers = [], warnings = [] } = own
   // `left` counts the dead letters that did not match the selection. If the user gave ids, the other dead letters
@@ -110,7 +113,7 @@ function report({ target, options }: Context, acted: Acted, own: OwnParts): Repo
       !options.json && hints,
       queueNotes(summary),
       notChecked(summary),
-      sparedNotes(summary.spared, ids !== undefined),
+      notDiscardedNotes(summary.spared, ids !== undefined),
     ],
     next: !summary.aborted && [outcomes.length === 0 && counts.left > 0 && `Nothing matches. ${SEE_ALL}`, own.next],
   })
@@ -124,13 +127,13 @@ function report({ target, options }: Context, acted: Acted, own: OwnParts): Repo
 }
 
 /** Whether the command has reached everything that the user selected. Otherwise it exits with code 1. */
-function isComplete({ filter, ids, ambiguous, summary, outcomes }: Acted, target: Context['target']): boolean {
+function isComplete({ filter, ids, ambiguous, summary, outcomes }: ActionResult, target: Context['target']): boolean {
   const isWhole = ids === undefined ? summary.hidden === 0 : summary.missing === undefined
   const isElsewhere = outcomes.length === 0 && valuesOf(filter.handler).some((one) => isLeftAlone(target, one))
   return isWhole && summary.kept === 0 && !isElsewhere && ambiguous.length === 0
 }
 
-function selectionHints({ filter, ambiguous, summary, outcomes }: Acted, lists: Lists): Block {
+function selectionHints({ filter, ambiguous, summary, outcomes }: ActionResult, lists: MultiValueMode): Block {
   return [
     ...ambiguous.map((text) => `! ${ambiguousText(text)}`),
     !summary.aborted && filterHints(filter, outcomes, lists),
@@ -139,14 +142,21 @@ function selectionHints({ filter, ambiguous, summary, outcomes }: Acted, lists: 
 }
 
 function missingNotes({ missing = [], aborted }: RedriveSummary): readonly string[] {
-  return missing.map((id) => `! ${aborted ? 'Stopped before' : 'No selected dead letter has the id'} ${shellWord(id)}.`)
+  return missing.map(
+    (id) => `! ${aborted ? 'Stopped before' : 'No selected dead letter has the id'} ${shellQuote(id)}.`,
+  )
 }
 
 /**
  * Handles an error during a redrive or discard. If some dead letters were already processed, prints the error and their
  * number. Otherwise rethrows, so that the CLI exits with code 2 ("nothing was changed").
  */
-export function reportPart(io: Io, error: unknown, outcomes: readonly RedriveOutcome[], done: string): undefined {
+export function reportPartialFailure(
+  io: Io,
+  error: unknown,
+  outcomes: readonly RedriveOutcome[],
+  done: string,
+): undefined {
   const finished = outcomes.filter(({ outcome }) => outcome === 'done')
   if (finished.length === 0) throw error
   const letters = lettersText(finished.length, tallyOf(finished).counts())
@@ -171,7 +181,7 @@ export function warnOfRepeats(io: Io): (item: DeadItem) => void {
   return (item) => {
     if (isFirst) printToStderr(io, '! About to send these again, although an earlier call may have succeeded:')
     isFirst = false
-    io.err(`  ${shellWord(item.id)}  ${deadNames(item)}\n`)
+    io.err(`  ${shellQuote(item.id)}  ${deadLetterLabel(item)}\n`)
   }
 }
 
@@ -182,6 +192,6 @@ export function warnOfRepeats(io: Io): (item: DeadItem) => void {
 async function pauseNotes(system: OutboxSystem, handlers: readonly string[]): Promise<readonly string[]> {
   const pauses = await readPauses(checkSystem('redrive', system), new Set()).catch(() => [])
   return pauses
-    .filter(({ name }) => handlers.some((handler) => covers(name, handler)))
+    .filter(({ name }) => handlers.some((handler) => selectsHandler(name, handler)))
     .map(({ name }) => `! ${name} is paused. Redriven events wait until the pause ends.`)
 }

@@ -1,25 +1,40 @@
 import type { Command } from 'commander'
-import { HANDLER, omitUndefined } from '../../base/options.ts'
-import { pastable } from '../../ops/command-line.ts'
+import { HANDLER_NAME_PATTERN, omitUndefined } from '../../base/options.ts'
+import { fullCommand } from '../../ops/command-line.ts'
 import { actOnSelection, type RedriveOutcome } from '../../ops/dead-letters/redrive.ts'
 import { resolveCausesToRedrive, resolveIdsToChange } from '../../ops/find/resolve-ids.ts'
+import { shellQuote } from '../../ops/format.ts'
+import { valuesOf } from '../../ops/one-or-many.ts'
 import { FILTER_NAMES, type Filter } from '../../ops/selection.ts'
-import { valuesOf } from '../../ops/several.ts'
-import { shellWord } from '../../ops/words.ts'
-import { type ActFlags, addActOptions, operatorName, systemCommand } from '../command.ts'
+import { addConfirmOptions, type ConfirmFlags, operatorName, systemCommand } from '../command.ts'
 import { SCAN_HELP, searchOptions } from '../event-name.ts'
 import type { FoundSystem } from '../find-system.ts'
 import { perSecondOf } from '../flags.ts'
 import { withResumption } from '../held-groups.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
 import type { Report } from '../report.ts'
-import { addFilter, causeOption, filterOf, type Lists, lastOf, type ResolveIds, readCause } from '../selections.ts'
-import { announce } from '../target.ts'
+import {
+  addFilter,
+  causeOption,
+  filterOf,
+  lastOf,
+  type MultiValueMode,
+  type ResolveIds,
+  readCause,
+} from '../selections.ts'
+import { printTarget } from '../target.ts'
 import { discardRelatedReport, NEEDS_REASON } from './discard-related.ts'
-import { type Acted, discardReport, redriveReport, reportPart, type Selected, warnOfRepeats } from './redrive-report.ts'
+import {
+  type ActionResult,
+  discardReport,
+  type ResolvedSelection,
+  redriveReport,
+  reportPartialFailure,
+  warnOfRepeats,
+} from './redrive-report.ts'
 
 type Options = Filter &
-  ActFlags & {
+  ConfirmFlags & {
     readonly all?: true
     readonly cause?: string
     readonly related?: boolean
@@ -57,7 +72,7 @@ export function redriveCommand(io: Io): Command {
   const command = addSelection(systemCommand<Options>(REDRIVE, io, redrive), 'repeat', filters)
     .option('--as <consumer/handler>', 'the new name of --handler, if it was renamed')
     .option('--per-second <events>', 'send at most this many events per second')
-  return addActOptions(command)
+  return addConfirmOptions(command)
 }
 
 export function discardCommand(io: Io): Command {
@@ -65,10 +80,10 @@ export function discardCommand(io: Io): Command {
     .option('--related', 'discard one event and all its effects, including queued and scheduled ones')
     .option('--retrying', 'also discard events that are running, retrying, waiting or redriven')
     .option('--parked', 'also discard events that are parked in a held group')
-  return addActOptions(command)
+  return addConfirmOptions(command)
 }
 
-function addSelection(command: Command, lists: Lists, filters: typeof FILTER_NAMES): Command {
+function addSelection(command: Command, lists: MultiValueMode, filters: typeof FILTER_NAMES): Command {
   return addFilter(command.argument('[id...]', 'event ids, or their first characters'), lists, filters)
     .addOption(causeOption(command))
     .option('--all', 'select all dead letters')
@@ -81,7 +96,7 @@ async function redrive(context: Context): Promise<Report> {
   checkSelection(context, filter)
   const perSecond = perSecondOf(options.perSecond)
   const selected = await select(context, filter, resolveCausesToRedrive)
-  if (options.yes) announce(context.io, context.target)
+  if (options.yes) printTarget(context.io, context.target)
   const acted = await act(context, REDRIVE, selected, perSecond)
   return acted === undefined ? { ok: false } : redriveReport(context, acted)
 }
@@ -94,7 +109,7 @@ async function discard(context: Context): Promise<Report> {
   if (options.reason === undefined) throw usageError(NEEDS_REASON)
   const selected = await select(context, filter, resolveIdsToChange)
   if (options.yes) {
-    announce(io, context.target)
+    printTarget(io, context.target)
     printExpandedIds(context, selected)
   }
   const acted = await act(context, DISCARD, selected)
@@ -105,7 +120,7 @@ async function discard(context: Context): Promise<Report> {
 function renamedHandler({ options, io }: Context): string | undefined {
   if (options.as === undefined) return undefined
   const renamed = lastOf(io, 'handler', valuesOf(options.handler))
-  if (HANDLER.test(options.as) && HANDLER.test(renamed ?? '')) return renamed
+  if (HANDLER_NAME_PATTERN.test(options.as) && HANDLER_NAME_PATTERN.test(renamed ?? '')) return renamed
   throw usageError('--as needs both names in full: --handler <consumer>/<old name> --as <consumer>/<new name>.')
 }
 
@@ -113,7 +128,7 @@ function checkSelection({ options, args, systemFlags }: Context, filter: Filter)
   const isNarrowed = args.length + Object.keys(filter).length > 0 || options.cause !== undefined
   if (!isNarrowed && !options.all)
     throw usageError(
-      `Select dead letters by id, --handler, --failure, --group or --all. To see them: ${pastable('dead-letters', systemFlags)}`,
+      `Select dead letters by id, --handler, --failure, --group or --all. To see them: ${fullCommand('dead-letters', systemFlags)}`,
     )
 }
 
@@ -121,7 +136,7 @@ async function select(
   { system, options, args, io }: Context,
   filter: Filter,
   resolveCause: ResolveIds,
-): Promise<Selected> {
+): Promise<ResolvedSelection> {
   const ambiguous: string[] = []
   const ids =
     args.length === 0
@@ -135,18 +150,18 @@ async function select(
  * releasing the events that wait behind it. A second run releases them, but it needs the full id, because a prefix may
  * no longer find a discarded event.
  */
-function printExpandedIds({ args, io }: Context, { ids }: Selected): void {
+function printExpandedIds({ args, io }: Context, { ids }: ResolvedSelection): void {
   if (ids?.some((id) => args.some((typed) => id !== typed && id.startsWith(typed))))
-    io.err(`If it is interrupted, run it again with: ${ids.map(shellWord).join(' ')}\n`)
+    io.err(`If it is interrupted, run it again with: ${ids.map(shellQuote).join(' ')}\n`)
 }
 
 /** Without `--yes`, this is a dry run. Returns undefined if it has failed partway, after printing what was done. */
 async function act(
   { system, systemFlags, options, io }: Context,
   { name, done }: typeof REDRIVE | typeof DISCARD,
-  selected: Selected,
+  selected: ResolvedSelection,
   perSecond?: number,
-): Promise<Acted | undefined> {
+): Promise<ActionResult | undefined> {
   const { filter, ids, cause } = selected
   const { all, as, retrying, parked, reason, yes = false } = options
   const outcomes: RedriveOutcome[] = []
@@ -167,6 +182,6 @@ async function act(
       actOnSelection(name, system, request, { resumption, ...(yes && { onUncertain: warnOfRepeats(io) }) }).finally(
         progress.end,
       ),
-  ).catch((error: unknown) => reportPart(io, error, outcomes, done))
+  ).catch((error: unknown) => reportPartialFailure(io, error, outcomes, done))
   return summary && { ...selected, summary, outcomes }
 }

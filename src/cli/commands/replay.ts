@@ -6,7 +6,7 @@ import { checkReplay } from '../../ops/replay/replay-options.ts'
 import type { ScanEstimate } from '../../ops/store/scan.ts'
 import { checkSystem } from '../../ops/system.ts'
 import { createTally } from '../../ops/tally.ts'
-import { addActOptions, operatorName, systemCommand } from '../command.ts'
+import { addConfirmOptions, operatorName, systemCommand } from '../command.ts'
 import { collect, perSecondOf } from '../flags.ts'
 import { type Io, showProgress } from '../io.ts'
 import { consentToScan } from '../render.ts'
@@ -14,7 +14,7 @@ import { readReplayNames } from '../replay-names.ts'
 import { describeReplay, exactTimes, repeatWarning } from '../replay-report.ts'
 import { printToStderr } from '../report.ts'
 import { unmatchedHints } from '../selections.ts'
-import { announce, describeTarget, withTarget } from '../target.ts'
+import { describeTarget, printTarget, withTarget } from '../target.ts'
 import { timeOption } from '../time-option.ts'
 
 type Options = {
@@ -97,7 +97,7 @@ export function replayCommand(io: Io): Command {
         onSent: ({ handler, state }) => tally.add(handler, state === 'none' ? 'new' : state),
       }
       checkReplay(checkSystem('replay', system), request)
-      if (yes) announce(io, target)
+      if (yes) printTarget(io, target)
       const summary = await replay(system, request).finally(progress.end)
       const plan = scan || yes ? undefined : estimate
       const { whole, ended, tooOld, leftBecause, life, before, events } = summary
@@ -132,7 +132,7 @@ export function replayCommand(io: Io): Command {
     .option('--with-discarded', 'also send events that you have discarded')
     .option('--again', 'repeat a replay that has ended, or run a named event once more')
     .option('--scan', 'read the table, to count the events or to find ids')
-  return addActOptions(command)
+  return addConfirmOptions(command)
 }
 
 function selectionOf(io: Io, { source, into, type, group, from, to, perSecond }: Options) {

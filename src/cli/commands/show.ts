@@ -3,7 +3,7 @@ import { omitUndefined } from '../../base/options.ts'
 import { commandLine } from '../../ops/command-line.ts'
 import { findTimer } from '../../ops/find/dynamo-timer.ts'
 import { type GroupRef, isGroup } from '../../ops/forget/forget.ts'
-import { asEventView, showNotedEvent } from '../../ops/show/show-event.ts'
+import { asEventView, readInternalEventView } from '../../ops/show/show-event.ts'
 import { showGroup } from '../../ops/show/show-group.ts'
 import type { OutboxSystem } from '../../ops/system.ts'
 import { systemCommand } from '../command.ts'
@@ -64,7 +64,7 @@ export function showCommand(io: Io): Command {
       ...omitUndefined({ data: options.data }),
       onProgress: progress.seen,
     }
-    const view = await showNotedEvent(system, ref, request, functionsOf(found)).finally(progress.end)
+    const view = await readInternalEventView(system, ref, request, functionsOf(found)).finally(progress.end)
     if (view === undefined) throw usageError(timer === undefined ? notFound('show', args, options) : TIMER_ENDED)
     return { json: asEventView(view), text: describeEvent(view, { isScanned: options.scan === true }), ok: true }
   })

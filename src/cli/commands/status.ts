@@ -1,18 +1,19 @@
 import type { Command } from 'commander'
 import { systemClock } from '../../base/clock.ts'
 import { DEV_VARIABLE } from '../../deployment/settings.ts'
-import { backlogText, endText, rateText } from '../../ops/limit-words.ts'
+import { formatDuration, formatTime, pluralize, shellQuote } from '../../ops/format.ts'
+import { backlogText, endText, rateText } from '../../ops/format-limits.ts'
 import type { Notice } from '../../ops/notice.ts'
-import { COUNT_NAMES, nameInOutbox } from '../../ops/state-names.ts'
+import { COUNT_NAMES, stateNameInOutbox } from '../../ops/state-names.ts'
 import { isDanger, isWarning, worstFirst } from '../../ops/status/severity.ts'
-import { asResult, type NotedStatus, type RowCount, readNotedStatus } from '../../ops/status/status.ts'
+import { type InternalStatus, type RowCount, readInternalStatus, toPublicStatus } from '../../ops/status/status.ts'
 import type { Verified } from '../../ops/status/verified.ts'
 import { type QueueDepth, queueName } from '../../ops/store/sqs-queues.ts'
-import { count, duration, shellWord, time } from '../../ops/words.ts'
 import { systemCommand } from '../command.ts'
 import { type Io, usageError } from '../io.ts'
 import {
   type Block,
+  commandBlock,
   entries,
   fields,
   finalReport,
@@ -21,7 +22,6 @@ import {
   printReport,
   type Report,
   table,
-  toPaste,
 } from '../report.ts'
 
 export function statusCommand(io: Io): Command {
@@ -34,12 +34,12 @@ export function statusCommand(io: Io): Command {
     io,
     async ({ system, systemFlags, options }) => {
       const read = async (): Promise<Report> => {
-        const all = await readNotedStatus(system)
+        const all = await readInternalStatus(system)
         // Under `dev`, do not warn about a missing sweeper heartbeat. `dev` always runs a sweeper itself.
         const concerns = all.concerns.filter(({ kind }) => kind !== 'no-sweeper' || !io.env[DEV_VARIABLE])
         const status = { ...all, concerns }
         const text = describeStatus(status, system.outboxTable)
-        return { json: asResult(status, systemFlags), text, ok: concerns.length === 0 }
+        return { json: toPublicStatus(status, systemFlags), text, ok: concerns.length === 0 }
       }
       if (options.watch === undefined) return read()
       const every = interval(options.watch)
@@ -60,7 +60,7 @@ function interval(given: string | true): number {
 
 type Warning = Pick<Notice, 'text' | 'command'>
 
-export function describeStatus(status: NotedStatus, outboxTable: string | undefined): Block {
+export function describeStatus(status: InternalStatus, outboxTable: string | undefined): Block {
   const notes = status.notes.filter((note) => !note.isGuess && !isDanger(note))
   const problems = [
     ...status.notes.filter(isDanger),
@@ -69,33 +69,38 @@ export function describeStatus(status: NotedStatus, outboxTable: string | undefi
   const next = problems.find(({ command }) => command !== undefined)?.command
   const describe = ({ text, command }: Warning, n: number): Block => {
     const comesLater = command === next || command === problems[n + 1]?.command
-    return [`! ${text}`, command !== undefined && !comesLater && toPaste(command)]
+    return [`! ${text}`, command !== undefined && !comesLater && commandBlock(command)]
   }
   return finalReport({
     verdict: verdictOf(status),
     list: describeCounts(status, outboxTable),
     warnings: [...problems.map(describe), ...notes.map(notice), notChecked(status)],
-    next: next && toPaste(next, 'Next: '),
+    next: next && commandBlock(next, 'Next: '),
   })
 }
 
-function describeCounts(status: NotedStatus, outboxTable: string | undefined): Block {
+function describeCounts(status: InternalStatus, outboxTable: string | undefined): Block {
   const { at, pending, waiting, workers, dead, sweepers, consumers, verified } = status
   const outbox: readonly (readonly [string, string])[] = [
     ['outbox table', outboxTable ?? ''],
     ['pending', rows(pending)],
     ...(waiting.nextAt === undefined
       ? []
-      : [[nameInOutbox({ state: 'waiting' }), `${rows(waiting)}, the next at ${time(waiting.nextAt)}`] as const]),
+      : [
+          [
+            stateNameInOutbox({ state: 'waiting' }),
+            `${rows(waiting)}, the next at ${formatTime(waiting.nextAt)}`,
+          ] as const,
+        ]),
     ...workers.map(({ source, ...open }): [string, string] => [`workers ${source}`, rows(open)]),
     ['dead', rows(dead)],
     ...sweepers.map(({ region, agoMs, pending: seen }): [string, string] => [
       `sweeper ${region}`,
-      `ran ${duration(agoMs)} ago, saw ${count(seen, 'pending row')}`,
+      `ran ${formatDuration(agoMs)} ago, saw ${pluralize(seen, 'pending row')}`,
     ]),
     ...(verified === undefined ? [] : [['verifier', lastPass(verified, at)] as const]),
   ]
-  const head = [['at', time(at)] as const, ...(outboxTable === undefined ? [] : outbox)]
+  const head = [['at', formatTime(at)] as const, ...(outboxTable === undefined ? [] : outbox)]
   const isShared = (name: string): boolean => consumers.filter((one) => one.name === name).length > 1
   const queues = consumers.map(({ name, queue, deadLetters }) => [
     isShared(name) ? `${name} (${queueName(queue.queueUrl)})` : name,
@@ -110,22 +115,22 @@ function describeCounts(status: NotedStatus, outboxTable: string | undefined): B
 }
 
 function rows({ count: amount, capped, oldestMs }: RowCount): string {
-  const many = `${capped ? 'at least ' : ''}${count(amount, 'row')}`
-  return oldestMs === undefined ? many : `${many}, the oldest ${duration(oldestMs)} old`
+  const many = `${capped ? 'at least ' : ''}${pluralize(amount, 'row')}`
+  return oldestMs === undefined ? many : `${many}, the oldest ${formatDuration(oldestMs)} old`
 }
 
 function lastPass({ at, checked, lookedUp, unaccounted, unknown }: Verified, now: number): string {
   if (at === undefined) return 'has not finished a check yet'
   const rest = unknown > 0 ? `, ${unknown.toLocaleString('en')} cannot be followed` : ''
   const how = lookedUp === undefined ? 'counted' : `looked up ${lookedUp.toLocaleString('en')} of`
-  return `${how} ${count(checked, 'delivery', 'deliveries')} ${duration(now - at)} ago, ${unaccounted.toLocaleString('en')} unaccounted${rest}`
+  return `${how} ${pluralize(checked, 'delivery', 'deliveries')} ${formatDuration(now - at)} ago, ${unaccounted.toLocaleString('en')} unaccounted${rest}`
 }
 
 function depth({ visible, inFlight, unread }: QueueDepth): string[] {
   return unread === undefined ? [String(visible), String(inFlight)] : ['?', '?']
 }
 
-function describeLimits({ limits = [], at }: NotedStatus): Block {
+function describeLimits({ limits = [], at }: InternalStatus): Block {
   const lines = limits
     .filter(({ backlog }) => backlog > 0)
     .map((one) => [one.name, rateText(one.limit), backlogText(one), endText(one, at)])
@@ -136,18 +141,18 @@ function describeLimits({ limits = [], at }: NotedStatus): Block {
   return lines.length > 0 && table(columns, lines)
 }
 
-function describeHandlers({ handlers, at }: NotedStatus): Block {
+function describeHandlers({ handlers, at }: InternalStatus): Block {
   const lines = handlers.map(({ name, retrying, waiting, dead, parked, since, failure, example }) => ({
     cells: [name, ...[retrying, waiting, dead, parked].map(String)],
-    text: `since ${time(since)} (${duration(at - since)}): ${failure}`,
-    exact: `example: ${shellWord(example)}`,
+    text: `since ${formatTime(since)} (${formatDuration(at - since)}): ${failure}`,
+    exact: `example: ${shellQuote(example)}`,
   }))
   return entries(['handler', 'retrying', 'waiting', 'dead', 'parked'], lines)
 }
 
-function verdictOf({ concerns, notes, handlers, planned = [], unchecked }: NotedStatus): string {
+function verdictOf({ concerns, notes, handlers, planned = [], unchecked }: InternalStatus): string {
   if (notes.some(isDanger)) return 'A handler cannot commit, so its calls may have been repeated.'
-  if (concerns.length > 0) return `${count(concerns.length, 'problem needs', 'problems need')} attention.`
+  if (concerns.length > 0) return `${pluralize(concerns.length, 'problem needs', 'problems need')} attention.`
   if (handlers.length > 0 || planned.some(({ failed, putOff }) => failed ?? putOff))
     return 'Events are retrying or waiting. None is overdue yet.'
   if (notes.some(isWarning)) return 'No event is overdue or dead, but read the notes below.'

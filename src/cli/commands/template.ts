@@ -5,14 +5,14 @@ import { join, resolve } from 'node:path'
 import type { Command } from 'commander'
 import { zipSync } from 'fflate'
 import { formatTemplate, MAX_BODY_BYTES } from '../../../cdk/template/format-template.ts'
-import { deriveRoutes, describeShortTimeout, type Selection } from '../../deployment/declaration.ts'
+import { deriveRoutes, describeShortTimeout, type RouteFilter } from '../../deployment/declaration.ts'
 import { findGaps } from '../../deployment/gaps.ts'
 import { describePattern, patternsInHandlers, patternsInRoutes } from '../../deployment/patterns.ts'
 import { type CheckedRoutes, NO_ROUTES, parameterOf } from '../../relay/publishers/written-routes.ts'
 import { createCommand, JSON_HELP } from '../command.ts'
 import { collect } from '../flags.ts'
 import { type Io, usageError } from '../io.ts'
-import { exact } from '../report.ts'
+import { verbatim } from '../report.ts'
 import type { Template } from '../template/cloudformation.ts'
 import { describeLosses } from '../template/compare-templates.ts'
 import { type DeclaredConsumer, nameConsumers, outputKey, type TemplateConsumer } from '../template/consumer-part.ts'
@@ -88,8 +88,8 @@ export function templateCommand(io: Io): Command {
       ]
       return {
         json: { files, hash: hashOf(contents), ...(needs.length > 0 && { consumers: needs }) },
-        text: files.map(exact),
-        remarks: !json && next.length > 0 && next.map(exact),
+        text: files.map(verbatim),
+        remarks: !json && next.length > 0 && next.map(verbatim),
         ok: true,
       }
     },
@@ -165,14 +165,14 @@ async function render(
 }
 
 /** Without files and `--routes`, the template has one route for all events. */
-function routesOf(consumers: readonly TemplateConsumer[], written: CheckedRoutes): readonly Selection[] {
+function routesOf(consumers: readonly TemplateConsumer[], written: CheckedRoutes): readonly RouteFilter[] {
   const routes = [...consumers.flatMap(({ outline }) => deriveRoutes(outline, outline.name)), ...written.routes]
   return routes.length === 0 ? [{}] : routes
 }
 
 function describe(
   consumers: readonly TemplateConsumer[],
-  routes: readonly Selection[],
+  routes: readonly RouteFilter[],
   template: string,
 ): readonly string[] {
   const warnings = consumers.flatMap(({ outline }) => patternsInHandlers(outline).map(describePattern))

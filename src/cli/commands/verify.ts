@@ -2,16 +2,16 @@ import type { Command } from 'commander'
 import { omitUndefined } from '../../base/options.ts'
 import { checkSystem } from '../../ops/system.ts'
 import { createTally } from '../../ops/tally.ts'
-import { AFTER_SECONDS } from '../../ops/verify/check.ts'
+import { AFTER_SECONDS } from '../../ops/verify/context.ts'
 import { checkVerify, type VerifyOptions, verify } from '../../ops/verify/verify.ts'
-import { type ActFlags, addActOptions, operatorName, STOPPED, systemCommand } from '../command.ts'
+import { addConfirmOptions, type ConfirmFlags, operatorName, STOPPED, systemCommand } from '../command.ts'
 import { collect, perSecondOf, wholeNumber } from '../flags.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
 import { consentToScan } from '../render.ts'
 import { describeVerified } from '../render-verified.ts'
-import { announce, describeTarget, withTarget } from '../target.ts'
+import { describeTarget, printTarget, withTarget } from '../target.ts'
 
-type Options = ActFlags & {
+type Options = ConfirmFlags & {
   readonly repair?: boolean
   readonly accept?: boolean
   readonly afterSeconds?: string
@@ -50,7 +50,7 @@ export function verifyCommand(io: Io): Command {
       [action]: { by: operatorName(options.by, io), ...omitUndefined({ reason: options.reason }) },
     }
     checkVerify(checkSystem('verify', system), { ...request, ...act })
-    if (yes) announce(io, target)
+    if (yes) printTarget(io, target)
     const { afterSeconds = AFTER_SECONDS.default } = request
     // The dry run of --accept is a plain check. With `afterSeconds`, it leaves out recent events, as --yes will.
     const asking = action === 'repair' ? { ...act, dryRun: !yes } : action && { afterSeconds, ...(yes && act) }
@@ -87,7 +87,7 @@ export function verifyCommand(io: Io): Command {
     )
     .option('--except <consumer>', 'do not check this consumer; can be repeated', collect)
     .option('--per-second <events>', 'with --repair: send at most this many events per second; default: 100')
-  return addActOptions(command)
+  return addConfirmOptions(command)
 }
 
 function actionOf({ repair, accept, yes, reason }: Options): 'repair' | 'accept' | undefined {

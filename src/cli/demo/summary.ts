@@ -1,5 +1,5 @@
-import { count } from '../../ops/words.ts'
-import { type Block, exact, indented } from '../report.ts'
+import { pluralize } from '../../ops/format.ts'
+import { type Block, indented, verbatim } from '../report.ts'
 import type { DemoFigures } from './run-demo.ts'
 
 /** The demo's result in four sections: what was written, which faults were injected, what came out, and the timing. */
@@ -9,15 +9,15 @@ export function summarize(figures: DemoFigures): Block {
   return [
     section('Written', [`${n('orders')} orders (${n('paid')} paid, ${n('unpaid')} unpaid) with ${n('events')} events`]),
     section('Faults injected', [
-      `${count(figures.dropped, 'DynamoDB Streams record')} dropped, others duplicated and reordered`,
+      `${pluralize(figures.dropped, 'DynamoDB Streams record')} dropped, others duplicated and reordered`,
       `SQS down for ${n('outageSeconds')} simulated seconds`,
       'consumer killed with SIGKILL, sometimes right after sending a mail',
       'one mail rejected until its retries ran out',
     ]),
     section('Result', [
       `${n('delivered')} events handled: ${n('lost')} lost, ${n('doubled')} applied twice, ${n('outOfOrder')} out of order`,
-      `${count(figures.duplicatesSuppressed, 'duplicate mail')} prevented by idempotency keys`,
-      `${count(figures.deadLettered, 'dead letter')}, ${n('redriven')} redriven and handled`,
+      `${pluralize(figures.duplicatesSuppressed, 'duplicate mail')} prevented by idempotency keys`,
+      `${pluralize(figures.deadLettered, 'dead letter')}, ${n('redriven')} redriven and handled`,
       `${n('handled')} orders processed, ${n('canceled')} canceled by their 15-minute payment timer`,
       `${n('verified')} events and timers confirmed by \`verify\`, ${n('unaccounted')} unaccounted`,
     ]),
@@ -27,10 +27,10 @@ export function summarize(figures: DemoFigures): Block {
       'The latency includes the SQS outage, the crashes and the resulting backlog.',
       'It depends on the speed of this machine, and says nothing about AWS.',
     ]),
-    exact(''),
+    verbatim(''),
   ]
 }
 
 function section(title: string, lines: readonly string[]): Block {
-  return [exact(`\n${title}`), indented(lines)]
+  return [verbatim(`\n${title}`), indented(lines)]
 }

@@ -1,6 +1,6 @@
 import { LambdaClient } from '@aws-sdk/client-lambda'
 import { systemClock } from '../../base/clock.ts'
-import { withTimeout } from '../client-settings.ts'
+import { cliClientConfig } from '../client-settings.ts'
 
 /**
  * The minimum interval between requests, which allows 10 per second. Lambda's control plane allows 15 per second per
@@ -28,7 +28,7 @@ function awaitGap(): Promise<void> {
 
 /** Creates a Lambda client that paces its requests, including retries, to stay under the control plane's rate limit. */
 export function createLambdaClient(region: string): LambdaClient {
-  const client = new LambdaClient({ ...withTimeout(), region, maxAttempts: MAX_ATTEMPTS })
+  const client = new LambdaClient({ ...cliClientConfig(), region, maxAttempts: MAX_ATTEMPTS })
   // The `deserialize` step runs inside the SDK's retry loop, so retries are paced too.
   client.middlewareStack.add(
     (next) => async (args) => {

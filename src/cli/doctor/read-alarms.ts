@@ -10,14 +10,14 @@ import { errorName } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
 import { METRICS } from '../../base/telemetry.ts'
 import type { AlarmFacts, TopicFacts } from '../../ops/doctor/deployment.ts'
-import { withTimeout } from '../client-settings.ts'
+import { cliClientConfig } from '../client-settings.ts'
 
 /**
  * Reads the CloudWatch alarms on the `watched` tables and queues, and returns one entry per alarm and matching metric.
  * Throws AWS errors.
  */
 export async function readAlarms(region: string, watched: readonly string[]): Promise<readonly AlarmFacts[]> {
-  const client = new CloudWatchClient({ ...withTimeout(), region })
+  const client = new CloudWatchClient({ ...cliClientConfig(), region })
   const isWatched = (metric: Metric): boolean => dimensionsOf(metric).some((of) => watched.includes(of))
   const alarms: MetricAlarm[] = []
   const composites: CompositeAlarm[] = []
@@ -69,7 +69,7 @@ function actionsOf(alarm: MetricAlarm, composites: readonly CompositeAlarm[]): s
  * in another account, is returned with its `error` set.
  */
 export function readTopics(region: string, alarms: readonly AlarmFacts[]): Promise<readonly TopicFacts[]> {
-  const client = new SNSClient({ ...withTimeout(), region })
+  const client = new SNSClient({ ...cliClientConfig(), region })
   const arns = new Set(alarms.flatMap(({ actions = [] }) => actions).filter((arn) => arn.split(':')[2] === 'sns'))
   return Promise.all(Array.from(arns, (arn) => readTopic(client, arn)))
 }

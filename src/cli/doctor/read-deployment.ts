@@ -24,7 +24,7 @@ import type {
   MappingFacts,
   QueueFacts,
   TableFacts,
-  Unchecked,
+  UncheckedResource,
 } from '../../ops/doctor/deployment.ts'
 import { readPulse } from '../../ops/status/status.ts'
 import { checkSystem, type OutboxSystem } from '../../ops/system.ts'
@@ -101,7 +101,7 @@ function watchedNames({ outboxTable, consumers }: DeployedOutbox): readonly stri
  * relay and the sweeper are not listed. That flag means that workers (consumers in containers) poll the outbox table
  * directly, so neither function is needed.
  */
-function unnamedParts(names: DeployedOutbox, { workerSources = [] }: OutboxSystem): readonly Unchecked[] {
+function unnamedParts(names: DeployedOutbox, { workerSources = [] }: OutboxSystem): readonly UncheckedResource[] {
   const reason = 'you did not name it'
   const needed = names.outboxTable === undefined || workerSources.length > 0 ? [] : (['relay', 'sweeper'] as const)
   return [
@@ -192,7 +192,7 @@ async function findFunction(lambda: LambdaClient, queue: QueueFacts | undefined)
   }
 }
 
-function deniedFunctions(consumers: readonly ConsumerFacts[]): readonly Unchecked[] {
+function deniedFunctions(consumers: readonly ConsumerFacts[]): readonly UncheckedResource[] {
   return consumers
     .filter(({ ownFunction, handlerName, mappings }) => ownFunction && handlerName === undefined && mappings.length > 0)
     .map(({ name, mappings }) => ({

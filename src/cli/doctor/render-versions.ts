@@ -1,5 +1,5 @@
 import { FIRST_RECORDED, isMixed, type PartVersion, RECENT_MS } from '../../ops/doctor/versions.ts'
-import { duration } from '../../ops/words.ts'
+import { formatDuration } from '../../ops/format.ts'
 import type { Field } from '../render.ts'
 import { type Block, fields } from '../report.ts'
 
@@ -15,7 +15,7 @@ export function describeVersions(versions: readonly PartVersion[], now: number):
   const partText = (one: PartVersion): string => {
     const { part, name, reason, lastSeen = now } = one
     const hasTwo = versions.some((other) => other !== one && other.part === part && other.name === name)
-    const detail = isOld(one) || hasTwo ? `seen ${duration(now - lastSeen)} ago` : reason
+    const detail = isOld(one) || hasTwo ? `seen ${formatDuration(now - lastSeen)} ago` : reason
     const what = part === 'command' ? 'this command' : [part, name].filter(Boolean).join(' ')
     return detail === undefined ? what : `${what} (${detail})`
   }
@@ -37,7 +37,7 @@ export function describeVersions(versions: readonly PartVersion[], now: number):
 }
 
 /** Returns a note if several package versions are running. That is supported, so it is not reported as a problem. */
-export function mixNotes(versions: readonly PartVersion[]): readonly string[] {
+export function mixedVersionNotes(versions: readonly PartVersion[]): readonly string[] {
   if (!isMixed(versions)) return []
   const names = new Set(
     versions.flatMap(({ version, unknown }) => version ?? (unknown === 'older' ? UNKNOWN.older : [])),

@@ -1,5 +1,5 @@
+import { shellQuote } from '../../ops/format.ts'
 import type { EventMap, Receiver } from '../../ops/map/who-gets.ts'
-import { shellWord } from '../../ops/words.ts'
 import { type Block, notChecked, table } from '../report.ts'
 
 type Entry = EventMap['types'][number]
@@ -8,12 +8,12 @@ const COLUMNS = [{ head: 'type' }, { head: 'route', wide: true }, { head: 'consu
 
 export function describeMap(map: EventMap): Block {
   const rows = [
-    ...map.types.flatMap((entry) => rowsOf(map, shellWord(entry.type), entry)),
+    ...map.types.flatMap((entry) => rowsOf(map, shellQuote(entry.type), entry)),
     ...(map.otherTypes.length === 0 ? [] : rowsOf(map, '(any other)', { receivers: map.otherTypes, routes: [] })),
   ]
   const isEmpty = rows.length + map.unmatched.length === 0
   const writers = map.types.flatMap(({ type, writtenBy }) =>
-    writtenBy.length === 0 ? [] : `${shellWord(type)} is written by ${writtenBy.map(shellWord).join(', ')}.`,
+    writtenBy.length === 0 ? [] : `${shellQuote(type)} is written by ${writtenBy.map(shellQuote).join(', ')}.`,
   )
   return [
     rows.length > 0 && table(COLUMNS, rows),
@@ -29,12 +29,12 @@ export function describeGaps(map: EventMap): Block {
     map.types.flatMap((entry) => gapsOf(entry).map((gap) => ({ gap, type: entry.type }))),
     ({ gap }) => gap,
   )
-  const from = map.source === undefined ? '' : ` from ${shellWord(map.source)}`
+  const from = map.source === undefined ? '' : ` from ${shellQuote(map.source)}`
   return [
     Array.from(gaps, ([gap, same]) =>
-      gap.replace(TYPES, () => same.map(({ type }) => shellWord(type)).join(', ') + from),
+      gap.replace(TYPES, () => same.map(({ type }) => shellQuote(type)).join(', ') + from),
     ),
-    map.unmatched.map((pattern) => `No known type${from} fits ${shellWord(pattern)}.`),
+    map.unmatched.map((pattern) => `No known type${from} fits ${shellQuote(pattern)}.`),
     map.notes,
     notChecked(map),
   ]
@@ -50,9 +50,9 @@ const TYPES = '\0'
 function gapsOf({ handled, receivers, routes }: Entry): readonly string[] {
   const gaps = receivers.flatMap(({ name, status }) => {
     if (status === 'unrouted')
-      return `! No route of this outbox sends ${TYPES} to ${shellWord(name)}, which has a handler for such events.`
+      return `! No route of this outbox sends ${TYPES} to ${shellQuote(name)}, which has a handler for such events.`
     if (status === 'no-handler')
-      return `! ${shellWord(name)} gets ${TYPES}, but has no handler for such events. They become dead letters, unless it ignores them.`
+      return `! ${shellQuote(name)} gets ${TYPES}, but has no handler for such events. They become dead letters, unless it ignores them.`
     return []
   })
   if (handled === 'unknown') return [...gaps, `It is not known whether a handler gets ${TYPES}.`]
@@ -84,7 +84,7 @@ function routeText({ routes = [] }: EventMap, positions: readonly number[]): str
   if (own.length === 0) return 'no route'
   const sources = own.some(({ source }) => source === undefined)
     ? 'any source'
-    : [...new Set(own.flatMap(({ source = [] }) => source))].map(shellWord).join(', ')
+    : [...new Set(own.flatMap(({ source = [] }) => source))].map(shellQuote).join(', ')
   return `${own.every(({ type }) => type === undefined) ? 'all types ' : ''}from ${sources}`
 }
 
@@ -104,6 +104,6 @@ function targetsOf({ consumers }: EventMap, { name, status, handlers }: Receiver
   const isElsewhere = (handler: string): boolean =>
     consumers.some((one) => one.name !== name && handler.startsWith(`${one.name}/`))
   const placed = (handler: string): string =>
-    shellWord(handler) + (isElsewhere(handler) ? ` (in ${shellWord(name)})` : '')
-  return text === undefined ? handlers.map(placed) : [`${shellWord(name)} (${text})`]
+    shellQuote(handler) + (isElsewhere(handler) ? ` (in ${shellQuote(name)})` : '')
+  return text === undefined ? handlers.map(placed) : [`${shellQuote(name)} (${text})`]
 }

@@ -1,4 +1,4 @@
-import type { Selection } from '../../deployment/declaration.ts'
+import type { RouteFilter } from '../../deployment/declaration.ts'
 import type { ConsumerParameter } from '../../deployment/deployed-names.ts'
 import { type DestinationSetting, type RouteSetting, VARIABLES } from '../../deployment/settings.ts'
 import type { Template } from './cloudformation.ts'
@@ -13,7 +13,7 @@ type Resources = Template['Resources']
  */
 export function findLostRoutes(
   before: Resources,
-  routes: readonly Selection[],
+  routes: readonly RouteFilter[],
   inFile: readonly string[],
 ): readonly string[] {
   const lost = Object.values(before).flatMap((resource) => {
@@ -33,7 +33,7 @@ export function findLostRoutes(
 function lostIn(
   route: RouteSetting,
   before: Resources,
-  routes: readonly Selection[],
+  routes: readonly RouteFilter[],
   inFile: readonly string[],
 ): readonly string[] {
   if (route.to.length > 0)

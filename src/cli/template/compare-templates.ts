@@ -1,5 +1,5 @@
 import { readTextFile } from '../../base/text-file.ts'
-import type { Selection } from '../../deployment/declaration.ts'
+import type { RouteFilter } from '../../deployment/declaration.ts'
 import { VARIABLES } from '../../deployment/settings.ts'
 import type { Template } from './cloudformation.ts'
 import { findLostRoutes } from './compare-routes.ts'
@@ -22,7 +22,7 @@ const KEEP_CHANGES =
  * Compares `template` with the previous template at `path`, and warns about what deploying it would remove. The file's
  * formatting does not matter.
  */
-export function describeLosses(path: string, template: Template, routes: readonly Selection[]): readonly string[] {
+export function describeLosses(path: string, template: Template, routes: readonly RouteFilter[]): readonly string[] {
   const previous = readTemplate(path)
   if (!previous?.Resources)
     return [

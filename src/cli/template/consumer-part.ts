@@ -18,7 +18,7 @@ export type TemplateConsumer = DeclaredConsumer & { readonly id: string; readonl
  * The construct id of the sample consumer in the prebuilt CloudFormation template that this package ships. That
  * consumer's resources are copied for each of the user's consumers.
  */
-export const BUILT_ID = 'Consumer'
+export const SAMPLE_CONSUMER_ID = 'Consumer'
 /** Matches `BUILT_ID` in logical ids and in the titles of dashboard graphs. */
 const BUILT_IDS = /\b(Outbox)?Consumer(?=[A-Z]\w*[0-9A-F]{8}\b|: )/g
 
@@ -35,7 +35,8 @@ export function nameConsumers(declared: readonly DeclaredConsumer[], keep: strin
     throw usageError(`--keep must be the name of a consumer in your files: ${names.join(', ') || 'name them first'}.`)
   const consumers = declared.map((one) => {
     const { name } = one.outline
-    const id = name === keep ? BUILT_ID : name.replace(/(?:^|[._-]+)(.?)/g, (_, first: string) => first.toUpperCase())
+    const id =
+      name === keep ? SAMPLE_CONSUMER_ID : name.replace(/(?:^|[._-]+)(.?)/g, (_, first: string) => first.toUpperCase())
     return { ...one, id, archive: /^(relay|sweeper|verifier)$/i.test(name) ? `${name}.consumer.zip` : `${name}.zip` }
   })
   for (const same of Map.groupBy(consumers, ({ id }) => id.toLowerCase()).values()) {
@@ -57,7 +58,7 @@ export function nameConsumers(declared: readonly DeclaredConsumer[], keep: strin
  * consumer named `writer` or `operator` gets the key `WriterConsumerPolicy` or `OperatorConsumerPolicy`.
  */
 export function outputKey({ id }: Pick<TemplateConsumer, 'id'>, builtKey: string): string {
-  const key = builtKey.replace(BUILT_ID, id)
+  const key = builtKey.replace(SAMPLE_CONSUMER_ID, id)
   return /^(Writer|Operator)Policy$/.test(key) ? id + builtKey : key
 }
 
@@ -70,11 +71,11 @@ export function isAboutConsumer(part: unknown): boolean {
 }
 
 /** Copies a fragment of the prebuilt template, substituting this consumer's id and zip file name. */
-export function copyFor<Part>({ id, archive }: TemplateConsumer, part: Part): Part {
+export function copyForConsumer<Part>({ id, archive }: TemplateConsumer, part: Part): Part {
   const text = JSON.stringify(part)
     .replace(BUILT_IDS, (_, outbox = '') => `${outbox}${id}`)
     .replace('"consumer.zip"', `"${archive}"`)
-    .replaceAll(`/Outbox.${BUILT_ID}`, `/Outbox.${id}`)
+    .replaceAll(`/Outbox.${SAMPLE_CONSUMER_ID}`, `/Outbox.${id}`)
   return JSON.parse(text)
 }
 
@@ -82,6 +83,6 @@ export function copyFor<Part>({ id, archive }: TemplateConsumer, part: Part): Pa
  * Expands a list from the prebuilt template, such as the resources of an IAM statement. Each element that refers to the
  * template's sample consumer is replaced with one copy for each of `consumers`.
  */
-export function repeatIn<Part>(parts: readonly Part[], consumers: readonly TemplateConsumer[]): Part[] {
-  return parts.flatMap((part) => (isAboutConsumer(part) ? consumers.map((one) => copyFor(one, part)) : [part]))
+export function repeatPerConsumer<Part>(parts: readonly Part[], consumers: readonly TemplateConsumer[]): Part[] {
+  return parts.flatMap((part) => (isAboutConsumer(part) ? consumers.map((one) => copyForConsumer(one, part)) : [part]))
 }

@@ -1,7 +1,7 @@
 import { OWN_FUNCTION } from '../../deployment/deployed-names.ts'
 import { VARIABLES } from '../../deployment/settings.ts'
 import type { Resource, Template } from './cloudformation.ts'
-import { BUILT_ID } from './consumer-part.ts'
+import { SAMPLE_CONSUMER_ID } from './consumer-part.ts'
 import { joinText, parseJoined, placeholder } from './joined-json.ts'
 import type { PolicyDocument } from './repeat-policies.ts'
 
@@ -14,7 +14,7 @@ const LEFT_OUT = /\b(Consumer(Function|Logs|Role|RoleDefaultPolicy)|OutboxConsum
  * The logical id of the consumer's managed policy. The suffix imitates a CDK hash, because the code that copies
  * resources for each consumer only matches ids that end in eight hex digits.
  */
-const POLICY = `${BUILT_ID}Policy0A1B2C3D`
+const POLICY = `${SAMPLE_CONSUMER_ID}Policy0A1B2C3D`
 
 const isLeftOut = (part: unknown): boolean => LEFT_OUT.test(JSON.stringify(part))
 
@@ -43,10 +43,10 @@ export function withoutFunction(built: Template): Template {
   const { Variables } = Object(taken.get('AWS::Lambda::Function')?.['Environment'])
   const settings = Object.fromEntries(Object.entries(Variables).map(([name, value]) => [name, placeholder(value)]))
   const output = (name: string, Description: string, Value: unknown): void => {
-    const Name = { 'Fn::Join': ['', [{ Ref: 'AWS::StackName' }, `-${BUILT_ID}${name}`]] }
-    Outputs[BUILT_ID + name] = { Description, Value, Export: { Name } }
+    const Name = { 'Fn::Join': ['', [{ Ref: 'AWS::StackName' }, `-${SAMPLE_CONSUMER_ID}${name}`]] }
+    Outputs[SAMPLE_CONSUMER_ID + name] = { Description, Value, Export: { Name } }
   }
-  delete Outputs[`${BUILT_ID}Role`]
+  delete Outputs[`${SAMPLE_CONSUMER_ID}Role`]
   output(
     'QueueArn',
     'The event source of its function',

@@ -15,7 +15,7 @@ import {
 import { DEFAULT_CLIENT } from '../../deployment/default-ledger.ts'
 import { ownPartsOf } from '../../deployment/gaps.ts'
 import { CONSUMER_MARK, consumerEnvironment } from '../../deployment/settings.ts'
-import { REPORT } from '../../handler/task/local-report.ts'
+import { REPORT_HOOK_KEY } from '../../handler/task/local-report.ts'
 import { scriptArguments } from '../../testing/lambda/script-arguments.ts'
 import { type Io, usageError } from '../io.ts'
 import type { DeclaredConsumer } from './consumer-part.ts'
@@ -168,7 +168,7 @@ async function loadWith(
   wanted: Exports,
 ): Promise<Answer> {
   const mayInvoke = wanted === 'options-or-handler'
-  const args = [pathToFileURL(file).href, ...(mayInvoke ? [REPORT] : [])]
+  const args = [pathToFileURL(file).href, ...(mayInvoke ? [REPORT_HOOK_KEY] : [])]
   const child = spawn(process.execPath, [...loader, '--no-warnings', ...scriptArguments(READER), ...args], {
     env: { ...(mayInvoke && PLACEHOLDERS), ...withoutCredentials(process.env) },
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],

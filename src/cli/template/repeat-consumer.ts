@@ -6,7 +6,14 @@ import { type RouteSetting, VARIABLES } from '../../deployment/settings.ts'
 import type { CheckedRoutes } from '../../relay/publishers/written-routes.ts'
 import { usageError } from '../io.ts'
 import type { Output, Resource, Template } from './cloudformation.ts'
-import { BUILT_ID, copyFor, isAboutConsumer, outputKey, repeatIn, type TemplateConsumer } from './consumer-part.ts'
+import {
+  copyForConsumer,
+  isAboutConsumer,
+  outputKey,
+  repeatPerConsumer,
+  SAMPLE_CONSUMER_ID,
+  type TemplateConsumer,
+} from './consumer-part.ts'
 import { joinText, PLACEHOLDER, parseJoined, placeholder } from './joined-json.ts'
 import { connectDestinations, withAddresses } from './own-destinations.ts'
 import { type PolicyDocument, repeatInPolicy, splitPolicy } from './repeat-policies.ts'
@@ -29,7 +36,7 @@ export function repeatConsumer(
   const template = structuredClone(built)
   const { Resources, Outputs } = template
   const own = take(Resources, isAboutConsumer)
-  const outputs = take(Outputs, (key) => key.startsWith(BUILT_ID))
+  const outputs = take(Outputs, (key) => key.startsWith(SAMPLE_CONSUMER_ID))
   const shared = Object.entries(Resources).filter(([, resource]) => isAboutConsumer(resource))
   const senders = shared.filter(([, { Type }]) => Type === 'AWS::Lambda::Function')
   const ownRoutes = withAddresses(written)
@@ -38,13 +45,14 @@ export function repeatConsumer(
   const routesFile = setRoutes(template, functions, consumers, ownRoutes)
   if (ownRoutes.length > 0) connectDestinations(template, functions, written.destinations)
   for (const consumer of consumers) {
-    for (const [id, resource] of copyFor(consumer, own))
+    for (const [id, resource] of copyForConsumer(consumer, own))
       Resources[id] = declare(
         resource,
         consumer,
         senders.map(([id]) => id),
       )
-    for (const [key, output] of outputs) addOutput(template, key, outputKey(consumer, key), copyFor(consumer, output))
+    for (const [key, output] of outputs)
+      addOutput(template, key, outputKey(consumer, key), copyForConsumer(consumer, output))
   }
   template.Description = `Transactional outbox${consumers.length === 0 ? '' : ' with its consumers'}, made by dynamodb-outbox`
   template.Parameters['CodeBucket'] = {
@@ -117,7 +125,7 @@ function extend(template: Template, id: string, consumers: Consumers, ownRoutes:
     case 'AWS::SSM::Parameter': {
       const content = parseJoined<{ queues: string[] }>(Properties['Value'])
       const ownQueues = new Set(ownRoutes.flatMap(({ to }) => to).flatMap(({ queueUrl }) => queueUrl ?? []))
-      const queues = [...repeatIn(content.queues, consumers), ...ownQueues]
+      const queues = [...repeatPerConsumer(content.queues, consumers), ...ownQueues]
       Properties['Value'] = parameterValue('outbox', { ...content, queues })
       return
     }
@@ -155,7 +163,7 @@ function repeatWidgets(widgets: readonly Widget[], consumers: Consumers): Widget
   const own = widgets.filter(isAboutConsumer)
   const heightAt = (column: number): number => own.reduce((sum, { x, height }) => sum + (x === column ? height : 0), 0)
   const copies = consumers.flatMap((consumer, n) =>
-    own.map((widget) => ({ ...copyFor(consumer, widget), y: widget.y + n * heightAt(widget.x) })),
+    own.map((widget) => ({ ...copyForConsumer(consumer, widget), y: widget.y + n * heightAt(widget.x) })),
   )
   return [...widgets.filter((widget) => !own.includes(widget)), ...copies]
 }
@@ -173,7 +181,7 @@ function setRoutes(
   const [{ to } = { to: [] }] = parseJoined<RouteSetting[]>(environments[0]?.[VARIABLES.routes])
   const routesWith = (queueUrl: (url: string) => string) => [
     ...consumers.flatMap((consumer) => {
-      const queue = copyFor(consumer, to[0])
+      const queue = copyForConsumer(consumer, to[0])
       return deriveRoutes(consumer.outline, {
         ...queue,
         name: consumer.id,

@@ -1,4 +1,4 @@
-import { isAboutConsumer, repeatIn, type TemplateConsumer } from './consumer-part.ts'
+import { isAboutConsumer, repeatPerConsumer, type TemplateConsumer } from './consumer-part.ts'
 
 export type PolicyDocument = { readonly Statement: readonly { readonly Resource: unknown }[] }
 
@@ -18,7 +18,7 @@ const ARN_CHARACTERS = 130
 export function repeatInPolicy(document: PolicyDocument, consumers: readonly TemplateConsumer[]): PolicyDocument {
   const Statement = document.Statement.flatMap((one) => {
     if (!isAboutConsumer(one)) return [one]
-    const Resource = repeatIn([one.Resource].flat(), consumers)
+    const Resource = repeatPerConsumer([one.Resource].flat(), consumers)
     return Resource.length === 0 ? [] : [{ ...one, Resource }]
   })
   return { ...document, Statement }

@@ -5,7 +5,7 @@ import { runnerOf } from '../../testing/lambda/connect-sources.ts'
 import type { Runner } from '../../testing/lambda/function.ts'
 import { createProcessFunction, type ProcessFunction } from '../../testing/lambda/process-function.ts'
 import type { SqsEvent } from '../../testing/lambda-events.ts'
-import type { Takes } from '../../testing/type-router.ts'
+import type { Subscription } from '../../testing/type-router.ts'
 import { fallbackWarning, loadersOf } from '../loader/loader.ts'
 import { PER_PROCESS } from './dev-function.ts'
 import { reloadingRunner } from './reloading-runner.ts'
@@ -24,7 +24,7 @@ type DevCode = {
   readonly shared: Runner<SqsEvent>
   readonly alone: Runner<SqsEvent>
   /** Loads the current code with the first loader that works. If none does, rejects with the first error. */
-  readonly load: () => Promise<Takes>
+  readonly load: () => Promise<Subscription>
 }
 
 export function createDevCode(aws: LocalAws, { file, env, onLoad, onOutput, print }: Options): DevCode {
@@ -40,7 +40,7 @@ export function createDevCode(aws: LocalAws, { file, env, onLoad, onOutput, prin
   /** Aborted by the next load and by `stop`, after which this load must start no process. */
   let loading = new AbortController()
 
-  const loadWith = (nodeArgs: readonly string[]): Promise<Takes> => {
+  const loadWith = (nodeArgs: readonly string[]): Promise<Subscription> => {
     current = functionOf(nodeArgs)
     shared.reload()
     alone.reload()
@@ -58,7 +58,7 @@ export function createDevCode(aws: LocalAws, { file, env, onLoad, onOutput, prin
     return status === 'fulfilled' && !signal.aborted
   }
 
-  const load = async (): Promise<Takes> => {
+  const load = async (): Promise<Subscription> => {
     loading.abort()
     loading = new AbortController()
     const { signal } = loading

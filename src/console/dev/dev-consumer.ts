@@ -1,7 +1,7 @@
 import { ChangeMessageVisibilityCommand } from '@aws-sdk/client-sqs'
 import type { ConsumerOutline } from '../../deployment/declaration.ts'
 import { consumerEnvironment, DEV_VARIABLE, VARIABLES } from '../../deployment/settings.ts'
-import { describeRunning } from '../../handler/define/manifest.ts'
+import { runningVersionOf } from '../../handler/define/manifest.ts'
 import { createLedger } from '../../ledger/dynamo-ledger.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
@@ -19,7 +19,7 @@ import { decoratorWarnings, loadAdvice } from '../loader/loader.ts'
 import type { DevFile } from '../views/api.ts'
 import { createDevCode } from './dev-code.ts'
 import { CONCURRENCY, isolateSuspects } from './dev-function.ts'
-import { withHint } from './hints.ts'
+import { withAdvice } from './error-advice.ts'
 import { createJournal, type Journal } from './journal.ts'
 import type { Terminal } from './terminal.ts'
 
@@ -126,7 +126,7 @@ export async function startDevConsumer(
       await Promise.allSettled(journal.crashed().map(retry))
     } catch (thrown) {
       if (own !== loads) return
-      const error = withHint((thrown as Error).message)
+      const error = withAdvice((thrown as Error).message)
       described = { ...described, error }
       print(`${resources.name}: ${[error, ...loadAdvice(file, error)].join('\n')}\n`)
     }
@@ -156,7 +156,7 @@ async function storeManifest(
   outline: ConsumerOutline,
   queueUrl: string,
 ): Promise<void> {
-  const running = describeRunning(outline)
+  const running = runningVersionOf(outline)
   const latest = (await readManifests(ledger)).find((one) => one.queueUrl === queueUrl)
   // Write the consumer's list of handlers (its manifest) only if the list has changed. The running consumer writes the
   // same ledger item, but adds its rate limits. Writing it again here would erase those.

@@ -1,18 +1,18 @@
 import { omitUndefined } from '../../base/options.ts'
 import { readJson } from '../../event/read-json.ts'
 import { RESULT_LOGS } from '../../handler/result/result-logs.ts'
-import type { Committed, Report, Reporter } from '../../handler/task/local-report.ts'
+import type { Committed, LocalReport, Reporter } from '../../handler/task/local-report.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { isFirstClaim, stateOf } from '../../ledger/format/state.ts'
 import { readEvent } from '../../ledger/store/ledger-entries.ts'
-import { nameOfRow } from '../../ops/planned-waits.ts'
+import { stateNameOfRow } from '../../ops/planned-waits.ts'
 import { readDeadLetter } from '../../ops/stored-messages/read-copy.ts'
 import type { Invocation, Run } from '../../testing/lambda/function.ts'
 import type { SqsEvent } from '../../testing/lambda-events.ts'
 import type { HandlerRun } from '../views/api.ts'
 import { describeState } from '../views/describe-state.ts'
-import { withHint } from './hints.ts'
+import { withAdvice } from './error-advice.ts'
 import type { Terminal } from './terminal.ts'
 
 const MAX_REQUESTS = 2000
@@ -95,7 +95,7 @@ export function createJournal(
     const versionOf = (row: LedgerRow): string => `${row.token} ${stateOf(row)}`
     const rows = (await readEvent(ledger, eventId)).ledgerEntries
       .flatMap(({ row }) => row ?? [])
-      .filter((row) => !(hasAnswered && nameOfRow(row) === 'running'))
+      .filter((row) => !(hasAnswered && stateNameOfRow(row) === 'running'))
     const before = requestsOf(eventId).flatMap(({ rowVersions = [] }) => rowVersions)
     change(requestId, { rowVersions: rows.map(versionOf) })
     if (before.length > 0) return rows.filter((row) => !before.includes(versionOf(row)))
@@ -145,7 +145,7 @@ export function createJournal(
     const threw = new Set<string>()
     /** The handler that has sent a commit and is still running. */
     let committer: string | undefined
-    const report = (said: Report): void => {
+    const report = (said: LocalReport): void => {
       onReport?.(said)
       if ('sent' in said) committer = said.handler
       if ('ms' in said) committer = undefined
@@ -162,7 +162,7 @@ export function createJournal(
     } catch (error) {
       timedOut = ended.aborted
       hasAnswered = false
-      change(requestId, { error: withHint((error as Error).message) })
+      change(requestId, { error: withAdvice((error as Error).message) })
       throw error
     } finally {
       const ms = ledger.clock.now() - at
@@ -180,8 +180,8 @@ export function createJournal(
       const rows = (await changedRows(requestId, request, hasAnswered)).filter(hasStarted).filter(isOwn)
       const handlers = rows.map((row) => {
         const result = describeState(row, { timedOut, threwAfterCommit: threw.has(row.name) })
-        const failure = result.failure && withHint(result.failure)
-        const own = (times.get(row.name) ?? 0) + (nameOfRow(row) === 'running' ? rest : 0)
+        const failure = result.failure && withAdvice(result.failure)
+        const own = (times.get(row.name) ?? 0) + (stateNameOfRow(row) === 'running' ? rest : 0)
         return { ...result, ms: Math.round(own), ...omitUndefined({ failure, committed: commits.get(row.name) }) }
       })
       change(requestId, { ms, handlers })

@@ -14,7 +14,7 @@ import type { ConsoleOptions } from '../app.ts'
 import { type RunningConsole, serveConsole } from '../serve.ts'
 import { createAppQueues } from './app-queues.ts'
 import { type DevConsumer, startDevConsumer } from './dev-consumer.ts'
-import { withHint } from './hints.ts'
+import { withAdvice } from './error-advice.ts'
 import { sendNow } from './send-now.ts'
 import { startApp } from './start-app.ts'
 import { createTerminal } from './terminal.ts'
@@ -65,7 +65,7 @@ export async function startDev(options: DevOptions): Promise<RunningDev> {
   const aws = await startLocalAws({
     tables,
     onFunctionError: (name, error) =>
-      print(`${shownName(name)}: ${withHint(String((error as Error)?.message ?? error))}\n`),
+      print(`${shownName(name)}: ${withAdvice(String((error as Error)?.message ?? error))}\n`),
   })
   const addedLedgers: string[] = []
   ending.push(() => stopAws(aws, addedLedgers))

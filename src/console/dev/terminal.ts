@@ -1,9 +1,9 @@
 import type { Clock } from '../../base/clock.ts'
-import type { Thrown } from '../../base/thrown.ts'
+import type { ErrorChain } from '../../base/thrown.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
 import { escapeBidi, printable } from '../../ops/printable.ts'
 import { type HandlerResult, stackOf } from '../views/describe-state.ts'
-import { createRepeats } from './repeats.ts'
+import { createRepeatFilter } from './repeat-filter.ts'
 
 /**
  * The output of `dev`. It is muted after `stop`, to hide the expected errors of handlers that are killed during
@@ -35,7 +35,7 @@ export function createTerminal(clock: Clock, write: (text: string) => void, fold
     // characters alone, because loggers use them for colors.
     if (!isStopped) write(escapeBidi(text))
   }
-  const repeats = createRepeats(clock, print)
+  const repeats = createRepeatFilter(clock, print)
   const stacks = new Map<string, number>()
   const isNew = (stack: string): boolean => {
     for (const [known, at] of stacks) if (clock.now() - at >= STACK_MS) stacks.delete(known)
@@ -79,6 +79,6 @@ function isOneLine(text: string): boolean {
 }
 
 /** Removes ids from the messages of an error's causes, so that otherwise identical stack traces compare as equal. */
-function withoutIds(thrown: Thrown): Thrown {
+function withoutIds(thrown: ErrorChain): ErrorChain {
   return { ...thrown, causes: thrown.causes.map((cause) => ({ ...cause, message: failureKind(cause.message) })) }
 }

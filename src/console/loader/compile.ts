@@ -5,9 +5,9 @@ import { PACKAGE_VERSION } from '../../base/version.ts'
 import type { Cache } from './cache.ts'
 import { nearestConfig, nearestOptions, tsconfigOf } from './tsconfig-of.ts'
 
-type Compiled = Pick<Esbuild.TransformResult, 'code' | 'map' | 'warnings'>
+type CompileResult = Pick<Esbuild.TransformResult, 'code' | 'map' | 'warnings'>
 /** Stands in for esbuild's `transformSync`, as tsx calls it. */
-export type Compile = (source: string, options: Esbuild.TransformOptions) => Compiled
+export type Compile = (source: string, options: Esbuild.TransformOptions) => CompileResult
 
 /** Compiles each file with its nearest tsconfig. Uses `fallback` for a file whose syntax that tsconfig does not enable. */
 export function withNearestTsconfig(esbuild: typeof Esbuild, cache: Cache, fallback: Compile): Compile {
@@ -15,7 +15,7 @@ export function withNearestTsconfig(esbuild: typeof Esbuild, cache: Cache, fallb
     const { sourcefile = '' } = options
     const compilerOptions = nearestOptions(dirname(sourcefile))
     const inputs = [PACKAGE_VERSION, esbuild.version, source, options, compilerOptions]
-    const compile = (): Compiled => build(esbuild, source, options)
+    const compile = (): CompileResult => build(esbuild, source, options)
     try {
       const compiled = compilerOptions === undefined ? compile() : cache(sourcefile, inputs, compile)
       return lacksJsxRuntime(esbuild, compiled.code) ? fallback(source, options) : compiled
@@ -26,7 +26,7 @@ export function withNearestTsconfig(esbuild: typeof Esbuild, cache: Cache, fallb
 }
 
 /** Only a build lets esbuild read a tsconfig and what it extends. A transform has no access to files. */
-function build(esbuild: typeof Esbuild, contents: string, options: Esbuild.TransformOptions): Compiled {
+function build(esbuild: typeof Esbuild, contents: string, options: Esbuild.TransformOptions): CompileResult {
   const { tsconfigRaw: _, ...withoutTsconfig } = options
   const { sourcefile = '', loader = 'default', banner = '', footer = '', ...common } = withoutTsconfig
   const tsconfig = isAbsolute(sourcefile) ? nearestConfig(dirname(sourcefile)) : undefined

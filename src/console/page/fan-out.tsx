@@ -1,11 +1,11 @@
 import { useRef } from 'preact/hooks'
 import { commandLine } from '../../ops/command-line.ts'
+import { countsText, pluralize } from '../../ops/format.ts'
 import type { EffectTotals } from '../../ops/show/totals.ts'
-import { count, countsText } from '../../ops/words.ts'
 import { byAttention, needsAttention } from '../views/fold.ts'
-import { Bounded } from './folds.tsx'
-import { Command, Failure, Name, State, Unchecked, useAbout } from './parts.tsx'
-import { useAnswer } from './server.ts'
+import { useApi } from './api-client.ts'
+import { TruncatedList } from './collapsible.tsx'
+import { Command, ErrorAlert, Name, SkippedCheckNotes, StateLabel, useAbout } from './parts.tsx'
 
 /** Above this number of follow-up events, the totals are polled less often. */
 const MANY = 1000
@@ -18,7 +18,7 @@ const MANY = 1000
 export function FanOut({ id, refreshes }: { readonly id: string; readonly refreshes: number }) {
   const { isDev } = useAbout()
   const effects = useRef(0)
-  const { data, error } = useAnswer('totals', {
+  const { data, error } = useApi('totals', {
     query: { id, refreshes: String(refreshes) },
     every: isDev ? (effects.current > MANY ? 15_000 : 3000) : undefined,
   })
@@ -28,16 +28,16 @@ export function FanOut({ id, refreshes }: { readonly id: string; readonly refres
   return (
     <section class="fan-out">
       <h2>{totals === undefined ? 'Effects' : headline(totals)}</h2>
-      <Failure text={error.value} />
+      <ErrorAlert text={error.value} />
       {(data.value ?? error.value) === undefined && <p class="note">Counting …</p>}
       {totals && <Totals id={id} totals={totals} />}
-      <Unchecked parts={unchecked} />
+      <SkippedCheckNotes parts={unchecked} />
     </section>
   )
 }
 
 function headline({ effects, unfinished, writing, more }: EffectTotals): string {
-  const amount = count(effects, 'effect')
+  const amount = pluralize(effects, 'effect')
   const open = unfinished > 0 ? `, ${unfinished.toLocaleString('en')} not finished` : ''
   return (more ? `The first ${amount}` : `${amount} ${writing ? 'so far' : 'in all'}`) + open
 }
@@ -48,14 +48,14 @@ function Totals({ id, totals }: { readonly id: string; readonly totals: EffectTo
   const { relayed: _, ...unsent } = outbox
   return (
     <>
-      <Bounded
+      <TruncatedList
         items={Object.entries(handlers)}
         noun="handlers"
         most={4}
         isUrgent={([, states]) => Object.keys(states).some(needsAttention)}
       >
         {(shown) => shown.map(([name, states]) => <Bar key={name} name={name} states={states} />)}
-      </Bounded>
+      </TruncatedList>
       {Object.keys(unsent).length > 0 && <p>In the outbox table: {countsText(unsent)}.</p>}
       {more && <p>Counting stopped here. There are more, and their states are not known.</p>}
       {(unfinished > dead || writing || more) && (
@@ -84,7 +84,7 @@ function Bar({ name, states }: { readonly name: string; readonly states: Readonl
         <Name text={name} />
         <span>
           {parts.map(([state, events]) => (
-            <State key={state} name={state} text={countsText({ [state]: events })} />
+            <StateLabel key={state} name={state} text={countsText({ [state]: events })} />
           ))}
         </span>
       </div>

@@ -1,13 +1,13 @@
-import { count } from '../../ops/words.ts'
+import { pluralize } from '../../ops/format.ts'
 import type { EventKind } from '../views/api.ts'
 import { needsAttention } from '../views/fold.ts'
-import { Bounded, Folded } from './folds.tsx'
-import { eventAddress, Name, nameOf, State } from './parts.tsx'
+import { Collapsible, TruncatedList } from './collapsible.tsx'
+import { eventAddress, Name, nameOf, StateLabel } from './parts.tsx'
 
 /** Shows one collapsible line per event type and state. Errors stay visible even while the line is collapsed. */
 export function Kinds({ kinds }: { readonly kinds: readonly EventKind[] }) {
   return (
-    <Bounded items={kinds} noun="types and states" isUrgent={({ stateName }) => needsAttention(stateName)}>
+    <TruncatedList items={kinds} noun="types and states" isUrgent={({ stateName }) => needsAttention(stateName)}>
       {(shown) => (
         <ul class="kinds">
           {shown.map((kind) => (
@@ -15,7 +15,7 @@ export function Kinds({ kinds }: { readonly kinds: readonly EventKind[] }) {
           ))}
         </ul>
       )}
-    </Bounded>
+    </TruncatedList>
   )
 }
 
@@ -30,13 +30,13 @@ function Kind({
 }: EventKind) {
   const summary = (
     <>
-      <b>{events.toLocaleString('en')} ×</b> <Name text={type} /> <State name={stateName} text={progress} />
+      <b>{events.toLocaleString('en')} ×</b> <Name text={type} /> <StateLabel name={stateName} text={progress} />
     </>
   )
   return (
     <li class="kind">
-      <Folded summary={summary}>
-        <Bounded items={examples} noun="events">
+      <Collapsible summary={summary}>
+        <TruncatedList items={examples} noun="events">
           {(shown) => (
             <ul>
               {shown.map((event) => (
@@ -46,11 +46,11 @@ function Kind({
               ))}
             </ul>
           )}
-        </Bounded>
+        </TruncatedList>
         {events > examples.length && (
-          <p class="note">{count(events - examples.length, 'more is', 'more are')} only counted.</p>
+          <p class="note">{pluralize(events - examples.length, 'more is', 'more are')} only counted.</p>
         )}
-      </Folded>
+      </Collapsible>
       {failures.map(({ text, count: same, example, differs }) => (
         <p key={example}>
           {same < events && `${same.toLocaleString('en')} × `}
@@ -60,7 +60,7 @@ function Kind({
           </a>
         </p>
       ))}
-      {otherFailures > 0 && <p class="failure">{count(otherFailures, 'event has', 'events have')} other errors.</p>}
+      {otherFailures > 0 && <p class="failure">{pluralize(otherFailures, 'event has', 'events have')} other errors.</p>}
     </li>
   )
 }

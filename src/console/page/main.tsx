@@ -1,7 +1,8 @@
 import { render } from 'preact'
 import { useEffect } from 'preact/hooks'
 import { LocationProvider, Route, Router, useLocation } from 'preact-iso/router'
-import { AboutContext, Failure, useAbout } from './parts.tsx'
+import { keepToken, useApi } from './api-client.ts'
+import { AboutContext, ErrorAlert, useAbout } from './parts.tsx'
 import { DeadLettersScreen } from './screens/dead-letters.tsx'
 import { EventScreen } from './screens/event.tsx'
 import { GroupScreen } from './screens/group.tsx'
@@ -9,15 +10,14 @@ import { OverviewScreen } from './screens/overview.tsx'
 import { RetriesScreen } from './screens/retries.tsx'
 import { TimersScreen } from './screens/timers.tsx'
 import { VerifyScreen } from './screens/verify.tsx'
-import { keepToken, useAnswer } from './server.ts'
 import { retriesIn, StatusContext, totalsOf } from './status.ts'
 
 function Page() {
-  const { data, error } = useAnswer('about')
+  const { data, error } = useApi('about')
   if (data.value === undefined)
     return (
       <main>
-        <Failure text={error.value} />
+        <ErrorAlert text={error.value} />
       </main>
     )
   return (
@@ -30,7 +30,7 @@ function Page() {
 function Screens() {
   const { path } = useLocation()
   const { title, isDev } = useAbout()
-  const { data, error } = useAnswer('status', { every: isDev ? 2000 : 30_000 })
+  const { data, error } = useApi('status', { every: isDev ? 2000 : 30_000 })
   const status = data.value
   const totals = status && totalsOf(status)
   useEffect(() => {

@@ -1,18 +1,18 @@
 import { useSignal } from '@preact/signals'
 import { type ComponentChildren, createContext, Fragment } from 'preact'
 import { useContext } from 'preact/hooks'
-import { pastable } from '../../ops/command-line.ts'
+import { fullCommand } from '../../ops/command-line.ts'
 import type { GroupRef } from '../../ops/find/find-event.ts'
-import type { Names } from '../../ops/stored-messages/dead-item.ts'
+import { shellQuote } from '../../ops/format.ts'
+import type { PartialEventNames } from '../../ops/stored-messages/dead-item.ts'
 import { mergeAlike } from '../../ops/unchecked.ts'
-import { shellWord } from '../../ops/words.ts'
-import type { About } from '../views/api.ts'
-import { Bounded, type Bounds } from './folds.tsx'
+import type { ConsoleInfo } from '../views/api.ts'
+import { TruncatedList, type TruncateOptions } from './collapsible.tsx'
 import { now } from './now.ts'
 
-export const AboutContext = createContext<About>({ mode: 'console', title: '', options: '' })
+export const AboutContext = createContext<ConsoleInfo>({ mode: 'console', title: '', options: '' })
 
-export function useAbout(): About & { readonly isDev: boolean } {
+export function useAbout(): ConsoleInfo & { readonly isDev: boolean } {
   const about = useContext(AboutContext)
   return { ...about, isDev: about.mode === 'dev' }
 }
@@ -41,7 +41,7 @@ export function Time({ at }: { readonly at: number | undefined }) {
  * Shows when a handler will next run an event. If that time has passed, the event is due, and is waiting for a Lambda
  * invocation to pick it up.
  */
-export function Due({ at, what = '' }: { readonly at: number | undefined; readonly what?: string }) {
+export function DueTime({ at, what = '' }: { readonly at: number | undefined; readonly what?: string }) {
   if (at === undefined) return null
   return (
     <small>
@@ -97,12 +97,12 @@ function ago(ms: number): string {
   return RELATIVE.format(Math.trunc(ms / size), unit)
 }
 
-export function Failure({ text }: { readonly text: string | undefined }) {
+export function ErrorAlert({ text }: { readonly text: string | undefined }) {
   return <div role="alert">{text !== undefined && <p class="failure">{text}</p>}</div>
 }
 
 /** Renders a colored label for a state, such as "dead" or "retrying". */
-export function State({ name, text = name }: { readonly name: string; readonly text?: string | undefined }) {
+export function StateLabel({ name, text = name }: { readonly name: string; readonly text?: string | undefined }) {
   return <span class={`state ${name}`}>{text}</span>
 }
 
@@ -129,7 +129,7 @@ export function ActionButton({
       <button type="button" disabled={busy.value} onClick={click}>
         {children}
       </button>
-      {failed.value !== undefined && <Failure text={failed.value} />}
+      {failed.value !== undefined && <ErrorAlert text={failed.value} />}
     </>
   )
 }
@@ -141,7 +141,7 @@ export function ActionButton({
 export function Command({ args }: { readonly args: readonly string[] | string }) {
   const { options } = useAbout()
   const copied = useSignal(false)
-  const line = `npx ${pastable(typeof args === 'string' ? args : args.map(shellWord).join(' '), options)}`
+  const line = `npx ${fullCommand(typeof args === 'string' ? args : args.map(shellQuote).join(' '), options)}`
   const copy = async (): Promise<void> => {
     await navigator.clipboard.writeText(line)
     copied.value = true
@@ -188,19 +188,19 @@ export function groupAddress({ source, group }: GroupRef, more: Readonly<Record<
 }
 
 /** Returns an event's display name: its key, or else its group and sequence number, or else its id. */
-export function nameOf({ id, key, group, sequence }: Names & { readonly id: string }): string {
+export function nameOf({ id, key, group, sequence }: PartialEventNames & { readonly id: string }): string {
   if (key !== undefined && key !== id) return key
   return group === undefined ? id : `${group} ${sequence}`
 }
 
 /** Lists the things that could not be checked. */
-export function Unchecked({ parts = [] }: { readonly parts?: readonly string[] | undefined }) {
+export function SkippedCheckNotes({ parts = [] }: { readonly parts?: readonly string[] | undefined }) {
   return <Notes notes={mergeAlike(parts).map((part) => `Not checked: ${part}.`)} />
 }
 
 export function Notes({ notes }: { readonly notes: readonly string[] }) {
   return (
-    <Bounded items={notes} noun="notes">
+    <TruncatedList items={notes} noun="notes">
       {(shown) =>
         shown.map((note, n) => (
           <p key={n} class="note">
@@ -208,11 +208,11 @@ export function Notes({ notes }: { readonly notes: readonly string[] }) {
           </p>
         ))
       }
-    </Bounded>
+    </TruncatedList>
   )
 }
 
-type TableProps<Row> = Bounds<Row> & {
+type TableProps<Row> = TruncateOptions<Row> & {
   /** Undefined while the rows are loading. */
   readonly rows: readonly Row[] | undefined
   readonly columns: Readonly<Record<string, (row: Row) => ComponentChildren>>
@@ -226,7 +226,7 @@ export function Table<Row>({ rows, keyOf, columns, empty, ...bounds }: TableProp
   if (rows === undefined) return null
   if (rows.length === 0) return <p class="empty">{empty}</p>
   return (
-    <Bounded items={rows} noun="rows" {...bounds}>
+    <TruncatedList items={rows} noun="rows" {...bounds}>
       {(shown) => (
         <div class="table">
           <table>
@@ -251,12 +251,12 @@ export function Table<Row>({ rows, keyOf, columns, empty, ...bounds }: TableProp
           </table>
         </div>
       )}
-    </Bounded>
+    </TruncatedList>
   )
 }
 
 /** A link to the next page of a list. */
-export function NextPage({ path, after }: { readonly path: string; readonly after: string | undefined }) {
+export function NextPageLink({ path, after }: { readonly path: string; readonly after: string | undefined }) {
   return after === undefined ? null : (
     <p>
       <a href={`${path}?${new URLSearchParams({ after })}`}>Next page</a>

@@ -1,8 +1,8 @@
 import { createContext } from 'preact'
 import { messagesIn } from '../../ops/status/status-facts.ts'
-import type { Answers } from '../views/api.ts'
+import type { ApiResponses } from '../views/api.ts'
 
-type Status = Answers['status']
+type Status = ApiResponses['status']
 
 /** The latest status, shared by all screens. If `error` is set, the last refresh failed and `status` is stale. */
 export const StatusContext = createContext<{

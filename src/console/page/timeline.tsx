@@ -1,10 +1,10 @@
-import { count } from '../../ops/words.ts'
-import type { EventStory, HandlerStory, Step } from '../views/api.ts'
+import { pluralize } from '../../ops/format.ts'
+import type { Step, TimelineEvent, TimelineHandler } from '../views/api.ts'
 import { type FoldedStep, foldLines, foldSteps, needsAttention } from '../views/fold.ts'
-import { Bounded, Folded, Lines } from './folds.tsx'
-import { ActionButton, Due, EventLink, Name, nameOf, State, Time, useAbout } from './parts.tsx'
-import { Resolve } from './resolve.tsx'
-import { act } from './server.ts'
+import { postAction } from './api-client.ts'
+import { Collapsible, Lines, TruncatedList } from './collapsible.tsx'
+import { ActionButton, DueTime, EventLink, Name, nameOf, StateLabel, Time, useAbout } from './parts.tsx'
+import { ResolveButtons } from './resolve-buttons.tsx'
 
 /** Caps the indentation, so that deeply nested events still have room for their text. */
 const MAX_INDENT = 4
@@ -14,7 +14,7 @@ const MAX_STEPS = 5
  * Renders related events as a tree. Each follow-up event is indented below the event that caused it, and lists its
  * handlers and their attempts.
  */
-export function Timeline({ events, current }: { readonly events: readonly EventStory[]; readonly current: string }) {
+export function Timeline({ events, current }: { readonly events: readonly TimelineEvent[]; readonly current: string }) {
   const top = Math.min(...events.map(({ depth }) => depth))
   return (
     <ol class="timeline">
@@ -33,15 +33,17 @@ export function Timeline({ events, current }: { readonly events: readonly EventS
             </div>
             {handlers.every((one) => one.stateName === 'not started') && stateName !== 'not started' && (
               <p>
-                <State name={stateName} />{' '}
+                <StateLabel name={stateName} />{' '}
                 {stateName === 'unhandled' ? 'No handler takes this type.' : 'No handler has run yet.'}
               </p>
             )}
             <Steps steps={steps} />
-            {(state === 'dead' || steps.some((step) => step.state === 'dead')) && <Resolve select={{ ids: [id] }} />}
-            <Bounded items={handlers} noun="handlers" most={4} isUrgent={(one) => needsAttention(one.stateName)}>
+            {(state === 'dead' || steps.some((step) => step.state === 'dead')) && (
+              <ResolveButtons select={{ ids: [id] }} />
+            )}
+            <TruncatedList items={handlers} noun="handlers" most={4} isUrgent={(one) => needsAttention(one.stateName)}>
               {(shown) => shown.map((handler) => <HandlerTimeline key={handler.name} id={id} handler={handler} />)}
-            </Bounded>
+            </TruncatedList>
           </li>
         )
       })}
@@ -49,18 +51,18 @@ export function Timeline({ events, current }: { readonly events: readonly EventS
   )
 }
 
-function HandlerTimeline({ id, handler }: { readonly id: string; readonly handler: HandlerStory }) {
+function HandlerTimeline({ id, handler }: { readonly id: string; readonly handler: TimelineHandler }) {
   const { isDev } = useAbout()
   const { name, state, stateName, text, nextAt, planned, cursor, runs, steps } = handler
   return (
     <div class="handling">
       <div class="line">
         <span>
-          <Name text={name} /> <State name={stateName} text={text} />{' '}
-          <Due at={nextAt} what={stateName === 'retrying' ? 'the next attempt' : ''} />
+          <Name text={name} /> <StateLabel name={stateName} text={text} />{' '}
+          <DueTime at={nextAt} what={stateName === 'retrying' ? 'the next attempt' : ''} />
         </span>
         {isDev && nextAt !== undefined && !planned && (
-          <ActionButton run={() => act('retry', { id })}>Retry now</ActionButton>
+          <ActionButton run={() => postAction('retry', { id })}>Retry now</ActionButton>
         )}
       </div>
       {cursor !== undefined && (
@@ -70,10 +72,10 @@ function HandlerTimeline({ id, handler }: { readonly id: string; readonly handle
       )}
       {/* Hide the run count for a handler that commits a long job in pages. Its heading shows the page count. */}
       {runs !== undefined && !steps.some(({ hasPages }) => hasPages) && (
-        <p class="note">It has run {count(runs, 'time')}. Not all runs are listed.</p>
+        <p class="note">It has run {pluralize(runs, 'time')}. Not all runs are listed.</p>
       )}
       <Steps steps={steps} />
-      {state === 'dead' && <Resolve select={{ ids: [id], handler: name }} />}
+      {state === 'dead' && <ResolveButtons select={{ ids: [id], handler: name }} />}
     </div>
   )
 }
@@ -90,14 +92,14 @@ function Steps({ steps }: { readonly steps: readonly Step[] }) {
   return (
     <>
       {older.length > 0 && (
-        <Folded
-          summary={count(
+        <Collapsible
+          summary={pluralize(
             older.reduce((sum, { earlier }) => sum + 1 + earlier.length, 0),
             'earlier step',
           )}
         >
           <OlderSteps steps={older} />
-        </Folded>
+        </Collapsible>
       )}
       <ol class="steps">
         {recent.map((step) => (
@@ -114,7 +116,7 @@ function Steps({ steps }: { readonly steps: readonly Step[] }) {
 
 function OlderSteps({ steps }: { readonly steps: readonly (Step | FoldedStep)[] }) {
   return (
-    <Bounded items={steps} noun="steps">
+    <TruncatedList items={steps} noun="steps">
       {(shown) => (
         <ol class="steps older">
           {shown.map((step, n) => (
@@ -122,7 +124,7 @@ function OlderSteps({ steps }: { readonly steps: readonly (Step | FoldedStep)[] 
           ))}
         </ol>
       )}
-    </Bounded>
+    </TruncatedList>
   )
 }
 
@@ -149,34 +151,35 @@ function OneStep({ step, isLast = false }: { readonly step: Step & Partial<Folde
         </details>
       )}
       {output && (
-        <Folded summary="Output">
+        <Collapsible summary="Output">
           <Lines lines={foldLines(output)} />
-        </Folded>
+        </Collapsible>
       )}
       {committed && (
-        <Folded
+        <Collapsible
           summary={
             step.hasPages
               ? 'What the last page of this run committed'
-              : `Committed ${count(committed.items.length, 'item')} and ${count(committed.events.length, 'event')}`
+              : `Committed ${pluralize(committed.items.length, 'item')} and ${pluralize(committed.events.length, 'event')}`
           }
         >
           <Lines lines={JSON.stringify(committed, undefined, 2).split('\n')} />
-        </Folded>
+        </Collapsible>
       )}
       {earlier.length > 0 && (
-        <Folded
+        <Collapsible
           summary={
             <>
               <b>
-                {step.hasPages && failure === undefined ? 'Earlier runs' : count(earlier.length, 'earlier run')} {how}
+                {step.hasPages && failure === undefined ? 'Earlier runs' : pluralize(earlier.length, 'earlier run')}{' '}
+                {how}
               </b>
               , from <Time at={earlier[0]?.at} />
             </>
           }
         >
           <OlderSteps steps={earlier} />
-        </Folded>
+        </Collapsible>
       )}
     </li>
   )

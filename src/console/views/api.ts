@@ -10,14 +10,14 @@ import type { EventView } from '../../ops/show/show-event.ts'
 import type { GroupView } from '../../ops/show/show-group.ts'
 import type { OutboxStatus, Pulse } from '../../ops/status/status.ts'
 import type { ScanEstimate } from '../../ops/store/scan.ts'
-import type { Names } from '../../ops/stored-messages/dead-item.ts'
-import type { MaybeUnchecked } from '../../ops/unchecked.ts'
+import type { PartialEventNames } from '../../ops/stored-messages/dead-item.ts'
+import type { WithSkippedChecks } from '../../ops/unchecked.ts'
 import type { CommitResult } from '../../outbox/commit.ts'
-import type { Cause } from './causes.ts'
 import type { HandlerResult } from './describe-state.ts'
+import type { RootCause } from './root-causes.ts'
 import type { VerifyRun } from './verify-runs.ts'
 
-export type About = {
+export type ConsoleInfo = {
   /** The command that serves the console. Only `dev` allows changes. */
   readonly mode: 'dev' | 'console'
   /** The name of the outbox, or the paths of the handlers' modules. */
@@ -63,7 +63,7 @@ export type DevTools = {
 }
 
 /** An event in a list. Times are in epoch milliseconds. */
-export type EventLine = Names & {
+export type EventLine = PartialEventNames & {
   readonly id: string
   /** The state of the outbox row. `waiting` means scheduled. */
   readonly state: string
@@ -87,7 +87,7 @@ export type EventLine = Names & {
   readonly failure?: string
 }
 
-export type CountedEvent = Names & Pick<EventLine, 'id' | 'stateName' | 'progress' | 'failure'>
+export type CountedEvent = PartialEventNames & Pick<EventLine, 'id' | 'stateName' | 'progress' | 'failure'>
 
 /** Events with the same type, state and progress. */
 export type EventKind = {
@@ -108,10 +108,10 @@ export type EventKind = {
   /** How many events have an error that is not listed in `failures`. */
   readonly otherFailures: number
   /** The first 50 events with this type and state. */
-  readonly examples: readonly (Names & { readonly id: string })[]
+  readonly examples: readonly (PartialEventNames & { readonly id: string })[]
 }
 
-export type EventList = MaybeUnchecked & {
+export type EventList = WithSkippedChecks & {
   readonly events: readonly EventLine[]
   readonly more: boolean
   /** For a search: counts of all matches by type and state, including those omitted from `events`. */
@@ -153,7 +153,7 @@ export type Step = Pick<HandlerResult, 'failure' | 'committed'> & {
   readonly output?: string
 }
 
-export type HandlerStory = Pick<HandlerResult, 'name' | 'state' | 'stateName' | 'text'> & {
+export type TimelineHandler = Pick<HandlerResult, 'name' | 'state' | 'stateName' | 'text'> & {
   readonly nextAt?: number
   /** The rate limit that the handler is waiting for. */
   readonly turn?: Rate
@@ -174,12 +174,12 @@ export type HandlerStory = Pick<HandlerResult, 'name' | 'state' | 'stateName' | 
 }
 
 /** One event in the timeline, with its full history. */
-export type EventStory = EventLine & {
+export type TimelineEvent = EventLine & {
   readonly depth: number
   readonly writtenBy?: string
   /** The timeline entries that belong to no handler, such as changes to the outbox row. */
   readonly steps: readonly Step[]
-  readonly handlers: readonly HandlerStory[]
+  readonly handlers: readonly TimelineHandler[]
 }
 
 export type EventDetails = Omit<EventView, 'notes'> & {
@@ -190,7 +190,7 @@ export type EventDetails = Omit<EventView, 'notes'> & {
    * - If `chain` is set, the current page of its related events.
    * - If `summary` is set, the event, its causes and related events of rare types. `summary` counts the rest.
    */
-  readonly timeline: readonly EventStory[]
+  readonly timeline: readonly TimelineEvent[]
   readonly summary?: ChainSummary
   /**
    * True if the event has many follow-up events, or if a handler writes them over several commits. The browser then
@@ -206,11 +206,11 @@ export type EventDetails = Omit<EventView, 'notes'> & {
 export type { MapConsumer, MapHandler, SystemMap }
 
 /** The response type of each endpoint under `/api`. */
-export type Answers = {
-  readonly about: About
+export type ApiResponses = {
+  readonly about: ConsoleInfo
   readonly pulse: Pulse
   readonly status: OutboxStatus & {
-    readonly causes: readonly Cause[]
+    readonly causes: readonly RootCause[]
     /** Set if one of the `notes` may need the operator to act. */
     readonly hasWarnings?: boolean
   }
@@ -219,7 +219,7 @@ export type Answers = {
   readonly event: EventDetails
   readonly totals: Pick<EventView, 'totals' | 'unchecked'>
   readonly group: GroupView
-  readonly groups: MaybeUnchecked & { readonly groups: readonly GroupRef[] }
+  readonly groups: WithSkippedChecks & { readonly groups: readonly GroupRef[] }
   readonly retries: RetryList
   readonly timers: EventList
   readonly 'dead-letters': DeadLetters

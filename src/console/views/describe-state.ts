@@ -1,15 +1,15 @@
 import { pathToFileURL } from 'node:url'
 import { omitUndefined } from '../../base/options.ts'
-import { TIMEOUT_SUFFIX, WAITS_BECAUSE } from '../../base/stored-texts.ts'
-import type { Thrown } from '../../base/thrown.ts'
+import { TIMEOUT_SUFFIX, WAIT_REASON_PREFIX } from '../../base/stored-texts.ts'
+import type { ErrorChain } from '../../base/thrown.ts'
 import type { Committed } from '../../handler/task/local-report.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { isDeclined } from '../../ledger/format/state.ts'
 import type { HandlerState } from '../../ledger/store/ledger-entries.ts'
-import { failureBeforeTurn, headwayOf, nameOfRow, plannedWait } from '../../ops/planned-waits.ts'
+import { pluralize } from '../../ops/format.ts'
+import { failureBeforeTurn, headwayOf, plannedWait, stateNameOfRow } from '../../ops/planned-waits.ts'
 import { userFrames } from '../../ops/show/frame-text.ts'
 import type { NameInHandler } from '../../ops/state-names.ts'
-import { count } from '../../ops/words.ts'
 import { limitText } from './limit-text.ts'
 
 /** Describes an event's state in one handler. Shared by the terminal output of `dev` and the console. */
@@ -27,7 +27,7 @@ export type HandlerResult = Pick<LedgerRow, 'name' | 'token'> & {
   readonly textWithoutPages?: string
   /** Why the handler failed or is waiting. Absent once it has succeeded, even if an earlier attempt failed. */
   readonly failure?: string
-  readonly thrown?: Thrown
+  readonly thrown?: ErrorChain
   /** Replaces `textWithoutPages` in the log of `dev`, where users' scripts wait for these words. */
   readonly logText?: string
   /** The previous attempt's error, if the retry is now waiting for a rate limit. */
@@ -40,7 +40,7 @@ export type HandlerResult = Pick<LedgerRow, 'name' | 'token'> & {
  * How a Lambda invocation ended. Only `dev` can observe this. For a deployed system it is absent, so a handler that has
  * started but stored no result is assumed to be still running.
  */
-export type Ending = { readonly timedOut: boolean; readonly threwAfterCommit: boolean }
+export type InvocationEnd = { readonly timedOut: boolean; readonly threwAfterCommit: boolean }
 
 const STATES = {
   'not started': 'waits',
@@ -62,11 +62,11 @@ export function statesOf(stateName: NameInHandler): States {
   return { state: STATES[stateName], stateName }
 }
 
-export function describeState(row: LedgerRow & Pick<HandlerState, 'pages'>, ending?: Ending): HandlerResult {
+export function describeState(row: LedgerRow & Pick<HandlerState, 'pages'>, ending?: InvocationEnd): HandlerResult {
   const { name, token, attempts, failure, errors } = row
-  const state = nameOfRow(row)
+  const state = stateNameOfRow(row)
   const { turn, pages = row.pages } = headwayOf(row)
-  const written = pages === undefined ? '' : `, ${count(pages, 'page')} written`
+  const written = pages === undefined ? '' : `, ${pluralize(pages, 'page')} written`
   const thrown = errors?.findLast(({ attempt }) => attempt === attempts)
   const result = (detail: string, as = state): HandlerResult => ({
     name,
@@ -87,7 +87,7 @@ export function describeState(row: LedgerRow & Pick<HandlerState, 'pages'>, endi
     case 'redriven':
       return { ...result(', not run again yet'), ...why }
     case 'dead':
-      return { ...result(`, gave up after ${count(attempts, 'attempt')}`), ...why }
+      return { ...result(`, gave up after ${pluralize(attempts, 'attempt')}`), ...why }
     case 'parked':
       return result(' behind a dead letter of its group')
     case 'waiting':
@@ -100,11 +100,12 @@ export function describeState(row: LedgerRow & Pick<HandlerState, 'pages'>, endi
       return {
         ...result(', no attempt used up'),
         ...omitUndefined({
-          failure: failure?.startsWith(WAITS_BECAUSE) ? failure.slice(WAITS_BECAUSE.length) : failure,
+          failure: failure?.startsWith(WAIT_REASON_PREFIX) ? failure.slice(WAIT_REASON_PREFIX.length) : failure,
         }),
       }
     case 'retrying': {
-      const used = attempts === 0 ? 'no attempt used up' : `${count(attempts, 'attempt has', 'attempts have')} failed`
+      const used =
+        attempts === 0 ? 'no attempt used up' : `${pluralize(attempts, 'attempt has', 'attempts have')} failed`
       return { ...result(`, ${used}`), ...why, logText: 'retrying, the last attempt failed' }
     }
     case 'running':
@@ -169,7 +170,7 @@ export function failureOf(results: readonly HandlerResult[], stateName: string):
  * Formats an error's stack trace and causes as lines for display. Omits this package's frames below the handler, and
  * makes paths relative to the working directory.
  */
-export function stackOf(thrown: Thrown | undefined): readonly string[] {
+export function stackOf(thrown: ErrorChain | undefined): readonly string[] {
   // Omit the stack of a timeout error, because it shows the timer and not the handler.
   if (thrown === undefined || thrown.message.endsWith(TIMEOUT_SUFFIX)) return []
   const here = pathToFileURL('./').href

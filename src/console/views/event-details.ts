@@ -1,19 +1,19 @@
 import { omitUndefined } from '../../base/options.ts'
-import { type EventRef, readKnown } from '../../ops/find/find-event.ts'
+import { type EventRef, readEventById } from '../../ops/find/find-event.ts'
 import { oneId, resolveIds } from '../../ops/find/resolve-ids.ts'
 import { isSmallTable, type SearchOptions } from '../../ops/find/search.ts'
 import type { FindFunction } from '../../ops/show/event-notes.ts'
-import { NO_TOTALS, notSentText, showEvent, showNotedEvent } from '../../ops/show/show-event.ts'
+import { NO_TOTALS, notSentText, readInternalEventView, showEvent } from '../../ops/show/show-event.ts'
 import { readTotals } from '../../ops/show/totals.ts'
 import { discardMark } from '../../ops/state-names.ts'
 import { pauseText } from '../../ops/status/concerns.ts'
 import { namesOf } from '../../ops/stored-messages/dead-item.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
-import { ifAllowed, ifAny, type Unchecked } from '../../ops/unchecked.ts'
-import { progressAmong } from '../../ops/wiring/owed.ts'
+import { ifAllowed, type SkippedChecks, undefinedIfEmpty } from '../../ops/unchecked.ts'
+import { progressAmong } from '../../ops/wiring/handler-progress.ts'
 import { readRecipients } from '../../ops/wiring/recipients.ts'
-import type { Answers, DevTools, EventDetails } from './api.ts'
-import { ownSteps, storyOf } from './event-story.ts'
+import type { ApiResponses, DevTools, EventDetails } from './api.ts'
+import { ownSteps, timelineEventOf } from './timeline-event.ts'
 import { readWholeChain } from './whole-chain.ts'
 
 type Query = Readonly<Record<string, string | undefined>>
@@ -36,13 +36,19 @@ export async function readEventDetails(
     data: query['data'] === 'yes',
     ...(isFolded ? { pageSize: 1 } : { page: Number(query['page'] ?? 1) }),
   }
-  const view = await showNotedEvent(system, await refOf(system, query, search), { ...search, ...shown }, findFunction)
+  const view = await readInternalEventView(
+    system,
+    await refOf(system, query, search),
+    { ...search, ...shown },
+    findFunction,
+  )
   if (view === undefined) return undefined
   const { chain, notes: all = [], ...facts } = view
   // `dev` shows the output of a crashed run in the timeline, and has no logs on AWS.
   const notes = all.filter(({ shell }) => dev === undefined || shell === undefined)
   const { id, event, row, handlers, pauses = [] } = facts
-  const whole = chain && isFolded ? await readWholeChain(system, await readKnown(system, id, event), dev) : undefined
+  const whole =
+    chain && isFolded ? await readWholeChain(system, await readEventById(system, id, event), dev) : undefined
   const alone = {
     id,
     depth: 0,
@@ -55,7 +61,7 @@ export async function readEventDetails(
     ...(row?.forgotten !== undefined && { forgotten: true as const }),
   }
   const timeline = ((whole ?? chain)?.events ?? [alone]).map((one) =>
-    one.id === id ? storyOf({ ...one, handlers }, ownSteps(facts), dev) : storyOf(one, [], dev),
+    one.id === id ? timelineEventOf({ ...one, handlers }, ownSteps(facts), dev) : timelineEventOf(one, [], dev),
   )
   const isLong = whole === undefined ? chain?.more === true : whole.summary.kinds.length > 0
   return {
@@ -82,14 +88,14 @@ export async function readEffectTotals(
   system: CheckedSystem,
   id: string,
   signal?: AbortSignal,
-): Promise<Answers['totals'] | undefined> {
+): Promise<ApiResponses['totals'] | undefined> {
   const view = await showEvent(system, { id }, { pageSize: 1, onEstimate: isSmallTable, ...omitUndefined({ signal }) })
   if (view === undefined) return undefined
-  const [event, recipients] = await Promise.all([readKnown(system, view.id, view.event), readRecipients(system)])
+  const [event, recipients] = await Promise.all([readEventById(system, view.id, view.event), readRecipients(system)])
   const counting = { recipients, findProgress: progressAmong(system, recipients), ...omitUndefined({ signal }) }
-  const unchecked: Unchecked = new Set()
+  const unchecked: SkippedChecks = new Set()
   const totals = await ifAllowed(readTotals(system, event, counting), NO_TOTALS, unchecked)
-  return omitUndefined({ totals, unchecked: ifAny(unchecked) })
+  return omitUndefined({ totals, unchecked: undefinedIfEmpty(unchecked) })
 }
 
 async function refOf(system: CheckedSystem, query: Query, search: SearchOptions): Promise<EventRef> {

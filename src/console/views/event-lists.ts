@@ -5,22 +5,22 @@ import type { Event, EventKey } from '../../event/event.ts'
 import { listDeadLetters } from '../../ops/dead-letters/list-dead-letters.ts'
 import { describeInChain } from '../../ops/find/chain.ts'
 import { findTimer } from '../../ops/find/dynamo-timer.ts'
-import { type EventRef, type FoundEvent, findRow, readKnown } from '../../ops/find/find-event.ts'
+import { type EventRef, type FoundEvent, findRow, readEventById } from '../../ops/find/find-event.ts'
 import { spellingsOf } from '../../ops/find/pasted-id.ts'
-import { failedBeforeTurn } from '../../ops/limit-words.ts'
+import { failedBeforeTurn } from '../../ops/format-limits.ts'
 import type { RowSummary } from '../../ops/row-summary.ts'
 import { listRetries } from '../../ops/show/list-retries.ts'
 import { listRows } from '../../ops/show/list-rows.ts'
-import { nameInListing } from '../../ops/state-names.ts'
+import { stateNameInListing } from '../../ops/state-names.ts'
 import { readRow } from '../../ops/store/dynamo-outbox-rows.ts'
-import { type Names, namesOf } from '../../ops/stored-messages/dead-item.ts'
+import { namesOf, type PartialEventNames } from '../../ops/stored-messages/dead-item.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
-import { readProgress } from '../../ops/wiring/owed.ts'
-import type { Answers, DevTools, EventLine, EventList } from './api.ts'
+import { readProgress } from '../../ops/wiring/handler-progress.ts'
+import type { ApiResponses, DevTools, EventLine, EventList } from './api.ts'
 import { isFailed, worstOf } from './describe-state.ts'
-import { storyOf } from './event-story.ts'
 import { countKinds } from './fold.ts'
 import { lineOf, localLines, readLocalTables } from './local-events.ts'
+import { timelineEventOf } from './timeline-event.ts'
 
 const MAX_LINES = 200
 /**
@@ -71,7 +71,7 @@ async function eventIn(system: CheckedSystem, row: RowSummary): Promise<Event | 
  * Returns the latest event of type `wanted`. If `wanted` is empty, returns the latest event written by the app rather
  * than by a handler.
  */
-export async function readLastEvent(system: CheckedSystem, wanted: string): Promise<Answers['last-event']> {
+export async function readLastEvent(system: CheckedSystem, wanted: string): Promise<ApiResponses['last-event']> {
   const { rows, ledgerRows } = await readLocalTables(system)
   const effects = new Set(ledgerRows.flatMap(({ wrote = [] }) => wrote.map(({ id }) => id)))
   const [last] = rows.filter((row) => (wanted === '' ? !effects.has(row.id) : row.type === wanted)).sort(newestFirst)
@@ -103,9 +103,11 @@ async function listOpenEvents(system: CheckedSystem): Promise<EventList> {
       id: item.id,
       state: 'relayed',
       handled: item.state ?? 'dead',
-      stateName: nameInListing(item),
+      stateName: stateNameInListing(item),
       created: item.since,
-      ...((isFailed(nameInListing(item)) || ('nextAt' in item && failedBeforeTurn(item))) && { failure: item.reason }),
+      ...((isFailed(stateNameInListing(item)) || ('nextAt' in item && failedBeforeTurn(item))) && {
+        failure: item.reason,
+      }),
     }),
   )
   const worst = [...Map.groupBy(failed, ({ id }) => id).values()].flatMap((own) => worstOf(own) ?? [])
@@ -124,7 +126,7 @@ async function listOpenEvents(system: CheckedSystem): Promise<EventList> {
 const SOURCE_WORDS = 4
 
 /** Reads `text` as a name in each source of the `known` events, and as a source and a name. */
-function readingsOf(text: string, known: readonly Names[]): readonly EventKey[] {
+function readingsOf(text: string, known: readonly PartialEventNames[]): readonly EventKey[] {
   const words = text.split(' ')
   return [
     ...Array.from(new Set(known.flatMap(({ source }) => source ?? [])), (source) => ({ source, key: text })),
@@ -134,7 +136,11 @@ function readingsOf(text: string, known: readonly Names[]): readonly EventKey[] 
   ]
 }
 
-async function findByName(system: CheckedSystem, text: string, known: readonly Names[]): Promise<readonly EventLine[]> {
+async function findByName(
+  system: CheckedSystem,
+  text: string,
+  known: readonly PartialEventNames[],
+): Promise<readonly EventLine[]> {
   const byId = await readReferenced(system, { id: text })
   const found = byId ? [byId] : await Promise.all(readingsOf(text, known).map((ref) => readReferenced(system, ref)))
   return Promise.all(found.filter((event) => event !== undefined).map((event) => describeFound(system, event)))
@@ -144,7 +150,7 @@ async function findByName(system: CheckedSystem, text: string, known: readonly N
 async function findByTimer(
   system: CheckedSystem,
   text: string,
-  known: readonly Names[],
+  known: readonly PartialEventNames[],
 ): Promise<readonly EventLine[]> {
   const find = async ({ source, key: timer }: EventKey): Promise<readonly EventLine[]> => {
     const ref = await findTimer(system, { source, timer }).catch(ignoreWrongName)
@@ -158,11 +164,11 @@ async function findByTimer(
 /** Reads an event by primary keys alone. Unlike `findEvent`, it never scans a table or a DLQ. */
 async function readReferenced(system: CheckedSystem, ref: EventRef): Promise<FoundEvent | undefined> {
   if ('id' in ref) {
-    const event = await readKnown(system, ref.id)
+    const event = await readEventById(system, ref.id)
     return event.ledgerEntries.length > 0 ? event : undefined
   }
   const row = await findRow(system, ref, {}).catch(ignoreWrongName)
-  return row && { ...(await readKnown(system, row.summary.id)), row }
+  return row && { ...(await readEventById(system, row.summary.id)), row }
 }
 
 /** Gives an event the state that its timeline shows. */
@@ -171,7 +177,7 @@ async function describeFound(system: CheckedSystem, event: FoundEvent): Promise<
   const line = { ...(row ? lineOf(row.summary) : { state: 'relayed' as const }), ...namesOf(names), id }
   if (row?.summary.state === 'dead') return { ...line, stateName: 'dead' }
   const described = describeInChain({ id, depth: 0 }, event, await readProgress(system))
-  const { stateName, progress } = storyOf(described, [], undefined)
+  const { stateName, progress } = timelineEventOf(described, [], undefined)
   return { ...line, stateName, ...omitUndefined({ progress }) }
 }
 

@@ -2,10 +2,10 @@ import { omitUndefined } from '../../base/options.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import type { EventNames } from '../../ledger/format/ledger-row.ts'
 import type { Effect } from '../../ledger/operations/dynamo-pages.ts'
-import { nameInListing } from '../../ops/state-names.ts'
+import { stateNameInListing } from '../../ops/state-names.ts'
 import { openEntries } from '../../ops/store/open-lists.ts'
 import { type CheckedSystem, ledgers } from '../../ops/system.ts'
-import type { Unchecked } from '../../ops/unchecked.ts'
+import type { SkippedChecks } from '../../ops/unchecked.ts'
 import type { CountedEvent, DevTools } from './api.ts'
 import { isFailed } from './describe-state.ts'
 import { byAttention } from './fold.ts'
@@ -13,10 +13,10 @@ import { localLines, readLocalTables } from './local-events.ts'
 
 /* Reads the states of many events in bulk, instead of with one request each. */
 
-type Written = Pick<Effect, 'names' | 'writtenBy'>
+type WrittenEffect = Pick<Effect, 'names' | 'writtenBy'>
 
 export type EventPreview = Pick<CountedEvent, 'stateName' | 'failure'> & {
-  readonly effects: Iterable<Written> | AsyncIterable<Written>
+  readonly effects: Iterable<WrittenEffect> | AsyncIterable<WrittenEffect>
 }
 
 /** Returns the state and follow-up events of every event in the local `dev` tables, keyed by id. */
@@ -26,7 +26,7 @@ export async function readLocalPreviews(
 ): Promise<ReadonlyMap<string, EventPreview>> {
   const tables = await readLocalTables(system)
   const ledgerEntries = Map.groupBy(tables.ledgerRows, ({ id }) => id)
-  const effectsOf = (id: string): readonly Written[] =>
+  const effectsOf = (id: string): readonly WrittenEffect[] =>
     (ledgerEntries.get(id) ?? []).flatMap(({ name, wrote = [] }) => wrote.map((names) => ({ names, writtenBy: name })))
   return new Map(
     localLines(tables, dev).map(({ id, stateName, failure }) => [
@@ -48,7 +48,7 @@ const MAX_OPEN = 5000
 export async function readOpenEvents(
   system: CheckedSystem,
 ): Promise<{ readonly open: readonly OpenEvent[]; readonly isWhole: boolean }> {
-  const unchecked: Unchecked = new Set()
+  const unchecked: SkippedChecks = new Set()
   const open: OpenEvent[] = []
   let isCut = false
   const read = async (ledger: LedgerTable, list: 'dead' | 'retrying'): Promise<void> => {
@@ -59,7 +59,7 @@ export async function readOpenEvents(
         return
       }
       if (state === 'done' || state === 'unknown') continue
-      const stateName = nameInListing({ state, redriven: redrivenAt })
+      const stateName = stateNameInListing({ state, redriven: redrivenAt })
       open.push({
         id,
         names: event,

@@ -1,8 +1,8 @@
 import { omitUndefined } from '../../base/options.ts'
 import { failureKind } from '../../ops/failure-kind.ts'
-import { failedBeforeTurn } from '../../ops/limit-words.ts'
+import { pluralize } from '../../ops/format.ts'
+import { failedBeforeTurn } from '../../ops/format-limits.ts'
 import type { Retry } from '../../ops/show/list-retries.ts'
-import { count } from '../../ops/words.ts'
 import type { CountedEvent, EventKind, Step } from './api.ts'
 
 /* Groups repeated events, steps and lines for display. These functions are pure, and also run in the browser. */
@@ -135,6 +135,6 @@ export function foldLines(text: string): readonly string[] {
     else runs.push({ line, times: 1 })
   }
   return runs.flatMap(({ line, times }) =>
-    times < MIN_REPEATS ? Array<string>(times).fill(line) : [`${line}  (${count(times, 'time')})`],
+    times < MIN_REPEATS ? Array<string>(times).fill(line) : [`${line}  (${pluralize(times, 'time')})`],
   )
 }

@@ -5,8 +5,8 @@ import { type GroupView, hasGroup, showGroup } from '../../ops/show/show-group.t
 import { scanRows } from '../../ops/store/dynamo-outbox-rows.ts'
 import { readRoutes } from '../../ops/store/dynamo-routes.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
-import { ifAllowed, ifAny, type Unchecked } from '../../ops/unchecked.ts'
-import type { Answers } from './api.ts'
+import { ifAllowed, type SkippedChecks, undefinedIfEmpty } from '../../ops/unchecked.ts'
+import type { ApiResponses } from './api.ts'
 
 /** Reads one page of a group's events, without their payloads. */
 export async function readGroup(
@@ -32,9 +32,9 @@ const MAX_SOURCES = 20
  * Finds the groups that match the text in the search box. It first reads the text as a source and a group name, with a
  * space between them. If nothing matches, it tries the whole text as a group name in each known source.
  */
-export async function findGroups(system: CheckedSystem, text: string): Promise<Answers['groups']> {
+export async function findGroups(system: CheckedSystem, text: string): Promise<ApiResponses['groups']> {
   if (text === '') return { groups: [] }
-  const unchecked: Unchecked = new Set()
+  const unchecked: SkippedChecks = new Set()
   const existing = async (refs: readonly GroupRef[]): Promise<readonly GroupRef[]> => {
     const valid = refs.filter(({ source, group }) => isName(source, 'source') && isName(group))
     const found = await Promise.all(valid.map((ref) => hasGroup(system, ref, unchecked)))
@@ -47,14 +47,14 @@ export async function findGroups(system: CheckedSystem, text: string): Promise<A
   let groups = await existing(splits)
   if (groups.length === 0)
     groups = await existing((await knownSources(system, unchecked)).map((source) => ({ source, group: text })))
-  return { groups, ...omitUndefined({ unchecked: ifAny(unchecked) }) }
+  return { groups, ...omitUndefined({ unchecked: undefinedIfEmpty(unchecked) }) }
 }
 
 /**
  * Returns the known values of the events' `source`, such as `shop`. No complete list is stored, so they are collected
  * from the routes, from `--worker-source`, and from the first 1 MB of the outbox table.
  */
-async function knownSources(system: CheckedSystem, unchecked: Unchecked): Promise<readonly string[]> {
+async function knownSources(system: CheckedSystem, unchecked: SkippedChecks): Promise<readonly string[]> {
   const readSample = async (): Promise<readonly string[]> => {
     if (system.outboxTable === undefined) return []
     for await (const rows of scanRows(system, { index: 0, total: 1 }))

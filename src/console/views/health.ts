@@ -1,12 +1,12 @@
+import { pluralize } from '../../ops/format.ts'
 import { type Concern, type Notice, noticeText } from '../../ops/notice.ts'
 import { isDanger, isWarning } from '../../ops/status/severity.ts'
-import { asResult, readNotedStatus } from '../../ops/status/status.ts'
+import { readInternalStatus, toPublicStatus } from '../../ops/status/status.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
-import { deliveries } from '../../ops/verify/words.ts'
-import { count } from '../../ops/words.ts'
-import type { Answers, DevTools } from './api.ts'
-import { type Cause, findCauses } from './causes.ts'
+import { deliveriesText } from '../../ops/verify/format-findings.ts'
+import type { ApiResponses, DevTools } from './api.ts'
 import { sinceFirstFailure } from './failing-since.ts'
+import { findRootCauses, type RootCause } from './root-causes.ts'
 import type { VerifyRun } from './verify-runs.ts'
 
 /**
@@ -21,10 +21,10 @@ export async function readHealth(
   dev: DevTools | undefined,
   run?: VerifyRun,
   systemFlags = '',
-): Promise<Answers['status']> {
-  const read = await readNotedStatus(system)
+): Promise<ApiResponses['status']> {
+  const read = await readInternalStatus(system)
   const { unaccounted = 0 } = run?.result ?? {}
-  const text = `the last check on this page has found ${deliveries(unaccounted)} unaccounted`
+  const text = `the last check on this page has found ${deliveriesText(unaccounted)} unaccounted`
   const lost: readonly Concern[] = unaccounted > 0 ? [{ kind: 'unaccounted', text, command: 'verify' }] : []
   const status = { ...read, concerns: [...lost, ...read.concerns] }
   const handlers = await sinceFirstFailure(system, read.handlers)
@@ -37,16 +37,17 @@ export async function readHealth(
   if (dev === undefined) {
     const causes = [
       ...status.notes.filter(isDanger).map(asCause),
-      ...findCauses({ ...status, handlers }, system.consumers),
+      ...findRootCauses({ ...status, handlers }, system.consumers),
     ]
-    return { ...asResult(status), notes: named, causes, hasWarnings: status.notes.some(isWarning) }
+    return { ...toPublicStatus(status), notes: named, causes, hasWarnings: status.notes.some(isWarning) }
   }
   const broken = dev
     .files()
     .flatMap(({ file, error }) => (error === undefined ? [] : `${file} does not load: ${error}`))
   const notes = Array.from(
     Map.groupBy(dev.unhandled(), ({ type }) => type),
-    ([type, { length }]) => `No handler takes the type ${type} (${count(length, 'event')}). Add one, and it gets them.`,
+    ([type, { length }]) =>
+      `No handler takes the type ${type} (${pluralize(length, 'event')}). Add one, and it gets them.`,
   )
   const planned = status.notes.filter(({ kind }) =>
     ['planned', 'put-off', 'different-limits', 'shared-limit'].includes(kind),
@@ -55,16 +56,16 @@ export async function readHealth(
   const concerns = status.concerns.filter(({ kind }) => kind !== 'no-sweeper')
   const causes = [
     ...broken.map(
-      (text): Cause => ({ mood: 'bad', text, details: [], next: { advice: 'Fix the file, and save it.' } }),
+      (text): RootCause => ({ mood: 'bad', text, details: [], next: { advice: 'Fix the file, and save it.' } }),
     ),
     ...(status.notes.some(isDanger) ? [DENIED_UNDER_DEV] : []),
-    ...findCauses({ ...status, handlers, concerns }, system.consumers).map((cause) =>
+    ...findRootCauses({ ...status, handlers, concerns }, system.consumers).map((cause) =>
       'command' in cause.next ? { ...cause, next: { advice: 'Look at the output of dev.' } } : cause,
     ),
   ]
   const all = [...broken.map((text): Concern => ({ kind: 'late', text })), ...concerns]
   return {
-    ...asResult({ ...status, concerns: all }),
+    ...toPublicStatus({ ...status, concerns: all }),
     causes,
     notes: [...planned.map((note) => noticeText(note, systemFlags)), ...notes],
     hasWarnings: notes.length > 0 || planned.some(isWarning),
@@ -72,7 +73,7 @@ export async function readHealth(
   }
 }
 
-const DENIED_UNDER_DEV: Cause = {
+const DENIED_UNDER_DEV: RootCause = {
   mood: 'bad',
   text: 'A handler has run, but could not commit. Each retry repeats its external calls, and uses up no attempt.',
   details: [],
@@ -82,6 +83,6 @@ const DENIED_UNDER_DEV: Cause = {
   },
 }
 
-function asCause({ text, command }: Notice): Cause {
+function asCause({ text, command }: Notice): RootCause {
   return { mood: 'bad', text, details: [], next: command === undefined ? { screen: '/retries' } : { command } }
 }

@@ -1,9 +1,9 @@
 import type { Rate } from '../../ledger/format/ledger-row.ts'
-import { count, duration } from '../../ops/words.ts'
+import { formatDuration, pluralize } from '../../ops/format.ts'
 
 /**
  * Describes a rate limit, as in `the rate limit mail/send allows 50 runs in 1 s`. This file also runs in the browser.
  */
 export function limitText({ name, runs, perSeconds }: Rate): string {
-  return `the rate limit ${name} allows ${count(runs, 'run')} in ${duration(perSeconds * 1000)}`
+  return `the rate limit ${name} allows ${pluralize(runs, 'run')} in ${formatDuration(perSeconds * 1000)}`
 }

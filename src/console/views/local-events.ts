@@ -3,14 +3,14 @@ import type { LedgerTable } from '../../ledger/format/items.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { withPages } from '../../ops/map/with-pages.ts'
 import type { RowSummary } from '../../ops/row-summary.ts'
-import { nameInOutbox } from '../../ops/state-names.ts'
+import { stateNameInOutbox } from '../../ops/state-names.ts'
 import { scanRows } from '../../ops/store/dynamo-outbox-rows.ts'
 import { scanLedger } from '../../ops/store/open-lists.ts'
 import { scanTable } from '../../ops/store/scan.ts'
 import { type CheckedSystem, ledgers } from '../../ops/system.ts'
 import type { DevTools, EventLine } from './api.ts'
 import { describeState, failureOf, progressOf, statesOf, worstState } from './describe-state.ts'
-import { awaitedHandlers, UNHANDLED } from './event-story.ts'
+import { awaitedHandlers, UNHANDLED } from './timeline-event.ts'
 
 /** The contents of the local outbox and ledger tables of `dev`. */
 export type LocalTables = {
@@ -71,7 +71,7 @@ async function readLedger(ledger: LedgerTable): Promise<readonly LedgerRow[]> {
 export function lineOf(summary: RowSummary): EventLine {
   const { id, state, type, source, key, group, created, due } = summary
   const facts = omitUndefined({ type, source, key, group, created, due: state === 'waiting' ? due : undefined })
-  return { id, state, stateName: nameInOutbox(summary), ...facts }
+  return { id, state, stateName: stateNameInOutbox(summary), ...facts }
 }
 
 const AWAITED = { ...statesOf('not started'), state: 'running' } as const

@@ -1,7 +1,7 @@
-import { checkOptions, inRange, invalidSetting, omitUndefined } from '../../base/options.ts'
+import { checkOptions, checkRange, invalidSetting, omitUndefined } from '../../base/options.ts'
 import type { ScanEstimate } from '../../ops/store/scan.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
-import { AFTER_SECONDS } from '../../ops/verify/check.ts'
+import { AFTER_SECONDS } from '../../ops/verify/context.ts'
 import { checkVerify, type VerifyOptions, type VerifyResult, verify } from '../../ops/verify/verify.ts'
 
 /** A `verify` run started from the console. Times are in epoch milliseconds. */
@@ -16,8 +16,8 @@ export type VerifyRun = {
   readonly error?: string
 }
 
-type Check = { readonly afterSeconds?: number }
-export type VerifyAct = Check & { readonly reason?: string; readonly dryRun?: boolean }
+type VerifyInput = { readonly afterSeconds?: number }
+export type VerifyActionInput = VerifyInput & { readonly reason?: string; readonly dryRun?: boolean }
 
 export type VerifyRuns = {
   /** Returns the latest `verify` run. It is kept in memory, so this makes no AWS request. */
@@ -25,17 +25,20 @@ export type VerifyRuns = {
   /** Estimates the size of a run's table scan. Returns undefined if there is no outbox table. */
   readonly estimate: () => Promise<ScanEstimate | undefined>
   /** Starts a read-only `verify` run in the background, unless one is already in progress. */
-  readonly start: (check: Check) => void
+  readonly start: (check: VerifyInput) => void
   readonly stop: () => void
   /**
    * Runs `verify --repair` or `verify --accept`, or only previews it if `dryRun` is set. Waits for the result, and also
    * keeps it as the `latest` run.
    */
-  readonly act: (action: 'repair' | 'accept', request: VerifyAct & { readonly by: string }) => Promise<VerifyResult>
+  readonly act: (
+    action: 'repair' | 'accept',
+    request: VerifyActionInput & { readonly by: string },
+  ) => Promise<VerifyResult>
 }
 
-const CHECK = { afterSeconds: true } satisfies Record<keyof Check, true>
-const ACT = { ...CHECK, reason: true, dryRun: true, by: true } satisfies Record<keyof VerifyAct | 'by', true>
+const CHECK = { afterSeconds: true } satisfies Record<keyof VerifyInput, true>
+const ACT = { ...CHECK, reason: true, dryRun: true, by: true } satisfies Record<keyof VerifyActionInput | 'by', true>
 
 /**
  * Manages the console's `verify` runs. A run scans the whole outbox table, which takes long, so it continues in the
@@ -84,7 +87,7 @@ export function createVerifyRuns(
     },
     start: (check) => {
       checkOptions('verify', check, CHECK)
-      const afterSeconds = inRange('afterSeconds', check.afterSeconds, AFTER_SECONDS)
+      const afterSeconds = checkRange('afterSeconds', check.afterSeconds, AFTER_SECONDS)
       // The rejection can be ignored, because `run` stores the error for the console to show.
       if (latest === undefined || latest.run.ended !== undefined) run(afterSeconds).catch(() => {})
     },
@@ -93,7 +96,7 @@ export function createVerifyRuns(
       checkOptions(action, request, ACT)
       const { by, reason, dryRun = false } = request
       if (typeof dryRun !== 'boolean') throw invalidSetting('dryRun', 'must be true or false')
-      const afterSeconds = inRange('afterSeconds', request.afterSeconds, AFTER_SECONDS)
+      const afterSeconds = checkRange('afterSeconds', request.afterSeconds, AFTER_SECONDS)
       const signed = { by, ...omitUndefined({ reason }) }
       const act = action === 'repair' ? { repair: signed, dryRun } : dryRun ? {} : { accept: signed }
       // Validate first, so that an invalid request does not replace the result that the console shows.

@@ -3,15 +3,15 @@ import { forEachConcurrently } from '../../base/pool.ts'
 import type { EventNames } from '../../ledger/format/ledger-row.ts'
 import { readEffects } from '../../ledger/operations/dynamo-pages.ts'
 import { type ChainEvent, describeInChain, readCauses } from '../../ops/find/chain.ts'
-import { type FoundEvent, readKnown } from '../../ops/find/find-event.ts'
+import { type FoundEvent, readEventById } from '../../ops/find/find-event.ts'
 import { namesOf } from '../../ops/stored-messages/dead-item.ts'
 import { type CheckedSystem, ledgers } from '../../ops/system.ts'
-import { readProgress } from '../../ops/wiring/owed.ts'
+import { readProgress } from '../../ops/wiring/handler-progress.ts'
 import type { ChainSummary, CountedEvent, DevTools } from './api.ts'
 import { describeState, failureOf } from './describe-state.ts'
 import { type EventPreview, readLocalPreviews, readOpenEvents } from './event-previews.ts'
-import { storyOf } from './event-story.ts'
 import { countKinds, NOT_READ } from './fold.ts'
+import { timelineEventOf } from './timeline-event.ts'
 
 /** A node in the tree of related events, in which each event's children are its follow-up events. */
 type Member = {
@@ -68,9 +68,9 @@ export async function readWholeChain(
   )
   const read = async (member: Member): Promise<ChainEvent> => {
     const { id, names, depth, cause, writtenBy } = member
-    member.found ??= await readKnown(system, id, names)
+    member.found ??= await readEventById(system, id, names)
     const told = describeInChain({ id, depth, ...omitUndefined({ cause, writtenBy }) }, member.found, findProgress)
-    const { stateName } = storyOf(told, [], dev)
+    const { stateName } = timelineEventOf(told, [], dev)
     const results = told.handlers.map((row) => describeState(row))
     member.state = { stateName, ...omitUndefined({ failure: failureOf(results, stateName) }) }
     return told
@@ -86,7 +86,7 @@ function counted({ id, names, state = { stateName: NOT_READ } }: Member): Counte
   return { id, ...namesOf(names), ...state }
 }
 
-type Walked = Pick<ChainSummary, 'unread' | 'isCut' | 'mayHideFailures'> & { readonly members: readonly Member[] }
+type WalkResult = Pick<ChainSummary, 'unread' | 'isCut' | 'mayHideFailures'> & { readonly members: readonly Member[] }
 
 /**
  * Reads the states of the events in `path` and of all their follow-up events. `path` is the chain of causes, from the
@@ -98,7 +98,7 @@ async function walk(
   path: readonly Member[],
   read: (member: Member) => Promise<unknown>,
   dev: DevTools | undefined,
-): Promise<Walked> {
+): Promise<WalkResult> {
   const members = new Map(path.map((member) => [member.id, member]))
   let reads = Math.max(MIN_READ, Math.floor(MAX_REQUESTS / (ledgers(system).length + 1)))
   let local: ReadonlyMap<string, EventPreview> | undefined

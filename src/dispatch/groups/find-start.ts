@@ -1,11 +1,11 @@
 import { formatSequence } from '../../event/event.ts'
-import type { Run } from '../run.ts'
+import type { DispatchRun } from '../run.ts'
 import {
   type GroupLimit,
   type GroupRows,
   needsNoRelay,
-  type OrderedReading,
   PAGES_DOWNWARD,
+  type ParsedGroupRow,
   precedingSequence,
   readAround,
   readDownward,
@@ -48,7 +48,7 @@ const SEARCH_EVERY = 23
  */
 export const MAX_INLINE_BACKLOG = 8
 
-export type Search = GroupLimit & {
+export type StartQuery = GroupLimit & {
   /** The sequence numbers of the rows to send, in ascending order. */
   readonly sequences: readonly number[]
   readonly reach: Reach
@@ -59,7 +59,7 @@ export type Search = GroupLimit & {
  * destination still needs earlier rows, `ahead` lists the destinations that are up to date, and the rows may go only to
  * those.
  */
-export type Start = GroupRows & { readonly ahead?: ReadonlySet<string> | undefined }
+export type StartRows = GroupRows & { readonly ahead?: ReadonlySet<string> | undefined }
 
 /**
  * Finds the row at which to start sending a group, so that the event numbered `sequence` does not overtake an earlier
@@ -73,7 +73,11 @@ export type Start = GroupRows & { readonly ahead?: ReadonlySet<string> | undefin
  * Returns `behind` if the reach is `short` and more than a few earlier rows may be pending. Returns undefined if
  * the start is too far back, or the deadline has passed. Throws if the table cannot be read.
  */
-export async function findStart(run: Run, search: Search, sequence: number): Promise<Start | 'behind' | undefined> {
+export async function findStart(
+  run: DispatchRun,
+  search: StartQuery,
+  sequence: number,
+): Promise<StartRows | 'behind' | undefined> {
   const isShort = search.reach === 'short'
   const rows = fromLastSettled(await readAround(run, search, sequence, isShort ? MAX_INLINE_BACKLOG + 1 : 1), sequence)
   if (isShort && isPendingBeforeGap(rows, sequence)) return 'behind'
@@ -107,12 +111,12 @@ function fromLastSettled(rows: GroupRows, sequence: number): GroupRows {
   return last <= 0 ? rows : { ...rows, readings: rows.readings.slice(last) }
 }
 
-type LowestPending = Pick<Start, 'ahead'> & { readonly lowest: OrderedReading; readonly settled?: OrderedReading }
+type LowestPending = Pick<StartRows, 'ahead'> & { readonly lowest: ParsedGroupRow; readonly settled?: ParsedGroupRow }
 
 async function searchBelow(
-  run: Run,
-  search: Search,
-  first: OrderedReading,
+  run: DispatchRun,
+  search: StartQuery,
+  first: ParsedGroupRow,
   isEarlier: boolean,
 ): Promise<LowestPending | 'behind' | undefined> {
   let lowest = first
@@ -129,7 +133,7 @@ async function searchBelow(
   return { lowest }
 }
 
-function countAhead(reading: OrderedReading | undefined): number {
+function countAhead(reading: ParsedGroupRow | undefined): number {
   return reading?.ahead?.size ?? 0
 }
 
@@ -137,7 +141,12 @@ function countAhead(reading: OrderedReading | undefined): number {
  * Returns whether the backward search for a group's oldest pending row can stop early. `seen` is the number of rows
  * read so far. `best` is the row read so far that lists the most destinations as up to date (in its attribute `ahead`).
  */
-function isFarEnough(run: Run, { reach, sequences }: Search, seen: number, best: OrderedReading | undefined): boolean {
+function isFarEnough(
+  run: DispatchRun,
+  { reach, sequences }: StartQuery,
+  seen: number,
+  best: ParsedGroupRow | undefined,
+): boolean {
   if ((reach === 'near' || reach === 'far') && seen >= MAX_LOOKBACK_ROWS[reach]) return true
   if (best === undefined) return false
   const behind = [...run.destinations].filter(([name]) => !best.ahead?.has(name))
@@ -153,11 +162,11 @@ function isFarEnough(run: Run, { reach, sequences }: Search, seen: number, best:
  * This lets the sweeper skip ahead while one destination is down. Otherwise it would keep rereading pending rows that
  * all healthy destinations have already received.
  */
-export async function findAhead(
-  run: Run,
+export async function findLastDeliveredRow(
+  run: DispatchRun,
   { pk, from }: { readonly pk: string; readonly from: string },
   names: readonly string[],
-): Promise<OrderedReading | undefined> {
+): Promise<ParsedGroupRow | undefined> {
   for await (const reading of readDownward(run, { pk, from })) {
     if (needsNoRelay(reading) || run.over()) break
     if (names.every((name) => reading.ahead?.has(name))) return reading

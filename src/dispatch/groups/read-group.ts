@@ -3,15 +3,15 @@ import { formatSequence } from '../../event/event.ts'
 import type { GroupRange } from '../../table/queries.ts'
 import { keyOf, numberOf, textsOf } from '../../table/read-row.ts'
 import { isOrderedKey } from '../../table/row.ts'
-import type { KeyedReading } from '../relay-rows.ts'
-import type { Run } from '../run.ts'
+import type { ParsedKeyedRow } from '../relay-rows.ts'
+import type { DispatchRun } from '../run.ts'
 
 /**
  * How many times to repeat a Query whose result lacks a row of the group. A Query can miss a row while the transaction
  * that writes the row is still being applied. If the row is still missing after these retries, the group is left to the
  * sweeper.
  */
-export const TORN_READS = 5
+export const TORN_READ_RETRIES = 5
 /** How many rows of a group are read and sent at a time. */
 export const CHUNK_ROWS = 25
 /**
@@ -29,7 +29,7 @@ const CHUNK_LENGTH = 262_144
 export const PAGES_DOWNWARD = [4, 24, 72] as const
 
 /** A parsed outbox row that belongs to a group, with its sequence number. */
-export type OrderedReading = KeyedReading & {
+export type ParsedGroupRow = ParsedKeyedRow & {
   readonly sequence: number
   /** The TTL of a relayed row, in epoch seconds. */
   readonly expires?: number | undefined
@@ -38,7 +38,7 @@ export type OrderedReading = KeyedReading & {
 /** Consecutive rows of one group. */
 export type GroupRows = {
   /** The parsed rows, in ascending order of sequence number. */
-  readonly readings: readonly OrderedReading[]
+  readonly readings: readonly ParsedGroupRow[]
   /** The sort key where the next read starts. Undefined if there are no more rows. */
   readonly next: string | undefined
   /**
@@ -60,7 +60,7 @@ export type GroupLimit = { readonly pk: string; readonly last: number }
  * Reads a group's rows in ascending order, starting at the sort key `from`. Returns only as many rows as fit in
  * `CHUNK_LENGTH`, but always allows one. The caller can read the remaining rows later, starting at `next`.
  */
-export async function readUpward(run: Run, { pk, last }: GroupLimit, from: string): Promise<GroupRows> {
+export async function readUpward(run: DispatchRun, { pk, last }: GroupLimit, from: string): Promise<GroupRows> {
   const wanted = last - Number.parseInt(from, 10) + 1
   const rows = await readRows(run, { pk, from, limit: wanted >= 1 ? Math.min(CHUNK_ROWS, wanted) : CHUNK_ROWS })
   let length = 0
@@ -78,11 +78,11 @@ export async function readUpward(run: Run, { pk, last }: GroupLimit, from: strin
  * Reads a group's rows in ascending order, starting at the sequence number `sequence - back`. The relay can be notified
  * of a row while its transaction is still being applied, so the read is retried a few times if the row is missing.
  */
-export async function readAround(run: Run, group: GroupLimit, sequence: number, back = 1): Promise<GroupRows> {
+export async function readAround(run: DispatchRun, group: GroupLimit, sequence: number, back = 1): Promise<GroupRows> {
   for (let reads = 1; ; reads += 1) {
     const rows = await readUpward(run, group, formatSequence(Math.max(0, sequence - back)))
     const isThere = rows.next !== undefined || rows.readings.some((reading) => reading.sequence >= sequence)
-    if (isThere || reads > TORN_READS) return rows
+    if (isThere || reads > TORN_READ_RETRIES) return rows
     await run.clock.sleep(jitter(reads, run.clock.random))
   }
 }
@@ -92,9 +92,9 @@ export async function readAround(run: Run, group: GroupLimit, sequence: number, 
  * state, not the event body. Query pages overlap, so the last row of each page is yielded twice.
  */
 export async function* readDownward(
-  run: Run,
+  run: DispatchRun,
   range: Pick<GroupRange, 'pk' | 'from' | 'to'>,
-): AsyncGenerator<OrderedReading> {
+): AsyncGenerator<ParsedGroupRow> {
   let rest = range
   for (let page = 0; ; page += 1) {
     const limit = PAGES_DOWNWARD[page] ?? 100
@@ -114,9 +114,9 @@ export async function* readDownward(
  * existed.
  */
 export async function findGap(
-  run: Run,
+  run: DispatchRun,
   pk: string,
-  { readings, below }: { readonly readings: readonly OrderedReading[]; readonly below: number },
+  { readings, below }: { readonly readings: readonly ParsedGroupRow[]; readonly below: number },
 ): Promise<{ readonly index: number; readonly missing: number } | undefined> {
   let last = below
   for (const [index, reading] of readings.entries()) {
@@ -134,14 +134,14 @@ export async function findGap(
  * Returns the sequence number of the group's previous row, as the producer saw it when it wrote this row, or 0 if there
  * was none.
  */
-export function precedingSequence(reading: OrderedReading): number {
+export function precedingSequence(reading: ParsedGroupRow): number {
   return (reading.kind === 'pending' ? reading.row.prev : undefined) ?? reading.sequence - 1
 }
 
 /**
  * Queries one page of a group. Skips rows whose sort key is not a sequence number, because other programs wrote them.
  */
-async function readRows(run: Run, range: GroupRange): Promise<GroupRows> {
+async function readRows(run: DispatchRun, range: GroupRange): Promise<GroupRows> {
   const readAt = run.clock.now()
   const { images, more } = await run.callStore((store, signal) => store.readGroup(range, signal))
   const readings = images.flatMap((image) => {
@@ -163,6 +163,6 @@ export function sortKeyAfter(sk: string): string {
 }
 
 /** Whether this relay can skip a row, because it is already relayed or dead, or is meant for a worker. */
-export function needsNoRelay({ kind }: Pick<OrderedReading, 'kind'>): boolean {
+export function needsNoRelay({ kind }: Pick<ParsedGroupRow, 'kind'>): boolean {
   return kind === 'settled' || kind === 'passed'
 }

@@ -1,10 +1,17 @@
 import { jitter } from '../../base/backoff.ts'
 import { formatSequence } from '../../event/event.ts'
 import { keyText } from '../../table/row.ts'
-import { type Lane, openLane, reachable, relayRows } from '../relay-rows.ts'
-import type { Run } from '../run.ts'
-import { findAhead, findStart, type Reach, type Search, type Start } from './find-start.ts'
-import { findGap, type GroupRows, needsNoRelay, type OrderedReading, readUpward, TORN_READS } from './read-group.ts'
+import { createSendState, relayRows, type SendState, unblockedDestinations } from '../relay-rows.ts'
+import type { DispatchRun } from '../run.ts'
+import { findLastDeliveredRow, findStart, type Reach, type StartQuery, type StartRows } from './find-start.ts'
+import {
+  findGap,
+  type GroupRows,
+  needsNoRelay,
+  type ParsedGroupRow,
+  readUpward,
+  TORN_READ_RETRIES,
+} from './read-group.ts'
 
 /**
  * If a group's row was marked as relayed within this many milliseconds, the process that marked it is probably still
@@ -29,7 +36,7 @@ type GroupWork = {
   readonly stopsIfBeingSent?: boolean
 }
 
-export type GroupEnd = {
+export type GroupResult = {
   /** The keys of the rows that are relayed or dead, formatted with `keyText`. */
   readonly settled: ReadonlySet<string>
   /** The destinations that did not accept one of the rows, or still need an earlier one. */
@@ -45,14 +52,14 @@ export type GroupEnd = {
  *
  * Throws if the table cannot be read. Some events may already have been sent by then.
  */
-export async function relayGroup(run: Run, work: GroupWork): Promise<GroupEnd> {
+export async function relayGroup(run: DispatchRun, work: GroupWork): Promise<GroupResult> {
   const { sequences, reach } = work
   const group = { ...work, last: reach === 'whole' ? Number.POSITIVE_INFINITY : (sequences.at(-1) ?? 0) }
   const settled = new Set<string>()
   const heldBack = new Set<string>()
   let known = work.start
   let next = sequences[0]
-  while (next !== undefined && (await mayRead(run))) {
+  while (next !== undefined && (await waitToReadMore(run))) {
     const start = known ?? (await findStart(run, group, next))
     if (start === undefined || start === 'behind') return { settled, heldBack, behind: start === 'behind' }
     const lane = laneFrom(run, start, settled)
@@ -70,15 +77,15 @@ export async function relayGroup(run: Run, work: GroupWork): Promise<GroupEnd> {
  * Applies backpressure: waits while DynamoDB is throttling the writes that mark rows as relayed. Then returns whether
  * there is still time to read more rows.
  */
-export async function mayRead(run: Run): Promise<boolean> {
+export async function waitToReadMore(run: DispatchRun): Promise<boolean> {
   await run.marker.caughtUp()
   return !run.over()
 }
 
-function laneFrom(run: Run, { ahead }: Start, settled: Set<string>): Lane {
-  if (ahead === undefined) return openLane(settled)
+function laneFrom(run: DispatchRun, { ahead }: StartRows, settled: Set<string>): SendState {
+  if (ahead === undefined) return createSendState(settled)
   const behind = [...run.destinations.keys()].filter((name) => !ahead.has(name))
-  return { ...openLane(settled), blocked: true, heldBack: new Set(behind) }
+  return { ...createSendState(settled), blocked: true, heldBack: new Set(behind) }
 }
 
 /**
@@ -86,9 +93,9 @@ function laneFrom(run: Run, { ahead }: Start, settled: Set<string>): Lane {
  * undefined if this invocation can do nothing more for the group.
  */
 async function relayUpward(
-  run: Run,
-  lane: Lane,
-  group: GroupWork & Search,
+  run: DispatchRun,
+  lane: SendState,
+  group: GroupWork & StartQuery,
   start: GroupRows,
   wanted: number,
 ): Promise<number | undefined> {
@@ -106,11 +113,11 @@ async function relayUpward(
       tornReads = 0
       const isOver = reached >= group.last || (reached >= wanted && readings.every(needsNoRelay))
       if (isOver || chunk.next === undefined) return reached
-      if (!(await mayRead(run))) break
+      if (!(await waitToReadMore(run))) break
       chunk = await readOn(chunk.next, readings.at(-1))
     } else {
       tornReads += 1
-      if (tornReads > TORN_READS) break
+      if (tornReads > TORN_READ_RETRIES) break
       await run.clock.sleep(jitter(tornReads, run.clock.random))
       chunk = await readUpward(run, group, formatSequence(gap.missing))
     }
@@ -123,10 +130,10 @@ async function relayUpward(
  * that all remaining destinations have already received.
  */
 function createReader(
-  run: Run,
-  lane: Lane,
-  group: Search,
-): (from: string, before: OrderedReading | undefined) => Promise<GroupRows> {
+  run: DispatchRun,
+  lane: SendState,
+  group: StartQuery,
+): (from: string, before: ParsedGroupRow | undefined) => Promise<GroupRows> {
   let droppedOut = 0
   return async (from, before) => {
     // Normally, read the next rows. But if a destination has just failed, skip the rows that all healthy destinations
@@ -136,7 +143,7 @@ function createReader(
     if (group.reach !== 'whole' || lane.heldBack.size === droppedOut || !isFirstRound(before))
       return readUpward(run, group, from)
     droppedOut = lane.heldBack.size
-    const found = await findAhead(run, { pk: group.pk, from }, reachable(run, lane))
+    const found = await findLastDeliveredRow(run, { pk: group.pk, from }, unblockedDestinations(run, lane))
     if (found === undefined) return readUpward(run, group, from)
     return { ...(await readUpward(run, group, found.key.sk)), below: found.sequence }
   }
@@ -147,13 +154,13 @@ function createReader(
  * relayed in the last few seconds, and the next row is still pending. A row's TTL (`expires`) is set when it is marked,
  * so the TTL minus the retention period is the time of marking.
  */
-function isBeingSent({ clock, keepSeconds }: Run, { settled }: Lane, { readings }: GroupRows): boolean {
+function isBeingSent({ clock, keepSeconds }: DispatchRun, { settled }: SendState, { readings }: GroupRows): boolean {
   return readings.some(({ kind, key, expires = 0 }, n) => {
     const isFresh = kind === 'settled' && Math.abs(clock.now() - (expires - keepSeconds) * 1000) < ACTIVE_MS
     return isFresh && !settled.has(keyText(key)) && isFirstRound(readings[n + 1])
   })
 }
 
-function isFirstRound(reading: OrderedReading | undefined): boolean {
+function isFirstRound(reading: ParsedGroupRow | undefined): boolean {
   return reading?.kind === 'pending' && reading.row.redrives === 0
 }

@@ -9,7 +9,7 @@ import type { Commit } from '../define/handler.ts'
 import { checkNext } from '../pages/cursor.ts'
 import type { Attempt, AttemptDependencies } from '../task/task.ts'
 import type { TimeLimit } from '../timeout/time-limit.ts'
-import { applied, commitError, skipped, type Unanswered, writtenBy } from './commit-outcome.ts'
+import { commitError, recoveredResult, skippedResult, type UnansweredCommit, writtenBy } from './commit-outcome.ts'
 import { type CommitOptions, planRequest } from './commit-request.ts'
 import { warnDropped } from './dropped-times.ts'
 import { warnOfPastTimes } from './past-times.ts'
@@ -97,7 +97,7 @@ export function createCommitContext(
   const { claim, logger } = attempt
   const skipsEvents = wasHandled(claim.row) && !attempt.arrival.eventsAgain
   const answers: CommitPromise[] = []
-  const unanswered: Unanswered[] = []
+  const unanswered: UnansweredCommit[] = []
   let state: CommitState = { status: 'open' }
   let running: Promise<unknown> | undefined
   let ended = false
@@ -120,9 +120,9 @@ export function createCommitContext(
   const committed = (items: readonly ClientWrite[], options: CommitOptions, outcome: CommitOutcome): CommitResult => {
     const { events = [], cancels = [] } = skipsEvents ? {} : options
     report?.({ id: claim.id, handler: claim.name, committed: { items, events, cancels } })
-    if (skipsEvents) return skipped(logger, options)
+    if (skipsEvents) return skippedResult(logger, options)
     const { status: _, ...result } =
-      'events' in outcome ? outcome : { status: 'committed', ...applied(unanswered, outcome) }
+      'events' in outcome ? outcome : { status: 'committed', ...recoveredResult(unanswered, outcome) }
     warnDropped(logger, events, result)
     return result
   }

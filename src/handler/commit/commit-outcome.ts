@@ -13,13 +13,13 @@ import type { CommitOptions } from './commit-request.ts'
 /* Converts the outcome of a transaction into the result that `ctx.commit` returns, or the error that it throws. */
 
 /** A commit that got no response from DynamoDB, with the result to return if it turns out to have succeeded. */
-export type Unanswered = { readonly result: CommitResult; readonly cursor: string | undefined }
+export type UnansweredCommit = { readonly result: CommitResult; readonly cursor: string | undefined }
 
 /**
  * Builds the `ctx.commit` result for a replayed event that the handler has finished before. Its follow-up events and
  * cancellations are not written again, and are reported as `skipped`.
  */
-export function skipped(logger: Logger, { events = [], cancels = [] }: CommitOptions): CommitResult {
+export function skippedResult(logger: Logger, { events = [], cancels = [] }: CommitOptions): CommitResult {
   const message = 'the handler has finished this event before, so its events and cancels are not written again'
   if (events.length + cancels.length > 0) logger.info(message, { events: events.length, cancels: cancels.length })
   const result = { events: events.map(() => ({ inserted: false, state: 'skipped' }) as const), tooLate: [] }
@@ -53,7 +53,7 @@ export function writtenBy(
  * written. Returns an empty result if none matches. That happens with a custom `outbox`, which does not report such
  * commits.
  */
-export function applied(unanswered: readonly Unanswered[], outcome: CommitOutcome): CommitResult {
+export function recoveredResult(unanswered: readonly UnansweredCommit[], outcome: CommitOutcome): CommitResult {
   const { wrote = [], cursor } = parseDetails((outcome.status === 'guard-failed' && outcome.item) || {})
   const isInRow = ({ events }: CommitResult): boolean =>
     events.every(({ id, inserted }) => !inserted || wrote.some((one) => one.id === id))

@@ -3,7 +3,7 @@ import { invalidSetting } from '../../base/options.ts'
 import type { Logger } from '../../base/telemetry.ts'
 import { causedBy } from '../../event/cause.ts'
 import type { Event, NewEvent } from '../../event/event.ts'
-import type { Written } from '../../ledger/format/ledger-row.ts'
+import type { CommitEffects } from '../../ledger/format/ledger-row.ts'
 import type { CommitRequest } from '../../outbox/commit.ts'
 import type { ClientWrite, InternalWrite } from '../../outbox/item-forms.ts'
 import { snapshot, snapshotCancels, snapshotEvent } from '../../outbox/snapshot.ts'
@@ -32,7 +32,7 @@ export function planRequest(
   if (outbox === undefined && events.length + cancels.length > 0) {
     throw new OutboxError('INVALID_USE', NEEDS_OUTBOX)
   }
-  const guards = (written?: Written): readonly InternalWrite[] => {
+  const guards = (written?: CommitEffects): readonly InternalWrite[] => {
     if (cursor === undefined) return [ledger.completion(claim, written?.events, written?.lastDeliverAt)]
     return ledger.nextPage(claim, { cursor, receives }, written)
   }

@@ -6,9 +6,9 @@ import type { Handler } from './handler.ts'
  * Upgrades legacy consumer or worker options: a ledger with the old interface, and handlers that have `type` instead of
  * `types`.
  */
-export function currentParts<Options extends { readonly ledger?: Ledger; readonly handlers: readonly Handler[] }>(
-  options: Options,
-): Options {
+export function upgradeLegacyOptions<
+  Options extends { readonly ledger?: Ledger; readonly handlers: readonly Handler[] },
+>(options: Options): Options {
   const { ledger, handlers } = options
   const typed = (handler: Handler): Handler =>
     handler?.type && !handler.types ? { ...handler, types: [handler.type] } : handler

@@ -1,6 +1,6 @@
+import { serializableFields } from '../../base/serializable.ts'
 import type { Logger } from '../../base/telemetry.ts'
 import { describeThrown, isError } from '../../base/thrown.ts'
-import { writableFields } from '../../base/writable.ts'
 import { asPrinted } from './printed-context.ts'
 
 /** The type of `ctx.logger`. `fields` is an object with your own log fields, or an error. */
@@ -31,7 +31,7 @@ export function createHandlerLogger(logger: Logger, fields: Readonly<Record<stri
 /** The fallback if reading the log fields throws, for example in a getter. Returns the fields that can be read. */
 function readableFields(value: unknown): object {
   try {
-    return writableFields(asFields(value))
+    return serializableFields(asFields(value))
   } catch {
     return { fields: 'cannot be read' }
   }

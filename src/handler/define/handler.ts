@@ -3,9 +3,9 @@ import { isOutboxError, OutboxError, permanentError } from '../../base/errors.ts
 import {
   checkBackoff,
   checkOptions,
+  checkRange,
   checkShortName,
   checkType,
-  inRange,
   invalidSetting,
   isText,
   omitUndefined,
@@ -182,11 +182,11 @@ function checkHandlerOptions(
   try {
     if (onDeadLetter !== 'continue' && onDeadLetter !== 'hold')
       throw invalidSetting('onDeadLetter', 'must be "continue" or "hold"')
-    inRange('timeoutSeconds', timeoutSeconds, RANGES.leaseSeconds)
+    checkRange('timeoutSeconds', timeoutSeconds, RANGES.leaseSeconds)
     if (rateLimit !== undefined) checkRateLimit(rateLimit)
     checkType('when', options.when, 'function')
     return {
-      maxAttempts: inRange('maxAttempts', maxAttempts, RANGES.maxAttempts),
+      maxAttempts: checkRange('maxAttempts', maxAttempts, RANGES.maxAttempts),
       backoff: checkBackoff(backoff),
       ...(emits !== undefined && { emits: checkEmits(emits) }),
     }

@@ -1,4 +1,4 @@
-import { type Clock, ENDED } from '../../base/clock.ts'
+import { type Clock, SLEEP_CANCELED } from '../../base/clock.ts'
 import { errorName } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
 import type { Logger } from '../../base/telemetry.ts'
@@ -9,7 +9,7 @@ import {
   outlineOf,
 } from '../../deployment/declaration.ts'
 import { sha256 } from '../../event/event.ts'
-import { type DeclaredLimit, MANIFEST_EVERY_MS, type Running } from '../../ledger/manifests/dynamo-manifests.ts'
+import { type DeclaredLimit, MANIFEST_EVERY_MS, type RunningVersion } from '../../ledger/manifests/dynamo-manifests.ts'
 import type { CompleteLedger } from './complete-ledger.ts'
 import { rateNamed } from './rate-limit-option.ts'
 import type { Registry } from './registry.ts'
@@ -18,14 +18,14 @@ import type { Registry } from './registry.ts'
  * Returns the handler names and event types of a consumer or worker, and a version hash of them. Reordering handlers or
  * types does not change the result.
  */
-export function describeRunning(declaration: ConsumerDeclaration): Running {
+export function runningVersionOf(declaration: ConsumerDeclaration): RunningVersion {
   const outline = sorted(outlineOf(declaration))
   // Exclude `emits` from the version hash, because it does not affect which events the consumer must handle.
   const hashed = JSON.stringify(outline, (key, value) => (key === 'emits' ? undefined : value))
   return { outline, version: sha256(hashed).slice(0, 10) }
 }
 
-export type VersionedRegistry = Registry & Running
+export type VersionedRegistry = Registry & RunningVersion
 
 function sorted(outline: ConsumerOutline): ConsumerOutline {
   const handlers = [...Map.groupBy(outline.handlers, ({ name }) => name)]
@@ -57,7 +57,7 @@ function limitsOf({ name, handlers }: Registry): readonly DeclaredLimit[] | unde
 }
 
 export function createManifestWriter(declaration: Registry): ManifestWriter {
-  const running = describeRunning(declaration)
+  const running = runningVersionOf(declaration)
   const limits = limitsOf(declaration)
   let quietUntil = 0
   return async ({ ledger, clock, logger }, queueUrl) => {
@@ -89,5 +89,5 @@ export async function awaitManifest(writing: Promise<unknown>, clock: Clock, dea
   const timer = new AbortController()
   const limit = clock.sleep(Math.max(0, Math.min(LAST_WAIT_MS, deadline - clock.now())), timer.signal)
   await Promise.race([writing, limit.catch(() => {})])
-  timer.abort(ENDED)
+  timer.abort(SLEEP_CANCELED)
 }

@@ -1,4 +1,4 @@
-import { checkOptions, checkShortName, checkType, inRange } from '../../base/options.ts'
+import { checkOptions, checkRange, checkShortName, checkType } from '../../base/options.ts'
 import type { Event } from '../../event/event.ts'
 import type { Rate } from '../../ledger/format/ledger-row.ts'
 
@@ -43,8 +43,8 @@ export function rateNamed(handler: string, { name = handler, runs, perSeconds }:
 export function checkRateLimit(limit: RateLimit<never>): void {
   checkOptions('rateLimit', limit, OPTIONS)
   const { runs = 0, perSeconds = 0, name, key } = limit
-  inRange('rateLimit.perSeconds', perSeconds, PERIOD)
-  inRange('rateLimit.runs', runs, { min: 1, max: MAX_PER_SECOND * perSeconds, default: 0, unit: 'runs' })
+  checkRange('rateLimit.perSeconds', perSeconds, PERIOD)
+  checkRange('rateLimit.runs', runs, { min: 1, max: MAX_PER_SECOND * perSeconds, default: 0, unit: 'runs' })
   if (name !== undefined) checkShortName('rateLimit.name', name)
   checkType('rateLimit.key', key, 'function')
 }

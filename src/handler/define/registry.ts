@@ -1,4 +1,4 @@
-import { checkShortName, checkType, inRange, invalidSetting } from '../../base/options.ts'
+import { checkRange, checkShortName, checkType, invalidSetting } from '../../base/options.ts'
 import type { Ledger } from '../../ledger/ledger.ts'
 import type { Committer } from '../../outbox/commit.ts'
 import type { Around, Handler } from './handler.ts'
@@ -40,7 +40,7 @@ export function checkRegistry(
       seen.add(nameAndType)
     }
   }
-  inRange('maxDepth', maxDepth, DEPTH)
+  checkRange('maxDepth', maxDepth, DEPTH)
   checkHolds(handlers, ledger)
   checkRateLimits(handlers, ledger)
   if (ledger.decline === undefined && handlers.some(({ when }) => when)) throw unsupportedByLedger('`when`')

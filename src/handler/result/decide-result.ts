@@ -9,7 +9,7 @@ import {
   thrownReason,
 } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
-import { TIME_RAN_OUT, WAITS_BECAUSE } from '../../base/stored-texts.ts'
+import { TIME_RAN_OUT, WAIT_REASON_PREFIX } from '../../base/stored-texts.ts'
 import { describeThrown, thrownFields } from '../../base/thrown.ts'
 import { deniedCommitReason } from '../../ledger/format/denied-commit.ts'
 import { classifyError } from '../../outbox/failures/classify-error.ts'
@@ -66,11 +66,12 @@ export function decideResult(dependencies: AttemptDependencies, attempt: Attempt
     attempt.logger.warn(BLOCKED, {})
     return { status: 'suspect' }
   }
-  if (timeout !== undefined) return withDeadline(failure(dependencies, withCause(timeout.error, thrown?.error)), end)
-  if (failed === undefined) return failure(dependencies, new OutboxError('INVALID_USE', NO_PAGE))
+  if (timeout !== undefined)
+    return withDeadline(failedResult(dependencies, withCause(timeout.error, thrown?.error)), end)
+  if (failed === undefined) return failedResult(dependencies, new OutboxError('INVALID_USE', NO_PAGE))
 
   if (!isPermanent) warnOfWrapped(dependencies, attempt, failed.error)
-  const { fields, ...result } = withDeadline(failure(dependencies, failed.error), end)
+  const { fields, ...result } = withDeadline(failedResult(dependencies, failed.error), end)
   return {
     ...result,
     isPermanent,
@@ -120,7 +121,7 @@ function withCause(timeout: Error, thrown: unknown): Error {
     : Object.assign(timeout, { cause: thrown })
 }
 
-export function failure(dependencies: AttemptDependencies, error: unknown): FailedResult {
+export function failedResult(dependencies: AttemptDependencies, error: unknown): FailedResult {
   return {
     status: 'failed',
     isPermanent: isOutboxError(error, 'PERMANENT'),
@@ -168,7 +169,7 @@ function decideWait(
     const isDenied = classifyError(propertyOf(error, 'cause'), 0).kind === 'unavailable' || DENIAL.test(trouble.reason)
     logger.warn(RESULT_LOGS.waits, { ...trouble, ...(isDenied && { hint: REPEATS_CALLS }) })
     const cause = trouble.reason + (trouble.table === undefined ? '' : ` (table ${trouble.table})`)
-    const reason = isDenied ? deniedCommitReason(cause) : failureReason(WAITS_BECAUSE + cause)
+    const reason = isDenied ? deniedCommitReason(cause) : failureReason(WAIT_REASON_PREFIX + cause)
     return { status: 'waits', due: clock.now() + waitSeconds(number) * 1000, reason }
   }
 

@@ -7,7 +7,13 @@ import { unavailable } from '../../ledger/store/unavailable.ts'
 import type { Attempt, AttemptDependencies, TaskOutcome } from '../task/task.ts'
 import { countFailedCall, endFailureStreak } from './failure-streak.ts'
 import { endSelfPauses, noteSelfPause } from './handler-outage.ts'
-import { dropLetter, nextPage, notWritten, releaseUnchecked, retryUntilDeadline } from './ledger-writes.ts'
+import {
+  deleteStoredMessage,
+  outcomeOfFailedWrite,
+  releaseAfterFailedRead,
+  retryForNextPage,
+  retryUntilDeadline,
+} from './ledger-writes.ts'
 import { RESULT_LOGS } from './result-logs.ts'
 import { readTombstoneAfterRun, redactIfForgotten } from './tombstone.ts'
 import { endOutage } from './waits.ts'
@@ -62,7 +68,9 @@ export async function endAttempt(
   const outcome = await store(dependencies, attempt, result)
   if (outcome.status !== 'retry' || outcome.because !== 'ledger') endOutage(dependencies)
   const hasEnded = outcome.status === 'handled' || outcome.status === 'done'
-  return hasEnded && hasLetter(attempt.claim.row) ? dropLetter(dependencies, attempt, attempt.claim, outcome) : outcome
+  return hasEnded && hasLetter(attempt.claim.row)
+    ? deleteStoredMessage(dependencies, attempt, attempt.claim, outcome)
+    : outcome
 }
 
 async function store(dependencies: AttemptDependencies, attempt: Attempt, result: AttemptResult): Promise<TaskOutcome> {
@@ -74,12 +82,12 @@ async function store(dependencies: AttemptDependencies, attempt: Attempt, result
     endFailureStreak(dependencies, attempt)
     endSelfPauses(dependencies, attempt)
   }
-  if (result.status === 'paged') return nextPage(dependencies)
+  if (result.status === 'paged') return retryForNextPage(dependencies)
   if (result.status === 'succeeded' || result.status === 'declined') {
     const end = result.status === 'declined' ? 'decline' : 'complete'
     attempt.onFinishing?.()
     const written = await retryUntilDeadline(dependencies, attempt.time.deadline, () => ledger[end](attempt.claim))
-    if (written.status !== 'written') return notWritten(dependencies, attempt, attempt.claim, written)
+    if (written.status !== 'written') return outcomeOfFailedWrite(dependencies, attempt, attempt.claim, written)
   }
   telemetry.count('handled')
   return { status: 'handled' }
@@ -103,7 +111,7 @@ async function storeFailure(
   const part = job.backoff.jitter ? 1 - clock.random() / 2 : 1
   const retryAt = isLast ? undefined : clock.now() + Math.ceil(retryBackoff(attempts, job.backoff) * part * 1000)
   const tombstone = await readTombstoneAfterRun(dependencies, attempt)
-  if (tombstone.status === 'unavailable') return releaseUnchecked(dependencies, attempt, claim, tombstone)
+  if (tombstone.status === 'unavailable') return releaseAfterFailedRead(dependencies, attempt, claim, tombstone)
   const failure = failureOf({
     attempts,
     retryAt,
@@ -111,7 +119,7 @@ async function storeFailure(
     ...countFailedCall(dependencies, attempt),
   })
   const written = await retryUntilDeadline(dependencies, time.deadline, () => ledger.fail(claim, failure))
-  if (written.status !== 'written') return notWritten(dependencies, attempt, claim, written)
+  if (written.status !== 'written') return outcomeOfFailedWrite(dependencies, attempt, claim, written)
   telemetry.count('failed')
   if (job.kind === 'no-handler') telemetry.count(job.metric)
   if (retryAt !== undefined) return { status: 'retry', due: retryAt, because: 'stored' }
@@ -126,7 +134,7 @@ async function storeFailure(
 async function storeSuspect(dependencies: AttemptDependencies, attempt: Attempt): Promise<TaskOutcome> {
   const { ledger, clock, telemetry } = dependencies
   const written = await ledger.renew(attempt.claim, clock.now())
-  if (written.status !== 'written') return notWritten(dependencies, attempt, attempt.claim, written)
+  if (written.status !== 'written') return outcomeOfFailedWrite(dependencies, attempt, attempt.claim, written)
   telemetry.count('deferred')
   return { status: 'suspect' }
 }
@@ -154,7 +162,7 @@ async function storeWait(dependencies: AttemptDependencies, attempt: Attempt, wa
       )
     return ledger.release(claim, { due, reason, ...call })
   })
-  if (written.status !== 'written') return notWritten(dependencies, attempt, claim, written)
+  if (written.status !== 'written') return outcomeOfFailedWrite(dependencies, attempt, claim, written)
   telemetry.count('deferred')
   return { status: 'retry', due, because: 'stored' }
 }

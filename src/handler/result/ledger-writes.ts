@@ -2,14 +2,14 @@ import { explainUnknownOperation, UNKNOWN_OPERATION } from '../../aws/unknown-op
 import { jitter, waitSeconds } from '../../base/backoff.ts'
 import { failureReason } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
-import { WAITS_BECAUSE } from '../../base/stored-texts.ts'
+import { WAIT_REASON_PREFIX } from '../../base/stored-texts.ts'
 import { LONGEST_CALL_MS } from '../../base/time-budget.ts'
-import type { Claim, Exhausted } from '../../ledger/claim/decide-claim.ts'
+import type { Claim, ExhaustedRow } from '../../ledger/claim/decide-claim.ts'
 import { deniedCommitOf } from '../../ledger/format/denied-commit.ts'
 import type { LedgerKey } from '../../ledger/format/ledger-row.ts'
 import { committedBy, isDead, isDone, nextTry } from '../../ledger/format/state.ts'
 import type { ClaimOutcome, LedgerWriteOutcome } from '../../ledger/ledger.ts'
-import { isInDoubt, type Unavailable, unavailable } from '../../ledger/store/unavailable.ts'
+import { isInDoubt, type LedgerUnavailable, unavailable } from '../../ledger/store/unavailable.ts'
 import type { AttemptDependencies, Retry, Task, TaskOutcome } from '../task/task.ts'
 import { backoffStep, dueAfterOutage } from './waits.ts'
 
@@ -64,7 +64,7 @@ function releaseOnce(
 export async function releaseFailedClaim(
   dependencies: AttemptDependencies,
   task: Task,
-  failure: Extract<ClaimOutcome, Unavailable>,
+  failure: Extract<ClaimOutcome, LedgerUnavailable>,
 ): Promise<void> {
   const { claim, reason } = failure
   if (claim === undefined) return
@@ -78,15 +78,15 @@ export async function releaseFailedClaim(
  * Releases the claim on an event because a ledger read has failed, such as the check for a pause, a rate limit, or an
  * erasure by `forget`. The event is retried later without using up an attempt.
  */
-export async function releaseUnchecked(
+export async function releaseAfterFailedRead(
   dependencies: AttemptDependencies,
   task: Task,
   claim: Claim,
-  failure: Unavailable,
+  failure: LedgerUnavailable,
 ): Promise<Retry> {
-  const reason = failureReason(`${WAITS_BECAUSE}${failure.reason} (table ${dependencies.ledger.tableName})`)
+  const reason = failureReason(`${WAIT_REASON_PREFIX}${failure.reason} (table ${dependencies.ledger.tableName})`)
   await releaseUnusedClaim(dependencies, task, claim, reason)
-  return waitForLedger(dependencies, task, failure)
+  return retryAfterOutage(dependencies, task, failure)
 }
 
 /**
@@ -96,14 +96,14 @@ export async function releaseUnchecked(
  * Normally returns `outcome`. If the delete fails, returns a retry, so that the next delivery deletes the stored
  * message without running the handler again.
  */
-export async function dropLetter(
+export async function deleteStoredMessage(
   dependencies: AttemptDependencies,
   task: Task,
   { id, name }: LedgerKey,
   outcome: TaskOutcome,
 ): Promise<TaskOutcome> {
   const failed = await dependencies.ledger.letters.drop({ id, name }).catch(unavailable)
-  return failed ? waitForLedger(dependencies, task, failed) : outcome
+  return failed ? retryAfterOutage(dependencies, task, failed) : outcome
 }
 
 /**
@@ -113,20 +113,20 @@ export async function dropLetter(
  * If that row says that the event is finished, there is nothing left to do. Our own commit may have finished it, and
  * only the response was lost. If another process has taken over the event, the event is retried later.
  */
-export function notWritten(
+export function outcomeOfFailedWrite(
   dependencies: AttemptDependencies,
   task: Task,
-  claim: Claim | (Exhausted & { readonly lease?: number }),
+  claim: Claim | (ExhaustedRow & { readonly lease?: number }),
   outcome: Exclude<LedgerWriteOutcome, { status: 'written' }>,
 ): TaskOutcome {
   const { telemetry, clock } = dependencies
   if (outcome.status === 'unavailable') {
-    const retry = waitForLedger(dependencies, task, outcome)
+    const retry = retryAfterOutage(dependencies, task, outcome)
     return { ...retry, due: Math.max(retry.due, claim.lease ?? 0) }
   }
   const { entry } = outcome
   const committed = committedBy(entry, claim)
-  if (committed === 'page') return nextPage(dependencies)
+  if (committed === 'page') return retryForNextPage(dependencies)
   if (committed === 'end') {
     telemetry.count('handled')
     return { status: 'handled' }
@@ -138,11 +138,11 @@ export function notWritten(
   return { status: 'retry', due: Math.max(soon, nextTry(entry) ?? 0), because: 'row' }
 }
 
-export function nextPage({ clock }: AttemptDependencies): Retry {
+export function retryForNextPage({ clock }: AttemptDependencies): Retry {
   return { status: 'retry', due: clock.now(), because: 'page' }
 }
 
-export function waitForLedger(dependencies: AttemptDependencies, task: Task, failure: Unavailable): Retry {
+export function retryAfterOutage(dependencies: AttemptDependencies, task: Task, failure: LedgerUnavailable): Retry {
   reportUnavailable(dependencies, failure, { eventId: task.arrival.id, handler: task.job.name })
   return { status: 'retry', due: dueAfterOutage(dependencies, backoffStep(task)), because: 'ledger' }
 }
@@ -155,7 +155,7 @@ const EMULATOR_HINTS: ReadonlyMap<string, string> = new Map([
 /** Logs a failed ledger request, and increments the `ledgerUnavailable` metric. */
 export function reportUnavailable(
   { telemetry, logger, ledger }: AttemptDependencies,
-  { reason, action, detail }: Unavailable,
+  { reason, action, detail }: LedgerUnavailable,
   about: { readonly eventId?: string; readonly handler?: string },
 ): void {
   telemetry.count('ledgerUnavailable')

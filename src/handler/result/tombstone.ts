@@ -1,6 +1,6 @@
 import type { Failure } from '../../ledger/claim/decide-claim.ts'
-import { type Unavailable, unavailable, wasDenied } from '../../ledger/store/unavailable.ts'
-import { type AttemptDependencies, isEarlyDeadLetterJob, type Task, type Tombstone } from '../task/task.ts'
+import { type LedgerUnavailable, unavailable, wasDenied } from '../../ledger/store/unavailable.ts'
+import { type AttemptDependencies, isEarlyDeadLetterJob, type Task, type TombstoneLookup } from '../task/task.ts'
 import { retryUntilDeadline } from './ledger-writes.ts'
 
 /*
@@ -10,9 +10,9 @@ import { retryUntilDeadline } from './ledger-writes.ts'
 
 const NONE = { status: 'none' } as const
 
-function ask(read: Promise<boolean>): Promise<Tombstone> {
-  const refused = (failure: Unavailable): Tombstone => (wasDenied(failure) ? { status: 'denied' } : failure)
-  const answered = (isForgotten: boolean): Tombstone => (isForgotten ? { status: 'forgotten' } : NONE)
+function ask(read: Promise<boolean>): Promise<TombstoneLookup> {
+  const refused = (failure: LedgerUnavailable): TombstoneLookup => (wasDenied(failure) ? { status: 'denied' } : failure)
+  const answered = (isForgotten: boolean): TombstoneLookup => (isForgotten ? { status: 'forgotten' } : NONE)
   return read.then(answered, (error) => refused(unavailable(error)))
 }
 
@@ -31,7 +31,7 @@ export async function readTombstoneBeforeRun(
   { ledger, clock }: AttemptDependencies,
   { job, arrival: { parked, receiveCount = 1, redriven, sentAt = 0 } }: Task,
   id: string,
-): Promise<Tombstone> {
+): Promise<TombstoneLookup> {
   const age = clock.now() - sentAt
   const hasWaited = receiveCount > 1 || redriven || (sentAt > 0 && age > FRESH_MS && age <= OLDEST_MS)
   return hasWaited && parked === undefined && !isEarlyDeadLetterJob(job) ? ask(ledger.letters.isEnded(id)) : NONE
@@ -51,7 +51,7 @@ const ASK_AGAIN_MS = 5000
 export async function readTombstoneAfterRun(
   dependencies: AttemptDependencies,
   { job, arrival, time }: Task,
-): Promise<Tombstone> {
+): Promise<TombstoneLookup> {
   const { ledger, clock } = dependencies
   if (isEarlyDeadLetterJob(job)) return NONE
   const deadline = Math.min(time.deadline, clock.now() + ASK_AGAIN_MS)
@@ -68,7 +68,7 @@ type Texts = Pick<Failure, 'reason' | 'thrown'>
  * Returns the error messages to store for a failed handler. They may quote the event's data, so they are replaced with
  * a fixed text if `forget` has erased the event, or if that could not be checked.
  */
-export function redactIfForgotten(texts: Texts, { status }: Tombstone): Texts {
+export function redactIfForgotten(texts: Texts, { status }: TombstoneLookup): Texts {
   if (status === 'none') return texts
   if (status === 'forgotten') return { reason: 'the event is forgotten, so the reason is not stored' }
   return { reason: 'the ledger did not say whether the event is forgotten, so the reason is not stored' }

@@ -70,7 +70,7 @@ export type HandlerJob = Extract<Job, { kind: 'run' }>
 export const HANDLER_MISSING_MS = 600_000
 
 /** The parts of an SQS message or outbox row that determine which handlers run. */
-type Planned = {
+type JobInput = {
   readonly content: DecodedBody
   readonly rerun?: Rerun
   readonly envelope?: Envelope
@@ -83,7 +83,7 @@ type Planned = {
  * instead: the body is malformed, no handler subscribes to the type, or a redrive or replay names a handler that no
  * longer exists.
  */
-export function planJobs(message: Planned, registry: VersionedRegistry): readonly Job[] {
+export function planJobs(message: JobInput, registry: VersionedRegistry): readonly Job[] {
   const jobs = chooseJobs(message, registry)
   // A new ledger row records the consumer's version, from which `verify` learns which handlers should have run for the
   // event. Leave the version out if a redrive or replay targets only some handlers. `verify` would otherwise report the
@@ -92,7 +92,7 @@ export function planJobs(message: Planned, registry: VersionedRegistry): readonl
   return isForAll ? jobs.map((job) => ({ ...job, version: registry.version })) : jobs
 }
 
-function chooseJobs(message: Planned, registry: Registry): readonly Job[] {
+function chooseJobs(message: JobInput, registry: Registry): readonly Job[] {
   const { content, rerun } = message
   const { name: consumer, handlers, ignore = [] } = registry
   /**
@@ -136,7 +136,7 @@ function chooseJobs(message: Planned, registry: Registry): readonly Job[] {
  * Whether the message comes from a replay. Replays and redrives both carry `rerun` metadata, but only a redrive has
  * `attempts` in it.
  */
-export function isReplayed({ rerun }: Planned): boolean {
+export function isReplayed({ rerun }: JobInput): boolean {
   return rerun !== undefined && rerun.attempts === undefined
 }
 
@@ -145,7 +145,7 @@ export function isReplayed({ rerun }: Planned): boolean {
  * the same event, so that this handler receives its own copy.
  */
 export function planJob(
-  { content, envelope, decodeAgain }: Planned,
+  { content, envelope, decodeAgain }: JobInput,
   registry: Registry,
   name: string,
   isShared = false,
@@ -187,7 +187,7 @@ export function planJob(
  * Deep-copies an event, normally with `structuredClone`. If the user's `decode` returned data that cannot be cloned,
  * such as class instances or functions, this calls `decode` again to get a second copy.
  */
-function copyEvent(event: Event, decodeAgain: Planned['decodeAgain']): Event {
+function copyEvent(event: Event, decodeAgain: JobInput['decodeAgain']): Event {
   if (decodeAgain === undefined) return structuredClone(event)
   try {
     const copy = structuredClone(event)

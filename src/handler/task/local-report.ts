@@ -8,13 +8,13 @@ import type { ClientWrite } from '../../outbox/item-forms.ts'
  * callback's `Symbol.for` key. Using the context works even if the consumer is wrapped in middleware. The callback is
  * never set on AWS.
  */
-export const REPORT = 'dynamodb-outbox.report'
+export const REPORT_HOOK_KEY = 'dynamodb-outbox.report'
 
 /**
  * The `Symbol.for` key that the test kit's fake event source mapping sets on the Lambda context. The consumer then
  * behaves as it does with a real mapping: in a slow batch, it deletes finished messages itself.
  */
-export const MAPPED = 'dynamodb-outbox.mapped'
+export const LOCAL_MAPPING_KEY = 'dynamodb-outbox.mapped'
 
 /** What a handler has written with `ctx.commit`. */
 export type Committed = {
@@ -26,7 +26,7 @@ export type Committed = {
   readonly cancels: readonly Cancel[]
 }
 
-export type Report =
+export type LocalReport =
   | { readonly outline: ConsumerOutline }
   | { readonly id: string; readonly handler: string; readonly committed: Committed }
   /** How long one call of a handler took. */
@@ -51,7 +51,7 @@ export type Report =
   /** A retry of the handler would write such a call to this outbox table again. */
   | { readonly handler: string; readonly repeatableIn: string }
 
-export type Reporter = (report: Report) => void
+export type Reporter = (report: LocalReport) => void
 
 /**
  * Looks for the reporting callback that the test kit and the `dev` command put on the Lambda context. Reports the
@@ -59,7 +59,7 @@ export type Reporter = (report: Report) => void
  * AWS, where there is none.
  */
 export function beginReports(registry: ConsumerDeclaration, context: object): Reporter | undefined {
-  const report = hookIn<Reporter>(context, Symbol.for(REPORT))
+  const report = hookIn<Reporter>(context, Symbol.for(REPORT_HOOK_KEY))
   if (report === undefined) return undefined
   report({ outline: outlineOf(registry) })
   return report

@@ -1,11 +1,11 @@
 import type { Clock } from '../../base/clock.ts'
 import type { Logger, Telemetry } from '../../base/telemetry.ts'
 import type { Event } from '../../event/event.ts'
-import type { Claim, ClaimRequest, Exhausted } from '../../ledger/claim/decide-claim.ts'
-import { type LedgerRow, nameEvent } from '../../ledger/format/ledger-row.ts'
-import type { Ordered } from '../../ledger/format/open-index.ts'
+import type { Claim, ClaimRequest, ExhaustedRow } from '../../ledger/claim/decide-claim.ts'
+import { eventNamesOf, type LedgerRow } from '../../ledger/format/ledger-row.ts'
+import type { OrderFields } from '../../ledger/format/open-index.ts'
 import type { ClaimOutcome } from '../../ledger/ledger.ts'
-import type { Unavailable } from '../../ledger/store/unavailable.ts'
+import type { LedgerUnavailable } from '../../ledger/store/unavailable.ts'
 import type { Committer } from '../../outbox/commit.ts'
 import type { CompleteLedger } from '../define/complete-ledger.ts'
 import type { HandlerContext } from '../define/handler.ts'
@@ -27,7 +27,7 @@ export type AttemptDependencies = {
 }
 
 /** One delivery of an event to this process: from an SQS message, an outbox row, or a `processOnce` call. */
-export type Arrival = Omit<Ordered, 'event'> & {
+export type Arrival = Omit<OrderFields, 'event'> & {
   /** The event id, as the ledger stores it and the logs show it. */
   readonly id: string
   readonly round: number
@@ -89,13 +89,13 @@ export type Task = {
  * The result of checking whether the `forget` command has erased an event: `forgotten` if so, `none` if not, and
  * `denied` if IAM did not allow the read.
  */
-export type Tombstone = { readonly status: 'none' | 'forgotten' | 'denied' } | Unavailable
+export type TombstoneLookup = { readonly status: 'none' | 'forgotten' | 'denied' } | LedgerUnavailable
 
 /**
  * A claim that was sent while the result of the group's previous task was being stored, which saves a round trip. If
  * `tombstone` is absent, `beginAttempt` reads it.
  */
-export type EarlyClaim = { readonly outcome: ClaimOutcome; readonly tombstone?: Tombstone }
+export type EarlyClaim = { readonly outcome: ClaimOutcome; readonly tombstone?: TombstoneLookup }
 
 /** A task whose ledger row this process has claimed. Always finish it with `endAttempt`, which stores the result. */
 export type Attempt = Task & {
@@ -134,12 +134,12 @@ export type TaskOutcome =
   /** The event may have crashed a process or blocked its event loop, so it must be retried in isolation. */
   | { readonly status: 'suspect' }
   /** All attempts are used up. The caller must dead-letter the event, then mark the ledger row as dead. */
-  | { readonly status: 'exhausted'; readonly exhausted: Exhausted }
+  | { readonly status: 'exhausted'; readonly exhausted: ExhaustedRow }
 
 export function claimRequest({ job, arrival, time, alone }: Task): ClaimRequest {
   const { name, maxAttempts, backoff, holds, version } = job
   const { id, round, event, parked, groupId, sentAt, sequenceNumber } = arrival
-  const about = { event: event && nameEvent(event), groupId, sentAt, sequenceNumber }
+  const about = { event: event && eventNamesOf(event), groupId, sentAt, sequenceNumber }
   const rules = { maxAttempts, backoff, holds, version, early: isEarlyDeadLetterJob(job), rate: rateOf(job) }
   return { id, name, round, lease: time.lease, alone, parked, about, life: event?.life, ...rules }
 }

@@ -1,4 +1,4 @@
-import { type Clock, ENDED } from '../../base/clock.ts'
+import { type Clock, SLEEP_CANCELED } from '../../base/clock.ts'
 import { TIMEOUT_SUFFIX } from '../../base/stored-texts.ts'
 import type { Task } from '../task/task.ts'
 import { watchEventLoop } from './event-loop-lag.ts'
@@ -80,7 +80,7 @@ export function startTimeLimit(clock: Clock, seconds: number, time: Task['time']
     // `stop` cancels the timers, which makes this promise reject. The handler has finished in that case, so return a
     // promise that never settles.
     ignored: (committed) => ignored(committed).catch(never),
-    stop: () => timer.abort(ENDED),
+    stop: () => timer.abort(SLEEP_CANCELED),
   }
 }
 

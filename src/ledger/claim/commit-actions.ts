@@ -1,11 +1,11 @@
 import { asUpdate, RETURN_STORED } from '../../aws/update.ts'
 import { formatSequence } from '../../event/event.ts'
 import type { InternalItem, InternalWrite } from '../../outbox/item-forms.ts'
-import { type Item, type ItemKey, pageKey, rowKey } from '../format/items.ts'
-import type { NextPage, Written } from '../format/ledger-row.ts'
-import { seconds } from '../store/dynamo-transactions.ts'
+import { type Item, type ItemKey, ledgerRowKey, pageKey } from '../format/items.ts'
+import type { CommitEffects, NextPage } from '../format/ledger-row.ts'
+import { toSeconds } from '../store/dynamo-transactions.ts'
 import type { Claim } from './decide-claim.ts'
-import { type Times, toCommitted, toNextPage } from './transitions.ts'
+import { toCommitted, toNextPage, type WriteTimes } from './transitions.ts'
 
 /**
  * Builds the transaction action with which `ctx.commit` marks the event as handled. It is conditional on the claim's
@@ -14,8 +14,13 @@ import { type Times, toCommitted, toNextPage } from './transitions.ts'
  *     A: claims (token t1) ── frozen ───────────────────── items + done if t1 ──▶ refused as a whole
  *     B:                  lease ends ── claims (token t2) ── items + done if t2 ──▶ written
  */
-export function completionAction(tableName: string, claim: Claim, written: Written, times: Times): InternalWrite {
-  return action(tableName, rowKey(claim), toCommitted(claim, written, times), claim)
+export function completionAction(
+  tableName: string,
+  claim: Claim,
+  written: CommitEffects,
+  times: WriteTimes,
+): InternalWrite {
+  return action(tableName, ledgerRowKey(claim), toCommitted(claim, written, times), claim)
 }
 
 /**
@@ -27,13 +32,13 @@ export function pageActions(
   tableName: string,
   claim: Claim,
   page: NextPage,
-  written: Written | undefined,
-  times: Times,
+  written: CommitEffects | undefined,
+  times: WriteTimes,
 ): readonly InternalWrite[] {
-  const row = action(tableName, rowKey(claim), toNextPage(claim, page, written?.lastDeliverAt, times), claim)
+  const row = action(tableName, ledgerRowKey(claim), toNextPage(claim, page, written?.lastDeliverAt, times), claim)
   if (written === undefined) return [row]
   const { now, keepSeconds } = times
-  const expires = seconds(Math.max(now, written.lastDeliverAt ?? 0)) + keepSeconds
+  const expires = toSeconds(Math.max(now, written.lastDeliverAt ?? 0)) + keepSeconds
   const names = { wrote: JSON.stringify(written.events), changed: now, expires }
   // Each page needs its own item. Its key includes `runs`, the total number of handler calls for this event. So even a
   // replay, which starts at the first page again, overwrites no item.

@@ -1,9 +1,9 @@
 import { type Backoff, retryBackoff } from '../../base/backoff.ts'
 import { CRASHED, OUT_OF_TIME } from '../../base/stored-texts.ts'
-import type { Thrown } from '../../base/thrown.ts'
-import { sourcedId } from '../../event/event.ts'
-import { isExpired, type LedgerKey, type LedgerRow, NEVER, type Rate, type Turn } from '../format/ledger-row.ts'
-import type { Ordered } from '../format/open-index.ts'
+import type { ErrorChain } from '../../base/thrown.ts'
+import { sourceQualifiedId } from '../../event/event.ts'
+import { isExpired, type LedgerKey, type LedgerRow, NEVER_DUE, type Rate, type Turn } from '../format/ledger-row.ts'
+import type { OrderFields } from '../format/open-index.ts'
 import type { Series } from '../format/series.ts'
 import { turnOf } from '../format/state.ts'
 
@@ -25,7 +25,7 @@ export type ClaimRequest = LedgerKey & {
    * What the CLI needs to list the event: its source, type and key for display, and its SQS group, send time and
    * sequence number for sorting.
    */
-  readonly about?: Ordered | undefined
+  readonly about?: OrderFields | undefined
   /**
    * @deprecated This value is ignored. The ledger records each handler's event types in a separate item for the whole
    * consumer.
@@ -71,7 +71,7 @@ export type ClaimedState = Pick<LedgerRow, 'attempts' | 'round' | 'runs'> & { re
 /** The exclusive right to run one handler for one event until `lease`, in epoch milliseconds. */
 export type Claim = Pick<LedgerRow, 'id' | 'name' | 'token' | 'lease'> &
   ClaimedState & {
-    readonly about?: Ordered
+    readonly about?: OrderFields
     /** The ledger row as this claim has updated it. Absent if the claim created the row. */
     readonly row?: LedgerRow
     /**
@@ -89,7 +89,7 @@ export type Failure = {
   /** Why the attempt failed, for operators: 1–512 bytes without control characters. */
   readonly reason: string
   /** The error that the handler threw. The ledger row keeps the errors of the most recent attempts. */
-  readonly thrown?: Thrown
+  readonly thrown?: ErrorChain
   /** Set if the handler has a rate limit. It is stored so that the `status` command can detect outages. */
   readonly limitedCall?: LimitedCall
 }
@@ -107,7 +107,7 @@ export type LimitedCall = { readonly streak: Series; readonly isRequested: boole
  * The ledger row of an event whose attempts are used up, so that its handler does not run again. The caller sends the
  * event to the dead-letter queue, and then marks the row as dead.
  */
-export type Exhausted = Pick<LedgerRow, 'id' | 'name' | 'token' | 'status' | 'attempts' | 'round'> & {
+export type ExhaustedRow = Pick<LedgerRow, 'id' | 'name' | 'token' | 'status' | 'attempts' | 'round'> & {
   readonly failure: string
 }
 
@@ -117,7 +117,7 @@ export type Exhausted = Pick<LedgerRow, 'id' | 'name' | 'token' | 'status' | 'at
  * - `lapsed`: its process crashed or timed out. Another event may have been the cause, so no attempt is counted.
  * - `crashed`: the same happened while this event was running in isolation, which uses up an attempt.
  */
-export type TakenOver = 'lapsed' | 'crashed'
+export type TakeoverReason = 'lapsed' | 'crashed'
 
 /** Why the ledger refuses a claim, so that the handler may not run now. */
 export type Refusal =
@@ -142,14 +142,14 @@ export type Refusal =
    * All attempts are used up: copy the event to the DLQ, then call `markDead`. `crashed` is set if this claim
    * discovered that the last attempt had crashed.
    */
-  | { readonly status: 'exhausted'; readonly exhausted: Exhausted; readonly crashed?: true }
+  | { readonly status: 'exhausted'; readonly exhausted: ExhaustedRow; readonly crashed?: true }
 
 export type ClaimDecision =
   /**
    * The handler may run. The caller must first write `state` to the ledger row, on the condition that the row is
    * unchanged.
    */
-  { readonly status: 'free'; readonly state: ClaimedState; readonly takenOver?: TakenOver } | Refusal
+  { readonly status: 'free'; readonly state: ClaimedState; readonly takenOver?: TakeoverReason } | Refusal
 
 const UNKNOWN_FAILURE = 'no reason stored'
 
@@ -198,7 +198,7 @@ export function idAfterCollision(
   const event = about?.event
   if (event === undefined || row?.event === undefined || row.event.source === event.source || isExpired(row, now))
     return undefined
-  const beside = sourcedId({ id, ...event })
+  const beside = sourceQualifiedId({ id, ...event })
   return beside === id ? undefined : beside
 }
 
@@ -218,7 +218,7 @@ function decideWithinRound(row: LedgerRow, request: ClaimRequest, now: number): 
 }
 
 function afterFailure(row: LedgerRow, request: ClaimRequest, now: number): ClaimDecision {
-  if (row.due === NEVER) return exhausted(row)
+  if (row.due === NEVER_DUE) return exhausted(row)
   if (!request.early && mustWait(row, row.due, now)) return { status: 'deferred', until: row.due }
   return { status: 'free', state: nextRun(row, request, 'running') }
 }

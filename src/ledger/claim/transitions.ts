@@ -1,22 +1,22 @@
 import { isText, omitUndefined } from '../../base/options.ts'
 import { LEASE_ENDED } from '../../base/stored-texts.ts'
 import { sha256 } from '../../event/event.ts'
-import { hashedId } from '../../event/life.ts'
+import { hashedId } from '../../event/legacy-id.ts'
 import { type HistoryEntry, withEntry } from '../../table/history.ts'
-import { type Item, partKey, rowKey, tombstoneKey } from '../format/items.ts'
+import { type Item, ledgerRowKey, partKey, tombstoneKey } from '../format/items.ts'
 import {
-  type Change,
+  type CommitEffects,
   type Deferral,
   type FailedAttempt,
-  FOREVER,
   isExpired,
   type LedgerRow,
   type LedgerWrite,
-  NEVER,
+  NEVER_DUE,
+  NEVER_EXPIRES,
   type NextPage,
+  type RowAttributes,
   type Turn,
   WITHDRAWN,
-  type Written,
 } from '../format/ledger-row.ts'
 import type { Letter } from '../format/letter.ts'
 import { indexSortKey, OPEN_KEYS, openKeys } from '../format/open-index.ts'
@@ -36,10 +36,16 @@ import {
   turnOf,
   wasHandled,
 } from '../format/state.ts'
-import { type ItemChange, KEEP_SECONDS, seconds } from '../store/dynamo-transactions.ts'
+import { type ItemChange, KEEP_SECONDS, toSeconds } from '../store/dynamo-transactions.ts'
 import type { HandlerState, LedgerEntry } from '../store/ledger-entries.ts'
-import { changeRow, dropLetter, type Found, removed, storeLetter } from '../store/letter-parts.ts'
-import type { Claim, ClaimedState, ClaimRequest, Exhausted, Failure } from './decide-claim.ts'
+import {
+  changeRow,
+  type RowSnapshot,
+  toMessageDeleted,
+  toMessageStored,
+  unsetAttributes,
+} from '../store/letter-parts.ts'
+import type { Claim, ClaimedState, ClaimRequest, ExhaustedRow, Failure } from './decide-claim.ts'
 
 /*
  * Pure functions that build the write for each state transition of a ledger row. `state.ts` defines the states, and
@@ -54,7 +60,7 @@ import type { Claim, ClaimedState, ClaimRequest, Exhausted, Failure } from './de
  */
 
 /** The current time in epoch milliseconds, and how many seconds a ledger row is kept after its last claim. */
-export type Times = { readonly now: number; readonly keepSeconds: number }
+export type WriteTimes = { readonly now: number; readonly keepSeconds: number }
 
 const UNLISTED: Item = { openShard: undefined }
 
@@ -68,7 +74,7 @@ export function toClaimed(
   seen: LedgerRow | undefined,
   request: ClaimRequest,
   state: ClaimedState & { readonly token: string },
-  times: Times,
+  times: WriteTimes,
 ): LedgerWrite {
   const { id, name, lease, about } = request
   const again = seen === undefined ? { due: 0 } : claimedAgain(seen, request, times.now)
@@ -111,7 +117,7 @@ function claimedAgain(row: LedgerRow, { about, life }: ClaimRequest, now: number
 
 /** Builds the write that marks a claimed row as handled. `ctx.commit` uses `toCommitted` instead. */
 export function toHandled(claim: Claim, now: number): LedgerWrite {
-  return byOwner(claim, { status: 'done', ...(claim.row && UNLISTED) }, now)
+  return fencedWrite(claim, { status: 'done', ...(claim.row && UNLISTED) }, now)
 }
 
 /** Builds the write that marks a claimed row as handled because the `when` filter skipped the event. */
@@ -123,7 +129,7 @@ export function toDeclined(claim: Claim, now: number): LedgerWrite {
 /**
  * Builds the write that records a failed attempt. The row becomes `retrying`, or `exhausted` after the last attempt.
  */
-export function toFailed(claim: Claim, failure: Failure, times: Times): LedgerWrite {
+export function toFailed(claim: Claim, failure: Failure, times: WriteTimes): LedgerWrite {
   const { attempts, thrown, limitedCall } = failure
   const errors = thrown && withAttempt(claim.row?.errors ?? [], { ...thrown, at: times.now, attempt: attempts })
   const details = omitUndefined({ errors, streak: limitedCall?.streak })
@@ -131,7 +137,7 @@ export function toFailed(claim: Claim, failure: Failure, times: Times): LedgerWr
 }
 
 /** Builds the write that releases a claim and postpones the event, without using up an attempt. */
-export function toWaiting(claim: Claim, wait: Omit<Failure, 'attempts'>, times: Times): LedgerWrite {
+export function toWaiting(claim: Claim, wait: Omit<Failure, 'attempts'>, times: WriteTimes): LedgerWrite {
   if (wait.limitedCall === undefined) return toReleased(claim, wait, { waits: true }, times)
   const { streak, isRequested, mayBePoll } = wait.limitedCall
   const { round, runs, row } = claim
@@ -153,12 +159,12 @@ export function toWaiting(claim: Claim, wait: Omit<Failure, 'attempts'>, times: 
  * The write fails if the row has the attribute `keep`. An event from another source with the same id has then been
  * stored under a longer id. Its duplicates are recognized only as long as this row exists.
  */
-export function toWithdrawn(claim: Claim, { now, keepSeconds }: Times): LedgerWrite {
+export function toWithdrawn(claim: Claim, { now, keepSeconds }: WriteTimes): LedgerWrite {
   // Older CLI releases do not know that this row is unused. They estimate the ledger's retention from the TTL of
   // sampled rows, and this row expires immediately. So store the real retention in `keep`, which they read instead.
   const forOlderVersions = { waits: true, due: now, version: null, keep: keepSeconds }
-  const set = { status: 'failed', token: WITHDRAWN, runs: 0, expires: seconds(now), ...forOlderVersions } as const
-  return { ...byOwner(claim, set, now), lacks: 'keep' }
+  const set = { status: 'failed', token: WITHDRAWN, runs: 0, expires: toSeconds(now), ...forOlderVersions } as const
+  return { ...fencedWrite(claim, set, now), lacks: 'keep' }
 }
 
 /**
@@ -175,7 +181,7 @@ const LONGEST_LEASE_MS = 3_600_000
  * The next process then still sees the crash, and isolates the event. Only a crash in isolation uses up an attempt, so
  * a poison message would otherwise be retried forever.
  */
-export function toAwaitingTurn(claim: Claim, turn: Omit<Turn, 'token'>, due: number, times: Times): LedgerWrite {
+export function toAwaitingTurn(claim: Claim, turn: Omit<Turn, 'token'>, due: number, times: WriteTimes): LedgerWrite {
   const reason = `waits for its turn under the rate limit ${turn.name}: ${turn.runs} runs in ${turn.perSeconds} s`
   const suspect = claim.status === 'alone' && { status: 'running', lease: Math.min(due, times.now + LONGEST_LEASE_MS) }
   const more = { waits: true, runs: claim.runs - 1, turn: { ...turn, token: claim.token }, ...suspect }
@@ -183,9 +189,9 @@ export function toAwaitingTurn(claim: Claim, turn: Omit<Turn, 'token'>, due: num
 }
 
 /** Builds the write that marks a row as dead, after its attempts are used up and its message was sent to the DLQ. */
-export function toDead(exhausted: Exhausted, now: number): LedgerWrite {
+export function toDead(exhausted: ExhaustedRow, now: number): LedgerWrite {
   const { status, attempts, failure } = exhausted
-  return byOwner(exhausted, { status: 'dead', attempts, ...(status !== 'failed' && { failure }) }, now)
+  return fencedWrite(exhausted, { status: 'dead', attempts, ...(status !== 'failed' && { failure }) }, now)
 }
 
 /**
@@ -198,32 +204,45 @@ export function toDead(exhausted: Exhausted, now: number): LedgerWrite {
  *     A: reads (t1, failed, last attempt) ── sends to DLQ ───────── set dead if t1, failed ──▶ rejected
  *     B:                                     DLQ message is redriven ── claims (t2) ── runs …
  */
-export function byOwner({ id, name, token, status }: Claim | Exhausted, set: Change, now: number): LedgerWrite {
+export function fencedWrite(
+  { id, name, token, status }: Claim | ExhaustedRow,
+  set: RowAttributes,
+  now: number,
+): LedgerWrite {
   return { id, name, expect: { token, status }, set: { ...set, changed: now } }
 }
 
-function toReleased(claim: Claim, { due, reason }: Omit<Failure, 'attempts'>, more: Item, times: Times): LedgerWrite {
+function toReleased(
+  claim: Claim,
+  { due, reason }: Omit<Failure, 'attempts'>,
+  more: Item,
+  times: WriteTimes,
+): LedgerWrite {
   const { now, keepSeconds } = times
   // Extend the TTL for a long delay, so that the row does not expire before the retry is due.
-  const isLong = due !== NEVER && due - now > (keepSeconds * 1000) / 2
+  const isLong = due !== NEVER_DUE && due - now > (keepSeconds * 1000) / 2
   const kept = isLong ? { expires: expiry(claim.row, { now: due, keepSeconds }) } : {}
-  return byOwner(claim, { status: 'failed', due, failure: reason, ...listed(claim, due, now), ...kept, ...more }, now)
+  return fencedWrite(
+    claim,
+    { status: 'failed', due, failure: reason, ...listed(claim, due, now), ...kept, ...more },
+    now,
+  )
 }
 
 /**
  * Returns a ledger row's TTL in epoch seconds. The row never expires while the ledger has saved its SQS message, as for
  * a dead letter, or while its handler has unfinished pages.
  */
-export function expiry(row: LedgerRow | undefined, { now, keepSeconds }: Times): number {
-  if (row?.letter !== undefined || (isText(row?.cursor) && !isDone(row))) return FOREVER
-  return Math.max(seconds(now) + keepSeconds, row?.keepUntil ?? 0)
+export function expiry(row: LedgerRow | undefined, { now, keepSeconds }: WriteTimes): number {
+  if (row?.letter !== undefined || (isText(row?.cursor) && !isDone(row))) return NEVER_EXPIRES
+  return Math.max(toSeconds(now) + keepSeconds, row?.keepUntil ?? 0)
 }
 
 /**
  * Returns a ledger row's TTL attributes. A row with a pagination cursor does not expire, so its normal retention period
  * is saved in `keep`, to be applied once the work is finished.
  */
-function keptUntil(row: LedgerRow | undefined, times: Times): Item {
+function keptUntil(row: LedgerRow | undefined, times: WriteTimes): Item {
   return { expires: expiry(row, times), ...(isText(row?.cursor) && { keep: times.keepSeconds }) }
 }
 
@@ -233,7 +252,7 @@ function listed(
   now: number,
 ): Item {
   return {
-    ...openKeys(due === NEVER ? 'dead' : 'retrying', row?.openKey ?? indexSortKey({ id, name, ...about })),
+    ...openKeys(due === NEVER_DUE ? 'dead' : 'retrying', row?.openKey ?? indexSortKey({ id, name, ...about })),
     since: row?.since ?? now,
   }
 }
@@ -269,15 +288,15 @@ function withAttempt(errors: readonly FailedAttempt[], attempt: FailedAttempt): 
 const MAX_WRITTEN = 200
 
 /** Returns the attributes with which `ctx.commit` marks a claimed row as handled. */
-export function toCommitted({ row }: Claim, { events, lastDeliverAt }: Written, times: Times): Item {
+export function toCommitted({ row }: Claim, { events, lastDeliverAt }: CommitEffects, times: WriteTimes): Item {
   const all = new Map([...(row?.wrote ?? []), ...events].map((event) => [event.id, event]))
   const done = row && { ...row, status: 'done' as const }
   return {
     status: 'done',
     changed: times.now,
     ...(events.length > 0 && { wrote: JSON.stringify([...all.values()].slice(-MAX_WRITTEN)) }),
-    ...(row && removed(...OPEN_KEYS)),
-    ...(row?.cursor !== undefined && { ...removed('cursor', 'firstCursor'), expires: expiry(done, times) }),
+    ...(row && unsetAttributes(...OPEN_KEYS)),
+    ...(row?.cursor !== undefined && { ...unsetAttributes('cursor', 'firstCursor'), expires: expiry(done, times) }),
     ...keptForTimer(done, lastDeliverAt, times),
   }
 }
@@ -286,7 +305,7 @@ export function toCommitted({ row }: Claim, { events, lastDeliverAt }: Written, 
  * Returns the row attributes that `ctx.commit` writes when the handler passes a `next` cursor. The row becomes
  * `waiting` and is due immediately. Each page gets a fresh set of attempts.
  */
-export function toNextPage(claim: Claim, page: NextPage, lastDeliverAt: number | undefined, times: Times): Item {
+export function toNextPage(claim: Claim, page: NextPage, lastDeliverAt: number | undefined, times: WriteTimes): Item {
   const { row, token, round, runs } = claim
   const { now, keepSeconds } = times
   const before = cursorOf(row) === undefined ? undefined : row?.paged
@@ -302,12 +321,12 @@ export function toNextPage(claim: Claim, page: NextPage, lastDeliverAt: number |
     failure: `page ${count} is written, and more follow`,
     cursor: page.cursor,
     ...(cursorOf(row) === undefined && { firstCursor: hashCursor(claim.id, page.cursor) }),
-    ...(repeatsFirstCursor(row, page.cursor) && removed('firstCursor')),
+    ...(repeatsFirstCursor(row, page.cursor) && unsetAttributes('firstCursor')),
     paged: { token, round, runs, count, inRound, receives: page.receives },
     ...listed(claim, now, now),
     ...keptForTimer(row, lastDeliverAt, times),
     keep: keepSeconds,
-    expires: FOREVER,
+    expires: NEVER_EXPIRES,
   }
 }
 
@@ -315,9 +334,9 @@ export function toNextPage(claim: Claim, page: NextPage, lastDeliverAt: number |
  * If a commit schedules an event, returns the attributes that extend the ledger row's TTL past that event's `deliverAt`
  * (epoch milliseconds). `forget --related` needs the row to find the scheduled event.
  */
-function keptForTimer(row: LedgerRow | undefined, deliverAt: number | undefined, times: Times): Item {
+function keptForTimer(row: LedgerRow | undefined, deliverAt: number | undefined, times: WriteTimes): Item {
   if (deliverAt === undefined) return {}
-  const keepUntil = Math.max(seconds(deliverAt) + times.keepSeconds, row?.keepUntil ?? 0)
+  const keepUntil = Math.max(toSeconds(deliverAt) + times.keepSeconds, row?.keepUntil ?? 0)
   return { keep: times.keepSeconds, keepUntil, expires: Math.max(expiry(row, times), keepUntil) }
 }
 
@@ -350,12 +369,12 @@ export function toParked(row: LedgerRow | undefined, request: ClaimRequest, now:
  * There is one exception. If the event was replayed while it waited behind a dead letter, it has a second position
  * (`again`) in its group's waiting list. The message is then kept, and the event waits at that position.
  */
-export function finishLetter(found: Found, now: number): readonly ItemChange[] {
+export function finishLetter(found: RowSnapshot, now: number): readonly ItemChange[] {
   const { row } = found
   if (row?.again === undefined || row.position === undefined || row.again.position <= row.position)
-    return dropLetter(found, now)
+    return toMessageDeleted(found, now)
   const { position, openKey } = row.again
-  const state = { ...reopened(row, now), ...PARKED, token: nextToken(row, now), changed: now, expires: FOREVER }
+  const state = { ...reopened(row, now), ...PARKED, token: nextToken(row, now), changed: now, expires: NEVER_EXPIRES }
   return [changeRow(found, { ...state, position, again: undefined, since: now, ...openKeys('dead', openKey) })]
 }
 
@@ -376,7 +395,7 @@ export function toReopened(row: LedgerRow, now: number): readonly ItemChange[] {
   return [changeRow({ ...row, row }, set)]
 }
 
-export type Closing = { readonly as: NonNullable<LedgerRow['closed']>; readonly now: number; readonly set?: Item }
+export type CloseOptions = { readonly as: NonNullable<LedgerRow['closed']>; readonly now: number; readonly set?: Item }
 
 /**
  * Builds the writes that end an event without its handler, as `discarded`, `forgotten` or `moved`, and delete its saved
@@ -388,9 +407,9 @@ export type Closing = { readonly as: NonNullable<LedgerRow['closed']>; readonly 
  * Error messages and the pagination cursor may contain personal data, so they are removed unless the event is
  * discarded. A moved event loses them too: it may continue under a new id, from which `forget` could not find this row.
  */
-export function toClosed(found: Found, { as, now, set }: Closing): readonly ItemChange[] {
+export function toClosed(found: RowSnapshot, { as, now, set }: CloseOptions): readonly ItemChange[] {
   const { row } = found
-  const [change, ...parts] = dropLetter(found, now, {
+  const [change, ...parts] = toMessageDeleted(found, now, {
     ...(row === undefined && { lease: 0, attempts: 0, runs: 0, due: 0 }),
     ...(!isDone(row) && {
       status: 'done',
@@ -399,7 +418,7 @@ export function toClosed(found: Found, { as, now, set }: Closing): readonly Item
       round: closingRound(found, as, now),
       changed: now,
     }),
-    ...(as !== 'discarded' && removed('failure', 'errors', 'deferral', 'cursor', 'firstCursor')),
+    ...(as !== 'discarded' && unsetAttributes('failure', 'errors', 'deferral', 'cursor', 'firstCursor')),
     ...set,
   })
   return [{ ...change, ...(as !== 'moved' && whilePaging(row)) }, ...parts]
@@ -417,8 +436,8 @@ function whilePaging(row: LedgerRow | undefined): Pick<ItemChange, 'expect'> | u
   if (row?.cursor === undefined || row.openKey === undefined || !isActive(row) || stateOf(row) === 'parked')
     return undefined
   const { openShard } = openKeys('retrying', row.openKey)
-  return row.expires === FOREVER
-    ? { expect: { openShard, expires: FOREVER, round: row.round, letter: row.letter } }
+  return row.expires === NEVER_EXPIRES
+    ? { expect: { openShard, expires: NEVER_EXPIRES, round: row.round, letter: row.letter } }
     : undefined
 }
 
@@ -426,7 +445,7 @@ function whilePaging(row: LedgerRow | undefined): Pick<ItemChange, 'expect'> | u
  * Returns the round to store when an event is discarded, erased or moved. The consumer then drops every message for
  * this event whose round is not higher.
  */
-function closingRound({ id, row }: Found, as: Closing['as'], now: number): number {
+function closingRound({ id, row }: RowSnapshot, as: CloseOptions['as'], now: number): number {
   // Without a ledger row, we do not know the `round` of the event's DLQ message. It is either a small count of redrives
   // or a past timestamp, so `now` is certainly higher, and the consumer will drop that message.
   if (row === undefined) return now
@@ -463,18 +482,18 @@ export function toDiscarded(
  * The ledger entry of a handler that has not finished an event. `dueAt` is when the event will be sent, in epoch
  * milliseconds. `keepSeconds` is the ledger's retention period.
  */
-export type Unfinished = LedgerEntry & { readonly dueAt: number; readonly keepSeconds: number }
+export type UnfinishedEntry = LedgerEntry & { readonly dueAt: number; readonly keepSeconds: number }
 
 /**
  * Builds the writes that discard an event whose SQS message may still arrive, and records when the message is expected.
  * If the handler has no ledger row for the event yet, a discarded row is created, so that the consumer will skip the
  * message. That row's retention starts at the expected delivery, which for a scheduled event can be a year ahead.
  */
-export function toStopped(found: Unfinished, act: HistoryEntry, now: number): readonly ItemChange[] {
+export function toStopped(found: UnfinishedEntry, act: HistoryEntry, now: number): readonly ItemChange[] {
   if (found.row !== undefined) return toDiscarded(found, act, now, { due: nextMessage(found.row, now) })
   const due = Math.max(now, found.dueAt)
   const keep = Math.max(KEEP_SECONDS, found.keepSeconds)
-  return toDiscarded(found, act, now, { due, keep, expires: seconds(due) + keep })
+  return toDiscarded(found, act, now, { due, keep, expires: toSeconds(due) + keep })
 }
 
 /**
@@ -501,7 +520,7 @@ export function toUnsent(unmarked: LedgerEntry, markedAt: number): readonly Item
   const { row, redrivenAt } = unmarked
   if (row === undefined) return [{ key: partKey(unmarked, 0), set: { due: redrivenAt }, expect: { due: markedAt } }]
   const expect = { token: nextToken(row, markedAt), status: 'dead' }
-  return [{ key: rowKey(row), set: { due: redrivenAt ?? NEVER }, expect }]
+  return [{ key: ledgerRowKey(row), set: { due: redrivenAt ?? NEVER_DUE }, expect }]
 }
 
 /**
@@ -518,7 +537,7 @@ export function toRenamed(
   const { row, id, name } = to
   const now = from.ledger.clock.now()
   const set = {
-    ...removed('closed', 'movedTo'),
+    ...unsetAttributes('closed', 'movedTo'),
     status: 'dead',
     token: nextToken(row, now),
     round: row?.round ?? -1,
@@ -532,7 +551,7 @@ export function toRenamed(
     ...omitUndefined({ event: from.event, keep: from.row?.keep }),
     since: now,
   }
-  return storeLetter({ id, name, row }, letter, { place: placeUnder(name, from, letter), set, now })
+  return toMessageStored({ id, name, row }, letter, { place: placeUnder(name, from, letter), set, now })
 }
 
 /**
@@ -557,17 +576,17 @@ export function toCursorMoved(from: LedgerEntry, to: LedgerEntry, letter: Letter
     token,
     ...omitUndefined({ finished }),
   }
-  const unforgotten = { key: tombstoneKey(id), set: { expires: seconds(now) }, expect: { forgotten: undefined } }
-  if (row !== undefined && !isDone(row)) return [changeRow(to, { ...place, keep, expires: FOREVER }), unforgotten]
+  const unforgotten = { key: tombstoneKey(id), set: { expires: toSeconds(now) }, expect: { forgotten: undefined } }
+  if (row !== undefined && !isDone(row)) return [changeRow(to, { ...place, keep, expires: NEVER_EXPIRES }), unforgotten]
   const set = {
-    ...removed('closed', 'movedTo', 'waits'),
+    ...unsetAttributes('closed', 'movedTo', 'waits'),
     // Carry over the old handler's round. For an event from this package's first release, the round starts at the
     // event's creation time. A lower value would mean that this row belongs to an earlier event with the same id, and
     // the consumer would clear the cursor.
     status: 'dead',
     round: Math.max(round, row?.round ?? 0),
     changed: now,
-    due: NEVER,
+    due: NEVER_DUE,
     lease: 0,
     attempts,
     runs,
@@ -577,8 +596,8 @@ export function toCursorMoved(from: LedgerEntry, to: LedgerEntry, letter: Letter
     failure: `moved from ${from.name}`,
     ...omitUndefined({ event: from.event }),
   }
-  if (letter === undefined) return [changeRow(to, { ...set, expires: seconds(now) + keep }), unforgotten]
-  return storeLetter({ id, name, row }, letter, { place: placeUnder(name, from, letter), set, now })
+  if (letter === undefined) return [changeRow(to, { ...set, expires: toSeconds(now) + keep }), unforgotten]
+  return toMessageStored({ id, name, row }, letter, { place: placeUnder(name, from, letter), set, now })
 }
 
 function placeUnder(name: string, from: LedgerEntry, letter: Letter): string {

@@ -1,6 +1,6 @@
 import { TransactGetItemsCommand } from '@aws-sdk/client-dynamodb'
 import { marshalItem } from '../../aws/marshal.ts'
-import { type LedgerTable, rowKey } from '../format/items.ts'
+import { type LedgerTable, ledgerRowKey } from '../format/items.ts'
 import type { LedgerKey } from '../format/ledger-row.ts'
 
 /**
@@ -9,6 +9,6 @@ import type { LedgerKey } from '../format/ledger-row.ts'
  * operation (see `ALARM_OPERATION`). Rejects with the AWS SDK's error.
  */
 export async function raiseAlarm({ client, tableName }: LedgerTable, key: LedgerKey): Promise<void> {
-  const Get = { TableName: tableName, Key: marshalItem(rowKey(key)) }
+  const Get = { TableName: tableName, Key: marshalItem(ledgerRowKey(key)) }
   await client.send(new TransactGetItemsCommand({ TransactItems: [{ Get }] }))
 }

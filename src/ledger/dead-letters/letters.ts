@@ -1,6 +1,6 @@
 import { KEYS_PER_READ } from '../../aws/batch-read.ts'
 import { OutboxError } from '../../base/errors.ts'
-import { type ClaimRequest, decideClaim, type Exhausted, idAfterCollision } from '../claim/decide-claim.ts'
+import { type ClaimRequest, decideClaim, type ExhaustedRow, idAfterCollision } from '../claim/decide-claim.ts'
 import { finishLetter, toClosed, toParked } from '../claim/transitions.ts'
 import {
   type Hold,
@@ -8,8 +8,8 @@ import {
   holdKey,
   type Item,
   type LedgerTable,
+  ledgerRowKey,
   parseHold,
-  rowKey,
   tombstoneKey,
 } from '../format/items.ts'
 import { isExpired, type LedgerKey, type LedgerRow, parseLedgerRow } from '../format/ledger-row.ts'
@@ -18,7 +18,7 @@ import { indexSortKey } from '../format/open-index.ts'
 import { hasLetter, isClaimed, isDone, isGivenUp } from '../format/state.ts'
 import { coalesce } from '../store/coalesce.ts'
 import {
-  type Held,
+  type HeldEvent,
   isForgotten,
   isTombstone,
   readHold,
@@ -27,7 +27,7 @@ import {
   readRows,
 } from '../store/dynamo-reads.ts'
 import { changeHold, type ItemChange, setPosition, transact } from '../store/dynamo-transactions.ts'
-import { storeLetter } from '../store/letter-parts.ts'
+import { toMessageStored } from '../store/letter-parts.ts'
 import { raiseAlarm } from './dynamo-alarm.ts'
 
 /**
@@ -43,7 +43,7 @@ export type Letters = {
    * Saves a dead letter's SQS message in the ledger. If the handler has `onDeadLetter: 'hold'`, also makes the group's
    * later events wait. If `forget` has erased the event, saves nothing, and marks the ledger row as forgotten.
    */
-  readonly store: (exhausted: Exhausted & Wanted, letter: Letter) => Promise<Storing>
+  readonly store: (exhausted: ExhaustedRow & LetterRequest, letter: Letter) => Promise<StoreResult>
   /**
    * Triggers the dead-letter alarm for a dead letter that could not be sent to the DLQ. Normally the DLQ message
    * triggers it.
@@ -64,13 +64,13 @@ export type Letters = {
    * 'hold'`). Does nothing for a duplicate of an event that is finished or already waiting. If a replayed event is
    * already waiting further ahead, it gets a second position at the end.
    */
-  readonly park: (request: ClaimRequest, letter: Letter, isReplay?: boolean) => Promise<Parking>
-  readonly holdOf: (request: Wanted, groupId: string) => Promise<Hold>
+  readonly park: (request: ClaimRequest, letter: Letter, isReplay?: boolean) => Promise<ParkResult>
+  readonly holdOf: (request: LetterRequest, groupId: string) => Promise<Hold>
   /**
    * Returns the first event of the list in which a group's events wait behind a dead letter. Returns undefined if the
    * list is empty, or if an operator has removed that event.
    */
-  readonly head: (hold: Hold) => Promise<Held | undefined>
+  readonly head: (hold: Hold) => Promise<HeldEvent | undefined>
   /**
    * Removes the first event from the list in which a group's events wait behind a dead letter. Does nothing if another
    * process has changed the list. Returns the current list.
@@ -83,21 +83,25 @@ export type Letters = {
   readonly markCopied: (hold: Hold) => Promise<void>
 }
 
-type Wanted = Pick<ClaimRequest, 'id' | 'name' | 'about' | 'holds'>
+type LetterRequest = Pick<ClaimRequest, 'id' | 'name' | 'about' | 'holds'>
 
-type Storing =
+type StoreResult =
   /** The message was stored. `givenUpAt` is when the last attempt failed, in epoch milliseconds. */
   | { readonly status: 'written'; readonly givenUpAt?: number }
   | { readonly status: 'forgotten' }
   | { readonly status: 'stale'; readonly entry: LedgerRow | undefined }
 
-type Parking =
+type ParkResult =
   | { readonly status: 'free' }
   | { readonly status: 'held'; readonly hold: Hold }
   /** Another process is running the event. Try again at `until`. */
   | { readonly status: 'deferred'; readonly until: number }
 
-type RowAndHold = Wanted & { readonly row: LedgerRow | undefined; readonly hold: Hold; readonly forgotten: boolean }
+type RowAndHold = LetterRequest & {
+  readonly row: LedgerRow | undefined
+  readonly hold: Hold
+  readonly forgotten: boolean
+}
 
 /** How many times to try a read-modify-write while other processes keep changing the same items. */
 const MAX_TRIES = 5
@@ -118,9 +122,13 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
     throw new OutboxError('TRANSACTION_BUSY', `Other processes kept changing a row of table ${table.tableName}.`)
   }
 
-  const find = async (wanted: Wanted, groupId: string): Promise<RowAndHold> => {
+  const find = async (wanted: LetterRequest, groupId: string): Promise<RowAndHold> => {
     const own = holdId(wanted.name, groupId)
-    const [item = {}, stone, holdItem] = await readItems(table, [rowKey(wanted), tombstoneKey(wanted.id), holdKey(own)])
+    const [item = {}, stone, holdItem] = await readItems(table, [
+      ledgerRowKey(wanted),
+      tombstoneKey(wanted.id),
+      holdKey(own),
+    ])
     const row = parseLedgerRow(item)
     const id = idAfterCollision(row, wanted, clock.now())
     if (id !== undefined) return find({ ...wanted, id }, groupId)
@@ -132,7 +140,7 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
   }
 
   const storing = (found: RowAndHold, letter: Letter, set: Item): readonly ItemChange[] =>
-    storeLetter(found, letter, {
+    toMessageStored(found, letter, {
       place: indexSortKey({ ...found, ...found.about }),
       set: { ...set, event: found.about?.event, keep: keepSeconds },
       now: clock.now(),
@@ -164,7 +172,7 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
     hold.head < hold.tail ? readPosition(table, hold.id, hold.head) : undefined
 
   const park: Letters['park'] = (request, letter, isReplay = false) =>
-    settle<Parking>(async () => {
+    settle<ParkResult>(async () => {
       const found = await find(request, letter.groupId)
       const { row, hold } = found
       if (hold.head === hold.tail && row?.position === undefined) return [{ status: 'free' }]
@@ -199,7 +207,7 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
         (await readItems(table, ids.map(tombstoneKey))).map((item) => item?.['undelivered'] === true),
     }),
     store: (exhausted, letter) =>
-      settle<Storing>(async () => {
+      settle<StoreResult>(async () => {
         const found = await find(exhausted, letter.groupId)
         const { row } = found
         if (row?.token !== exhausted.token || row.status !== exhausted.status) return [{ status: 'stale', entry: row }]

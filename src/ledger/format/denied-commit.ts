@@ -1,5 +1,5 @@
 import { failureReason } from '../../base/errors.ts'
-import { AFTER_RUN, WAITS_BECAUSE } from '../../base/stored-texts.ts'
+import { AFTER_RUN_SUFFIX, WAIT_REASON_PREFIX } from '../../base/stored-texts.ts'
 import type { LedgerRow } from './ledger-row.ts'
 import { deferralOf, hasWaited } from './state.ts'
 
@@ -13,11 +13,11 @@ import { deferralOf, hasWaited } from './state.ts'
 const MAX_CAUSE_BYTES = 450
 
 export function deniedCommitReason(cause: string): string {
-  return WAITS_BECAUSE + failureReason(cause, MAX_CAUSE_BYTES) + AFTER_RUN
+  return WAIT_REASON_PREFIX + failureReason(cause, MAX_CAUSE_BYTES) + AFTER_RUN_SUFFIX
 }
 
 export function isDeniedCommit(reason = ''): boolean {
-  return reason.startsWith(WAITS_BECAUSE) && reason.endsWith(AFTER_RUN)
+  return reason.startsWith(WAIT_REASON_PREFIX) && reason.endsWith(AFTER_RUN_SUFFIX)
 }
 
 /** Returns the stored reason if the handler's last run ended with a denied commit, also behind a rate limit's wait. */

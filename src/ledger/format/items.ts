@@ -20,7 +20,7 @@ export type ItemKey = { readonly pk: string; readonly sk: string }
 /** An unmarshalled DynamoDB item. */
 export type Item = Readonly<Record<string, unknown>>
 
-export const rowKey = ({ id, name }: LedgerKey): ItemKey => ({ pk: id, sk: name })
+export const ledgerRowKey = ({ id, name }: LedgerKey): ItemKey => ({ pk: id, sk: name })
 export const partKey = ({ id, name }: LedgerKey, part: number): ItemKey => ({ pk: id, sk: `! letter ${name} ${part}` })
 export const tombstoneKey = (id: string): ItemKey => ({ pk: id, sk: '! forgotten' })
 export const pauseKey = (name: string): ItemKey => ({ pk: 'pause', sk: `! ${name}` })

@@ -1,5 +1,5 @@
 import { isText, omitUndefined } from '../../base/options.ts'
-import type { Thrown } from '../../base/thrown.ts'
+import type { ErrorChain } from '../../base/thrown.ts'
 import { toNumber } from '../../base/to-number.ts'
 import { causeOf } from '../../event/cause.ts'
 import { type Event, sha256, uniqueId } from '../../event/event.ts'
@@ -135,7 +135,7 @@ type RowDetails = {
    */
   readonly firstCursor: string
   /** The paging progress as of the last `ctx.commit` that passed a `next` cursor. */
-  readonly paged: Paged
+  readonly paged: PageProgress
   /**
    * The delivery time that the event has reserved in the backlog of the handler's rate limit. Read it with `turnOf`.
    */
@@ -197,7 +197,7 @@ export type Turn = Rate & {
  * The progress of a handler that works in pages, with the `next` option of `ctx.commit`. `token`, `round` and `runs`
  * are the ledger row's values when the latest page was committed.
  */
-export type Paged = {
+export type PageProgress = {
   readonly token: string
   readonly round: number
   readonly runs: number
@@ -222,7 +222,7 @@ export type EventNames = Pick<Event, 'source' | 'type' | 'key' | 'group' | 'sequ
 export type WrittenEvent = EventNames & { readonly id: string }
 
 /** The follow-up events that a `ctx.commit` writes along with the handler's items. */
-export type Written = {
+export type CommitEffects = {
   readonly events: readonly WrittenEvent[]
   /** The latest `deliverAt` among the events, in epoch milliseconds. */
   readonly lastDeliverAt?: number | undefined
@@ -235,7 +235,7 @@ export type NextPage = { readonly cursor: string; readonly receives: number }
  * The error of one attempt. `at` is in epoch milliseconds. `attempt` starts at 1, and restarts after a redrive or
  * replay.
  */
-export type FailedAttempt = Thrown & { readonly at: number; readonly attempt: number }
+export type FailedAttempt = ErrorChain & { readonly at: number; readonly attempt: number }
 
 const MAX_NAME_BYTES = 512
 
@@ -243,7 +243,7 @@ const MAX_NAME_BYTES = 512
  * Extracts the event fields that a ledger row stores, such as source, type, key and group. A value over 512 bytes is
  * replaced by its hash, because events from other producers have no length limits.
  */
-export function nameEvent(event: Event): EventNames {
+export function eventNamesOf(event: Event): EventNames {
   const short = (name: string): string =>
     Buffer.byteLength(name) > MAX_NAME_BYTES ? sha256(name) : name.toWellFormed()
   const optional = (name: unknown): string | undefined => (isText(name) ? short(name) : undefined)
@@ -261,7 +261,7 @@ export function nameEvent(event: Event): EventNames {
 }
 
 /** The TTL of an item that must never expire: the end of the year 9999. */
-export const FOREVER = 253_402_300_799
+export const NEVER_EXPIRES = 253_402_300_799
 
 /** The fencing token of a withdrawn early claim. Readers treat such a row as missing. */
 export const WITHDRAWN = 'withdrawn'
@@ -275,7 +275,7 @@ export function isExpired(row: LedgerRow, now: number): boolean {
 }
 
 /** The `due` value that marks a row as having no attempts left. */
-export const NEVER = Number.MAX_SAFE_INTEGER
+export const NEVER_DUE = Number.MAX_SAFE_INTEGER
 
 export type LedgerKey = {
   /** The event id, or the SQS message id if the message is not a recognized event. */
@@ -324,7 +324,7 @@ function withRound(row: Readonly<Record<string, unknown>>): Readonly<Record<stri
   // An older release leaves the last retry time in a dead letter's `due`. Reset it, because `stateOf` would otherwise
   // report the dead letter as redriven.
   const isOldDeath = status === 'dead' && row['changed'] === undefined
-  return { runs, changed, ...row, ...(isOldDeath && { due: NEVER }), round: Math.max(life, toNumber(round)) }
+  return { runs, changed, ...row, ...(isOldDeath && { due: NEVER_DUE }), round: Math.max(life, toNumber(round)) }
 }
 
 const isNames = (value: unknown): boolean => isText(Object(value).source) && isText(Object(value).type)
@@ -389,11 +389,11 @@ export type LedgerWrite = LedgerKey & {
   readonly expect: Pick<LedgerRow, 'token' | 'status'> | undefined
   /** An additional condition: the write fails if the ledger row has this attribute. */
   readonly lacks?: keyof RowDetails
-  readonly set: Change
+  readonly set: RowAttributes
 }
 
 /** The attributes to write to a ledger row. An undefined value removes the attribute. */
-export type Change = Readonly<Record<string, unknown>> & Pick<LedgerRow, 'status'>
+export type RowAttributes = Readonly<Record<string, unknown>> & Pick<LedgerRow, 'status'>
 
 export type WriteAnswer =
   | { readonly status: 'applied' }

@@ -11,7 +11,7 @@ export const OPEN_SHARDS = 8
 export const OPEN_KEYS = ['openShard', 'openKey'] as const
 
 /** The fields that determine an event's order within its group. */
-export type Ordered = {
+export type OrderFields = {
   readonly event?: EventNames | undefined
   /**
    * The SQS message's group id, send time and sequence number. They determine the order of events that have no group or
@@ -36,7 +36,7 @@ export function indexSortKey({
   groupId = id,
   sentAt = 0,
   sequenceNumber = '',
-}: LedgerKey & Ordered): string {
+}: LedgerKey & OrderFields): string {
   const group =
     event?.group === undefined ? shortHash(groupId) : groupHash({ source: event.source, group: event.group })
   const order =
@@ -57,17 +57,17 @@ export const letterSortKey = (place: string): string => `${place} letter`
  * derived from the group, so all events of a group are in the same shard.
  */
 export function openKeys(list: OpenList, place: string): Record<(typeof OPEN_KEYS)[number], string> {
-  return { openShard: shardName(list, shardOf(groupAt(place))), openKey: place }
+  return { openShard: shardName(list, shardOf(groupInSortKey(place))), openKey: place }
 }
 
-export const groupAt = (place: string): string => place.split(' ')[1] ?? ''
+export const groupInSortKey = (place: string): string => place.split(' ')[1] ?? ''
 /** Extracts the part of a GSI sort key that orders events within one handler and group. */
-export const orderAt = (place: string): string => place.split(' ')[2] ?? ''
+export const orderInSortKey = (place: string): string => place.split(' ')[2] ?? ''
 /**
  * Extracts the message's send time from a GSI sort key, in epoch milliseconds. Returns undefined for a grouped event,
  * whose key has its sequence number instead.
  */
-export const sentAtOf = (place: string): number | undefined => Number(orderAt(place).split('.')[1]) || undefined
+export const sentAtOf = (place: string): number | undefined => Number(orderInSortKey(place).split('.')[1]) || undefined
 export const shardOf = (group: string): number => Number.parseInt(group.slice(0, 2), 16) % OPEN_SHARDS
 export const shardName = (list: OpenList, shard: number): string => `${list[0]}#${shard}`
 

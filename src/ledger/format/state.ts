@@ -1,6 +1,6 @@
 import { sha256 } from '../../event/event.ts'
 import type { Item } from './items.ts'
-import { type Deferral, FOREVER, type LedgerRow, NEVER, type Turn } from './ledger-row.ts'
+import { type Deferral, type LedgerRow, NEVER_DUE, NEVER_EXPIRES, type Turn } from './ledger-row.ts'
 
 /*
  * Older releases share the table and know only five `status` values, so a row's full state is derived from several
@@ -8,7 +8,7 @@ import { type Deferral, FOREVER, type LedgerRow, NEVER, type Turn } from './ledg
  * diagram.
  */
 
-export type State =
+export type LedgerState =
   /** The ledger has no row for this event and handler, or only a withdrawn one. */
   | 'none'
   /** A process has claimed the event. It may be running other handlers at the same time. */
@@ -36,31 +36,31 @@ export type State =
  * The attributes from which a ledger row's state is derived. The GSI `open` projects all of them except `closed`. That
  * attribute matters only for finished rows, which are never listed from the GSI.
  */
-type Stored = Pick<LedgerRow, 'status' | 'due' | 'changed' | 'waits' | 'position' | 'closed'>
+type StateAttributes = Pick<LedgerRow, 'status' | 'due' | 'changed' | 'waits' | 'position' | 'closed'>
 
 /** Derives the state of a ledger row or its GSI item. It ignores the TTL. */
-export function stateOf(row: Stored): Exclude<State, 'none'>
-export function stateOf(row: Stored | undefined): State
-export function stateOf(row: Stored | undefined): State {
+export function stateOf(row: StateAttributes): Exclude<LedgerState, 'none'>
+export function stateOf(row: StateAttributes | undefined): LedgerState
+export function stateOf(row: StateAttributes | undefined): LedgerState {
   if (row === undefined) return 'none'
   switch (row.status) {
     case 'running':
     case 'alone':
       return row.status
     case 'failed':
-      if (row.due === NEVER) return 'exhausted'
+      if (row.due === NEVER_DUE) return 'exhausted'
       if (row.position !== undefined && row.due === 0) return 'parked'
       return row.waits ? 'waiting' : 'retrying'
     case 'dead':
-      return row.changed < row.due && row.due < NEVER ? 'redriven' : 'dead'
+      return row.changed < row.due && row.due < NEVER_DUE ? 'redriven' : 'dead'
     case 'done':
       return row.closed ?? 'handled'
   }
 }
 
 const isAnyOf =
-  (...states: readonly State[]) =>
-  (row: Stored | undefined): boolean =>
+  (...states: readonly LedgerState[]) =>
+  (row: StateAttributes | undefined): boolean =>
     states.includes(stateOf(row))
 
 /** Whether a process has claimed the row and has not stored a result yet. */
@@ -107,13 +107,13 @@ const LISTED_AS = {
   discarded: 'done',
   forgotten: 'done',
   moved: 'done',
-} as const satisfies Record<Exclude<State, 'none'>, OpenState>
+} as const satisfies Record<Exclude<LedgerState, 'none'>, OpenState>
 
 /**
  * Maps a row's detailed state to the simpler one that lists show. For example, `exhausted` and `redriven` both appear
  * as `dead`.
  */
-export function openState(row: Stored): OpenState {
+export function openState(row: StateAttributes): OpenState {
   return LISTED_AS[stateOf(row)]
 }
 
@@ -209,7 +209,7 @@ export function isBetweenPages(row: LedgerRow | undefined): boolean {
  * message. Also works on GSI items.
  */
 export function isKeptForever(row: LedgerRow): boolean {
-  return row.expires === FOREVER
+  return row.expires === NEVER_EXPIRES
 }
 
 /** Whether the ledger has stored the event's SQS message. */
@@ -258,7 +258,7 @@ export function lastDue(row: LedgerRow): number {
  * queue.
  */
 export function messageDue(row: LedgerRow): number | undefined {
-  return isClosed(row) && row.due > 0 && row.due < NEVER ? row.due : undefined
+  return isClosed(row) && row.due > 0 && row.due < NEVER_DUE ? row.due : undefined
 }
 
 /**

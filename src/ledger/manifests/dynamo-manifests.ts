@@ -49,13 +49,13 @@ export type Manifest = ConsumerOutline & {
   readonly limits?: readonly DeclaredLimit[]
 }
 
-export type Running = Pick<Manifest, 'version' | 'queueUrl' | 'limits'> & { readonly outline: ConsumerOutline }
+export type RunningVersion = Pick<Manifest, 'version' | 'queueUrl' | 'limits'> & { readonly outline: ConsumerOutline }
 
 /**
  * Records in the ledger that a consumer version is running, at most once an hour per process. Rejects if DynamoDB is
  * unavailable.
  */
-export type NoteManifest = (running: Running) => Promise<void>
+export type NoteManifest = (running: RunningVersion) => Promise<void>
 
 export const MANIFEST_EVERY_MS = 3_600_000
 /**

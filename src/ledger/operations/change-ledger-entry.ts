@@ -14,9 +14,9 @@ import {
   toReopened,
   toStopped,
   toUnsent,
-  type Unfinished,
+  type UnfinishedEntry,
 } from '../claim/transitions.ts'
-import { type LedgerTable, rowKey } from '../format/items.ts'
+import { type LedgerTable, ledgerRowKey } from '../format/items.ts'
 import type { EventNames, LedgerKey, LedgerRow } from '../format/ledger-row.ts'
 import type { Letter } from '../format/letter.ts'
 import { indexSortKey } from '../format/open-index.ts'
@@ -26,14 +26,14 @@ import {
   changeHold,
   type ItemChange,
   KEEP_SECONDS,
-  seconds,
   setPosition,
-  tombstone,
+  toSeconds,
+  toTombstone,
   toUpdate,
   transact,
 } from '../store/dynamo-transactions.ts'
 import { emptyLedgerEntry, type LedgerEntry, readEvent, readLedgerEntry } from '../store/ledger-entries.ts'
-import { changeRow, storeLetter } from '../store/letter-parts.ts'
+import { changeRow, toMessageStored } from '../store/letter-parts.ts'
 import { retryConflicts } from './retry-conflicts.ts'
 
 /* The ledger writes behind operator commands such as `redrive`, `discard` and `forget`. */
@@ -80,7 +80,7 @@ export async function discardLedgerEntry(
   const last = await changeLedgerEntry(ledgerEntry, (found) => {
     if (isDone(found.row)) return withoutLetter(found)
     const now = found.ledger.clock.now()
-    const kept = found.row === undefined ? { expires: seconds(now) + Math.max(KEEP_SECONDS, keepSeconds) } : {}
+    const kept = found.row === undefined ? { expires: toSeconds(now) + Math.max(KEEP_SECONDS, keepSeconds) } : {}
     return takes(found) ? toDiscarded(found, act, now, kept) : []
   })
   if (stateOf(last?.row) === 'handled') return 'handled'
@@ -119,7 +119,7 @@ const TOO_MUCH: ReadonlySet<string> = new Set(['ValidationException', 'Transacti
  * it was read before the write. Its page count may be too low, because a running handler may have committed more pages
  * since that read.
  */
-export type Stopped = { readonly last: LedgerEntry; readonly isClosed: boolean }
+export type StopResult = { readonly last: LedgerEntry; readonly isClosed: boolean }
 
 /**
  * Marks ledger rows as discarded. If a handler has no row for the event yet, creates a discarded one, so that the
@@ -129,18 +129,18 @@ export type Stopped = { readonly last: LedgerEntry; readonly isClosed: boolean }
  * read is discarded only if the predicate `takes` still accepts it.
  */
 export async function stopLedgerEntries(
-  rows: readonly Unfinished[],
+  rows: readonly UnfinishedEntry[],
   act: HistoryEntry,
   takes: (found: LedgerEntry) => boolean,
-): Promise<readonly Stopped[]> {
-  const stopOne = async (one: Unfinished): Promise<Stopped> => {
+): Promise<readonly StopResult[]> {
+  const stopOne = async (one: UnfinishedEntry): Promise<StopResult> => {
     const isOpen = (found: LedgerEntry): boolean => !isDone(found.row) && takes(found)
     const last = await changeLedgerEntry(one, (found) =>
       isOpen(found) ? toStopped({ ...one, ...found }, act, one.ledger.clock.now()) : [],
     )
     return { last: last ?? one, isClosed: last !== undefined && (isOpen(last) || stateOf(last.row) === 'discarded') }
   }
-  const stopTogether = async (some: readonly Unfinished[]): Promise<readonly Stopped[]> => {
+  const stopTogether = async (some: readonly UnfinishedEntry[]): Promise<readonly StopResult[]> => {
     const updates = some.flatMap((one) =>
       toStopped(one, act, one.ledger.clock.now()).map((change) => toUpdate(one.ledger.tableName, change)),
     )
@@ -165,7 +165,7 @@ async function allEnded<Result>(writes: readonly Promise<Result>[]): Promise<Res
 }
 
 /** The result of `markRedriven`. `undo` reverts the write, unless another process has changed the row since. */
-export type Mark = { readonly last: LedgerEntry | undefined; readonly undo: () => Promise<void> }
+export type RedriveMark = { readonly last: LedgerEntry | undefined; readonly undo: () => Promise<void> }
 
 /**
  * Records a redrive in the ledger. Call it before sending the message.
@@ -173,7 +173,7 @@ export type Mark = { readonly last: LedgerEntry | undefined; readonly undo: () =
  * If the row is still the dead letter that the caller read, it is marked as redriven. If its state has changed since
  * then, only a history entry is added. `last` in the result is the entry before this write.
  */
-export async function markRedriven(ledgerEntry: LedgerEntry, act: HistoryEntry): Promise<Mark> {
+export async function markRedriven(ledgerEntry: LedgerEntry, act: HistoryEntry): Promise<RedriveMark> {
   const now = ledgerEntry.ledger.clock.now()
   const isSameDeath = ({ row, parts }: LedgerEntry): boolean =>
     row === undefined ? parts > 0 : isGivenUp(row) && row.round === ledgerEntry.row?.round
@@ -262,7 +262,7 @@ export async function recordOperatorAction(ledgerEntry: LedgerEntry, act: Histor
 
 function withOperatorAction({ row, storedHistory: history }: LedgerEntry, act: HistoryEntry): readonly ItemChange[] {
   if (row === undefined) return []
-  return [{ key: rowKey(row), set: { history: withEntry(row.history, act) }, expect: { pk: row.id, history } }]
+  return [{ key: ledgerRowKey(row), set: { history: withEntry(row.history, act) }, expect: { pk: row.id, history } }]
 }
 
 /**
@@ -272,14 +272,14 @@ function withOperatorAction({ row, storedHistory: history }: LedgerEntry, act: H
  */
 function withoutOperatorAction({ row, storedHistory: history }: LedgerEntry, act: HistoryEntry): readonly ItemChange[] {
   if (row === undefined) return []
-  return [{ key: rowKey(row), set: { history }, expect: { history: withEntry(row.history, act) } }]
+  return [{ key: ledgerRowKey(row), set: { history }, expect: { history: withEntry(row.history, act) } }]
 }
 
 /**
  * Resets a dead letter's ledger row, so that the event gets a fresh set of attempts. Returns false if the row has
  * changed since it was read.
  */
-export function reopen(ledger: LedgerTable, row: LedgerRow): Promise<boolean> {
+export function reopenDeadLetter(ledger: LedgerTable, row: LedgerRow): Promise<boolean> {
   return write(ledger, toReopened(row, ledger.clock.now()))
 }
 
@@ -293,7 +293,7 @@ export async function addLetter(found: LedgerEntry, letter: Letter, names: Event
   const event = found.event ?? names
   const place = indexSortKey({ ...found, event, groupId: letter.groupId, sentAt: letter.sentAt })
   const set = { token: clock.id(), since: letter.sentAt, ...omitUndefined({ event }) }
-  await write(found.ledger, storeLetter(found, letter, { place, set, now: clock.now() }))
+  await write(found.ledger, toMessageStored(found, letter, { place, set, now: clock.now() }))
 }
 
 /** Makes a ledger row's next attempt due now. Returns false if the row is not waiting for a retry. */
@@ -308,7 +308,7 @@ export async function makeDue(table: LedgerTable, key: LedgerKey): Promise<boole
  * event's message in the ledger again. With `undelivered`, they also do not run handlers for the event.
  */
 export async function writeTombstone(ledger: LedgerTable, id: string, at: number, undelivered: boolean): Promise<void> {
-  await write(ledger, tombstone(id, at, undelivered))
+  await write(ledger, toTombstone(id, at, undelivered))
 }
 
 /**

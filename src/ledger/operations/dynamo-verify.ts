@@ -4,11 +4,11 @@ import { marshalItem, plainItem } from '../../aws/marshal.ts'
 import { chunksOf } from '../../base/chunks.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import type { HistoryEntry } from '../../table/history.ts'
-import { type LedgerTable, positionKey, rowKey } from '../format/items.ts'
+import { type LedgerTable, ledgerRowKey, positionKey } from '../format/items.ts'
 import { type LedgerKey, type LedgerRow, parseLedgerRow } from '../format/ledger-row.ts'
 import { isDone, placeInHold } from '../format/state.ts'
 import { readHold, readItems, readPartition, readRows } from '../store/dynamo-reads.ts'
-import { seconds, toUpdate } from '../store/dynamo-transactions.ts'
+import { toSeconds, toUpdate } from '../store/dynamo-transactions.ts'
 import { eventFrom, type LedgerEvent } from '../store/ledger-entries.ts'
 
 /* The ledger reads and writes that only the `verify` command uses. They reject with the AWS SDK's errors. */
@@ -23,7 +23,7 @@ export async function readRowsEventuallyConsistent(
   table: LedgerTable,
   keys: readonly LedgerKey[],
 ): Promise<readonly LedgerRow[]> {
-  const distinct = new Map(keys.map((key) => [`${key.name} ${key.id}`, marshalItem(rowKey(key))]))
+  const distinct = new Map(keys.map((key) => [`${key.name} ${key.id}`, marshalItem(ledgerRowKey(key))]))
   const rows: LedgerRow[] = []
   await forEachConcurrently(chunksOf([...distinct.values()], KEYS_PER_READ), CONCURRENT_READS, async (page) => {
     const items = await batchRead(table, page)
@@ -57,7 +57,7 @@ export async function writeLossResolution(
   { id, queue, keepUntil = 0 }: ResolvedLoss,
   act: Omit<HistoryEntry, 'action'>,
 ): Promise<void> {
-  const set = { [note]: act, expires: Math.max(seconds(keepUntil), seconds(act.at)) + KEEP_SECONDS[note] }
+  const set = { [note]: act, expires: Math.max(toSeconds(keepUntil), toSeconds(act.at)) + KEEP_SECONDS[note] }
   await client.send(new UpdateItemCommand(toUpdate(tableName, { key: { pk: id, sk: `! ${note} ${queue}` }, set })))
 }
 

@@ -5,16 +5,16 @@ import { formatSequence } from '../../event/event.ts'
 import { OPEN_INDEX } from '../../table/definition.ts'
 import { type Item, type LedgerTable, parsePartKey } from '../format/items.ts'
 import {
-  FOREVER,
   isExpired,
   type LedgerKey,
   type LedgerRow,
+  NEVER_EXPIRES,
   parseDetails,
   parseLedgerRow,
 } from '../format/ledger-row.ts'
 import {
-  groupAt,
   groupHash,
+  groupInSortKey,
   letterSortKey,
   OPEN_SHARDS,
   type OpenList,
@@ -114,14 +114,14 @@ export async function* listOpen(table: LedgerTable, options: ListOptions): Async
  * Returns an `after` cursor for {@link listOpen} that skips the remaining events of this entry's handler in the current
  * GSI shard.
  */
-export const behindHandler = ({ cursor, name }: OpenEntry): string => `${cursor[0]} ${name} ${END}`
+export const cursorAfterHandler = ({ cursor, name }: OpenEntry): string => `${cursor[0]} ${name} ${END}`
 
 /**
  * Whether the event may be waiting under a rate limit, or its handler may be working in pages. The attributes that
  * would say so (`turn` and `cursor`) are not projected into the GSI, so this checks two that are. A row that waits
  * under a rate limit has `waits` set, and a row with unfinished pages never expires.
  */
-export const mayHaveTurnOrPages = ({ row }: OpenEntry): boolean => row?.waits === true || row?.expires === FOREVER
+export const mayHaveTurnOrPages = ({ row }: OpenEntry): boolean => row?.waits === true || row?.expires === NEVER_EXPIRES
 
 type GroupRange = {
   readonly list: OpenList
@@ -180,7 +180,7 @@ function createFilter(group: string | undefined, now: number): (item: Item) => b
   let listedLetter: string | undefined
   return (item) => {
     const place = String(item['openKey'])
-    if (place === listedLetter || (group !== undefined && groupAt(place) !== group)) return false
+    if (place === listedLetter || (group !== undefined && groupInSortKey(place) !== group)) return false
     const row = parseLedgerRow(item)
     // Skip finished and expired rows. Older releases of this package do not remove a finished row from the GSI.
     if (row !== undefined && (isDone(row) || isExpired(row, now))) return false
@@ -212,7 +212,7 @@ async function entriesOf(table: LedgerTable, items: readonly Item[], shard: numb
     if (key === undefined) return []
     const { event, queue, since = row?.changed ?? 0, letter: parts = 0, openKey = '' } = parseDetails(item)
     const state = row === undefined ? 'unknown' : openState(row)
-    const place = { groupHash: groupAt(openKey), cursor: `${shard} ${openKey}~` }
+    const place = { groupHash: groupInSortKey(openKey), cursor: `${shard} ${openKey}~` }
     return [
       {
         id: key.id,

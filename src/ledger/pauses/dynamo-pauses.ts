@@ -2,10 +2,10 @@ import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { errorName } from '../../base/errors.ts'
 import { isText } from '../../base/options.ts'
 import { type Item, type LedgerTable, pauseKey } from '../format/items.ts'
-import { NEVER } from '../format/ledger-row.ts'
+import { NEVER_DUE } from '../format/ledger-row.ts'
 import { readItems, readPartition } from '../store/dynamo-reads.ts'
 import { toUpdate } from '../store/dynamo-transactions.ts'
-import { type Unavailable, unavailable, wasDenied } from '../store/unavailable.ts'
+import { type LedgerUnavailable, unavailable, wasDenied } from '../store/unavailable.ts'
 import { operatorSpans, ownSpans, type Span, withOwnPause } from './pause-spans.ts'
 
 /** The active pauses of a handler or a consumer. Times are in epoch milliseconds. */
@@ -22,7 +22,7 @@ export type Pause = {
 function parsePause(item: Item, now: number): Pause | undefined {
   const { operator, until = 0 } = item as Partial<Pause>
   const pause = {
-    ...(isText(operator?.by) && (operator.until ?? NEVER) > now && { operator }),
+    ...(isText(operator?.by) && (operator.until ?? NEVER_DUE) > now && { operator }),
     ...(until > now && { until }),
   }
   return Object.keys(pause).length === 0 ? undefined : { name: String(item['sk']).slice(2), ...pause }
@@ -85,7 +85,7 @@ export async function readPauseEnds(table: LedgerTable): Promise<readonly PauseE
     const { operator, until = 0, resumed = 0 } = item as Partial<Pause> & { readonly resumed?: number }
     return {
       name: String(item['sk']).slice(2),
-      end: Math.max(until, resumed, operator ? (operator.until ?? NEVER) : 0),
+      end: Math.max(until, resumed, operator ? (operator.until ?? NEVER_DUE) : 0),
       spans: [...ownSpans(item), ...operatorSpans(item)],
     }
   })
@@ -104,7 +104,7 @@ export type Pauses = {
    * Returns the error of the last attempt to read the pauses, if no attempt has succeeded for 30 seconds. The handler
    * must not start in that case, because it might be paused.
    */
-  readonly failure?: (name: string) => Unavailable | undefined
+  readonly failure?: (name: string) => LedgerUnavailable | undefined
   /**
    * Pauses a handler until `until`, but never shortens an existing pause. If the write fails, the pause may apply only
    * in this process.
@@ -118,14 +118,14 @@ export const REFRESH_MS = 10_000
 /** How long cached pauses stay valid while refreshing them fails. */
 const TRUSTED_MS = 30_000
 
-type Known = {
+type CachedPause = {
   /** What the pause applies to: `consumer/handler`, or `consumer` for all its handlers. */
   readonly scope: string
   until: number
   readAgainAt: number
   trustedUntil: number
   /** The error from the last read, if it failed. */
-  failure?: Unavailable | undefined
+  failure?: LedgerUnavailable | undefined
   reading?: Promise<void> | undefined
   extensions: number
   spans: readonly Span[]
@@ -133,24 +133,24 @@ type Known = {
 
 export function createPauses(table: LedgerTable): Pauses {
   const { client, tableName, clock } = table
-  const all = new Map<string, Known>()
-  const known = (scope: string): Known => {
+  const all = new Map<string, CachedPause>()
+  const known = (scope: string): CachedPause => {
     const found = all.get(scope) ?? { scope, until: 0, readAgainAt: 0, trustedUntil: 0, extensions: 0, spans: [] }
     all.set(scope, found)
     return found
   }
   /** The cached pause entries of a handler and of its consumer. */
-  const knownOf = (name: string): readonly Known[] => [known(name), known(name.replace(/\/.*/, ''))]
+  const knownOf = (name: string): readonly CachedPause[] => [known(name), known(name.replace(/\/.*/, ''))]
   /**
    * Caches when a pause ends, and schedules the next read of the pause item. Normally that read is due after
    * `REFRESH_MS`. If the pause ends sooner, it is due then, to check whether another process has extended the pause.
    */
-  const learn = (one: Known, until: number): void => {
+  const learn = (one: CachedPause, until: number): void => {
     one.until = until > clock.now() ? until : 0
-    one.readAgainAt = Math.min(clock.now() + REFRESH_MS, one.until || NEVER)
+    one.readAgainAt = Math.min(clock.now() + REFRESH_MS, one.until || NEVER_DUE)
   }
 
-  const read = async (stale: readonly Known[]): Promise<void> => {
+  const read = async (stale: readonly CachedPause[]): Promise<void> => {
     const before = stale.map(({ extensions }) => extensions)
     const askedAt = clock.now()
     const answer = await readItems(
@@ -163,7 +163,7 @@ export function createPauses(table: LedgerTable): Pauses {
     for (const [n, one] of stale.entries()) {
       const { operator, until = 0 } = parsePause(items?.[n] ?? {}, clock.now()) ?? {}
       const isCurrent = items !== undefined && one.extensions === before[n]
-      learn(one, Math.max(until, operator ? (operator.until ?? NEVER) : 0, isCurrent ? 0 : one.until))
+      learn(one, Math.max(until, operator ? (operator.until ?? NEVER_DUE) : 0, isCurrent ? 0 : one.until))
       if (isCurrent) one.spans = ownSpans(items[n] ?? {})
       if (failure === undefined) one.trustedUntil = askedAt + TRUSTED_MS
       else one.readAgainAt = clock.now()
@@ -175,7 +175,7 @@ export function createPauses(table: LedgerTable): Pauses {
   return {
     refresh: async (names) => {
       const now = clock.now()
-      const isFresh = (one: Known): boolean => !one.reading && one.readAgainAt > now
+      const isFresh = (one: CachedPause): boolean => !one.reading && one.readAgainAt > now
       if (names.every((name) => knownOf(name).every(isFresh))) return
       const wanted = [...new Set(names.flatMap(knownOf))]
       const stale = wanted.filter((one) => !one.reading && one.readAgainAt <= now)

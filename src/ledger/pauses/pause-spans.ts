@@ -1,5 +1,5 @@
 import type { Item } from '../format/items.ts'
-import { NEVER } from '../format/ledger-row.ts'
+import { NEVER_DUE } from '../format/ledger-row.ts'
 
 /*
  * The pause history of a handler or consumer. `verify` excludes paused time when it decides whether an event is
@@ -13,7 +13,7 @@ export type Span = readonly [since: number, until: number]
  * The attributes of a pause item. Handlers write their pause history to `spans` and operators to `operatorSpans`, so
  * that they cannot overwrite each other.
  */
-type Stored = {
+type PauseItem = {
   readonly until?: number
   readonly resumed?: number
   readonly operator?: { readonly since: number; readonly until?: number }
@@ -31,7 +31,7 @@ const SAME_OUTAGE_MS = 420_000
 
 /** Returns the periods during which the handler paused itself, oldest first. */
 export function ownSpans(item: Item): readonly Span[] {
-  const { until = 0, resumed = 0, spans = [] } = item as Stored
+  const { until = 0, resumed = 0, spans = [] } = item as PauseItem
   const known = spans.map(([since, end]): Span => [since, Math.min(end, Math.max(until, resumed))])
   return until > (known.at(-1)?.[1] ?? 0) ? [...known, [0, until]] : known
 }
@@ -40,11 +40,11 @@ export function ownSpans(item: Item): readonly Span[] {
  * Returns the start and end of each recent pause that an operator has set. To end the current pause early, pass its new
  * end as `end`.
  */
-export function operatorSpans(item: Item, end = NEVER): readonly Span[] {
-  const { operator, resumed = 0, operatorSpans: ended = [] } = item as Stored
+export function operatorSpans(item: Item, end = NEVER_DUE): readonly Span[] {
+  const { operator, resumed = 0, operatorSpans: ended = [] } = item as PauseItem
   const isKnown = resumed === 0 || [...ended, ...ownSpans(item)].some(([, until]) => until >= resumed)
   const earlier: readonly Span[] = isKnown ? ended : [[0, resumed]]
-  return operator ? withSpan(earlier, [operator.since, Math.min(end, operator.until ?? NEVER)]) : earlier
+  return operator ? withSpan(earlier, [operator.since, Math.min(end, operator.until ?? NEVER_DUE)]) : earlier
 }
 
 /**

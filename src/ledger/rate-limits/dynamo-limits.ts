@@ -1,6 +1,6 @@
 import { type AttributeValue, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { marshalItem, plainItem } from '../../aws/marshal.ts'
-import { asUpdate, type Change, RETURN_STORED } from '../../aws/update.ts'
+import { asUpdate, RETURN_STORED, type UpdateSpec } from '../../aws/update.ts'
 import { errorName, propertyOf } from '../../base/errors.ts'
 import { sha256 } from '../../event/event.ts'
 import { isFromWrongClock, MAX_SKEW_MS } from '../claim/decide-claim.ts'
@@ -8,7 +8,7 @@ import { type Item, type ItemKey, type LedgerTable, slotCounterKey, turnCounterK
 import type { Rate } from '../format/ledger-row.ts'
 import { coalesce } from '../store/coalesce.ts'
 import { readItems } from '../store/dynamo-reads.ts'
-import { seconds } from '../store/dynamo-transactions.ts'
+import { toSeconds } from '../store/dynamo-transactions.ts'
 
 /*
  * A rate limit uses two atomic counters in the ledger table. Each stores the last time that it has handed out.
@@ -127,7 +127,7 @@ const hashOf = ({ name, key }: KeyedRate): string => sha256(JSON.stringify([name
  * reserves a new time when it is next delivered. The limit is still enforced, because a separate counter hands out the
  * start times of handlers.
  */
-export async function restartLine({ client, tableName, clock }: LedgerTable, rate: KeyedRate): Promise<void> {
+export async function resetTurnCounter({ client, tableName, clock }: LedgerTable, rate: KeyedRate): Promise<void> {
   const change = { set: marshalItem({ last: 0, began: clock.now() }), condition: 'attribute_exists(#last)' }
   try {
     await client.send(
@@ -165,9 +165,9 @@ export function createLimits(table: LedgerTable): Limits {
    * Updates a rate-limit counter in DynamoDB. Returns the latest time that it has now handed out (`last`), or undefined
    * if the condition failed. In both cases, refreshes the cached copy, `schedule`.
    */
-  const update = async (schedule: Schedule, change: Change): Promise<number | undefined> => {
+  const update = async (schedule: Schedule, change: UpdateSpec): Promise<number | undefined> => {
     const sentAt = clock.now()
-    const set = { ...change.set, ...marshalItem({ expires: seconds(sentAt) + KEEP_SECONDS }) }
+    const set = { ...change.set, ...marshalItem({ expires: toSeconds(sentAt) + KEEP_SECONDS }) }
     const input = asUpdate(tableName, marshalItem(schedule.key), { ...change, set })
     try {
       const returning = { ReturnValues: 'ALL_NEW', ...RETURN_STORED } as const
@@ -210,7 +210,7 @@ export function createLimits(table: LedgerTable): Limits {
       const room = Math.floor((end - (isIdle ? earliest : schedule.last + step)) / step) + 1
       const length = Math.min(count, room)
       if (length <= 0) break
-      const change: Change = isIdle
+      const change: UpdateSpec = isIdle
         ? {
             set: marshalItem({ last: earliest + (length - 1) * step, began: now, taker }),
             condition: 'attribute_not_exists(#last) OR #last < :oldest OR #last > :wrong',

@@ -15,7 +15,7 @@ type CoalesceOptions<Job, Answer> = {
   readonly send: (jobs: readonly Job[]) => Promise<readonly Answer[]>
 }
 
-type Waiting<Job, Answer> = {
+type QueuedJob<Job, Answer> = {
   readonly job: Job
   readonly resolve: (answer: Answer) => void
   readonly reject: (error: unknown) => void
@@ -28,7 +28,7 @@ type Waiting<Job, Answer> = {
  * flight go into the next batch.
  */
 export function coalesce<Job, Answer>(options: CoalesceOptions<Job, Answer>): (job: Job) => Promise<Answer> {
-  let waiting: Waiting<Job, Answer>[] = []
+  let waiting: QueuedJob<Job, Answer>[] = []
   let busy = false
 
   const flush = async (): Promise<void> => {
@@ -36,8 +36,8 @@ export function coalesce<Job, Answer>(options: CoalesceOptions<Job, Answer>): (j
     do {
       // Wait for the other calls of this iteration of the event loop.
       await nextImmediate()
-      const next = new Map<string, Waiting<Job, Answer>>()
-      const later: Waiting<Job, Answer>[] = []
+      const next = new Map<string, QueuedJob<Job, Answer>>()
+      const later: QueuedJob<Job, Answer>[] = []
       for (const call of waiting) {
         const key = options.keyOf(call.job)
         if (next.has(key)) later.push(call)
@@ -52,7 +52,7 @@ export function coalesce<Job, Answer>(options: CoalesceOptions<Job, Answer>): (j
     busy = false
   }
 
-  const request = async (calls: readonly Waiting<Job, Answer>[]): Promise<void> => {
+  const request = async (calls: readonly QueuedJob<Job, Answer>[]): Promise<void> => {
     try {
       const answers = await options.send(calls.map(({ job }) => job))
       calls.forEach((call, n) => {

@@ -8,10 +8,10 @@ import {
   type Item,
   type ItemKey,
   type LedgerTable,
+  ledgerRowKey,
   parseHold,
   partKey,
   positionKey,
-  rowKey,
   tombstoneKey,
 } from '../format/items.ts'
 import { type LedgerKey, type LedgerRow, parseDetails, parseLedgerRow } from '../format/ledger-row.ts'
@@ -43,7 +43,7 @@ export async function readRows(
   table: LedgerTable,
   keys: readonly LedgerKey[],
 ): Promise<readonly (LedgerRow | undefined)[]> {
-  return (await readItems(table, keys.map(rowKey))).map((item) => parseLedgerRow(item ?? {}))
+  return (await readItems(table, keys.map(ledgerRowKey))).map((item) => parseLedgerRow(item ?? {}))
 }
 
 async function wholeLetter(table: LedgerTable, key: LedgerKey, first: Item = {}): Promise<Letter | undefined> {
@@ -77,17 +77,17 @@ export async function readHold(table: LedgerTable, id: string): Promise<Hold> {
  * waiting behind it. `letter` is the event's SQS message, as saved in the ledger. If the message exists but the ledger
  * `row` is gone, we cannot tell whether the handler finished the event.
  */
-export type Held = LedgerKey & { readonly row: LedgerRow | undefined; readonly letter: Letter | undefined }
+export type HeldEvent = LedgerKey & { readonly row: LedgerRow | undefined; readonly letter: Letter | undefined }
 
 /**
  * Reads one event from the list of a group's events that wait behind a dead letter. `hold` is the list's id. Returns
  * undefined if the position is empty, or if the event has since moved to another position.
  */
-export async function readPosition(table: LedgerTable, hold: string, position: number): Promise<Held | undefined> {
+export async function readPosition(table: LedgerTable, hold: string, position: number): Promise<HeldEvent | undefined> {
   const [{ id, name } = {}] = await readItems(table, [positionKey(hold, position)])
   if (typeof id !== 'string' || typeof name !== 'string') return undefined
   const key = { id, name }
-  const [item = {}, first] = await readItems(table, [rowKey(key), partKey(key, 0)])
+  const [item = {}, first] = await readItems(table, [ledgerRowKey(key), partKey(key, 0)])
   const row = parseLedgerRow(item)
   if (row !== undefined && (row.hold !== hold || row.position !== position)) return undefined
   return { ...key, row, letter: await wholeLetter(table, key, first) }
@@ -97,7 +97,7 @@ export async function readPosition(table: LedgerTable, hold: string, position: n
  * Returns the first unfinished event of a group that a dead letter has blocked, or undefined if there is none. Usually
  * that is the dead letter itself, which is at the front of the group's waiting list.
  */
-export async function firstInHold(table: LedgerTable, hold: string): Promise<Held | undefined> {
+export async function firstInHold(table: LedgerTable, hold: string): Promise<HeldEvent | undefined> {
   const { head, tail } = await readHold(table, hold)
   for (let position = head; position < tail; position++) {
     const held = await readPosition(table, hold, position)
@@ -130,7 +130,7 @@ export async function readPartition(table: LedgerTable, pk: string): Promise<rea
  * Scans the ledger table. For each page of the scan, yields its ledger rows and whether it is the last page. Without
  * `limit`, a page has up to 1 MB.
  */
-export async function* scanRows(
+export async function* scanLedgerRows(
   { client, tableName }: Omit<LedgerTable, 'clock'>,
   limit?: number,
 ): AsyncGenerator<{ readonly rows: readonly LedgerRow[]; readonly isLast: boolean }> {
@@ -156,7 +156,7 @@ export async function sampleRetention(client: LedgerTable['client'], tableName: 
   // TTL, such as a dead letter, which never expires. Such a row stores the retention in `keep`.
   const timeOf = ({ keep, expires, changed }: LedgerRow): number =>
     keep === undefined ? expires * 1000 - changed : keep * 1000
-  for await (const { rows } of scanRows({ client, tableName }, SAMPLE))
+  for await (const { rows } of scanLedgerRows({ client, tableName }, SAMPLE))
     if (rows.length > 0) return Math.min(...rows.map(timeOf))
   return undefined
 }

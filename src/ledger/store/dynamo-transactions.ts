@@ -1,6 +1,6 @@
 import { TransactWriteItemsCommand, type Update } from '@aws-sdk/client-dynamodb'
 import { marshalItem } from '../../aws/marshal.ts'
-import { asUpdate, type Change } from '../../aws/update.ts'
+import { asUpdate, type UpdateSpec } from '../../aws/update.ts'
 import { jitter } from '../../base/backoff.ts'
 import { classifyError } from '../../outbox/failures/classify-error.ts'
 import {
@@ -12,7 +12,7 @@ import {
   positionKey,
   tombstoneKey,
 } from '../format/items.ts'
-import { FOREVER, type LedgerKey } from '../format/ledger-row.ts'
+import { type LedgerKey, NEVER_EXPIRES } from '../format/ledger-row.ts'
 
 /**
  * A change to one ledger item. It is always sent as an update, because a consumer's IAM role may not allow puts or
@@ -34,17 +34,17 @@ export type ItemChange = {
 /** The default TTL of ledger items: longer than a message can stay in a queue and its DLQ combined. */
 export const KEEP_SECONDS = 30 * 86_400
 
-export const seconds = (ms: number): number => Math.floor(ms / 1000)
+export const toSeconds = (ms: number): number => Math.floor(ms / 1000)
 
 /**
  * Builds the write that marks an event as erased by `forget` (its tombstone). Consumers that see it do not save the
  * event's message in the ledger again. With `undelivered`, they also do not run handlers for the event.
  */
-export function tombstone(id: string, now: number, undelivered = false): readonly ItemChange[] {
+export function toTombstone(id: string, now: number, undelivered = false): readonly ItemChange[] {
   return [
     {
       key: tombstoneKey(id),
-      set: { forgotten: now, ...(undelivered && { undelivered }), expires: seconds(now) + KEEP_SECONDS },
+      set: { forgotten: now, ...(undelivered && { undelivered }), expires: toSeconds(now) + KEEP_SECONDS },
     },
   ]
 }
@@ -55,7 +55,7 @@ export function tombstone(id: string, now: number, undelivered = false): readonl
  */
 export function changeHold(hold: Hold, change: Partial<Hold> & { readonly token: string }, now: number): ItemChange {
   const { id, ...next } = { ...hold, ...change }
-  const expires = next.head < next.tail ? FOREVER : seconds(now) + KEEP_SECONDS
+  const expires = next.head < next.tail ? NEVER_EXPIRES : toSeconds(now) + KEEP_SECONDS
   return { key: holdKey(id), set: { ...next, expires }, expect: { token: hold.token } }
 }
 
@@ -64,7 +64,7 @@ export function changeHold(hold: Hold, change: Partial<Hold> & { readonly token:
  * `event`, it clears the position.
  */
 export function setPosition(hold: Hold, position: number, event: LedgerKey | undefined, now: number): ItemChange {
-  const expires = event === undefined ? seconds(now) : FOREVER
+  const expires = event === undefined ? toSeconds(now) : NEVER_EXPIRES
   return { key: positionKey(hold.id, position), set: { id: event?.id, name: event?.name, expires } }
 }
 
@@ -102,7 +102,7 @@ export function toUpdate(tableName: string, { key, ...change }: ItemChange): Upd
 }
 
 /** Marshals the values of a change to AttributeValues. */
-export function marshalChange({ set, expect = {}, mayLack = [] }: Omit<ItemChange, 'key'>): Change {
+export function marshalChange({ set, expect = {}, mayLack = [] }: Omit<ItemChange, 'key'>): UpdateSpec {
   const remove = Object.keys(set).filter((name) => set[name] === undefined)
   const stored = marshalItem(expect)
   return {

@@ -1,6 +1,6 @@
 import { OutboxError } from '../../base/errors.ts'
 import { type HistoryEntry, readHistory } from '../../table/history.ts'
-import { type Item, type LedgerTable, parsePartKey, rowKey, tombstoneKey } from '../format/items.ts'
+import { type Item, type LedgerTable, ledgerRowKey, parsePartKey, tombstoneKey } from '../format/items.ts'
 import { type LedgerKey, type LedgerRow, parseDetails, parseLedgerRow } from '../format/ledger-row.ts'
 import { type Letter, unpackLetter } from '../format/letter.ts'
 import { redrivenAt } from '../format/state.ts'
@@ -131,7 +131,7 @@ export async function readLedgerEntries(
   ledger: LedgerTable,
   keys: readonly LedgerKey[],
 ): Promise<readonly LedgerEntry[]> {
-  const items = (await readItems(ledger, keys.map(rowKey))).filter((item) => item !== undefined)
+  const items = (await readItems(ledger, keys.map(ledgerRowKey))).filter((item) => item !== undefined)
   return items
     .flatMap((item) => eventFrom(ledger, String(item['pk']), [item]).ledgerEntries)
     .map((found) => ({ ...found, parts: found.row?.letter ?? 0 }))

@@ -1,8 +1,8 @@
-import { type Item, partKey, rowKey, tombstoneKey } from '../format/items.ts'
-import { FOREVER, type LedgerKey, type LedgerRow, WITHDRAWN } from '../format/ledger-row.ts'
+import { type Item, ledgerRowKey, partKey, tombstoneKey } from '../format/items.ts'
+import { type LedgerKey, type LedgerRow, NEVER_EXPIRES, WITHDRAWN } from '../format/ledger-row.ts'
 import { type Letter, packLetter } from '../format/letter.ts'
 import { letterSortKey, OPEN_KEYS, openKeys } from '../format/open-index.ts'
-import { type ItemChange, KEEP_SECONDS, seconds } from './dynamo-transactions.ts'
+import { type ItemChange, KEEP_SECONDS, toSeconds } from './dynamo-transactions.ts'
 
 /*
  * Builds the writes that save an event's SQS message (a "letter") in the ledger, or delete it. They always go into one
@@ -13,16 +13,17 @@ import { type ItemChange, KEEP_SECONDS, seconds } from './dynamo-transactions.ts
  * A ledger row as it was last read, for use in a conditional write. `parts` is the number of items that the event's
  * saved SQS message is split into. It is needed if the row is missing, or does not record that number.
  */
-export type Found = LedgerKey & { readonly row?: LedgerRow | undefined; readonly parts?: number | undefined }
+export type RowSnapshot = LedgerKey & { readonly row?: LedgerRow | undefined; readonly parts?: number | undefined }
 
-export const removed = (...names: readonly string[]): Item => Object.fromEntries(names.map((name) => [name, undefined]))
+export const unsetAttributes = (...names: readonly string[]): Item =>
+  Object.fromEntries(names.map((name) => [name, undefined]))
 
 /** Returns the ledger retention period of the consumer that wrote this row, in seconds. */
 function retentionSecondsOf(row: LedgerRow | undefined): number {
   if (row?.keep !== undefined) return row.keep
-  return row === undefined || row.expires === FOREVER
+  return row === undefined || row.expires === NEVER_EXPIRES
     ? KEEP_SECONDS
-    : Math.max(KEEP_SECONDS, row.expires - seconds(row.changed))
+    : Math.max(KEEP_SECONDS, row.expires - toSeconds(row.changed))
 }
 
 /**
@@ -30,20 +31,23 @@ function retentionSecondsOf(row: LedgerRow | undefined): number {
  * status, the condition checks the attribute `letter`. Saving the event's SQS message sets that attribute without
  * changing the token.
  */
-export function changeRow({ row, ...key }: Found, set: Item): ItemChange {
+export function changeRow({ row, ...key }: RowSnapshot, set: Item): ItemChange {
   // If the caller found no row, a withdrawn one may still exist. Accept both.
   const { token = WITHDRAWN, status = 'failed', letter } = row ?? {}
   const mayLack = row === undefined ? ['token', 'status'] : []
-  return { key: rowKey(key), set, expect: { token, status, letter }, mayLack }
+  return { key: ledgerRowKey(key), set, expect: { token, status, letter }, mayLack }
 }
 
-function emptyParts(found: Found, now: number): readonly ItemChange[] {
-  const set = { ...removed('data', 'letter', 'event', 'queue', 'since', 'due', ...OPEN_KEYS), expires: seconds(now) }
+function emptyParts(found: RowSnapshot, now: number): readonly ItemChange[] {
+  const set = {
+    ...unsetAttributes('data', 'letter', 'event', 'queue', 'since', 'due', ...OPEN_KEYS),
+    expires: toSeconds(now),
+  }
   const length = Math.max(found.parts ?? 0, found.row?.letter ?? 0)
   return Array.from({ length }, (_, n) => ({ key: partKey(found, n), set }))
 }
 
-type Storing = {
+type StoreOptions = {
   /** The ledger row's sort key in `open`, the GSI of unfinished events. Ignored if the row already has one. */
   readonly place: string
   /**
@@ -57,10 +61,10 @@ type Storing = {
  * Builds the writes that store an SQS message in the ledger and keep its row from expiring. The transaction fails if
  * `forget` has erased the event.
  */
-export function storeLetter(
-  found: Found,
+export function toMessageStored(
+  found: RowSnapshot,
   letter: Letter,
-  { place: newPlace, set = {}, now }: Storing,
+  { place: newPlace, set = {}, now }: StoreOptions,
 ): readonly ItemChange[] {
   const { row } = found
   const parts = packLetter(letter)
@@ -78,11 +82,14 @@ export function storeLetter(
       ...set,
       ...listed,
       ...openKeys('dead', place),
-      expires: FOREVER,
+      expires: NEVER_EXPIRES,
     }),
-    ...parts.map((data, n) => ({ key: partKey(found, n), set: { data, expires: FOREVER, ...(n === 0 && first) } })),
+    ...parts.map((data, n) => ({
+      key: partKey(found, n),
+      set: { data, expires: NEVER_EXPIRES, ...(n === 0 && first) },
+    })),
     ...emptyParts(found, now).slice(parts.length),
-    { key: tombstoneKey(found.id), set: { expires: seconds(now) }, expect: { forgotten: undefined } },
+    { key: tombstoneKey(found.id), set: { expires: toSeconds(now) }, expect: { forgotten: undefined } },
   ]
 }
 
@@ -90,11 +97,17 @@ export function storeLetter(
  * Builds the writes that delete the SQS message that the ledger has saved for a finished event. They also take the
  * event out of its group's waiting list (`onDeadLetter: 'hold'`), and give its ledger row a normal TTL again.
  */
-export function dropLetter(found: Found, now: number, set: Item = {}): readonly [ItemChange, ...ItemChange[]] {
-  const gone = removed('letter', 'queue', 'hold', 'position', 'again', ...OPEN_KEYS)
+export function toMessageDeleted(
+  found: RowSnapshot,
+  now: number,
+  set: Item = {},
+): readonly [ItemChange, ...ItemChange[]] {
+  const gone = unsetAttributes('letter', 'queue', 'hold', 'position', 'again', ...OPEN_KEYS)
   const { keepUntil = 0 } = found.row ?? {}
   const keep = retentionSecondsOf(found.row)
   const kept =
-    keepUntil > seconds(now) + keep ? { keep, expires: keepUntil } : { keep: undefined, expires: seconds(now) + keep }
+    keepUntil > toSeconds(now) + keep
+      ? { keep, expires: keepUntil }
+      : { keep: undefined, expires: toSeconds(now) + keep }
   return [changeRow(found, { ...gone, ...kept, ...set }), ...emptyParts(found, now)]
 }

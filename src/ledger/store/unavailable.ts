@@ -6,7 +6,7 @@ import { deniedAction } from '../../outbox/failures/explain-refusal.ts'
  * A ledger request got no response, or an ambiguous one. A write may still have been applied, which only rereading the
  * row can tell.
  */
-export type Unavailable = {
+export type LedgerUnavailable = {
   readonly status: 'unavailable'
   /** Name of the AWS error. */
   readonly reason: string
@@ -16,7 +16,7 @@ export type Unavailable = {
   readonly detail?: string
 }
 
-export function unavailable(error: unknown): Unavailable {
+export function unavailable(error: unknown): LedgerUnavailable {
   return { status: 'unavailable', reason: errorName(error), ...omitUndefined({ action: deniedAction(error) }) }
 }
 
@@ -24,11 +24,11 @@ export function unavailable(error: unknown): Unavailable {
 const IN_DOUBT = /Timeout|^(Error|AbortError|InternalServerError|ServiceUnavailable|NoAnswer|RowNotRead)$/
 
 /** Whether a failed write may have been applied. It was not if DynamoDB has throttled or denied it, for example. */
-export function isInDoubt({ reason }: Unavailable): boolean {
+export function isInDoubt({ reason }: LedgerUnavailable): boolean {
   return IN_DOUBT.test(reason)
 }
 
 /** Whether IAM denied the request, in which case retrying does not help. */
-export function wasDenied({ reason }: Unavailable): boolean {
+export function wasDenied({ reason }: LedgerUnavailable): boolean {
   return reason.startsWith('AccessDenied')
 }

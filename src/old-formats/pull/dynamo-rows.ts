@@ -6,7 +6,7 @@ import {
   TransactGetItemsCommand,
   UpdateItemCommand,
 } from '@aws-sdk/client-dynamodb'
-import type { Change } from '../../aws/update.ts'
+import type { UpdateSpec } from '../../aws/update.ts'
 import type { Clock } from '../../base/clock.ts'
 import { errorName, OutboxError } from '../../base/errors.ts'
 import { formatSequence } from '../../event/event.ts'
@@ -118,7 +118,7 @@ async function firstPending(table: PullTable, { pk, sk }: RowKey, limit = 2): Pr
  * Updates a row on the condition that its token and lease are unchanged. Returns true on success, including when the
  * SDK retried a request that had already been applied.
  */
-export async function changeRow({ client, tableName }: PullTable, row: SeenRow, change: Change): Promise<boolean> {
+export async function changeRow({ client, tableName }: PullTable, row: SeenRow, change: UpdateSpec): Promise<boolean> {
   const token = row.token === undefined ? undefined : { S: row.token }
   const expect = { due: { N: String(row.lease) }, token }
   const input = guardedUpdate(tableName, { ...row.key, shard: row.shard }, { ...change, expect })

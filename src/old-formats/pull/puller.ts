@@ -1,14 +1,14 @@
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
 import { regionOf } from '../../aws/region.ts'
-import type { Change } from '../../aws/update.ts'
+import type { UpdateSpec } from '../../aws/update.ts'
 import { type Backoff, retryBackoff } from '../../base/backoff.ts'
 import { failureReason } from '../../base/errors.ts'
-import { checkBackoff, checkOptions, checkShortName, inRange, omitUndefined, RANGES } from '../../base/options.ts'
+import { checkBackoff, checkOptions, checkRange, checkShortName, omitUndefined, RANGES } from '../../base/options.ts'
 import { type Logger, safeInstruments, type Telemetry } from '../../base/telemetry.ts'
 import { decodeBody, withTime } from '../../event/codec.ts'
 import type { Event } from '../../event/event.ts'
 import { checkName } from '../../event/validate.ts'
-import { numberOf, type RowImage, readRow, textOf } from '../../table/read-row.ts'
+import { numberOf, parseRow, type RowImage, textOf } from '../../table/read-row.ts'
 import { deadShard, KEEP_RELAYED_SECONDS, type RowKey } from '../../table/row.ts'
 import { toDeadLetter } from '../../table/transitions.ts'
 import { changeRow, dueRows, type PullTable, type SeenRow, throwUnavailable } from './dynamo-rows.ts'
@@ -84,13 +84,13 @@ export function createPuller(table: PullTable, options: PullOptions): Puller {
   checkOptions('pull', options, OPTIONS)
   const source = checkName('source', options.source, 'source')
   const workerId = checkShortName('workerId', options.workerId)
-  const leaseSeconds = inRange('leaseSeconds', options.leaseSeconds, RANGES.leaseSeconds)
-  const maxClaims = inRange('maxClaims', options.maxClaims, CLAIMS)
+  const leaseSeconds = checkRange('leaseSeconds', options.leaseSeconds, RANGES.leaseSeconds)
+  const maxClaims = checkRange('maxClaims', options.maxClaims, CLAIMS)
   const backoff = checkBackoff(options.backoff)
   const { logger, telemetry } = safeInstruments(options)
   const { clock } = table
 
-  const toRelayed = (): Change => ({
+  const toRelayed = (): UpdateSpec => ({
     set: { expires: number(Math.floor(clock.now() / 1000) + KEEP_RELAYED_SECONDS) },
     remove: ['shard'],
   })
@@ -111,7 +111,7 @@ export function createPuller(table: PullTable, options: PullOptions): Puller {
     return true
   }
   const take = async (image: RowImage, region: string): Promise<PulledEvent | undefined> => {
-    const reading = readRow(image, new Set([region]), 'worker')
+    const reading = parseRow(image, new Set([region]), 'worker')
     if (reading.kind !== 'pending' && reading.kind !== 'malformed') return undefined
     const { key } = reading
     const row = {
@@ -141,7 +141,7 @@ export function createPuller(table: PullTable, options: PullOptions): Puller {
     }
     return undefined
   }
-  const answer = async ({ hold }: PulledEvent, change: Change): Promise<boolean> =>
+  const answer = async ({ hold }: PulledEvent, change: UpdateSpec): Promise<boolean> =>
     clock.now() < hold.lease && changeRow(table, hold, change).catch(throwUnavailable)
   const deadLetter: Puller['deadLetter'] = async ({ hold }, reason, note) =>
     clock.now() < hold.lease && markDead(hold, reason, note).catch(throwUnavailable)
@@ -154,7 +154,7 @@ export function createPuller(table: PullTable, options: PullOptions): Puller {
     deadLetter,
     claim: async (claimOptions = {}) => {
       checkOptions('claim', claimOptions, { limit: true })
-      const limit = inRange('limit', claimOptions.limit, LIMIT)
+      const limit = checkRange('limit', claimOptions.limit, LIMIT)
       const claimed: PulledEvent[] = []
       try {
         const region = table.region ?? (await regionOf(table.client))

@@ -6,33 +6,38 @@ import { type LedgerEntry, readLedgerEntry } from '../../ledger/store/ledger-ent
 import type { HistoryEntry } from '../../table/history.ts'
 import type { Pace } from '../pace.ts'
 import { isSelected } from '../selection.ts'
-import { type Copy, storeCopy } from '../stored-messages/classify-copy.ts'
+import { type DlqCopy, storeCopy } from '../stored-messages/classify-copy.ts'
 import { type DeadItem, itemState } from '../stored-messages/dead-item.ts'
 import { eachCopy, type RemoveCopies } from '../stored-messages/each-copy.ts'
-import { stalledHolds, wakeHolds } from '../stored-messages/holds.ts'
+import { resumeHolds, stalledHolds } from '../stored-messages/holds.ts'
 import { type OnlyQueued, readOnlyQueued } from '../stored-messages/only-queued.ts'
-import { createOrderCheck, type Overtaken } from '../stored-messages/overtaken.ts'
-import { readPagesAhead } from '../stored-messages/paged-letters.ts'
-import { createRedrive, REFUSED, type Resolution, type Target } from '../stored-messages/resolve-letters.ts'
+import { createOrderCheck, type OrderVerdict } from '../stored-messages/overtaken.ts'
+import { readCommittedPages } from '../stored-messages/paged-letters.ts'
+import { createRedrive, type LetterTarget, REFUSED, type Resolution } from '../stored-messages/resolve-letters.ts'
 import type { Resumption } from '../stored-messages/resumption.ts'
 import { foreseeAttributeWarnings, isFull } from '../stored-messages/send-again.ts'
-import { type DeadLetter, readStored, type Stored, storedLetter } from '../stored-messages/stored-letters.ts'
+import {
+  type DeadLetter,
+  readStoredLetters,
+  type StoredLetters,
+  storedLetter,
+} from '../stored-messages/stored-letters.ts'
 import type { createWaitCheck, WaitingEvent } from '../stored-messages/waiting-ahead.ts'
-import type { Unchecked } from '../unchecked.ts'
+import type { SkippedChecks } from '../unchecked.ts'
 import { checkStillDeclared } from './check-new-name.ts'
-import { type Choice, createSelector } from './choose-letters.ts'
+import { createSelector, type SelectorOptions } from './choose-letters.ts'
 import { createDiscard } from './discard-letters.ts'
 import { createRedriveTracker } from './redrive-tracker.ts'
 import type { CallCheck } from './uncertain-calls.ts'
 
 /** One run of `redrive` or `discard`. */
-export type Pass = Choice & {
+export type ActionRun = SelectorOptions & {
   readonly dryRun?: boolean
   readonly perSecond?: number
   readonly signal?: AbortSignal
   readonly pace: Pace
   readonly resumption: Resumption
-  readonly unchecked: Unchecked
+  readonly unchecked: SkippedChecks
   readonly warnings: Set<string>
   /**
    * Checks whether a redriven event would be blocked in its FIFO queue by a waiting event of the same group. Returns
@@ -46,17 +51,17 @@ export type Pass = Choice & {
    * dead letter for several handlers. If the operator selected some of those handlers, `items` has entries only for
    * them.
    */
-  readonly report: (items: readonly DeadItem[], result: Result) => void
+  readonly report: (items: readonly DeadItem[], result: LetterResult) => void
 }
 
-export type Result = Resolution & {
-  readonly overtaken?: NonNullable<Overtaken>
+export type LetterResult = Resolution & {
+  readonly overtaken?: NonNullable<OrderVerdict>
   readonly queuedBehind?: WaitingEvent
   readonly pages?: number
 }
 
 /** The totals of a redrive or discard that are not reported per dead letter. */
-export type Rest = {
+export type RunTotals = {
   readonly hidden: number
   readonly leftover: number
   readonly cleared?: number
@@ -64,8 +69,8 @@ export type Rest = {
 }
 
 const CONCURRENCY = 10
-const LEFT: Result = { outcome: 'left' }
-const SPARED: Result = { outcome: 'spared' }
+const LEFT: LetterResult = { outcome: 'left' }
+const SPARED: LetterResult = { outcome: 'spared' }
 
 /**
  * Redrives or discards the selected dead letters, in order within each group.
@@ -76,9 +81,9 @@ const SPARED: Result = { outcome: 'spared' }
  *
  * Dead letters for which SQS returns no copy are processed last.
  */
-export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest> {
+export async function actOnLetters(pass: ActionRun, act: HistoryEntry): Promise<RunTotals> {
   const { system, select, dryRun, signal, report } = pass
-  const stored = await readStored(system, { ...pass, ids: select.ids })
+  const stored = await readStoredLetters(system, { ...pass, ids: select.ids })
   const onlyQueued = await findOnlyQueued(pass, stored)
   const canStore = !dryRun && !stored.isExact && pass.unchecked.size === 0
   const judge = createSelector(pass, stored)
@@ -102,7 +107,7 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
   let undeleted = 0
   let cleared = 0
 
-  const warningsOf = async ({ letter }: Target): Promise<Partial<Result>> =>
+  const warningsOf = async ({ letter }: LetterTarget): Promise<Partial<LetterResult>> =>
     omitUndefined({
       overtaken: await checkOrder(letter.item, letter),
       queuedBehind: await pass.checkWaits(letter.item, letter),
@@ -123,7 +128,7 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
     if (found === undefined || judge(storedLetter(system, found)) !== 'chosen') return
     for (const warning of foreseeAttributeWarnings(found)) pass.warnings.add(warning)
   }
-  const chosenOf = ({ items, letter }: Copy): readonly DeadItem[] =>
+  const chosenOf = ({ items, letter }: DlqCopy): readonly DeadItem[] =>
     items.filter((item) => judge({ ...letter, item }) === 'chosen')
 
   /**
@@ -131,13 +136,13 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
    * result for a message that exists only in the DLQ is returned, because the caller must first try to delete that
    * message.
    */
-  const actOn = async (targets: readonly Target[]): Promise<ReadonlyMap<Copy, Result>> => {
-    const ofCopies = new Map<Copy, Result>()
+  const actOn = async (targets: readonly LetterTarget[]): Promise<ReadonlyMap<DlqCopy, LetterResult>> => {
+    const ofCopies = new Map<DlqCopy, LetterResult>()
     for (const page of chunksOf(targets, Math.min(CONCURRENCY, pass.perSecond ?? CONCURRENCY))) {
       await pass.pace(page.length)
       if (signal?.aborted) break
       const warnings = pass.action === 'redrive' ? await Promise.all(page.map(warningsOf)) : []
-      const ahead = await readPagesAhead(pass.action === 'redrive' ? page : [], pass.as)
+      const ahead = await readCommittedPages(pass.action === 'redrive' ? page : [], pass.as)
       const free = page.filter(({ letter }) => refusal(pass, letter) === undefined)
       for (const { letter } of pass.action === 'redrive' ? free : []) {
         const warning = checkStillDeclared(system, letter, pass.as)
@@ -151,7 +156,7 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
         const { pages, note } = ahead.get(target) ?? {}
         const resolution = refusal(pass, letter) ?? resolutions[free.indexOf(target)] ?? foresee(letter, note)
         const doubt = omitUndefined({ note: doubts[free.indexOf(target)] })
-        const result: Result = { ...doubt, ...resolution, ...warnings[n], ...omitUndefined({ pages }) }
+        const result: LetterResult = { ...doubt, ...resolution, ...warnings[n], ...omitUndefined({ pages }) }
         if (result.outcome === 'done') resolved.set(letter.tag, letter)
         // A failed write may still have taken effect, so it has no outcome.
         if (result.outcome === 'left' && errors.length > 0) continue
@@ -168,12 +173,12 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
    * dead letter comes back with a higher round. An event that was redriven while waiting or retrying comes back in a
    * different state.
    */
-  const diedAgain = ({ letter }: Copy): boolean => {
+  const diedAgain = ({ letter }: DlqCopy): boolean => {
     const sent = pass.action === 'redrive' ? resolved.get(letter.tag) : undefined
     return sent !== undefined && (sent.round < letter.round || sent.item.state !== letter.item.state)
   }
 
-  const targetsOf = (copy: Copy, hasReturned: boolean): readonly Target[] => {
+  const targetsOf = (copy: DlqCopy, hasReturned: boolean): readonly LetterTarget[] => {
     const { kind, letter, items, message } = copy
     if (kind === 'resolved') return []
     const item = chosenOf(copy)[0]
@@ -187,10 +192,10 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
     return [...line.takeUpTo(letter), ...own]
   }
 
-  const visit = async (copies: readonly Copy[], remove: RemoveCopies): Promise<void> => {
+  const visit = async (copies: readonly DlqCopy[], remove: RemoveCopies): Promise<void> => {
     const returned = copies.filter((copy) => returns.has(copy.message) || diedAgain(copy))
     const results = await actOn(copies.flatMap((copy) => targetsOf(copy, returned.includes(copy))))
-    const isOver = (copy: Copy): boolean =>
+    const isOver = (copy: DlqCopy): boolean =>
       copy.kind === 'resolved' || (resolved.has(copy.letter.tag) && !diedAgain(copy))
     const { over = [], open = [] } = Object.groupBy(copies, (copy) => (isOver(copy) && !dryRun ? 'over' : 'open'))
     const gone = await remove(over)
@@ -208,7 +213,7 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
   /** Resumes the groups whose dead letters are already gone. The first error is the one to report. */
   const giveUp = async (error: unknown): Promise<never> => {
     const { resumption, warnings } = pass
-    await wakeHolds(system, { resumption, warnings, left: resumption.remaining(), unremoved: unresolved() }).catch(
+    await resumeHolds(system, { resumption, warnings, left: resumption.remaining(), unremoved: unresolved() }).catch(
       () => {},
     )
     throw error
@@ -238,8 +243,8 @@ export async function actOnLetters(pass: Pass, act: HistoryEntry): Promise<Rest>
  * these messages.
  */
 async function findOnlyQueued(
-  { system, select, retrying, parked }: Pass,
-  stored: Stored,
+  { system, select, retrying, parked }: ActionRun,
+  stored: StoredLetters,
 ): Promise<readonly OnlyQueued[]> {
   if (!(retrying || parked) || select.ids !== undefined) return []
   const queued = stored.letters.filter(({ item }) => !['dead', 'parked', 'unknown'].includes(itemState(item)))
@@ -250,28 +255,28 @@ async function findOnlyQueued(
   )
 }
 
-const NOT_DELETED: Result = { outcome: 'kept', note: 'it could not be deleted from the dead-letter queue' }
+const NOT_DELETED: LetterResult = { outcome: 'kept', note: 'it could not be deleted from the dead-letter queue' }
 
 /**
  * Resumes the groups whose later events were waiting behind the dead letters that were just discarded. An earlier
  * `discard` may have been interrupted before this step, so selected groups that it left waiting are resumed too.
  */
 function wakeSelected(
-  { system, select, warnings, resumption }: Pass,
-  { letters, named }: Stored,
+  { system, select, warnings, resumption }: ActionRun,
+  { letters, named }: StoredLetters,
   left: readonly DeadLetter[],
   unremoved: readonly DeadLetter[],
 ): Promise<void> {
   const waking = { resumption, left, unremoved, warnings }
-  if (select.ids === undefined) return wakeHolds(system, { ...waking, stalled: stalledHolds(letters, select) })
+  if (select.ids === undefined) return resumeHolds(system, { ...waking, stalled: stalledHolds(letters, select) })
   const scope = omitUndefined({ handler: select.handler })
-  return wakeHolds(system, {
+  return resumeHolds(system, {
     ...waking,
     named: named.filter((one) => isSelected(scope, storedLetter(system, one).item)),
   })
 }
 
-function refusal({ action, select }: Pass, { item, consumer }: DeadLetter): Resolution | undefined {
+function refusal({ action, select }: ActionRun, { item, consumer }: DeadLetter): Resolution | undefined {
   if (consumer === undefined && (action === 'redrive' || (select.ids ?? select.handler) === undefined))
     return { outcome: 'kept', note: 'it came from a queue that is not part of this system: name its consumer too' }
   if (action === 'redrive' && item.state === 'unknown' && select.ids === undefined)
@@ -284,8 +289,8 @@ type PendingLetters = {
    * Takes the given dead letter and the earlier ones of its group off the list of unprocessed dead letters, and returns
    * them. Skips any that were already taken.
    */
-  readonly takeUpTo: (letter: DeadLetter) => readonly Target[]
-  readonly takeAll: () => readonly Target[]
+  readonly takeUpTo: (letter: DeadLetter) => readonly LetterTarget[]
+  readonly takeAll: () => readonly LetterTarget[]
 }
 
 /** Tracks the selected dead letters that have not been processed yet, in order within each group. */
@@ -294,7 +299,8 @@ function createPendingLetters(letters: readonly DeadLetter[]): PendingLetters {
   const groups = Map.groupBy(sorted, ({ groupHash }) => groupHash)
   const isBefore = ({ item: a }: DeadLetter, { item: b }: DeadLetter): boolean =>
     a.sequence === undefined || b.sequence === undefined ? a.since < b.since : a.sequence < b.sequence
-  const take = (group: DeadLetter[], count: number): Target[] => group.splice(0, count).map((letter) => ({ letter }))
+  const take = (group: DeadLetter[], count: number): LetterTarget[] =>
+    group.splice(0, count).map((letter) => ({ letter }))
   return {
     takeUpTo: (letter) => {
       const group = groups.get(letter.groupHash) ?? []

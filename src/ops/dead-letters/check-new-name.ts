@@ -1,13 +1,13 @@
 import { OutboxError } from '../../base/errors.ts'
 import { isConsumerWide } from '../consumer-wide.ts'
+import { shellQuote } from '../format.ts'
 import type { DeadLetter } from '../stored-messages/stored-letters.ts'
 import type { CheckedSystem } from '../system.ts'
-import type { Unchecked } from '../unchecked.ts'
+import type { SkippedChecks } from '../unchecked.ts'
 import { consumersNamed } from '../wiring/consumer-of.ts'
-import { areDeclared, checkReceiver, handlersOf, suggest } from '../wiring/handler-names.ts'
+import { areDeclared, checkReceiver, handlersOf, suggestHandler } from '../wiring/handler-names.ts'
 import { receiverOf, runsHandler } from '../wiring/namesakes.ts'
-import { readDeployed } from '../wiring/wiring.ts'
-import { shellWord } from '../words.ts'
+import { readDeployedConsumers } from '../wiring/wiring.ts'
 
 const SAME_QUEUE =
   'A redrive cannot move events to another consumer or a worker, unless the consumers share their name and their ledger. See "Move a handler to another consumer" in docs/guides/changes.md.'
@@ -19,9 +19,9 @@ const SAME_QUEUE =
 export async function checkNewName(
   system: CheckedSystem,
   { from, as }: { readonly from: string; readonly as: string },
-  unchecked: Unchecked,
+  unchecked: SkippedChecks,
 ): Promise<readonly string[]> {
-  const { consumers } = await readDeployed({ ...system, ledgerTables: [] }, unchecked)
+  const { consumers } = await readDeployedConsumers({ ...system, ledgerTables: [] }, unchecked)
   const receivers = consumersNamed(consumers, from)
   const named = consumersNamed(consumers, as)
   // If the consumer itself was renamed, its old name may no longer be recorded.
@@ -32,7 +32,10 @@ export async function checkNewName(
 
   const reason = `${as} is not a handler of the consumer that had ${from}. ${SAME_QUEUE}`
   if (areDeclared(receivers))
-    throw new OutboxError('INVALID_SETTING', `${reason}${isElsewhere ? '' : suggest(as, known)} Nothing was sent.`)
+    throw new OutboxError(
+      'INVALID_SETTING',
+      `${reason}${isElsewhere ? '' : suggestHandler(as, known)} Nothing was sent.`,
+    )
   const warnings = checkReceiver(receivers, as, unchecked)
   return isElsewhere
     ? [`${reason} Each event waits 10 minutes, holds up its group, and becomes a dead letter again.`]
@@ -53,8 +56,8 @@ export function checkStillDeclared(
   const isTaken = (wanted?: string): boolean =>
     runsHandler(receiverOf(consumers, consumer, handler, wanted), handler, wanted)
   if (isTaken(type)) return undefined
-  const flags = `--handler ${shellWord(name)} --as CONSUMER/HANDLER`
+  const flags = `--handler ${shellQuote(name)} --as CONSUMER/HANDLER`
   return isTaken()
-    ? `The deployed ${handler} does not take ${shellWord(type ?? '')}, so it cannot handle these events. If another handler has taken its place, redrive them with ${flags}.`
+    ? `The deployed ${handler} does not take ${shellQuote(type ?? '')}, so it cannot handle these events. If another handler has taken its place, redrive them with ${flags}.`
     : `The deployment has no handler ${handler}. Each of its events waits 10 minutes, holds up its group, and becomes a dead letter again. If you have renamed it, redrive with ${flags}.`
 }

@@ -3,11 +3,11 @@ import { hasFailed, stateOf } from '../../ledger/format/state.ts'
 import { isSelected, type Selection } from '../selection.ts'
 import { type DeadItem, itemState } from '../stored-messages/dead-item.ts'
 import { holdsBehind, stalledHolds } from '../stored-messages/holds.ts'
-import { type DeadLetter, type Stored, storedLetter } from '../stored-messages/stored-letters.ts'
+import { type DeadLetter, type StoredLetters, storedLetter } from '../stored-messages/stored-letters.ts'
 import type { CheckedSystem } from '../system.ts'
 
 /** The options that determine which events a `redrive` or `discard` affects. */
-export type Choice = {
+export type SelectorOptions = {
   readonly system: CheckedSystem
   readonly action: 'redrive' | 'discard'
   readonly select: Selection
@@ -26,7 +26,7 @@ export type Selector = (letter: Pick<DeadLetter, 'item' | 'hold'>) => 'chosen' |
  * Creates the function that decides which events to redrive or discard. `discard` calls it again right before each
  * write, in case the state has changed.
  */
-export function createSelector(choice: Choice, stored: Stored): Selector {
+export function createSelector(choice: SelectorOptions, stored: StoredLetters): Selector {
   const { action, select } = choice
   if (action === 'redrive') {
     const moving = choice.as === undefined ? new Set() : movingHolds(select, stored)
@@ -45,7 +45,7 @@ export function createSelector(choice: Choice, stored: Stored): Selector {
  * `parked` option.
  */
 function isDiscarded(
-  { select, retrying = false, parked = false }: Choice,
+  { select, retrying = false, parked = false }: SelectorOptions,
   item: DeadItem,
   failedElsewhere: boolean,
 ): boolean {
@@ -64,7 +64,7 @@ function isDiscarded(
  * Discarding it by id then affects only A. The failure in A still counts after it is discarded. Otherwise, a second run
  * of the command would see no failure and discard the event for B too.
  */
-function failedEvents({ system, select }: Choice, { named }: Stored): ReadonlySet<string> {
+function failedEvents({ system, select }: SelectorOptions, { named }: StoredLetters): ReadonlySet<string> {
   const failures = named.filter(({ row }) => row === undefined || hasFailed(row))
   return new Set(failures.filter((one) => isSelected(select, storedLetter(system, one).item)).map(({ id }) => id))
 }
@@ -74,7 +74,7 @@ function failedEvents({ system, select }: Choice, { named }: Stored): ReadonlySe
  * dead letter move with it, because the old handler will never run them. Also returns groups in which an interrupted
  * command moved only the dead letter.
  */
-function movingHolds(select: Selection, { letters, named }: Stored): ReadonlySet<string | undefined> {
+function movingHolds(select: Selection, { letters, named }: StoredLetters): ReadonlySet<string | undefined> {
   const own = letters.filter(({ item }) => isSelected(omitUndefined({ handler: select.handler }), item))
   const moved = named.filter(({ row }) => stateOf(row) === 'moved')
   const stalled = stalledHolds(own, select)

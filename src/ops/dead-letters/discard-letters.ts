@@ -6,15 +6,15 @@ import { discardLedgerEntry } from '../../ledger/operations/change-ledger-entry.
 import { emptyLedgerEntry, type LedgerEntry, readLedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import type { HistoryEntry } from '../../table/history.ts'
 import { scanLedger } from '../store/open-lists.ts'
-import type { Copy } from '../stored-messages/classify-copy.ts'
+import type { DlqCopy } from '../stored-messages/classify-copy.ts'
 import { rememberBody } from '../stored-messages/each-copy.ts'
 import { readDeadLetter } from '../stored-messages/read-copy.ts'
-import type { Resolution, Resolve, Target } from '../stored-messages/resolve-letters.ts'
+import type { LetterTarget, Resolution, ResolveLetters } from '../stored-messages/resolve-letters.ts'
 import { type DeadLetter, storedLetter } from '../stored-messages/stored-letters.ts'
-import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
 import { consumerOf } from '../wiring/consumer-of.ts'
 import { namesakesOf, runsHandler } from '../wiring/namesakes.ts'
-import type { Choice, Selector } from './choose-letters.ts'
+import type { Selector, SelectorOptions } from './choose-letters.ts'
 
 const DENIED =
   'a replay may run discarded messages that had no ledger row: that needs dynamodb:UpdateItem on the ledger'
@@ -25,11 +25,11 @@ const DENIED =
  * the other writes of a batch are awaited and reported.
  */
 export function createDiscard(
-  { system, unchecked }: Choice & { readonly unchecked: Unchecked },
+  { system, unchecked }: SelectorOptions & { readonly unchecked: SkippedChecks },
   act: HistoryEntry,
   judge: Selector,
   onError: (error: unknown) => void,
-): Resolve {
+): ResolveLetters {
   const samples = new Map<string, Promise<ReadonlySet<string>>>()
   const retentions = new Map<string, Promise<number>>()
 
@@ -65,7 +65,7 @@ export function createDiscard(
    * Writes a `discarded` ledger row for each of the message's handlers that has no row yet. If the message names no
    * handlers, it writes one row under the name `<consumer>/-`, which stands for all handlers of the consumer.
    */
-  const closeUnstarted = async (letter: DeadLetter, { message, ledgerEntries }: Copy): Promise<void> => {
+  const closeUnstarted = async (letter: DeadLetter, { message, ledgerEntries }: DlqCopy): Promise<void> => {
     const { handlers, event, hasId } = readDeadLetter(message)
     // A `discarded` ledger row keeps a replay from running the event. A message that is not an event cannot be
     // replayed, so it needs no such row.
@@ -81,7 +81,7 @@ export function createDiscard(
     }
   }
 
-  const discardCopy = async (letter: DeadLetter, copy: Copy): Promise<Resolution> => {
+  const discardCopy = async (letter: DeadLetter, copy: DlqCopy): Promise<Resolution> => {
     const takes = ({ redrivenAt }: LedgerEntry): boolean =>
       redrivenAt === undefined || judge({ item: { ...letter.item, handler: letter.name, redriven: true } }) === 'chosen'
     // If SQS itself moved the message to the DLQ, the message does not say which handler failed. Discard it for every
@@ -94,7 +94,7 @@ export function createDiscard(
     return { outcome: 'done' }
   }
 
-  const discardOne = async ({ letter, copy }: Target): Promise<Resolution> => {
+  const discardOne = async ({ letter, copy }: LetterTarget): Promise<Resolution> => {
     if (copy !== undefined) return discardCopy(letter, copy)
     const found = await readLedgerEntry(letter.ledger, letter)
     rememberBody(letter, found)

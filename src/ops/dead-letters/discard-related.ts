@@ -3,26 +3,26 @@ import { checkOptions, invalidSetting, isText, omitUndefined } from '../../base/
 import { isGivenUp, placeInHold, stateOf } from '../../ledger/format/state.ts'
 import { stopLedgerEntries } from '../../ledger/operations/change-ledger-entry.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
+import { checkBooleans } from '../check-booleans.ts'
 import { hasWritten, walkAllEffects } from '../find/effects.ts'
-import { checkRef, type EventRef, type FoundEvent, findEvent, readKnown } from '../find/find-event.ts'
+import { checkRef, type EventRef, type FoundEvent, findEvent, readEventById } from '../find/find-event.ts'
 import { readPastedRef } from '../find/resolve-ids.ts'
 import type { SearchOptions } from '../find/search.ts'
-import { nameOfRow } from '../planned-waits.ts'
+import { NOT_IN_SOURCE, shellQuote } from '../format.ts'
+import { stateNameOfRow } from '../planned-waits.ts'
 import { type HistoryEntry, historyEntry } from '../row-summary.ts'
-import { nameInListing } from '../state-names.ts'
+import { stateNameInListing } from '../state-names.ts'
 import type { StoredEvent } from '../store/read-event.ts'
 import { rowItem } from '../stored-messages/dead-item.ts'
 import { createResumption, type Resumption } from '../stored-messages/resumption.ts'
-import { checkSwitches } from '../switches.ts'
-import { type CheckedSystem, checkSystem, covers, type OutboxSystem } from '../system.ts'
+import { type CheckedSystem, checkSystem, type OutboxSystem, selectsHandler } from '../system.ts'
 import { addOne, createTally } from '../tally.ts'
-import { ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
-import { doubtText, hidesHandlers } from '../wiring/doubts.ts'
+import { type SkippedChecks, undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'
 import { handlerKey } from '../wiring/known-handlers.ts'
 import { deniedAmong, deniedText, readRecipients } from '../wiring/recipients.ts'
-import { NOT_IN_SOURCE, shellWord } from '../words.ts'
+import { hidesHandlers, uncertaintyText } from '../wiring/uncertainty.ts'
 import { actOnSelection } from './redrive.ts'
-import { createLineRestarts } from './restart-lines.ts'
+import { createTurnResetter } from './reset-turns.ts'
 import { createStopPlanner, type StopPlan } from './rows-to-close.ts'
 
 export type DiscardRelatedOptions = SearchOptions & {
@@ -50,7 +50,7 @@ const OPTIONS = {
   onProgress: true,
 } satisfies Record<keyof DiscardRelatedOptions, true>
 
-export type DiscardRelatedSummary = MaybeUnchecked & {
+export type DiscardRelatedSummary = WithSkippedChecks & {
   /** The id of the event. */
   readonly id: string
   /**
@@ -98,7 +98,7 @@ export type DiscardRelatedSummary = MaybeUnchecked & {
   readonly aborted?: true
 }
 
-export type Stopped = {
+export type StopFanOutResult = {
   readonly summary: DiscardRelatedSummary
   /** The discarded rows without the precautions. */
   readonly work: Pick<DiscardRelatedSummary, 'counts' | 'types'>
@@ -128,9 +128,9 @@ export async function stopFanOut(
   ref: EventRef,
   options: DiscardRelatedOptions,
   resumption: Resumption = createResumption(),
-): Promise<Stopped> {
+): Promise<StopFanOutResult> {
   checkOptions('discardRelated', options, OPTIONS)
-  checkSwitches(options, ['dryRun', 'scanLedgers'])
+  checkBooleans(options, ['dryRun', 'scanLedgers'])
   checkRef('discardRelated', ref)
   const system = checkSystem('discardRelated', outbox)
   const { by, reason, handler, signal } = options
@@ -162,7 +162,7 @@ function goesLast({ row, parts }: LedgerEntry): boolean {
 const entryKey = (entry: LedgerEntry): string => `${handlerKey(entry)} ${entry.id}`
 
 const stateName = ({ row, parts }: LedgerEntry): string =>
-  row === undefined ? (parts > 0 ? 'unknown' : 'not started') : nameOfRow(row)
+  row === undefined ? (parts > 0 ? 'unknown' : 'not started') : stateNameOfRow(row)
 
 async function stop(
   system: CheckedSystem,
@@ -170,21 +170,21 @@ async function stop(
   act: HistoryEntry,
   { by, reason, handler, dryRun = false, signal, onProgress }: DiscardRelatedOptions,
   resumption: Resumption,
-): Promise<Stopped> {
+): Promise<StopFanOutResult> {
   const { id } = first
   const recipients = await readRecipients(system)
-  const unchecked: Unchecked = new Set(deniedAmong(recipients).map(deniedText))
+  const unchecked: SkippedChecks = new Set(deniedAmong(recipients).map(deniedText))
   let hasHiddenHandlers = deniedAmong(recipients).length > 0
   const withoutHandler = new Set<string>()
   const planStop = createStopPlanner(system, recipients)
   const findUnfinished = (event: StoredEvent): StopPlan['rows'] => {
     const { rows, doubts, lacksHandler } = planStop(event)
-    for (const doubt of doubts) unchecked.add(doubtText(doubt))
+    for (const doubt of doubts) unchecked.add(uncertaintyText(doubt))
     hasHiddenHandlers ||= doubts.some(hidesHandlers)
     if (lacksHandler) withoutHandler.add(event.id)
     return rows
   }
-  const isSelected = ({ name }: LedgerEntry): boolean => handler === undefined || covers(handler, name)
+  const isSelected = ({ name }: LedgerEntry): boolean => handler === undefined || selectsHandler(handler, name)
   const all = { tally: createTally(), types: new Map<string, number>() }
   const work = { tally: createTally(), types: new Map<string, number>() }
   const note = (name: string, state: string, type = 'unknown', isPrecaution = false): void => {
@@ -196,7 +196,7 @@ async function stop(
   /** The ids of finished or discarded events that have no follow-up events. Later traversals skip them. */
   const settled = new Set<string>()
   const writers = new Set<string>()
-  const lines = createLineRestarts()
+  const lines = createTurnResetter()
   let isMatched = handler === undefined
   let seen = 0
 
@@ -275,7 +275,7 @@ async function stop(
         parked: true,
         select: { cause: id, ...omitUndefined({ handler }) },
         ...omitUndefined({ signal }),
-        onOutcome: (one) => one.outcome === 'done' && note(one.handler, nameInListing(one), one.type),
+        onOutcome: (one) => one.outcome === 'done' && note(one.handler, stateNameInListing(one), one.type),
       },
       { tree: new Set([id, ...ids]), resumption },
     )
@@ -286,7 +286,7 @@ async function stop(
   for (let passes = 1; !dryRun && isMatched && !signal?.aborted; passes += 1) {
     if (last.found || passes === 1) await discardLetters(last.ids)
     if (!last.found || passes === MAX_PASSES || signal?.aborted) break
-    const again = await readKnown(system, id, first.names)
+    const again = await readEventById(system, id, first.names)
     last = await pass({ ...again, row: again.row ?? first.row })
   }
   if (!dryRun && !signal?.aborted) await lines.restart()
@@ -296,7 +296,7 @@ async function stop(
     ([name, states]) => isMatched && writers.has(name) && canRun(states),
   )
   const problems = [
-    !isMatched && `No handler of these events has the name ${shellWord(handler ?? '')}.`,
+    !isMatched && `No handler of these events has the name ${shellQuote(handler ?? '')}.`,
     ...writing.map(
       ([name]) =>
         `${name} was not selected, and still writes effects. Discard its events first, or wait until it ends.`,
@@ -320,7 +320,7 @@ async function stop(
     ...(Object.keys(last.spared).length > 0 && { spared: last.spared }),
     ...omitUndefined({ woken: resumption.woken() || undefined, leftover: leftover || undefined }),
     ...omitUndefined({ withoutHandler: withoutHandler.size || undefined }),
-    ...omitUndefined({ problems: ifAny(problems), unchecked: ifAny(unchecked) }),
+    ...omitUndefined({ problems: undefinedIfEmpty(problems), unchecked: undefinedIfEmpty(unchecked) }),
     ...(signal?.aborted && { aborted: true }),
   }
   return { summary, work: { counts: work.tally.counts(), types: Object.fromEntries(work.types) } }

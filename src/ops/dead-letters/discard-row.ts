@@ -4,7 +4,7 @@ import { eventIdOf } from '../find/find-event.ts'
 import type { HistoryEntry, RowSummary } from '../row-summary.ts'
 import { readRow } from '../store/dynamo-outbox-rows.ts'
 import { discardDeadRow, discardUpdate, type RowChange } from '../store/dynamo-row-changes.ts'
-import { readEverywhere } from '../store/read-event.ts'
+import { readFromAllLedgers } from '../store/read-event.ts'
 import type { CheckedSystem } from '../system.ts'
 
 const TRIES = 8
@@ -26,7 +26,7 @@ export async function discardRow(
   for (let tries = 1; tries <= TRIES; tries += 1) {
     const found = await readRow(system, row)
     if (found === undefined || !isSameDeadRow(found.summary, row)) break
-    const { ledgerEntries } = await readEverywhere(system, eventIdOf(found))
+    const { ledgerEntries } = await readFromAllLedgers(system, eventIdOf(found))
     const dead = ledgerEntries.filter((one) => one.parts === 0 && isGivenUp(one.row))
     if (dead.length === 0) return discardDeadRow(system, row, entry, keepSeconds)
     for (const one of dead.slice(MAX_TOGETHER)) await discardLedgerEntry(one, entry, (now) => isGivenUp(now.row))

@@ -5,13 +5,14 @@ import { forEachConcurrently } from '../../base/pool.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import { readLedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { ALL_DEAD_SHARDS } from '../../table/row.ts'
+import { checkBooleans } from '../check-booleans.ts'
 import { failureKind } from '../failure-kind.ts'
 import { readPastedSelection } from '../find/resolve-ids.ts'
+import { handlerRanges } from '../one-or-many.ts'
 import { type ListPart, type PageOptions, readPage } from '../paging.ts'
 import type { ProgressOptions } from '../progress.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { checkSelection, isSelected, type Selection, selectsRowsOnly } from '../selection.ts'
-import { handlerRanges } from '../several.ts'
 import { readRow } from '../store/dynamo-outbox-rows.ts'
 import { readRoutes } from '../store/dynamo-routes.ts'
 import { openEntries } from '../store/open-lists.ts'
@@ -21,15 +22,14 @@ import {
   type DeadLetter,
   type HeldGroup,
   heldGroups,
-  readStored,
+  readStoredLetters,
   storedLetter,
 } from '../stored-messages/stored-letters.ts'
-import { checkSwitches } from '../switches.ts'
 import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../system.ts'
-import { ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
+import { type SkippedChecks, undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'
 import { isRejected, notAcceptedBy } from '../wiring/rejections.ts'
 import { deadRowsOf, eachDeadRow } from './dead-rows.ts'
-import { nameRow } from './name-row.ts'
+import { identifyDeadRow } from './identify-dead-row.ts'
 
 export type DeadLetterOptions = ProgressOptions &
   PageOptions & {
@@ -47,7 +47,7 @@ const OPTIONS = { select: true, data: true, limit: true, after: true, signal: tr
   true
 >
 
-export type DeadLetters = MaybeUnchecked & {
+export type DeadLetters = WithSkippedChecks & {
   /**
    * The dead letters. `body` is the event as CloudEvents JSON, or the raw message if it is not an event. It is present
    * only if you set `data` and the body is still stored.
@@ -98,8 +98,8 @@ export async function listDeadLetters(system: OutboxSystem, options: DeadLetterO
   checkOptionsLeniently('listDeadLetters', options, OPTIONS)
   const { select: typed = { all: true }, limit, after, signal, onProgress } = options
   checkSelection('listDeadLetters.select', typed)
-  checkSwitches(options, ['data'])
-  const unchecked: Unchecked = new Set()
+  checkBooleans(options, ['data'])
+  const unchecked: SkippedChecks = new Set()
   let seen = 0
   const onEffects = (read: number): void => {
     seen = read
@@ -116,7 +116,7 @@ export async function listDeadLetters(system: OutboxSystem, options: DeadLetterO
     return isSelected(select, item)
   }
   let routes: ReturnType<typeof readRoutes> | undefined
-  const listing: Listing = {
+  const listing: ListContext = {
     // The routes only add names to the list, so a failure to read them is ignored.
     routes: () => (routes ??= readRoutes(checked).catch(() => undefined)),
     system: selectsRowsOnly(select) ? { ...checked, consumers: [], ledgerTables: [] } : checked,
@@ -134,18 +134,18 @@ export async function listDeadLetters(system: OutboxSystem, options: DeadLetterO
     groups: groupDeadLetters(found.items.filter(({ state }) => state !== 'parked')),
     ...omitUndefined({
       leftover: leftover || undefined,
-      unchecked: ifAny(listing.unchecked),
+      unchecked: undefinedIfEmpty(listing.unchecked),
       aborted: signal?.aborted || undefined,
     }),
   }
 }
 
-type Listing = {
+type ListContext = {
   readonly system: CheckedSystem
   readonly select: Selection
   readonly wants: (item: DeadItem) => boolean
   readonly signal: AbortSignal | undefined
-  readonly unchecked: Unchecked
+  readonly unchecked: SkippedChecks
   /** Reads the routes when they are first needed. */
   readonly routes: () => ReturnType<typeof readRoutes>
   /** Maps each listed item to a function that fetches its body. Undefined unless the caller set the `data` option. */
@@ -156,7 +156,7 @@ const CONCURRENT_BODIES = 8
 
 async function withBodies(
   items: readonly DeadItem[],
-  { bodies, signal, unchecked }: Listing,
+  { bodies, signal, unchecked }: ListContext,
   onRead: () => void,
 ): Promise<DeadLetters['items']> {
   if (bodies === undefined) return items
@@ -173,32 +173,32 @@ async function withBodies(
   return items.map((item) => ({ ...item, ...omitUndefined({ body: read.get(item) }) }))
 }
 
-async function itemOfRow(listing: Listing, row: RowSummary): Promise<DeadItem> {
-  const named = await nameRow(listing, row)
+async function itemOfRow(listing: ListContext, row: RowSummary): Promise<DeadItem> {
+  const named = await identifyDeadRow(listing, row)
   const routes = isRejected(row) ? await listing.routes() : undefined
   const item = { ...named.item, ...omitUndefined({ notAcceptedBy: notAcceptedBy(row, routes) }) }
   listing.bodies?.set(item, async () => (await readRow(listing.system, row))?.body)
   return item
 }
 
-function itemOfLetter({ bodies }: Listing, letter: DeadLetter): DeadItem {
+function itemOfLetter({ bodies }: ListContext, letter: DeadLetter): DeadItem {
   bodies?.set(letter.item, async () => (await readLedgerEntry(letter.ledger, letter))?.letter()?.body)
   return letter.item
 }
 
 type UngroupedLetters = Omit<DeadLetters, 'groups'>
 
-async function listAll(listing: Listing): Promise<UngroupedLetters> {
+async function listAll(listing: ListContext): Promise<UngroupedLetters> {
   const { system, wants, signal } = listing
   const rows: DeadItem[] = []
   const addRows = async (page: readonly RowSummary[]): Promise<void> => {
     rows.push(...(await Promise.all(page.map((row) => itemOfRow(listing, row)))).filter(wants))
   }
   await eachDeadRow(system, addRows, signal)
-  const stored = await readStored(system, listing)
+  const stored = await readStoredLetters(system, listing)
   const chosen = stored.letters.filter(({ item }) => wants(item))
   const held = new Set(chosen.map(({ hold }) => hold))
-  const holds = ifAny(heldGroups(stored.letters.filter(({ hold }) => held.has(hold))))
+  const holds = undefinedIfEmpty(heldGroups(stored.letters.filter(({ hold }) => held.has(hold))))
   const copies = await listCopies(listing, stored)
   return {
     ...copies,
@@ -209,8 +209,8 @@ async function listAll(listing: Listing): Promise<UngroupedLetters> {
 
 /** Lists the DLQ messages that are not copies of dead letters stored in a ledger. */
 async function listCopies(
-  listing: Listing,
-  { letters }: Awaited<ReturnType<typeof readStored>>,
+  listing: ListContext,
+  { letters }: Awaited<ReturnType<typeof readStoredLetters>>,
 ): Promise<UngroupedLetters> {
   const listed = new Set(letters.map(({ tag }) => tag))
   const items: DeadItem[] = []
@@ -229,7 +229,7 @@ async function listCopies(
 }
 
 async function listPage(
-  listing: Listing,
+  listing: ListContext,
   { limit = DEFAULT_PAGE, after, select }: DeadLetterOptions,
 ): Promise<UngroupedLetters> {
   const { system, wants, signal, unchecked } = listing
@@ -250,7 +250,7 @@ async function listPage(
       }
     }
   const copies: ListPart<DeadItem> = async function* (start = '') {
-    queues = await listCopies(listing, await readStored(system, listing))
+    queues = await listCopies(listing, await readStoredLetters(system, listing))
     const placed = queues.items.map((item) => [item, `${item.since} ${item.id} ${item.handler}`] as const)
     yield* placed.filter(([, position]) => position > start).sort(([, a], [, b]) => (a < b ? -1 : 1))
   }

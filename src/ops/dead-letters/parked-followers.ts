@@ -1,12 +1,12 @@
+import { pluralize } from '../format.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { addOne } from '../tally.ts'
-import { count } from '../words.ts'
 
 /**
  * Counts the parked events behind the dead letters that a redrive sends. They run after their dead letter, whether or
  * not the operator has selected them.
  */
-export function createFollowers(): {
+export function createParkedCounter(): {
   readonly add: (item: DeadItem, isSent: boolean) => void
   readonly notes: () => readonly string[]
 } {
@@ -22,7 +22,7 @@ export function createFollowers(): {
       const events = holds.reduce((sum, [, amount]) => sum + amount, 0)
       if (events === 0) return []
       const after = holds.length === 1 ? 'the dead letter of the group is' : 'the dead letters of their groups are'
-      return [`${count(events, 'parked event follows', 'parked events follow')} in order, once ${after} handled.`]
+      return [`${pluralize(events, 'parked event follows', 'parked events follow')} in order, once ${after} handled.`]
     },
   }
 }

@@ -1,19 +1,21 @@
-import { checkOptions, HANDLER, inRange, invalidSetting, omitUndefined } from '../../base/options.ts'
+import { checkOptions, checkRange, HANDLER_NAME_PATTERN, invalidSetting, omitUndefined } from '../../base/options.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
+import { checkBooleans } from '../check-booleans.ts'
 import { isMisencoded, MISENCODED } from '../find/pasted-id.ts'
 import { readPastedSelection } from '../find/resolve-ids.ts'
+import { pluralize } from '../format.ts'
+import { valuesOf } from '../one-or-many.ts'
 import { createPace, PER_SECOND } from '../pace.ts'
 import type { ProgressOptions } from '../progress.ts'
 import { type HistoryEntry, historyEntry, type RowSummary } from '../row-summary.ts'
 import {
   checkSelection,
+  checkSingleValues,
+  type ExpandedSelection,
   isSelected,
-  type ReadSelection,
-  refuseLists,
   type Selection,
   selectsRowsOnly,
 } from '../selection.ts'
-import { valuesOf } from '../several.ts'
 import { type RowChange, redriveDeadRow } from '../store/dynamo-row-changes.ts'
 import { createRowRetention } from '../store/row-retention.ts'
 import { createCounts, type DeadItem, type HandlerCounts } from '../stored-messages/dead-item.ts'
@@ -21,17 +23,15 @@ import type { OnlyQueued } from '../stored-messages/only-queued.ts'
 import { createOrderCheck } from '../stored-messages/overtaken.ts'
 import { createResumption, type Resumption, wasCutOff } from '../stored-messages/resumption.ts'
 import { createWaitCheck } from '../stored-messages/waiting-ahead.ts'
-import { checkSwitches } from '../switches.ts'
 import { checkSystem, type OutboxSystem } from '../system.ts'
-import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
-import type { MaybeWarned } from '../wiring/handler-names.ts'
-import { count } from '../words.ts'
-import { actOnLetters, type Pass, type Rest, type Result } from './act-on-letters.ts'
+import { undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'
+import type { WithWarnings } from '../wiring/handler-names.ts'
+import { type ActionRun, actOnLetters, type LetterResult, type RunTotals } from './act-on-letters.ts'
 import { checkNewName } from './check-new-name.ts'
 import { eachDeadRow } from './dead-rows.ts'
 import { discardRow } from './discard-row.ts'
-import { nameRow } from './name-row.ts'
-import { createFollowers } from './parked-followers.ts'
+import { identifyDeadRow } from './identify-dead-row.ts'
+import { createParkedCounter } from './parked-followers.ts'
 import { createCallCheck } from './uncertain-calls.ts'
 
 export type RedriveOptions = ProgressOptions & {
@@ -104,8 +104,8 @@ export type RedriveOutcome = DeadItem & {
 }
 
 /** The result of a redrive or discard, as counts of messages and rows. A message for several handlers counts once. */
-export type RedriveSummary = MaybeUnchecked &
-  MaybeWarned & {
+export type RedriveSummary = WithSkippedChecks &
+  WithWarnings & {
     readonly done: number
     readonly kept: number
     readonly planned: number
@@ -174,9 +174,10 @@ export async function redrive(system: OutboxSystem, options: RedriveOptions & Re
   checkOptions('redrive', options, { ...OPTIONS, as: true })
   const { as } = options
   if (as === undefined) return actOnSelection('redrive', system, options)
-  if (!HANDLER.test(as)) throw invalidSetting('as', 'must be the new name of a handler, as "consumer/handler"')
+  if (!HANDLER_NAME_PATTERN.test(as))
+    throw invalidSetting('as', 'must be the new name of a handler, as "consumer/handler"')
   const [handler = '', ...more] = valuesOf(options.select?.handler)
-  if (!HANDLER.test(handler) || more.length > 0)
+  if (!HANDLER_NAME_PATTERN.test(handler) || more.length > 0)
     throw invalidSetting(
       'select.handler',
       'must be the old name of the handler, as "consumer/handler", if you set `as`',
@@ -212,7 +213,7 @@ type Internals = {
 
 /** Runs a redrive or discard: first on the consumers' dead letters, then on dead outbox rows. */
 export async function actOnSelection(
-  action: Pass['action'],
+  action: ActionRun['action'],
   outbox: OutboxSystem,
   options: RedriveOptions & RenameOptions & DiscardOptions,
   { tree, onUncertain, resumption = createResumption() }: Internals = {},
@@ -220,11 +221,11 @@ export async function actOnSelection(
   const system = checkSystem(action, outbox)
   const { by, reason, dryRun, perSecond, signal, onOutcome, onProgress } = options
   checkSelection(`${action}.select`, options.select)
-  if (action === 'discard') refuseLists('discard.select', options.select)
+  if (action === 'discard') checkSingleValues('discard.select', options.select)
   else if (options.select.type !== undefined)
     throw invalidSetting('redrive.select.type', 'is not supported, because it would reorder the events of a group')
-  inRange('perSecond', perSecond, PER_SECOND)
-  checkSwitches(options, ['dryRun', 'retrying', 'parked'])
+  checkRange('perSecond', perSecond, PER_SECOND)
+  checkBooleans(options, ['dryRun', 'retrying', 'parked'])
   const entry = historyEntry(action, { by, reason, at: system.clock.now() })
   const unchecked = new Set<string>()
   let effects = 0
@@ -233,17 +234,17 @@ export async function actOnSelection(
     onProgress?.(read)
   }
   const reading = { ...omitUndefined({ signal }), unchecked, onProgress: onEffects }
-  const select: ReadSelection = tree
+  const select: ExpandedSelection = tree
     ? { ...options.select, tree }
     : await readPastedSelection(system, options.select, reading)
   const counts = { done: 0, kept: 0, planned: 0, left: 0 }
   const taken = createCounts()
   const spared = createCounts()
   const missing = new Set(select.ids)
-  const followers = action === 'redrive' ? createFollowers() : undefined
+  const followers = action === 'redrive' ? createParkedCounter() : undefined
   const calls =
     action === 'redrive' ? createCallCheck(system, unchecked, omitUndefined({ dryRun, onUncertain })) : undefined
-  const report: Pass['report'] = (items, { outcome, ...more }) => {
+  const report: ActionRun['report'] = (items, { outcome, ...more }) => {
     counts[outcome === 'spared' ? 'left' : outcome] += 1
     for (const item of items) {
       followers?.add(item, outcome === 'done' || outcome === 'planned')
@@ -260,7 +261,7 @@ export async function actOnSelection(
   const [from = ''] = valuesOf(select.handler)
   const as = options.as === from ? undefined : options.as
   const warnings = new Set(as === undefined ? [] : await checkNewName(system, { from, as }, unchecked))
-  const pass: Pass = {
+  const pass: ActionRun = {
     ...options,
     as,
     select,
@@ -274,7 +275,7 @@ export async function actOnSelection(
     unchecked,
     warnings,
   }
-  let rest: Rest = { hidden: 0, leftover: 0 }
+  let rest: RunTotals = { hidden: 0, leftover: 0 }
   try {
     // Skip the DLQs if only outbox rows are selected, because receiving messages makes them invisible to other readers.
     if (!selectsRowsOnly(select)) rest = await actOnLetters(pass, entry)
@@ -285,7 +286,7 @@ export async function actOnSelection(
   }
   const { hidden, leftover, cleared, onlyQueued = [] } = rest
   const stillHeld = resumption.remaining().length
-  if (stillHeld > 0) unchecked.add(`whether ${count(stillHeld, 'held group goes', 'held groups go')} on`)
+  if (stillHeld > 0) unchecked.add(`whether ${pluralize(stillHeld, 'held group goes', 'held groups go')} on`)
   if ([...missing].some(isMisencoded)) unchecked.add(`an id that ${MISENCODED}`)
   return {
     ...counts,
@@ -294,29 +295,29 @@ export async function actOnSelection(
       counts: taken.read(),
       spared: spared.read(),
       woken: resumption.woken() || undefined,
-      warnings: ifAny([...(calls?.warnings() ?? []), ...warnings]),
-      notes: ifAny(followers?.notes() ?? []),
-      onlyQueued: ifAny(onlyQueued),
+      warnings: undefinedIfEmpty([...(calls?.warnings() ?? []), ...warnings]),
+      notes: undefinedIfEmpty(followers?.notes() ?? []),
+      onlyQueued: undefinedIfEmpty(onlyQueued),
     }),
     ...omitUndefined({
       cleared,
       leftover: leftover || undefined,
-      missing: ifAny(missing),
-      unchecked: ifAny(pass.unchecked),
+      missing: undefinedIfEmpty(missing),
+      unchecked: undefinedIfEmpty(pass.unchecked),
     }),
     ...(signal?.aborted && { aborted: true }),
   }
 }
 
 const CONCURRENT_GROUPS = 8
-const SHARED: Result = {
+const SHARED: LetterResult = {
   outcome: 'kept',
   note: 'other handlers may need this row too: to discard it for all, use only its id',
 }
-const CHANGED: Result = { outcome: 'kept', note: 'another process has changed the dead letter meanwhile' }
+const CHANGED: LetterResult = { outcome: 'kept', note: 'another process has changed the dead letter meanwhile' }
 
 async function actOnRows(
-  { system, action, select, dryRun, signal, pace, report, unchecked, checkWaits, calls }: Pass,
+  { system, action, select, dryRun, signal, pace, report, unchecked, checkWaits, calls }: ActionRun,
   entry: HistoryEntry,
 ): Promise<void> {
   const retention = createRowRetention(system, unchecked)
@@ -325,7 +326,7 @@ async function actOnRows(
   const checkOrder = createOrderCheck(system, [])
   const doRow = async (row: RowSummary): Promise<void> => {
     if (signal?.aborted) return
-    const { item, isShared } = await nameRow({ system, select, unchecked }, row)
+    const { item, isShared } = await identifyDeadRow({ system, select, unchecked }, row)
     if (!isSelected(select, item)) return report([item], { outcome: 'left' })
     if (action === 'discard' && isShared) return report([item], SHARED)
     const warning =

@@ -5,12 +5,12 @@ import { emptyLedgerEntry, type LedgerEntry } from '../../ledger/store/ledger-en
 import { destinationHash } from '../../table/sent.ts'
 import type { StoredEvent } from '../store/read-event.ts'
 import { type CheckedSystem, ledgerNamed } from '../system.ts'
-import type { Doubt } from '../wiring/doubts.ts'
 import { ownLedgerEntries } from '../wiring/expected-deliveries.ts'
 import { consumerPart } from '../wiring/handler-names.ts'
-import { handlerKey, handlersOfType, type KnownHandler, longestKeep } from '../wiring/known-handlers.ts'
-import { progressAmong } from '../wiring/owed.ts'
+import { progressAmong } from '../wiring/handler-progress.ts'
+import { handlerKey, handlersOfType, type KnownHandler, longestRetention } from '../wiring/known-handlers.ts'
 import type { Recipient, Recipients } from '../wiring/recipients.ts'
+import type { Uncertainty } from '../wiring/uncertainty.ts'
 import { routesOf } from '../wiring/unrouted.ts'
 import { ignores } from '../wiring/version-history.ts'
 
@@ -26,7 +26,7 @@ type RowToClose = Parameters<typeof stopLedgerEntries>[0][number] & { readonly i
 export type StopPlan = {
   /** One entry per handler that can still run the event, whether or not its ledger row exists yet. */
   readonly rows: readonly RowToClose[]
-  readonly doubts: readonly Doubt[]
+  readonly doubts: readonly Uncertainty[]
   /**
    * True if the event may still be delivered, but we know of no handler for it. Discarding writes one ledger row per
    * handler, so this event cannot be stopped.
@@ -45,7 +45,7 @@ const typeOf = ({ names, row }: StoredEvent): string => names?.type ?? row?.summ
 export function createStopPlanner(system: CheckedSystem, recipients: Recipients): (event: StoredEvent) => StopPlan {
   const keeps = new Map<string, number>()
   const keepOf = ({ ledger }: Handler): number => {
-    const keep = keeps.get(ledger.tableName) ?? longestKeep(recipients, ledger)
+    const keep = keeps.get(ledger.tableName) ?? longestRetention(recipients, ledger)
     keeps.set(ledger.tableName, keep)
     return keep
   }
@@ -53,7 +53,7 @@ export function createStopPlanner(system: CheckedSystem, recipients: Recipients)
   return (event) => {
     const { id, names, row, ledgerEntries } = event
     const known = handlersOfType(recipients, typeOf(event))
-    const doubts: Doubt[] = []
+    const doubts: Uncertainty[] = []
     const owed = progressAmong(system, recipients, (doubt) => doubts.push(doubt))(event)
       .owedBy.filter(({ state }) => state === 'not started')
       .map(({ name, ledgerTable }) => ({ name, ledger: ledgerNamed(system, ledgerTable) }))
@@ -96,9 +96,9 @@ function doubtsWithoutRow(
   { all }: Recipients,
   { ledgerEntries }: StoredEvent,
   known: readonly KnownHandler[],
-): Doubt[] {
+): Uncertainty[] {
   const unknown = all.filter(({ lastRun, handlers, decodeFirst }) => !lastRun && (!handlers || decodeFirst))
-  const doubts = unknown.map(({ name }): Doubt => ({ kind: 'no-manifest', consumer: name }))
+  const doubts = unknown.map(({ name }): Uncertainty => ({ kind: 'no-manifest', consumer: name }))
   return known.length + ledgerEntries.length === 0 ? [...doubts, { kind: 'no-trace' }] : doubts
 }
 

@@ -4,12 +4,12 @@ import type { FailedAttempt, LedgerRow } from '../../ledger/format/ledger-row.ts
 import { isDone, isGivenUp, wasHandledBefore } from '../../ledger/format/state.ts'
 import { readRows } from '../../ledger/store/dynamo-reads.ts'
 import { isCrashReason } from '../crashes.ts'
-import { readEverywhere } from '../store/read-event.ts'
+import { formatDuration, formatTime, pluralize } from '../format.ts'
+import { readFromAllLedgers } from '../store/read-event.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
-import type { Target } from '../stored-messages/resolve-letters.ts'
+import type { LetterTarget } from '../stored-messages/resolve-letters.ts'
 import type { CheckedSystem } from '../system.ts'
-import { isDenied, type Unchecked } from '../unchecked.ts'
-import { count, duration, time } from '../words.ts'
+import { isDenied, type SkippedChecks } from '../unchecked.ts'
 
 /*
  * An attempt that timed out or crashed has not seen the response to its external call, so that call may have
@@ -74,7 +74,7 @@ function firstUncertainRun(row: LedgerRow): UncertainRun | 'unknown' | undefined
 
 export type CallCheck = {
   /** Reads the ledger rows of these dead letters. Returns a note for each whose call may have succeeded. */
-  readonly ofLetters: (targets: readonly Target[]) => Promise<readonly (string | undefined)[]>
+  readonly ofLetters: (targets: readonly LetterTarget[]) => Promise<readonly (string | undefined)[]>
   /** The same for a dead outbox row. Only those of workers have run a handler. */
   readonly ofRow: (item: DeadItem) => Promise<string | undefined>
   /** Returns one warning for each handler that has such dead letters. */
@@ -88,18 +88,18 @@ function whyUnread(error: unknown): string {
   return `whether earlier attempts timed out or crashed: ${why}`
 }
 
-type Checking = { readonly dryRun?: boolean; readonly onUncertain?: (item: DeadItem) => void }
+type CallCheckOptions = { readonly dryRun?: boolean; readonly onUncertain?: (item: DeadItem) => void }
 
 export function createCallCheck(
   system: CheckedSystem,
-  unchecked: Unchecked,
-  { dryRun, onUncertain }: Checking,
+  unchecked: SkippedChecks,
+  { dryRun, onUncertain }: CallCheckOptions,
 ): CallCheck {
   const found = new Map<string, UncertainRun[]>()
   /** These reads only add warnings, so their failure must not fail the redrive. */
   const skip = (error: unknown): undefined => void unchecked.add(whyUnread(error))
   const ago = (at: number, mayBeOlder = false): string =>
-    `${mayBeOlder ? 'at least ' : ''}${duration(system.clock.now() - at)} ago`
+    `${mayBeOlder ? 'at least ' : ''}${formatDuration(system.clock.now() - at)} ago`
   const judge = (item: DeadItem, rows: readonly (LedgerRow | undefined)[]): string | undefined => {
     const all = rows.flatMap((row) => (row === undefined || isDone(row) ? [] : (firstUncertainRun(row) ?? [])))
     const run =
@@ -122,15 +122,17 @@ export function createCallCheck(
     const { at } = earliest(runs) ?? {}
     const mayBeOlder = runs.some((run) => run.mayBeOlder)
     const when =
-      at === undefined ? '' : ` The first was ${ago(at, mayBeOlder)}, at ${time(at)}${mayBeOlder ? ' or earlier' : ''}.`
+      at === undefined
+        ? ''
+        : ` The first was ${ago(at, mayBeOlder)}, at ${formatTime(at)}${mayBeOlder ? ' or earlier' : ''}.`
     const advice = dryRun
       ? 'Before you redrive, check with the called service which calls took effect, and whether it still keeps their idempotency keys.'
       : 'Check with the called service which calls took effect twice.'
-    return `In ${handler}, ${count(runs.length, 'event has', 'events have')} an attempt that ${hows}.${when} Its call may have succeeded, and a redrive repeats it. ${advice} See "A call may have succeeded" in the runbook.`
+    return `In ${handler}, ${pluralize(runs.length, 'event has', 'events have')} an attempt that ${hows}.${when} Its call may have succeeded, and a redrive repeats it. ${advice} See "A call may have succeeded" in the runbook.`
   }
   return {
     ofLetters: async (targets) => {
-      const rows = new Map<Target, LedgerRow | undefined>()
+      const rows = new Map<LetterTarget, LedgerRow | undefined>()
       const stored = targets.filter(({ copy }) => copy === undefined)
       for (const some of Map.groupBy(stored, ({ letter }) => letter.ledger.tableName).values()) {
         const letters = some.map(({ letter }) => letter)
@@ -143,7 +145,7 @@ export function createCallCheck(
     },
     ofRow: async (item) => {
       if (item.handler !== 'worker') return undefined
-      const { ledgerEntries = [] } = (await readEverywhere(system, item.id).catch(skip)) ?? {}
+      const { ledgerEntries = [] } = (await readFromAllLedgers(system, item.id).catch(skip)) ?? {}
       return judge(item, ledgerEntries.map(({ row }) => row).filter(isGivenUp))
     },
     warnings: () => Array.from(found, warning),

@@ -1,14 +1,14 @@
 import { METRICS } from '../../base/telemetry.ts'
 import { NO_METRICS_VARIABLE } from '../../deployment/settings.ts'
-import { shellWord } from '../words.ts'
+import { shellQuote } from '../format.ts'
 import {
   type AlarmFacts,
   type ConsumerFacts,
   type Deployment,
   type Finding,
-  inShell,
-  notChecked,
+  shellFix,
   type TopicFacts,
+  uncheckedFinding,
 } from './deployment.ts'
 
 /** Checks that every failure that stops events has a CloudWatch alarm, and that each alarm notifies someone. */
@@ -38,13 +38,13 @@ function unwatched(name: string): Finding {
   }
 }
 
-type Wanted = { readonly metric: string; readonly of: string; readonly unseen: string; readonly advice?: true }
+type ExpectedAlarm = { readonly metric: string; readonly of: string; readonly unseen: string; readonly advice?: true }
 
 function findMissing({ names, consumers, alarms, outboxTable: table }: Deployment): readonly Finding[] {
   const { outboxTable } = names
   const has = (metric: string, of: string): boolean =>
     alarms.some((alarm) => alarm.metric === metric && alarm.of.includes(of))
-  const wanted: readonly Wanted[] = [
+  const wanted: readonly ExpectedAlarm[] = [
     ...(outboxTable === undefined
       ? []
       : [
@@ -70,9 +70,9 @@ function findMissing({ names, consumers, alarms, outboxTable: table }: Deploymen
     }))
 }
 
-function consumerAlarms({ queueUrl, deadLetterQueueUrl, queue }: ConsumerFacts): readonly Wanted[] {
+function consumerAlarms({ queueUrl, deadLetterQueueUrl, queue }: ConsumerFacts): readonly ExpectedAlarm[] {
   const [of = '', dead = ''] = [queueUrl, deadLetterQueueUrl].map((url) => url.split('/').at(-1))
-  const onQueue = (metric: string, unseen: string): Wanted => ({ metric, of, unseen, advice: true })
+  const onQueue = (metric: string, unseen: string): ExpectedAlarm => ({ metric, of, unseen, advice: true })
   return [
     { metric: 'ApproximateNumberOfMessagesVisible', of: dead, unseen: 'dead letters' },
     onQueue('ApproximateAgeOfOldestMessage', 'a consumer that is down or too slow (OldestMessage)'),
@@ -103,8 +103,8 @@ function findSilent(alarms: readonly AlarmFacts[]): readonly Finding[] {
       wrong: `${silent.length === 1 ? 'notifies' : 'notify'} no one: there is no action, or actions are disabled`,
       effect: NOT_NOTIFIED,
       property: 'alarms: { topic } of TransactionalOutbox and OutboxConsumer',
-      ...inShell(
-        `aws cloudwatch enable-alarm-actions --alarm-names ${silent.map(shellWord).join(' ')}`,
+      ...shellFix(
+        `aws cloudwatch enable-alarm-actions --alarm-names ${silent.map(shellQuote).join(' ')}`,
         'deploy the stack with a topic. If actions are disabled',
       ),
     },
@@ -119,7 +119,13 @@ function checkTopic(topic: TopicFacts): readonly Finding[] {
   if ('error' in topic)
     return topic.error.startsWith('NotFound')
       ? [found('does not exist', 'alarms: { topic }', 'deploy the stack with a topic that exists')]
-      : [notChecked({ resource, reason: topic.error, advice: 'allow sns:GetTopicAttributes on it, then try again' })]
+      : [
+          uncheckedFinding({
+            resource,
+            reason: topic.error,
+            advice: 'allow sns:GetTopicAttributes on it, then try again',
+          }),
+        ]
   const findings: Finding[] = []
   if (topic.subscriptions === 0) {
     const command = 'subscribe your address to it in the SNS console, then confirm the mail'

@@ -1,7 +1,7 @@
-import { shellWord } from '../words.ts'
-import { type Deployment, type Finding, inShell, notChecked } from './deployment.ts'
+import { shellQuote } from '../format.ts'
+import { type Deployment, type Finding, shellFix, uncheckedFinding } from './deployment.ts'
 
-type Checked = {
+type FunctionToCheck = {
   readonly title: string
   readonly name: string | undefined
   readonly effect: string
@@ -17,7 +17,7 @@ type Checked = {
  */
 export function checkConcurrency(deployment: Deployment): readonly Finding[] {
   const { names, consumers, alarms, reservations = [] } = deployment
-  const functions: readonly Checked[] = [
+  const functions: readonly FunctionToCheck[] = [
     { title: 'relay', name: names.relay, effect: 'Only the sweeper delivers events, up to 3 minutes late.' },
     { title: 'sweeper', name: names.sweeper, effect: 'Timers, and events that the relay misses, are not delivered.' },
     ...alarms.map(({ verifier }) => ({
@@ -36,7 +36,7 @@ export function checkConcurrency(deployment: Deployment): readonly Finding[] {
   ]
   const stopped = functions.flatMap(({ title, name, effect, ownFunction, isIdle }): Finding[] => {
     if (name === undefined || !reservations.some((one) => one.name === name && one.reserved === 0)) return []
-    const shell = `aws lambda delete-function-concurrency --function-name ${shellWord(withoutQualifier(name))}`
+    const shell = `aws lambda delete-function-concurrency --function-name ${shellQuote(withoutQualifier(name))}`
     return [
       {
         ...(isIdle ? { severity: 'warning', note: true } : { severity: 'error' }),
@@ -44,7 +44,7 @@ export function checkConcurrency(deployment: Deployment): readonly Finding[] {
         wrong: 'has a reserved concurrency of 0',
         effect: `Lambda throttles every invocation. ${effect}`,
         property: 'reservedConcurrentExecutions of the function',
-        ...inShell(
+        ...shellFix(
           shell,
           'unless it was stopped on purpose, restore the value that you deploy, or remove the reservation',
         ),
@@ -60,7 +60,7 @@ function unread(reservations: NonNullable<Deployment['reservations']>): readonly
   return [...Map.groupBy(reservations, ({ error }) => error)].flatMap(([reason, functions]): Finding[] => {
     if (reason === undefined) return []
     const resource = `reserved concurrency of ${functions.map(({ name }) => name).join(', ')}`
-    const finding = notChecked({ resource, reason, advice: 'allow lambda:GetFunctionConcurrency, or try again' })
+    const finding = uncheckedFinding({ resource, reason, advice: 'allow lambda:GetFunctionConcurrency, or try again' })
     const label = functions.length > 1 && { label: `reserved concurrency of ${functions.length} functions` }
     return [{ ...finding, ...label, note: true, effect: 'If it is 0, Lambda throttles every invocation.' }]
   })

@@ -13,10 +13,10 @@ import {
   type Deployment,
   type Finding,
   type FunctionFacts,
-  inShell,
-  missing,
-  notChecked,
+  missingFinding,
   OWN_TOOL,
+  shellFix,
+  uncheckedFinding,
 } from './deployment.ts'
 
 /**
@@ -40,7 +40,7 @@ export function checkDeployment(deployment: Deployment): readonly Finding[] {
     ]),
     ...checkVerifier(deployment),
     ...checkAlarms(deployment),
-    ...(deployment.unchecked ?? []).map(notChecked),
+    ...(deployment.unchecked ?? []).map(uncheckedFinding),
   ]
   return findings.sort((a, b) => Number(a.severity === 'warning') - Number(b.severity === 'warning'))
 }
@@ -110,7 +110,7 @@ function checkFunctions(deployment: Deployment): readonly Finding[] {
   ]
 }
 
-type Checked = {
+type FunctionToCheck = {
   readonly title: string
   /** The Lambda function's name. If the operator did not provide it, the function is not checked. */
   readonly name: string | undefined
@@ -119,14 +119,14 @@ type Checked = {
   readonly now: number
 }
 
-function checkFunction({ title, name, facts, expected, now }: Checked): readonly Finding[] {
+function checkFunction({ title, name, facts, expected, now }: FunctionToCheck): readonly Finding[] {
   if (name === undefined) return []
   const resource = `${title} (${name})`
   if (facts === undefined)
-    return [missing(resource, 'Its events are not processed.', 'TransactionalOutbox, OutboxConsumer.handler')]
+    return [missingFinding(resource, 'Its events are not processed.', 'TransactionalOutbox, OutboxConsumer.handler')]
   if (facts.environmentError !== undefined) {
     const advice = 'allow kms:Decrypt on the key of its variables, then try again'
-    const unread = notChecked({ resource: `environment of ${resource}`, reason: facts.environmentError, advice })
+    const unread = uncheckedFinding({ resource: `environment of ${resource}`, reason: facts.environmentError, advice })
     return [unread, ...checkRuntime(resource, facts, now)]
   }
   // Report only variables with a wrong value. A missing variable is fine, because a consumer can set its table and
@@ -144,7 +144,7 @@ function otherName(resource: string, name: string, variable: string): Finding {
     wrong: `has a different ${variable} than its stack`,
     effect: 'It uses another table or queue than the rest of the outbox.',
     property: 'environment of the function',
-    ...inShell(
+    ...shellFix(
       `aws lambda get-function-configuration --function-name ${name} --query Environment`,
       `${DEPLOY_AGAIN}. To see the current value`,
     ),
@@ -162,7 +162,7 @@ function checkRuntime(resource: string, { name, runtime }: FunctionFacts, now: n
       wrong: `runs on ${runtime}, which AWS no longer patches`,
       effect: 'It gets no security fixes, and later AWS blocks updates of the function.',
       property: 'runtime: Runtime.NODEJS_24_X of the function',
-      ...inShell(
+      ...shellFix(
         `aws lambda update-function-configuration --function-name ${name} --runtime nodejs24.x`,
         'test its code on Node.js 24, then',
       ),
@@ -180,7 +180,7 @@ function checkSweeps({ names, sweptAt, now }: Deployment): readonly Finding[] {
         sweptAt === undefined ? 'has never run here' : `last ran ${Math.round((now - sweptAt) / 60_000)} minutes ago`,
       effect: 'Events that the relay misses are not delivered, and the alarm OldestPending does not work.',
       property: 'TransactionalOutbox (its schedule)',
-      ...inShell(
+      ...shellFix(
         'aws scheduler list-schedules --query "Schedules[].[Name,State]"',
         'after a first deployment, wait two minutes. Otherwise recreate its schedule if that is missing from',
       ),

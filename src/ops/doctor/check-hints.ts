@@ -1,7 +1,7 @@
 import { HINT_QUEUES, type HintSetting, hintBatchSize } from '../../deployment/deployed-settings.ts'
 import { VARIABLES } from '../../deployment/settings.ts'
 import { checkHintMapping } from './check-mappings.ts'
-import { type Deployment, type Finding, missing } from './deployment.ts'
+import { type Deployment, type Finding, missingFinding } from './deployment.ts'
 
 const PROPERTY = 'hints: true of TransactionalOutbox'
 
@@ -46,10 +46,10 @@ function checkQueue(
   const url = relay?.environment[variable]
   if (!url) return found('warning', 'is not set', without)
   const queue = hintQueues?.find((one) => one.url === url)
-  if (queue === undefined) return [missing(resource, without, PROPERTY)]
+  if (queue === undefined) return [missingFinding(resource, without, PROPERTY)]
   if (queue.fifo !== fifo) return found('error', 'is of the wrong kind', 'The relay does not start.')
   const mapping = relayMappings.find(({ sourceArn }) => sourceArn === queue.arn)
-  if (mapping === undefined) return [missing(`mapping for ${name}`, unread, PROPERTY)]
+  if (mapping === undefined) return [missingFinding(`mapping for ${name}`, unread, PROPERTY)]
   const isShared =
     sweeper === undefined || sweeper.environmentError !== undefined || sweeper.environment[variable] === url
   return [

@@ -1,14 +1,14 @@
 import { trustsMapping, VARIABLES } from '../../deployment/settings.ts'
-import { shellWord } from '../words.ts'
+import { shellQuote } from '../format.ts'
 import { checkFilters } from './check-filters.ts'
 import {
   type ConsumerFacts,
   type Deployment,
   type Finding,
-  inShell,
   type MappingChange,
   type MappingFacts,
-  missing,
+  missingFinding,
+  shellFix,
 } from './deployment.ts'
 
 /** The retry limit and maximum record age that the CDK constructs set on the relay's event source mapping. */
@@ -71,7 +71,7 @@ export function checkQueueMappings(consumer: ConsumerFacts): readonly Finding[] 
   if (queue === undefined || (handlerName === undefined && !ownFunction)) return []
   const [first, ...others] = mappings.filter(({ sourceArn }) => sourceArn === queue.arn)
   if (first === undefined) {
-    const finding = missing(`mapping of consumer ${name}`, NOT_HANDLED, 'OutboxConsumer.handler')
+    const finding = missingFinding(`mapping of consumer ${name}`, NOT_HANDLED, 'OutboxConsumer.handler')
     return [ownFunction ? { ...finding, command: `deploy its function, with the event source ${queue.arn}` } : finding]
   }
   const effectOf = (mapping: MappingFacts): string => {
@@ -104,7 +104,7 @@ function checkNoFilter(resource: string, { id, filters }: MappingFacts, isError 
       wrong: 'has a filter',
       effect: 'Lambda deletes each message that does not match it. No handler gets these events.',
       property: 'filters of the EventSourceMapping: leave them out',
-      ...inShell(
+      ...shellFix(
         `aws lambda update-event-source-mapping --uuid ${id} --filter-criteria '{}'`,
         'remove the filter where you deploy the function, or',
       ),
@@ -135,7 +135,7 @@ function noStreamMapping(relay: string, stream: string, mappings: readonly Mappi
         : `reads an old stream of the table (${other.sourceArn.split('/').at(-1)})`,
     effect: ONLY_SWEEPER,
     property: 'TransactionalOutbox.table',
-    ...inShell(
+    ...shellFix(
       `aws lambda create-event-source-mapping --function-name ${relay} --event-source-arn ${stream} --starting-position TRIM_HORIZON`,
       'deploy the stack with the current stream. If that changes nothing',
     ),
@@ -151,7 +151,7 @@ function checkStart(resource: string, { id, startingPosition }: MappingFacts): r
       wrong: `starts at ${startingPosition}`,
       effect: 'Events written while a mapping is created are delivered by the sweeper, up to 3 minutes late.',
       property: 'startingPosition',
-      ...inShell(
+      ...shellFix(
         `aws lambda delete-event-source-mapping --uuid ${id}`,
         'this cannot be changed in place. Delete the mapping, set its starting position to TRIM_HORIZON in your stack, and deploy that. Until then, only the sweeper delivers',
       ),
@@ -231,7 +231,7 @@ function findWrong(resource: string, id: string, settings: readonly Setting[]): 
       wrong,
       effect,
       property: `${property} of the EventSourceMapping`,
-      ...inShell(`aws lambda update-event-source-mapping --uuid ${id} ${flagOf(change)}`),
+      ...shellFix(`aws lambda update-event-source-mapping --uuid ${id} ${flagOf(change)}`),
       fix: { kind: 'mapping', id, change },
     }))
 }
@@ -243,5 +243,5 @@ function flagOf(change: MappingChange): string {
   // A boolean flag of the AWS CLI takes no value.
   if (value === true) return `--${flag}`
   if (Array.isArray(value)) return `--${flag} ${value.join(' ')}`
-  return `--${flag} ${typeof value === 'object' ? shellWord(JSON.stringify(value)) : value}`
+  return `--${flag} ${typeof value === 'object' ? shellQuote(JSON.stringify(value)) : value}`
 }

@@ -1,6 +1,6 @@
 import { VARIABLES } from '../../deployment/settings.ts'
-import { shellWord } from '../words.ts'
-import { type ConsumerFacts, type Finding, inShell, missing, type QueueFacts } from './deployment.ts'
+import { shellQuote } from '../format.ts'
+import { type ConsumerFacts, type Finding, missingFinding, type QueueFacts, shellFix } from './deployment.ts'
 
 /** The highest values that SQS allows. */
 const MAX_RETENTION_SECONDS = 1_209_600
@@ -23,10 +23,12 @@ const LEDGER_DAYS = 30
 export function checkQueues(consumer: ConsumerFacts): readonly Finding[] {
   const { queue, deadLetterQueue, queueUrl, deadLetterQueueUrl } = consumer
   if (queue === undefined)
-    return [missing(`queue ${nameOf(queueUrl)}`, 'Events stay in the outbox table.', 'OutboxConsumer.queue')]
+    return [missingFinding(`queue ${nameOf(queueUrl)}`, 'Events stay in the outbox table.', 'OutboxConsumer.queue')]
   if (deadLetterQueue === undefined) {
     const resource = `dead-letter queue ${nameOf(deadLetterQueueUrl)}`
-    return [missing(resource, 'An event that fails for good blocks its group.', 'OutboxConsumer.deadLetterQueue')]
+    return [
+      missingFinding(resource, 'An event that fails for good blocks its group.', 'OutboxConsumer.deadLetterQueue'),
+    ]
   }
   return [
     ...checkKind(consumer.name, queue, deadLetterQueue),
@@ -178,8 +180,8 @@ function queueFinding(url: string, { attributes, ...rest }: QueueFix): Finding {
   return {
     ...rest,
     resource: `queue ${nameOf(url)}`,
-    ...inShell(
-      `aws sqs set-queue-attributes --queue-url ${shellWord(url)} --attributes ${shellWord(JSON.stringify(attributes))}`,
+    ...shellFix(
+      `aws sqs set-queue-attributes --queue-url ${shellQuote(url)} --attributes ${shellQuote(JSON.stringify(attributes))}`,
     ),
     fix: { kind: 'queue', url, attributes },
   }

@@ -8,14 +8,14 @@ import {
   type TableDefinition,
   wantedKeys,
 } from '../../table/definition.ts'
-import { shellWord } from '../words.ts'
-import { type Finding, inShell, missing, type TableFacts } from './deployment.ts'
+import { shellQuote } from '../format.ts'
+import { type Finding, missingFinding, shellFix, type TableFacts } from './deployment.ts'
 
 type TitledTable = { readonly name: string; readonly title: string; readonly facts: TableFacts | undefined }
 
 export function checkOutboxTable(name: string, facts: TableFacts | undefined): readonly Finding[] {
   const table = { name, title: `outbox table ${name}`, facts }
-  if (facts === undefined) return [missing(table.title, 'No event can be saved.', 'TransactionalOutbox.table')]
+  if (facts === undefined) return [missingFinding(table.title, 'No event can be saved.', 'TransactionalOutbox.table')]
   return [
     ...checkShape(table, facts, OUTBOX_TABLE),
     ...checkStream(table, facts),
@@ -23,7 +23,7 @@ export function checkOutboxTable(name: string, facts: TableFacts | undefined): r
       severity: 'error',
       effect: 'The sweeper finds no events. Those that the relay misses are not delivered.',
       property: 'leave out `table`, and the construct creates one with its index',
-      ...inShell(addIndexCommand(name)),
+      ...shellFix(addIndexCommand(name)),
     }),
     ...(facts.hasReplicas && facts.streamView === 'NEW_IMAGE' ? [noOldImages(table)] : []),
     ...(facts.stronglyConsistentReplicas ? [strongReplicas(table)] : []),
@@ -32,7 +32,8 @@ export function checkOutboxTable(name: string, facts: TableFacts | undefined): r
 
 export function checkLedgerTable(name: string, facts: TableFacts | undefined): readonly Finding[] {
   const table = { name, title: `ledger table ${name}`, facts }
-  if (facts === undefined) return [missing(table.title, 'The consumer handles no event.', 'OutboxConsumer.ledgerTable')]
+  if (facts === undefined)
+    return [missingFinding(table.title, 'The consumer handles no event.', 'OutboxConsumer.ledgerTable')]
   return [
     ...checkShape(table, facts, LEDGER_TABLE),
     // `doctor --fix` does not create a missing GSI. If a CloudFormation stack owns the table, its next deployment would
@@ -42,7 +43,7 @@ export function checkLedgerTable(name: string, facts: TableFacts | undefined): r
       advice: true,
       effect: 'Events are handled, but the commands cannot list retries and stored dead letters from the index.',
       property: 'OutboxConsumer adds it. To a `ledgerTable` of your own, add LEDGER_TABLE.index',
-      ...inShell(
+      ...shellFix(
         `dynamodb-outbox install --no-outbox-table --ledger-table ${name} --yes`,
         'deploy the stack with this version. If no stack owns the table',
       ),
@@ -70,7 +71,7 @@ function checkShape({ title, name }: TitledTable, facts: TableFacts, definition:
       wrong: `has ${facts.timeToLive === undefined ? 'no time to live' : `its time to live on \`${facts.timeToLive}\``}`,
       effect: `Old rows are never deleted, so you pay for more and more storage. It must be on \`${timeToLiveAttribute}\`.`,
       property: 'timeToLiveAttribute of the table',
-      ...inShell(
+      ...shellFix(
         `aws dynamodb update-time-to-live --table-name ${name} --time-to-live-specification Enabled=true,AttributeName=${timeToLiveAttribute}`,
       ),
       // Offer an automatic fix only if TTL is off. Switching the TTL attribute takes two changes, and DynamoDB allows
@@ -94,7 +95,7 @@ function checkStream({ title, name }: TitledTable, { streamArn, streamView }: Ta
       property: 'dynamoStream: StreamViewType.NEW_IMAGE of the table',
       // The user must also redeploy the stack, to recreate the relay's event source mapping. The new stream has a new
       // ARN, and an existing mapping cannot change its source.
-      ...inShell(
+      ...shellFix(
         `aws dynamodb update-table --table-name ${name} --stream-specification StreamEnabled=true,StreamViewType=NEW_IMAGE`,
         'run this, then deploy the stack again, which connects the relay to the new stream',
       ),
@@ -125,8 +126,8 @@ function checkIndex(
 
 function addIndexCommand(table: string): string {
   const { index } = OUTBOX_TABLE
-  const attributes = shellWord(JSON.stringify(createTableInput(table, OUTBOX_TABLE).AttributeDefinitions))
-  const updates = shellWord(JSON.stringify([{ Create: index && indexInput(index) }]))
+  const attributes = shellQuote(JSON.stringify(createTableInput(table, OUTBOX_TABLE).AttributeDefinitions))
+  const updates = shellQuote(JSON.stringify([{ Create: index && indexInput(index) }]))
   return `aws dynamodb update-table --table-name ${table} --attribute-definitions ${attributes} --global-secondary-index-updates ${updates}`
 }
 

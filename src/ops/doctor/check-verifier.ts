@@ -1,5 +1,5 @@
 import { VERIFIER } from '../../deployment/deployed-settings.ts'
-import { CAPACITY_SHARE, mostRows, paceOf } from '../../deployment/verifier-pace.ts'
+import { CAPACITY_SHARE, maxVerifiableRows, paceOf } from '../../deployment/verifier-pace.ts'
 import type { Deployment, Finding, TableFacts } from './deployment.ts'
 
 const ADVICE = { severity: 'warning', advice: true } as const
@@ -20,7 +20,7 @@ export function checkVerifier({ verifier, outboxTable, consumers }: Deployment):
  * memory makes the scan faster. So there is no warning if the last scan took a day or less (`passDays`).
  */
 function checkSize({ name, load }: TableFacts, passDays: number | undefined): readonly Finding[] {
-  if (load === undefined || load.rows <= mostRows() || (passDays !== undefined && passDays <= 1)) return []
+  if (load === undefined || load.rows <= maxVerifiableRows() || (passDays !== undefined && passDays <= 1)) return []
   return [
     {
       ...ADVICE,

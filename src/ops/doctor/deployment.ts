@@ -34,10 +34,10 @@ export type Deployment = {
   /** The SNS topics that the alarms notify. */
   readonly topics?: readonly TopicFacts[]
   /** Resources that `doctor` could not read. It reports a warning for each. */
-  readonly unchecked?: readonly Unchecked[]
+  readonly unchecked?: readonly UncheckedResource[]
 }
 
-export type Unchecked = { readonly resource: string; readonly reason: string; readonly advice: string }
+export type UncheckedResource = { readonly resource: string; readonly reason: string; readonly advice: string }
 
 export type ConsumerFacts = {
   readonly name: string
@@ -194,7 +194,7 @@ export type Finding = {
 }
 
 /** Builds fix instructions that end with a shell command. `before` is optional text that precedes the command. */
-export function inShell(shell: string, before?: string): Pick<Finding, 'command' | 'shell'> {
+export function shellFix(shell: string, before?: string): Pick<Finding, 'command' | 'shell'> {
   return { command: before === undefined ? shell : `${before}: ${shell}`, shell }
 }
 
@@ -209,24 +209,24 @@ export const OWN_TOOL = 'your own tool, such as SAM or Terraform'
  * Appends `--region` and `--profile` to the shell command that `doctor` suggests as a fix. Without them, the command
  * could change a resource of the same name in another Region or account.
  */
-export function inRegion(finding: Finding, region: string | undefined, profile?: string): Finding {
+export function withRegionFlags(finding: Finding, region: string | undefined, profile?: string): Finding {
   const { command, shell } = finding
   const flag = asFlags({ region, profile })
   return shell === undefined ? finding : { ...finding, command: command + flag, shell: shell + flag }
 }
 
 /** Returns the fix instructions without the trailing shell command. Also used in the browser. */
-export function sentenceOf({ command, shell = '' }: Pick<Finding, 'command' | 'shell'>): string {
+export function fixTextOf({ command, shell = '' }: Pick<Finding, 'command' | 'shell'>): string {
   return command.slice(0, command.length - shell.length).trimEnd()
 }
 
 /** Builds the error that `doctor` reports for a resource that does not exist. */
-export function missing(resource: string, effect: string, property: string): Finding {
+export function missingFinding(resource: string, effect: string, property: string): Finding {
   return { severity: 'error', resource, wrong: 'does not exist', effect, property, command: DEPLOY_AGAIN }
 }
 
 /** Builds the warning that `doctor` reports for a resource that it could not read. */
-export function notChecked({ resource, reason, advice }: Unchecked): Finding {
+export function uncheckedFinding({ resource, reason, advice }: UncheckedResource): Finding {
   const effect = 'It may have problems that are not listed here.'
   return {
     severity: 'warning',

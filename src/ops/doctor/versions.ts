@@ -3,7 +3,7 @@ import { PACKAGE_VERSION } from '../../base/version.ts'
 import { MANIFEST_EVERY_MS, type Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
 import { readHeartbeats } from '../store/dynamo-outbox-rows.ts'
 import type { CheckedSystem } from '../system.ts'
-import { readDeployed } from '../wiring/wiring.ts'
+import { readDeployedConsumers } from '../wiring/wiring.ts'
 
 /** The first release that records its package version in the tables. */
 export const FIRST_RECORDED = '0.2.0'
@@ -85,7 +85,7 @@ async function ofLedger(system: CheckedSystem, table: string): Promise<readonly 
       : consumers.map(({ name }) => ({ part: 'consumer', name, unknown: 'unread', reason }))
   try {
     const denied = new Set<string>()
-    const deployed = await readDeployed({ ...system, consumers, ledgerTables: [table] }, denied)
+    const deployed = await readDeployedConsumers({ ...system, consumers, ledgerTables: [table] }, denied)
     if (denied.size > 0) return unread('AccessDenied')
     const isRecent = ({ lastSeen }: SeenVersion): boolean => lastSeen > system.clock.now() - RECENT_MS
     const ofConsumers = deployed.consumers.flatMap(({ name, manifests = [] }): readonly PartVersion[] => {

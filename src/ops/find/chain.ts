@@ -5,15 +5,15 @@ import type { HandlerState, LedgerEntry, LedgerEvent } from '../../ledger/store/
 import type { RowState } from '../../table/row.ts'
 import { shownRow } from '../planned-waits.ts'
 import { discardMark } from '../state-names.ts'
-import { readEverywhere } from '../store/read-event.ts'
-import { type Names, namesOf } from '../stored-messages/dead-item.ts'
+import { readFromAllLedgers } from '../store/read-event.ts'
+import { namesOf, type PartialEventNames } from '../stored-messages/dead-item.ts'
 import type { CheckedSystem } from '../system.ts'
-import type { FindProgress, Owed } from '../wiring/owed.ts'
-import { type FoundEvent, readKnown } from './find-event.ts'
+import type { FindProgress, OutstandingHandlers } from '../wiring/handler-progress.ts'
+import { type FoundEvent, readEventById } from './find-event.ts'
 
 /** One node in a tree of events. An event's children are the follow-up events that its handlers wrote. */
-export type ChainEvent = Names &
-  Owed & {
+export type ChainEvent = PartialEventNames &
+  OutstandingHandlers & {
     readonly id: string
     /** 0 for the first event of the tree. */
     readonly depth: number
@@ -62,7 +62,7 @@ export async function* walkEffects(
   async function* below({ id: cause, depth }: Step): AsyncGenerator<Step> {
     const link = ahead.get(cause)
     if (link !== undefined) yield { ...link, cause, depth: depth + 1 }
-    for await (const { names, writtenBy } of readEffects((await readEverywhere(system, cause)).ledgerEntries))
+    for await (const { names, writtenBy } of readEffects((await readFromAllLedgers(system, cause)).ledgerEntries))
       yield { id: names.id, names, writtenBy, cause, depth: depth + 1 }
   }
   const stack: (Iterator<Step> | AsyncIterator<Step>)[] = [[{ id: first.id, names: first.names, depth: 0 }].values()]
@@ -113,7 +113,7 @@ export async function readCauses(
 ): Promise<readonly FoundEvent[]> {
   const causes: FoundEvent[] = []
   for (let effect = event; effect.names?.cause !== undefined && causes.length < most; ) {
-    const cause = await readKnown(system, effect.names.cause)
+    const cause = await readEventById(system, effect.names.cause)
     const searched = pagedEntriesOf(cause).length > 0 ? MAX_SEARCHED : Number.POSITIVE_INFINITY
     if ((await hasEffect(cause, effect.id, searched)) === false) break
     causes.push(cause)
@@ -167,7 +167,7 @@ export async function readChain(
     else steps.push(step)
   }
   const describe = async ({ names, ...step }: Step): Promise<ChainEvent> =>
-    describeInChain(step, step.id === event.id ? event : await readKnown(system, step.id, names), findProgress)
+    describeInChain(step, step.id === event.id ? event : await readEventById(system, step.id, names), findProgress)
   return { events: await Promise.all(steps.map(describe)), page, more, ...omitUndefined({ earlier: top.names?.cause }) }
 }
 

@@ -7,7 +7,7 @@ import { itemKey, rowKey } from '../../table/row.ts'
 import { timerRowKey } from '../../table/timer-row.ts'
 import { readRow } from '../store/dynamo-outbox-rows.ts'
 import { checkSystem, type OutboxSystem } from '../system.ts'
-import { type EventRef, readKnown } from './find-event.ts'
+import { type EventRef, readEventById } from './find-event.ts'
 
 /**
  * Finds the event that a named timer last scheduled, even if the timer has since been cleared. Returns undefined if
@@ -33,7 +33,7 @@ export async function findTimer(
   if (id !== undefined) return row?.summary.id === id ? byKey : { id }
   if (row === undefined) {
     // `key` may really be an event id, because an event without a key is stored under its id.
-    const { names } = await readKnown(checked, key)
+    const { names } = await readEventById(checked, key)
     return names?.source === source && names.key === undefined ? { id: key } : byKey
   }
   const decoded = decodeBody(row.body ?? '')

@@ -3,15 +3,15 @@ import type { LedgerTable } from '../../ledger/format/items.ts'
 import type { EventNames } from '../../ledger/format/ledger-row.ts'
 import { readEffects } from '../../ledger/operations/dynamo-pages.ts'
 import { type LedgerEntry, readLedgerEntries, readTombstones } from '../../ledger/store/ledger-entries.ts'
+import { shellQuote } from '../format.ts'
 import type { ProgressOptions } from '../progress.ts'
 import { readRowsWithoutData } from '../store/dynamo-outbox-rows.ts'
-import { joinLedgers, readEverywhere, type StoredEvent } from '../store/read-event.ts'
+import { joinLedgers, readFromAllLedgers, type StoredEvent } from '../store/read-event.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
-import type { Unchecked } from '../unchecked.ts'
+import type { SkippedChecks } from '../unchecked.ts'
 import { handlersOfType } from '../wiring/known-handlers.ts'
 import { deniedAmong, deniedText, type Recipients, readRecipients } from '../wiring/recipients.ts'
 import { ignores } from '../wiring/version-history.ts'
-import { shellWord } from '../words.ts'
 import { rowKeyOf } from './find-event.ts'
 
 /*
@@ -22,7 +22,7 @@ import { rowKeyOf } from './find-event.ts'
 
 export type Effect = StoredEvent & { readonly names: EventNames }
 
-type Named = Pick<Effect, 'id' | 'names'>
+type EffectRef = Pick<Effect, 'id' | 'names'>
 
 type Walk = ProgressOptions & {
   readonly system: CheckedSystem
@@ -45,7 +45,7 @@ type Walk = ProgressOptions & {
  * `ids` lists the follow-up events found. `isWhole` is true if the traversal covered the entire tree as it currently
  * exists.
  */
-type Walked = { readonly ids: ReadonlySet<string>; readonly isWhole: boolean }
+type WalkResult = { readonly ids: ReadonlySet<string>; readonly isWhole: boolean }
 
 /**
  * Called with up to 100 follow-up events. Returns the ledger rows whose own follow-up events should be traversed next.
@@ -56,13 +56,13 @@ type Visit = (effects: readonly Effect[]) => Promise<readonly LedgerEntry[]> | r
  * Visits the direct and indirect follow-up events that the handlers in `causes` (given as ledger rows) have written. An
  * event's children are read only after `visit` has finished for that event.
  */
-export async function walkAllEffects(walk: Walk, causes: readonly LedgerEntry[], visit: Visit): Promise<Walked> {
+export async function walkAllEffects(walk: Walk, causes: readonly LedgerEntry[], visit: Visit): Promise<WalkResult> {
   const { signal, settled, most = Number.POSITIVE_INFINITY } = walk
   const ids = new Set<string>()
   const stack = [namedBy(causes)]
   let isCut = false
   while (stack.length > 0 && !isCut && !signal?.aborted) {
-    const batch: Named[] = []
+    const batch: EffectRef[] = []
     for (let top = stack.at(-1); top !== undefined && batch.length < KEYS_PER_READ && !isCut; top = stack.at(-1)) {
       const { done, value: effect } = await top.next()
       if (done) stack.pop()
@@ -76,7 +76,7 @@ export async function walkAllEffects(walk: Walk, causes: readonly LedgerEntry[],
   return { ids, isWhole: stack.length === 0 && !isCut }
 }
 
-async function* namedBy(causes: readonly LedgerEntry[]): AsyncGenerator<Named> {
+async function* namedBy(causes: readonly LedgerEntry[]): AsyncGenerator<EffectRef> {
   for (const cause of causes.filter(hasWritten))
     for await (const { names: written } of readEffects([cause])) {
       const { id, ...names } = written
@@ -92,7 +92,10 @@ export function hasWritten({ row }: LedgerEntry): boolean {
   return row?.wrote !== undefined || row?.paged !== undefined
 }
 
-async function readBatch({ system, recipients, withOwed }: Walk, batch: readonly Named[]): Promise<readonly Effect[]> {
+async function readBatch(
+  { system, recipients, withOwed }: Walk,
+  batch: readonly EffectRef[],
+): Promise<readonly Effect[]> {
   const keys = batch.flatMap(({ id, names }) =>
     handlersOfType(recipients, names.type).map(({ name, ledger }) => ({ id, name, ledger })),
   )
@@ -150,16 +153,16 @@ async function readInLedgers(keys: readonly Key[]): Promise<ReadonlyMap<string, 
 export async function readTree(
   system: CheckedSystem,
   id: string,
-  { unchecked, ...progress }: ProgressOptions & { readonly unchecked: Unchecked },
+  { unchecked, ...progress }: ProgressOptions & { readonly unchecked: SkippedChecks },
 ): Promise<ReadonlySet<string>> {
-  const [recipients, { ledgerEntries }] = await Promise.all([readRecipients(system), readEverywhere(system, id)])
+  const [recipients, { ledgerEntries }] = await Promise.all([readRecipients(system), readFromAllLedgers(system, id)])
   for (const consumer of deniedAmong(recipients)) unchecked.add(deniedText(consumer))
   const walk = { ...progress, system, recipients, withOwed: false }
   const { ids } = await walkAllEffects(walk, ledgerEntries, (effects) =>
     effects.flatMap((effect) => effect.ledgerEntries),
   )
   if (ledgerEntries.length === 0)
-    unchecked.add(`the effects of ${shellWord(id)}: no ledger knows this id. It is wrong, not started, or has expired`)
+    unchecked.add(`the effects of ${shellQuote(id)}: no ledger knows this id. It is wrong, not started, or has expired`)
   for (const { name, nextVersion } of ids.size === 0 ? [] : recipients.all)
     if (nextVersion === undefined)
       unchecked.add(`what ${name} has written for effects: it has never stored its handlers`)

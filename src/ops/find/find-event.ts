@@ -2,19 +2,19 @@ import { OutboxError } from '../../base/errors.ts'
 import { checkOptions, invalidSetting, isText } from '../../base/options.ts'
 import { readContent } from '../../consumer/message.ts'
 import { uniqueId } from '../../event/event.ts'
-import { type EventNames, nameEvent } from '../../ledger/format/ledger-row.ts'
+import { type EventNames, eventNamesOf } from '../../ledger/format/ledger-row.ts'
 import { isDead } from '../../ledger/format/state.ts'
 import type { LedgerEvent } from '../../ledger/store/ledger-entries.ts'
 import { type RowKey, type RowNames, rowKey } from '../../table/row.ts'
+import { shellQuote } from '../format.ts'
 import type { RowSummary } from '../row-summary.ts'
-import { type FoundRow, readKeptId, readRow } from '../store/dynamo-outbox-rows.ts'
-import { readEverywhere, readNamed, type StoredEvent } from '../store/read-event.ts'
-import type { Copy } from '../stored-messages/classify-copy.ts'
+import { type FoundRow, readIdFromKeyRow, readRow } from '../store/dynamo-outbox-rows.ts'
+import { readByIdAndSource, readFromAllLedgers, type StoredEvent } from '../store/read-event.ts'
+import type { DlqCopy } from '../stored-messages/classify-copy.ts'
 import { readDeadLetter } from '../stored-messages/read-copy.ts'
 import type { CheckedSystem } from '../system.ts'
-import { shellWord } from '../words.ts'
 import {
-  type Known,
+  type EventCandidate,
   type Search,
   type SearchOptions,
   searchIndex,
@@ -41,7 +41,7 @@ export type FoundEvent = StoredEvent & {
   /** True if the event may have an outbox row that only a table scan would find. */
   readonly needsScan: boolean
   /** The event's messages in the DLQs. Undefined if the search did not read the DLQs. */
-  readonly copies?: readonly Copy[] | undefined
+  readonly copies?: readonly DlqCopy[] | undefined
 }
 
 /** Throws `INVALID_SETTING` if the reference is incomplete. */
@@ -88,10 +88,10 @@ const NAMED = 5
  * Returns the event id that all search results share, or undefined if there are none. Throws `INVALID_SETTING` if the
  * search matched different events.
  */
-export function onlyId(candidates: readonly Known[], what: string, advice: string): string | undefined {
+export function onlyId(candidates: readonly EventCandidate[], what: string, advice: string): string | undefined {
   const ids = [...new Set(candidates.map(({ id }) => id))]
   if (ids.length <= 1) return ids[0]
-  const list = `${ids.slice(0, NAMED).map(shellWord).join(', ')}${ids.length > NAMED ? ', …' : ''}`
+  const list = `${ids.slice(0, NAMED).map(shellQuote).join(', ')}${ids.length > NAMED ? ', …' : ''}`
   throw new OutboxError('INVALID_SETTING', `${ids.length} events ${what}: ${list}. ${advice}.`)
 }
 
@@ -125,7 +125,7 @@ export async function findEvent(system: CheckedSystem, ref: EventRef, search: Se
       copies.map(({ letter }) => letter),
       ...AMBIGUOUS,
     )
-    return id === undefined ? undefined : { ...(await readKnown(system, id, namesIn(copies))), copies }
+    return id === undefined ? undefined : { ...(await readEventById(system, id, namesIn(copies))), copies }
   }
   onlyId(found, ...AMBIGUOUS)
   const [event] = found
@@ -145,36 +145,36 @@ function readingsOf(ref: NamedRef): readonly RowNames[] {
   return [{ source, key }, ...(isPlace ? [{ source, group, sequence }] : [])]
 }
 
-export function hasNames({ event = {} }: Known, names: Partial<EventNames>): boolean {
+export function hasNames({ event = {} }: EventCandidate, names: Partial<EventNames>): boolean {
   return Object.entries(names).every(([field, value]) => event[field as keyof EventNames] === value)
 }
 
 async function findByNames(system: CheckedSystem, names: RowNames, search: Search): Promise<readonly FoundEvent[]> {
   const row = await readRow(system, rowKey(names))
   if (row !== undefined) return [await eventOfRow(system, row)]
-  const kept = await readKeptId(system, rowKey(names))
-  if (kept !== undefined) return [await readKnown(system, kept, { type: '', ...names })]
+  const kept = await readIdFromKeyRow(system, rowKey(names))
+  if (kept !== undefined) return [await readEventById(system, kept, { type: '', ...names })]
   const { found } = await searchLedgers(system, (known) => hasNames(known, names), search)
-  return Promise.all(found.slice(0, NAMED + 1).map(({ id }) => readKnown(system, id)))
+  return Promise.all(found.slice(0, NAMED + 1).map(({ id }) => readEventById(system, id)))
 }
 
 export async function eventOfRow(system: CheckedSystem, row: FoundRow): Promise<FoundEvent> {
   const decoded = readContent(row.body ?? '')
-  const own = decoded.ok ? nameEvent(decoded.event) : undefined
-  const found = await readNamed(system, eventIdOf(row), own)
+  const own = decoded.ok ? eventNamesOf(decoded.event) : undefined
+  const found = await readByIdAndSource(system, eventIdOf(row), own)
   return { ...found, names: own ?? ledgerNames(found), row, needsScan: false }
 }
 
 const ledgerNames = ({ ledgerEntries }: LedgerEvent): EventNames | undefined =>
   ledgerEntries.find(({ event }) => event)?.event
-const namesIn = ([copy]: readonly Copy[]): EventNames | undefined => copy && readDeadLetter(copy.message).event
+const namesIn = ([copy]: readonly DlqCopy[]): EventNames | undefined => copy && readDeadLetter(copy.message).event
 
 /**
  * Reads an event by id, without scanning. It reads the ledger rows first, because they contain the key or sequence
  * number that is needed to read the outbox row.
  */
-export async function readKnown(system: CheckedSystem, id: string, known?: EventNames): Promise<FoundEvent> {
-  const found = await readEverywhere(system, id)
+export async function readEventById(system: CheckedSystem, id: string, known?: EventNames): Promise<FoundEvent> {
+  const found = await readFromAllLedgers(system, id)
   const names = ledgerNames(found) ?? known
   const there = names && (await readRow(system, rowKeyOf(id, names)))
   // Check that the outbox row belongs to this event. A key can be reused after its row has expired. Also, an event
@@ -201,7 +201,7 @@ function isRowOf(row: FoundRow, id: string, names: EventNames | undefined): bool
 }
 
 async function findById(system: CheckedSystem, id: string, search: Search): Promise<FoundEvent> {
-  let event = await readKnown(system, id)
+  let event = await readEventById(system, id)
   if (event.row !== undefined) return event
   const fits = (row: FoundRow | undefined): row is FoundRow => row !== undefined && isRowOf(row, id, event.names)
   const mayFit = (row: { readonly id?: string }): boolean =>
@@ -216,7 +216,7 @@ async function findById(system: CheckedSystem, id: string, search: Search): Prom
     event.ledgerEntries.length === 0 || event.ledgerEntries.some(({ row, parts }) => isDead(row) && parts === 0)
   if (rows.length === 0 && event.names === undefined && mayHaveCopy) {
     const copies = await searchQueues(system, (known) => known.id === id, search, event.ledgerEntries)
-    event = { ...(await readKnown(system, id, namesIn(copies))), copies }
+    event = { ...(await readEventById(system, id, namesIn(copies))), copies }
     if (event.row !== undefined) return event
   }
   if (rows.length === 0) rows = await scanForRow(system, event, search)
@@ -245,8 +245,8 @@ async function scanForRow(
   const body = ledgerEntries.find(({ parts }) => parts > 0)?.letter()?.body
   let sawOpaque = false
   const fits = (row: FoundRow): boolean => {
-    sawOpaque ||= isOpaque(row)
-    return isRowOf(row, id, names) || (row.body === body && isOpaque(row))
+    sawOpaque ||= hasUnreadableBody(row)
+    return isRowOf(row, id, names) || (row.body === body && hasUnreadableBody(row))
   }
   const rows = await searchOutbox(system, fits, search)
   if (rows?.length === 0 && sawOpaque && body === undefined && ledgerEntries.length > 0)
@@ -256,7 +256,7 @@ async function scanForRow(
   return rows
 }
 
-export function isOpaque({ body }: FoundRow): boolean {
+export function hasUnreadableBody({ body }: FoundRow): boolean {
   return body !== undefined && !readContent(body).ok
 }
 

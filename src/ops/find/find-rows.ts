@@ -1,19 +1,19 @@
 import { forEachConcurrently } from '../../base/pool.ts'
 import { readRows } from '../../ledger/store/dynamo-reads.ts'
 import { keyText, type RowKey, rowKey } from '../../table/row.ts'
-import { type FoundRow, type IndexedRow, readKeptId, readRowsWithoutData } from '../store/dynamo-outbox-rows.ts'
+import { pluralize } from '../format.ts'
+import { type FoundRow, type IndexedRow, readIdFromKeyRow, readRowsWithoutData } from '../store/dynamo-outbox-rows.ts'
 import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../system.ts'
-import { count } from '../words.ts'
-import { type EventRef, eventIdOf, eventOfRow, findRow, onlyId, readKnown, rowKeyOf } from './find-event.ts'
+import { type EventRef, eventIdOf, eventOfRow, findRow, onlyId, readEventById, rowKeyOf } from './find-event.ts'
 import { hasColumns, isIdPrefix, isOwnId, spellingsOf } from './pasted-id.ts'
 import { type Search, searchIndex, searchOutbox } from './search.ts'
-import { isFinished, isShortNumber, watchKeys } from './short-prefix.ts'
+import { isFinished, isShortNumber, trackKeyClashes } from './short-prefix.ts'
 
 /** The key of an event's outbox row, or why there is none. */
-export type Place = RowKey | 'not-found' | 'expired' | 'forgotten' | 'ambiguous'
+export type RowLocation = RowKey | 'not-found' | 'expired' | 'forgotten' | 'ambiguous'
 
 /** Handlers that probably have ledger rows for the events. */
-type Likely = { readonly consumer: ConsumerResources; readonly handlers: readonly string[] }
+type LikelyHandlers = { readonly consumer: ConsumerResources; readonly handlers: readonly string[] }
 
 const CONCURRENCY = 8
 
@@ -27,11 +27,11 @@ export async function findRows(
   system: CheckedSystem,
   refs: readonly EventRef[],
   search: Search,
-  likely?: Likely,
-): Promise<readonly Place[]> {
+  likely?: LikelyHandlers,
+): Promise<readonly RowLocation[]> {
   const ids = refs.flatMap((ref) => ('id' in ref ? ref.id : []))
   const known = likely === undefined ? undefined : await readInBatches(system, ids, likely)
-  const places: Place[] = refs.map(() => 'not-found')
+  const places: RowLocation[] = refs.map(() => 'not-found')
   const unknown = new Map<number, string>()
   await forEachConcurrently(refs.entries(), CONCURRENCY, async ([n, ref]) => {
     if (search.signal?.aborted) return
@@ -49,7 +49,7 @@ export async function findRows(
   return places
 }
 
-type Lookup = { readonly place: Place; readonly needsSearch?: boolean }
+type Lookup = { readonly place: RowLocation; readonly needsSearch?: boolean }
 
 const keyIn = ({ pk, sk }: RowKey): RowKey => ({ pk, sk })
 
@@ -57,7 +57,7 @@ const keyIn = ({ pk, sk }: RowKey): RowKey => ({ pk, sk })
 async function readInBatches(
   system: CheckedSystem,
   ids: readonly string[],
-  { consumer, handlers }: Likely,
+  { consumer, handlers }: LikelyHandlers,
 ): Promise<ReadonlyMap<string, Lookup>> {
   const keys = ids.filter(isOwnId).flatMap((id) => handlers.map((name) => ({ id, name })))
   const inLedger = await readRows(ledgerNamed(system, consumer.ledgerTable), keys)
@@ -70,7 +70,7 @@ async function readInBatches(
 
 async function readById(system: CheckedSystem, text: string): Promise<Lookup> {
   for (const id of spellingsOf(text)) {
-    const { row, names, forgotten, ledgerEntries, needsScan } = await readKnown(system, id)
+    const { row, names, forgotten, ledgerEntries, needsScan } = await readEventById(system, id)
     if (row !== undefined) return { place: keyIn(row.summary) }
     if (forgotten) return { place: 'forgotten' }
     // Ledger rows of older releases lack the event's names, so they do not lead to the outbox row.
@@ -80,10 +80,13 @@ async function readById(system: CheckedSystem, text: string): Promise<Lookup> {
   return { place: 'not-found', needsSearch: true }
 }
 
-async function readByName(system: CheckedSystem, ref: Exclude<EventRef, { readonly id: string }>): Promise<Place> {
+async function readByName(
+  system: CheckedSystem,
+  ref: Exclude<EventRef, { readonly id: string }>,
+): Promise<RowLocation> {
   const row = await findRow(system, ref, {})
   if (row !== undefined) return keyIn(row.summary)
-  const keptId = 'key' in ref ? await readKeptId(system, rowKey({ source: ref.source, key: ref.key })) : undefined
+  const keptId = 'key' in ref ? await readIdFromKeyRow(system, rowKey({ source: ref.source, key: ref.key })) : undefined
   if (keptId !== undefined) return 'expired'
   // A key can begin or end with a space, but usually that was pasted by mistake.
   const key = 'key' in ref ? ref.key.trim() : ''
@@ -95,12 +98,12 @@ async function searchIds(
   system: CheckedSystem,
   texts: readonly string[],
   search: Search,
-): Promise<ReadonlyMap<string, Place | undefined>> {
+): Promise<ReadonlyMap<string, RowLocation | undefined>> {
   const exact = new Set(texts.flatMap(spellingsOf))
   const prefixes = [...exact].filter(isIdPrefix)
   const fits = (id: string): boolean => exact.has(id) || prefixes.some((prefix) => id.startsWith(prefix))
   const idsOf = (row: FoundRow): readonly string[] => [row.summary.id, eventIdOf(row)]
-  const keys = watchKeys(texts)
+  const keys = trackKeyClashes(texts)
   const rowFits = (row: FoundRow): boolean => {
     keys.meetRow(row)
     return idsOf(row).some(fits)
@@ -113,7 +116,7 @@ async function searchIds(
   const rows: readonly { readonly key: RowKey; readonly ids: readonly string[]; readonly row?: FoundRow }[] =
     scanned?.map((row) => ({ key: keyIn(row.summary), ids: idsOf(row), row })) ??
     (await searchIndex(system, mayFit)).map((row) => ({ key: keyIn(row), ids: [row.id] }))
-  const find = async (text: string): Promise<Place | undefined> => {
+  const find = async (text: string): Promise<RowLocation | undefined> => {
     const spellings = spellingsOf(text)
     const named = rows.filter(({ ids }) => ids.some((id) => spellings.includes(id)))
     const prefix = spellings.find(isIdPrefix)
@@ -135,13 +138,13 @@ async function searchIds(
     if (keys.isKeyOfOther(text, id)) return 'ambiguous'
     return row && isShortNumber(text) && (await isFinished(system, await eventOfRow(system, row))) ? 'ambiguous' : key
   }
-  const places = new Map<string, Place | undefined>()
+  const places = new Map<string, RowLocation | undefined>()
   for (const text of texts) places.set(text, await find(text))
   const missed =
     scanned === undefined ? texts.filter((text) => places.get(text) === undefined && !hasColumns(text)).length : 0
   if (missed > 0)
     search.unchecked.add(
-      `whether the outbox table has ${count(missed, 'id')} that no ledger row leads to: that needs a scan (--scan)`,
+      `whether the outbox table has ${pluralize(missed, 'id')} that no ledger row leads to: that needs a scan (--scan)`,
     )
   return places
 }

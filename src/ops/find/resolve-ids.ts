@@ -1,17 +1,17 @@
 import { OutboxError } from '../../base/errors.ts'
 import { invalidSetting, isText, omitUndefined } from '../../base/options.ts'
+import { checkBooleans } from '../check-booleans.ts'
 import type { ProgressOptions } from '../progress.ts'
-import type { ReadSelection, Selection } from '../selection.ts'
+import type { ExpandedSelection, Selection } from '../selection.ts'
 import type { FoundRow } from '../store/dynamo-outbox-rows.ts'
-import { readEverywhere } from '../store/read-event.ts'
-import { checkSwitches } from '../switches.ts'
+import { readFromAllLedgers } from '../store/read-event.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
-import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
 import { readTree } from './effects.ts'
-import { eventIdOf, eventOfRow, mayHaveOtherId, onlyId, readKnown } from './find-event.ts'
+import { eventIdOf, eventOfRow, mayHaveOtherId, onlyId, readEventById } from './find-event.ts'
 import { isIdPrefix, isOwnId, spellingsOf, splitIds } from './pasted-id.ts'
 import {
-  type Known,
+  type EventCandidate,
   type Search,
   type SearchOptions,
   searchIndex,
@@ -19,7 +19,7 @@ import {
   searchOutbox,
   searchQueues,
 } from './search.ts'
-import { ambiguousText, isFinished, isShortNumber, shortPrefixIn, watchKeys } from './short-prefix.ts'
+import { ambiguousText, isFinished, isShortNumber, shortPrefixIn, trackKeyClashes } from './short-prefix.ts'
 
 /**
  * Resolves typed or pasted text to full event ids. It accepts an id prefix of at least 6 characters, an event or row id
@@ -34,7 +34,7 @@ export async function resolveIds(
   options: SearchOptions = {},
 ): Promise<readonly string[]> {
   const checked = checkSystem('resolveIds', system)
-  checkSwitches(options, ['scanLedgers'])
+  checkBooleans(options, ['scanLedgers'])
   if (!Array.isArray(typed) || !typed.every(isText))
     throw invalidSetting('resolveIds', 'must be given a list of event ids, or of their first characters')
   return resolveEach(checked, typed, (text) => resolveId(checked, text, { ...options, unchecked: new Set() }, 'any'))
@@ -102,8 +102,8 @@ function readPastedIds(
 export async function readPastedSelection(
   system: CheckedSystem,
   select: Selection,
-  reading: ProgressOptions & { readonly unchecked: Unchecked },
-): Promise<ReadSelection> {
+  reading: ProgressOptions & { readonly unchecked: SkippedChecks },
+): Promise<ExpandedSelection> {
   const search = omitUndefined({ signal: reading.signal })
   const ids = select.ids && (await readPastedIds(system, select.ids, search))
   const cause = select.cause && oneId(await readPastedIds(system, [select.cause], search))
@@ -146,7 +146,7 @@ async function resolveEach(
 }
 
 export async function isInLedger(system: CheckedSystem, id: string): Promise<boolean> {
-  return (await readEverywhere(system, id)).ledgerEntries.length > 0
+  return (await readFromAllLedgers(system, id)).ledgerEntries.length > 0
 }
 
 /**
@@ -156,7 +156,7 @@ export async function isInLedger(system: CheckedSystem, id: string): Promise<boo
 type Prefixes = 'none' | 'any' | 'unless-key' | 'unambiguous'
 
 /** `isOpen` is set if the event was found among the unsent rows, or as an unresolved message in a DLQ. */
-type Match = Known & { readonly isOpen?: boolean; readonly row?: FoundRow }
+type Match = EventCandidate & { readonly isOpen?: boolean; readonly row?: FoundRow }
 
 /** Returns undefined for an ambiguous prefix. */
 async function resolveId(
@@ -173,12 +173,12 @@ async function resolveId(
   for (const id of spellings) if (await isInLedger(system, id)) return id
   const beginning = prefixes === 'none' ? undefined : spellings.find(isIdPrefix)
   const mayBeKey = (prefixes === 'unless-key' || prefixes === 'unambiguous') && shortPrefixIn(text) !== undefined
-  const keys = watchKeys(mayBeKey ? [text] : [])
+  const keys = trackKeyClashes(mayBeKey ? [text] : [])
   const isNamed =
     (name: string) =>
-    ({ id, event }: Known): boolean =>
+    ({ id, event }: EventCandidate): boolean =>
       id === name || event?.id === name || id === `${event?.source}/${name}`
-  const fits = (known: Known): boolean => {
+  const fits = (known: EventCandidate): boolean => {
     keys.meet(known)
     return spellings.some((name) => isNamed(name)(known)) || (beginning !== undefined && known.id.startsWith(beginning))
   }
@@ -212,7 +212,7 @@ async function resolveId(
     if (keys.isKeyOfOther(text, id)) return true
     if (matches.some(({ isOpen }) => isOpen)) return false
     const row = matches[0]?.row
-    if (!(await isFinished(system, await (row ? eventOfRow(system, row) : readKnown(system, id))))) return false
+    if (!(await isFinished(system, await (row ? eventOfRow(system, row) : readEventById(system, id))))) return false
     // The remaining places may have the key, or a dead letter of this event that is only in a DLQ.
     for (const place of unsearched) {
       const more = await ifAllowed(place(), 'keys', new Set())

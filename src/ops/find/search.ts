@@ -1,7 +1,8 @@
 import { forEachConcurrently } from '../../base/pool.ts'
 import type { EventNames } from '../../ledger/format/ledger-row.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
-import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS } from '../../table/row.ts'
+import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_SCHEDULED_SHARDS } from '../../table/row.ts'
+import { pluralize } from '../format.ts'
 import type { ProgressOptions } from '../progress.ts'
 import type { RowSummary } from '../row-summary.ts'
 import {
@@ -14,12 +15,11 @@ import {
 } from '../store/dynamo-outbox-rows.ts'
 import { openEntries, scanLedger } from '../store/open-lists.ts'
 import { mayScan, type ScanConsent, scanTable } from '../store/scan.ts'
-import type { Copy } from '../stored-messages/classify-copy.ts'
+import type { DlqCopy } from '../stored-messages/classify-copy.ts'
 import { eachCopy } from '../stored-messages/each-copy.ts'
-import { readStored } from '../stored-messages/stored-letters.ts'
+import { readStoredLetters } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, knownWorkerShards, ledgers } from '../system.ts'
-import type { Unchecked } from '../unchecked.ts'
-import { count } from '../words.ts'
+import type { SkippedChecks } from '../unchecked.ts'
 
 /* Searches the tables and DLQs for events that cannot be looked up by key. */
 
@@ -32,7 +32,7 @@ export type SearchOptions = ProgressOptions &
     readonly scanLedgers?: boolean
   }
 
-export type Search = SearchOptions & { readonly unchecked: Unchecked }
+export type Search = SearchOptions & { readonly unchecked: SkippedChecks }
 
 const CONCURRENCY = 8
 
@@ -56,7 +56,7 @@ export async function searchIndex(
   mayFit: (row: IndexedRow) => boolean,
 ): Promise<readonly RowSummary[]> {
   const found: RowSummary[] = []
-  const shards = [...ALL_DEAD_SHARDS, ...ALL_PENDING_SHARDS, ...ALL_WAITING_SHARDS, ...knownWorkerShards(system)]
+  const shards = [...ALL_DEAD_SHARDS, ...ALL_PENDING_SHARDS, ...ALL_SCHEDULED_SHARDS, ...knownWorkerShards(system)]
   await forEachConcurrently(shards, CONCURRENCY, async (shard) => {
     for await (const page of indexedRows(system, shard))
       found.push(...(await readSummaries(system, page.filter(mayFit))))
@@ -81,16 +81,16 @@ export async function searchOutbox(
   return search.signal?.aborted ? undefined : rows
 }
 
-export type Known = { readonly id: string; readonly event?: Partial<EventNames> | undefined }
+export type EventCandidate = { readonly id: string; readonly event?: Partial<EventNames> | undefined }
 
 /** Searches the ledgers. `whole` is true if every ledger was scanned completely, including finished events. */
 export async function searchLedgers(
   system: CheckedSystem,
-  fits: (known: Known) => boolean,
+  fits: (known: EventCandidate) => boolean,
   { signal, scanLedgers, unchecked }: Search,
-): Promise<{ readonly found: readonly Known[]; readonly whole: boolean }> {
-  const found = new Map<string, Known>()
-  const visit = ({ id, event }: Known): void => {
+): Promise<{ readonly found: readonly EventCandidate[]; readonly whole: boolean }> {
+  const found = new Map<string, EventCandidate>()
+  const visit = ({ id, event }: EventCandidate): void => {
     if (fits({ id, event })) found.set(id, { id, event })
   }
   let whole = true
@@ -106,18 +106,19 @@ export async function searchLedgers(
 /** Searches the DLQs by receiving their messages, which hides the messages from other readers until the search ends. */
 export async function searchQueues(
   system: CheckedSystem,
-  fits: (known: Known) => boolean,
+  fits: (known: EventCandidate) => boolean,
   search: Search,
   named: readonly LedgerEntry[] = [],
-): Promise<readonly Copy[]> {
-  const found: Copy[] = []
+): Promise<readonly DlqCopy[]> {
+  const found: DlqCopy[] = []
   let seen = 0
-  const { letters } = await readStored(system, { ...search, unchecked: new Set() })
+  const { letters } = await readStoredLetters(system, { ...search, unchecked: new Set() })
   const { hidden } = await eachCopy(system, letters, { ...search, named }, async (copies) => {
     found.push(...copies.filter(({ letter }) => fits({ id: letter.id, event: letter.item })))
     seen += copies.length
     search.onProgress?.(seen)
   })
-  if (hidden > 0) search.unchecked.add(`${count(hidden, 'message')} in the dead-letter queues: SQS did not show them`)
+  if (hidden > 0)
+    search.unchecked.add(`${pluralize(hidden, 'message')} in the dead-letter queues: SQS did not show them`)
   return found
 }

@@ -1,13 +1,13 @@
 import { isDone } from '../../ledger/format/state.ts'
 import { rowNames } from '../../table/row.ts'
+import { shellQuote } from '../format.ts'
 import type { FoundRow, IndexedRow } from '../store/dynamo-outbox-rows.ts'
 import { eventIn } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
-import { readProgress } from '../wiring/owed.ts'
-import { shellWord } from '../words.ts'
+import { readProgress } from '../wiring/handler-progress.ts'
 import { eventIdOf, type FoundEvent } from './find-event.ts'
 import { isIdPrefix, spellingsOf } from './pasted-id.ts'
-import type { Known } from './search.ts'
+import type { EventCandidate } from './search.ts'
 
 /*
  * A key such as `731904`, typed without its source, looks like the beginning of an id. Among a million events, the
@@ -25,18 +25,18 @@ export function shortPrefixIn(text: string): string | undefined {
 export const isShortNumber = (text: string): boolean => /^\d+$/.test(shortPrefixIn(text) ?? '')
 
 /** Notices the events whose key is a short prefix, among all that a search comes across. */
-export type KeyWatch = {
-  readonly meet: (known: Known) => void
+export type KeyClashTracker = {
+  readonly meet: (known: EventCandidate) => void
   readonly meetIndexed: (row: IndexedRow) => void
   readonly meetRow: (row: FoundRow) => void
   /** Whether `text` is the key of an event other than `id`. */
   readonly isKeyOfOther: (text: string, id: string) => boolean
 }
 
-export function watchKeys(texts: readonly string[]): KeyWatch {
+export function trackKeyClashes(texts: readonly string[]): KeyClashTracker {
   const keys = texts.filter((text) => shortPrefixIn(text) !== undefined).flatMap(spellingsOf)
   const owners = new Map<string | undefined, string[]>(keys.map((key) => [key, []]))
-  const meet = ({ id, event }: Known): void => void owners.get(event?.key)?.push(id)
+  const meet = ({ id, event }: EventCandidate): void => void owners.get(event?.key)?.push(id)
   return {
     meet,
     meetIndexed: (row) => meet({ id: row.id ?? '', event: rowNames(row) }),
@@ -59,5 +59,5 @@ export async function isFinished(system: CheckedSystem, event: FoundEvent): Prom
 }
 
 export function ambiguousText(text: string): string {
-  return `${shellWord(text.trim())} is ambiguous: an event's id starts with it, but it may be the key of another event. Nothing was changed for it. Use at least ${SAFE_LENGTH} characters of the id, or put the source before a key. \`show <source> <key>\` prints the id.`
+  return `${shellQuote(text.trim())} is ambiguous: an event's id starts with it, but it may be the key of another event. Nothing was changed for it. Use at least ${SAFE_LENGTH} characters of the id, or put the source before a key. \`show <source> <key>\` prints the id.`
 }

@@ -5,7 +5,7 @@ import { listOpenInGroup } from '../../ledger/operations/list-open.ts'
 import { readRows } from '../../ledger/store/dynamo-reads.ts'
 import type { FoundEvent } from '../find/find-event.ts'
 import { groupRows } from '../store/dynamo-outbox-rows.ts'
-import { ifListed } from '../store/open-lists.ts'
+import { ifIndexReadable } from '../store/open-lists.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ifAllowed } from '../unchecked.ts'
 import { handlersOf } from '../wiring/handler-names.ts'
@@ -58,7 +58,7 @@ const mayBeRedriven = (row: LedgerRow): boolean => row.since !== undefined && la
 async function readBlockers(system: CheckedSystem, queue: Queue, group: Group, handler: string): Promise<Blockers> {
   const { ledger } = queue.consumer
   const range = { list: 'retrying', group, from: 0, limit: 10 } as const
-  const listed = (await ifListed(listOpenInGroup(ledger, range), ledger, new Set())) ?? []
+  const listed = (await ifIndexReadable(listOpenInGroup(ledger, range), ledger, new Set())) ?? []
   const retrying = listed
     .filter(({ name }) => queue.hasHandler(name))
     .map(({ id, event }) => ({ id, sequence: event?.sequence ?? 0 }))

@@ -1,11 +1,11 @@
 import { batchRead } from '../../aws/batch-read.ts'
 import { keyOf } from '../../table/read-row.ts'
 import { itemKey, keyText } from '../../table/row.ts'
-import { queueHash, readSent, type Sent } from '../../table/sent.ts'
+import { queueHash, readSent, type SentRecord } from '../../table/sent.ts'
 import type { FoundEvent } from '../find/find-event.ts'
 import { openEntries } from '../store/open-lists.ts'
 import type { CheckedSystem } from '../system.ts'
-import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
 import { handlersOf, hasHandler, typesIn } from '../wiring/handler-names.ts'
 import { directRoutes } from '../wiring/unrouted.ts'
 import { readWiring, type WiredConsumer, type Wiring } from '../wiring/wiring.ts'
@@ -18,7 +18,7 @@ import { readWiring, type WiredConsumer, type Wiring } from '../wiring/wiring.ts
  */
 
 /** The deployed consumers and routes, plus `sent`: when and where the relay sent each event, keyed by event id. */
-export type Deliveries = Wiring & { readonly sent: ReadonlyMap<string, Sent> }
+export type Deliveries = Wiring & { readonly sent: ReadonlyMap<string, SentRecord> }
 
 /**
  * Reads which destinations the relay sent the events to. If IAM denies a read, the result lacks that data. `forget`
@@ -33,7 +33,7 @@ export async function readDeliveries(system: CheckedSystem, events: readonly Fou
     readWiring(system, new Set()),
     ifAllowed(batchRead({ client, tableName, clock }, keys, { ConsistentRead: true }), 'sent', new Set()),
   ])
-  const sent = new Map<string, Sent>()
+  const sent = new Map<string, SentRecord>()
   for (const item of items) {
     const event = byKey.get(keyText(keyOf(item) ?? { pk: '', sk: '' }))
     const mark = readSent(item)
@@ -79,14 +79,14 @@ export function wasNotMeantFor(
   if (queueUrls.some((url) => to.includes(queueHash(url, row?.summary.region)))) return false
   const isDirect = routes && directRoutes(consumer, routes).length > 0
   if (manifests.length === 0) return isDirect ?? true
-  return !manifests.some(({ name }) => mayTake(consumer, name, { row }))
+  return !manifests.some(({ name }) => maySubscribe(consumer, name, { row }))
 }
 
 /**
  * Whether the handler or consumer `name` might subscribe to the event's type. Returns false only if the subscriptions
  * of all its deployed versions are known, and none includes that type.
  */
-export function mayTake(
+export function maySubscribe(
   { manifests = [], nextVersion, hasUnknownTypes }: WiredConsumer,
   name: string,
   { row }: Pick<FoundEvent, 'row'>,
@@ -110,10 +110,10 @@ export function mayTake(
 export async function wasDropped(consumer: WiredConsumer, event: FoundEvent, after: number): Promise<boolean> {
   const { manifests = [], ledger } = consumer
   if (!manifests.some(({ lastSeen }) => lastSeen > after)) return false
-  if (manifests.some(({ name }) => mayTake(consumer, name, event))) return false
+  if (manifests.some(({ name }) => maySubscribe(consumer, name, event))) return false
   const { source = '', group } = event.row?.summary ?? {}
   if (group === undefined) return true
-  const unchecked: Unchecked = new Set()
+  const unchecked: SkippedChecks = new Set()
   for (const handler of handlersOf(consumer)) {
     const first = await openEntries(ledger, { list: 'retrying', handler, group: { source, group } }, unchecked).next()
     if (!first.done) return false

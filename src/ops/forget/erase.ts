@@ -7,7 +7,7 @@ import type { FoundEvent } from '../find/find-event.ts'
 import type { HistoryEntry, RowSummary } from '../row-summary.ts'
 import { readRow } from '../store/dynamo-outbox-rows.ts'
 import { forgetKey, forgetRow } from '../store/dynamo-row-changes.ts'
-import { readEverywhere } from '../store/read-event.ts'
+import { readFromAllLedgers } from '../store/read-event.ts'
 import type { RowRetention } from '../store/row-retention.ts'
 import { rememberBody } from '../stored-messages/each-copy.ts'
 import { type DeadLetter, storedLetter } from '../stored-messages/stored-letters.ts'
@@ -34,7 +34,7 @@ export function undeliveredError(what: string): OutboxError {
   )
 }
 
-export type Erased = {
+export type EraseResult = {
   /** The event, with its ledger rows as they are after the erasure. */
   readonly event: FoundEvent
   /** The number of ledger rows that were cleared. */
@@ -55,10 +55,10 @@ export async function erase(
   act: HistoryEntry,
   undelivered: boolean,
   retention: RowRetention,
-): Promise<Erased> {
+): Promise<EraseResult> {
   const ids = idsOf(event)
   const read = async (): Promise<readonly LedgerEntry[]> =>
-    (await Promise.all(ids.map((id) => readEverywhere(system, id))))
+    (await Promise.all(ids.map((id) => readFromAllLedgers(system, id))))
       .flatMap(({ ledgerEntries }) => ledgerEntries)
       .filter((one) => one.event === undefined || one.event.source === (event.names ?? one.event).source)
   for (const ledger of ledgers(system)) await writeTombstone(ledger, event.id, act.at, undelivered)

@@ -1,35 +1,35 @@
 import { checkOptions, omitUndefined } from '../../base/options.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
+import { checkBooleans } from '../check-booleans.ts'
 import { checkRef, type EventRef, type FoundEvent, type GroupRef } from '../find/find-event.ts'
 import { readPastedRef } from '../find/resolve-ids.ts'
 import type { Search, SearchOptions } from '../find/search.ts'
+import { shellQuote } from '../format.ts'
 import { historyEntry } from '../row-summary.ts'
 import { NO_LEDGER } from '../show/list-retries.ts'
 import { createRowRetention } from '../store/row-retention.ts'
-import { wakeHolds } from '../stored-messages/holds.ts'
+import { resumeHolds } from '../stored-messages/holds.ts'
 import { createResumption, type Resumption, wasCutOff } from '../stored-messages/resumption.ts'
 import { type DeadLetter, storedLetter } from '../stored-messages/stored-letters.ts'
-import { checkSwitches } from '../switches.ts'
 import { checkSystem, ledgers, type OutboxSystem } from '../system.ts'
-import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
+import { undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'
 import { readRecipients } from '../wiring/recipients.ts'
-import { shellWord } from '../words.ts'
-import { describe, type NamedEvent } from './describe.ts'
-import { type Erased, erase, isUndelivered, undeliveredError } from './erase.ts'
+import { type EraseResult, erase, isUndelivered, undeliveredError } from './erase.ts'
 import { reportOrphans } from './orphans.ts'
 import { findQueued, wasRelayed } from './queued.ts'
 import {
   eraseCopies,
-  inEffects,
-  inQueues,
-  inRelay,
-  inTables,
   notErased,
   type Remnant,
+  remnantsInEffects,
+  remnantsInQueues,
+  remnantsInRelay,
+  remnantsInTables,
   unreachableData,
-} from './remains.ts'
+} from './remnants.ts'
 import { findNamed, findRelated, isGroup } from './select.ts'
-import { findUnreachable, type Unreachable } from './unreachable.ts'
+import { type NamedEvent, summarizeEvent } from './summarize-event.ts'
+import { findUnreachable, type UnreachableEvent } from './unreachable.ts'
 
 export { type GroupRef, isGroup }
 
@@ -67,7 +67,7 @@ const OPTIONS = {
   onProgress: true,
 } satisfies Record<keyof ForgetOptions, true>
 
-export type ForgetReport = MaybeUnchecked & {
+export type ForgetReport = WithSkippedChecks & {
   /**
    * Whether an outbox row was found and erased. `not-found` does not prove that there is none: if the search was
    * incomplete, `remains` says so.
@@ -127,7 +127,7 @@ type TracedReport = {
   /** The ids of the events that were not erased completely, because the call was aborted. */
   readonly unerased: ReadonlySet<string>
   /** Finds the destinations that `forget` cannot reach. */
-  readonly trace: () => Promise<readonly Unreachable[]>
+  readonly trace: () => Promise<readonly UnreachableEvent[]>
   /** Names the attributes that a message lost when its group was resumed. */
   readonly warnings: readonly string[]
 }
@@ -140,7 +140,7 @@ export async function forgetAndTrace(
   resumption: Resumption = createResumption(),
 ): Promise<TracedReport> {
   checkOptions('forget', options, OPTIONS)
-  checkSwitches(options, ['undelivered', 'related', 'dryRun', 'listEvents', 'scanLedgers'])
+  checkBooleans(options, ['undelivered', 'related', 'dryRun', 'listEvents', 'scanLedgers'])
   checkRef('forget', isGroup(ref) ? { ...ref, sequence: 0 } : ref)
   const checked = checkSystem('forget', system)
   const { by, reason, undelivered = false, dryRun, signal } = options
@@ -156,22 +156,22 @@ export async function forgetAndTrace(
     await reportOrphans(checked, { named: isGroup(ref) ? undefined : named, found: events }, search)
   const related = [
     ...causes.filter(hasData).map((event) => ({
-      ...describe(event),
+      ...summarizeEvent(event),
       relation: 'cause' as const,
       ...(shared.has(event.id) && { shared: true as const }),
     })),
     ...(options.related ? [] : effects)
       .filter(hasData)
-      .map((event) => ({ ...describe(event), relation: 'effect' as const })),
+      .map((event) => ({ ...summarizeEvent(event), relation: 'effect' as const })),
   ]
   const open = undelivered || dryRun ? undefined : events.find(isUndelivered)
-  if (open !== undefined) throw undeliveredError(events.length === 1 ? 'This event' : `Event ${shellWord(open.id)}`)
+  if (open !== undefined) throw undeliveredError(events.length === 1 ? 'This event' : `Event ${shellQuote(open.id)}`)
   const recipients = events.some(wasRelayed) ? await readRecipients(checked) : undefined
   const queuedFor = findQueued(checked, recipients, events)
 
   // An unknown retention does not make the erasure incomplete.
   const retention = createRowRetention(checked, new Set())
-  const erased: Erased[] = []
+  const erased: EraseResult[] = []
   const unerased = new Map(dryRun ? [] : events.map((event) => [event.id, event]))
   const lettersOf = ({ ledgerEntries }: FoundEvent): readonly DeadLetter[] =>
     ledgerEntries.filter(({ parts }) => parts > 0).map((entry) => storedLetter(checked, entry))
@@ -187,9 +187,9 @@ export async function forgetAndTrace(
   const after = erased.map(({ event }) => event)
   const goesOn = (): boolean => erased.length > 0 && errors.length === 0 && !signal?.aborted
   const copies = goesOn() ? await eraseCopies(checked, events, erased, search, reused).catch(defer) : undefined
-  const queued = goesOn() ? await inQueues(checked, after).catch(defer) : undefined
+  const queued = goesOn() ? await remnantsInQueues(checked, after).catch(defer) : undefined
   const warnings = new Set<string>()
-  await wakeHolds(checked, {
+  await resumeHolds(checked, {
     resumption,
     warnings,
     left: [...resumption.remaining(), ...erased.flatMap(({ letters }) => letters)],
@@ -200,9 +200,9 @@ export async function forgetAndTrace(
   const unfound = named.filter((event) => !exists(event))
   const remains = [
     ...[...unerased.values()].map((event) => notErased(checked, event)),
-    ...[...after, ...unfound].flatMap((event) => inTables(checked, event)),
-    ...after.flatMap((event) => inRelay(checked, event)),
-    ...(options.related && goesOn() ? await inEffects(checked, after) : []),
+    ...[...after, ...unfound].flatMap((event) => remnantsInTables(checked, event)),
+    ...after.flatMap((event) => remnantsInRelay(checked, event)),
+    ...(options.related && goesOn() ? await remnantsInEffects(checked, after) : []),
     ...(copies?.remains ?? []),
     ...(queued ?? []),
   ]
@@ -218,10 +218,14 @@ export async function forgetAndTrace(
     row: (dryRun ? events : after).some(({ row }) => row !== undefined) ? 'forgotten' : 'not-found',
     entries: erased.reduce((sum, { entries }) => sum + entries, 0),
     messages: copies?.messages ?? 0,
-    ...(isListed && { events: events.map((event) => describe(event, queuedFor.get(event.id))) }),
-    ...omitUndefined({ related: ifAny(related), remains: ifAny(remains), unchecked: ifAny(search.unchecked) }),
+    ...(isListed && { events: events.map((event) => summarizeEvent(event, queuedFor.get(event.id))) }),
+    ...omitUndefined({
+      related: undefinedIfEmpty(related),
+      remains: undefinedIfEmpty(remains),
+      unchecked: undefinedIfEmpty(search.unchecked),
+    }),
   }
-  const trace = async (): Promise<readonly Unreachable[]> => {
+  const trace = async (): Promise<readonly UnreachableEvent[]> => {
     if (recipients !== undefined) return findUnreachable(recipients, events)
     if (!events.some(({ row }) => row?.summary.accepted.length)) return []
     // This read serves only a warning, so its failure must not fail the erasure.

@@ -4,15 +4,15 @@ import { decodeBody } from '../../event/codec.ts'
 import { isDone } from '../../ledger/format/state.ts'
 import { sampleRetention } from '../../ledger/store/dynamo-reads.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
-import { ALL_DEAD_SHARDS, ALL_WAITING_SHARDS } from '../../table/row.ts'
+import { ALL_DEAD_SHARDS, ALL_SCHEDULED_SHARDS } from '../../table/row.ts'
 import { eventIdOf, type FoundEvent } from '../find/find-event.ts'
 import type { Search } from '../find/search.ts'
+import { pluralize, shellQuote } from '../format.ts'
 import { indexedRows, readRow } from '../store/dynamo-outbox-rows.ts'
 import { openEntries } from '../store/open-lists.ts'
-import { readEverywhere } from '../store/read-event.ts'
+import { readFromAllLedgers } from '../store/read-event.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
 import { ifAllowed } from '../unchecked.ts'
-import { count, shellWord } from '../words.ts'
 
 /*
  * `forget --related` finds follow-up events through the ledger row of their parent event. A follow-up event that is a
@@ -61,9 +61,9 @@ export async function reportOrphans(system: CheckedSystem, { named, found }: Sco
     search.onProgress?.(seen)
   }
   if (orphans.size === 0) return
-  const ids = [...orphans].slice(0, NAMED).map(shellWord).join(', ') + (orphans.size > NAMED ? ', …' : '')
+  const ids = [...orphans].slice(0, NAMED).map(shellQuote).join(', ') + (orphans.size > NAMED ? ', …' : '')
   search.unchecked.add(
-    `${count(orphans.size, 'timer or dead letter', 'timers or dead letters')} that a handler wrote (${ids}): the ledger row of a cause has expired or is in another ledger, so such an event may be an effect. Look at each with \`show\` and --data, and forget it by its id`,
+    `${pluralize(orphans.size, 'timer or dead letter', 'timers or dead letters')} that a handler wrote (${ids}): the ledger row of a cause has expired or is in another ledger, so such an event may be an effect. Look at each with \`show\` and --data, and forget it by its id`,
   )
 }
 
@@ -100,7 +100,7 @@ function createTracer(
 ): (effect: Effect) => Promise<boolean> {
   const reads = new Map<string, Promise<Cause | undefined>>()
   const read = async (id: string): Promise<Cause | undefined> => {
-    const { ledgerEntries } = await readEverywhere(system, id)
+    const { ledgerEntries } = await readFromAllLedgers(system, id)
     if (ledgerEntries.length === 0) return undefined
     const hasPages = ledgerEntries.some(({ row }) => row?.paged)
     return { hasPages, cause: ledgerEntries.find(({ event }) => event)?.event?.cause, at: firstSeen(ledgerEntries) }
@@ -132,7 +132,7 @@ function createTracer(
 /** Yields the follow-up events that have no TTL: scheduled or dead outbox rows, and dead or retrying ledger entries. */
 async function* lastingEffects(system: CheckedSystem, since: number, search: Search): AsyncGenerator<Effect[]> {
   const { signal, unchecked } = search
-  for (const shard of [...ALL_WAITING_SHARDS, ...ALL_DEAD_SHARDS])
+  for (const shard of [...ALL_SCHEDULED_SHARDS, ...ALL_DEAD_SHARDS])
     for await (const page of indexedRows(system, shard, { limit: 100 })) {
       if (signal?.aborted) return
       const keys = page.filter(({ created = since }) => created >= since)

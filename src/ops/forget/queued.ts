@@ -1,6 +1,6 @@
 import type { FoundEvent } from '../find/find-event.ts'
 import type { CheckedSystem } from '../system.ts'
-import { progressAmong } from '../wiring/owed.ts'
+import { progressAmong } from '../wiring/handler-progress.ts'
 import type { Recipients } from '../wiring/recipients.ts'
 
 export const wasRelayed = ({ row }: FoundEvent): boolean => (row?.summary.state ?? 'relayed') === 'relayed'

@@ -9,13 +9,13 @@ import {
   findEvent,
   type GroupRef,
   hasNames,
-  readKnown,
+  readEventById,
 } from '../find/find-event.ts'
-import { type Known, type Search, searchLedgers, searchQueues } from '../find/search.ts'
+import { type EventCandidate, type Search, searchLedgers, searchQueues } from '../find/search.ts'
 import { groupRows, readRow } from '../store/dynamo-outbox-rows.ts'
 import { countMessages, deadLetterQueues } from '../store/sqs-queues.ts'
 import type { CheckedSystem } from '../system.ts'
-import { findReplaced } from './dynamo-replaced.ts'
+import { findReplacedTimers } from './dynamo-replaced-timers.ts'
 
 /* Finds the events that a `forget` call selects, and their ancestors and follow-up events. */
 
@@ -47,7 +47,7 @@ export async function findNamed(system: CheckedSystem, ref: EventRef | GroupRef,
   if (event === undefined) return { events: [], isWhole: true }
   const reused = reusableNames(ref, event)
   const earlier = reused && (await findOlder(system, reused, [event], search))
-  const replaced = await findReplaced(system, event, search)
+  const replaced = await findReplacedTimers(system, event, search)
   const events = new Map([...replaced, ...(earlier?.events ?? []), event].map((one) => [one.id, one]))
   return { events: [...events.values()], isWhole: true, ...omitUndefined({ reused }) }
 }
@@ -103,14 +103,14 @@ async function findOlder(
 ): Promise<NamedEvents> {
   const ids = new Set(known.flatMap(({ id, ledgerEntries }) => [id, ...ledgerEntries.map((one) => one.id)]))
   const events = new Map<string, FoundEvent>()
-  const fits = (one: Known): boolean => hasNames(one, names) && !ids.has(one.id) && !events.has(one.id)
+  const fits = (one: EventCandidate): boolean => hasNames(one, names) && !ids.has(one.id) && !events.has(one.id)
   const { found, whole } = await searchLedgers(system, fits, search)
-  for (const { id } of found) events.set(id, await readKnown(system, id))
+  for (const { id } of found) events.set(id, await readEventById(system, id))
   // When forgetting a single event, skip the slow DLQ search if SQS reports that the DLQs are empty. If that count is
   // stale and a message is missed, `eraseCopies` finds it later and warns about it.
   const mayHaveCopies = (names.key ?? names.sequence) === undefined || (await hasDeadLetters(system))
   for (const copy of mayHaveCopies ? await searchQueues(system, fits, search) : [])
-    events.set(copy.letter.id, { ...(await readKnown(system, copy.letter.id)), copies: [copy] })
+    events.set(copy.letter.id, { ...(await readEventById(system, copy.letter.id)), copies: [copy] })
   return { events: [...events.values()], isWhole: whole }
 }
 
@@ -120,7 +120,7 @@ async function hasDeadLetters(system: CheckedSystem): Promise<boolean> {
 
 const MAX_CAUSES = 100
 
-type Related = Record<'causes' | 'effects', readonly FoundEvent[]> & {
+type RelatedEvents = Record<'causes' | 'effects', readonly FoundEvent[]> & {
   /** The ids of the ancestors that fanned out into many events. Their data may concern other people too. */
   readonly shared: ReadonlySet<string>
 }
@@ -133,14 +133,14 @@ export async function findRelated(
   system: CheckedSystem,
   named: readonly FoundEvent[],
   { signal, onProgress }: Search,
-): Promise<Related> {
+): Promise<RelatedEvents> {
   const own = new Set(named.map(({ id }) => id))
   const seen = new Set<string>()
   const effects: FoundEvent[] = []
   for (const event of named) {
     for await (const { id, names } of walkEffects(system, event, seen)) {
       if (signal?.aborted) break
-      if (!own.has(id)) effects.push(withoutBody(await readKnown(system, id, names)))
+      if (!own.has(id)) effects.push(withoutBody(await readEventById(system, id, names)))
       onProgress?.(seen.size)
     }
   }

@@ -4,7 +4,7 @@ import type { Recipients } from '../wiring/recipients.ts'
 import { type Deliveries, wasNotMeantFor, wentElsewhere } from './deliveries.ts'
 
 /** An event that was sent to another program's queue, a bus, a topic or a custom destination. */
-export type Unreachable = {
+export type UnreachableEvent = {
   readonly id: string
   /** The names of those destinations. A name is undefined if the stored routes do not include the destination. */
   readonly destinations: readonly (string | undefined)[]
@@ -13,7 +13,7 @@ export type Unreachable = {
 }
 
 /** Finds the events that went to destinations without a known ledger, where `forget` cannot stop or erase them. */
-export function findUnreachable(recipients: Recipients, events: readonly FoundEvent[]): readonly Unreachable[] {
+export function findUnreachable(recipients: Recipients, events: readonly FoundEvent[]): readonly UnreachableEvent[] {
   const sent = new Map(events.flatMap(({ id, row }) => (row?.sent === undefined ? [] : [[id, row.sent] as const])))
   const deliveries: Deliveries = { ...recipients, consumers: recipients.all, sent }
   return events.flatMap((event) => {
@@ -26,7 +26,7 @@ export function findUnreachable(recipients: Recipients, events: readonly FoundEv
   })
 }
 
-function foreignDestinations({ routes = [], of }: Recipients, { row }: FoundEvent): Unreachable['destinations'] {
+function foreignDestinations({ routes = [], of }: Recipients, { row }: FoundEvent): UnreachableEvent['destinations'] {
   if (row === undefined) return []
   const { state, origin, region, accepted } = row.summary
   // In a row for workers, `accepted` lists handlers.

@@ -9,7 +9,7 @@ import type { RouteOutline } from '../../table/stored-routes.ts'
 import type { Deployment } from '../doctor/deployment.ts'
 import { scanLedger } from '../store/open-lists.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
-import type { Unchecked } from '../unchecked.ts'
+import type { SkippedChecks } from '../unchecked.ts'
 import { matchConsumer } from '../wiring/consumer-of.ts'
 import { consumerPart } from '../wiring/handler-names.ts'
 import { directRoutes, findUnrouted, isQueueOf } from '../wiring/unrouted.ts'
@@ -59,7 +59,7 @@ export async function readMapFacts(
   declared: DeclaredTypes = {},
   emits: DeclaredTypes = {},
 ): Promise<MapFacts & { readonly rows: readonly LedgerRow[] }> {
-  const unchecked: Unchecked = new Set()
+  const unchecked: SkippedChecks = new Set()
   const [stored, { rows, sampled }] = await Promise.all([
     readWiring(system, unchecked),
     sampleLedgers(system, unchecked),
@@ -144,7 +144,7 @@ type SampledRow = LedgerRow & { readonly ledger: LedgerTable }
  */
 async function sampleLedgers(
   system: CheckedSystem,
-  unchecked: Unchecked,
+  unchecked: SkippedChecks,
 ): Promise<{ readonly rows: readonly SampledRow[]; readonly sampled: boolean }> {
   const rows: SampledRow[] = []
   const read = (ledger: LedgerTable): Promise<boolean> =>
@@ -178,7 +178,7 @@ function ownerOf({ consumers, others }: Wiring, row: SampledRow): WiredConsumer 
  * Reads the routes from the relay's environment variables. This is the fallback for older sweepers, which do not store
  * the routes in the table.
  */
-async function readRelayRoutes(deployment: ReadDeployment, unchecked: Unchecked): Promise<Wiring['routes']> {
+async function readRelayRoutes(deployment: ReadDeployment, unchecked: SkippedChecks): Promise<Wiring['routes']> {
   try {
     const relay = (await deployment?.())?.relay
     if (relay === undefined) unchecked.add('the routes: no sweeper has stored them, and the relay is not known')
@@ -204,7 +204,7 @@ export function handlersIn(outline: ConsumerOutline): readonly MapHandler[] {
 }
 
 /** Builds a consumer's map entry from just its handler names and event types, without routes. */
-export function outlined(outline: ConsumerOutline): MappedConsumer {
+export function consumerFromOutline(outline: ConsumerOutline): MappedConsumer {
   const { name, ignore, decodeFirst } = outline
   const handlers = handlersIn(outline)
   return {
@@ -295,7 +295,7 @@ function workersOf({ others }: Wiring, rows: readonly LedgerRow[]): readonly Map
   const newestFirst = others.filter(({ queueUrl }) => queueUrl === undefined).sort((a, b) => b.lastSeen - a.lastSeen)
   const known = newestFirst
     .filter((manifest) => newestFirst.find(({ name }) => name === manifest.name) === manifest)
-    .map((manifest): MappedConsumer => ({ ...outlined(manifest), kind: 'worker', detail: 'a worker' }))
+    .map((manifest): MappedConsumer => ({ ...consumerFromOutline(manifest), kind: 'worker', detail: 'a worker' }))
   const older = [...Map.groupBy(rows, ({ name }) => consumerPart(name))]
     .filter(([name]) => !others.some((one) => one.name === name))
     .map(

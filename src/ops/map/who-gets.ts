@@ -1,7 +1,7 @@
 import { omitUndefined } from '../../base/options.ts'
 import { describePattern, patternsInRoutes } from '../../deployment/patterns.ts'
 import type { RouteOutline } from '../../table/stored-routes.ts'
-import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
+import { undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'
 import { distinct } from './observed-links.ts'
 import type { MapFacts, MappedConsumer } from './read-map.ts'
 
@@ -38,7 +38,7 @@ export type Receiver = {
 }
 
 /** Describes which consumers and handlers receive each event type. */
-export type EventMap = MaybeUnchecked & {
+export type EventMap = WithSkippedChecks & {
   /** The `source` filter that you passed. If it is set, the map covers only events from this source. */
   readonly source?: string
   readonly types: readonly {
@@ -137,7 +137,7 @@ export function whoGets(facts: MapFacts, { types: asked = [], source }: Question
     })),
     sampled: facts.sampled,
     notes: [...notesOn(consumers), ...patternsInRoutes([...(routes ?? []), { type: named }]).map(describePattern)],
-    ...omitUndefined({ unchecked: ifAny(facts.unchecked) }),
+    ...omitUndefined({ unchecked: undefinedIfEmpty(facts.unchecked) }),
   }
 }
 

@@ -1,14 +1,14 @@
-import { checkOptions, HANDLER, invalidSetting, omitUndefined } from '../../base/options.ts'
+import { checkOptions, HANDLER_NAME_PATTERN, invalidSetting, omitUndefined } from '../../base/options.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import { endPause, listPauses, type Pause, setPause } from '../../ledger/pauses/dynamo-pauses.ts'
-import { signature } from '../row-summary.ts'
+import { checkBooleans } from '../check-booleans.ts'
+import { auditFields } from '../row-summary.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { readQueueDepth, readQueueTimes } from '../store/sqs-queues.ts'
-import { checkSwitches } from '../switches.ts'
 import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../system.ts'
-import { ifAllowed, ifAny, type Unchecked } from '../unchecked.ts'
+import { ifAllowed, type SkippedChecks, undefinedIfEmpty } from '../unchecked.ts'
 import { consumerOf } from '../wiring/consumer-of.ts'
-import { findPaused, type KnownNames } from './find-paused.ts'
+import { findPauseLedgers, type KnownNames } from './find-pause-ledgers.ts'
 import { warnBeforePause } from './in-flight.ts'
 
 /** A pause that is in force. */
@@ -63,13 +63,13 @@ export type PauseReport = KnownNames & {
  */
 export async function pause(system: OutboxSystem, options: PauseOptions): Promise<PauseReport> {
   checkOptions('pause', options, PAUSE)
-  checkSwitches(options, ['dryRun'])
+  checkBooleans(options, ['dryRun'])
   const checked = checkTarget('pause', system, options)
   const { name, until, dryRun } = options
-  const { at, by, reason } = signature({ ...options, at: checked.clock.now() })
+  const { at, by, reason } = auditFields({ ...options, at: checked.clock.now() })
   if (until !== undefined && !(Number.isSafeInteger(until) && until > at && until <= LATEST))
     throw invalidSetting('until', 'must be a time in the future')
-  const { fitting, ...found } = await findPaused(checked, name)
+  const { fitting, ...found } = await findPauseLedgers(checked, name)
   const pauses: PauseState[] = []
   const warnings = [...(found.warnings ?? [])]
   for (const ledger of fitting) {
@@ -82,7 +82,7 @@ export async function pause(system: OutboxSystem, options: PauseOptions): Promis
     pauses.push(await withDeadline(checked, ledger, { name, operator }))
     if (!dryRun) await setPause(ledger, name, operator)
   }
-  return { pauses, ...found, ...omitUndefined({ warnings: ifAny(warnings) }) }
+  return { pauses, ...found, ...omitUndefined({ warnings: undefinedIfEmpty(warnings) }) }
 }
 
 const LATEST = Date.UTC(9999, 0)
@@ -100,7 +100,7 @@ export type ResumeReport = {
  */
 export async function resume(system: OutboxSystem, options: ResumeOptions): Promise<ResumeReport> {
   checkOptions('resume', options, RESUME)
-  checkSwitches(options, ['dryRun'])
+  checkBooleans(options, ['dryRun'])
   const checked = checkTarget('resume', system, options)
   const all = (await Promise.all(ledgers(checked).map((ledger) => pausesIn(checked, ledger)))).flat()
   const { ended = [], pauses = [] } = Object.groupBy(all, ({ name }) => (name === options.name ? 'ended' : 'pauses'))
@@ -109,7 +109,7 @@ export async function resume(system: OutboxSystem, options: ResumeOptions): Prom
   return { ended, pauses }
 }
 
-export async function readPauses(system: CheckedSystem, unchecked: Unchecked): Promise<readonly PauseState[]> {
+export async function readPauses(system: CheckedSystem, unchecked: SkippedChecks): Promise<readonly PauseState[]> {
   const read = async (ledger: LedgerTable): Promise<readonly PauseState[]> =>
     (await ifAllowed(
       pausesIn(system, ledger),
@@ -125,7 +125,7 @@ async function pausesIn(system: CheckedSystem, ledger: LedgerTable): Promise<rea
 
 function checkTarget(owner: string, system: OutboxSystem, { name }: ResumeOptions): CheckedSystem {
   const checked = checkSystem(owner, system)
-  if (typeof name !== 'string' || !HANDLER.test(name.includes('/') ? name : `${name}/all`))
+  if (typeof name !== 'string' || !HANDLER_NAME_PATTERN.test(name.includes('/') ? name : `${name}/all`))
     throw invalidSetting('name', 'must be "consumer/handler", or "consumer" for all its handlers')
   if (ledgers(checked).length === 0)
     throw invalidSetting(owner, 'needs a ledger: name a consumer, or the ledger table of your workers (--ledger-table)')

@@ -1,4 +1,4 @@
-import { valuesOf } from '../several.ts'
+import { valuesOf } from '../one-or-many.ts'
 import { typesOfHandler } from '../wiring/handler-names.ts'
 import { isQueueOf, routesOf } from '../wiring/unrouted.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'

@@ -1,8 +1,8 @@
-import { cursorOf, type State, stateOf, wasHandled } from '../../ledger/format/state.ts'
+import { cursorOf, type LedgerState, stateOf, wasHandled } from '../../ledger/format/state.ts'
 import type { DeliveredRow } from '../store/row-event.ts'
 import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../system.ts'
-import { ifAllowed, type Unchecked } from '../unchecked.ts'
-import { type FollowUps, followUpsOf } from './follow-ups.ts'
+import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
+import { type FollowUpState, followUpStateOf } from './follow-ups.ts'
 import { type HandlerRow, readHandlers, staysDiscarded } from './read-handlers.ts'
 import type { ReplayOptions } from './replay-options.ts'
 import type { NotSent } from './replay-summary.ts'
@@ -15,9 +15,9 @@ export type HandlerChoice = {
    */
   readonly subscribers: readonly {
     readonly name: string
-    readonly state: State | 'unknown'
+    readonly state: LedgerState | 'unknown'
     readonly hasFinished?: boolean
-    readonly followUps?: FollowUps
+    readonly followUps?: FollowUpState
     /** True if a paginated handler will resume from its saved cursor, instead of starting at its first page. */
     readonly hasCursor?: boolean
     /** The round of the handler's message. Default: that of the replay's record. */
@@ -34,13 +34,13 @@ export type HandlerChoice = {
   readonly passedOver?: readonly { readonly name: string; readonly because: NotSent }[]
 }
 
-export type Choose = (row: DeliveredRow) => Promise<HandlerChoice>
+export type ChooseHandlers = (row: DeliveredRow) => Promise<HandlerChoice>
 
 export const subscriberOf = ({ name, own, row }: HandlerRow): HandlerChoice['subscribers'][number] => ({
   name,
   state: stateOf(row),
   hasFinished: wasHandled(row),
-  followUps: followUpsOf(own),
+  followUps: followUpStateOf(own),
   hasCursor: cursorOf(row) !== undefined,
 })
 
@@ -52,8 +52,8 @@ export function chooseUndiscarded(
   system: CheckedSystem,
   { ledgerTable }: ConsumerResources,
   { handlers = [], withDiscarded }: ReplayOptions,
-  unchecked: Unchecked,
-): Choose {
+  unchecked: SkippedChecks,
+): ChooseHandlers {
   const ledger = ledgerNamed(system, ledgerTable)
   const names = [...new Set(handlers)]
   // IAM roles created for older releases cannot read the ledger. They must still be able to replay, so if access is

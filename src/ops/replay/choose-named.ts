@@ -1,11 +1,11 @@
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { isActive, isDone, isGivenUp, placeInHold, stateOf } from '../../ledger/format/state.ts'
 import { roundFrom } from '../../old-formats/hashed-id.ts'
-import { anyOf } from '../several.ts'
+import { anyOf } from '../one-or-many.ts'
 import { type DeliveredRow, eventIn, identityOf } from '../store/row-event.ts'
 import { typesOfHandler } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
-import { type Choose, subscriberOf } from './choose-handlers.ts'
+import { type ChooseHandlers, subscriberOf } from './choose-handlers.ts'
 import { type HandlerRow, readHandlers } from './read-handlers.ts'
 import type { ReplayOptions } from './replay-options.ts'
 import type { NotSent } from './replay-summary.ts'
@@ -18,22 +18,22 @@ import type { NotSent } from './replay-summary.ts'
 export const NAMED_ROUND = 100_000
 
 /** An event that a handler gets, with the handler's ledger row. */
-export type Chosen = HandlerRow & { readonly event: DeliveredRow; readonly wasReplayed: boolean }
+export type ChosenDelivery = HandlerRow & { readonly event: DeliveredRow; readonly wasReplayed: boolean }
 
-type Choosing = {
+type ChooseOptions = {
   /** With `again`: the round of this replay, if it has begun. */
   readonly round?: number | undefined
   /** With `missing`: picks the handlers that have not finished the event. */
-  readonly chooseMissing?: Choose | undefined
-  readonly notice?: (chosen: Chosen) => void
+  readonly chooseMissing?: ChooseHandlers | undefined
+  readonly notice?: (chosen: ChosenDelivery) => void
 }
 
 /** Returns a function that picks the handlers for a named event, and tells why the other handlers do not get it. */
 export function chooseNamed(
   consumer: WiredConsumer,
   options: ReplayOptions,
-  { round, chooseMissing, notice }: Choosing,
-): Choose {
+  { round, chooseMissing, notice }: ChooseOptions,
+): ChooseHandlers {
   const { again, withDiscarded } = options
   const handlers = [...new Set(options.handlers)]
   const takes = (name: string, type: string): boolean =>

@@ -1,8 +1,8 @@
 import { OutboxError } from '../../base/errors.ts'
+import { shellQuote } from '../format.ts'
 import { typesOfHandler } from '../wiring/handler-names.ts'
 import { runsHandler } from '../wiring/namesakes.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
-import { shellWord } from '../words.ts'
 
 /**
  * Chooses among `named` and its namesakes the consumer that has `handlers` now. The result has the versions of all of
@@ -60,7 +60,7 @@ export function leftToNamesakes(
       const selected = types.length > 0 ? types : (typesOfHandler(other, handler) ?? [])
       const left = selected.filter((type) => runsHandler(other, handler, type) && !runsHandler(consumer, handler, type))
       if (left.length === 0) return []
-      return `Left out: ${left.map(shellWord).join(', ')}, which ${handler} takes in the consumer ${other.name}. To replay these too, run another replay with --into ${shellWord(other.name)} ${left.map((type) => `--type ${shellWord(type)}`).join(' ')}.`
+      return `Left out: ${left.map(shellQuote).join(', ')}, which ${handler} takes in the consumer ${other.name}. To replay these too, run another replay with --into ${shellQuote(other.name)} ${left.map((type) => `--type ${shellQuote(type)}`).join(' ')}.`
     }),
   )
 }

@@ -11,7 +11,7 @@ import { readKeepSeconds } from './stale-start.ts'
  * TTL may have deleted outbox rows older than `at` (epoch milliseconds). `hidesEvents` is true if the replay could miss
  * events because of that.
  */
-export type Horizon = { readonly at: number; readonly hidesEvents: boolean }
+export type TtlHorizon = { readonly at: number; readonly hidesEvents: boolean }
 
 /**
  * Finds the time before which TTL may have deleted outbox rows. `hidesEvents` is true if the replay starts before that
@@ -21,7 +21,7 @@ export async function readHorizon(
   system: CheckedSystem,
   consumer: WiredConsumer,
   { from = 0 }: ReplayOptions,
-): Promise<Horizon> {
+): Promise<TtlHorizon> {
   const { dynamo, outboxTable: TableName, clock } = system
   const keepSeconds = (await ifAllowed(readKeepSeconds(system), 'keep', new Set())) ?? KEEP_RELAYED_SECONDS
   const at = clock.now() - keepSeconds * 1000

@@ -1,6 +1,6 @@
 import { DescribeTableCommand } from '@aws-sdk/client-dynamodb'
+import { formatTime, pluralize } from '../format.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
-import { count, time } from '../words.ts'
 import { knownSince } from './ledger-retention.ts'
 
 /**
@@ -30,7 +30,7 @@ export function watchLedgerAge(consumer: WiredConsumer): {
       older === undefined
         ? []
         : [
-            `The ledger table ${consumer.ledgerTable} was created ${time(older.createdAt)}, and is younger than ${count(older.events, 'event')} of this replay. If ${consumer.name} had another ledger before, as after a rollback that removed it, the events that it handled then run again. See "Roll back" in docs/guides/changes.md.`,
+            `The ledger table ${consumer.ledgerTable} was created ${formatTime(older.createdAt)}, and is younger than ${pluralize(older.events, 'event')} of this replay. If ${consumer.name} had another ledger before, as after a rollback that removed it, the events that it handled then run again. See "Roll back" in docs/guides/changes.md.`,
           ],
   }
 }

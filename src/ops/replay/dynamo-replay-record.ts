@@ -30,17 +30,17 @@ export type ReplayRecord = {
   readonly ended?: number
 }
 
-type Beginning = {
+type NewReplay = {
   readonly name: string
   readonly again: boolean
   readonly entry: HistoryEntry
   /** The CLI command that resumes this replay. It is stored so that `status` can print it. */
   readonly command?: string
-  readonly named?: Named
+  readonly named?: NamedReplayScope
 }
 
 /** What a replay of named events sends: its handlers, and a short hash of each event that has a group. */
-type Named = { readonly handlers: readonly string[]; readonly marks: readonly string[] }
+type NamedReplayScope = { readonly handlers: readonly string[]; readonly marks: readonly string[] }
 
 /**
  * Creates the record of a new replay, or returns the existing record with this name, so that an interrupted replay
@@ -55,7 +55,7 @@ type Named = { readonly handlers: readonly string[]; readonly marks: readonly st
  */
 export async function beginReplay(
   system: CheckedSystem,
-  { name, again, entry, command = '', named }: Beginning,
+  { name, again, entry, command = '', named }: NewReplay,
   former?: Pick<ReplayRecord, 'round' | 'ended'>,
 ): Promise<ReplayRecord> {
   const now = system.clock.now()
@@ -125,7 +125,7 @@ export type ListedReplay = Omit<ReplayRecord, 'position'> & {
   readonly by: string
   readonly changed?: number
   readonly command?: string
-  readonly named?: Named
+  readonly named?: NamedReplayScope
 }
 
 /**
@@ -145,7 +145,7 @@ export async function listReplays({ dynamo, outboxTable, clock }: CheckedSystem)
         ended: numberOf(ended),
         changed: numberOf(changed),
         command: command?.S || undefined,
-        named: named?.S === undefined ? undefined : (JSON.parse(named.S) as Named),
+        named: named?.S === undefined ? undefined : (JSON.parse(named.S) as NamedReplayScope),
       })
       replays.push({ name: sk?.S ?? '', round: began, by: by?.S ?? '', ...more })
     }

@@ -1,12 +1,12 @@
 import { OutboxError } from '../../base/errors.ts'
 import { invalidSetting } from '../../base/options.ts'
-import { valuesOf } from '../several.ts'
+import { valuesOf } from '../one-or-many.ts'
 import type { CheckedSystem, ConsumerResources } from '../system.ts'
-import type { Unchecked } from '../unchecked.ts'
+import type { SkippedChecks } from '../unchecked.ts'
 import { matchConsumer } from '../wiring/consumer-of.ts'
 import { consumerPart, didYouMean, handlersOf } from '../wiring/handler-names.ts'
 import { runsHandler } from '../wiring/namesakes.ts'
-import { readDeployed, type WiredConsumer } from '../wiring/wiring.ts'
+import { readDeployedConsumers, type WiredConsumer } from '../wiring/wiring.ts'
 import { chooseNamesake } from './choose-namesake.ts'
 import type { ReplayOptions } from './replay-options.ts'
 
@@ -17,7 +17,7 @@ import type { ReplayOptions } from './replay-options.ts'
 export async function findConsumer(
   system: CheckedSystem,
   { consumer: into, handlers = [], type }: ReplayOptions,
-  unchecked: Unchecked,
+  unchecked: SkippedChecks,
 ): Promise<WiredConsumer> {
   const [handler = ''] = handlers
   const name = into ?? consumerPart(handler)
@@ -25,7 +25,7 @@ export async function findConsumer(
   // If the name already identifies the consumer, read only its ledger, because IAM may deny access to the other
   // ledgers.
   const consumers = system.consumers.filter(({ ledgerTable }) => ledgerTable === (named[0]?.ledgerTable ?? ledgerTable))
-  const deployed = await readDeployed({ ...system, consumers, ledgerTables: [] }, unchecked)
+  const deployed = await readDeployedConsumers({ ...system, consumers, ledgerTables: [] }, unchecked)
   const fitting = deployed.consumers.filter((one) => one.name === (named[0]?.name ?? one.name))
   const { consumers: same } = matchConsumer(fitting, { name: named[0]?.name ?? name })
   const [first] = same

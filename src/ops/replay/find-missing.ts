@@ -3,10 +3,10 @@ import { omitUndefined } from '../../base/options.ts'
 import { isDone, isGivenUp, placeInHold, redrivenAt, wasHandled } from '../../ledger/format/state.ts'
 import { identityOf } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
-import type { Unchecked } from '../unchecked.ts'
+import type { SkippedChecks } from '../unchecked.ts'
 import { typesOfHandler, WHY_UNKNOWN } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
-import { type Choose, type HandlerChoice, subscriberOf } from './choose-handlers.ts'
+import { type ChooseHandlers, type HandlerChoice, subscriberOf } from './choose-handlers.ts'
 import { readHorizon } from './dynamo-horizon.ts'
 import { watchLedgerAge } from './dynamo-ledger-age.ts'
 import { formerNames, renameWarning } from './former-names.ts'
@@ -38,8 +38,8 @@ export async function chooseMissing(
   system: CheckedSystem,
   consumer: WiredConsumer,
   options: ReplayOptions,
-  unchecked: Unchecked,
-): Promise<{ readonly choose: Choose; readonly doubts: () => LossWarnings }> {
+  unchecked: SkippedChecks,
+): Promise<{ readonly choose: ChooseHandlers; readonly doubts: () => LossWarnings }> {
   const isForgotten = await readLedgerRetention(consumer)
   if (isForgotten === undefined)
     throw new OutboxError(
@@ -57,7 +57,7 @@ export async function chooseMissing(
   const formers = handlers.flatMap((name) => formerNames(consumer, name))
   const watch = collectLossWarnings(consumer, await readHorizon(system, consumer, options), unchecked)
   const ledgerAge = watchLedgerAge(consumer)
-  const choose: Choose = async (row) => {
+  const choose: ChooseHandlers = async (row) => {
     const { id, type } = identityOf(row)
     const subscribers = handlers.filter(
       (name) => options.type !== undefined || (types.get(name)?.includes(type) ?? true),

@@ -1,23 +1,23 @@
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { isDeclined, wasHandled } from '../../ledger/format/state.ts'
-import { lastWith } from '../wiring/handler-names.ts'
+import { pluralize, shellQuote } from '../format.ts'
+import { lastManifestWith } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
-import { count, shellWord } from '../words.ts'
 import type { HandlerRow } from './read-handlers.ts'
 
 /* A replay skips follow-up events unless `withEvents` is set. So each choice is wrong for some events. */
 
 /** Whether a handler has written follow-up events for an event. */
-export type FollowUps = 'not-run' | 'none' | 'written'
+export type FollowUpState = 'not-run' | 'none' | 'written'
 
-export function followUpsOf(row: LedgerRow | undefined): FollowUps {
+export function followUpStateOf(row: LedgerRow | undefined): FollowUpState {
   if (!wasHandled(row) || isDeclined(row)) return 'not-run'
   // The follow-up events of a paged handler are not in its ledger row.
   return row?.paged === undefined && (row?.wrote ?? []).length === 0 ? 'none' : 'written'
 }
 
 export function declaresEmits(consumer: WiredConsumer, handler: string): boolean {
-  const manifest = lastWith(consumer, handler)
+  const manifest = lastManifestWith(consumer, handler)
   return manifest?.handlers.some(({ name, emits }) => `${manifest.name}/${name}` === handler && emits?.length) ?? false
 }
 
@@ -31,13 +31,13 @@ export function withEventsAdvice(
   consumer: WiredConsumer,
   planned: readonly (HandlerRow & { readonly id: string })[],
 ): readonly string[] {
-  const writers = planned.filter(({ own }) => followUpsOf(own) === 'written')
+  const writers = planned.filter(({ own }) => followUpStateOf(own) === 'written')
   return [...Map.groupBy(planned, ({ name }) => name)].flatMap(([handler, events]) => {
-    const silent = events.filter(({ own }) => followUpsOf(own) === 'none')
+    const silent = events.filter(({ own }) => followUpStateOf(own) === 'none')
     if (silent.length === 0 || !declaresEmits(consumer, handler)) return []
     const alone = writers.some(({ name }) => name !== handler) ? ' for this handler' : ''
     const cure = alone || silent.length < events.length ? `replay such events${alone} separately, with` : 'add'
-    return `${handler} wrote no follow-up event for ${someEvents(silent)}. A replay writes none either, unless you ${cure} ${DECIDE_NOW}`
+    return `${handler} wrote no follow-up event for ${exampleEventsText(silent)}. A replay writes none either, unless you ${cure} ${DECIDE_NOW}`
   })
 }
 
@@ -51,12 +51,13 @@ export const WRITTEN_AGAIN =
 /** `unknown` counts the events whose ledger rows have expired, or could not be read. */
 export function writtenAgainWarning({ known, unknown }: Record<'known' | 'unknown', number>): string | undefined {
   if (known + unknown === 0) return undefined
-  const events = unknown > 0 ? `${count(known + unknown, 'event')} may have` : count(known, 'event has', 'events have')
+  const events =
+    unknown > 0 ? `${pluralize(known + unknown, 'event')} may have` : pluralize(known, 'event has', 'events have')
   return `${events} follow-up events already. ${WRITTEN_AGAIN}`
 }
 
 /** Names one event, or counts several and names the first. */
-export function someEvents([first, ...more]: readonly { readonly id?: string }[]): string {
-  const id = shellWord(first?.id ?? '')
-  return more.length === 0 ? `the event ${id}` : `${count(more.length + 1, 'event')}, such as ${id}`
+export function exampleEventsText([first, ...more]: readonly { readonly id?: string }[]): string {
+  const id = shellQuote(first?.id ?? '')
+  return more.length === 0 ? `the event ${id}` : `${pluralize(more.length + 1, 'event')}, such as ${id}`
 }

@@ -1,5 +1,5 @@
 import { handlerNames } from '../../deployment/declaration.ts'
-import { handlersOf, hasHandler, lastWith, typesIn, typesOfHandler } from '../wiring/handler-names.ts'
+import { handlersOf, hasHandler, lastManifestWith, typesIn, typesOfHandler } from '../wiring/handler-names.ts'
 import { historyOf } from '../wiring/version-history.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import { ranUntil } from './ledger-retention.ts'
@@ -25,7 +25,7 @@ export function formerNames(consumer: WiredConsumer, name: string): readonly For
     ...manifests.filter((one) => hasHandler(one, name)).flatMap(handlerNames),
   ])
   const removed = [...new Set(manifests.flatMap(handlerNames))].flatMap((former) => {
-    const last = lastWith(consumer, former)
+    const last = lastManifestWith(consumer, former)
     if (last === undefined || beside.has(former)) return []
     const sharesType = typesIn(last, former)?.some((type) => types?.includes(type) ?? true) ?? true
     return sharesType ? [{ name, former, until: ranUntil(last) }] : []

@@ -4,7 +4,7 @@ import { bodyOf, keyOf, type RowImage, textOf } from '../../table/read-row.ts'
 import { type RowKey, rowNames } from '../../table/row.ts'
 import { type DeliveredRow, eventIn } from '../store/row-event.ts'
 import { namesOf } from '../stored-messages/dead-item.ts'
-import { ifAny } from '../unchecked.ts'
+import { undefinedIfEmpty } from '../unchecked.ts'
 import { MAX_EVENTS } from './event-list.ts'
 import type { ReplayOptions } from './replay-options.ts'
 import { isLeftOut, type ListedEvent, type NotSent } from './replay-summary.ts'
@@ -41,7 +41,7 @@ export function createListing({ events: named, dryRun, handlers: all = [] }: Rep
       const { id, type, body } = image
       notSent({ ...key, id: textOf(id), type: textOf(type), body: bodyOf(body) }, all, because)
     },
-    events: () => ifAny([...marked, ...events].slice(0, named ? undefined : MAX_EVENTS)),
+    events: () => undefinedIfEmpty([...marked, ...events].slice(0, named ? undefined : MAX_EVENTS)),
   }
 }
 

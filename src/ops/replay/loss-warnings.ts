@@ -1,10 +1,10 @@
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { isDeclined, redrivenAt } from '../../ledger/format/state.ts'
-import type { Unchecked } from '../unchecked.ts'
+import { formatDuration, formatTime, pluralize, shellQuote } from '../format.ts'
+import type { SkippedChecks } from '../unchecked.ts'
 import { typesIn } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
-import { count, duration, shellWord, time } from '../words.ts'
-import type { Horizon } from './dynamo-horizon.ts'
+import type { TtlHorizon } from './dynamo-horizon.ts'
 import type { FormerName } from './former-names.ts'
 import { knownSince } from './ledger-retention.ts'
 import type { HandlerRow } from './read-handlers.ts'
@@ -16,7 +16,7 @@ export type LossWarnings = { readonly warnings: readonly string[]; readonly mayB
  * An event and its ledger rows, as read during the replay. `at` is the time of its first delivery, in epoch
  * milliseconds.
  */
-type Seen = {
+type ScannedEvent = {
   readonly id: string
   readonly type: string
   readonly at: number
@@ -37,24 +37,24 @@ const REDRIVEN_LATE_MS = 300_000
  */
 export function collectLossWarnings(
   consumer: WiredConsumer,
-  horizon: Horizon,
-  unchecked: Unchecked,
-): { readonly notice: (event: Seen) => void; readonly doubts: () => LossWarnings } {
+  horizon: TtlHorizon,
+  unchecked: SkippedChecks,
+): { readonly notice: (event: ScannedEvent) => void; readonly doubts: () => LossWarnings } {
   const { clock } = consumer.ledger
   const since = knownSince(consumer)
   const redriven = { events: 0, example: '', isLate: false }
   const repeated = new Map<string, number>()
   let declined = 0
-  let oldest: Seen | undefined
-  if (horizon.hidesEvents) unchecked.add(`events delivered before ${time(horizon.at)}: their rows have expired`)
+  let oldest: ScannedEvent | undefined
+  if (horizon.hidesEvents) unchecked.add(`events delivered before ${formatTime(horizon.at)}: their rows have expired`)
 
-  const notice = (event: Seen): void => {
+  const notice = (event: ScannedEvent): void => {
     if (event.at < (oldest?.at ?? Number.POSITIVE_INFINITY)) oldest = event
     if (event.rows.some(({ own }) => isDeclined(own))) declined += 1
     for (const { former } of event.handledBy) repeated.set(former, (repeated.get(former) ?? 0) + 1)
     if (Number.isFinite(since) && event.at < since && event.at > horizon.at && event.rows.some(({ row }) => !row))
       unchecked.add(
-        `whether events before ${time(since)} were handled under another name: no handlers are known for that time`,
+        `whether events before ${formatTime(since)} were handled under another name: no handlers are known for that time`,
       )
     if (event.redriven.length === 0) return
     redriven.events += 1
@@ -70,11 +70,11 @@ export function collectLossWarnings(
     const warnings = [
       ...Array.from(repeated, ([former, events]) => `${former} has already handled ${events} of these events.`),
       declined > 0 &&
-        `Not sent to a handler whose \`when\` was false: ${count(declined, 'event')}. To ask it again, replay without --missing.`,
+        `Not sent to a handler whose \`when\` was false: ${pluralize(declined, 'event')}. To ask it again, replay without --missing.`,
       redriven.events > 0 &&
-        `Not sent: ${count(redriven.events, 'redriven dead letter')} without a run since then, such as ${shellWord(redriven.example)}. If the queue was purged, run \`redrive\` again.`,
+        `Not sent: ${pluralize(redriven.events, 'redriven dead letter')} without a run since then, such as ${shellQuote(redriven.example)}. If the queue was purged, run \`redrive\` again.`,
       wasBehind &&
-        `The oldest event that still has a row waited ${duration(waited)} for ${consumer.name}. Earlier ones may be lost, and cannot be replayed: their rows have expired.`,
+        `The oldest event that still has a row waited ${formatDuration(waited)} for ${consumer.name}. Earlier ones may be lost, and cannot be replayed: their rows have expired.`,
     ]
     return { warnings: warnings.filter((text) => text !== false), mayBeLost: wasBehind || redriven.isLate }
   }
@@ -85,7 +85,7 @@ export function collectLossWarnings(
  * How long an event waited until its first handler ran, in milliseconds. Returns 0 if unknown, such as after a redrive
  * or replay, or for a new handler.
  */
-function waitOf({ manifests = [], ledger }: WiredConsumer, { type, at, rows }: Seen): number {
+function waitOf({ manifests = [], ledger }: WiredConsumer, { type, at, rows }: ScannedEvent): number {
   const stored = rows.flatMap(({ row }) => row ?? [])
   // Only a ledger row from the original delivery shows how long the event waited. Such a row has a round of 0, and a
   // `version`, which rows created by a redrive or replay lack.

@@ -1,6 +1,6 @@
 import { KEEP_RELAYED_SECONDS } from '../../table/row.ts'
+import { formatDuration, formatTime } from '../format.ts'
 import type { DeliveredRow } from '../store/row-event.ts'
-import { duration, time } from '../words.ts'
 import type { Relays } from './read-relays.ts'
 
 /** The replayed rows that got one value of `keepRelayed`, and when the first and the last of them were sent. */
@@ -40,7 +40,7 @@ export function watchRetention(isNamed: boolean): {
       const lowered = [...seen, ...current].filter((later) => seen.some((old) => hasOutlived(old, later, now)))
       if (lowered.length === 0) return undefined
       const keepMs = Math.min(...lowered.map((one) => one.keepMs))
-      return `keepRelayed was lowered to ${duration(keepMs)}, and this replay includes older events. Newer rows may be gone, so a handler can end with an old state. To leave the older events out, ${isNamed ? 'name only events' : 'set --from'} later than ${time(now - keepMs)}.`
+      return `keepRelayed was lowered to ${formatDuration(keepMs)}, and this replay includes older events. Newer rows may be gone, so a handler can end with an old state. To leave the older events out, ${isNamed ? 'name only events' : 'set --from'} later than ${formatTime(now - keepMs)}.`
     },
   }
 }

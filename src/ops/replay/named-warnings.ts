@@ -2,20 +2,20 @@ import { forEachConcurrently } from '../../base/pool.ts'
 import { sha256 } from '../../event/event.ts'
 import { keyText, type RowKey, rowNames } from '../../table/row.ts'
 import { asFlags } from '../command-line.ts'
+import { formatTime, groupText, shellQuote } from '../format.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { createOrderCheck } from '../stored-messages/overtaken.ts'
 import type { CheckedSystem } from '../system.ts'
 import { typesOfHandler } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
-import { groupText, shellWord, time } from '../words.ts'
-import type { Chosen } from './choose-named.ts'
+import type { ChosenDelivery } from './choose-named.ts'
 import type { ListedReplay } from './dynamo-replay-record.ts'
-import { someEvents } from './follow-ups.ts'
+import { exampleEventsText } from './follow-ups.ts'
 import type { ReplayOptions } from './replay-options.ts'
-import { CONCURRENT_LANES } from './walk-table.ts'
+import { CONCURRENT_GROUPS } from './walk-table.ts'
 
 /** An event that a handler will get, without its data. */
-export type Planned = Omit<Chosen, 'event'> & {
+export type PlannedDelivery = Omit<ChosenDelivery, 'event'> & {
   readonly key: RowKey
   readonly id: string
   readonly type: string
@@ -27,14 +27,14 @@ export type Planned = Omit<Chosen, 'event'> & {
 const QUEUED_MS = 14 * 86_400_000
 
 /** A short hash by which a replay's record remembers an event. */
-export const markOf = (key: RowKey): string => sha256(keyText(key)).slice(0, 12)
+export const rowKeyHash = (key: RowKey): string => sha256(keyText(key)).slice(0, 12)
 
 /** Finds what can go wrong if the `planned` events are sent. `others` are the records of all other replays. */
 export async function namedWarnings(
   system: CheckedSystem,
   consumer: WiredConsumer,
   options: ReplayOptions,
-  { planned, others }: { readonly planned: readonly Planned[]; readonly others: readonly ListedReplay[] },
+  { planned, others }: { readonly planned: readonly PlannedDelivery[]; readonly others: readonly ListedReplay[] },
 ): Promise<readonly string[]> {
   const { missing, again } = options
   const since = system.clock.now() - QUEUED_MS
@@ -47,9 +47,9 @@ export async function namedWarnings(
     const replayed = again ? events.filter(({ wasReplayed }) => wasReplayed) : []
     warnings.push(
       unseen.length > 0 &&
-        `${handler} has not started ${someEvents(unseen)}. If the first delivery is still queued, the handler runs twice. Take such events off the list, and replay them separately with --missing.`,
+        `${handler} has not started ${exampleEventsText(unseen)}. If the first delivery is still queued, the handler runs twice. Take such events off the list, and replay them separately with --missing.`,
       replayed.length > 0 &&
-        `An earlier replay has already run ${someEvents(replayed)} in ${handler}. With --again, the handler runs once more.`,
+        `An earlier replay has already run ${exampleEventsText(replayed)} in ${handler}. With --again, the handler runs once more.`,
       ...(missing ? [] : others.flatMap((other) => unfinishedWarning(other, handler) ?? [])),
       ...(await orderWarnings(system, consumer, events, sentBefore)),
     )
@@ -64,21 +64,21 @@ export async function namedWarnings(
 async function orderWarnings(
   system: CheckedSystem,
   consumer: WiredConsumer,
-  events: readonly Planned[],
+  events: readonly PlannedDelivery[],
   sentBefore: ReadonlySet<string>,
 ): Promise<readonly string[]> {
   const handler = events[0]?.name ?? ''
-  const itemOf = ({ id, type, key }: Planned): DeadItem => {
+  const itemOf = ({ id, type, key }: PlannedDelivery): DeadItem => {
     return { where: 'message', id, handler, type, reason: '', since: 0, ...rowNames(key) }
   }
   const groups = [...Map.groupBy(events, ({ key }) => key.pk).values()].map((group) => {
-    const fresh = group.filter(({ key }) => !sentBefore.has(markOf(key)))
+    const fresh = group.filter(({ key }) => !sentBefore.has(rowKeyHash(key)))
     return (fresh.length > 0 ? fresh : group).map(itemOf)
   })
   const ownLedger = { ...system, consumers: [consumer], ledgerTables: [] }
   const check = createOrderCheck(ownLedger, groups.flat(), undefined, typesOfHandler(consumer, handler))
   const late = { yes: [] as string[], unknown: [] as string[] }
-  await forEachConcurrently(groups, CONCURRENT_LANES, async ([first]) => {
+  await forEachConcurrently(groups, CONCURRENT_GROUPS, async ([first]) => {
     const overtaken = first && (await check(first))
     if (first && overtaken) late[overtaken].push(groupText(first))
   })
@@ -97,5 +97,5 @@ function unfinishedWarning(
 ): string | undefined {
   if (ended !== undefined || named !== undefined || name.includes(' ')) return undefined
   if (command !== undefined && !`${command} `.includes(`${asFlags({ handler })} `)) return undefined
-  return `The replay that ${shellWord(by)} began at ${time(round)} is not finished, and ${command === undefined ? 'may include' : 'includes'} ${handler}. When it is resumed, these events can run twice or out of order. Finish it first: \`status\` shows how.`
+  return `The replay that ${shellQuote(by)} began at ${formatTime(round)} is not finished, and ${command === undefined ? 'may include' : 'includes'} ${handler}. When it is resumed, these events can run twice or out of order. Finish it first: \`status\` shows how.`
 }

@@ -1,4 +1,4 @@
-import { sourcedId } from '../../event/event.ts'
+import { sourceQualifiedId } from '../../event/event.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { stateOf, wasHandled } from '../../ledger/format/state.ts'
@@ -23,7 +23,7 @@ export async function readHandlers(
   handlers: readonly string[],
   row: PendingRow,
 ): Promise<readonly HandlerRow[]> {
-  const names = [...new Set([...handlers, ...handlers.map(unhandled)])]
+  const names = [...new Set([...handlers, ...handlers.map(consumerWideName)])]
   const read = async (id: string): Promise<readonly LedgerRow[]> =>
     (
       await readRows(
@@ -36,16 +36,17 @@ export async function readHandlers(
   // If an event from another source already uses the same id, the ledger stores this event under an id that includes
   // its source.
   const own = found.filter((one) => event === undefined || (one.event ?? event).source === event.source)
-  const rows = event === undefined || own.length === found.length ? own : [...own, ...(await read(sourcedId(event)))]
+  const rows =
+    event === undefined || own.length === found.length ? own : [...own, ...(await read(sourceQualifiedId(event)))]
   const rowOf = (name: string): LedgerRow | undefined => rows.find((one) => one.name === name)
-  return handlers.map((name) => ({ name, own: rowOf(name), row: rowOf(name) ?? rowOf(unhandled(name)) }))
+  return handlers.map((name) => ({ name, own: rowOf(name), row: rowOf(name) ?? rowOf(consumerWideName(name)) }))
 }
 
 /**
  * Converts `<consumer>/<handler>` to `<consumer>/-`, the name under which the ledger stores messages that reached no
  * handler.
  */
-export const unhandled = (name: string): string => name.replace(/\/.*/, '/-')
+export const consumerWideName = (name: string): string => name.replace(/\/.*/, '/-')
 
 /**
  * Whether a replay must skip the event because an operator discarded it for this handler.

@@ -1,27 +1,27 @@
 import { omitUndefined } from '../../base/options.ts'
 import { isOrderedKey, keyText, type RowKey, rowNames } from '../../table/row.ts'
 import type { EventRef } from '../find/find-event.ts'
-import { findRows, type Place } from '../find/find-rows.ts'
+import { findRows, type RowLocation } from '../find/find-rows.ts'
 import { historyEntry } from '../row-summary.ts'
 import { identityOf } from '../store/row-event.ts'
 import { namesOf } from '../stored-messages/dead-item.ts'
 import type { CheckedSystem } from '../system.ts'
-import { ifAny } from '../unchecked.ts'
-import type { Choose } from './choose-handlers.ts'
-import { type Chosen, chooseNamed } from './choose-named.ts'
+import { undefinedIfEmpty } from '../unchecked.ts'
+import { checkNoHeldGroups } from './check-held-groups.ts'
+import type { ChooseHandlers } from './choose-handlers.ts'
+import { type ChosenDelivery, chooseNamed } from './choose-named.ts'
 import { beginReplay, endReplay, listReplays } from './dynamo-replay-record.ts'
 import { readEventList } from './event-list.ts'
 import { chooseMissing } from './find-missing.ts'
 import { withEventsAdvice } from './follow-ups.ts'
-import { markOf, namedWarnings, type Planned } from './named-warnings.ts'
-import { refuseHeld } from './refuse-held.ts'
-import { nameOf, type ReplayOptions } from './replay-options.ts'
+import { namedWarnings, type PlannedDelivery, rowKeyHash } from './named-warnings.ts'
+import { checkpointKey, type ReplayOptions } from './replay-options.ts'
 import type { ListedEvent, ReplaySummary } from './replay-summary.ts'
-import { type Sending, sendAll } from './send-all.ts'
+import { type SendContext, sendAll } from './send-all.ts'
 import { commandOf } from './unfinished.ts'
 import { walkNamed } from './walk-named.ts'
 
-type Target = Pick<Sending, 'consumer' | 'relays' | 'unchecked'>
+type Target = Pick<SendContext, 'consumer' | 'relays' | 'unchecked'>
 
 const ONLY_THE_REST =
   'Repeat only the names that were left out, for the handlers that did not get them. The others were sent, and --again would run them once more.'
@@ -42,20 +42,20 @@ export async function replayNamed(
   const places = await findRows(system, refs, { ...options, unchecked }, consumer && { consumer, handlers })
   if (signal?.aborted) return { replayed: 0, left: 0, whole: false }
   const keys = [...new Map(places.flatMap((key) => (typeof key === 'string' ? [] : [[keyText(key), key]]))).values()]
-  if (consumer && !missing) await refuseHeld(system, consumer, options, groupsAmong(keys))
+  if (consumer && !missing) await checkNoHeldGroups(system, consumer, options, groupsAmong(keys))
 
-  const name = nameOf(options)
+  const name = checkpointKey(options)
   const records = await listReplays(system)
   const interrupted = records.find((one) => one.name === name && one.ended === undefined)
-  const walk: Sending['walk'] = (...walking) => walkNamed(...walking, keys)
+  const walk: SendContext['walk'] = (...walking) => walkNamed(...walking, keys)
   // The events are known, so a warning about older rows that have expired does not apply.
   const startRepair = async () =>
     consumer && missing
       ? chooseMissing(system, consumer, { ...options, from: system.clock.now() }, unchecked)
       : undefined
 
-  const planned: Planned[] = []
-  const notice = ({ event, ...chosen }: Chosen): void =>
+  const planned: PlannedDelivery[] = []
+  const notice = ({ event, ...chosen }: ChosenDelivery): void =>
     void planned.push({ ...chosen, ...identityOf(event), key: { pk: event.pk, sk: event.sk }, first: event.first })
   const repair = await startRepair()
   const choose =
@@ -72,7 +72,7 @@ export async function replayNamed(
   ]
   const finish = (summary: ReplaySummary): ReplaySummary => ({
     ...withAbsent(summary, refs, places, handlers),
-    ...omitUndefined({ warnings: ifAny(warnings) }),
+    ...omitUndefined({ warnings: undefinedIfEmpty(warnings) }),
     ...(doubts?.mayBeLost && { mayBeLost: true }),
   })
   if (entry === undefined) return finish(plan)
@@ -82,13 +82,13 @@ export async function replayNamed(
 
   // Another computer's clock may have been ahead when it started an earlier replay.
   const least = again ? Math.max(0, ...planned.map(({ own }) => (own?.round ?? 0) + 1)) : 0
-  const marks = [...new Set(planned.flatMap(({ key }) => (isOrderedKey(key) ? markOf(key) : [])))]
+  const marks = [...new Set(planned.flatMap(({ key }) => (isOrderedKey(key) ? rowKeyHash(key) : [])))]
   const record = await beginReplay(
     system,
     { name, entry, again: true, command: commandOf(options), named: { handlers, marks } },
     { round: Math.max(system.clock.now(), least) },
   )
-  const chooseNow: Choose | undefined =
+  const chooseNow: ChooseHandlers | undefined =
     consumer && chooseNamed(consumer, options, { round: record.round, chooseMissing: (await startRepair())?.choose })
   // The name is part of the SQS deduplication id. It must be new, or SQS would drop a resend just after a purge.
   const thisRun = { ...record, name: `${name} ${system.clock.id()}` }
@@ -109,7 +109,7 @@ function groupsAmong(keys: readonly RowKey[]): readonly { readonly source: strin
 function withAbsent(
   summary: ReplaySummary,
   refs: readonly EventRef[],
-  places: readonly Place[],
+  places: readonly RowLocation[],
   handlers: readonly string[],
 ): ReplaySummary {
   const leftBecause = { ...summary.leftBecause }

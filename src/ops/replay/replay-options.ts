@@ -1,12 +1,12 @@
-import { checkOptions, HANDLER, inRange, invalidSetting } from '../../base/options.ts'
+import { checkOptions, checkRange, HANDLER_NAME_PATTERN, invalidSetting } from '../../base/options.ts'
 import { type Event, sha256 } from '../../event/event.ts'
 import { checkName } from '../../event/validate.ts'
+import { checkBooleans } from '../check-booleans.ts'
 import type { EventRef } from '../find/find-event.ts'
+import { checkOneOrMany, type OneOrMany, valuesOf } from '../one-or-many.ts'
 import { PER_SECOND } from '../pace.ts'
 import type { ProgressOptions } from '../progress.ts'
-import { checkSeveral, type Several, valuesOf } from '../several.ts'
 import type { ScanConsent } from '../store/scan.ts'
-import { checkSwitches } from '../switches.ts'
 import type { CheckedSystem } from '../system.ts'
 import { readEventList, textOfRef } from './event-list.ts'
 
@@ -141,7 +141,7 @@ const MAX_HANDLERS = 20
  * that were added in later releases are hashed only when they are set. That keeps the keys of existing checkpoints
  * valid.
  */
-export function nameOf(options: ReplayOptions): string {
+export function checkpointKey(options: ReplayOptions): string {
   const { source, type, from, to, handlers = [], consumer, group, withEvents, withDiscarded } = options
   if (options.events !== undefined) {
     const names = readEventList(options.events).map(textOfRef).sort()
@@ -159,14 +159,14 @@ export function nameOf(options: ReplayOptions): string {
  * Returns the key that this replay's checkpoint would have in the legacy format of commit cf28da9. Returns undefined if
  * the replay uses an option with which a legacy checkpoint cannot be resumed.
  */
-export function formerNameOf(options: ReplayOptions): string | undefined {
+export function legacyCheckpointKey(options: ReplayOptions): string | undefined {
   const { source, type, from, to, handlers, group, withEvents, withDiscarded, missing, again } = options
   if (handlers === undefined || group !== undefined || withEvents || withDiscarded || missing || again) return undefined
   return sha256(JSON.stringify([stored(source), stored(type), from ?? 0, to ?? 0, handlers.toSorted()]))
 }
 
 /** Normalizes a filter for hashing: `['a']` becomes `'a'`, and longer lists are sorted. */
-function stored(names: Several | undefined): Several {
+function stored(names: OneOrMany | undefined): OneOrMany {
   const values = valuesOf(names)
   return values.length > 1 ? values.toSorted() : (values[0] ?? '')
 }
@@ -182,22 +182,22 @@ export function groupsOf({
 /** Throws `INVALID_SETTING` for wrong options, before the first request. */
 export function checkReplay({ outboxTable }: CheckedSystem, options: ReplayOptions): void {
   checkOptions('replay', options, OPTIONS)
-  checkSwitches(options, ['missing', 'withEvents', 'withDiscarded', 'dryRun', 'again'])
+  checkBooleans(options, ['missing', 'withEvents', 'withDiscarded', 'dryRun', 'again'])
   if (outboxTable === undefined) throw invalidSetting('outboxTable', 'must be set: a replay reads events from it')
   const { source, type, group, from, to, handle } = options
   if (options.events === undefined)
-    checkSeveral('source', [source as Several].flat(), (name) => checkName('source', name, 'source'))
+    checkOneOrMany('source', [source as OneOrMany].flat(), (name) => checkName('source', name, 'source'))
   else if ([source, group, from, to].some((filter) => filter !== undefined))
     throw invalidSetting('events', 'cannot be combined with source, group, from or to')
   else readEventList(options.events)
-  checkSeveral('type', type, (name) => checkName('type', name, 'type'))
-  checkSeveral('group', group, (name) => checkName('group', name))
+  checkOneOrMany('type', type, (name) => checkName('type', name, 'type'))
+  checkOneOrMany('group', group, (name) => checkName('group', name))
   if (options.withDiscarded && options.missing)
     throw invalidSetting(
       'withDiscarded',
       'cannot be combined with `missing`, which only sends events that are not finished',
     )
-  inRange('perSecond', options.perSecond, PER_SECOND)
+  checkRange('perSecond', options.perSecond, PER_SECOND)
   for (const [path, time] of Object.entries({ from, to })) {
     if (time !== undefined && !(Number.isSafeInteger(time) && time >= 0))
       throw invalidSetting(path, 'must be a whole number of milliseconds since 1970')
@@ -213,7 +213,8 @@ export function checkReplay({ outboxTable }: CheckedSystem, options: ReplayOptio
     )
   }
   const { handlers = [] } = options
-  const named = Array.isArray(handlers) && handlers.every((name) => typeof name === 'string' && HANDLER.test(name))
+  const named =
+    Array.isArray(handlers) && handlers.every((name) => typeof name === 'string' && HANDLER_NAME_PATTERN.test(name))
   if (!named || handlers.length === 0 || handlers.length > MAX_HANDLERS)
     throw invalidSetting('handlers', `must name 1–${MAX_HANDLERS} handlers, each as "consumer/handler"`)
   const names = new Set(handlers.map((name) => name.split('/', 1)[0]))

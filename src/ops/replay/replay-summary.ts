@@ -1,11 +1,11 @@
-import type { LeftReason } from '../store/row-event.ts'
-import type { Names } from '../stored-messages/dead-item.ts'
-import type { MaybeUnchecked } from '../unchecked.ts'
-import type { MaybeWarned } from '../wiring/handler-names.ts'
+import type { SkipReason } from '../store/row-event.ts'
+import type { PartialEventNames } from '../stored-messages/dead-item.ts'
+import type { WithSkippedChecks } from '../unchecked.ts'
+import type { WithWarnings } from '../wiring/handler-names.ts'
 import type { Unmatched } from './unmatched.ts'
 
-export type ReplaySummary = MaybeUnchecked &
-  MaybeWarned & {
+export type ReplaySummary = WithSkippedChecks &
+  WithWarnings & {
     /** When the replay began, in epoch milliseconds. Absent in a dry run. */
     readonly round?: number
     /** Events that this call has sent. In a dry run: events that would be sent. */
@@ -89,7 +89,7 @@ export type ReplaySummary = MaybeUnchecked &
  * - `other-type`: the handler did not subscribe to its type when it last ran. Set `type` to send it anyway.
  * - `too-old`: with `missing`, its ledger row may have expired.
  */
-export type LeftOut = LeftReason | 'not-found' | 'ambiguous' | 'retrying' | 'other-type' | 'too-old'
+export type LeftOut = SkipReason | 'not-found' | 'ambiguous' | 'retrying' | 'other-type' | 'too-old'
 
 /**
  * Why a handler does not get an event. Three reasons need no attention: a replay has already run the event
@@ -101,7 +101,7 @@ export const isLeftOut = (because: NotSent): because is LeftOut =>
   because !== 'replayed' && because !== 'finished' && because !== 'not-selected'
 
 /** One event of a replay. If its handlers have different outcomes, the event has one entry for each outcome. */
-export type ListedEvent = Names & {
+export type ListedEvent = PartialEventNames & {
   /** Absent if an event that you named by its key was not found. */
   readonly id?: string
   /** The handlers that have this outcome. Empty with `handle`. */

@@ -21,7 +21,7 @@ export type Send = (row: PendingRow, handlers: readonly string[], round?: number
  * Returns a sender that passes each event to the `handle` callback. If the callback throws, the sender aborts `stop`
  * immediately, so that the groups being replayed concurrently do not call it again.
  */
-export function callHandle({ handle }: ReplayOptions, stop: AbortController): Send {
+export function createCallbackSender({ handle }: ReplayOptions, stop: AbortController): Send {
   return async ({ body }) => {
     const event = eventIn(body)
     if (event === undefined) return false
@@ -36,7 +36,7 @@ export function callHandle({ handle }: ReplayOptions, stop: AbortController): Se
 }
 
 /** Returns a function that sends an event to a consumer's queue, in the same message format as the relay. */
-export function openQueue(
+export function createQueueSender(
   { sqs, clock }: CheckedSystem,
   queueUrl: string,
   record: ReplayRecord,

@@ -1,25 +1,31 @@
 import { OutboxError } from '../../base/errors.ts'
-import { withHidden } from '../../base/hidden-members.ts'
+import { withNonEnumerable } from '../../base/hidden-members.ts'
 import { omitUndefined } from '../../base/options.ts'
+import { valuesOf } from '../one-or-many.ts'
 import { historyEntry } from '../row-summary.ts'
-import { valuesOf } from '../several.ts'
 import { readTableSize } from '../store/dynamo-outbox-rows.ts'
 import { estimateScan, type ScanEstimate } from '../store/scan.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
-import { ifAny, type Unchecked } from '../unchecked.ts'
+import { type SkippedChecks, undefinedIfEmpty } from '../unchecked.ts'
 import { checkReceiver } from '../wiring/handler-names.ts'
 import { filterWarnings } from './bypassed-filters.ts'
+import { checkNoHeldGroups } from './check-held-groups.ts'
 import { chooseUndiscarded } from './choose-handlers.ts'
 import { leftToNamesakes } from './choose-namesake.ts'
 import { beginReplay, endReplay, findFormerReplay } from './dynamo-replay-record.ts'
 import { findConsumer } from './find-consumer.ts'
 import { chooseMissing, renameWarnings } from './find-missing.ts'
 import { readRelays } from './read-relays.ts'
-import { refuseHeld } from './refuse-held.ts'
 import { replayNamed } from './replay-named.ts'
-import { checkReplay, formerNameOf, nameOf, type ReplayedEvent, type ReplayOptions } from './replay-options.ts'
+import {
+  checkpointKey,
+  checkReplay,
+  legacyCheckpointKey,
+  type ReplayedEvent,
+  type ReplayOptions,
+} from './replay-options.ts'
 import type { ReplaySummary } from './replay-summary.ts'
-import { type Sending, sendAll } from './send-all.ts'
+import { type SendContext, sendAll } from './send-all.ts'
 import { commandOf } from './unfinished.ts'
 
 export type { ReplayedEvent, ReplayOptions, ReplaySummary }
@@ -50,17 +56,17 @@ export async function replay(
 ): Promise<ReplaySummary & { readonly before: number }> {
   const summary = await runReplay(system, options)
   const deprecated = { life: summary.round, before: 0 }
-  if (options.events !== undefined) return withHidden(summary, deprecated)
+  if (options.events !== undefined) return withNonEnumerable(summary, deprecated)
   // A program that logs the counts of a dry run must not log a thousand keys with them.
   const { events, ...counts } = summary
-  return withHidden(counts, { ...deprecated, ...omitUndefined({ events }) })
+  return withNonEnumerable(counts, { ...deprecated, ...omitUndefined({ events }) })
 }
 
 async function runReplay(system: OutboxSystem, options: ReplayOptions): Promise<ReplaySummary> {
   const checked = checkSystem('replay', system)
   checkReplay(checked, options)
   const { handlers = [], handle, missing, onWarning } = options
-  const unchecked: Unchecked = new Set()
+  const unchecked: SkippedChecks = new Set()
   const consumer = handle ? undefined : await findConsumer(checked, options, unchecked)
   const warnings = consumer ? [...new Set(handlers)].flatMap((name) => checkReceiver([consumer], name, unchecked)) : []
   if (consumer) warnings.push(...leftToNamesakes(consumer, handlers, valuesOf(options.type)))
@@ -70,25 +76,33 @@ async function runReplay(system: OutboxSystem, options: ReplayOptions): Promise<
   for (const warning of warnings) onWarning?.(warning)
   if (options.events !== undefined) {
     const named = await replayNamed(checked, options, { consumer, relays, unchecked })
-    return { ...named, ...omitUndefined({ warnings: ifAny([...warnings, ...(named.warnings ?? [])]) }) }
+    return { ...named, ...omitUndefined({ warnings: undefinedIfEmpty([...warnings, ...(named.warnings ?? [])]) }) }
   }
   if (!(await mayRead(checked, options)))
-    return { replayed: 0, left: 0, whole: false, ...omitUndefined({ warnings: ifAny(warnings) }) }
-  if (consumer && !missing) await refuseHeld(checked, consumer, options)
+    return { replayed: 0, left: 0, whole: false, ...omitUndefined({ warnings: undefinedIfEmpty(warnings) }) }
+  if (consumer && !missing) await checkNoHeldGroups(checked, consumer, options)
   const repair = consumer && missing ? await chooseMissing(checked, consumer, options, unchecked) : undefined
   const choose = repair?.choose ?? (consumer && chooseUndiscarded(checked, consumer, options, unchecked))
   const sending = { consumer, relays, choose, unchecked }
   const summary = await (options.dryRun ? sendAll : sendRecorded)(checked, options, sending)
   const doubts = repair?.doubts()
   warnings.push(...(summary.warnings ?? []), ...(doubts?.warnings ?? []))
-  return { ...summary, ...omitUndefined({ warnings: ifAny(warnings) }), ...(doubts?.mayBeLost && { mayBeLost: true }) }
+  return {
+    ...summary,
+    ...omitUndefined({ warnings: undefinedIfEmpty(warnings) }),
+    ...(doubts?.mayBeLost && { mayBeLost: true }),
+  }
 }
 
-async function sendRecorded(system: CheckedSystem, options: ReplayOptions, sending: Sending): Promise<ReplaySummary> {
+async function sendRecorded(
+  system: CheckedSystem,
+  options: ReplayOptions,
+  sending: SendContext,
+): Promise<ReplaySummary> {
   const { missing, by, reason, again = false } = options
   const entry = historyEntry('replay', { by, reason, at: system.clock.now() })
-  const name = missing ? `${nameOf(options)} ${system.clock.id()}` : nameOf(options)
-  const formerName = formerNameOf(options)
+  const name = missing ? `${checkpointKey(options)} ${system.clock.id()}` : checkpointKey(options)
+  const formerName = legacyCheckpointKey(options)
   const former = formerName === undefined ? undefined : await findFormerReplay(system, formerName)
   const record = await beginReplay(system, { name, entry, again, command: commandOf(options) }, former)
   const { round, ended } = record

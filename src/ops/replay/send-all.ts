@@ -2,10 +2,10 @@ import { omitUndefined } from '../../base/options.ts'
 import { createPace, PER_SECOND } from '../pace.ts'
 import { type DeliveredRow, identityOf } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
-import { ifAny, type Unchecked } from '../unchecked.ts'
+import { type SkippedChecks, undefinedIfEmpty } from '../unchecked.ts'
 import { typesOfHandler } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
-import type { Choose, HandlerChoice } from './choose-handlers.ts'
+import type { ChooseHandlers, HandlerChoice } from './choose-handlers.ts'
 import { runsElsewhere } from './choose-namesake.ts'
 import { noteProgress, type ReplayRecord } from './dynamo-replay-record.ts'
 import { declaresEmits, writtenAgainWarning } from './follow-ups.ts'
@@ -16,17 +16,17 @@ import { otherRegionWarning, wasSentElsewhere } from './other-regions.ts'
 import { type Relays, readRelays } from './read-relays.ts'
 import type { ReplayOptions } from './replay-options.ts'
 import { isLeftOut, type LeftOut, type ReplaySummary } from './replay-summary.ts'
-import { callHandle, openQueue } from './replay-target.ts'
+import { createCallbackSender, createQueueSender } from './replay-target.ts'
 import { watchMatches } from './unmatched.ts'
 import { type Position, type Walk, walkTable } from './walk-table.ts'
 
-export type Sending = {
+export type SendContext = {
   /** The consumer to replay into. Undefined if the events go to the `handle` callback. */
   readonly consumer: WiredConsumer | undefined
   /** Undefined with `handle`, which needs them only after the last event. */
   readonly relays: Relays | undefined
-  readonly choose: Choose | undefined
-  readonly unchecked: Unchecked
+  readonly choose: ChooseHandlers | undefined
+  readonly unchecked: SkippedChecks
   /** The stored record of this replay, with its id (`round`) and checkpoint. Absent in a dry run. */
   readonly record?: ReplayRecord
   readonly start?: Position | undefined
@@ -35,13 +35,19 @@ export type Sending = {
 }
 
 /** Sends each visited row to the chosen handlers, and counts what happened. Without `record`, it only counts. */
-export async function sendAll(system: CheckedSystem, options: ReplayOptions, sending: Sending): Promise<ReplaySummary> {
+export async function sendAll(
+  system: CheckedSystem,
+  options: ReplayOptions,
+  sending: SendContext,
+): Promise<ReplaySummary> {
   const { consumer, relays, choose, unchecked, record, start, walk = walkTable } = sending
   const { perSecond = PER_SECOND.default, missing, withEvents, onSent } = options
   const stop = new AbortController()
   const signal = AbortSignal.any([stop.signal, options.signal ?? stop.signal])
   const pace = createPace(system.clock, record && perSecond, signal)
-  const send = record && (consumer ? openQueue(system, consumer.queueUrl, record, options) : callHandle(options, stop))
+  const send =
+    record &&
+    (consumer ? createQueueSender(system, consumer.queueUrl, record, options) : createCallbackSender(options, stop))
   const isForgotten = consumer && !missing ? await readRetentionOrMinimum(consumer) : undefined
   const counts = { replayed: 0, left: 0, tooOld: 0, mayRepeatEvents: 0, notTaken: 0, repeated: 0, resumed: 0 }
   const leftBecause: Partial<Record<LeftOut, number>> = {}
@@ -146,13 +152,13 @@ export async function sendAll(system: CheckedSystem, options: ReplayOptions, sen
     await retention.warning(async () => relays ?? readRelays(system), system.clock.now()),
   ]
   const details = omitUndefined({
-    warnings: ifAny(warnings.filter((text) => text !== undefined)),
+    warnings: undefinedIfEmpty(warnings.filter((text) => text !== undefined)),
     resumed: resumed || undefined,
     leftBecause: left > 0 ? leftBecause : undefined,
     discarded: Object.keys(discarded).length > 0 ? discarded : undefined,
     events: listing.events(),
     unmatched: whole && !isNamed && record?.position === undefined ? matches.unmatched() : undefined,
-    unchecked: ifAny(unchecked),
+    unchecked: undefinedIfEmpty(unchecked),
     tooOld: missing && !isNamed ? tooOld : undefined,
     otherTypes: otherTypes.size > 0 ? [...otherTypes].sort() : undefined,
     mayRepeatEvents: mayRepeatEvents || undefined,

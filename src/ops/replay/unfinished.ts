@@ -1,9 +1,9 @@
 import { omitUndefined } from '../../base/options.ts'
 import { commandLine } from '../command-line.ts'
+import { formatDuration, formatTime, shellQuote } from '../format.ts'
 import type { Notice } from '../notice.ts'
 import { PER_SECOND } from '../pace.ts'
 import type { CheckedSystem } from '../system.ts'
-import { duration, shellWord, time } from '../words.ts'
 import { type ListedReplay, listReplays } from './dynamo-replay-record.ts'
 import { argumentsOf, readEventList } from './event-list.ts'
 import type { ReplayOptions } from './replay-options.ts'
@@ -46,8 +46,8 @@ export async function readUnfinished(system: CheckedSystem): Promise<readonly Un
 }
 
 export function unfinishedNote({ round, by, changed, command }: UnfinishedReplay, now: number): Notice {
-  const progress = changed === undefined ? '' : ` It last stored its position ${duration(now - changed)} ago.`
+  const progress = changed === undefined ? '' : ` It last stored its position ${formatDuration(now - changed)} ago.`
   const how = command === undefined ? 'run it with the same options.' : 'read this dry run, then add --yes:'
-  const text = `The replay that ${shellWord(by)} began at ${time(round)} is not finished.${progress} If it has stopped, a handler may be left with an old state. A replay can run finished events again. To continue it, ${how}`
+  const text = `The replay that ${shellQuote(by)} began at ${formatTime(round)} is not finished.${progress} If it has stopped, a handler may be left with an old state. A replay can run finished events again. To continue it, ${how}`
   return { kind: 'unfinished-replay', text, ...omitUndefined({ command: command?.replace(/ --yes$/, '') }) }
 }

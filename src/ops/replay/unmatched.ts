@@ -1,5 +1,5 @@
 import type { RowImage } from '../../table/read-row.ts'
-import { valuesOf } from '../several.ts'
+import { valuesOf } from '../one-or-many.ts'
 import type { ReplayOptions } from './replay-options.ts'
 import { namesIn } from './select-row.ts'
 

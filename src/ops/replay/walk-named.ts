@@ -3,11 +3,11 @@ import { chunksOf } from '../../base/chunks.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import { keyOf, type RowImage } from '../../table/read-row.ts'
 import { isOrderedKey, itemKey, keyText, type RowKey } from '../../table/row.ts'
-import { type DeliveredRow, deliveredRow, type LeftReason } from '../store/row-event.ts'
+import { type DeliveredRow, deliveredRow, type SkipReason } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { ReplayOptions } from './replay-options.ts'
 import { createStaleCheck } from './stale-start.ts'
-import { CONCURRENT_LANES, FRESH_MS, laneOf, type Walk } from './walk-table.ts'
+import { CONCURRENT_GROUPS, FRESH_MS, orderingKeyOf, type Walk } from './walk-table.ts'
 
 /** Rows that are read with one request. Even the largest ones fit into its 16 MB. */
 const ROWS_PER_READ = 40
@@ -32,7 +32,7 @@ export async function walkNamed(
     const images = await batchRead({ client, tableName, clock }, some.map(itemKey), { ConsistentRead: true })
     return new Map(images.map((image) => [keyText(keyOf(image) ?? { pk: '', sk: '' }), image]))
   }
-  const rowOf = async (image: RowImage | undefined): Promise<DeliveredRow | LeftReason> => {
+  const rowOf = async (image: RowImage | undefined): Promise<DeliveredRow | SkipReason> => {
     if (image === undefined) return 'expired'
     const row = deliveredRow(image, options)
     if (typeof row === 'string' || missing) return row
@@ -56,7 +56,7 @@ export async function walkNamed(
         onProgress?.(seen)
       }
     }
-    await forEachConcurrently(Map.groupBy(chunk, laneOf).values(), CONCURRENT_LANES, (lane) =>
+    await forEachConcurrently(Map.groupBy(chunk, orderingKeyOf).values(), CONCURRENT_GROUPS, (lane) =>
       walkLane(lane).catch((error: unknown) => {
         stop.abort()
         throw error

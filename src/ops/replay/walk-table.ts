@@ -5,7 +5,7 @@ import { formatSequence, SEQUENCE_DIGITS } from '../../event/event.ts'
 import { keyOf, numberOf, type RowImage } from '../../table/read-row.ts'
 import { groupKey, isOrderedKey, itemKey, keyText, type RowKey } from '../../table/row.ts'
 import { scanItems } from '../store/dynamo-outbox-rows.ts'
-import { type DeliveredRow, deliveredRow, type LeftReason } from '../store/row-event.ts'
+import { type DeliveredRow, deliveredRow, type SkipReason } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
 import { groupsOf, type ReplayOptions } from './replay-options.ts'
 import { fitsReplay } from './select-row.ts'
@@ -16,14 +16,14 @@ export type Position = {
   /** The key at which the table scan resumes. The replay has started every group and ungrouped event up to this key. */
   readonly after?: RowKey | undefined
   /** The next row to send, for each group or ungrouped event that was started but not finished. */
-  readonly open: readonly Next[]
+  readonly open: readonly NextRowKey[]
 }
 
 /**
  * The key of the next outbox row to replay. `leading` means that no row of its group has been sent yet. Rows whose TTL
  * has expired are skipped only at the start of a group, because skipping one in the middle would leave a gap.
  */
-type Next = RowKey & { readonly leading?: true }
+type NextRowKey = RowKey & { readonly leading?: true }
 
 export type Walk = {
   readonly start?: Position | undefined
@@ -31,7 +31,7 @@ export type Walk = {
   readonly stop: AbortController
   /** Processes one row. Returns false if the replay was stopped before the row was processed. */
   readonly visit: (row: DeliveredRow) => Promise<boolean>
-  readonly leave?: (reason: LeftReason, image: RowImage) => void
+  readonly leave?: (reason: SkipReason, image: RowImage) => void
   /** Called for every row that matches the replay's filters, whatever its state. */
   readonly notice?: (image: RowImage) => void
   readonly save?: (position: Position) => Promise<void>
@@ -43,7 +43,7 @@ export type Walk = {
  */
 type Rows = { readonly images: readonly RowImage[]; readonly readAt: number; readonly more: boolean }
 
-export const CONCURRENT_LANES = 8
+export const CONCURRENT_GROUPS = 8
 const GROUP_PAGE = 25
 const END_OF_GROUP = '9'.repeat(SEQUENCE_DIGITS)
 /** Interval between checkpoints. If a replay is killed, resuming it resends at most this much of its work. */
@@ -78,10 +78,12 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
   const { dynamo: client, outboxTable: tableName = '', clock } = system
   const { group, dryRun = false, missing = false, to, signal, onProgress } = options
   const { stop, visit, leave, notice, save } = walk
-  const first = groupsOf(options).map((one): Next => ({ pk: groupKey(one), sk: formatSequence(0), leading: true }))
+  const first = groupsOf(options).map(
+    (one): NextRowKey => ({ pk: groupKey(one), sk: formatSequence(0), leading: true }),
+  )
   const store = createDynamoRowStore({ client, tableName, clock })
   const isStale = createStaleCheck(system)
-  const open = new Map((walk.start?.open ?? first).map((key) => [laneOf(key), key]))
+  const open = new Map((walk.start?.open ?? first).map((key) => [orderingKeyOf(key), key]))
   // Also replay events that are added to a group during the replay. The consumer may handle such a new event before the
   // old, replayed ones. Sending it again makes sure that the newest event runs last.
   const follows = !dryRun && !missing && to === undefined
@@ -105,7 +107,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
     return { ...page, images: page.images.filter((image) => isOrderedKey(keyIn(image))), readAt }
   }
 
-  const currentRow = async (read: RowImage, readAt: number): Promise<DeliveredRow | LeftReason> => {
+  const currentRow = async (read: RowImage, readAt: number): Promise<DeliveredRow | SkipReason> => {
     // If TTL has deleted the row in the meantime, fall back to the copy that was read earlier.
     const readAgain = async () => deliveredRow((await readOne(keyIn(read)))[0] ?? read, options)
     let row = !dryRun && clock.now() - readAt > FRESH_MS ? await readAgain() : deliveredRow(read, options)
@@ -132,7 +134,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
   }
 
   /** Replays one group or one ungrouped event. Returns false if it is left unfinished. */
-  const walkLane = async (key: Next, scanned?: Rows): Promise<boolean> => {
+  const walkLane = async (key: NextRowKey, scanned?: Rows): Promise<boolean> => {
     const isBehind = watchLag(system)
     let isBlocked = false
     // A replay normally skips rows with an expired TTL at the start of a group. Newer rows may already be deleted, so
@@ -141,7 +143,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
     let leading = key.leading === true && !missing
     for await (const [image, readAt] of rowsOf(key, scanned)) {
       notice?.(image)
-      let row: DeliveredRow | LeftReason = isBlocked ? 'pending' : await currentRow(image, readAt)
+      let row: DeliveredRow | SkipReason = isBlocked ? 'pending' : await currentRow(image, readAt)
       if (leading && typeof row !== 'string' && (await isStale(image))) row = 'expired'
       if (isStopped() || isBehind(image)) return false
       if (typeof row === 'string') leave?.(row, image)
@@ -151,20 +153,20 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
       // --missing` just skips such a row, because the relay will still deliver it.
       isBlocked = row === 'pending' && !missing
       if (isBlocked) continue
-      if (isOrderedKey(key)) open.set(laneOf(key), { ...nextKey(keyIn(image)), ...(leading && { leading }) })
-      else open.delete(laneOf(key))
+      if (isOrderedKey(key)) open.set(orderingKeyOf(key), { ...nextKey(keyIn(image)), ...(leading && { leading }) })
+      else open.delete(orderingKeyOf(key))
       if (group !== undefined) onProgress?.(++seen)
       if (clock.now() - savedAt >= SAVE_MS) await savePosition()
     }
     return !isBlocked && !isStopped()
   }
 
-  const runLane = async (key: Next, scanned?: Rows): Promise<void> => {
+  const runLane = async (key: NextRowKey, scanned?: Rows): Promise<void> => {
     if (isStopped()) return
-    open.set(laneOf(key), key)
+    open.set(orderingKeyOf(key), key)
     if (scanned !== undefined) after = isOrderedKey(key) ? { pk: key.pk, sk: END_OF_GROUP } : key
     try {
-      if ((await walkLane(key, scanned)) || dryRun) open.delete(laneOf(key))
+      if ((await walkLane(key, scanned)) || dryRun) open.delete(orderingKeyOf(key))
       else openBytes += Buffer.byteLength(JSON.stringify(key))
       if (openBytes > MAX_OPEN_BYTES) stop.abort()
     } catch (error) {
@@ -181,8 +183,8 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
       const readAt = clock.now()
       const last = keyOf(items.at(-1))
       const selected = items.filter((item) => !hasBegun(keyIn(item)) && fitsReplay(item, options))
-      const lanes = Map.groupBy(selected, (item) => laneOf(keyIn(item)))
-      await forEachConcurrently(lanes.values(), CONCURRENT_LANES, (images) => {
+      const lanes = Map.groupBy(selected, (item) => orderingKeyOf(keyIn(item)))
+      await forEachConcurrently(lanes.values(), CONCURRENT_GROUPS, (images) => {
         const key = keyIn(images[0])
         return runLane(isOrderedKey(key) ? { ...key, leading: true } : key, {
           images,
@@ -199,7 +201,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
   }
 
   try {
-    await forEachConcurrently([...open.values()], CONCURRENT_LANES, runLane)
+    await forEachConcurrently([...open.values()], CONCURRENT_GROUPS, runLane)
     if (group === undefined && !isStopped()) await scan()
   } catch (error) {
     // Try to save the checkpoint, but ignore a failure, so that the original error is thrown. The next run would then
@@ -225,5 +227,5 @@ function watchLag({ clock }: CheckedSystem): (image: RowImage) => boolean {
 }
 
 const keyIn = (image: RowImage | undefined): RowKey => keyOf(image) ?? { pk: '', sk: '' }
-export const laneOf = (key: RowKey): string => (isOrderedKey(key) ? key.pk : keyText(key))
+export const orderingKeyOf = (key: RowKey): string => (isOrderedKey(key) ? key.pk : keyText(key))
 const nextKey = ({ pk, sk }: RowKey): RowKey => ({ pk, sk: formatSequence(Number(sk) + 1) })

@@ -3,11 +3,11 @@ import { isDeclined, stateOf } from '../../ledger/format/state.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { type FunctionAddress, lastCrash, logsCommand } from '../crashes.ts'
 import type { FoundEvent } from '../find/find-event.ts'
+import { formatTime } from '../format.ts'
 import type { CheckedSystem } from '../system.ts'
 import { consumerOf } from '../wiring/consumer-of.ts'
 import { leftOutNotes } from '../wiring/left-out.ts'
 import type { Recipients } from '../wiring/recipients.ts'
-import { time } from '../words.ts'
 
 /** A remark on one event. `shell` is a command of the AWS CLI, which follows the text. */
 export type EventNote = { readonly text: string; readonly shell?: string }
@@ -15,7 +15,7 @@ export type EventNote = { readonly text: string; readonly shell?: string }
 /** Finds the Lambda function of the consumer with this queue. */
 export type FindFunction = (queueUrl: string) => FunctionAddress
 
-type Known = {
+type NoteContext = {
   readonly system: CheckedSystem
   readonly recipients: Recipients
   /** The handlers that have the event, or will get it. */
@@ -24,7 +24,7 @@ type Known = {
 }
 
 /** Returns what the handlers' states do not say: who does not get the event, who wrote nothing, and who crashed. */
-export function eventNotes(event: FoundEvent, known: Known): readonly EventNote[] {
+export function eventNotes(event: FoundEvent, known: NoteContext): readonly EventNote[] {
   // `forget` removes the evidence that these notes rely on.
   const entries = event.forgotten ? [] : event.ledgerEntries
   return [
@@ -53,11 +53,11 @@ function aboutFollowUps({ name, row, ledger }: LedgerEntry, { all, others }: Rec
   return emits.length === 0 ? undefined : { text: `${name} finished without a follow-up event.` }
 }
 
-function aboutCrash(entry: LedgerEntry, { system, recipients, findFunction }: Known): EventNote | undefined {
+function aboutCrash(entry: LedgerEntry, { system, recipients, findFunction }: NoteContext): EventNote | undefined {
   const { name, row } = entry
   const crash = row && lastCrash(row, system.clock.now())
   if (crash === undefined) return undefined
-  const when = `The process of ${name} last crashed or timed out between ${time(crash.from)} and ${time(crash.to)}.`
+  const when = `The process of ${name} last crashed or timed out between ${formatTime(crash.from)} and ${formatTime(crash.to)}.`
   const isWorker = recipients.others.some((one) => one.queueUrl === undefined && name.startsWith(`${one.name}/`))
   const consumer = isWorker ? undefined : consumerOf(system, entry)
   const shell = consumer && logsCommand(crash, findFunction(consumer.queueUrl))

@@ -1,5 +1,5 @@
 import { TIMEOUT_SUFFIX } from '../../base/stored-texts.ts'
-import { MAX_FRAME_LENGTH, type Thrown } from '../../base/thrown.ts'
+import { type ErrorChain, MAX_FRAME_LENGTH } from '../../base/thrown.ts'
 
 /**
  * Formats a stored stack frame. Older releases cut off the start of long frames, so the partial first path segment is
@@ -16,7 +16,7 @@ const OWN_FRAME =
 const CALLERS = /^(Object\.)?runOutboxHandler|^Object\.run handle( Object\.run)?( run)?( callHandler|$)/
 
 /** Formats the stack frames of a handler's error, without those of this package. */
-export function userFrames({ message, frames }: Omit<Thrown, 'causes'>): readonly string[] {
+export function userFrames({ message, frames }: Omit<ErrorChain, 'causes'>): readonly string[] {
   // The stack of a timeout shows the timer, and not the handler.
   if (message.endsWith(TIMEOUT_SUFFIX)) return []
   const names = frames.map((frame) => frame.replace(/^async |\d* \(.*/g, ''))

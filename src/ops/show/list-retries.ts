@@ -4,6 +4,7 @@ import { isActive, isDone, openState, turnOf } from '../../ledger/format/state.t
 import { mayHaveTurnOrPages, type OpenEntry } from '../../ledger/operations/list-open.ts'
 import { readRows } from '../../ledger/store/dynamo-reads.ts'
 import { CLAIM_LAPSED } from '../lapsed-claim.ts'
+import { checkOneOrMany, handlerRanges } from '../one-or-many.ts'
 import { type ListPart, type PageOptions, readPage } from '../paging.ts'
 import {
   errorBeforeTurn,
@@ -14,14 +15,13 @@ import {
   plannedWait,
   reasonOf,
 } from '../planned-waits.ts'
-import { checkSeveral, handlerRanges } from '../several.ts'
 import { openEntries } from '../store/open-lists.ts'
-import { type Names, namesOf } from '../stored-messages/dead-item.ts'
+import { namesOf, type PartialEventNames } from '../stored-messages/dead-item.ts'
 import { checkSystem, ledgers, type OutboxSystem } from '../system.ts'
-import { ifAllowed, ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
+import { ifAllowed, type SkippedChecks, undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'
 
 /** An event that a handler will try again. Times are in epoch milliseconds. */
-export type Retry = Names &
+export type Retry = PartialEventNames &
   Headway & {
     readonly id: string
     readonly handler: string
@@ -58,7 +58,7 @@ export type RetryOptions = PageOptions & {
 
 const OPTIONS = { handler: true, limit: true, after: true } satisfies Record<keyof RetryOptions, true>
 
-export type RetryList = MaybeUnchecked & {
+export type RetryList = WithSkippedChecks & {
   readonly items: readonly Retry[]
   /** The cursor for the next page, if there are more items. Pass it as `after`. */
   readonly next?: string
@@ -73,11 +73,11 @@ export async function listRetries(system: OutboxSystem, options: RetryOptions = 
   const tables = ledgers(checkSystem('listRetries', system))
   checkOptions('listRetries', options, OPTIONS)
   const { handler, limit = 100, after } = options
-  checkSeveral('handler', handler, (name) => {
+  checkOneOrMany('handler', handler, (name) => {
     if (!isText(name)) throw invalidSetting('handler', 'must be "consumer/handler" or "consumer"')
   })
-  const unchecked: Unchecked = new Set(tables.length === 0 ? [NO_LEDGER] : [])
-  const retriesOf = (ledger: LedgerTable, name: string | undefined): ListPart<Listed> =>
+  const unchecked: SkippedChecks = new Set(tables.length === 0 ? [NO_LEDGER] : [])
+  const retriesOf = (ledger: LedgerTable, name: string | undefined): ListPart<ListedEntry> =>
     async function* (start) {
       for await (const entry of openEntries(
         ledger,
@@ -88,10 +88,14 @@ export async function listRetries(system: OutboxSystem, options: RetryOptions = 
     }
   const parts = tables.flatMap((ledger) => handlerRanges(handler).map((name) => retriesOf(ledger, name)))
   const page = await readPage(parts, limit, after)
-  return { ...page, items: await withRows(page.items, unchecked), ...omitUndefined({ unchecked: ifAny(unchecked) }) }
+  return {
+    ...page,
+    items: await withRows(page.items, unchecked),
+    ...omitUndefined({ unchecked: undefinedIfEmpty(unchecked) }),
+  }
 }
 
-type Listed = { readonly ledger: LedgerTable; readonly entry: OpenEntry }
+type ListedEntry = { readonly ledger: LedgerTable; readonly entry: OpenEntry }
 
 export const NEEDS_ROWS =
   'which events wait for a rate limit, or write pages: that needs dynamodb:BatchGetItem on the ledger'
@@ -100,7 +104,7 @@ export const NEEDS_ROWS =
  * Converts GSI entries to retries. Reads the full ledger row where needed, because the GSI does not project rate-limit
  * waits or page counts.
  */
-async function withRows(listed: readonly Listed[], unchecked: Unchecked): Promise<readonly Retry[]> {
+async function withRows(listed: readonly ListedEntry[], unchecked: SkippedChecks): Promise<readonly Retry[]> {
   const retries = new Map(listed.map(({ entry }) => [entry, retryOf(entry)]))
   const wanted = listed.filter(({ entry }) => mayHaveTurnOrPages(entry))
   for (const [ledger, some] of Map.groupBy(wanted, (one) => one.ledger)) {

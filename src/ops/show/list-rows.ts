@@ -4,7 +4,7 @@ import { forEachConcurrently } from '../../base/pool.ts'
 import {
   ALL_DEAD_SHARDS,
   ALL_PENDING_SHARDS,
-  ALL_WAITING_SHARDS,
+  ALL_SCHEDULED_SHARDS,
   ROW_STATES,
   type RowKey,
   type RowState,
@@ -14,7 +14,7 @@ import type { RowSummary } from '../row-summary.ts'
 import { indexedRows, readSummaries, scanRows } from '../store/dynamo-outbox-rows.ts'
 import { mayScan, type ScanConsent, scanTable } from '../store/scan.ts'
 import { type CheckedSystem, checkSystem, knownWorkerShards, type OutboxSystem } from '../system.ts'
-import type { MaybeUnchecked } from '../unchecked.ts'
+import type { WithSkippedChecks } from '../unchecked.ts'
 
 export type ListOptions = ProgressOptions &
   ScanConsent & {
@@ -36,7 +36,7 @@ const OPTIONS = {
   onProgress: true,
 } satisfies Record<keyof ListOptions, true>
 
-export type RowList = MaybeUnchecked & {
+export type RowList = WithSkippedChecks & {
   readonly rows: readonly RowSummary[]
   /** Whether there may be more rows: the limit was reached, or the call was aborted. */
   readonly more: boolean
@@ -83,7 +83,7 @@ export async function listRows(system: OutboxSystem, options: ListOptions): Prom
 function shardsOf(system: CheckedSystem, state: RowState): readonly string[] {
   if (state === 'pending') return ALL_PENDING_SHARDS
   if (state === 'dead') return ALL_DEAD_SHARDS
-  if (state === 'waiting') return ALL_WAITING_SHARDS
+  if (state === 'waiting') return ALL_SCHEDULED_SHARDS
   return state === 'worker' ? knownWorkerShards(system) : []
 }
 

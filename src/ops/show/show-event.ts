@@ -1,7 +1,8 @@
-import { checkOptions, inRange, omitUndefined } from '../../base/options.ts'
+import { checkOptions, checkRange, omitUndefined } from '../../base/options.ts'
 import type { EventNames } from '../../ledger/format/ledger-row.ts'
 import { isDead, isDone, nextTry } from '../../ledger/format/state.ts'
 import type { HandlerState } from '../../ledger/store/ledger-entries.ts'
+import { checkBooleans } from '../check-booleans.ts'
 import { type Chain, readChain } from '../find/chain.ts'
 import { checkRef, type EventRef, type FoundEvent, findEvent } from '../find/find-event.ts'
 import { readPastedRef } from '../find/resolve-ids.ts'
@@ -10,17 +11,16 @@ import { type PauseState, readPauses } from '../pause/pause.ts'
 import { shownRow } from '../planned-waits.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { findStoredLosses } from '../store/dynamo-verifier-items.ts'
-import { countMessages, type DeadLetterQueue, deadLetterQueues, peek } from '../store/sqs-queues.ts'
-import type { Copy } from '../stored-messages/classify-copy.ts'
+import { countMessages, type DeadLetterQueue, deadLetterQueues, peekDlq } from '../store/sqs-queues.ts'
+import type { DlqCopy } from '../stored-messages/classify-copy.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { storedLetter } from '../stored-messages/stored-letters.ts'
-import { checkSwitches } from '../switches.ts'
-import { type CheckedSystem, checkSystem, covers, ledgers, type OutboxSystem } from '../system.ts'
-import { ifAllowed, ifAny, type MaybeUnchecked } from '../unchecked.ts'
-import { reportIn } from '../wiring/doubts.ts'
-import { type Owed, progressAmong } from '../wiring/owed.ts'
+import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem, selectsHandler } from '../system.ts'
+import { ifAllowed, undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'
+import { type OutstandingHandlers, progressAmong } from '../wiring/handler-progress.ts'
 import { type Recipients, readRecipients } from '../wiring/recipients.ts'
 import { notAcceptedBy } from '../wiring/rejections.ts'
+import { addUncertaintyTo } from '../wiring/uncertainty.ts'
 import { lacksRoute, noRouteText, routesOf } from '../wiring/unrouted.ts'
 import { type EventNote, eventNotes, type FindFunction, noteText } from './event-notes.ts'
 import { NO_LEDGER } from './list-retries.ts'
@@ -58,8 +58,8 @@ export const NO_TOTALS =
 const PAGE = { min: 1, max: 1_000_000, default: 1, unit: 'pages' }
 const PAGE_SIZE = { min: 1, max: 1000, default: 50, unit: 'events' }
 
-export type EventView = MaybeUnchecked &
-  Owed & {
+export type EventView = WithSkippedChecks &
+  OutstandingHandlers & {
     readonly id: string
     /** Its source, type, key and group. Absent if the message is not an event. */
     readonly event?: EventNames
@@ -129,31 +129,31 @@ export async function showEvent(
   ref: EventRef,
   options: ShowOptions = {},
 ): Promise<EventView | undefined> {
-  const view = await showNotedEvent(system, ref, options)
+  const view = await readInternalEventView(system, ref, options)
   return view && asEventView(view)
 }
 
 /** An event whose notes are still structured, so that their commands can be printed on lines of their own. */
-export type NotedEvent = Omit<EventView, 'notes'> & { readonly notes?: readonly EventNote[] }
+export type InternalEventView = Omit<EventView, 'notes'> & { readonly notes?: readonly EventNote[] }
 
-export function asEventView({ notes, ...view }: NotedEvent): EventView {
+export function asEventView({ notes, ...view }: InternalEventView): EventView {
   return { ...view, ...omitUndefined({ notes: notes?.map(noteText) }) }
 }
 
 /** Like {@link showEvent}. Only the CLI knows the consumers' functions, so the library prints a placeholder. */
-export async function showNotedEvent(
+export async function readInternalEventView(
   system: OutboxSystem,
   ref: EventRef,
   options: ShowOptions,
   findFunction: FindFunction = () => ({}),
-): Promise<NotedEvent | undefined> {
+): Promise<InternalEventView | undefined> {
   checkOptions('showEvent', options, OPTIONS)
-  checkSwitches(options, ['data', 'scanLedgers', 'totals'])
+  checkBooleans(options, ['data', 'scanLedgers', 'totals'])
   checkRef('showEvent', ref)
   const checked = checkSystem('showEvent', system)
   const paging = {
-    page: inRange('page', options.page, PAGE),
-    pageSize: inRange('pageSize', options.pageSize, PAGE_SIZE),
+    page: checkRange('page', options.page, PAGE),
+    pageSize: checkRange('pageSize', options.pageSize, PAGE_SIZE),
   }
   const unchecked = new Set(ledgers(checked).length === 0 ? [NO_LEDGER] : [])
   const event = await findEvent(checked, await readPastedRef(checked, ref, options), { ...options, unchecked })
@@ -162,7 +162,7 @@ export async function showNotedEvent(
   const copies = event.copies ?? (await findCopies(checked, event, { ...options, unchecked }))
   if (row === undefined && ledgerEntries.length === 0 && copies.length === 0 && !forgotten) return showLost(checked, id)
   const recipients = await readRecipients(checked)
-  const findProgress = progressAmong(checked, recipients, reportIn(unchecked))
+  const findProgress = progressAmong(checked, recipients, addUncertaintyTo(unchecked))
   const [chain, blockers, pauses, totals] = await Promise.all([
     readChain(checked, event, { ...options, ...paging }, findProgress),
     findBlockers(checked, event, unchecked),
@@ -173,7 +173,7 @@ export async function showNotedEvent(
   ])
   const letters = ledgerEntries.filter(({ parts }) => parts > 0)
   const isWaitedFor = ({ name }: PauseState): boolean => {
-    const paused = ledgerEntries.filter((one) => covers(name, one.name))
+    const paused = ledgerEntries.filter((one) => selectsHandler(name, one.name))
     return paused.length === 0 || paused.some((one) => !isDone(one.row))
   }
   const progress = findProgress(event)
@@ -197,8 +197,17 @@ export async function showNotedEvent(
       notSent: whyNotSent(event, recipients),
       notAcceptedBy: row && notAcceptedBy(row.summary, recipients.routes),
     }),
-    ...omitUndefined({ waitsBehind: ifAny(blockers), pauses: ifAny(pauses.filter(isWaitedFor)), chain, totals }),
-    ...omitUndefined({ notes: ifAny(notes), forgotten: forgotten || undefined, unchecked: ifAny(unchecked) }),
+    ...omitUndefined({
+      waitsBehind: undefinedIfEmpty(blockers),
+      pauses: undefinedIfEmpty(pauses.filter(isWaitedFor)),
+      chain,
+      totals,
+    }),
+    ...omitUndefined({
+      notes: undefinedIfEmpty(notes),
+      forgotten: forgotten || undefined,
+      unchecked: undefinedIfEmpty(unchecked),
+    }),
   }
 }
 
@@ -222,7 +231,7 @@ export function notSentText({ notSent, row }: Pick<EventView, 'notSent' | 'row'>
   return notSent && noRouteText(row ?? {})
 }
 
-async function showLost(system: CheckedSystem, id: string): Promise<NotedEvent | undefined> {
+async function showLost(system: CheckedSystem, id: string): Promise<InternalEventView | undefined> {
   const losses = (await ifAllowed(findStoredLosses(system, id), '', new Set())) ?? []
   const [first] = losses
   if (first === undefined) return undefined
@@ -248,14 +257,16 @@ async function findCopies(
   system: CheckedSystem,
   { id, row, ledgerEntries }: FoundEvent,
   search: Search,
-): Promise<readonly Copy[]> {
+): Promise<readonly DlqCopy[]> {
   const open = ledgerEntries.flatMap((one) => (one.parts === 0 && !isDone(one.row) ? (one.row ?? []) : []))
   if (!open.some(isDead)) {
     const isUnseen = ledgerEntries.length === 0 && (row?.summary.state ?? 'relayed') === 'relayed'
     const isLate = open.some((one) => (nextTry(one) ?? Number.POSITIVE_INFINITY) < system.clock.now())
     const countOrPeek = async (queue: DeadLetterQueue): Promise<number | undefined> => {
       const counted = await countMessages(queue)
-      return counted === 0 ? peek(system.sqs, queue.deadLetterQueueUrl, system.clock).catch(() => undefined) : counted
+      return counted === 0
+        ? peekDlq(system.sqs, queue.deadLetterQueueUrl, system.clock).catch(() => undefined)
+        : counted
     }
     const counts = isUnseen || isLate ? await Promise.all(deadLetterQueues(system).map(countOrPeek)) : []
     const messages = counts.reduce((sum: number, one = Number.POSITIVE_INFINITY) => sum + one, 0)

@@ -1,23 +1,23 @@
-import { checkOptions, inRange, invalidSetting, isText, omitUndefined } from '../../base/options.ts'
+import { checkOptions, checkRange, invalidSetting, isText, omitUndefined } from '../../base/options.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import { formatSequence } from '../../event/event.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
-import { type EventNames, nameEvent } from '../../ledger/format/ledger-row.ts'
+import { type EventNames, eventNamesOf } from '../../ledger/format/ledger-row.ts'
 import { listOpenInGroup } from '../../ledger/operations/list-open.ts'
 import { textOf } from '../../table/read-row.ts'
 import type { RowState } from '../../table/row.ts'
+import { checkBooleans } from '../check-booleans.ts'
 import type { GroupRef } from '../find/find-event.ts'
 import { checkRef, eventIdOf, type FoundEvent, hasNames } from '../find/find-event.ts'
-import { type NameInOutbox, nameInOutbox } from '../state-names.ts'
+import { type NameInOutbox, stateNameInOutbox } from '../state-names.ts'
 import { type FoundRow, foundRow, readGroupItems } from '../store/dynamo-outbox-rows.ts'
-import { ifListed, scanLedger } from '../store/open-lists.ts'
-import { joinLedgers, readNamed } from '../store/read-event.ts'
+import { ifIndexReadable, scanLedger } from '../store/open-lists.ts'
+import { joinLedgers, readByIdAndSource } from '../store/read-event.ts'
 import { eventIn } from '../store/row-event.ts'
-import { checkSwitches } from '../switches.ts'
 import { type CheckedSystem, checkSystem, ledgers, type OutboxSystem } from '../system.ts'
-import { ifAllowed, ifAny, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
-import { reportIn } from '../wiring/doubts.ts'
-import { type EventProgress, type FindProgress, readProgress } from '../wiring/owed.ts'
+import { ifAllowed, type SkippedChecks, undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'
+import { type EventProgress, type FindProgress, readProgress } from '../wiring/handler-progress.ts'
+import { addUncertaintyTo } from '../wiring/uncertainty.ts'
 import { NO_LEDGER } from './list-retries.ts'
 
 export type ShowGroupOptions = {
@@ -71,7 +71,7 @@ export type GroupEvent = EventProgress & {
   readonly body?: string
 }
 
-export type GroupView = MaybeUnchecked & {
+export type GroupView = WithSkippedChecks & {
   readonly source: string
   readonly group: string
   /** The events, ordered by sequence number. */
@@ -87,7 +87,7 @@ type EventInLedger = { readonly id: string; readonly event?: EventNames | undefi
  * What is stored for one sequence number of a group: the outbox row, and the events found in the ledgers. There can be
  * several events, because a number can be reused after its outbox row expires.
  */
-type Place = {
+type SequenceEntry = {
   readonly sequence: number
   item?: Parameters<typeof foundRow>[0]
   readonly listed: Map<string, EventNames>
@@ -96,7 +96,7 @@ type Place = {
 type GroupQuery = {
   readonly system: CheckedSystem
   readonly group: GroupRef
-  readonly unchecked: Unchecked
+  readonly unchecked: SkippedChecks
 }
 
 /**
@@ -115,12 +115,12 @@ export async function showGroup(
   options: ShowGroupOptions = {},
 ): Promise<GroupView> {
   checkOptions('showGroup', options, OPTIONS)
-  checkSwitches(options, ['data', 'scanLedgers'])
+  checkBooleans(options, ['data', 'scanLedgers'])
   const group = checkGroup(ref)
   const checked = checkSystem('showGroup', system)
   const { after, data = false, scanLedgers, signal } = options
-  const limit = inRange('limit', options.limit, LIMIT)
-  const page = inRange('page', options.page, PAGE)
+  const limit = checkRange('limit', options.limit, LIMIT)
+  const page = checkRange('page', options.page, PAGE)
   if (after !== undefined && !(/^\d{1,16}$/.test(after) && Number.isSafeInteger(Number(after))))
     throw invalidSetting('after', 'must be `next` of an earlier page, which is a sequence')
   const unchecked = new Set(ledgers(checked).length === 0 ? [NO_LEDGER] : [])
@@ -129,28 +129,29 @@ export async function showGroup(
   const reading = { system: checked, group, unchecked }
   const scanned = scanLedgers ? await scanForGroup(reading, signal) : []
 
-  let places: readonly Place[] = []
+  let places: readonly SequenceEntry[] = []
   let from: number | undefined = after === undefined ? 0 : Number(after) + 1
   for (let skipped = 0; skipped < page; skipped++) {
     signal?.throwIfAborted()
-    if (from === undefined) return { ...group, events: [], ...omitUndefined({ unchecked: ifAny(unchecked) }) }
+    if (from === undefined)
+      return { ...group, events: [], ...omitUndefined({ unchecked: undefinedIfEmpty(unchecked) }) }
     const ahead = await readPlaces(reading, { from, limit: limit + 1 }, scanned)
     places = ahead.slice(0, limit)
     from = ahead[limit]?.sequence
   }
-  const findProgress = await readProgress(checked, reportIn(unchecked))
-  const described = new Map<Place, readonly GroupEvent[]>()
+  const findProgress = await readProgress(checked, addUncertaintyTo(unchecked))
+  const described = new Map<SequenceEntry, readonly GroupEvent[]>()
   await forEachConcurrently(places, CONCURRENCY, async (place) => {
     signal?.throwIfAborted()
     described.set(place, await describePlace(reading, place, { findProgress, data }))
   })
   const next = from === undefined ? undefined : String(places.at(-1)?.sequence)
   const events = places.flatMap((place) => described.get(place) ?? [])
-  return { ...group, events, ...omitUndefined({ next, unchecked: ifAny(unchecked) }) }
+  return { ...group, events, ...omitUndefined({ next, unchecked: undefinedIfEmpty(unchecked) }) }
 }
 
 /** Whether {@link showGroup} would list any event. */
-export async function hasGroup(system: CheckedSystem, group: GroupRef, unchecked: Unchecked): Promise<boolean> {
+export async function hasGroup(system: CheckedSystem, group: GroupRef, unchecked: SkippedChecks): Promise<boolean> {
   return (await readPlaces({ system, group, unchecked }, { from: 0, limit: 1 }, [])).length > 0
 }
 
@@ -181,17 +182,17 @@ async function readPlaces(
   { system, group, unchecked }: GroupQuery,
   { from, limit }: { readonly from: number; readonly limit: number },
   scanned: readonly EventInLedger[],
-): Promise<readonly Place[]> {
+): Promise<readonly SequenceEntry[]> {
   const readOpen = (ledger: LedgerTable): Promise<readonly EventInLedger[] | undefined>[] =>
     (['dead', 'retrying'] as const).map((list) =>
-      ifListed(listOpenInGroup(ledger, { list, group, from, limit }), ledger, unchecked),
+      ifIndexReadable(listOpenInGroup(ledger, { list, group, from, limit }), ledger, unchecked),
     )
   const [items, ...open] = await Promise.all([
     readGroupItems(system, group, { from: formatSequence(from), limit }),
     ...ledgers(system).flatMap(readOpen),
   ])
-  const places = new Map<number, Place>()
-  const placeAt = (sequence: number): Place => {
+  const places = new Map<number, SequenceEntry>()
+  const placeAt = (sequence: number): SequenceEntry => {
     const place = places.get(sequence) ?? { sequence, listed: new Map() }
     places.set(sequence, place)
     return place
@@ -204,12 +205,12 @@ async function readPlaces(
 
 async function describePlace(
   reading: GroupQuery,
-  { sequence, item, listed }: Place,
+  { sequence, item, listed }: SequenceEntry,
   { findProgress, data }: { readonly findProgress: FindProgress; readonly data: boolean },
 ): Promise<readonly GroupEvent[]> {
   const [row] = item === undefined ? [] : foundRow(item)
   const content = eventIn(row?.body)
-  const own = row && (await lookUp(reading, eventIdOf(row), content && nameEvent(content), row))
+  const own = row && (await lookUp(reading, eventIdOf(row), content && eventNamesOf(content), row))
   const isOwn = (id: string): boolean => id === own?.id || own?.ledgerEntries.some((one) => one.id === id) === true
   const older = await Promise.all(
     [...listed].filter(([id]) => !isOwn(id)).map(([id, names]) => lookUp(reading, id, names, undefined)),
@@ -223,7 +224,7 @@ async function describePlace(
       id,
       sequence,
       ...omitUndefined({ type: names?.type ?? summary?.type, key: names?.key }),
-      state: summary === undefined ? (forgotten ? 'forgotten' : 'no row') : nameInOutbox(summary),
+      state: summary === undefined ? (forgotten ? 'forgotten' : 'no row') : stateNameInOutbox(summary),
       ...omitUndefined({ created: summary?.created, due: is('waiting') ? summary?.due : undefined }),
       ...omitUndefined({ failure: is('dead') ? summary?.failure : undefined }),
       ...findProgress(event, unread),
@@ -241,7 +242,7 @@ async function lookUp(
 ): Promise<FoundEvent & { readonly unread: ReadonlySet<string> }> {
   const unread = new Set<string>()
   const read = async ({ tableName }: LedgerTable) => {
-    const reading = readNamed({ ...system, consumers: [], ledgerTables: [tableName] }, id, names)
+    const reading = readByIdAndSource({ ...system, consumers: [], ledgerTables: [tableName] }, id, names)
     const found = await ifAllowed(reading, `the handlers in table ${tableName}: that needs dynamodb:Query`, unchecked)
     if (found === undefined) unread.add(tableName)
     return found ?? []

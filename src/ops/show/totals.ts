@@ -1,12 +1,12 @@
 import { omitUndefined } from '../../base/options.ts'
 import { hasWritten, walkAllEffects } from '../find/effects.ts'
 import type { ProgressOptions } from '../progress.ts'
-import { nameInOutbox } from '../state-names.ts'
+import { stateNameInOutbox } from '../state-names.ts'
 import type { StoredEvent } from '../store/read-event.ts'
 import type { CheckedSystem } from '../system.ts'
 import { addOne, createTally } from '../tally.ts'
-import { ifAny } from '../unchecked.ts'
-import type { FindProgress, HandlerProgress } from '../wiring/owed.ts'
+import { undefinedIfEmpty } from '../unchecked.ts'
+import type { FindProgress, HandlerProgress } from '../wiring/handler-progress.ts'
 import type { Recipients } from '../wiring/recipients.ts'
 
 /** The progress of an event's direct and indirect follow-up events. States have the names that `show` prints. */
@@ -34,13 +34,13 @@ const MAX_COUNTED = 50_000
 const FINAL: ReadonlySet<HandlerProgress['state']> = new Set(['handled', 'discarded', 'forgotten', 'moved', 'skipped'])
 const UNSENT: ReadonlySet<string | undefined> = new Set(['scheduled', 'pending', 'dead'])
 
-type Counting = ProgressOptions & { readonly recipients: Recipients; readonly findProgress: FindProgress }
+type TotalsOptions = ProgressOptions & { readonly recipients: Recipients; readonly findProgress: FindProgress }
 
 /** Counts an event's follow-up events by state. Returns undefined if it has none. */
 export async function readTotals(
   system: CheckedSystem,
   event: StoredEvent,
-  { findProgress, ...counting }: Counting,
+  { findProgress, ...counting }: TotalsOptions,
 ): Promise<EffectTotals | undefined> {
   const handlers = createTally()
   const outbox = new Map<string, number>()
@@ -59,7 +59,7 @@ export async function readTotals(
   const { ids, isWhole } = await walkAllEffects(walk, event.ledgerEntries, (effects) =>
     effects.flatMap((effect) => {
       const progress = progressOf(effect)
-      const where = effect.row && nameInOutbox(effect.row.summary)
+      const where = effect.row && stateNameInOutbox(effect.row.summary)
       for (const { name, state } of progress) handlers.add(name, state)
       if (where !== undefined) addOne(outbox, where)
       addOne(types, effect.names.type)
@@ -79,7 +79,7 @@ export async function readTotals(
     handlers: handlers.counts(),
     outbox: Object.fromEntries(outbox),
     types: Object.fromEntries(types),
-    ...omitUndefined({ writing: ifAny([...writers].filter((name) => busy.has(name)).sort()) }),
+    ...omitUndefined({ writing: undefinedIfEmpty([...writers].filter((name) => busy.has(name)).sort()) }),
     ...(!isWhole && { more: true }),
   }
 }

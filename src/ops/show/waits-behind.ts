@@ -8,14 +8,14 @@ import { failureBeforeTurn, type Headway, headwayOf } from '../planned-waits.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { groupRows } from '../store/dynamo-outbox-rows.ts'
 import { openEntries } from '../store/open-lists.ts'
-import { type Names, namesOf } from '../stored-messages/dead-item.ts'
-import { type CheckedSystem, covers, ledgers } from '../system.ts'
-import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import { namesOf, type PartialEventNames } from '../stored-messages/dead-item.ts'
+import { type CheckedSystem, ledgers, selectsHandler } from '../system.ts'
+import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
 import { consumerOf } from '../wiring/consumer-of.ts'
 import { NEEDS_ROWS, retryOf } from './list-retries.ts'
 
 /** An earlier event of the same group that has to finish first. */
-export type Blocker = Names &
+export type Blocker = PartialEventNames &
   Headway & {
     readonly id: string
     /** Where the blocking event is: `consumer/handler`, or `relay` or `worker` if it is still in the outbox. */
@@ -33,13 +33,13 @@ export type Blocker = Names &
 export async function findBlockers(
   system: CheckedSystem,
   event: FoundEvent,
-  unchecked: Unchecked,
+  unchecked: SkippedChecks,
 ): Promise<readonly Blocker[]> {
   const found = [...(await inHolds(event, unchecked)), ...(await inQueues(system, event, unchecked))]
   return found.length > 0 ? found : inOutbox(system, event.row?.summary)
 }
 
-async function inHolds({ id, ledgerEntries }: FoundEvent, unchecked: Unchecked): Promise<readonly Blocker[]> {
+async function inHolds({ id, ledgerEntries }: FoundEvent, unchecked: SkippedChecks): Promise<readonly Blocker[]> {
   const found: Blocker[] = []
   for (const { ledger, name: handler, row: own } of ledgerEntries) {
     if (own?.hold === undefined || isDone(own)) continue
@@ -72,7 +72,7 @@ async function inHolds({ id, ledgerEntries }: FoundEvent, unchecked: Unchecked):
 async function inQueues(
   system: CheckedSystem,
   { names, ledgerEntries }: FoundEvent,
-  unchecked: Unchecked,
+  unchecked: SkippedChecks,
 ): Promise<readonly Blocker[]> {
   const { source, group, sequence } = names ?? {}
   if (source === undefined || group === undefined || sequence === undefined) return []
@@ -84,7 +84,9 @@ async function inQueues(
       const queueUrl = queueOf(name)
       const isReached = ledgerEntries.some(
         (one) =>
-          !isFirstClaim(one.row) && covers(name.split('/', 1)[0] ?? '', one.name) && queueOf(one.name) === queueUrl,
+          !isFirstClaim(one.row) &&
+          selectsHandler(name.split('/', 1)[0] ?? '', one.name) &&
+          queueOf(one.name) === queueUrl,
       )
       if (isReached || (event?.sequence ?? sequence) >= sequence || (queueUrl !== undefined && !isFifo(queueUrl)))
         continue

@@ -1,8 +1,9 @@
 import { errorName } from '../../base/errors.ts'
 import { isFifo, omitUndefined } from '../../base/options.ts'
 import { commandLine } from '../command-line.ts'
-import type { Concern, NotedConcern, Notice } from '../notice.ts'
-import { aboutFillingQueues, aboutLongQueues } from '../pause/in-flight.ts'
+import { formatDuration, formatTime, groupText, pluralize, shellQuote } from '../format.ts'
+import type { Concern, InternalConcern, Notice } from '../notice.ts'
+import { inFlightConcerns, longQueueNotices } from '../pause/in-flight.ts'
 import type { PauseState } from '../pause/pause.ts'
 import type { RowSummary } from '../row-summary.ts'
 import {
@@ -13,16 +14,15 @@ import {
   readQueueTimes,
 } from '../store/sqs-queues.ts'
 import type { HeldGroup } from '../stored-messages/stored-letters.ts'
-import { type CheckedSystem, covers, ledgers, type OutboxSystem } from '../system.ts'
-import { isDenied, type Unchecked } from '../unchecked.ts'
+import { type CheckedSystem, ledgers, type OutboxSystem, selectsHandler } from '../system.ts'
+import { isDenied, type SkippedChecks } from '../unchecked.ts'
 import { consumerOf, matchConsumer } from '../wiring/consumer-of.ts'
 import { noRouteText } from '../wiring/unrouted.ts'
-import { count, duration, groupText, shellWord, time } from '../words.ts'
 import type { PlannedWaits } from './planned.ts'
 import { judgePlanned, REPAIR } from './planned-notes.ts'
 import type { RowCount, StatusFacts } from './status-facts.ts'
 import { messagesIn } from './status-facts.ts'
-import { aboutVerified } from './verified.ts'
+import { verifierConcerns } from './verified.ts'
 
 export type Verdict = {
   /** The problems that need an operator's attention. Empty if the checks found none. */
@@ -31,7 +31,7 @@ export type Verdict = {
   readonly notes: readonly string[]
 }
 
-export type NotedVerdict = { readonly concerns: readonly NotedConcern[]; readonly notes: readonly Notice[] }
+export type InternalVerdict = { readonly concerns: readonly InternalConcern[]; readonly notes: readonly Notice[] }
 
 /** The state of a consumer's queue that contains messages. */
 type Backlog = QueueDepth &
@@ -49,7 +49,7 @@ type Backlog = QueueDepth &
 export async function readBacklogs(
   system: CheckedSystem,
   { consumers, handlers, pauses, planned = [] }: StatusFacts,
-  unchecked: Unchecked,
+  unchecked: SkippedChecks,
 ): Promise<readonly Backlog[]> {
   const waiting = [...pauses, ...planned, ...handlers.filter(({ nextAt }) => nextAt !== undefined)]
   const consumersOf = ({ name }: { readonly name: string }) => {
@@ -93,7 +93,7 @@ export function judgeStatus(
   system: Pick<OutboxSystem, 'outboxTable'>,
   leftover = 0,
   unrouted: readonly RowSummary[] = [],
-): NotedVerdict {
+): InternalVerdict {
   const unexplained = backlogs.filter(
     ({ inFlight, isExplained, ageMs }) => inFlight > 0 && !isExplained && (ageMs ?? OLD_MESSAGE_MS) > 60_000,
   )
@@ -104,14 +104,14 @@ export function judgeStatus(
       ...aboutHandlers(facts, leftover),
       ...planned.concerns,
       ...aboutQueues(facts, backlogs),
-      ...aboutFillingQueues(facts),
-      ...aboutVerified(facts.verified),
+      ...inFlightConcerns(facts),
+      ...verifierConcerns(facts.verified),
     ],
     notes: [
       ...unrouted.map((row) => ({ kind: 'no-route', text: noRouteText(row) })),
       ...aboutUnpolled(backlogs),
       ...planned.notes,
-      ...aboutLongQueues(facts),
+      ...longQueueNotices(facts),
       ...aboutLeftovers(leftover),
       ...unexplained.map(({ name, inFlight, visibilityMs, ageMs = 0 }) => ({
         kind: 'in-flight',
@@ -119,9 +119,9 @@ export function judgeStatus(
         // flight, so mark the note as a guess unless the messages are old.
         isGuess: ageMs <= OLD_MESSAGE_MS,
         text:
-          `${name} has ${count(inFlight, 'message')} in flight, and no handler has reported a failure. If its function could ` +
+          `${name} has ${pluralize(inFlight, 'message')} in flight, and no handler has reported a failure. If its function could ` +
           `not start, because Lambda throttles it or after a bad deployment, they and their groups wait for the queue's visibility timeout` +
-          `${visibilityMs === undefined ? '' : ` (${duration(visibilityMs)})`}, even after a rollback. Run \`doctor\` to check its concurrency. If the function cannot use its ledger, its log says "ledger unavailable".`,
+          `${visibilityMs === undefined ? '' : ` (${formatDuration(visibilityMs)})`}, even after a rollback. Run \`doctor\` to check its concurrency. If the function cannot use its ledger, its log says "ledger unavailable".`,
       })),
     ],
   }
@@ -131,7 +131,7 @@ function* aboutOutbox(
   facts: StatusFacts,
   { outboxTable }: Pick<OutboxSystem, 'outboxTable'>,
   unrouted: readonly RowSummary[],
-): Generator<NotedConcern> {
+): Generator<InternalConcern> {
   const { at, sweepers, pending, waiting, workers, dead, consumers } = facts
   const hasOnlyWorkers = workers.length > 0 && consumers.length + pending.count + waiting.count === 0
   if (sweepers.length === 0 && outboxTable !== undefined && !hasOnlyWorkers)
@@ -143,7 +143,7 @@ function* aboutOutbox(
   for (const { region, agoMs, at: since } of sweepers.filter(({ agoMs }) => agoMs > SWEEPER_LATE_MS))
     yield {
       kind: 'sweeper',
-      text: `the sweeper of ${region} last ran ${duration(agoMs)} ago`,
+      text: `the sweeper of ${region} last ran ${formatDuration(agoMs)} ago`,
       since,
       command: 'doctor',
     }
@@ -153,12 +153,12 @@ function* aboutOutbox(
       : [
           {
             kind: 'overdue',
-            text: `${what} is overdue by ${duration(overdueMs)}`,
+            text: `${what} is overdue by ${formatDuration(overdueMs)}`,
             since: at - overdueMs,
             command: `list --state ${state}`,
           },
         ]
-  const names = unrouted.map(({ source = '', type = '' }) => `${shellWord(type)} of ${shellWord(source)}`)
+  const names = unrouted.map(({ source = '', type = '' }) => `${shellQuote(type)} of ${shellQuote(source)}`)
   const noRoute = names.length === 0 ? '' : `. No route takes ${names.join(', or ')}`
   for (const concern of overdue(pending, 'a pending event', 'pending'))
     yield { ...concern, text: concern.text + failingText(sweepers) + noRoute }
@@ -166,8 +166,8 @@ function* aboutOutbox(
   for (const rows of workers)
     yield* overdue(
       rows,
-      `an event for the workers of ${shellWord(rows.source)}`,
-      `worker --worker-source=${shellWord(rows.source)}`,
+      `an event for the workers of ${shellQuote(rows.source)}`,
+      `worker --worker-source=${shellQuote(rows.source)}`,
     ).map((concern) => ({
       ...concern,
       text: `${concern.text}. Check whether a worker is running for this source`,
@@ -176,7 +176,7 @@ function* aboutOutbox(
   if (dead.count > 0)
     yield {
       kind: 'dead',
-      text: count(dead.count, 'dead row'),
+      text: pluralize(dead.count, 'dead row'),
       since: at - (dead.oldestMs ?? 0),
       command: 'dead-letters',
     }
@@ -193,7 +193,7 @@ function* aboutLeftovers(leftover: number): Generator<Notice> {
   if (leftover > 0)
     yield {
       kind: 'leftover',
-      text: `The dead-letter queues have ${count(leftover, 'copy', 'copies')} of resolved dead letters, so their alarm stays on. A redrive deletes such copies, and sends all dead letters again. Read its dry run, then add --yes:`,
+      text: `The dead-letter queues have ${pluralize(leftover, 'copy', 'copies')} of resolved dead letters, so their alarm stays on. A redrive deletes such copies, and sends all dead letters again. Read its dry run, then add --yes:`,
       command: 'redrive --all',
     }
 }
@@ -205,36 +205,39 @@ function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts,
   }
   for (const { name, retrying, waiting, overdue, late, since, nextAt = at } of handlers) {
     const command = commandLine('list', [], { state: 'retrying', handler: name })
-    const open = [retrying > 0 && count(retrying, 'retrying event'), waiting > 0 && count(waiting, 'waiting event')]
+    const open = [
+      retrying > 0 && pluralize(retrying, 'retrying event'),
+      waiting > 0 && pluralize(waiting, 'waiting event'),
+    ]
     if (overdue > 0)
       yield {
         kind: 'retrying',
-        text: `${name} has ${open.filter(Boolean).join(' and ')}, the oldest for ${duration(at - since)}`,
+        text: `${name} has ${open.filter(Boolean).join(' and ')}, the oldest for ${formatDuration(at - since)}`,
         since,
         command,
       }
-    if (late === 0 || pauses.some((pause) => covers(pause.name, name))) continue
-    const text = `${name} has not tried ${count(late, 'event')} on time: its function is behind, is throttled or does not start, or the messages are gone, for example after a purge or a rollback (then use ${REPAIR}). If you have renamed or removed the handler for good, \`discard\` its events with --retrying`
+    if (late === 0 || pauses.some((pause) => selectsHandler(pause.name, name))) continue
+    const text = `${name} has not tried ${pluralize(late, 'event')} on time: its function is behind, is throttled or does not start, or the messages are gone, for example after a purge or a rollback (then use ${REPAIR}). If you have renamed or removed the handler for good, \`discard\` its events with --retrying`
     yield { kind: 'late', text, since: nextAt, command: 'doctor' }
   }
   const failed = handlers.filter(({ dead }) => dead > 0)
   const stored = failed.reduce((sum, { dead }) => sum + dead, 0)
   const copies = messagesIn(consumers.map(({ deadLetters }) => deadLetters))
   const more =
-    stored > 0 && copies > stored ? `, and ${count(copies - stored, 'more message')} in the dead-letter queues` : ''
+    stored > 0 && copies > stored ? `, and ${pluralize(copies - stored, 'more message')} in the dead-letter queues` : ''
   const since = stored === 0 ? undefined : Math.min(...failed.map((handler) => handler.since))
   const redriven = failed.reduce((sum, handler) => sum + (handler.redriven ?? 0), 0)
   const sent = redriven === 0 ? '' : ` (${redriven.toLocaleString('en')} redriven)`
   if (leftover > 0 && copies > leftover)
     yield {
       kind: 'unread',
-      text: `${count(copies - leftover, 'message')} in the dead-letter queues, behind copies of resolved dead letters`,
+      text: `${pluralize(copies - leftover, 'message')} in the dead-letter queues, behind copies of resolved dead letters`,
       command: 'dead-letters',
     }
   if (leftover === 0 && stored + copies > 0)
     yield {
       kind: 'dead',
-      text: count(stored || copies, 'dead letter') + sent + more,
+      text: pluralize(stored || copies, 'dead letter') + sent + more,
       command: 'dead-letters',
       ...omitUndefined({ since }),
     }
@@ -246,7 +249,7 @@ function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts,
       command: commandLine(hold.state === 'parked' ? 'redrive' : 'show', [hold.id]),
     }
   if (holds.length > NAMED_HOLDS)
-    yield { kind: 'held', text: count(holds.length - NAMED_HOLDS, 'more held group'), command: 'dead-letters' }
+    yield { kind: 'held', text: pluralize(holds.length - NAMED_HOLDS, 'more held group'), command: 'dead-letters' }
 }
 
 /**
@@ -270,7 +273,7 @@ function aboutUnpolled(backlogs: readonly Backlog[]): readonly Notice[] {
     .filter(({ inFlight, ageMs = 0 }) => inFlight === 0 && ageMs > 60_000 && ageMs <= OLD_MESSAGE_MS)
     .map(({ name, visible }) => ({
       kind: 'unpolled',
-      text: `${name} has ${count(visible, 'message')} queued, and none in flight. If that lasts, check its event source mapping:`,
+      text: `${name} has ${pluralize(visible, 'message')} queued, and none in flight. If that lasts, check its event source mapping:`,
       command: 'doctor',
     }))
 }
@@ -281,11 +284,11 @@ function* aboutQueues({ at, consumers }: StatusFacts, backlogs: readonly Backlog
     const end =
       retentionMs === undefined || retentionMs - ageMs > NEAR_DEADLINE_MS
         ? ''
-        : `. If the consumer does not receive it again, SQS deletes it at ${time(at - ageMs + retentionMs)}${orEarlier}`
+        : `. If the consumer does not receive it again, SQS deletes it at ${formatTime(at - ageMs + retentionMs)}${orEarlier}`
     if (ageMs > OLD_MESSAGE_MS)
       yield {
         kind: 'queue',
-        text: `a message of ${name} has waited for ${duration(ageMs)}${inFlight === 0 ? `, ${NOT_POLLED}` : ''}${end}`,
+        text: `a message of ${name} has waited for ${formatDuration(ageMs)}${inFlight === 0 ? `, ${NOT_POLLED}` : ''}${end}`,
         ...(inFlight === 0 && { command: 'doctor' }),
         consumer: name,
         since: at - ageMs,
@@ -304,18 +307,18 @@ export function pauseText(
   { dryRun = false }: { readonly dryRun?: boolean } = {},
 ): string {
   const because = (text?: string): string => (text === undefined ? '' : ` (${text})`)
-  const end = operator?.until === undefined ? '' : `, until ${time(operator.until)}`
-  const since = dryRun || operator === undefined ? '' : ` since ${time(operator.since)}`
+  const end = operator?.until === undefined ? '' : `, until ${formatTime(operator.until)}`
+  const since = dryRun || operator === undefined ? '' : ` since ${formatTime(operator.since)}`
   const what =
     operator === undefined
-      ? `has paused itself until ${time(until)}${because(reason)}`
+      ? `has paused itself until ${formatTime(until)}${because(reason)}`
       : `${dryRun ? 'would be' : 'is'} paused by ${operator.by}${since}${end}${because(operator.reason)}`
   if (deadline === undefined || deadline - (operator?.until ?? now) > NEAR_DEADLINE_MS) return `${name} ${what}`
-  return `${name} ${what}. Its oldest event becomes a dead letter before SQS retention ends at about ${time(deadline)}, and is lost only if the consumer is stopped or too slow`
+  return `${name} ${what}. Its oldest event becomes a dead letter before SQS retention ends at about ${formatTime(deadline)}, and is lost only if the consumer is stopped or too slow`
 }
 
 export function holdText(hold: HeldGroup): string {
-  const parked = count(hold.parked, 'parked event')
-  const why = hold.state === 'parked' ? ', and no dead letter before them' : ` behind ${shellWord(hold.id)}`
+  const parked = pluralize(hold.parked, 'parked event')
+  const why = hold.state === 'parked' ? ', and no dead letter before them' : ` behind ${shellQuote(hold.id)}`
   return `${hold.handler} holds ${groupText(hold)}: ${parked}${why}`
 }

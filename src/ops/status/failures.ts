@@ -1,13 +1,13 @@
 import { omitUndefined } from '../../base/options.ts'
-import { type Unfinished, withDeniedCommit } from '../denied-commits.ts'
+import { type UnfinishedRun, withDeniedCommit } from '../denied-commits.ts'
 import { failureKind } from '../failure-kind.ts'
 import { NO_LEDGER, type Retry } from '../show/list-retries.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
-import { type HeldGroup, heldGroups, readStored } from '../stored-messages/stored-letters.ts'
+import { type HeldGroup, heldGroups, readStoredLetters } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
-import { ifAny, type Unchecked } from '../unchecked.ts'
+import { type SkippedChecks, undefinedIfEmpty } from '../unchecked.ts'
 import type { OpenEvent } from './open-events.ts'
-import { type Explains, type JudgedRetry, LATE_MS, type PlannedWaits, readRetriesAndWaits } from './planned.ts'
+import { type IsDelayExpected, type JudgedRetry, LATE_MS, type PlannedWaits, readRetriesAndWaits } from './planned.ts'
 
 /** Summarizes the events that a handler has not finished because something failed. Times are in epoch milliseconds. */
 export type HandlerStatus = {
@@ -57,7 +57,7 @@ export type Failures = {
 }
 
 /** Returns the individual events in one handler's backlog, given the summary of that backlog. */
-export type WaitingOf = (waits: PlannedWaits) => readonly OpenEvent[]
+export type GetWaitingEvents = (waits: PlannedWaits) => readonly OpenEvent[]
 
 /**
  * Reads the retrying events and the dead letters from each ledger's GSI of unfinished events, and summarizes them per
@@ -65,13 +65,17 @@ export type WaitingOf = (waits: PlannedWaits) => readonly OpenEvent[]
  */
 export async function readFailures(
   system: CheckedSystem,
-  unchecked: Unchecked,
+  unchecked: SkippedChecks,
 ): Promise<
-  Failures & { readonly explains: Explains; readonly waitingOf: WaitingOf; readonly denied: readonly Unfinished[] }
+  Failures & {
+    readonly explains: IsDelayExpected
+    readonly waitingOf: GetWaitingEvents
+    readonly denied: readonly UnfinishedRun[]
+  }
 > {
   if (ledgers(system).length === 0) unchecked.add(NO_LEDGER)
   const [{ letters }, ...open] = await Promise.all([
-    readStored(system, { unchecked }),
+    readStoredLetters(system, { unchecked }),
     ...ledgers(system).map((ledger) => readRetriesAndWaits(ledger, unchecked)),
   ])
   const lists = open.map((one) => one.retries)
@@ -98,7 +102,7 @@ export async function readFailures(
     holds: heldGroups(letters),
     explains: (source, row) => open.some(({ explains }) => explains(source, row)),
     waitingOf: (waits) => open.flatMap((one) => one.planned.get(waits) ?? []),
-    ...omitUndefined({ planned: ifAny(planned) }),
+    ...omitUndefined({ planned: undefinedIfEmpty(planned) }),
   }
 }
 

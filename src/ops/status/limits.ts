@@ -1,16 +1,16 @@
 import { omitUndefined } from '../../base/options.ts'
-import { WAITING_PART } from '../../consumer/retention.ts'
+import { MAX_RETENTION_FRACTION } from '../../consumer/retention.ts'
 import type { Rate } from '../../ledger/format/ledger-row.ts'
 import { lastDue } from '../../ledger/format/state.ts'
 import { intervalOf } from '../../ledger/rate-limits/dynamo-limits.ts'
-import type { Backlog } from '../limit-words.ts'
+import type { Backlog } from '../format-limits.ts'
 import type { Notice } from '../notice.ts'
-import { type CheckedSystem, covers } from '../system.ts'
-import { findLines, type Known, type Line, sharesTurns } from './limit-lines.ts'
+import { type CheckedSystem, selectsHandler } from '../system.ts'
+import { type BacklogContext, findLimitBacklogs, type LimitBacklog, sharesTurns } from './limit-backlogs.ts'
 import { readStarvedSince } from './missed-turns.ts'
 import type { OpenEvent } from './open-events.ts'
 import type { PendingKind } from './pending-kinds.ts'
-import { type CountedLine, countQueued, queuedTurns, readFollowers } from './queued-events.ts'
+import { type CountedBacklog, countQueued, queuedTurns, readFollowers } from './queued-events.ts'
 
 /** A handler with a rate limit, and its backlog. */
 export type LimitStatus = Backlog & {
@@ -44,15 +44,15 @@ export type LimitStatus = Backlog & {
  */
 export async function readLimits(
   system: CheckedSystem,
-  known: Known,
+  known: BacklogContext,
 ): Promise<{ readonly limits: readonly LimitStatus[]; readonly notes: readonly Notice[] }> {
-  const lines = await countQueued(system, findLines(known), known)
+  const lines = await countQueued(system, findLimitBacklogs(known), known)
   const limits = await Promise.all(lines.map((line) => readLine(system, line, lines, known)))
   return { limits, notes: aboutSharing(lines) }
 }
 
 /** Names the handlers of each shared limit under which events wait. Different rates have a note of their own. */
-function aboutSharing(lines: readonly Line[]): readonly Notice[] {
+function aboutSharing(lines: readonly LimitBacklog[]): readonly Notice[] {
   const texts = lines.flatMap((line) => {
     const names = [...new Set(lines.filter((other) => sharesTurns(line, other)).map(({ name }) => name))]
     if (line.waiting.length + line.stale.length === 0 || names.length < 2) return []
@@ -65,7 +65,7 @@ function aboutSharing(lines: readonly Line[]): readonly Notice[] {
  * Finds a handler that shares this rate limit but configures a higher rate. Only currently deployed limits are
  * compared, because waiting events still carry the old rate for a few minutes after a deployment.
  */
-function findFaster({ ledger, limit }: Line, lines: readonly Line[]): LimitStatus['faster'] {
+function findFaster({ ledger, limit }: LimitBacklog, lines: readonly LimitBacklog[]): LimitStatus['faster'] {
   if (ledger === undefined) return undefined
   const sharing = lines.filter(
     (other) => other.ledger?.tableName === ledger.tableName && other.limit.name === limit.name,
@@ -76,9 +76,9 @@ function findFaster({ ledger, limit }: Line, lines: readonly Line[]): LimitStatu
 
 async function readLine(
   system: CheckedSystem,
-  line: CountedLine,
-  lines: readonly CountedLine[],
-  { facts, pendingKinds }: Known,
+  line: CountedBacklog,
+  lines: readonly CountedBacklog[],
+  { facts, pendingKinds }: BacklogContext,
 ): Promise<LimitStatus> {
   const { name, limit, waits, waiting, stale, queued, queue, ledger } = line
   const faster = findFaster(line, lines)
@@ -87,11 +87,11 @@ async function readLine(
   if (backlog === 0) return { name, limit, backlog, ...omitUndefined({ faster }) }
 
   const starvedSince = faster && ledger && (await readStarvedSince(ledger, limit, waiting))
-  const isPaused = facts.pauses.some((pause) => covers(pause.name, name))
+  const isPaused = facts.pauses.some((pause) => selectsHandler(pause.name, name))
   const stopped: Backlog['stopped'] = isPaused ? 'paused' : waits?.late || starvedSince ? 'late' : undefined
   const sharing = lines.filter((other) => sharesTurns(line, other))
   const endAt = estimateEnd(line, sharing, facts.at)
-  const givenUpAfterMs = queue?.retentionMs === undefined ? undefined : queue.retentionMs * WAITING_PART
+  const givenUpAfterMs = queue?.retentionMs === undefined ? undefined : queue.retentionMs * MAX_RETENTION_FRACTION
   const tooLate =
     givenUpAfterMs === undefined || waiting.length === 0
       ? 0
@@ -119,7 +119,7 @@ async function readLine(
 const PICK_UP_MS = 360_000
 
 /** The last start time that is reserved under the current limit of these lines, or else `now`. */
-function lastTurn(lines: readonly Line[], now: number): number {
+function lastTurn(lines: readonly LimitBacklog[], now: number): number {
   return lines.flatMap(({ waiting }) => waiting).reduce((last, { row }) => Math.max(last, lastDue(row)), now)
 }
 
@@ -127,10 +127,10 @@ function lastTurn(lines: readonly Line[], now: number): number {
  * Estimates when a handler's last event starts. An event without a reserved time runs after all reserved times, also
  * after those of the other handlers in `sharing`, which includes the line itself.
  */
-function estimateEnd(line: CountedLine, sharing: readonly CountedLine[], now: number): number {
+function estimateEnd(line: CountedBacklog, sharing: readonly CountedBacklog[], now: number): number {
   const { limit, waits, queued, stale } = line
   if (queued + stale.length === 0 && !waits?.capped) return lastTurn([line], now)
-  const sum = (of: (one: CountedLine) => number): number => sharing.reduce((all, one) => all + of(one), 0)
+  const sum = (of: (one: CountedBacklog) => number): number => sharing.reduce((all, one) => all + of(one), 0)
   const [reserved, returning] = [sum(({ waiting }) => waiting.length), sum((one) => one.stale.length)]
   const lastAt = lastTurn(sharing, now)
   // If only a sample of the waiting events was read (`capped`), the queued events include some with a reserved time.
@@ -144,7 +144,12 @@ function estimateEnd(line: CountedLine, sharing: readonly CountedLine[], now: nu
   return Math.max(lastAt + turns * intervalOf(limit), pickedUp)
 }
 
-function boundOf(line: Line, queued: number, pending: number, facts: Known['facts']): Backlog['bound'] {
+function boundOf(
+  line: LimitBacklog,
+  queued: number,
+  pending: number,
+  facts: BacklogContext['facts'],
+): Backlog['bound'] {
   if ((pending > 0 && facts.pending.capped) || (queued === 0 && line.waits?.capped)) return 'at least'
   // The count may be too high. Pending outbox events may already be in the queue or be routed elsewhere, and queued
   // events may not fall under this rate limit.
@@ -155,14 +160,14 @@ function boundOf(line: Line, queued: number, pending: number, facts: Known['fact
  * Counts the pending outbox events that the relay may still send to this handler. Returns 0 for workers, which do not
  * use the relay.
  */
-function countPending({ manifest, types, queue }: Line, kinds: readonly PendingKind[]): number {
+function countPending({ manifest, types, queue }: LimitBacklog, kinds: readonly PendingKind[]): number {
   if (manifest?.queueUrl === undefined && queue === undefined) return 0
   const mayTake = (type: string): boolean => manifest?.decodeFirst ?? types?.includes(type) ?? true
   return kinds.reduce((sum, { type, count }) => sum + (mayTake(type) ? count : 0), 0)
 }
 
 /** Whether every message in the consumer's queue has to wait for this same rate limit. */
-function needAllTurns({ declared, manifest, queue }: Line): boolean {
+function needAllTurns({ declared, manifest, queue }: LimitBacklog): boolean {
   if (!declared?.isForAll || manifest === undefined || queue === undefined) return false
   const { handlers, ignore, decodeFirst } = manifest
   return (
@@ -176,7 +181,7 @@ function needAllTurns({ declared, manifest, queue }: Line): boolean {
  */
 async function countTooLate(
   system: CheckedSystem,
-  line: CountedLine,
+  line: CountedBacklog,
   givenUpAfterMs: number,
   at: number,
 ): Promise<number> {

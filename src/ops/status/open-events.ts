@@ -10,13 +10,13 @@ import {
   lastDue,
   stateOf,
 } from '../../ledger/format/state.ts'
-import { behindHandler, type OpenEntry } from '../../ledger/operations/list-open.ts'
+import { cursorAfterHandler, type OpenEntry } from '../../ledger/operations/list-open.ts'
 import { readRows } from '../../ledger/store/dynamo-reads.ts'
 import { failureKind } from '../failure-kind.ts'
 import { failureBeforeTurn, headwayOf, plannedWait, rateOf } from '../planned-waits.ts'
 import { NEEDS_ROWS } from '../show/list-retries.ts'
 import { openEntries } from '../store/open-lists.ts'
-import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
 
 /*
  * Reads a ledger's retrying and waiting events at a bounded cost. The ledger's GSI lists them cheaply, but lacks
@@ -85,7 +85,7 @@ export const wasPostponed = (row: LedgerRow, now: number): boolean =>
  */
 export async function readOpenEvents(
   ledger: LedgerTable,
-  unchecked: Unchecked,
+  unchecked: SkippedChecks,
 ): Promise<{ readonly events: readonly OpenEvent[]; readonly capped: ReadonlySet<string> }> {
   const events: OpenEvent[] = []
   const capped = new Set<string>()
@@ -104,7 +104,7 @@ export async function readOpenEvents(
    */
   const readFrom = async (after: string | undefined): Promise<string | undefined> => {
     for await (const entry of openEntries(ledger, { list: 'retrying', after }, unchecked)) {
-      const end = behindHandler(entry)
+      const end = cursorAfterHandler(entry)
       if (end !== range.end) {
         await sampler.flush()
         range = { end, planned: 0 }
@@ -150,7 +150,7 @@ type Sampler = {
   readonly flush: () => Promise<void>
 }
 
-function createSampler(ledger: LedgerTable, unchecked: Unchecked, report: (event: OpenEvent) => void): Sampler {
+function createSampler(ledger: LedgerTable, unchecked: SkippedChecks, report: (event: OpenEvent) => void): Sampler {
   const queued: OpenEntry[] = []
   const reads = new Map<string, number>()
   /**

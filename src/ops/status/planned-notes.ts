@@ -1,10 +1,10 @@
-import { WAITING_PART } from '../../consumer/retention.ts'
+import { MAX_RETENTION_FRACTION } from '../../consumer/retention.ts'
 import { commandLine } from '../command-line.ts'
-import { rateText } from '../limit-words.ts'
-import type { NotedConcern, Notice } from '../notice.ts'
-import { covers } from '../system.ts'
-import { count, duration, time } from '../words.ts'
-import { joinWaits, lineOf } from './limit-lines.ts'
+import { formatDuration, formatTime, pluralize } from '../format.ts'
+import { rateText } from '../format-limits.ts'
+import type { InternalConcern, Notice } from '../notice.ts'
+import { selectsHandler } from '../system.ts'
+import { joinWaits, limitBacklogOf } from './limit-backlogs.ts'
 import type { LimitStatus } from './limits.ts'
 import type { PlannedWaits } from './planned.ts'
 import type { StatusFacts } from './status-facts.ts'
@@ -22,12 +22,12 @@ import type { StatusFacts } from './status-facts.ts'
 export const REPAIR = '`verify` with --after-seconds 0 --repair'
 
 export function judgePlanned({ at, pauses, planned = [], limits = [] }: StatusFacts): {
-  readonly concerns: readonly NotedConcern[]
+  readonly concerns: readonly InternalConcern[]
   readonly notes: readonly Notice[]
 } {
-  const concerns: NotedConcern[] = []
+  const concerns: InternalConcern[] = []
   const notes: Notice[] = []
-  const isPaused = ({ name }: PlannedWaits): boolean => pauses.some((pause) => covers(pause.name, name))
+  const isPaused = ({ name }: PlannedWaits): boolean => pauses.some((pause) => selectsHandler(pause.name, name))
   for (const waits of planned) {
     const { failed, putOff } = waits
     const command = commandLine('list', [], { state: 'retrying', handler: waits.name })
@@ -38,14 +38,14 @@ export function judgePlanned({ at, pauses, planned = [], limits = [] }: StatusFa
       notes.push({ kind: 'failed-waits', text: `${waits.name}: ${failedText(waits)}` })
     if (putOff !== undefined) {
       const reason = failed !== undefined && failed.count === failed.putOff ? ` Reason: ${failed.failure}` : ''
-      const text = `${waits.name} has put off ${count(putOff, 'event')} without using up an attempt, as after retryLater. Each needs a new turn.${reason}`
+      const text = `${waits.name} has put off ${pluralize(putOff, 'event')} without using up an attempt, as after retryLater. Each needs a new turn.${reason}`
       notes.push({ kind: 'put-off', text })
     }
   }
   // While a limit changes, a handler's events wait under the old and the new one. Report them together.
-  for (const [first, ...others] of Map.groupBy(planned, (one) => lineOf(limits, one) ?? one).values()) {
+  for (const [first, ...others] of Map.groupBy(planned, (one) => limitBacklogOf(limits, one) ?? one).values()) {
     if (first === undefined) continue
-    const line = lineOf(limits, first)
+    const line = limitBacklogOf(limits, first)
     const waits = line === undefined ? first : joinWaits(first, others, line.limit)
     if (isPaused(waits)) notes.push({ kind: 'planned', text: `${waitText(waits)}. Nothing runs until its pause ends.` })
     else if (line?.starvedSince !== undefined) concerns.push(aboutStarved(line, at))
@@ -62,22 +62,22 @@ function differenceText({ name, limit, faster = { name, limit } }: LimitStatus):
   return `The rate limit ${limit.name} is ${rateText(limit)} in ${name}, but ${rateText(faster.limit)} in ${faster.name}. While ${faster.name} is busy, ${name} cannot run. Give both the same runs and perSeconds, or different names`
 }
 
-function aboutStarved(line: LimitStatus, now: number): NotedConcern {
+function aboutStarved(line: LimitStatus, now: number): InternalConcern {
   const { name, starvedSince: since = now } = line
   return {
     kind: 'late',
-    text: `${name} has missed its turns for ${duration(now - since)}. ${differenceText(line)}`,
+    text: `${name} has missed its turns for ${formatDuration(now - since)}. ${differenceText(line)}`,
     since,
   }
 }
 
 function failedText({ failed, capped }: PlannedWaits): string {
-  const events = `${capped ? 'At least ' : ''}${count(failed?.count ?? 0, 'event has', 'events have')}`
+  const events = `${capped ? 'At least ' : ''}${pluralize(failed?.count ?? 0, 'event has', 'events have')}`
   return `${events} failed, and each retry waits for its turn: ${failed?.failure}`
 }
 
 function waitText({ name, limit, capped, count: events }: PlannedWaits): string {
-  const many = `${capped ? 'at least ' : ''}${count(events, 'event')}`
+  const many = `${capped ? 'at least ' : ''}${pluralize(events, 'event')}`
   if (limit === undefined) return `${name} is writing the pages of ${many}`
   const which = limit.name === name ? 'its rate limit' : `the rate limit ${limit.name}`
   return `${name} has ${many} waiting for a turn under ${which} (${rateText(limit)})`
@@ -88,7 +88,7 @@ function aboutPlan(waits: PlannedWaits, line: LimitStatus | undefined, now: numb
   const text = [`${waitText(waits)}.`, ...(line === undefined ? [] : [endOf(waits, line, now)])].join(' ')
   if (pages === undefined) return { kind: 'planned', text }
   const command = commandLine('show', [example])
-  return { kind: 'planned', text: `${text} This one has written ${count(pages, 'page')}:`, command }
+  return { kind: 'planned', text: `${text} This one has written ${pluralize(pages, 'page')}:`, command }
 }
 
 function endOf(
@@ -96,30 +96,30 @@ function endOf(
   { backlog, pending, bound, endAt = 0, givenUpAfterMs }: LimitStatus,
   now: number,
 ): string {
-  const end = `at about ${time(endAt)}, in ${duration(endAt - now)}.`
+  const end = `at about ${formatTime(endAt)}, in ${formatDuration(endAt - now)}.`
   if (backlog === waits.count) return `The last turn is ${end}`
   const all =
     givenUpAfterMs === undefined || pending !== undefined
-      ? `In all, ${count(backlog, 'event')} wait`
-      : `Its queue has ${count(backlog, 'message')}${bound === 'at most' ? ' that may be for it' : ''}`
+      ? `In all, ${pluralize(backlog, 'event')} wait`
+      : `Its queue has ${pluralize(backlog, 'message')}${bound === 'at most' ? ' that may be for it' : ''}`
   if (bound === undefined) return `${all}, so the backlog ends ${end}`
   const risk = endAt - now > (givenUpAfterMs ?? endAt) ? ' The last ones would then become dead letters.' : ''
   return `${all}. If all of them need a turn with the same key, the backlog ends ${end}${risk}`
 }
 
-function aboutTooLate(waits: PlannedWaits, line: LimitStatus, now: number): NotedConcern {
+function aboutTooLate(waits: PlannedWaits, line: LimitStatus, now: number): InternalConcern {
   const { tooLate = 0, givenUpAfterMs = 0, endAt = now } = line
-  const text = `${waitText(waits)}. Its backlog ends in ${duration(endAt - now)}, but its queue keeps a message for only ${duration(givenUpAfterMs / WAITING_PART)}. So at least ${count(tooLate, 'event becomes a dead letter', 'events become dead letters')}, ${duration(givenUpAfterMs)} after being sent. Deploy a higher limit, or redrive afterwards`
+  const text = `${waitText(waits)}. Its backlog ends in ${formatDuration(endAt - now)}, but its queue keeps a message for only ${formatDuration(givenUpAfterMs / MAX_RETENTION_FRACTION)}. So at least ${pluralize(tooLate, 'event becomes a dead letter', 'events become dead letters')}, ${formatDuration(givenUpAfterMs)} after being sent. Deploy a higher limit, or redrive afterwards`
   return { kind: 'queue', text, since: waits.since }
 }
 
-function aboutLate({ name, limit, late, capped, nextAt, failed }: PlannedWaits, now: number): NotedConcern {
-  const events = `${capped ? 'at least ' : ''}${count(late, 'event')}`
+function aboutLate({ name, limit, late, capped, nextAt, failed }: PlannedWaits, now: number): InternalConcern {
+  const events = `${capped ? 'at least ' : ''}${pluralize(late, 'event')}`
   const what =
     limit === undefined
       ? `has not gone on with the pages of ${events}`
       : `has not run ${events} at their turn under the rate limit ${limit.name}`
-  const text = `${name} ${what}, for ${duration(now - nextAt)}: its function is behind, is throttled or does not start, or the messages are gone, as after a purge (then use ${REPAIR})`
+  const text = `${name} ${what}, for ${formatDuration(now - nextAt)}: its function is behind, is throttled or does not start, or the messages are gone, as after a purge (then use ${REPAIR})`
   const failure = failed === undefined ? '' : `. Earlier calls have failed: ${failed.failure}`
   return { kind: 'late', text: text + failure, since: nextAt, command: 'doctor' }
 }

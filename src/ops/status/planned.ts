@@ -5,7 +5,7 @@ import { isClaimed, lastDue } from '../../ledger/format/state.ts'
 import { rowKey } from '../../table/row.ts'
 import { type Retry, retryOf } from '../show/list-retries.ts'
 import type { IndexedRow } from '../store/dynamo-outbox-rows.ts'
-import type { Unchecked } from '../unchecked.ts'
+import type { SkippedChecks } from '../unchecked.ts'
 import { type FailedWaits, judgeFailedWaits } from './failed-waits.ts'
 import { isPlanned, type OpenEvent, OVERDUE_ATTEMPTS, OVERDUE_MS, readOpenEvents, wasPostponed } from './open-events.ts'
 
@@ -53,17 +53,17 @@ export type JudgedRetry = Retry & { readonly isOverdue: boolean }
  * Tells whether an overdue outbox row of a worker is late for a harmless reason: its event, or another event in its
  * group, waits for a rate limit or for its next page of work.
  */
-export type Explains = (source: string, row: IndexedRow) => boolean
+export type IsDelayExpected = (source: string, row: IndexedRow) => boolean
 
 type RetriesAndWaits = {
   readonly retries: readonly JudgedRetry[]
   /** One summary for each handler and rate limit, with its events. */
   readonly planned: ReadonlyMap<PlannedWaits, readonly OpenEvent[]>
-  readonly explains: Explains
+  readonly explains: IsDelayExpected
 }
 
 /** The unfinished events of one ledger. `capped` contains the handlers whose waiting events were only sampled. */
-type Listed = {
+type OpenEventLists = {
   readonly waits: readonly OpenEvent[]
   readonly retries: readonly OpenEvent[]
   readonly capped: ReadonlySet<string>
@@ -76,7 +76,7 @@ export const LATE_MS = 120_000
  * Splits a ledger's unfinished events into retries and expected waits. A wait is expected if it is for a rate limit or
  * a paginated handler's next page.
  */
-export async function readRetriesAndWaits(ledger: LedgerTable, unchecked: Unchecked): Promise<RetriesAndWaits> {
+export async function readRetriesAndWaits(ledger: LedgerTable, unchecked: SkippedChecks): Promise<RetriesAndWaits> {
   const { events, capped } = await readOpenEvents(ledger, unchecked)
   for (const name of capped)
     unchecked.add(`most waiting events of ${name}, because there are so many: \`list\` with --state retrying has all`)
@@ -126,7 +126,7 @@ const pagesOf = ({ plan }: OpenEvent): number => plan?.pages ?? 0
  * Summarizes the waiting events of one handler and rate limit. For a paginated handler, `example` is the event with the
  * most committed pages.
  */
-function summarize(waits: readonly OpenEvent[], listed: Listed, now: number): PlannedWaits {
+function summarize(waits: readonly OpenEvent[], listed: OpenEventLists, now: number): PlannedWaits {
   const { entry, plan } = waits.reduce((most, one) => (pagesOf(one) > pagesOf(most) ? one : most))
   const dueTimes = waits.map(({ row }) => lastDue(row)).sort((a, b) => a - b)
   return {
@@ -146,7 +146,7 @@ function summarize(waits: readonly OpenEvent[], listed: Listed, now: number): Pl
 function failuresUnder(
   limit: Rate,
   waits: readonly OpenEvent[],
-  listed: Listed,
+  listed: OpenEventLists,
   now: number,
 ): Pick<PlannedWaits, 'failed' | 'putOff'> {
   const retries = listed.retries.filter(({ entry }) => entry.name === waits[0]?.entry.name)
@@ -165,7 +165,7 @@ function failuresUnder(
  * If only a sample of a backlog was read, most waiting events are unknown. The check then passes every row from that
  * backlog's sources. This hides no outage, because a stalled backlog is detected from the sample.
  */
-function explainsRows({ waits, capped }: Listed): Explains {
+function explainsRows({ waits, capped }: OpenEventLists): IsDelayExpected {
   const events = waits.flatMap(({ entry: { id, name, event } }) => (event === undefined ? [] : { id, ...event, name }))
   const partitions = new Set(
     events.map(({ source, id, key = id, group }) =>

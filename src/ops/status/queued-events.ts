@@ -6,7 +6,7 @@ import { groupRows } from '../store/dynamo-outbox-rows.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ifAllowed } from '../unchecked.ts'
 import { consumerPart } from '../wiring/handler-names.ts'
-import type { Known, Line, Queue } from './limit-lines.ts'
+import type { BacklogContext, LimitBacklog, Queue } from './limit-backlogs.ts'
 import type { OpenEvent } from './open-events.ts'
 
 /*
@@ -15,17 +15,21 @@ import type { OpenEvent } from './open-events.ts'
  * messages that are known to be for other handlers. For a worker, which has no queue, it comes from the outbox table.
  */
 
-export type CountedLine = Line & {
+export type CountedBacklog = LimitBacklog & {
   /** How many events without a reserved time may be for this handler. */
   readonly queued: number
   /** How many events of its queue have no reserved time, whichever handler they are for. */
   readonly unreserved: number
 }
 
-export function countQueued(system: CheckedSystem, lines: readonly Line[], known: Known): Promise<CountedLine[]> {
+export function countQueued(
+  system: CheckedSystem,
+  lines: readonly LimitBacklog[],
+  known: BacklogContext,
+): Promise<CountedBacklog[]> {
   const { facts, waitingOf } = known
   const followers = new Map<Queue | undefined, Promise<readonly RowSummary[]>>()
-  const count = async (line: Line): Promise<CountedLine> => {
+  const count = async (line: LimitBacklog): Promise<CountedBacklog> => {
     const { name, queue, types, waits } = line
     const own = [...line.waiting, ...line.stale]
     const sources = new Set(own.map(({ entry }) => entry.event?.source))
@@ -57,7 +61,7 @@ export function countQueued(system: CheckedSystem, lines: readonly Line[], known
 const countIds = (events: readonly OpenEvent[]): number => new Set(events.map(({ entry }) => entry.id)).size
 
 /** The types that only other handlers of the consumer take. */
-function otherTypes({ manifest, types = [] }: Line): readonly string[] {
+function otherTypes({ manifest, types = [] }: LimitBacklog): readonly string[] {
   if (manifest === undefined || manifest.decodeFirst) return []
   return manifest.handlers.flatMap((one) => one.types).filter((type) => !types.includes(type))
 }
@@ -66,7 +70,7 @@ function otherTypes({ manifest, types = [] }: Line): readonly string[] {
  * Counts the turns that the queued events of these handlers need at most. A message of an unknown type counts for
  * each handler of its queue, but needs a turn only for those that take its type.
  */
-export function queuedTurns(lines: readonly CountedLine[]): number {
+export function queuedTurns(lines: readonly CountedBacklog[]): number {
   const queues = Map.groupBy(lines, ({ queue, name }) => queue ?? consumerPart(name)).values()
   return Array.from(queues, (own) => {
     const takers = (type: string): number => own.filter(({ types }) => types?.includes(type)).length

@@ -1,4 +1,4 @@
-import type { NotedConcern, Notice } from '../notice.ts'
+import type { InternalConcern, Notice } from '../notice.ts'
 
 /**
  * The order of problems in `status` and the console, most severe first: event loss, a full outage, a partial outage,
@@ -22,8 +22,8 @@ export const WORST_FIRST = [
   'young',
 ] as const
 
-export function worstFirst(concerns: readonly NotedConcern[]): readonly NotedConcern[] {
-  const rank = ({ kind, about }: NotedConcern): number => WORST_FIRST.indexOf(about === 'verifier' ? about : kind)
+export function worstFirst(concerns: readonly InternalConcern[]): readonly InternalConcern[] {
+  const rank = ({ kind, about }: InternalConcern): number => WORST_FIRST.indexOf(about === 'verifier' ? about : kind)
   return concerns.toSorted((a, b) => rank(a) - rank(b))
 }
 

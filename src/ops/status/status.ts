@@ -1,37 +1,37 @@
 import { errorName } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
-import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS, GRACE_MS, workerShards } from '../../table/row.ts'
-import { inSystem } from '../command-line.ts'
-import { aboutDeniedCommits } from '../denied-commits.ts'
+import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_SCHEDULED_SHARDS, GRACE_MS, workerShards } from '../../table/row.ts'
+import { withSystemFlags } from '../command-line.ts'
+import { deniedCommitNotices } from '../denied-commits.ts'
 import { noticeText } from '../notice.ts'
 import { readPauses } from '../pause/pause.ts'
 import { findWorkerSources, type IndexedRow, indexedRows, readHeartbeats } from '../store/dynamo-outbox-rows.ts'
-import { peek, queueName, readQueueDepth } from '../store/sqs-queues.ts'
+import { peekDlq, queueName, readQueueDepth } from '../store/sqs-queues.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
-import { ifAllowed, ifAny, isDenied, type MaybeUnchecked, type Unchecked } from '../unchecked.ts'
+import { ifAllowed, isDenied, type SkippedChecks, undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'
 import { readWiring } from '../wiring/wiring.ts'
-import { judgeStatus, type NotedVerdict, readBacklogs, type Verdict } from './concerns.ts'
+import { type InternalVerdict, judgeStatus, readBacklogs, type Verdict } from './concerns.ts'
 import { readFailures } from './failures.ts'
 import { readLimits } from './limits.ts'
 import { addPending, type PendingKind, readUnrouted } from './pending-kinds.ts'
-import type { Explains } from './planned.ts'
+import type { IsDelayExpected } from './planned.ts'
 import { countResolvedCopies } from './resolved-copies.ts'
 import type { Pulse, RowCount, StatusFacts } from './status-facts.ts'
 import { findStuck } from './stuck.ts'
 import { readVerified } from './verified.ts'
-import { aboutWaitingGroups, earliestStart, type WaitingGroups } from './waiting-groups.ts'
+import { earliestStart, type WaitingGroups, waitingGroupConcerns } from './waiting-groups.ts'
 import { readWiringNotes } from './wiring-notes.ts'
 
 export type { Pulse, RowCount } from './status-facts.ts'
 
-export type OutboxStatus = StatusFacts & Verdict & MaybeUnchecked
+export type OutboxStatus = StatusFacts & Verdict & WithSkippedChecks
 
 /**
  * The result of `status` before it is formatted for output. Its problems (`concerns`) and notes are still structured
  * objects.
  */
-export type NotedStatus = Omit<OutboxStatus, keyof Verdict> & NotedVerdict
+export type InternalStatus = Omit<OutboxStatus, keyof Verdict> & InternalVerdict
 
 /** Maximum number of query pages to count per GSI shard: about 5 MB, or 25,000 rows. */
 const PAGES_PER_SHARD = 5
@@ -61,28 +61,31 @@ const CONCURRENT_SHARDS = 16
  * for (const { text } of concerns) console.log(text)
  */
 export async function readStatus(system: OutboxSystem): Promise<OutboxStatus & Required<Pick<OutboxStatus, 'pull'>>> {
-  return asResult(await readNotedStatus(system))
+  return toPublicStatus(await readInternalStatus(system))
 }
 
 /**
  * Converts the status to its public form. Notes become strings, and each suggested command gets `systemFlags`, the CLI
  * flags that select this deployment.
  */
-export function asResult(status: NotedStatus, systemFlags = ''): OutboxStatus & Required<Pick<OutboxStatus, 'pull'>> {
+export function toPublicStatus(
+  status: InternalStatus,
+  systemFlags = '',
+): OutboxStatus & Required<Pick<OutboxStatus, 'pull'>> {
   return {
     ...status,
     concerns: status.concerns.map(({ about: _, ...one }) => ({
       ...one,
-      ...(one.command && { command: inSystem(one.command, systemFlags) }),
+      ...(one.command && { command: withSystemFlags(one.command, systemFlags) }),
     })),
     notes: status.notes.map((note) => noticeText(note, systemFlags)),
     pull: status.workers,
   }
 }
 
-export async function readNotedStatus(system: OutboxSystem): Promise<NotedStatus> {
+export async function readInternalStatus(system: OutboxSystem): Promise<InternalStatus> {
   const checked = checkSystem('readStatus', system)
-  const unchecked: Unchecked = new Set()
+  const unchecked: SkippedChecks = new Set()
   const readingFailures = readFailures(checked, unchecked)
   const [
     pulse,
@@ -121,15 +124,15 @@ export async function readNotedStatus(system: OutboxSystem): Promise<NotedStatus
     waitingOf,
     pendingKinds,
   })
-  const facts = { ...counted, ...omitUndefined({ limits: ifAny(limits) }) }
+  const facts = { ...counted, ...omitUndefined({ limits: undefinedIfEmpty(limits) }) }
   const verdict = judgeStatus(facts, backlogs, checked, leftover, unrouted)
   const unexplained = backlogs.filter(({ inFlight, isExplained }) => inFlight > 0 && !isExplained)
   const stuck = await findStuck(checked, unexplained, unchecked)
   return {
     ...facts,
-    concerns: [...verdict.concerns, ...aboutWaitingGroups(waitingGroups, verdict.concerns, facts.at), ...stuck],
-    notes: [...aboutDeniedCommits(denied, pauses), ...verdict.notes, ...shared, ...wiringNotes],
-    ...omitUndefined({ unchecked: ifAny(unchecked) }),
+    concerns: [...verdict.concerns, ...waitingGroupConcerns(waitingGroups, verdict.concerns, facts.at), ...stuck],
+    notes: [...deniedCommitNotices(denied, pauses), ...verdict.notes, ...shared, ...wiringNotes],
+    ...omitUndefined({ unchecked: undefinedIfEmpty(unchecked) }),
   }
 }
 
@@ -137,13 +140,13 @@ export async function readNotedStatus(system: OutboxSystem): Promise<NotedStatus
  * Polls each DLQ that SQS reports as empty, because that count can be stale. The consumers' main queues are not polled,
  * because that would disturb delivery.
  */
-async function confirmEmpty({ sqs, clock }: CheckedSystem, pulse: Pulse, unchecked: Unchecked): Promise<Pulse> {
+async function confirmEmpty({ sqs, clock }: CheckedSystem, pulse: Pulse, unchecked: SkippedChecks): Promise<Pulse> {
   const depths = pulse.consumers.map(({ deadLetters }) => deadLetters)
   const empty = depths.filter(({ visible, inFlight, unread }) => visible + inFlight === 0 && unread === undefined)
   const seen = new Map<string, number>()
   const look = async (url: string): Promise<void> => {
     try {
-      seen.set(url, await peek(sqs, url, clock))
+      seen.set(url, await peekDlq(sqs, url, clock))
     } catch (error) {
       const why = isDenied(error) ? 'that needs sqs:ReceiveMessage' : errorName(error)
       unchecked.add(`whether ${queueName(url)} has got messages in the last minute: ${why}`)
@@ -159,8 +162,8 @@ async function confirmEmpty({ sqs, clock }: CheckedSystem, pulse: Pulse, uncheck
 
 async function countWorkers(
   system: CheckedSystem,
-  explains: Explains,
-  unchecked: Unchecked,
+  explains: IsDelayExpected,
+  unchecked: SkippedChecks,
 ): Promise<Pick<OutboxStatus, 'workers'> & { readonly waitingGroups: readonly WaitingGroups[] }> {
   const unknown = 'events for workers: if you have workers, name their sources with --worker-source'
   const found =
@@ -220,7 +223,7 @@ async function countShards(system: CheckedSystem, shards: readonly string[], hoo
 }
 
 async function countWaiting(system: CheckedSystem): Promise<OutboxStatus['waiting']> {
-  const { first, ...counted } = await readShards(system, ALL_WAITING_SHARDS, ({ due }) => due)
+  const { first, ...counted } = await readShards(system, ALL_SCHEDULED_SHARDS, ({ due }) => due)
   return { ...counted, ...omitUndefined({ nextAt: first }) }
 }
 

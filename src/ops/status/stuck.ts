@@ -1,15 +1,15 @@
 import { isFifo } from '../../base/options.ts'
 import { isDone } from '../../ledger/format/state.ts'
 import { sampleRetention } from '../../ledger/store/dynamo-reads.ts'
+import { pluralize, shellQuote } from '../format.ts'
 import type { Concern } from '../notice.ts'
 import { scanItems } from '../store/dynamo-outbox-rows.ts'
 import type { QueueDepth } from '../store/sqs-queues.ts'
 import type { CheckedSystem } from '../system.ts'
-import { ifAllowed, type Unchecked } from '../unchecked.ts'
-import { type Loss, openCheck } from '../verify/check.ts'
-import { createRowCheck, newLane } from '../verify/check-rows.ts'
+import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
+import { createRowCheck, newGroupScanState } from '../verify/check-rows.ts'
+import { createVerifyContext, type Loss } from '../verify/context.ts'
 import { emptyTally } from '../verify/findings.ts'
-import { count, shellWord } from '../words.ts'
 
 /** An event that is unfinished after this long counts as stuck. This is about twice as long as all its retries take. */
 const STUCK_SECONDS = 1200
@@ -23,7 +23,7 @@ const SAMPLE_ROWS = 500
 export async function findStuck(
   system: CheckedSystem,
   unexplained: readonly (QueueDepth & { readonly name: string })[],
-  unchecked: Unchecked,
+  unchecked: SkippedChecks,
 ): Promise<readonly Concern[]> {
   const suspects = unexplained.filter(({ queueUrl }) => !isFifo(queueUrl))
   if (suspects.length === 0 || system.outboxTable === undefined) return []
@@ -32,11 +32,11 @@ export async function findStuck(
     const concerns: Concern[] = []
     for (const { name, queueUrl, inFlight } of suspects) {
       const consumers = system.consumers.filter((one) => one.queueUrl === queueUrl)
-      const check = await openCheck({ ...system, consumers }, { afterSeconds: STUCK_SECONDS })
+      const check = await createVerifyContext({ ...system, consumers }, { afterSeconds: STUCK_SECONDS })
       const counted = await createRowCheck(check)(page.slice(0, SAMPLE_ROWS))
-      const lost = counted(emptyTally(), newLane('')).find(isUnfinished)
+      const lost = counted(emptyTally(), newGroupScanState('')).find(isUnfinished)
       if (lost === undefined || (await mayIgnore(lost))) continue
-      const text = `${name} has ${count(inFlight, 'message')} in flight, and has not finished ${shellWord(lost.found.id)} within 20 minutes. Lambda may be throttling its function. If it cannot use its ledger, its log says "ledger unavailable"`
+      const text = `${name} has ${pluralize(inFlight, 'message')} in flight, and has not finished ${shellQuote(lost.found.id)} within 20 minutes. Lambda may be throttling its function. If it cannot use its ledger, its log says "ledger unavailable"`
       concerns.push({ kind: 'stuck', text, consumer: name, command: 'doctor' })
     }
     return concerns

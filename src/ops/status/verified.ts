@@ -1,12 +1,12 @@
 import { errorName } from '../../base/errors.ts'
-import type { NotedConcern } from '../notice.ts'
+import { formatTime, pluralize, shellQuote } from '../format.ts'
+import type { InternalConcern } from '../notice.ts'
 import type { CheckedSystem } from '../system.ts'
-import { isDenied, type Unchecked } from '../unchecked.ts'
+import { isDenied, type SkippedChecks } from '../unchecked.ts'
 import { readVerifierState } from '../verify/dynamo-verifier-state.ts'
 import type { UnaccountedEvent } from '../verify/findings.ts'
-import { eventOf, totalOf } from '../verify/kept-losses.ts'
+import { eventOf, totalOf } from '../verify/recorded-losses.ts'
 import { isLate } from '../verify/verifier.ts'
-import { count, shellWord, time } from '../words.ts'
 
 /**
  * The stored result of the verifier, the Lambda function that checks daily for lost events. Times are in epoch
@@ -41,7 +41,7 @@ export type Verified = {
  * Reads the verifier's last result with one query. Returns undefined if the outbox has no verifier, or if the read
  * fails. A failure is added to `unchecked`.
  */
-export async function readVerified(system: CheckedSystem, unchecked: Unchecked): Promise<Verified | undefined> {
+export async function readVerified(system: CheckedSystem, unchecked: SkippedChecks): Promise<Verified | undefined> {
   const stored = await readVerifierState(system).catch((error: unknown) => {
     const why = isDenied(error) ? 'that needs dynamodb:Query' : errorName(error)
     unchecked.add(`the last result of the verifier: ${why}`)
@@ -54,7 +54,7 @@ export async function readVerified(system: CheckedSystem, unchecked: Unchecked):
   // on purpose. If it is on, its own CloudWatch alarm is already firing.
   if (late)
     unchecked.add(
-      `whether all events were handled: the verifier has not finished a check since ${time(last?.ended ?? since)}`,
+      `whether all events were handled: the verifier has not finished a check since ${formatTime(last?.ended ?? since)}`,
     )
   return {
     ...(last && { at: last.ended }),
@@ -68,12 +68,12 @@ export async function readVerified(system: CheckedSystem, unchecked: Unchecked):
   }
 }
 
-export function* aboutVerified(verified: Verified | undefined): Generator<NotedConcern> {
+export function* verifierConcerns(verified: Verified | undefined): Generator<InternalConcern> {
   if (verified === undefined) return
   const { unaccounted, events, unchecked, isLate } = verified
   const [first] = events
-  const example = first === undefined ? '' : `, such as ${shellWord(first.id)} in ${first.consumer}`
-  const text = `the verifier has found ${count(unaccounted, 'unaccounted event')}${example}`
+  const example = first === undefined ? '' : `, such as ${shellQuote(first.id)} in ${first.consumer}`
+  const text = `the verifier has found ${pluralize(unaccounted, 'unaccounted event')}${example}`
   if (unaccounted > 0) yield { kind: 'unaccounted', text, command: 'verify' }
   for (const what of isLate ? [] : unchecked)
     yield { kind: 'unread', text: `the verifier could not check ${what}`, about: 'verifier' }

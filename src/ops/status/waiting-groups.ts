@@ -1,7 +1,7 @@
 import { isOrderedKey, keyText } from '../../table/row.ts'
-import type { NotedConcern } from '../notice.ts'
+import { formatDuration, shellQuote } from '../format.ts'
+import type { InternalConcern } from '../notice.ts'
 import type { IndexedRow } from '../store/dynamo-outbox-rows.ts'
-import { duration, shellWord } from '../words.ts'
 
 /** The rows of a worker source that are late only because they wait behind the postponed first row of their group. */
 export type WaitingGroups = { readonly source: string; readonly waitedMs: number }
@@ -20,16 +20,16 @@ export function earliestStart(rows: readonly IndexedRow[]): number {
 }
 
 /** Reports the waiting groups, unless one of the other concerns already names a pause or a retry as their reason. */
-export function aboutWaitingGroups(
+export function waitingGroupConcerns(
   groups: readonly WaitingGroups[],
-  others: readonly NotedConcern[],
+  others: readonly InternalConcern[],
   now: number,
-): NotedConcern[] {
+): InternalConcern[] {
   if (others.some(({ kind }) => kind === 'paused' || kind === 'retrying')) return []
   return groups.map(({ source, waitedMs }) => ({
     kind: 'retrying',
-    text: `an event for the workers of ${shellWord(source)} has waited ${duration(waitedMs)} for an earlier event of its group, which is running or postponed`,
+    text: `an event for the workers of ${shellQuote(source)} has waited ${formatDuration(waitedMs)} for an earlier event of its group, which is running or postponed`,
     since: now - waitedMs,
-    command: `list --state worker --worker-source=${shellWord(source)}`,
+    command: `list --state worker --worker-source=${shellQuote(source)}`,
   }))
 }

@@ -1,11 +1,11 @@
 import { errorName } from '../../base/errors.ts'
+import { pluralize } from '../format.ts'
 import type { Notice } from '../notice.ts'
 import { readUnfinished, unfinishedNote } from '../replay/unfinished.ts'
 import type { CheckedSystem } from '../system.ts'
-import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
 import { typesToRoute, unroutedNotes } from '../wiring/unrouted.ts'
 import { readWiring, type Wiring } from '../wiring/wiring.ts'
-import { count } from '../words.ts'
 
 const NAMED_REPLAYS = 5
 
@@ -13,7 +13,7 @@ const NAMED_REPLAYS = 5
 export async function readWiringNotes(
   system: CheckedSystem,
   wiring: Wiring,
-  unchecked: Unchecked,
+  unchecked: SkippedChecks,
 ): Promise<readonly Notice[]> {
   const what = 'unfinished replays: that needs dynamodb:Query on the outbox table'
   const replays = (await ifAllowed(readUnfinished(system), what, unchecked)) ?? []
@@ -25,7 +25,7 @@ export async function readWiringNotes(
       ? [
           {
             kind: 'unfinished-replay',
-            text: `${count(more, 'older replay is', 'older replays are')} not finished either.`,
+            text: `${pluralize(more, 'older replay is', 'older replays are')} not finished either.`,
           },
         ]
       : []),

@@ -12,10 +12,10 @@ import { OUTBOX_TABLE } from '../../table/definition.ts'
 import type { ExpectedRow } from '../../table/guard.ts'
 import { HEARTBEAT_PK, type Heartbeat, readHeartbeat } from '../../table/heartbeat.ts'
 import { type GroupRange, groupQuery } from '../../table/queries.ts'
-import { bodyOf, identify, keyOf, numberOf, storedIdOf } from '../../table/read-row.ts'
+import { bodyOf, eventIdentityOf, keyOf, numberOf, storedIdOf } from '../../table/read-row.ts'
 import { groupKey, itemKey, keyText, type RowKey, rowKey, rowNames, rowState } from '../../table/row.ts'
-import { readSent, type Sent } from '../../table/sent.ts'
-import { orderedNames, type RowSummary, SUMMARY_ATTRIBUTES, summarizeRow } from '../row-summary.ts'
+import { readSent, type SentRecord } from '../../table/sent.ts'
+import { pointerTargetOf, type RowSummary, SUMMARY_ATTRIBUTES, summarizeRow } from '../row-summary.ts'
 import type { CheckedSystem } from '../system.ts'
 
 /** An item of the outbox table's GSI `pending`, which contains the pending, scheduled and dead rows. */
@@ -33,7 +33,7 @@ export type IndexedRow = RowKey & {
 export type FoundRow = {
   readonly summary: RowSummary
   readonly body: string | undefined
-  readonly sent?: Sent | undefined
+  readonly sent?: SentRecord | undefined
   /**
    * The row's raw `id` attribute. If another program wrote the row without a usable id, `summary.id` is a generated
    * one, and the two differ.
@@ -81,7 +81,7 @@ function indexedRow(item: Item): IndexedRow[] {
   const key = keyOf(item)
   const due = numberOf(item['due'])
   if (key === undefined || due === undefined) return []
-  const id = item['id'] && identify(item, key).id
+  const id = item['id'] && eventIdentityOf(item, key).id
   return [{ ...key, due, ...omitUndefined({ id, created: numberOf(item['created']), type: item['type']?.S }) }]
 }
 
@@ -122,7 +122,7 @@ export async function readRow(system: CheckedSystem, key: RowKey): Promise<Found
   if (system.outboxTable === undefined) return undefined
   const command = new GetItemCommand({ TableName: system.outboxTable, Key: itemKey(key), ConsistentRead: true })
   const { Item } = await system.dynamo.send(command)
-  const names = Item === undefined ? undefined : orderedNames(Item)
+  const names = Item === undefined ? undefined : pointerTargetOf(Item)
   if (names === undefined) return foundRow(Item ?? {})[0]
   // Check that the pointer still leads to the same event. The event's row may have expired, and another event may have
   // reused its sequence number.
@@ -200,7 +200,10 @@ export async function findWorkerSources({
  * Reads an event id from the pointer row that reserves an idempotency key. Only an event with both a key and a group
  * has such a row, in addition to its own outbox row. The pointer row can still exist after the event's row has expired.
  */
-export async function readKeptId({ dynamo, outboxTable }: CheckedSystem, key: RowKey): Promise<string | undefined> {
+export async function readIdFromKeyRow(
+  { dynamo, outboxTable }: CheckedSystem,
+  key: RowKey,
+): Promise<string | undefined> {
   if (outboxTable === undefined) return undefined
   const { Item } = await dynamo.send(new GetItemCommand({ TableName: outboxTable, Key: itemKey(key) }))
   return Item?.['id']?.S

@@ -1,12 +1,12 @@
 import type { Update } from '@aws-sdk/client-dynamodb'
-import type { Change } from '../../aws/update.ts'
+import type { UpdateSpec } from '../../aws/update.ts'
 import type { Event } from '../../event/event.ts'
 import { retryConflicts } from '../../ledger/operations/retry-conflicts.ts'
 import { guardedUpdate } from '../../table/guard.ts'
 import { withEntry } from '../../table/history.ts'
-import { identify, storedIdOf } from '../../table/read-row.ts'
+import { eventIdentityOf, storedIdOf } from '../../table/read-row.ts'
 import { rowKey } from '../../table/row.ts'
-import { type Act, TO_FORGET_KEY, toDiscard, toForget, toRedrive } from '../../table/transitions.ts'
+import { type OperatorChange, TO_FORGET_KEY, toDiscard, toForget, toRedrive } from '../../table/transitions.ts'
 import type { HistoryEntry, RowSummary } from '../row-summary.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { FoundRow } from './dynamo-outbox-rows.ts'
@@ -73,17 +73,17 @@ export async function forgetKey(
   await write(system, guardedUpdate(outboxTable, { ...rowKey({ source, key }), storedId: id }, TO_FORGET_KEY))
 }
 
-function actOn({ clock }: CheckedSystem, row: RowSummary, entry: HistoryEntry): Act {
+function actOn({ clock }: CheckedSystem, row: RowSummary, entry: HistoryEntry): OperatorChange {
   return { at: clock.now(), history: historyValue(withEntry(row.history, entry)) }
 }
 
-async function changeRow(system: CheckedSystem, row: RowSummary, change: Change): Promise<RowChange> {
+async function changeRow(system: CheckedSystem, row: RowSummary, change: UpdateSpec): Promise<RowChange> {
   const { outboxTable = '' } = system
   let found = await write(system, guardedUpdate(outboxTable, { ...row, storedId: row.id }, change))
   // The update requires the stored `id` attribute to equal `row.id`. If another program wrote the row without a usable
   // id, `row.id` is a generated value, and the condition fails. In that case, retry with the stored `id`, which the
   // failed write has returned.
-  if (found !== undefined && storedIdOf(found) !== row.id && identify(found, row).id === row.id)
+  if (found !== undefined && storedIdOf(found) !== row.id && eventIdentityOf(found, row).id === row.id)
     found = await write(system, guardedUpdate(outboxTable, { ...row, storedId: storedIdOf(found) }, change))
   return found === undefined ? 'written' : 'changed'
 }

@@ -5,14 +5,14 @@ import {
   type UpdateItemCommandInput,
 } from '@aws-sdk/client-dynamodb'
 import { marshalItem } from '../../aws/marshal.ts'
-import { asUpdate, type Change } from '../../aws/update.ts'
+import { asUpdate, type UpdateSpec } from '../../aws/update.ts'
 import { errorName } from '../../base/errors.ts'
 import { itemKey, type RowKey } from '../../table/row.ts'
 import type { HistoryEntry } from '../row-summary.ts'
 
 export type Attributes = Readonly<Record<string, AttributeValue>>
 
-export type ItemUpdate = Change & { readonly tableName: string | undefined; readonly key: RowKey }
+export type ItemUpdate = UpdateSpec & { readonly tableName: string | undefined; readonly key: RowKey }
 
 /**
  * Returns undefined if the item was written. If the condition fails, returns the stored item, or `{}` if there is none.

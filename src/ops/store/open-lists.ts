@@ -1,8 +1,8 @@
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { isIndexMissing, listOpen, type OpenEntry } from '../../ledger/operations/list-open.ts'
-import { scanRows } from '../../ledger/store/dynamo-reads.ts'
-import { isDenied, type Unchecked } from '../unchecked.ts'
+import { scanLedgerRows } from '../../ledger/store/dynamo-reads.ts'
+import { isDenied, type SkippedChecks } from '../unchecked.ts'
 
 /**
  * Lists unfinished events from the ledger's GSI. If the GSI is missing or IAM denies access, it stops and adds a
@@ -11,7 +11,7 @@ import { isDenied, type Unchecked } from '../unchecked.ts'
 export async function* openEntries(
   ledger: LedgerTable,
   options: Parameters<typeof listOpen>[1],
-  unchecked: Unchecked,
+  unchecked: SkippedChecks,
 ): AsyncGenerator<OpenEntry> {
   try {
     yield* listOpen(ledger, options)
@@ -25,16 +25,16 @@ export async function* openEntries(
  * Awaits a read of the ledger's GSI. If the GSI is missing or IAM denies access, returns undefined and adds a warning
  * to `unchecked`.
  */
-export function ifListed<Result>(
+export function ifIndexReadable<Result>(
   read: Promise<Result>,
   ledger: LedgerTable,
-  unchecked: Unchecked,
+  unchecked: SkippedChecks,
 ): Promise<Result | undefined> {
   return read.catch((error: unknown) => noteUnlisted(error, ledger, unchecked))
 }
 
 /** Adds a warning to `unchecked` for a missing GSI or denied access. Rethrows any other error. */
-function noteUnlisted(error: unknown, ledger: LedgerTable, unchecked: Unchecked): undefined {
+function noteUnlisted(error: unknown, ledger: LedgerTable, unchecked: SkippedChecks): undefined {
   if (!isIndexMissing(error) && !isDenied(error)) throw error
   const why = isDenied(error)
     ? 'that needs dynamodb:Query on its index `open`, and dynamodb:BatchGetItem'
@@ -52,7 +52,7 @@ export async function scanLedger(
   { all = false, signal }: { readonly all?: boolean | undefined; readonly signal?: AbortSignal | undefined } = {},
 ): Promise<boolean> {
   try {
-    for await (const { rows, isLast } of scanRows(ledger)) {
+    for await (const { rows, isLast } of scanLedgerRows(ledger)) {
       for (const row of rows) visit(row)
       if (!all || signal?.aborted) return isLast
     }

@@ -1,4 +1,4 @@
-import { sourcedId } from '../../event/event.ts'
+import { sourceQualifiedId } from '../../event/event.ts'
 import type { EventNames } from '../../ledger/format/ledger-row.ts'
 import { type LedgerEntry, type LedgerEvent, readEvent } from '../../ledger/store/ledger-entries.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
@@ -13,7 +13,7 @@ export type StoredEvent = LedgerEvent & {
 }
 
 /** Reads an event in all ledgers of the system. */
-export async function readEverywhere(system: CheckedSystem, id: string): Promise<LedgerEvent> {
+export async function readFromAllLedgers(system: CheckedSystem, id: string): Promise<LedgerEvent> {
   const all = await Promise.all(ledgers(system).map((ledger) => readEvent(ledger, id)))
   return joinLedgers(all)
 }
@@ -31,16 +31,16 @@ export function joinLedgers(all: readonly LedgerEvent[]): LedgerEvent {
  * Reads an event's ledger records, allowing for id collisions. If two sources use the same event id, the ledger stores
  * the later event under an id that includes its source. This reads both ids, and drops the other source's records.
  */
-export async function readNamed(
+export async function readByIdAndSource(
   system: CheckedSystem,
   id: string,
   names: EventNames | undefined,
 ): Promise<LedgerEvent & { readonly id: string }> {
-  const found = await readEverywhere(system, id)
+  const found = await readFromAllLedgers(system, id)
   const isOwn = ({ event }: LedgerEntry): boolean => event === undefined || event.source === names?.source
   if (names === undefined || found.ledgerEntries.every(isOwn)) return { ...found, id }
-  const longer = sourcedId({ id, ...names })
-  const beside = await readEverywhere(system, longer)
+  const longer = sourceQualifiedId({ id, ...names })
+  const beside = await readFromAllLedgers(system, longer)
   const ledgerEntries = [...found.ledgerEntries.filter(isOwn), ...beside.ledgerEntries]
   return { ...beside, id: beside.ledgerEntries.length === 0 && ledgerEntries.length > 0 ? id : longer, ledgerEntries }
 }

@@ -2,9 +2,9 @@ import { type AttributeItem, plainItem } from '../../aws/marshal.ts'
 import { readContent } from '../../consumer/message.ts'
 import { type Event, uniqueId } from '../../event/event.ts'
 import { readHistory } from '../../table/history.ts'
-import { keyOf, numberOf, type PendingRow, type RowImage, readRow, textOf } from '../../table/read-row.ts'
+import { keyOf, numberOf, type PendingRow, parseRow, type RowImage, textOf } from '../../table/read-row.ts'
 import { GRACE_MS, pendingShard, rowState } from '../../table/row.ts'
-import { readSent, type Sent } from '../../table/sent.ts'
+import { readSent, type SentRecord } from '../../table/sent.ts'
 
 /**
  * Why a replay did not send a selected event.
@@ -14,13 +14,13 @@ import { readSent, type Sent } from '../../table/sent.ts'
  * - `expired`: TTL may already have deleted later events of its group, so it could overwrite newer data.
  * - `refused`: its outbox row cannot be parsed, or the queue rejected the event.
  */
-export type LeftReason = 'pending' | 'waiting' | 'canceled' | 'dead' | 'discarded' | 'forgotten' | 'expired' | 'refused'
+export type SkipReason = 'pending' | 'waiting' | 'canceled' | 'dead' | 'discarded' | 'forgotten' | 'expired' | 'refused'
 
 /** A row that can be resent, with the record of its delivery. Times are in epoch milliseconds. */
 export type DeliveredRow = PendingRow & {
   /** See {@link firstDelivery}. */
   readonly first: number
-  readonly sent: Sent | undefined
+  readonly sent: SentRecord | undefined
   readonly expiresAt: number | undefined
 }
 
@@ -31,7 +31,7 @@ export type DeliveredRow = PendingRow & {
 export function deliveredRow(
   image: RowImage,
   { withDiscarded }: { readonly withDiscarded?: boolean },
-): DeliveredRow | LeftReason {
+): DeliveredRow | SkipReason {
   const { shard, canceled, forgotten, accepted, origin, region } = image
   const state = rowState(textOf(shard), canceled)
   if (forgotten !== undefined) return 'forgotten'
@@ -40,7 +40,7 @@ export function deliveredRow(
   if (state !== 'relayed' && (accepted === undefined || origin !== undefined)) return state
   if (isDiscarded(image) && !withDiscarded) return 'discarded'
   const key = keyOf(image)
-  const reading = key && readRow({ ...image, shard: { S: pendingShard(key) } }, new Set([textOf(region) ?? '']))
+  const reading = key && parseRow({ ...image, shard: { S: pendingShard(key) } }, new Set([textOf(region) ?? '']))
   if (reading?.kind !== 'pending') return 'refused'
   const sent = readSent(image)
   const expires = numberOf(image['expires'])

@@ -1,6 +1,6 @@
 import { KEEP_RELAYED_SECONDS } from '../../table/row.ts'
 import type { CheckedSystem } from '../system.ts'
-import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
 import { readHeartbeats } from './dynamo-outbox-rows.ts'
 
 /** Returns how long to keep an outbox row that an operation ends, in seconds. */
@@ -13,7 +13,7 @@ const DENIED =
  * Reads `keepRelayed` from the sweepers' heartbeats, at most once. If Regions differ, the longest period counts, so
  * that no key becomes free early.
  */
-export function createRowRetention(system: CheckedSystem, unchecked: Unchecked): RowRetention {
+export function createRowRetention(system: CheckedSystem, unchecked: SkippedChecks): RowRetention {
   const read = async (): Promise<number> => {
     const beats = (await ifAllowed(readHeartbeats(system), DENIED, unchecked)) ?? []
     const periods = beats.flatMap(({ keepSeconds }) => keepSeconds ?? [])

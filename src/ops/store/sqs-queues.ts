@@ -25,7 +25,7 @@ const HOLD_SECONDS = 120
 const MAX_ENTRIES = 10
 
 /** Receives up to ten messages from the dead-letter queue, with a visibility timeout of 120 s. */
-export async function receive({ client, deadLetterQueueUrl }: DeadLetterQueue): Promise<readonly Message[]> {
+export async function receiveFromDlq({ client, deadLetterQueueUrl }: DeadLetterQueue): Promise<readonly Message[]> {
   const { Messages = [] } = await client.send(
     new ReceiveMessageCommand({
       QueueUrl: deadLetterQueueUrl,
@@ -53,7 +53,7 @@ export async function countMessages({ client, deadLetterQueueUrl }: DeadLetterQu
 }
 
 /** Sends the messages to the main queue in one batch request, and returns those that SQS accepted. */
-export async function send(
+export async function sendToQueue(
   { client, queueUrl }: DeadLetterQueue,
   messages: readonly Message[],
 ): Promise<readonly Message[]> {
@@ -72,7 +72,7 @@ export async function send(
 }
 
 /** Deletes the messages from the DLQ in one batch request, and returns those that were deleted. */
-export async function remove(
+export async function deleteFromDlq(
   { client, deadLetterQueueUrl }: DeadLetterQueue,
   messages: readonly Message[],
 ): Promise<readonly Message[]> {
@@ -93,7 +93,7 @@ function listed(messages: readonly Message[], entries: readonly { readonly Id?: 
  * Makes these DLQ messages visible again immediately. Errors are ignored, because the messages reappear anyway when
  * their visibility timeout expires.
  */
-export async function release(
+export async function releaseInDlq(
   { client, deadLetterQueueUrl }: DeadLetterQueue,
   receiptHandles: readonly string[],
 ): Promise<void> {
@@ -150,7 +150,7 @@ export async function countAllMessages(client: SQSClient, queueUrl: string): Pro
  * Polls a dead-letter queue that SQS reports as empty, because SQS's counts can be a minute old. Returns the number of
  * messages seen, at most ten, and leaves them visible. AWS SDK errors are passed through.
  */
-export async function peek(client: SQSClient, QueueUrl: string, clock: Clock): Promise<number> {
+export async function peekDlq(client: SQSClient, QueueUrl: string, clock: Clock): Promise<number> {
   // Use long polling only on real SQS, where a short poll can miss messages. A local queue does not need it, and under
   // a fake clock the wait might never end.
   const WaitTimeSeconds = QueueUrl.startsWith('https:') && clock === systemClock ? 1 : 0

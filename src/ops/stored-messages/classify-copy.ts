@@ -1,21 +1,21 @@
 import type { Message } from '@aws-sdk/client-sqs'
 import { omitUndefined } from '../../base/options.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
-import { groupAt, indexSortKey } from '../../ledger/format/open-index.ts'
+import { groupInSortKey, indexSortKey } from '../../ledger/format/open-index.ts'
 import { hasLetter, isDead, isDone } from '../../ledger/format/state.ts'
 import { addLetter } from '../../ledger/operations/change-ledger-entry.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
-import { readNamed } from '../store/read-event.ts'
+import { readByIdAndSource } from '../store/read-event.ts'
 import { queueName } from '../store/sqs-queues.ts'
 import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../system.ts'
-import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
 import { consumerOf } from '../wiring/consumer-of.ts'
 import { type DeadItem, namesOf } from './dead-item.ts'
 import { attributesOf, type CopyFacts, groupOf, readDeadLetter } from './read-copy.ts'
 import { type DeadLetter, storedLetter } from './stored-letters.ts'
 
 /** A message in a dead-letter queue, and what the ledger says about it. */
-export type Copy = {
+export type DlqCopy = {
   /**
    * How the DLQ message relates to the ledger:
    * - `stored`: the ledger also stores the message.
@@ -36,10 +36,10 @@ export async function classifyCopy(
   system: CheckedSystem,
   message: Message,
   facts: CopyFacts,
-  unchecked: Unchecked,
-): Promise<Copy> {
+  unchecked: SkippedChecks,
+): Promise<DlqCopy> {
   const denied = 'whether messages in the dead-letter queues are resolved: that needs dynamodb:Query on the ledger'
-  const read = readNamed(system, facts.id, facts.hasId ? undefined : facts.event)
+  const read = readByIdAndSource(system, facts.id, facts.hasId ? undefined : facts.event)
   const { id = facts.id, ledgerEntries: all = [], forgotten = false } = (await ifAllowed(read, denied, unchecked)) ?? {}
   const { handlers, attempts, round = 0, since = 0, event } = facts
   const [name = 'sqs'] = handlers
@@ -65,7 +65,7 @@ export async function classifyCopy(
     ...(own?.redrivenAt !== undefined && { redriven: true }),
   }
   const ledger = own?.ledger ?? ledgerNamed(system, consumer.ledgerTable)
-  const groupHash = groupAt(indexSortKey({ id, name, event: own?.event ?? event, groupId: groupOf(message) }))
+  const groupHash = groupInSortKey(indexSortKey({ id, name, event: own?.event ?? event, groupId: groupOf(message) }))
   const letter = {
     id,
     name,
@@ -98,7 +98,7 @@ function isOutdated(round: number, row: LedgerRow): boolean {
  * survives the DLQ's retention period. It does nothing unless the ledger row is dead. The write is rejected if the row
  * has changed in the meantime, or if `forget` has erased the event.
  */
-export async function storeCopy({ kind, message, letter, ledgerEntries: [found] }: Copy): Promise<void> {
+export async function storeCopy({ kind, message, letter, ledgerEntries: [found] }: DlqCopy): Promise<void> {
   const { event, attempts, since = 0 } = readDeadLetter(message)
   if (kind !== 'only' || attempts === undefined || found === undefined) return
   const { Body: body = '', MessageId: messageId = '' } = message

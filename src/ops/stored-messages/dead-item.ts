@@ -5,9 +5,9 @@ import { rowNames } from '../../table/row.ts'
 import type { RowSummary } from '../row-summary.ts'
 
 /** The human-readable identifiers of an event. They are all absent for a message that is not an event. */
-export type Names = Partial<Pick<EventNames, 'type' | 'source' | 'key' | 'group' | 'sequence'>>
+export type PartialEventNames = Partial<Pick<EventNames, 'type' | 'source' | 'key' | 'group' | 'sequence'>>
 
-export function namesOf({ type, source, key, group, sequence }: Names = {}): Names {
+export function namesOf({ type, source, key, group, sequence }: PartialEventNames = {}): PartialEventNames {
   return omitUndefined({ type, source, key, group, sequence })
 }
 
@@ -15,7 +15,7 @@ export function namesOf({ type, source, key, group, sequence }: Names = {}): Nam
  * An entry in the list of dead letters: a dead outbox row, a message that a consumer has dead-lettered, or a message
  * that is waiting behind a dead letter of its group.
  */
-export type DeadItem = Names & {
+export type DeadItem = PartialEventNames & {
   readonly where: 'row' | 'message'
   readonly id: string
   /**

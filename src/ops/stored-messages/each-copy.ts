@@ -2,26 +2,26 @@ import type { Message } from '@aws-sdk/client-sqs'
 import { omitUndefined } from '../../base/options.ts'
 import { sha256 } from '../../event/event.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
-import { groupAt, indexSortKey } from '../../ledger/format/open-index.ts'
+import { groupInSortKey, indexSortKey } from '../../ledger/format/open-index.ts'
 import { type ExpectedCopy, noteLeftovers, readLeftovers } from '../../ledger/operations/leftovers.ts'
 import { type LedgerEntry, readLedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { MAX_BODY_BYTES } from '../../table/row.ts'
-import { type DeadLetterQueue, deadLetterQueues, queueName, remove } from '../store/sqs-queues.ts'
+import { type DeadLetterQueue, deadLetterQueues, deleteFromDlq, queueName } from '../store/sqs-queues.ts'
 import { type CheckedSystem, ledgers } from '../system.ts'
-import { ifAllowed, type Unchecked } from '../unchecked.ts'
-import { type Copy, classifyCopy } from './classify-copy.ts'
+import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
+import { classifyCopy, type DlqCopy } from './classify-copy.ts'
 import { groupOf, readDeadLetter } from './read-copy.ts'
-import { copyId, type DeadLetter, readStored } from './stored-letters.ts'
+import { copyId, type DeadLetter, readStoredLetters } from './stored-letters.ts'
 import { VISIBLE_PER_GROUP, walkDeadLetters } from './walk-queue.ts'
 
 /** Deletes messages from the DLQ, and returns those that were deleted successfully. */
-export type RemoveCopies = (copies: readonly Copy[]) => Promise<readonly Copy[]>
+export type RemoveCopies = (copies: readonly DlqCopy[]) => Promise<readonly DlqCopy[]>
 
-type Visit = (copies: readonly Copy[], remove: RemoveCopies) => Promise<void>
+type Visit = (copies: readonly DlqCopy[], remove: RemoveCopies) => Promise<void>
 
 type Options = {
   readonly signal?: AbortSignal | undefined
-  readonly unchecked: Unchecked
+  readonly unchecked: SkippedChecks
   /**
    * The ledger rows of the events that the caller is looking for. A DLQ message from an older release has no readable
    * event id if its body is in a custom format. Such a message is matched to one of these rows by its SQS deduplication
@@ -122,7 +122,7 @@ async function readQueue(
   const matters = (message: Message): boolean => {
     const { id = '', event } = options.isExact ? readDeadLetter(message) : {}
     if (event === undefined || letters.some((letter) => letter.id === id)) return true
-    return wanted.has(groupAt(indexSortKey({ id, name: '', event, groupId: groupOf(message) })))
+    return wanted.has(groupInSortKey(indexSortKey({ id, name: '', event, groupId: groupOf(message) })))
   }
   const visited = new Set<string>()
   const deleted = new Set<string>()
@@ -134,7 +134,7 @@ async function readQueue(
     const gone: Message[] = []
     await visit(copies, async (chosen) => {
       gone.push(
-        ...(await remove(
+        ...(await deleteFromDlq(
           queue,
           chosen.map(({ message }) => message),
         )),
@@ -163,7 +163,7 @@ async function readQueue(
    * is cheaper than searching the DLQ for their messages.
    */
   const refresh = async (): Promise<void> => {
-    for (const letter of (await readStored(system, { signal, unchecked: new Set() })).letters) {
+    for (const letter of (await readStoredLetters(system, { signal, unchecked: new Set() })).letters) {
       const id = copyId(letter)
       if (letter.item.state !== 'dead' || letter.item.queueUrl !== queueUrl || dead.has(id) || visited.has(id)) continue
       dead.set(id, letter)
@@ -238,7 +238,7 @@ function createMatcher(
   dead: ReadonlyMap<string, DeadLetter>,
   noted: readonly ExpectedCopy[],
   { named = [], unchecked }: Options,
-): (message: Message) => Promise<Copy & Pick<ExpectedCopy, 'copyId'>> {
+): (message: Message) => Promise<DlqCopy & Pick<ExpectedCopy, 'copyId'>> {
   const namedIds = new Map(named.flatMap(({ row }) => (row === undefined ? [] : [[copyId(row), row.id] as const])))
   const matched = new Set<DeadLetter>()
   const byBody = async (hash: string, sent: number): Promise<string | undefined> => {

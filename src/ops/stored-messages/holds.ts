@@ -7,7 +7,7 @@ import { firstInHold } from '../../ledger/store/dynamo-reads.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { isSelected, type Selection } from '../selection.ts'
 import { openEntries } from '../store/open-lists.ts'
-import { queueName, send } from '../store/sqs-queues.ts'
+import { queueName, sendToQueue } from '../store/sqs-queues.ts'
 import type { CheckedSystem } from '../system.ts'
 import { receiverOf } from '../wiring/namesakes.ts'
 import { holdKey, type Resumption } from './resumption.ts'
@@ -55,7 +55,7 @@ export function holdsBehind(heads: readonly DeadLetter[], rows: readonly LedgerE
   return heads.filter((head) => rows.some((row) => isBehind(head, row)))
 }
 
-type Waking = {
+type ResumeHoldsOptions = {
   readonly resumption: Resumption
   /** Gets a warning if a message loses an attribute. */
   readonly warnings?: Set<string>
@@ -87,9 +87,9 @@ const CONCURRENCY = 8
  * After an error, it tries the other groups unless AWS has stopped responding, and then throws the first error. That is
  * `UNAVAILABLE` if a queue rejects a message.
  */
-export async function wakeHolds(
+export async function resumeHolds(
   system: CheckedSystem,
-  { resumption, left, named = [], stalled = [], unremoved = [], warnings }: Waking,
+  { resumption, left, named = [], stalled = [], unremoved = [], warnings }: ResumeHoldsOptions,
 ): Promise<void> {
   const errors: unknown[] = []
   resumption.begin(left)
@@ -118,7 +118,7 @@ export async function wakeHolds(
 async function wakeHold(
   system: CheckedSystem,
   { hold = '', ledger, consumer: origin, name }: DeadLetter,
-  warnings: Waking['warnings'],
+  warnings: ResumeHoldsOptions['warnings'],
 ): Promise<boolean> {
   const { row, letter } = (await firstInHold(ledger, hold)) ?? {}
   // No event of this group is waiting anymore, so clean up the ledger's list of its waiting events. A consumer
@@ -130,7 +130,8 @@ async function wakeHold(
   const { queueUrl = row.queue ?? '' } = consumer ?? {}
   const message = messageFromLetter(letter, rerun, queueUrl, system.clock.id())
   for (const warning of attributeWarnings(letter, message)) warnings?.add(warning)
-  if (consumer !== undefined && (await send({ ...consumer, client: system.sqs }, [message])).length > 0) return true
+  if (consumer !== undefined && (await sendToQueue({ ...consumer, client: system.sqs }, [message])).length > 0)
+    return true
   throw new OutboxError(
     'UNAVAILABLE',
     `A group of ${name} can go on, but its next event was not sent to queue ${queueName(queueUrl)}. Redrive its parked events.`,

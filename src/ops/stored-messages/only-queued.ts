@@ -1,4 +1,4 @@
-import { valuesOf } from '../several.ts'
+import { valuesOf } from '../one-or-many.ts'
 import { readQueueDepth } from '../store/sqs-queues.ts'
 import type { OutboxSystem } from '../system.ts'
 import { consumerOf, matchConsumer } from '../wiring/consumer-of.ts'

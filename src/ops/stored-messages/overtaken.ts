@@ -1,17 +1,17 @@
 import { isFifo } from '../../base/options.ts'
 import { formatSequence } from '../../event/event.ts'
-import { groupAt, indexSortKey } from '../../ledger/format/open-index.ts'
+import { groupInSortKey, indexSortKey } from '../../ledger/format/open-index.ts'
 import { isActive, stateOf, wasHandled } from '../../ledger/format/state.ts'
 import { rowNames } from '../../table/row.ts'
 import { isConsumerWide } from '../consumer-wide.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { groupRows } from '../store/dynamo-outbox-rows.ts'
-import { readEverywhere } from '../store/read-event.ts'
-import { type CheckedSystem, covers } from '../system.ts'
+import { readFromAllLedgers } from '../store/read-event.ts'
+import { type CheckedSystem, selectsHandler } from '../system.ts'
 import { ifAllowed } from '../unchecked.ts'
 import { typesOfHandler } from '../wiring/handler-names.ts'
 import { runsHandler } from '../wiring/namesakes.ts'
-import { type Deployed, readDeployed } from '../wiring/wiring.ts'
+import { type DeployedConsumers, readDeployedConsumers } from '../wiring/wiring.ts'
 import type { DeadItem } from './dead-item.ts'
 import type { DeadLetter } from './stored-letters.ts'
 
@@ -19,7 +19,7 @@ import type { DeadLetter } from './stored-letters.ts'
  * Whether a redriven event runs out of order. `yes`: a later event of its group runs first. `unknown`: this could not
  * be checked, for example because the rows have expired. Undefined: the order is kept.
  */
-export type Overtaken = 'yes' | 'unknown' | undefined
+export type OrderVerdict = 'yes' | 'unknown' | undefined
 
 /**
  * What was learned by checking a group's events from newest to oldest. Each field is a sequence number:
@@ -51,14 +51,14 @@ export function createOrderCheck(
   dead: readonly DeadItem[],
   as?: string,
   types?: HandlerFacts['types'],
-): (item: DeadItem, letter?: DeadLetter) => Promise<Overtaken> {
+): (item: DeadItem, letter?: DeadLetter) => Promise<OrderVerdict> {
   const unhandled = new Set(dead.map(({ handler, id }) => `${handler} ${id}`))
   const known = new Map<string, Promise<HandledUpTo | undefined>>()
   const staysHeld = (letter?: DeadLetter): boolean => letter?.hold !== undefined && as === undefined
 
-  let deployed: Promise<Deployed> | undefined
+  let deployed: Promise<DeployedConsumers> | undefined
   const typesOf = async ({ ledger, name }: DeadLetter): Promise<HandlerFacts['types']> => {
-    deployed ??= readDeployed({ ...system, ledgerTables: [] }, new Set())
+    deployed ??= readDeployedConsumers({ ...system, ledgerTables: [] }, new Set())
     const sharing = (await deployed).consumers.filter(({ ledgerTable }) => ledgerTable === ledger.tableName)
     // A consumer that the handler has left knows only its former types.
     const running = sharing.filter((one) => runsHandler(one, as ?? name))
@@ -72,9 +72,9 @@ export function createOrderCheck(
   ): Promise<boolean | 'unknown'> => {
     if (row.history.at(-1)?.action === 'discard') return false
     if (where === 'row') return true
-    const { ledgerEntries } = await readEverywhere(system, row.id)
+    const { ledgerEntries } = await readFromAllLedgers(system, row.id)
     const own = ledgerEntries.filter(
-      ({ name }) => name === as || handler === 'sqs' || covers(handler.replace(/\/-$/, ''), name),
+      ({ name }) => name === as || handler === 'sqs' || selectsHandler(handler.replace(/\/-$/, ''), name),
     )
     if (own.some((one) => stateOf(one.row) === 'handled' && wasHandled(one.row))) return true
     // A redriven event joins the end of the queue, so later events that are already queued normally run first. There
@@ -132,6 +132,8 @@ export function createOrderCheck(
  */
 function hasForeignGroup({ id, name, item, consumer, groupHash }: DeadLetter): boolean {
   return (
-    item.type !== undefined && isFifo(consumer?.queueUrl ?? '') && groupHash !== groupAt(indexSortKey({ id, name }))
+    item.type !== undefined &&
+    isFifo(consumer?.queueUrl ?? '') &&
+    groupHash !== groupInSortKey(indexSortKey({ id, name }))
   )
 }

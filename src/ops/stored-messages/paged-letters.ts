@@ -5,7 +5,7 @@ import { readRows } from '../../ledger/store/dynamo-reads.ts'
 import { type LedgerEntry, readLedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { headwayOf } from '../planned-waits.ts'
 import { isDenied } from '../unchecked.ts'
-import type { Copy } from './classify-copy.ts'
+import type { DlqCopy } from './classify-copy.ts'
 import { readDeadLetter } from './read-copy.ts'
 import type { DeadLetter } from './stored-letters.ts'
 
@@ -32,7 +32,7 @@ export const hasCursor = ({ row }: LedgerEntry): boolean => !isDone(row) && curs
  */
 export function whyCannotResumePages(
   found: LedgerEntry,
-  copy: Copy | undefined,
+  copy: DlqCopy | undefined,
   as: string | undefined,
 ): string | undefined {
   const { row, ledger } = found
@@ -47,7 +47,7 @@ export function whyCannotResumePages(
  * Whether the ledger identifies this event by its SQS message id. A redriven message gets a new id, so it would not
  * find its ledger row and cursor.
  */
-function hasIdOfSqs({ id, letter }: LedgerEntry, copy: Copy | undefined): boolean {
+function hasIdOfSqs({ id, letter }: LedgerEntry, copy: DlqCopy | undefined): boolean {
   const messageId = copy === undefined ? letter()?.messageId : undefined
   if (copy === undefined) return messageId !== undefined && id.includes(messageId)
   // A DLQ message does not record the original SQS message id, so there is nothing to compare. Instead, look for the
@@ -59,20 +59,20 @@ function hasIdOfSqs({ id, letter }: LedgerEntry, copy: Copy | undefined): boolea
 }
 
 /** `pages` is how many pages a paginated handler has committed. If the event cannot be redriven, `note` says why. */
-export type PagesAhead = { readonly pages?: number; readonly note?: string }
+export type CommittedPages = { readonly pages?: number; readonly note?: string }
 
-type Looked = { readonly letter: DeadLetter; readonly copy?: Copy }
+type LetterWithCopy = { readonly letter: DeadLetter; readonly copy?: DlqCopy }
 
 /**
  * For dead letters of paginated handlers, reads how many pages were committed before the failure. Takes one batch read
  * per ledger, plus one read per dead letter with a cursor.
  */
-export async function readPagesAhead(
-  targets: readonly Looked[],
+export async function readCommittedPages(
+  targets: readonly LetterWithCopy[],
   as: string | undefined,
-): Promise<ReadonlyMap<Looked, PagesAhead>> {
-  const ahead = new Map<Looked, PagesAhead>()
-  const note = (target: Looked, found: LedgerEntry | undefined): void => {
+): Promise<ReadonlyMap<LetterWithCopy, CommittedPages>> {
+  const ahead = new Map<LetterWithCopy, CommittedPages>()
+  const note = (target: LetterWithCopy, found: LedgerEntry | undefined): void => {
     if (found === undefined || !hasCursor(found)) return
     ahead.set(
       target,

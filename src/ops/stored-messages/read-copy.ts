@@ -3,7 +3,7 @@ import { omitUndefined } from '../../base/options.ts'
 import { readContent } from '../../consumer/message.ts'
 import { decodeRerun, RERUN_ATTRIBUTE } from '../../event/codec.ts'
 import { uniqueId } from '../../event/event.ts'
-import { type EventNames, nameEvent } from '../../ledger/format/ledger-row.ts'
+import { type EventNames, eventNamesOf } from '../../ledger/format/ledger-row.ts'
 import type { Letter } from '../../ledger/format/letter.ts'
 import { roundFrom } from '../../old-formats/hashed-id.ts'
 
@@ -41,7 +41,7 @@ export function readDeadLetter({ Body = '', MessageId = '', Attributes, MessageA
       attempts: rerun?.attempts,
       reason: rerun?.reason,
       round: rerun && roundFrom(event?.life, rerun.round),
-      event: event && nameEvent(event),
+      event: event && eventNamesOf(event),
       type: event?.type,
       since: Number.isFinite(since) ? since : undefined,
     }),

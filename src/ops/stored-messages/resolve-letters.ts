@@ -4,18 +4,18 @@ import { RERUN_ATTRIBUTE, type Rerun } from '../../event/codec.ts'
 import { isDone, isGivenUp, nextRound, stateOf } from '../../ledger/format/state.ts'
 import {
   deleteStaleLetter,
-  type Mark,
   markRedriven,
   moveCursor,
   moveLedgerEntry,
+  type RedriveMark,
   recordOperatorAction,
-  reopen,
+  reopenDeadLetter,
 } from '../../ledger/operations/change-ledger-entry.ts'
 import { type LedgerEntry, readEvent, readLedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import type { HistoryEntry } from '../row-summary.ts'
 import type { CheckedSystem, ConsumerResources } from '../system.ts'
 import { receiverOf } from '../wiring/namesakes.ts'
-import type { Copy } from './classify-copy.ts'
+import type { DlqCopy } from './classify-copy.ts'
 import { rememberBody } from './each-copy.ts'
 import { hasCursor, whyCannotResumePages } from './paged-letters.ts'
 import { attributeWarnings, createOrderedSend, messageFromDlqCopy, messageFromLetter } from './send-again.ts'
@@ -25,7 +25,7 @@ import { copyId, type DeadLetter } from './stored-letters.ts'
  * A dead letter to redrive or discard. `copy` is its DLQ message, and is set only if the ledger does not store the
  * message.
  */
-export type Target = { readonly letter: DeadLetter; readonly copy?: Copy }
+export type LetterTarget = { readonly letter: DeadLetter; readonly copy?: DlqCopy }
 
 /**
  * The outcome of redriving or discarding one dead letter:
@@ -38,9 +38,9 @@ export type Target = { readonly letter: DeadLetter; readonly copy?: Copy }
 export type Resolution = { readonly outcome: 'done' | 'kept' | 'left' | 'spared' | 'planned'; readonly note?: string }
 
 /** Redrives or discards up to ten dead letters, in order within each group. */
-export type Resolve = (targets: readonly Target[]) => Promise<readonly Resolution[]>
+export type ResolveLetters = (targets: readonly LetterTarget[]) => Promise<readonly Resolution[]>
 
-type Prepared = {
+type PreparedMessage = {
   readonly message: Message
   /** Called after SQS has accepted the message. */
   readonly sent?: () => Promise<void>
@@ -52,9 +52,9 @@ type Prepared = {
  * How `redrive --as` sends an event to the handler's new name. If the event is a dead letter under the new name too,
  * that ledger row has been marked as redriven, and `mark` can undo that.
  */
-type Renamed = Pick<Rerun, 'round'> & { readonly mark?: Mark }
+type RenamePlan = Pick<Rerun, 'round'> & { readonly mark?: RedriveMark }
 
-type Plan = { readonly letter: DeadLetter; readonly plan: Prepared | Resolution }
+type Plan = { readonly letter: DeadLetter; readonly plan: PreparedMessage | Resolution }
 
 export const REFUSED: Resolution = {
   outcome: 'kept',
@@ -70,7 +70,7 @@ export function createRedrive(
   act: HistoryEntry,
   as: string | undefined,
   warnings?: Set<string>,
-): Resolve {
+): ResolveLetters {
   const sendInOrder = createOrderedSend()
   /** Groups in which an event could not be sent. Their later events must not overtake it. */
   const stuck = new Set<string>()
@@ -82,7 +82,7 @@ export function createRedrive(
    * replay may already have run the event under the new name, so the round is based on that name's ledger row, if there
    * is one.
    */
-  const renamed = async ({ ledger, id }: DeadLetter, name: string): Promise<Renamed> => {
+  const renamed = async ({ ledger, id }: DeadLetter, name: string): Promise<RenamePlan> => {
     const known = await readLedgerEntry(ledger, { id, name })
     if (known?.row === undefined) return { round: 0 }
     // An earlier `redrive --as` moved the event away from this handler name, and it is now being moved back. Increment
@@ -96,7 +96,7 @@ export function createRedrive(
    * old row is marked as moved only after SQS has accepted the message. If it were marked first, a crash before the
    * send would lose the event.
    */
-  const moving = async (message: Message, found: LedgerEntry, keepsLetter: boolean): Promise<Prepared> => {
+  const moving = async (message: Message, found: LedgerEntry, keepsLetter: boolean): Promise<PreparedMessage> => {
     await recordOperatorAction(found, act)
     return { message, sent: () => moveLedgerEntry(found, act, { movedTo: as, keepsLetter }) }
   }
@@ -105,13 +105,13 @@ export function createRedrive(
    * If the handler works in pages, makes sure that it can resume from its saved cursor. For a renamed handler, this
    * moves the cursor to the new name. Returns undefined if the message may be sent, or else the outcome to report.
    */
-  const keepCursor = async (found: LedgerEntry, copy?: Copy): Promise<Resolution | undefined> => {
+  const keepCursor = async (found: LedgerEntry, copy?: DlqCopy): Promise<Resolution | undefined> => {
     const note = whyCannotResumePages(found, copy, as)
     if (note !== undefined) return { outcome: 'kept', note }
     return as === undefined || !hasCursor(found) || (await moveCursor(found, as)) ? undefined : { outcome: 'left' }
   }
 
-  const prepareCopy = async (letter: DeadLetter, copy: Copy): Promise<Prepared | Resolution> => {
+  const prepareCopy = async (letter: DeadLetter, copy: DlqCopy): Promise<PreparedMessage | Resolution> => {
     const { message, ledgerEntries, items } = copy
     const named = ledgerEntries.filter(({ name }) => items.some(({ handler }) => handler === name))
     const moved = as === undefined ? undefined : named.find(({ name }) => name === letter.name)
@@ -129,7 +129,7 @@ export function createRedrive(
     return { message: again, unsent, ...(moved && (await moving(again, moved, false))) }
   }
 
-  const prepareStored = async (listed: DeadLetter): Promise<Prepared | Resolution> => {
+  const prepareStored = async (listed: DeadLetter): Promise<PreparedMessage | Resolution> => {
     const { id, name, ledger } = listed
     const { ledgerEntries, forgotten } = await readEvent(ledger, id)
     const found = ledgerEntries.find((one) => one.name === name)
@@ -153,7 +153,7 @@ export function createRedrive(
     // the ledger. A timestamp is higher than the round of any earlier message, and stays the same if the command is
     // repeated.
     const round = row === undefined ? (found.since ?? 0) : nextRound(row)
-    const to: Renamed = as === undefined ? { round } : await renamed(listed, as)
+    const to: RenamePlan = as === undefined ? { round } : await renamed(listed, as)
     const rerun = { round: to.round, handlers: [as ?? name], attempts: row?.attempts ?? 0, id }
     const hasOwnId = !id.includes(letter.messageId)
     // Choose the SQS deduplication id. A first redrive reuses the id of the DLQ message. If someone also redrives that
@@ -169,7 +169,7 @@ export function createRedrive(
       return { ...(await moving(message, found, hasOwnId)), ...(to.mark && { unsent: to.mark.undo }) }
     if (hasEnded && message.MessageAttributes?.[RERUN_ATTRIBUTE] === undefined) {
       await recordOperatorAction(found, act)
-      return (await reopen(ledger, row))
+      return (await reopenDeadLetter(ledger, row))
         ? { message }
         : { outcome: 'kept', note: 'another process has changed the dead letter meanwhile' }
     }

@@ -7,8 +7,8 @@ import type { Letter } from '../../ledger/format/letter.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { classifyError } from '../../outbox/failures/classify-error.ts'
 import { MAX_BODY_BYTES } from '../../table/row.ts'
-import { type DeadLetterQueue, send } from '../store/sqs-queues.ts'
-import { shellWord } from '../words.ts'
+import { shellQuote } from '../format.ts'
+import { type DeadLetterQueue, sendToQueue } from '../store/sqs-queues.ts'
 import { planRedrive } from './plan-requests.ts'
 import { groupOf } from './read-copy.ts'
 
@@ -26,7 +26,7 @@ export function messageFromLetter(letter: Letter, rerun: Rerun, queueUrl: string
 export function attributeWarnings(letter: Letter, { MessageAttributes }: Message): readonly string[] {
   return droppedAttributes(letter, MessageAttributes).map(
     (name) =>
-      `The message attribute ${shellWord(name)} is left out. SQS allows 10 attributes and 1 MiB for a message, and a redrive needs one attribute of its own.`,
+      `The message attribute ${shellQuote(name)} is left out. SQS allows 10 attributes and 1 MiB for a message, and a redrive needs one attribute of its own.`,
   )
 }
 
@@ -94,7 +94,7 @@ export function createOrderedSend(): OrderedSend {
     const accepted: Message[] = []
     for (const request of planRedrive(messages)) {
       const free = request.filter((message) => !stuck.has(groupIn(message)))
-      const taken = await send(queue, free).catch((error: unknown) => {
+      const taken = await sendToQueue(queue, free).catch((error: unknown) => {
         const { kind, sentBefore } = classifyError(error, 0)
         if (kind === 'unanswered' || sentBefore) mayHave.push(...free)
         throw error

@@ -2,15 +2,15 @@ import { omitUndefined } from '../../base/options.ts'
 import { sha256 } from '../../event/event.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import type { LedgerKey, LedgerRow } from '../../ledger/format/ledger-row.ts'
-import { groupAt, orderAt } from '../../ledger/format/open-index.ts'
+import { groupInSortKey, orderInSortKey } from '../../ledger/format/open-index.ts'
 import { isActive, isDone, openState, placeInHold, stateOf } from '../../ledger/format/state.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { openEntries } from '../store/open-lists.ts'
-import { readEverywhere } from '../store/read-event.ts'
+import { readFromAllLedgers } from '../store/read-event.ts'
 import { type CheckedSystem, type ConsumerResources, ledgers } from '../system.ts'
-import type { Unchecked } from '../unchecked.ts'
+import type { SkippedChecks } from '../unchecked.ts'
 import { consumerOf } from '../wiring/consumer-of.ts'
-import { type DeadItem, type Names, namesOf } from './dead-item.ts'
+import { type DeadItem, namesOf, type PartialEventNames } from './dead-item.ts'
 
 /**
  * A snapshot of a dead letter, or of an event waiting behind one, from the time it was listed. It does not include the
@@ -58,7 +58,7 @@ const REASONS: Readonly<Record<string, string>> = {
 }
 
 export function storedLetter(system: CheckedSystem, found: LetterFacts): DeadLetter {
-  const { id, name, row, ledger, openKey = row?.openKey ?? '', groupHash = groupAt(openKey) } = found
+  const { id, name, row, ledger, openKey = row?.openKey ?? '', groupHash = groupInSortKey(openKey) } = found
   const state = row === undefined ? 'unknown' : openState(row)
   const consumer = consumerOf(system, found)
   const item: DeadItem = {
@@ -74,7 +74,7 @@ export function storedLetter(system: CheckedSystem, found: LetterFacts): DeadLet
   }
   const place = {
     groupHash,
-    order: orderAt(openKey),
+    order: orderInSortKey(openKey),
     ...placeInHold(row),
   }
   return {
@@ -89,7 +89,7 @@ export function storedLetter(system: CheckedSystem, found: LetterFacts): DeadLet
   }
 }
 
-export type Stored = {
+export type StoredLetters = {
   readonly letters: readonly DeadLetter[]
   /**
    * Messages that are still saved in the ledger although their handlers have finished. They only need to be deleted.
@@ -106,7 +106,7 @@ export type Stored = {
 
 type LetterQuery = {
   readonly signal?: AbortSignal | undefined
-  readonly unchecked: Unchecked
+  readonly unchecked: SkippedChecks
   /** Event ids to read directly from the table, which works without the GSI and avoids its replication lag. */
   readonly ids?: readonly string[] | undefined
   /** Also lists events that are still being retried. Their messages are in SQS, and not saved in the ledger. */
@@ -114,7 +114,7 @@ type LetterQuery = {
 }
 
 /** Lists the dead letters in all ledgers, and the events that are waiting behind them. */
-export async function readStored(system: CheckedSystem, reading: LetterQuery): Promise<Stored> {
+export async function readStoredLetters(system: CheckedSystem, reading: LetterQuery): Promise<StoredLetters> {
   const { signal, unchecked, ids = [], retrying = false } = reading
   const all = new Map<string, DeadLetter>()
   const isListed = ({ parts, row }: LetterFacts): boolean => parts > 0 || (retrying && isActive(row))
@@ -126,7 +126,7 @@ export async function readStored(system: CheckedSystem, reading: LetterQuery): P
   const named: LedgerEntry[] = []
   let isExact = ids.length > 0
   for (const id of ids) {
-    const { ledgerEntries } = await readEverywhere(system, id)
+    const { ledgerEntries } = await readFromAllLedgers(system, id)
     const open = ledgerEntries.filter(({ row }) => !isDone(row))
     // If `redrive --as` moved the event to a new handler name, later events of its group may still be waiting under the
     // old name. Only the GSI can find those, so the lookup by id is not enough.
@@ -149,7 +149,7 @@ export async function readStored(system: CheckedSystem, reading: LetterQuery): P
  * An ordered group that is blocked for one handler: one event became a dead letter, and the later events are waiting
  * (parked) behind it.
  */
-export type HeldGroup = Pick<Names, 'source' | 'group'> &
+export type HeldGroup = Pick<PartialEventNames, 'source' | 'group'> &
   /**
    * These fields describe the group's first unfinished event, normally the dead letter. If its `state` is `parked`
    * (waiting), the dead letter is already gone but the group was not resumed. Redrive the group to resume it.

@@ -1,6 +1,6 @@
 import type { Message } from '@aws-sdk/client-sqs'
 import { isFifo } from '../../base/options.ts'
-import { countMessages, type DeadLetterQueue, receive, release } from '../store/sqs-queues.ts'
+import { countMessages, type DeadLetterQueue, receiveFromDlq, releaseInDlq } from '../store/sqs-queues.ts'
 import { groupOf } from './read-copy.ts'
 
 /** Called with each batch of newly received messages. Returns those that it has deleted from the queue. */
@@ -67,7 +67,7 @@ export async function walkDeadLetters(
   let seen = 0
   let requests = 0
   const readPage = async (): Promise<{ readonly page: readonly Message[]; readonly fresh: number }> => {
-    const page = await receive(queue)
+    const page = await receiveFromDlq(queue)
     const fresh = inHand.take(page)
     requests += 1
     seen += fresh.length
@@ -85,7 +85,7 @@ export async function walkDeadLetters(
   const readAgain = async (groups: readonly string[]): Promise<boolean> => {
     const handles = groups.flatMap(inHand.handles)
     const before = seen
-    await release(queue, handles)
+    await releaseInDlq(queue, handles)
     requests += 1
     let known = 0
     do {
@@ -153,7 +153,7 @@ export async function walkDeadLetters(
     const counted = full.length > 0 ? total : Math.min(total, before ?? total)
     return { hidden: Math.max(explained(full), counted - seen) }
   } finally {
-    await release(queue, inHand.groups().flatMap(inHand.handles))
+    await releaseInDlq(queue, inHand.groups().flatMap(inHand.handles))
   }
 }
 

@@ -5,8 +5,8 @@ import { queueName } from '../store/sqs-queues.ts'
 import { classifyDelivery, openHandlers } from '../wiring/classify-delivery.ts'
 import type { Recipient } from '../wiring/recipients.ts'
 import { retentionSince, subscribedHandlers } from '../wiring/version-history.ts'
-import type { Check, Loss } from './check.ts'
-import type { KeptEvent } from './deliveries.ts'
+import type { Loss, VerifyContext } from './context.ts'
+import type { RelayedEvent } from './deliveries.ts'
 import type { UnaccountedEvent } from './findings.ts'
 import { createReader, isAccepted } from './look-up.ts'
 
@@ -32,12 +32,12 @@ export function acceptLoss(
  * and `life` (the creation time) tell them apart.
  */
 export type EarlierLoss = Omit<UnaccountedEvent, 'expired'> &
-  Partial<Pick<KeptEvent, 'source' | 'life' | 'sentAt'>> & {
+  Partial<Pick<RelayedEvent, 'source' | 'life' | 'sentAt'>> & {
     /**
      * The event's type and earliest delivery time. They are stored only if no known handler subscribes to the type. A
      * later `verify` run may learn that the consumer ignores this type, in which case the event was not lost after all.
      */
-    readonly unowed?: Pick<KeptEvent, 'type' | 'first'>
+    readonly unowed?: Pick<RelayedEvent, 'type' | 'first'>
   }
 
 /**
@@ -47,7 +47,7 @@ export type EarlierLoss = Omit<UnaccountedEvent, 'expired'> &
  * - the event unchanged, if its consumer cannot be checked
  */
 export async function stillLost(
-  { times }: Check,
+  { times }: VerifyContext,
   recipient: Recipient | undefined,
   lost: EarlierLoss,
 ): Promise<EarlierLoss | undefined> {

@@ -8,19 +8,19 @@ import { ifAllowed } from '../unchecked.ts'
 import { classifyUnfinished, openHandlers } from '../wiring/classify-delivery.ts'
 import { receiverOf } from '../wiring/namesakes.ts'
 import { deniedText, type Recipient } from '../wiring/recipients.ts'
-import type { Check, Loss } from './check.ts'
-import { isSettled } from './check-rows.ts'
-import { type Delivery, deliveriesOf, keptEvent } from './deliveries.ts'
-import { addUnaccounted, type Tally } from './findings.ts'
+import { isProvenFinished } from './check-rows.ts'
+import type { Loss, VerifyContext } from './context.ts'
+import { type Delivery, deliveriesOf, relayedEventOf } from './deliveries.ts'
+import { addUnaccounted, type VerifyTally } from './findings.ts'
 import { batchReadRecords, createReader, isAccepted, type Reader } from './look-up.ts'
 
 /**
  * Adds one item of the ledger's GSI to the totals of the `verify` run, and returns its event if it may be lost. It is
  * synchronous and never throws.
  */
-type Count = (tally: Tally) => readonly Loss[]
+type AddToTotals = (tally: VerifyTally) => readonly Loss[]
 
-const NOTHING: Count = () => []
+const NOTHING: AddToTotals = () => []
 
 /**
  * Returns a check for events that were sent back to the queue from the ledger, but never arrived. These are redriven
@@ -29,11 +29,14 @@ const NOTHING: Count = () => []
  * The check starts from the ledger, because such an event's outbox row may have expired, and events from other sources
  * have none. It skips events that the scan of the outbox table will check.
  */
-export function createLetterCheck(check: Check, ledger: LedgerTable): (entry: OpenEntry) => Promise<Count> {
+export function createLetterCheck(
+  check: VerifyContext,
+  ledger: LedgerTable,
+): (entry: OpenEntry) => Promise<AddToTotals> {
   const sharing = check.recipients.all.filter(({ ledgerTable }) => ledgerTable === ledger.tableName)
   let last: { readonly group: string; readonly reader: Reader } | undefined
 
-  const lookUp = async (entry: OpenEntry, recipient: Recipient): Promise<Count> => {
+  const lookUp = async (entry: OpenEntry, recipient: Recipient): Promise<AddToTotals> => {
     const { id, name, state, event } = entry
     const group = `${name} ${entry.groupHash}`
     if (last?.group !== group) last = { group, reader: createReader(recipient) }
@@ -53,7 +56,7 @@ export function createLetterCheck(check: Check, ledger: LedgerTable): (entry: Op
     if (scanned?.status === 'young') return NOTHING
     const kept = scanned?.status === 'due' ? scanned.event : undefined
     const checker = scanned?.recipient ?? recipient
-    if (kept && !isSettled(checker, kept, (await batchReadRecords(checker, [kept])).get(kept), check.times()))
+    if (kept && !isProvenFinished(checker, kept, (await batchReadRecords(checker, [kept])).get(kept), check.times()))
       return NOTHING
 
     const isExcused =
@@ -88,7 +91,7 @@ export function createLetterCheck(check: Check, ledger: LedgerTable): (entry: Op
  * count it twice. If so, returns the delivery that the scan will see.
  */
 async function findScanned(
-  check: Check,
+  check: VerifyContext,
   recipient: Recipient,
   { id, name, event: names }: OpenEntry,
 ): Promise<Delivery | undefined> {
@@ -97,9 +100,9 @@ async function findScanned(
   const { source, group, sequence, key = names.id ?? id } = names
   const place = rowKey(group === undefined || sequence === undefined ? { source, key } : { source, group, sequence })
   const [image] = await batchRead({ client, tableName, clock }, [itemKey(place)])
-  if (image === undefined || !id.startsWith(keptEvent(image)?.id ?? id)) return undefined
+  if (image === undefined || !id.startsWith(relayedEventOf(image)?.id ?? id)) return undefined
   // An event from before a move was sent only to the handler's former consumer, so the scan checks it there.
-  const event = keptEvent(image)
+  const event = relayedEventOf(image)
   const isFormer = (one?: Recipient): boolean =>
     one?.ledgerTable === recipient.ledgerTable && one.share !== undefined && one.owns(name, event)
   return deliveriesOf(image, check, check.times()).find(

@@ -6,36 +6,36 @@ import { keyOf, type RowImage } from '../../table/read-row.ts'
 import { isOrderedKey, type RowKey } from '../../table/row.ts'
 import { isDenied } from '../unchecked.ts'
 import {
+  type AgeThreshold,
   classifyDelivery,
+  type DeliveryVerdict,
   type HandlerRecord,
   isSameEvent,
   lastChange,
   type QueuePosition,
-  type Times,
-  type Verdict,
 } from '../wiring/classify-delivery.ts'
 import { deniedText, type Recipient } from '../wiring/recipients.ts'
-import { type Check, handlerRecordsOf, type Loss } from './check.ts'
-import { type Delivery, deliveriesOf, type KeptEvent } from './deliveries.ts'
-import { addNote, addUnaccounted, addUnknown, type Tally } from './findings.ts'
+import { handlerRecordsOf, type Loss, type VerifyContext } from './context.ts'
+import { type Delivery, deliveriesOf, type RelayedEvent } from './deliveries.ts'
+import { addNote, addUnaccounted, addUnknown, type VerifyTally } from './findings.ts'
+import { renameNote } from './format-findings.ts'
 import { createLookAhead } from './look-ahead.ts'
 import {
   batchReadRecords,
   CONCURRENT_READS,
   createReader,
   type EventRecords,
-  type Handled,
   isAccepted,
   isOvertaken,
+  type LastHandledEvent,
   type Reader,
 } from './look-up.ts'
-import { renameNote } from './words.ts'
 
 /**
  * What `verify` remembers about the earlier events of the FIFO group that it is scanning. It needs this because an
  * unfinished event is not lost if it is merely queued behind an earlier one. Consumers are identified by queue URL.
  */
-export type Lane = {
+export type GroupScanState = {
   pk: string
   /** The queues in which an earlier event of this group is still waiting, and so blocks the later events. */
   blocked: string[]
@@ -50,22 +50,28 @@ export type Lane = {
   owing: never[]
 }
 
-export const newLane = (pk: string): Lane => ({ pk, blocked: [], moved: {}, handled: {}, owing: [] })
+export const newGroupScanState = (pk: string): GroupScanState => ({
+  pk,
+  blocked: [],
+  moved: {},
+  handled: {},
+  owing: [],
+})
 
-type Due = Extract<Delivery, { readonly status: 'due' }>
-type Seen = EventRecords & Pick<QueuePosition, 'isBehind' | 'isPassed'>
-type LookupResult = Seen | 'forgotten' | 'denied'
+type DueDelivery = Extract<Delivery, { readonly status: 'due' }>
+type DeliveryEvidence = EventRecords & Pick<QueuePosition, 'isBehind' | 'isPassed'>
+type LookupResult = DeliveryEvidence | 'forgotten' | 'denied'
 
 /**
  * Adds one page of scanned outbox rows to the totals of the `verify` run, and returns the page's possibly lost events
  * in order. It is synchronous and never throws, so a page is never partially counted.
  */
-type Count = (tally: Tally, lane: Lane) => readonly Loss[]
+type AddToTotals = (tally: VerifyTally, lane: GroupScanState) => readonly Loss[]
 
 /**
  * Returns a function that checks one scan page of the outbox table against the ledgers. Pass the pages in scan order.
  */
-export function createRowCheck(check: Check): (images: readonly RowImage[]) => Promise<Count> {
+export function createRowCheck(check: VerifyContext): (images: readonly RowImage[]) => Promise<AddToTotals> {
   const lookAhead = createLookAhead(check)
   return async (images) => {
     const times = check.times()
@@ -82,7 +88,7 @@ export function createRowCheck(check: Check): (images: readonly RowImage[]) => P
         recipient,
         own.map(({ event }) => event),
       )
-      const open = own.filter(({ event }) => !isSettled(recipient, event, prefetched.get(event), times))
+      const open = own.filter(({ event }) => !isProvenFinished(recipient, event, prefetched.get(event), times))
       for (const delivery of own) looked.set(delivery, { traces: prefetched.get(delivery.event) ?? [] })
       // `verify` concludes that an unfinished event is lost if a later event of its FIFO group was handled. So read the
       // later events first. In the opposite order, we could see event 1 as unfinished, both events could then run, and
@@ -97,7 +103,7 @@ export function createRowCheck(check: Check): (images: readonly RowImage[]) => P
     }
     return (tally, lane) =>
       rows.flatMap(({ key, deliveries }) => {
-        if (lane.pk !== key.pk) Object.assign(lane, newLane(key.pk))
+        if (lane.pk !== key.pk) Object.assign(lane, newGroupScanState(key.pk))
         return deliveries.flatMap((one) => count({ check, times, tally, lane, key }, one, looked.get(one)) ?? [])
       })
   }
@@ -108,11 +114,11 @@ export function createRowCheck(check: Check): (images: readonly RowImage[]) => P
  * not, the caller needs a strongly consistent query. The batch read covers only the handlers that the consumer has
  * recorded in its ledger.
  */
-export function isSettled(
+export function isProvenFinished(
   recipient: Recipient,
-  event: KeptEvent,
+  event: RelayedEvent,
   traces: readonly HandlerRecord[] | undefined,
-  times: Times,
+  times: AgeThreshold,
 ): boolean {
   if (!traces?.every(({ row }) => row !== undefined && isDone(row) && isSameEvent(event, row))) return false
   // The batch read fetched only the rows of handlers that the consumer has recorded. Ledger rows without a `version`
@@ -122,11 +128,11 @@ export function isSettled(
 }
 
 async function lookUpConsistently(
-  check: Check,
+  check: VerifyContext,
   reader: Reader,
-  { recipient, event }: Due,
-  times: Times,
-  last: Handled | undefined,
+  { recipient, event }: DueDelivery,
+  times: AgeThreshold,
+  last: LastHandledEvent | undefined,
 ): Promise<LookupResult> {
   try {
     const account = await reader.account(event)
@@ -142,15 +148,15 @@ async function lookUpConsistently(
   }
 }
 
-type Counting = {
-  readonly check: Check
-  readonly times: Times
-  readonly tally: Tally
-  readonly lane: Lane
+type CountContext = {
+  readonly check: VerifyContext
+  readonly times: AgeThreshold
+  readonly tally: VerifyTally
+  readonly lane: GroupScanState
   readonly key: RowKey
 }
 
-function count(counting: Counting, delivery: Delivery, looked: LookupResult | undefined): Loss | undefined {
+function count(counting: CountContext, delivery: Delivery, looked: LookupResult | undefined): Loss | undefined {
   const { tally } = counting
   if (looked === 'forgotten') return undefined
   if (delivery.recipient !== undefined) tally.checked += 1
@@ -163,7 +169,12 @@ function count(counting: Counting, delivery: Delivery, looked: LookupResult | un
   return undefined
 }
 
-function countSeen(counting: Counting, recipient: Recipient, event: KeptEvent, seen: Seen): Loss | undefined {
+function countSeen(
+  counting: CountContext,
+  recipient: Recipient,
+  event: RelayedEvent,
+  seen: DeliveryEvidence,
+): Loss | undefined {
   const { check, tally, key } = counting
   const {
     status,
@@ -195,7 +206,12 @@ function countSeen(counting: Counting, recipient: Recipient, event: KeptEvent, s
 }
 
 /** Classifies an event, and records in `lane` whether it delays the later events of its FIFO group. */
-function classifyInGroup({ times, lane, key }: Counting, recipient: Recipient, event: KeptEvent, seen: Seen): Verdict {
+function classifyInGroup(
+  { times, lane, key }: CountContext,
+  recipient: Recipient,
+  event: RelayedEvent,
+  seen: DeliveryEvidence,
+): DeliveryVerdict {
   const { queueUrl } = recipient
   const moved = lane.moved?.[queueUrl] ?? 0
   const handled = lane.handled?.[queueUrl] ?? 0

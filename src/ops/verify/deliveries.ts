@@ -5,12 +5,12 @@ import { type RowKey, rowNames, rowState } from '../../table/row.ts'
 import { readSent } from '../../table/sent.ts'
 import { deliveredRow, eventIn, isDiscarded } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
-import type { Identity, SentEvent, Times } from '../wiring/classify-delivery.ts'
+import type { AgeThreshold, Identity, SentEvent } from '../wiring/classify-delivery.ts'
 import type { Recipient, Recipients } from '../wiring/recipients.ts'
 import { type UnknownReason, whyUnknown } from '../wiring/recipients.ts'
 
 /** The metadata of a sent event whose row is still in the outbox table. It has no payload. */
-export type KeptEvent = SentEvent &
+export type RelayedEvent = SentEvent &
   Pick<Event, 'source' | 'group' | 'sequence' | 'life'> & {
     /** The id under which the ledger stores the event. */
     readonly id: string
@@ -36,7 +36,7 @@ export type KeptEvent = SentEvent &
 export type Delivery =
   | { readonly status: 'unknown'; readonly why: UnknownReason; readonly recipient?: Recipient }
   | { readonly status: 'young'; readonly recipient: Recipient }
-  | { readonly status: 'due'; readonly recipient: Recipient; readonly event: KeptEvent }
+  | { readonly status: 'due'; readonly recipient: Recipient; readonly event: RelayedEvent }
 
 /** The outbox and the consumers that one `verify` run checks. */
 export type Scope = {
@@ -58,7 +58,7 @@ const NOT_RECORDED: Delivery = { status: 'unknown', why: 'not-recorded' }
 export function deliveriesOf(
   image: RowImage,
   { system: { workerSources = [] }, recipients, wasLost }: Scope,
-  { now, afterMs }: Times,
+  { now, afterMs }: AgeThreshold,
 ): readonly Delivery[] {
   const key = keyOf(image)
   const { body, forgotten, shard, canceled, accepted, origin, region } = image
@@ -73,7 +73,7 @@ export function deliveriesOf(
   const others = found.filter((some) => some.length === 0)
   const own = [...new Set(found.flat())]
   const isYoung = now - sent.at < afterMs
-  const event = own.length === 0 || (isYoung && wasLost === undefined) ? undefined : keptEvent(image)
+  const event = own.length === 0 || (isYoung && wasLost === undefined) ? undefined : relayedEventOf(image)
   return [
     ...others.map((): Delivery => ({ status: 'unknown', why: 'other-destination' })),
     ...own.map((recipient): Delivery => {
@@ -89,7 +89,7 @@ export function deliveriesOf(
  * Extracts the event's metadata from an outbox row. Returns undefined if the row was not sent, was erased with
  * `forget`, or has an unknown format.
  */
-export function keptEvent(image: RowImage): KeptEvent | undefined {
+export function relayedEventOf(image: RowImage): RelayedEvent | undefined {
   const key = keyOf(image)
   const row = deliveredRow(image, { withDiscarded: true })
   const event = typeof row === 'string' ? undefined : eventIn(row.body)

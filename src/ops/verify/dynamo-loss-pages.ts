@@ -7,7 +7,7 @@ import { numberValue, updateItem } from '../store/dynamo-update.ts'
 import { PAGE_PREFIX, readLossPages } from '../store/dynamo-verifier-items.ts'
 import type { CheckedSystem } from '../system.ts'
 import { MAX_EVENTS } from './findings.ts'
-import { addCount, type CountedLosses, isSameKind, type KeptLoss, type KeptLosses } from './kept-losses.ts'
+import { addCount, type CountedLosses, isSameKind, type RecordedLoss, type RecordedLosses } from './recorded-losses.ts'
 
 /*
  * The verifier keeps its state in one DynamoDB item, which lists up to 1,000 lost events. Any further ones are listed
@@ -21,7 +21,7 @@ import { addCount, type CountedLosses, isSameKind, type KeptLoss, type KeptLosse
  * rest. Their details are in overflow items, whose keys are in `pages`. In each count, `paged` says how many of the
  * events those overflow items list.
  */
-type StoredLosses = KeptLosses & {
+type StoredLosses = RecordedLosses & {
   readonly counted: readonly (CountedLosses & { readonly paged?: number })[]
   readonly pages?: readonly string[]
 }
@@ -41,9 +41,13 @@ const KEEP_REPLACED_SECONDS = 3600
  * Reads the lost events that did not fit into the verifier's state item from the overflow items, and merges them back
  * into `listed`. Appends the sort keys of the overflow items to `keys`.
  */
-export async function readPages(system: CheckedSystem, losses: KeptLosses, keys: string[]): Promise<KeptLosses> {
+export async function readPages(
+  system: CheckedSystem,
+  losses: RecordedLosses,
+  keys: string[],
+): Promise<RecordedLosses> {
   const { listed, counted, pages = [] } = losses as StoredLosses
-  const further = pages.length === 0 ? undefined : await readLossPages<KeptLoss>(system, pages)
+  const further = pages.length === 0 ? undefined : await readLossPages<RecordedLoss>(system, pages)
   if (further) keys.push(...pages)
   const rest = counted.map(({ paged = 0, ...some }: StoredLosses['counted'][number]) => ({
     ...some,
@@ -52,7 +56,7 @@ export async function readPages(system: CheckedSystem, losses: KeptLosses, keys:
   return { listed: listed.concat(further ?? []), counted: rest.filter(({ count }) => count > 0) }
 }
 
-type Writing = {
+type PageWriteOptions = {
   /**
    * The revision of the verifier state that is being replaced. `before` has the keys of its overflow items, which list
    * the lost events that do not fit into the state item.
@@ -70,9 +74,9 @@ type Writing = {
  */
 export function createPageWriter(
   { dynamo, outboxTable: tableName, clock }: CheckedSystem,
-  { revision, before, pages }: Writing,
-): (losses: KeptLosses) => Promise<KeptLosses> {
-  const write = async (page: readonly KeptLoss[]): Promise<string> => {
+  { revision, before, pages }: PageWriteOptions,
+): (losses: RecordedLosses) => Promise<RecordedLosses> {
+  const write = async (page: readonly RecordedLoss[]): Promise<string> => {
     const text = JSON.stringify(page)
     const name = `${PAGE_PREFIX}${await regionOf(dynamo)} ${sha256(text).slice(0, 32)} `
     const known = before.find((key) => key.startsWith(name))
@@ -96,7 +100,7 @@ export function createPageWriter(
     const all = paged.map((some) => ({ ...some }))
     for (const some of losses.counted) addCount(all, some, some.count)
     const counted = all.map((some) => ({ ...some, paged: paged.find((one) => isSameKind(one, some))?.count ?? 0 }))
-    return { listed: losses.listed.slice(0, MAX_EVENTS), counted, pages: own } satisfies StoredLosses as KeptLosses
+    return { listed: losses.listed.slice(0, MAX_EVENTS), counted, pages: own } satisfies StoredLosses as RecordedLosses
   }
 }
 

@@ -7,15 +7,15 @@ import { readVerifierItem, VERIFIER_FORMAT } from '../store/dynamo-verifier-item
 import type { CheckedSystem } from '../system.ts'
 import { createPageWriter, readPages, releasePages } from './dynamo-loss-pages.ts'
 import type { Findings } from './findings.ts'
-import type { KeptLosses } from './kept-losses.ts'
-import type { Pass } from './pass.ts'
+import type { VerifyPass } from './pass.ts'
+import type { RecordedLosses } from './recorded-losses.ts'
 
 /** The verifier's persistent state. Each Region has its own. Times are in epoch milliseconds. */
 export type VerifierState = {
   /** When the verifier first ran. */
   readonly since: number
   /** The lost events found so far. Each stays here until it is handled or an operator accepts the loss. */
-  readonly losses: KeptLosses
+  readonly losses: RecordedLosses
   /** The result of the last complete run. */
   readonly last?: Pick<Findings, 'checked' | 'waiting' | 'unknown'> & {
     /** How many deliveries the run looked up in a ledger. Absent in results from older releases. */
@@ -33,7 +33,7 @@ export type VerifierState = {
     readonly sight?: string | undefined
   }
   /** The checkpoint of the run in progress, and the new lost events that it has found. */
-  readonly running?: { readonly pass: Pass; readonly found: KeptLosses } | undefined
+  readonly running?: { readonly pass: VerifyPass; readonly found: RecordedLosses } | undefined
   /**
    * Who last ran `verify --accept`, when and why. An accepted loss is normally recorded in the ledger too. But if the
    * verifier only counted the event without its id, or its consumer was removed, this is the only record.
@@ -69,7 +69,7 @@ export async function readWholeState(system: CheckedSystem): Promise<StoredState
 
 async function mapLosses(
   state: VerifierState,
-  map: (losses: KeptLosses) => Promise<KeptLosses>,
+  map: (losses: RecordedLosses) => Promise<RecordedLosses>,
 ): Promise<VerifierState> {
   const { losses, running } = state
   return {

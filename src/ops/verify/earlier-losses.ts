@@ -1,35 +1,35 @@
 import { OutboxError } from '../../base/errors.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import type { HistoryEntry } from '../../table/history.ts'
+import { pluralize } from '../format.ts'
 import { ifAllowed } from '../unchecked.ts'
-import { count } from '../words.ts'
 import { acceptLoss } from './accept.ts'
-import type { Check, Loss } from './check.ts'
+import type { Loss, VerifyContext } from './context.ts'
 import { readWholeState, type VerifierState, writeVerifierState } from './dynamo-verifier-state.ts'
+import { CONCURRENT_READS } from './look-up.ts'
 import {
   type CountedLosses,
   collectLosses,
-  createFinder,
-  type KeptLoss,
-  type KeptLosses,
+  countsToCarryOver,
+  createLossFinder,
   noLosses,
+  type RecordedLoss,
+  type RecordedLosses,
   recipientOf,
   stillOpen,
-  unproven,
-} from './kept-losses.ts'
-import { CONCURRENT_READS } from './look-up.ts'
+} from './recorded-losses.ts'
 
 /** Gives one `verify` call access to the lost events that the daily verifier has recorded. */
 export type EarlierLosses = {
   /** Tells whether the verifier has recorded an event as lost. Absent if it lists no lost events. */
-  readonly wasLost?: NonNullable<Check['wasLost']>
+  readonly wasLost?: NonNullable<VerifyContext['wasLost']>
   /** Registers the lost events that this `verify` call finds, so that they are not counted twice. */
   readonly note: (losses: readonly Loss[]) => void
   /**
    * Call this after a complete scan. Returns the recorded losses that the scan did not find again, usually because
    * their outbox rows have expired.
    */
-  readonly rest: () => Promise<KeptLosses>
+  readonly rest: () => Promise<RecordedLosses>
   /** One note for each consumer that has recorded losses, but that this `verify` call does not check. */
   readonly notes: readonly string[]
   /**
@@ -45,25 +45,25 @@ const MAX_TRIES = 5
  * Loads the lost events that the daily verifier has recorded. Returns undefined if there is no verifier, or if IAM
  * denies reading its state.
  */
-export async function openEarlierLosses(check: Check): Promise<EarlierLosses | undefined> {
+export async function openEarlierLosses(check: VerifyContext): Promise<EarlierLosses | undefined> {
   const { system } = check
   const what = `the losses of earlier days: that needs dynamodb:Query on table ${system.outboxTable}`
   const { state } = (await ifAllowed(readWholeState(system), what, check.unchecked)) ?? {}
   if (state === undefined) return undefined
   const found = noLosses()
-  const again = new Set<KeptLoss>()
-  const isOwn = (loss: KeptLoss | CountedLosses): boolean => isInScope(check, state, loss)
+  const again = new Set<RecordedLoss>()
+  const isOwn = (loss: RecordedLoss | CountedLosses): boolean => isInScope(check, state, loss)
   const others = Map.groupBy(
     [...state.losses.listed, ...state.losses.counted].filter((loss) => !isOwn(loss)),
     ({ consumer }) => consumer,
   )
-  const find = createFinder(check, state.losses)
-  const wasLost: Check['wasLost'] = (recipient, event) => find(recipient, event) !== undefined
+  const find = createLossFinder(check, state.losses)
+  const wasLost: VerifyContext['wasLost'] = (recipient, event) => find(recipient, event) !== undefined
   return {
     ...(state.losses.listed.length > 0 && { wasLost }),
     notes: [...others].map(([consumer, some]) => {
       const amount = some.reduce((sum, one) => sum + ('count' in one ? one.count : 1), 0)
-      return `The verifier has found ${count(amount, 'unaccounted event')} of ${consumer}, which this call leaves out.`
+      return `The verifier has found ${pluralize(amount, 'unaccounted event')} of ${consumer}, which this call leaves out.`
     }),
     note: collectLosses(check, state.losses, found, again),
     rest: async () => ({
@@ -71,7 +71,7 @@ export async function openEarlierLosses(check: Check): Promise<EarlierLosses | u
         check,
         state.losses.listed.filter((loss) => isOwn(loss) && !again.has(loss)),
       ),
-      counted: unproven(check, state.losses, found, false).filter(isOwn),
+      counted: countsToCarryOver(check, state.losses, found, false).filter(isOwn),
     }),
     accept: (act) => acceptStored(check, state.losses, act),
   }
@@ -82,7 +82,7 @@ export async function openEarlierLosses(check: Check): Promise<EarlierLosses | u
  * event's consumer must be one that this call checks. If neither this call nor the daily verifier knows the consumer,
  * it was removed, and any call may accept the loss.
  */
-function isInScope(check: Check, { last }: VerifierState, loss: KeptLoss | CountedLosses): boolean {
+function isInScope(check: VerifyContext, { last }: VerifierState, loss: RecordedLoss | CountedLosses): boolean {
   const recipient = recipientOf(check, loss)
   return recipient === undefined ? !last?.consumers.includes(loss.consumer) : recipient.unknown === undefined
 }
@@ -92,9 +92,13 @@ function isInScope(check: Check, { last }: VerifierState, loss: KeptLoss | Count
  * ledger first, and then removes the events from the verifier's state. If it crashes in between, the verifier's next
  * run finds the acceptances and removes the events.
  */
-async function acceptStored(check: Check, shown: KeptLosses, act: Omit<HistoryEntry, 'action'>): Promise<void> {
+async function acceptStored(
+  check: VerifyContext,
+  shown: RecordedLosses,
+  act: Omit<HistoryEntry, 'action'>,
+): Promise<void> {
   const { system } = check
-  const nameOf = ({ id, consumer, ledgerTable }: KeptLoss): string => `${consumer} ${ledgerTable} ${id}`
+  const nameOf = ({ id, consumer, ledgerTable }: RecordedLoss): string => `${consumer} ${ledgerTable} ${id}`
   const names = new Set(shown.listed.map(nameOf))
   for (let tries = 0; tries < MAX_TRIES; tries++) {
     const stored = await readWholeState(system)

@@ -1,5 +1,5 @@
 import { omitUndefined } from '../../base/options.ts'
-import { ifAny, type MaybeUnchecked } from '../unchecked.ts'
+import { undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'
 import type { UnknownReason } from '../wiring/recipients.ts'
 
 /** A possibly lost event: a consumer's handlers should have finished it, but have not. */
@@ -51,7 +51,7 @@ export type OvertakenGroup = {
  * The result of a check for lost events. All numbers count deliveries, where a delivery is one event sent to one
  * destination.
  */
-export type Findings = MaybeUnchecked & {
+export type Findings = WithSkippedChecks & {
   /** True if no event appears to be lost and `unchecked` is empty. */
   readonly ok: boolean
   /**
@@ -108,7 +108,7 @@ export type Findings = MaybeUnchecked & {
 }
 
 /** The running totals of a `verify` scan. They are plain JSON, so that a checkpoint can store them. */
-export type Tally = {
+export type VerifyTally = {
   checked: number
   unaccounted: number
   waiting: number
@@ -129,29 +129,29 @@ export type Tally = {
 
 export const MAX_EVENTS = 1000
 
-export function emptyTally(): Tally {
+export function emptyTally(): VerifyTally {
   const lists = { events: [], overtaken: [], unchecked: [], notes: [] }
   return { checked: 0, unaccounted: 0, waiting: 0, accepted: 0, unknown: {}, skipped: {}, ...lists }
 }
 
-export function addUnaccounted(tally: Tally, event: UnaccountedEvent): void {
+export function addUnaccounted(tally: VerifyTally, event: UnaccountedEvent): void {
   tally.unaccounted += 1
   if (tally.events.length < MAX_EVENTS) tally.events.push(event)
 }
 
-export function addUnknown({ unknown }: Tally, why: UnknownReason): void {
+export function addUnknown({ unknown }: VerifyTally, why: UnknownReason): void {
   unknown[why] = (unknown[why] ?? 0) + 1
 }
 
-export function addUnchecked({ unchecked }: Tally, what: string): void {
+export function addUnchecked({ unchecked }: VerifyTally, what: string): void {
   if (!unchecked.includes(what)) unchecked.push(what)
 }
 
-export function addNote({ notes }: Tally, note: string): void {
+export function addNote({ notes }: VerifyTally, note: string): void {
   if (!notes.includes(note)) notes.push(note)
 }
 
-export function findingsOf(tally: Tally): Findings {
+export function findingsOf(tally: VerifyTally): Findings {
   const { checked, unaccounted, waiting, young, accepted, events, skipped, unchecked } = tally
   const unknown = Object.values(tally.unknown).reduce((sum, some) => sum + some, 0)
   return {
@@ -166,8 +166,8 @@ export function findingsOf(tally: Tally): Findings {
       unknownBecause: unknown > 0 ? { ...tally.unknown } : undefined,
       accepted: accepted || undefined,
       young,
-      notes: ifAny(tally.notes),
-      unchecked: ifAny(unchecked),
+      notes: undefinedIfEmpty(tally.notes),
+      unchecked: undefinedIfEmpty(unchecked),
     }),
   }
 }

@@ -6,9 +6,9 @@ import { readGroupItems } from '../store/dynamo-outbox-rows.ts'
 import { ifAllowed } from '../unchecked.ts'
 import type { HandlerRecord } from '../wiring/classify-delivery.ts'
 import type { Recipient } from '../wiring/recipients.ts'
-import type { Check } from './check.ts'
-import { type Delivery, type KeptEvent, keptEvent } from './deliveries.ts'
-import { batchReadRecords, type Handled, lastHandled } from './look-up.ts'
+import type { VerifyContext } from './context.ts'
+import { type Delivery, type RelayedEvent, relayedEventOf } from './deliveries.ts'
+import { batchReadRecords, type LastHandledEvent, lastHandled } from './look-up.ts'
 
 type Row = { readonly image: RowImage; readonly key: RowKey; readonly deliveries: readonly Delivery[] }
 
@@ -20,8 +20,8 @@ type LookAhead = (
   recipient: Recipient,
   partitions: ReadonlySet<string>,
   rows: readonly Row[],
-  prefetched: ReadonlyMap<KeptEvent, readonly HandlerRecord[]>,
-) => Promise<ReadonlyMap<string, Handled | undefined>>
+  prefetched: ReadonlyMap<RelayedEvent, readonly HandlerRecord[]>,
+) => Promise<ReadonlyMap<string, LastHandledEvent | undefined>>
 
 /** Rows are read with their payloads of up to 400 KB, and must fit into the verifier's memory. */
 const ROWS_IN_READ = 100
@@ -30,13 +30,13 @@ const ROWS_IN_READ = 100
  * Creates the lookup for a group's last handled event. If a group extends beyond the current scan page, its remaining
  * rows are queried once, and the result is cached for the following pages.
  */
-export function createLookAhead({ system }: Check): LookAhead {
-  const rests = new Map<Recipient, { readonly pk: string; readonly last: Handled | undefined }>()
+export function createLookAhead({ system }: VerifyContext): LookAhead {
+  const rests = new Map<Recipient, { readonly pk: string; readonly last: LastHandledEvent | undefined }>()
 
-  const readRest = async (recipient: Recipient, key: RowKey): Promise<Handled | undefined> => {
+  const readRest = async (recipient: Recipient, key: RowKey): Promise<LastHandledEvent | undefined> => {
     const names = rowNames(key)
     if (names === undefined || !('group' in names)) return undefined
-    let last: Handled | undefined
+    let last: LastHandledEvent | undefined
     for (let after: number | undefined = names.sequence; after !== undefined; ) {
       const images = await readGroupItems(system, names, { from: formatSequence(after + 1), limit: ROWS_IN_READ })
       last = lastHandled(recipient, await batchReadRecords(recipient, eventsOf(images)), last)
@@ -64,6 +64,6 @@ export function createLookAhead({ system }: Check): LookAhead {
   }
 }
 
-function eventsOf(images: readonly RowImage[]): readonly KeptEvent[] {
-  return images.flatMap((image) => keptEvent(image) ?? [])
+function eventsOf(images: readonly RowImage[]): readonly RelayedEvent[] {
+  return images.flatMap((image) => relayedEventOf(image) ?? [])
 }

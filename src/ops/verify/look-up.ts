@@ -1,5 +1,5 @@
 import { isFifo } from '../../base/options.ts'
-import { sourcedId } from '../../event/event.ts'
+import { sourceQualifiedId } from '../../event/event.ts'
 import { groupHash } from '../../ledger/format/open-index.ts'
 import { isActive, isClaimed, placeInHold, stateOf } from '../../ledger/format/state.ts'
 import {
@@ -12,20 +12,20 @@ import { readRows } from '../../ledger/store/dynamo-reads.ts'
 import { type LedgerEntry, readEvent } from '../../ledger/store/ledger-entries.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { queueName } from '../store/sqs-queues.ts'
-import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
 import {
+  type AgeThreshold,
   classifyUnfinished,
   type HandlerRecord,
   type Identity,
   isSameEvent,
   lastChange,
   ownRuns,
-  type Times,
-  takersSince,
+  subscribersSince,
 } from '../wiring/classify-delivery.ts'
 import type { Recipient } from '../wiring/recipients.ts'
-import type { Addressed } from '../wiring/shared-ledger.ts'
-import type { KeptEvent } from './deliveries.ts'
+import type { EventRouting } from '../wiring/shared-ledger.ts'
+import type { RelayedEvent } from './deliveries.ts'
 
 /* The ledger lookups of the `verify` command. They reject with the AWS SDK's errors. */
 
@@ -40,10 +40,10 @@ export type ConsistentRecord = HandlerRecord & { readonly ledgerEntry?: LedgerEn
  */
 export async function batchReadRecords(
   recipient: Recipient,
-  events: readonly KeptEvent[],
-): Promise<ReadonlyMap<KeptEvent, readonly HandlerRecord[]>> {
-  const namesOf = (event: KeptEvent): readonly string[] =>
-    takersSince(recipient, event.first, event.type).filter((name) => recipient.owns(name, event))
+  events: readonly RelayedEvent[],
+): Promise<ReadonlyMap<RelayedEvent, readonly HandlerRecord[]>> {
+  const namesOf = (event: RelayedEvent): readonly string[] =>
+    subscribersSince(recipient, event.first, event.type).filter((name) => recipient.owns(name, event))
   const keys = events.flatMap((event) => namesOf(event).map((name) => ({ id: event.id, name })))
   const rows =
     recipient.nextVersion && (await ifAllowed(readRowsEventuallyConsistent(recipient.ledger, keys), '', new Set()))
@@ -65,7 +65,7 @@ export type EventRecords = {
 /** Reads from one consumer's ledger. Its cache is never refreshed, so create a new reader for each scan page. */
 export type Reader = {
   /** Reads all ledger records of an event. Returns undefined if the event was erased with `forget`. */
-  readonly account: (event: Identity & Addressed) => Promise<EventRecords | undefined>
+  readonly account: (event: Identity & EventRouting) => Promise<EventRecords | undefined>
   readonly head: (hold: string) => Promise<HoldHead | undefined>
 }
 
@@ -98,7 +98,7 @@ export function createReader({ ledger, owns, share, queueUrls }: Recipient): Rea
     const { id, ownId = id, source } = event
     const found = await readEventWithResolutions(ledger, id, queueUrls.map(queueName))
     const isTaken = source !== undefined && found.ledgerEntries.some((one) => (one.event?.source ?? source) !== source)
-    const beside = isTaken ? await readEvent(ledger, sourcedId({ id: ownId, source })) : undefined
+    const beside = isTaken ? await readEvent(ledger, sourceQualifiedId({ id: ownId, source })) : undefined
     const { forgotten, forgottenAt = 0 } = beside ?? found
     if (forgotten && forgottenAt >= (event.life ?? 0)) return undefined
     const all = [...found.ledgerEntries, ...(beside?.ledgerEntries ?? [])]
@@ -128,7 +128,7 @@ export function isAccepted(
 }
 
 /** The last event of a FIFO group that a consumer has handled. `at` is when it was handled, in epoch milliseconds. */
-export type Handled = Pick<KeptEvent, 'first'> & { readonly sequence: number; readonly at: number }
+export type LastHandledEvent = Pick<RelayedEvent, 'first'> & { readonly sequence: number; readonly at: number }
 
 /**
  * Returns the handled event with the highest sequence number, among `before` and the results of
@@ -136,9 +136,9 @@ export type Handled = Pick<KeptEvent, 'first'> & { readonly sequence: number; re
  */
 export function lastHandled(
   recipient: Recipient,
-  seen: Iterable<readonly [KeptEvent, readonly HandlerRecord[]]>,
-  before?: Handled,
-): Handled | undefined {
+  seen: Iterable<readonly [RelayedEvent, readonly HandlerRecord[]]>,
+  before?: LastHandledEvent,
+): LastHandledEvent | undefined {
   let last = before
   for (const [event, traces] of seen) {
     const { sequence = -1, first } = event
@@ -159,9 +159,9 @@ export function lastHandled(
  * - It was written later. Sequence numbers can restart if they come from an item's version number.
  */
 export function isOvertaken(
-  { sequence = Number.POSITIVE_INFINITY, first = 0, life = 0, wasRedriven }: Partial<KeptEvent>,
+  { sequence = Number.POSITIVE_INFINITY, first = 0, life = 0, wasRedriven }: Partial<RelayedEvent>,
   { traces, repaired }: EventRecords,
-  last: Handled | undefined,
+  last: LastHandledEvent | undefined,
 ): boolean {
   if (last === undefined || last.sequence <= sequence || last.first < first) return false
   if (wasRedriven || repaired !== undefined) return false
@@ -173,21 +173,25 @@ export function isOvertaken(
 /** Tells whether an event is blocked by an earlier event of its FIFO group that is still in the consumer's queue. */
 export type IsBehind = (
   recipient: Recipient,
-  event: Partial<Pick<KeptEvent, 'source' | 'group' | 'sequence'>> | undefined,
-  last?: Handled,
+  event: Partial<Pick<RelayedEvent, 'source' | 'group' | 'sequence'>> | undefined,
+  last?: LastHandledEvent,
 ) => Promise<boolean>
 
-type Waiting = { readonly groupHash: string; readonly sequence: number; readonly traces: readonly HandlerRecord[] }
+type WaitingDelivery = {
+  readonly groupHash: string
+  readonly sequence: number
+  readonly traces: readonly HandlerRecord[]
+}
 
 /**
  * Creates the check for whether an event is blocked by an earlier one in its FIFO group. It looks for the blocking
  * event in the ledger's GSI of unfinished events, because its outbox row may have expired. A consumer's retrying events
  * are read at most once, when the first of its events appears to be lost.
  */
-export function createQueueCheck(timesNow: () => Times, unchecked: Unchecked): IsBehind {
-  const known = new Map<Recipient, Promise<ReadonlyMap<string, readonly Waiting[]>>>()
-  const readWaiting = async (recipient: Recipient): Promise<ReadonlyMap<string, readonly Waiting[]>> => {
-    const waiting: Waiting[] = []
+export function createQueueCheck(timesNow: () => AgeThreshold, unchecked: SkippedChecks): IsBehind {
+  const known = new Map<Recipient, Promise<ReadonlyMap<string, readonly WaitingDelivery[]>>>()
+  const readWaiting = async (recipient: Recipient): Promise<ReadonlyMap<string, readonly WaitingDelivery[]>> => {
+    const waiting: WaitingDelivery[] = []
     for await (const entry of openEntries(recipient.ledger, { list: 'retrying' }, unchecked)) {
       const { name, row, event: { sequence, type } = {} } = entry
       if (sequence === undefined || !recipient.owns(name, { type }) || !isActive(row)) continue

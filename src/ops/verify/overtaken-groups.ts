@@ -10,7 +10,7 @@ import { openEntries } from '../store/open-lists.ts'
 import { receiverOf } from '../wiring/namesakes.ts'
 import type { Recipient } from '../wiring/recipients.ts'
 import { nextHandlers } from '../wiring/version-history.ts'
-import type { Check, Loss } from './check.ts'
+import type { Loss, VerifyContext } from './context.ts'
 import type { OvertakenGroup } from './findings.ts'
 
 /*
@@ -35,7 +35,7 @@ export type OrderWatch = {
   readonly groups: () => Promise<readonly OvertakenGroup[]>
 }
 
-type Watched = Pick<OvertakenGroup, 'source' | 'group'> & {
+type WatchedGroup = Pick<OvertakenGroup, 'source' | 'group'> & {
   readonly recipient: Recipient
   /** The lowest sequence number that the repair resends in this group. */
   first: number
@@ -55,8 +55,8 @@ type Watched = Pick<OvertakenGroup, 'source' | 'group'> & {
   isKept?: boolean
 }
 
-export function createOrderWatch({ recipients }: Check): OrderWatch {
-  const watched = new Map<string, Watched[]>()
+export function createOrderWatch({ recipients }: VerifyContext): OrderWatch {
+  const watched = new Map<string, WatchedGroup[]>()
 
   const noteLate: OrderWatch['noteLate'] = ({ recipient, names }, handlers) => {
     const byReceiver = Map.groupBy(handlers, (name) => receiverOf(recipients.all, recipient, name, names?.type))
@@ -85,7 +85,7 @@ export function createOrderWatch({ recipients }: Check): OrderWatch {
     readSent(image)?.to.some((hash) => recipients.of(hash, textOf(image['region'])).some(isSame(recipient))) ??
     (recipient.nextVersion === undefined || nextHandlers(recipient, textOf(image['type'])).length > 0)
 
-  const noteRow = (one: Watched, image: RowImage, sequence: number): void => {
+  const noteRow = (one: WatchedGroup, image: RowImage, sequence: number): void => {
     if (sequence < one.first) return
     one.from = Math.min(one.from ?? Number.POSITIVE_INFINITY, numberOf(image['created']) ?? 0)
     if (sequence === one.first) one.isKept = true
@@ -116,7 +116,7 @@ function isSame({ queueUrl, namesakes = [] }: Recipient): (other: Recipient) => 
   return (other) => other.queueUrl === queueUrl || namesakes.some((one) => one.queueUrl === other.queueUrl)
 }
 
-function describe(one: Watched, blockedBy: OvertakenGroup['blockedBy']): OvertakenGroup {
+function describe(one: WatchedGroup, blockedBy: OvertakenGroup['blockedBy']): OvertakenGroup {
   const { recipient, source, group, late, lateTypes, laterTypes = [], from, isKept } = one
   const takersOf = (type: string): readonly string[] => nextHandlers(recipient, type)
   const others = [...laterTypes]
@@ -132,9 +132,9 @@ function describe(one: Watched, blockedBy: OvertakenGroup['blockedBy']): Overtak
   }
 }
 
-type Blockers = Map<Watched, NonNullable<OvertakenGroup['blockedBy']>>
+type Blockers = Map<WatchedGroup, NonNullable<OvertakenGroup['blockedBy']>>
 
-async function findBlockers(named: readonly Watched[]): Promise<Blockers> {
+async function findBlockers(named: readonly WatchedGroup[]): Promise<Blockers> {
   const blockers: Blockers = new Map()
   for (const [{ ledger, owns }, own] of Map.groupBy(named, ({ recipient }) => recipient)) {
     const byHash = new Map(own.map((one) => [groupHash(one), one]))
@@ -153,7 +153,7 @@ async function* allOpen(ledger: Recipient['ledger']): AsyncGenerator<OpenEntry> 
 
 function blockingState(
   { name, state, row, event, redrivenAt }: OpenEntry,
-  { first, late }: Watched,
+  { first, late }: WatchedGroup,
 ): 'waiting' | 'retrying' | 'dead' | false {
   if (state === 'waiting' || state === 'retrying') return (event?.sequence ?? first) > first && state
   return state === 'dead' && redrivenAt === undefined && placeInHold(row) !== undefined && late.has(name) && state

@@ -5,20 +5,20 @@ import type { ProgressOptions } from '../progress.ts'
 import { scanItems } from '../store/dynamo-outbox-rows.ts'
 import { openEntries } from '../store/open-lists.ts'
 import type { CheckedSystem } from '../system.ts'
-import type { Check, Loss } from './check.ts'
 import { createLetterCheck } from './check-letters.ts'
-import { createRowCheck, type Lane, newLane } from './check-rows.ts'
-import { removedHandlers } from './deployed.ts'
-import { addNote, addUnchecked, emptyTally, type Tally } from './findings.ts'
+import { createRowCheck, type GroupScanState, newGroupScanState } from './check-rows.ts'
+import type { Loss, VerifyContext } from './context.ts'
+import { addNote, addUnchecked, emptyTally, type VerifyTally } from './findings.ts'
+import { removedHandlers } from './repair-targets.ts'
 
 /**
  * The checkpoint of one `verify` run, which first reads the dead letters in the ledgers and then scans the outbox
  * table. It is plain JSON, so another process can resume from it.
  */
-export type Pass = {
+export type VerifyPass = {
   /** When the run began, in epoch milliseconds. */
   readonly began: number
-  readonly tally: Tally
+  readonly tally: VerifyTally
   /**
    * How far the run has read each ledger's dead letters, keyed by table name: a pagination cursor in the ledger's GSI,
    * or `true` once it has read them all.
@@ -26,24 +26,24 @@ export type Pass = {
   readonly letters: Record<string, string | true>
   /** The last row of the outbox table that was counted. */
   after?: RowKey | undefined
-  readonly lane: Lane
+  readonly lane: GroupScanState
   /** How many outbox rows and ledger GSI items the run has read. */
   seen: number
   whole: boolean
 }
 
-export function beginPass(now: number): Pass {
+export function beginPass(now: number): VerifyPass {
   return {
     began: now,
     tally: emptyTally(),
     letters: {},
-    lane: newLane(''),
+    lane: newGroupScanState(''),
     seen: 0,
     whole: false,
   }
 }
 
-export type Visit = ProgressOptions & {
+export type PassCallbacks = ProgressOptions & {
   /**
    * Called after each batch of rows with the unfinished events found, in order within each group. Includes events that
    * seem to be merely waiting (`isExcused`).
@@ -60,7 +60,7 @@ const ROWS_IN_STEP = 500
  * Continues a `verify` run until it is complete or the signal aborts. `pass` is updated one whole step at a time, so it
  * can be saved and resumed at any moment, even after an AWS SDK error.
  */
-export async function continuePass(check: Check, pass: Pass, visit: Visit = {}): Promise<void> {
+export async function continuePass(check: VerifyContext, pass: VerifyPass, visit: PassCallbacks = {}): Promise<void> {
   const { system, unchecked } = check
   const { signal, onProgress, onLosses, onRows } = visit
   const noteUnchecked = (): void => {

@@ -3,13 +3,13 @@ import { errorName } from '../../base/errors.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import type { RowImage } from '../../table/read-row.ts'
 import { readSent } from '../../table/sent.ts'
+import { pluralize } from '../format.ts'
 import { countAllMessages } from '../store/sqs-queues.ts'
 import { classifyDelivery } from '../wiring/classify-delivery.ts'
 import type { Recipient } from '../wiring/recipients.ts'
-import { count } from '../words.ts'
-import { type Check, handlerRecordsOf } from './check.ts'
-import { isSettled } from './check-rows.ts'
-import { deliveriesOf, type KeptEvent } from './deliveries.ts'
+import { isProvenFinished } from './check-rows.ts'
+import { handlerRecordsOf, type VerifyContext } from './context.ts'
+import { deliveriesOf, type RelayedEvent } from './deliveries.ts'
 import { batchReadRecords, CONCURRENT_READS, createReader, isAccepted, type Reader } from './look-up.ts'
 
 /*
@@ -34,7 +34,7 @@ export type RecentWatch = {
 }
 
 /** Counts the messages of each queue. Call it before the scan, or a backlog that drains meanwhile would look lost. */
-export async function watchRecentEvents(check: Check): Promise<RecentWatch> {
+export async function watchRecentEvents(check: VerifyContext): Promise<RecentWatch> {
   const { now, afterMs } = check.times()
   const until = now - COUNT_LAG_MS
   const followed = check.recipients.all.filter(({ unknown }) => unknown === undefined)
@@ -68,7 +68,7 @@ export async function watchRecentEvents(check: Check): Promise<RecentWatch> {
     warnings: () =>
       [...compared].flatMap(([{ name }, queue]) =>
         queue.status === 'counted' && queue.unfinished > 2 * queue.messages
-          ? `${name} has not finished ${count(queue.unfinished, 'recent event')}, but its queue has ${count(queue.messages, 'message')}. Events may be lost, for example after a purge.`
+          ? `${name} has not finished ${pluralize(queue.unfinished, 'recent event')}, but its queue has ${pluralize(queue.messages, 'message')}. Events may be lost, for example after a purge.`
           : [],
       ),
     notes: () =>
@@ -80,11 +80,11 @@ export async function watchRecentEvents(check: Check): Promise<RecentWatch> {
   }
 }
 
-async function countQueue({ system }: Check, { queueUrl }: Recipient): Promise<QueueCount> {
+async function countQueue({ system }: VerifyContext, { queueUrl }: Recipient): Promise<QueueCount> {
   try {
     // Nothing else in a plain check needs SQS, so it may run in a network that reaches only DynamoDB.
     const messages = await countAllMessages(withTimeLimit(system.sqs), queueUrl)
-    if (messages > MAX_MESSAGES) return { status: 'skipped', why: `it has over ${count(MAX_MESSAGES, 'message')}` }
+    if (messages > MAX_MESSAGES) return { status: 'skipped', why: `it has over ${pluralize(MAX_MESSAGES, 'message')}` }
     return { status: 'counted', messages, unfinished: 0 }
   } catch (error) {
     return { status: 'skipped', why: `it could not be read (${errorName(error)})` }
@@ -92,13 +92,13 @@ async function countQueue({ system }: Check, { queueUrl }: Recipient): Promise<Q
 }
 
 async function countUnfinished(
-  check: Check,
+  check: VerifyContext,
   recipient: Recipient,
-  events: readonly KeptEvent[],
+  events: readonly RelayedEvent[],
   until: number,
 ): Promise<number> {
   const prefetched = await batchReadRecords(recipient, events)
-  const open = events.filter((event) => !isSettled(recipient, event, prefetched.get(event), check.times()))
+  const open = events.filter((event) => !isProvenFinished(recipient, event, prefetched.get(event), check.times()))
   const reader = createReader(recipient)
   let unfinished = 0
   await forEachConcurrently(open, CONCURRENT_READS, async (event) => {
@@ -109,10 +109,10 @@ async function countUnfinished(
 
 /** Whether the event's message should have been in this consumer's queue ever since `until`. */
 async function shouldBeQueued(
-  check: Check,
+  check: VerifyContext,
   recipient: Recipient,
   reader: Reader,
-  event: KeptEvent,
+  event: RelayedEvent,
   until: number,
 ): Promise<boolean> {
   const account = await reader.account(event)

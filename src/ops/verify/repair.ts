@@ -19,9 +19,9 @@ import { storedLetter } from '../stored-messages/stored-letters.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ifAllowed } from '../unchecked.ts'
 import { receiverOf } from '../wiring/namesakes.ts'
-import { type Check, handlerRecordsOf, type Loss } from './check.ts'
-import { deployedFor } from './deployed.ts'
+import { handlerRecordsOf, type Loss, type VerifyContext } from './context.ts'
 import { CONCURRENT_READS } from './look-up.ts'
+import { repairTargetsOf } from './repair-targets.ts'
 
 /**
  * Why a repair did not resend an event to every handler that has yet to finish it.
@@ -78,7 +78,7 @@ export function createOutcomes() {
   }
 }
 
-type Repairing = {
+type RepairOptions = {
   readonly act: Omit<HistoryEntry, 'action'>
   readonly perSecond: number
   readonly signal: AbortSignal | undefined
@@ -90,8 +90,8 @@ type Repairing = {
  * is safe to stop, to repeat, and to run twice concurrently. Throws `UNAVAILABLE` if a queue does not respond.
  */
 export function createRepair(
-  check: Check,
-  { act, perSecond, signal, report }: Repairing,
+  check: VerifyContext,
+  { act, perSecond, signal, report }: RepairOptions,
 ): (losses: readonly Loss[]) => Promise<void> {
   const { system } = check
   const { dynamo: client, outboxTable: tableName = '', clock } = system
@@ -138,7 +138,7 @@ export function createRepair(
 
   const repair = async (loss: Loss): Promise<Outcome> => {
     const { traces } = loss
-    const { handlers: deployed, isSent, isWhole } = deployedFor(check, loss)
+    const { handlers: deployed, isSent, isWhole } = repairTargetsOf(check, loss)
     if (!isSent) return 'removed'
     if (traces.length === 0) return sendRow(loss, deployed)
     const { letters = [], rows = [] } = Object.groupBy(deployed, (name) =>

@@ -1,6 +1,6 @@
 import { VERIFIER } from '../../deployment/deployed-settings.ts'
 import { checkSystem, type OutboxSystem } from '../system.ts'
-import { type Check, openCheck } from './check.ts'
+import { createVerifyContext, type VerifyContext } from './context.ts'
 import {
   readVerifierState,
   readWholeState,
@@ -9,9 +9,9 @@ import {
   writeVerifierState,
 } from './dynamo-verifier-state.ts'
 import { findingsOf, MAX_EVENTS } from './findings.ts'
-import { collectLosses, hasExpired, mergeLosses, noLosses, stillOpen, totalOf } from './kept-losses.ts'
+import { countLookedUp } from './format-findings.ts'
 import { beginPass, continuePass } from './pass.ts'
-import { lookedUp } from './words.ts'
+import { collectLosses, hasExpired, mergeLosses, noLosses, stillOpen, totalOf } from './recorded-losses.ts'
 
 export type VerifierRun = {
   /**
@@ -52,7 +52,7 @@ export async function runVerifier(outbox: OutboxSystem, { until, queueUrls }: Ve
   // Warn about a ledger that IAM denies access to only if the outbox sends directly to that consumer's queue. The list
   // of consumers comes from SSM and covers the whole account. A consumer behind an event bus may belong to another
   // team, which has granted no access.
-  const check = await openCheck(system, {}, ({ queueUrl }) => queueUrls.includes(queueUrl))
+  const check = await createVerifyContext(system, {}, ({ queueUrl }) => queueUrls.includes(queueUrl))
   const state = await review(check, read.state)
   const isSame = JSON.stringify(state) === JSON.stringify(read.state)
   let stored = isSame ? read : await writeVerifierState(system, read, state)
@@ -72,7 +72,7 @@ function reportOf(state: VerifierState, now: number): VerifierReport {
 }
 
 /** Removes resolved losses from the verifier's state, and starts a new scan if one is due. */
-async function review(check: Check, state: VerifierState): Promise<VerifierState> {
+async function review(check: VerifyContext, state: VerifierState): Promise<VerifierState> {
   const { losses, last } = state
   const { now } = check.times()
   const isNewDay = last === undefined || now - last.began >= DAY_MS
@@ -90,7 +90,7 @@ async function review(check: Check, state: VerifierState): Promise<VerifierState
   return { ...state, losses: { ...losses, listed }, running }
 }
 
-function accessFingerprint({ recipients }: Check): string {
+function accessFingerprint({ recipients }: VerifyContext): string {
   return recipients.all
     .map(({ name, unknown, manifests }) => `${name} ${unknown ?? manifests.length}`)
     .sort()
@@ -102,7 +102,7 @@ function accessFingerprint({ recipients }: Check): string {
  * state in the meantime.
  */
 async function advance(
-  check: Check,
+  check: VerifyContext,
   stored: StoredState,
   { pass, found }: NonNullable<VerifierState['running']>,
   end: number,
@@ -127,7 +127,7 @@ async function advance(
 }
 
 async function conclude(
-  check: Check,
+  check: VerifyContext,
   state: VerifierState,
   { pass, found }: NonNullable<VerifierState['running']>,
 ): Promise<VerifierState> {
@@ -142,7 +142,7 @@ async function conclude(
     last: {
       ...times,
       checked,
-      lookedUp: lookedUp(findings),
+      lookedUp: countLookedUp(findings),
       waiting,
       unknown,
       unchecked,

@@ -1,30 +1,37 @@
 import { OutboxError } from '../../base/errors.ts'
-import { checkOptions, inRange, invalidSetting, omitUndefined } from '../../base/options.ts'
+import { checkOptions, checkRange, invalidSetting, omitUndefined } from '../../base/options.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
+import { checkBooleans } from '../check-booleans.ts'
 import { PER_SECOND } from '../pace.ts'
 import { warnBeforeRepair } from '../pause/in-flight.ts'
 import type { ProgressOptions } from '../progress.ts'
-import { signature } from '../row-summary.ts'
+import { auditFields } from '../row-summary.ts'
 import { readTableSize } from '../store/dynamo-outbox-rows.ts'
 import { estimateScan, type ScanConsent, type ScanEstimate } from '../store/scan.ts'
 import { readQueueDepth } from '../store/sqs-queues.ts'
 import { foreseeAttributeWarnings } from '../stored-messages/send-again.ts'
-import { checkSwitches } from '../switches.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
-import { ifAllowed, ifAny } from '../unchecked.ts'
-import type { MaybeWarned } from '../wiring/handler-names.ts'
+import { ifAllowed, undefinedIfEmpty } from '../unchecked.ts'
+import type { WithWarnings } from '../wiring/handler-names.ts'
 import type { Recipient } from '../wiring/recipients.ts'
 import { acceptLoss } from './accept.ts'
-import { AFTER_SECONDS, type Check, type CheckOptions, handlerRecordsOf, type Loss, openCheck } from './check.ts'
-import { deployedFor } from './deployed.ts'
+import {
+  AFTER_SECONDS,
+  type CheckOptions,
+  createVerifyContext,
+  handlerRecordsOf,
+  type Loss,
+  type VerifyContext,
+} from './context.ts'
 import { type EarlierLosses, openEarlierLosses } from './earlier-losses.ts'
 import { addNote, addUnchecked, type Findings, findingsOf, MAX_EVENTS, type UnaccountedEvent } from './findings.ts'
-import { eventOf, hasExpired, type KeptLosses, noLosses, totalOf } from './kept-losses.ts'
 import { CONCURRENT_READS } from './look-up.ts'
 import { createOrderWatch } from './overtaken-groups.ts'
-import { beginPass, continuePass, type Pass, type Visit } from './pass.ts'
+import { beginPass, continuePass, type PassCallbacks, type VerifyPass } from './pass.ts'
 import { watchRecentEvents } from './recent-losses.ts'
+import { eventOf, hasExpired, noLosses, type RecordedLosses, totalOf } from './recorded-losses.ts'
 import { createOutcomes, createRepair, type RepairCounts } from './repair.ts'
+import { repairTargetsOf } from './repair-targets.ts'
 
 type Signed = {
   /** The operator's name, for the audit trail. 1–64 printable ASCII characters. */
@@ -69,7 +76,7 @@ const SIGNED = { by: true, reason: true } satisfies Record<keyof Signed, true>
 
 /** The result of `verify`. The repair counts are present only if you pass `repair`. */
 export type VerifyResult = Findings &
-  MaybeWarned &
+  WithWarnings &
   Partial<RepairCounts> & {
     /** Only with `dryRun`: what the repair would do. */
     readonly planned?: RepairCounts
@@ -116,15 +123,15 @@ export async function verify(outbox: OutboxSystem, options: VerifyOptions): Prom
     }
   }
 
-  const opened = await openCheck(system, options)
+  const opened = await createVerifyContext(system, options)
   const earlier = await openEarlierLosses(opened)
   const run = { check: { ...opened, ...omitUndefined({ wasLost: earlier?.wasLost }) }, pass, earlier, options }
   return accept === undefined ? findAndRepair(run) : acceptAll(run, accept)
 }
 
 type Run = {
-  readonly check: Check
-  readonly pass: Pass
+  readonly check: VerifyContext
+  readonly pass: VerifyPass
   readonly earlier: EarlierLosses | undefined
   readonly options: VerifyOptions
 }
@@ -133,7 +140,7 @@ type Run = {
  * Runs one full scan for lost events. The daily verifier may have recorded lost events that this scan cannot find, for
  * example because their outbox rows have expired. Those are added to the totals, and returned.
  */
-async function findLosses({ check, pass, earlier, options }: Run, visit: Visit): Promise<KeptLosses> {
+async function findLosses({ check, pass, earlier, options }: Run, visit: PassCallbacks): Promise<RecordedLosses> {
   const { signal, onProgress } = options
   const { tally } = pass
   const onLosses = (losses: readonly Loss[]): unknown => {
@@ -161,7 +168,7 @@ function addKeys(events: UnaccountedEvent[], losses: readonly Loss[]): void {
   }
 }
 
-function countGone({ listed, counted }: KeptLosses, now: number): number {
+function countGone({ listed, counted }: RecordedLosses, now: number): number {
   const isGone = (one: { readonly expires?: number }): boolean => hasExpired(one, now)
   return totalOf({ listed: listed.filter(isGone), counted: counted.filter(isGone) })
 }
@@ -177,11 +184,11 @@ async function findAndRepair(run: Run): Promise<VerifyResult> {
   const order = createOrderWatch(check)
   const messages = new Map<Recipient, number>()
   const warnings = new Set<string>()
-  const signed = repair && !dryRun && signature({ ...repair, at: pass.began })
+  const signed = repair && !dryRun && auditFields({ ...repair, at: pass.began })
   const send = signed && createRepair(check, { act: signed, perSecond, signal, report: outcomes.add })
   const onLosses = async (losses: readonly Loss[]): Promise<void> => {
     for (const loss of losses) {
-      const { handlers, isSent, isWhole } = deployedFor(check, loss)
+      const { handlers, isSent, isWhole } = repairTargetsOf(check, loss)
       if (isSent) order.noteLate(loss, handlers)
       if (isSent) messages.set(loss.recipient, (messages.get(loss.recipient) ?? 0) + 1)
       for (const { ledgerEntry } of repair ? handlerRecordsOf(handlers, loss.traces) : [])
@@ -192,7 +199,7 @@ async function findAndRepair(run: Run): Promise<VerifyResult> {
   }
   const isDefault = repair === undefined && options.afterSeconds === undefined
   const recent = isDefault ? await watchRecentEvents(check) : undefined
-  const onRows: Visit['onRows'] = (images) => {
+  const onRows: PassCallbacks['onRows'] = (images) => {
     order.noteRows(images)
     return recent?.noteRows(images)
   }
@@ -203,9 +210,13 @@ async function findAndRepair(run: Run): Promise<VerifyResult> {
   outcomes.add('unknown', { amount: totalOf(rest) - gone })
   if (gone > 0 && repair === undefined)
     addNote(pass.tally, `A repair cannot send ${gone} of these events, because the outbox table no longer has them.`)
-  const findings = { ...findingsOf(pass.tally), ...omitUndefined({ overtaken: ifAny(await order.groups()) }) }
-  if (repair === undefined) return { ...findings, ...omitUndefined({ warnings: ifAny(recent?.warnings() ?? []) }) }
-  if (!dryRun) return { ...findings, ...outcomes.counts(), ...omitUndefined({ warnings: ifAny(warnings) }) }
+  const findings = {
+    ...findingsOf(pass.tally),
+    ...omitUndefined({ overtaken: undefinedIfEmpty(await order.groups()) }),
+  }
+  if (repair === undefined)
+    return { ...findings, ...omitUndefined({ warnings: undefinedIfEmpty(recent?.warnings() ?? []) }) }
+  if (!dryRun) return { ...findings, ...outcomes.counts(), ...omitUndefined({ warnings: undefinedIfEmpty(warnings) }) }
   const crowded = await Promise.all(
     Array.from(messages, async ([{ name, queueUrl }, more]) => {
       const depth = await ifAllowed(readQueueDepth(check.system.sqs, queueUrl), '', new Set())
@@ -215,13 +226,13 @@ async function findAndRepair(run: Run): Promise<VerifyResult> {
   return {
     ...findings,
     planned: outcomes.counts(),
-    ...omitUndefined({ warnings: ifAny([...crowded.flatMap((one) => one ?? []), ...warnings]) }),
+    ...omitUndefined({ warnings: undefinedIfEmpty([...crowded.flatMap((one) => one ?? []), ...warnings]) }),
   }
 }
 
 async function acceptAll(run: Run, who: Signed): Promise<VerifyResult> {
   const { check, pass, earlier } = run
-  const sign = () => signature({ ...who, at: check.times().now })
+  const sign = () => auditFields({ ...who, at: check.times().now })
   const onLosses = (losses: readonly Loss[]): Promise<void> =>
     forEachConcurrently(
       losses.filter(({ isExcused }) => !isExcused),
@@ -239,11 +250,11 @@ async function acceptAll(run: Run, who: Signed): Promise<VerifyResult> {
 export function checkVerify({ consumers }: CheckedSystem, options: VerifyOptions): void {
   checkOptions('verify', options, OPTIONS)
   const { except = [], repair, accept, dryRun } = options
-  checkSwitches(options, ['dryRun'])
+  checkBooleans(options, ['dryRun'])
   if (dryRun && repair === undefined)
     throw invalidSetting('dryRun', 'needs `repair`. Without `accept`, nothing is accepted')
-  inRange('afterSeconds', options.afterSeconds, AFTER_SECONDS)
-  inRange('perSecond', options.perSecond, PER_SECOND)
+  checkRange('afterSeconds', options.afterSeconds, AFTER_SECONDS)
+  checkRange('perSecond', options.perSecond, PER_SECOND)
   const names = consumers.map(({ name }) => name)
   if (!Array.isArray(except) || except.some((name) => !names.includes(name)))
     throw invalidSetting('except', `must be a list of the system's consumers: ${names.join(', ') || 'none'}`)
@@ -252,7 +263,7 @@ export function checkVerify({ consumers }: CheckedSystem, options: VerifyOptions
   for (const [path, who] of Object.entries({ repair, accept })) {
     if (who === undefined) continue
     checkOptions(path, who, SIGNED)
-    signature({ ...who, at: 0 })
+    auditFields({ ...who, at: 0 })
   }
   if (accept !== undefined && accept.reason === undefined)
     throw invalidSetting('accept.reason', 'must be set: say why you accept these events as they are')

@@ -4,9 +4,9 @@ import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
 import type { PauseEnd } from '../../ledger/pauses/dynamo-pauses.ts'
 import { timeOutside } from '../../ledger/pauses/pause-spans.ts'
 import { isConsumerWide } from '../consumer-wide.ts'
-import { covers } from '../system.ts'
+import { selectsHandler } from '../system.ts'
 import { possibleRenames, type Rename, renamedAmong } from './renames.ts'
-import type { Addressed, Share } from './shared-ledger.ts'
+import type { EventRouting, LedgerShare } from './shared-ledger.ts'
 import { historyOf, nextHandlers, subscribedHandlers } from './version-history.ts'
 
 /*
@@ -34,17 +34,17 @@ export type HandlerRecord = {
 }
 
 /** A consumer's deployment history: the handlers of each version (manifests), its names and its pauses. */
-export type Versions = {
+export type ConsumerHistory = {
   readonly manifests: readonly Manifest[]
   readonly lastRun: Manifest | undefined
   readonly nextVersion: Manifest | undefined
   /** The consumer names that appear in this consumer's ledger rows. */
   readonly names: readonly string[]
   readonly pauseEnds: readonly PauseEnd[]
-  readonly share?: Share
+  readonly share?: LedgerShare
 }
 
-export type Times = { readonly now: number; readonly afterMs: number }
+export type AgeThreshold = { readonly now: number; readonly afterMs: number }
 
 /** Evidence from the other events of a FIFO group about whether an event is still in the queue. */
 export type QueuePosition = {
@@ -66,7 +66,7 @@ export type QueuePosition = {
 export const OVERDUE_MS = 21_600_000
 
 /** The facts about a sent event that are needed to decide whether it is lost. Times are in epoch milliseconds. */
-export type SentEvent = Addressed & {
+export type SentEvent = EventRouting & {
   readonly type: string
   /** The earliest time at which a handler can have received the event. */
   readonly first: number
@@ -74,7 +74,7 @@ export type SentEvent = Addressed & {
   readonly expires: number
 }
 
-export type Verdict = {
+export type DeliveryVerdict = {
   /**
    * `unaccounted` means that the event may be lost. `ignored` means that there is no way to tell. The event has no
    * ledger row, but it may have reached a version of the consumer that ignores its type, and so writes none.
@@ -105,16 +105,16 @@ const namesOf = (traces: readonly HandlerRecord[]): string[] => traces.map(({ na
 export function classifyDelivery(
   event: SentEvent,
   traces: readonly HandlerRecord[],
-  versions: Versions,
-  times: Times & QueuePosition,
-): Verdict {
+  versions: ConsumerHistory,
+  times: AgeThreshold & QueuePosition,
+): DeliveryVerdict {
   const history = historyOf(versions)
   const { handlers: everTook, ignoredUntil } = history.ofType(event.type)
   const { share } = versions
   const isOwn = (name: string): boolean => !share?.isLeft(name, event)
   const moved = share?.movedSince(event) ?? []
   if (traces.length + moved.length === 0 && ignoredUntil >= event.first) {
-    const isHandled = takersSince(versions, event.first, event.type).some(isOwn)
+    const isHandled = subscribersSince(versions, event.first, event.type).some(isOwn)
     return { status: isHandled ? 'ignored' : 'finished', handlers: [] }
   }
   const stored = new Set(ownRuns(versions, traces).flatMap(({ row }) => row?.version ?? []))
@@ -158,7 +158,7 @@ export function classifyDelivery(
 
 /** Leaves out the ledger rows that a namesake has created, because they say nothing about this consumer's queue. */
 export function ownRuns(
-  { share }: Pick<Versions, 'share'>,
+  { share }: Pick<ConsumerHistory, 'share'>,
   traces: readonly HandlerRecord[],
 ): readonly HandlerRecord[] {
   return traces.filter(({ row }) => !share?.isForeign(row?.version))
@@ -176,7 +176,7 @@ function owedWithoutVersion(
   { type, first }: SentEvent,
   traces: readonly HandlerRecord[],
   current: readonly string[],
-  versions: Versions,
+  versions: ConsumerHistory,
 ): readonly string[] {
   const discarded = traces.filter(({ row }) => stateOf(row) === 'discarded')
   const stopped = [...discarded, ...traces.filter(({ row }) => versions.share?.isForeign(row?.version))]
@@ -198,9 +198,9 @@ function owedWithoutVersion(
  */
 export function classifyUnfinished(
   open: readonly HandlerRecord[],
-  versions: Versions,
-  times: Times & QueuePosition,
-): Verdict {
+  versions: ConsumerHistory,
+  times: AgeThreshold & QueuePosition,
+): DeliveryVerdict {
   const handlers = namesOf(open).sort()
   if (times.isPassed) return { status: 'unaccounted', handlers, blocks: false }
   const onTime = open.filter((trace) => times.now < (expectedAt(trace) ?? 0) + times.afterMs)
@@ -280,14 +280,14 @@ export function lastChange(traces: readonly HandlerRecord[]): number {
 function waitsForPause(
   names: readonly string[],
   open: readonly HandlerRecord[],
-  versions: Versions,
-  { now, afterMs, since = 0 }: Times & QueuePosition,
+  versions: ConsumerHistory,
+  { now, afterMs, since = 0 }: AgeThreshold & QueuePosition,
 ): boolean {
   if (versions.pauseEnds.length === 0) return false
   // Ignore pauses of handlers that are no longer deployed, because such a pause delays no message.
-  const running = takersSince(versions, now - afterMs)
+  const running = subscribersSince(versions, now - afterMs)
   const live = names.filter((name) => running.length === 0 || !/\/[^-]/.test(name) || running.includes(name))
-  const pauses = versions.pauseEnds.filter((pause) => live.some((name) => covers(pause.name, name)))
+  const pauses = versions.pauseEnds.filter((pause) => live.some((name) => selectsHandler(pause.name, name)))
   if (!pauses.some(({ end }) => now < end + afterMs)) return false
   const due = Math.max(since, ...open.map((trace) => expectedAt(trace) ?? 0))
   const spans = pauses.flatMap((pause) => pause.spans)
@@ -303,7 +303,7 @@ function findSkipped(
   traces: readonly HandlerRecord[],
   took: readonly Manifest[],
   current: readonly string[],
-  versions: Versions,
+  versions: ConsumerHistory,
 ): readonly string[] {
   const rows = traces.flatMap(({ row }) => (row?.version === undefined ? [] : [row]))
   // Find when the consumer received the event. A redrive or replay (`round` above 0) overwrites the ledger row's
@@ -320,7 +320,7 @@ function findSkipped(
  * Returns the handlers that subscribe to `type` in the current consumer version, or in any version that may have run
  * since `time`. Without `type`, returns all handlers of those versions.
  */
-export function takersSince(versions: Versions, time: number, type?: string): readonly string[] {
+export function subscribersSince(versions: ConsumerHistory, time: number, type?: string): readonly string[] {
   const { handlers } = historyOf(versions).ofType(type)
   const recent = handlers.filter(({ until }) => until >= time).map(({ name }) => name)
   return [...new Set([...recent, ...nextHandlers(versions, type)])]

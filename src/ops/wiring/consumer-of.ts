@@ -1,6 +1,6 @@
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import { queueName } from '../store/sqs-queues.ts'
-import { type ConsumerResources, covers, type OutboxSystem } from '../system.ts'
+import { type ConsumerResources, type OutboxSystem, selectsHandler } from '../system.ts'
 import { consumerPart } from './handler-names.ts'
 import { namesakesOf, runsHandler } from './namesakes.ts'
 import type { WiredConsumer } from './wiring.ts'
@@ -39,7 +39,7 @@ export function matchConsumer<Consumer extends ConsumerResources | WiredConsumer
   const sharing = all.filter(({ ledgerTable }) => ledger === undefined || ledgerTable === ledger.tableName)
   const rules: readonly ((one: ConsumerResources | WiredConsumer) => boolean)[] = [
     (one) => queueName(one.queueUrl) === queue,
-    (one) => covers(one.name, name),
+    (one) => selectsHandler(one.name, name),
     () => ledger !== undefined && queue === undefined && sharing.length === 1,
     (one) => 'manifests' in one && hasOrHadName(one, name),
   ]
@@ -65,7 +65,7 @@ export function consumerOf({ consumers }: OutboxSystem, clue: HandlerClue): Cons
  * such as a pause.
  */
 export function consumersNamed(consumers: readonly WiredConsumer[], name: string): readonly WiredConsumer[] {
-  return consumers.filter((one) => covers(one.name, name) || hasOrHadName(one, name))
+  return consumers.filter((one) => selectsHandler(one.name, name) || hasOrHadName(one, name))
 }
 
 /**
@@ -74,5 +74,5 @@ export function consumersNamed(consumers: readonly WiredConsumer[], name: string
  */
 function hasOrHadName({ handlers = [], manifests = [] }: WiredConsumer, name: string): boolean {
   const wanted = consumerPart(name)
-  return handlers.some((handler) => covers(wanted, handler)) || manifests.some((one) => one.name === wanted)
+  return handlers.some((handler) => selectsHandler(wanted, handler)) || manifests.some((one) => one.name === wanted)
 }

@@ -4,17 +4,17 @@ import { destinationHash, queueHash } from '../../table/sent.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { firstDelivery } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
-import type { Versions } from './classify-delivery.ts'
-import type { OnDoubt } from './doubts.ts'
+import type { ConsumerHistory } from './classify-delivery.ts'
 import { type Recipient, type Recipients, whyUnknown } from './recipients.ts'
-import type { Addressed } from './shared-ledger.ts'
+import type { EventRouting } from './shared-ledger.ts'
+import type { OnUncertainty } from './uncertainty.ts'
 import { routesOf } from './unrouted.ts'
 import { subscribedHandlers } from './version-history.ts'
 
 /* Finds the consumers and workers that have received an event, or will receive it. It sends no request. */
 
 /** A receiver of events: either a Lambda consumer, or a worker that polls the outbox table. */
-export type Subscriber = Versions &
+export type Subscriber = ConsumerHistory &
   Pick<Recipient, 'name' | 'ledgerTable' | 'owns'> &
   Partial<Pick<Recipient, 'hasUnknownTypes'>>
 
@@ -22,7 +22,7 @@ export type Subscriber = Versions &
 export type EventFacts = {
   readonly system: CheckedSystem
   readonly recipients: Recipients
-  readonly onDoubt: OnDoubt
+  readonly onDoubt: OnUncertainty
   readonly row: RowSummary | undefined
   /** Hashes of the destinations that the relay sent the event to. Undefined if the outbox row does not record them. */
   readonly sentTo: readonly string[] | undefined
@@ -63,12 +63,12 @@ export function expectedDeliveries(facts: EventFacts): readonly ExpectedDelivery
 export function ownLedgerEntries(
   { ledgerTable, owns }: Subscriber,
   { ledgerEntries }: Pick<EventFacts, 'ledgerEntries'>,
-  event?: Addressed,
+  event?: EventRouting,
 ): readonly LedgerEntry[] {
   return ledgerEntries.filter(({ ledger, name }) => ledger.tableName === ledgerTable && owns(name, event))
 }
 
-export function addressOf({ type, sentTo, row }: EventFacts): Addressed {
+export function addressOf({ type, sentTo, row }: EventFacts): EventRouting {
   return { type: type || undefined, sentTo, region: row?.region }
 }
 

@@ -1,11 +1,11 @@
 import { OutboxError } from '../../base/errors.ts'
 import { handlerNames } from '../../deployment/declaration.ts'
 import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
-import { covers } from '../system.ts'
-import type { Unchecked } from '../unchecked.ts'
+import { selectsHandler } from '../system.ts'
+import type { SkippedChecks } from '../unchecked.ts'
 import type { WiredConsumer } from './wiring.ts'
 
-export type MaybeWarned = {
+export type WithWarnings = {
   /** Possible mistakes that did not stop the call, such as a misspelled handler name. Absent if there are none. */
   readonly warnings?: readonly string[]
 }
@@ -25,7 +25,7 @@ export function handlersOf({
 }
 
 export function hasHandler(manifest: Manifest, name: string): boolean {
-  return handlerNames(manifest).some((handler) => covers(name, handler))
+  return handlerNames(manifest).some((handler) => selectsHandler(name, handler))
 }
 
 /**
@@ -34,7 +34,7 @@ export function hasHandler(manifest: Manifest, name: string): boolean {
  */
 export function typesIn(manifest: Manifest | undefined, name: string): readonly string[] | undefined {
   if (manifest === undefined || manifest.decodeFirst || !hasHandler(manifest, name)) return undefined
-  return manifest.handlers.flatMap((one) => (covers(name, `${manifest.name}/${one.name}`) ? one.types : []))
+  return manifest.handlers.flatMap((one) => (selectsHandler(name, `${manifest.name}/${one.name}`) ? one.types : []))
 }
 
 /**
@@ -43,11 +43,11 @@ export function typesIn(manifest: Manifest | undefined, name: string): readonly 
  */
 export function typesOfHandler(consumer: WiredConsumer, name: string): readonly string[] | undefined {
   if (consumer.decodeFirst) return undefined
-  return typesIn(consumer.nextVersion, name) ?? typesIn(lastWith(consumer, name), name)
+  return typesIn(consumer.nextVersion, name) ?? typesIn(lastManifestWith(consumer, name), name)
 }
 
 /** Returns the stored description (manifest) of the most recent consumer version that includes this handler. */
-export function lastWith({ lastRun, manifests = [] }: WiredConsumer, name: string): Manifest | undefined {
+export function lastManifestWith({ lastRun, manifests = [] }: WiredConsumer, name: string): Manifest | undefined {
   return [lastRun, ...manifests].find((one) => one !== undefined && hasHandler(one, name))
 }
 
@@ -58,7 +58,7 @@ export function lastWith({ lastRun, manifests = [] }: WiredConsumer, name: strin
  * Without that list, it relies on the handlers that the consumer recorded when it last ran. A newly deployed handler
  * would be missing there, so it only returns a warning.
  */
-export function checkReceiver(consumers: readonly WiredConsumer[], name: string, unchecked: Unchecked): string[] {
+export function checkReceiver(consumers: readonly WiredConsumer[], name: string, unchecked: SkippedChecks): string[] {
   const known = consumers.flatMap(handlersOf)
   if (known.includes(name)) return []
   if (areDeclared(consumers)) throw undeclaredError(name, known, 'Nothing was sent.')
@@ -67,7 +67,7 @@ export function checkReceiver(consumers: readonly WiredConsumer[], name: string,
     return []
   }
   return [
-    `${name} was not a handler when its consumer last ran.${suggest(name, known)} Unless it was deployed since, each event waits 10 minutes, holds up its group, and becomes a dead letter.`,
+    `${name} was not a handler when its consumer last ran.${suggestHandler(name, known)} Unless it was deployed since, each event waits 10 minutes, holds up its group, and becomes a dead letter.`,
   ]
 }
 
@@ -78,7 +78,10 @@ export function areDeclared(consumers: readonly WiredConsumer[]): boolean {
 }
 
 export function undeclaredError(name: string, known: readonly string[], outcome: string): OutboxError {
-  return new OutboxError('INVALID_SETTING', `The deployment has no handler ${name}.${suggest(name, known)} ${outcome}`)
+  return new OutboxError(
+    'INVALID_SETTING',
+    `The deployment has no handler ${name}.${suggestHandler(name, known)} ${outcome}`,
+  )
 }
 
 const MAX_LISTED = 20
@@ -87,7 +90,7 @@ const MAX_LISTED = 20
  * Builds an error message suffix that suggests the most similar handler name, or else lists the known handlers. It
  * begins with a space, and is empty if no handler is known.
  */
-export function suggest(name: string, known: readonly string[]): string {
+export function suggestHandler(name: string, known: readonly string[]): string {
   const names = [...new Set(known)].sort()
   const listed = names.slice(0, MAX_LISTED).join(', ') + (names.length > MAX_LISTED ? ', …' : '')
   return didYouMean(name, names) || (names.length === 0 ? '' : ` Known handlers: ${listed}.`)

@@ -71,7 +71,7 @@ function firstOfEach<Item extends Pick<KnownHandler, 'name' | 'ledger'>>(items: 
 }
 
 /** The longest retention that any consumer or worker has configured for this ledger, in seconds. */
-export function longestKeep({ all, others }: Recipients, { tableName }: LedgerTable): number {
+export function longestRetention({ all, others }: Recipients, { tableName }: LedgerTable): number {
   const manifests = [
     ...all.filter(({ ledgerTable }) => ledgerTable === tableName).flatMap((one) => one.manifests),
     ...others.filter(({ ledger }) => ledger.tableName === tableName),

@@ -1,7 +1,7 @@
 import { destinationHash } from '../../table/sent.ts'
 import type { RouteOutline } from '../../table/stored-routes.ts'
+import { shellQuote } from '../format.ts'
 import type { StoredEvent } from '../store/read-event.ts'
-import { shellWord } from '../words.ts'
 import type { Recipient, Recipients } from './recipients.ts'
 import { isQueueOf, routesOf } from './unrouted.ts'
 import { subscribedHandlers } from './version-history.ts'
@@ -30,7 +30,7 @@ export function leftOutNotes(event: StoredEvent, recipients: Recipients, listed:
   const forwarders =
     routes === undefined
       ? hashes.flatMap((hash) => (recipients.of(hash, region).length === 0 ? 'another destination' : []))
-      : reached.filter(mayForward).map(({ name }) => shellWord(name))
+      : reached.filter(mayForward).map(({ name }) => shellQuote(name))
 
   return all.flatMap((consumer) => {
     const version = consumer.nextVersion
@@ -68,9 +68,9 @@ function routesText(
   const direct = ofType.filter(({ to }) => to.some((one) => leadsTo(one, consumer)))
   if (direct.length === 0 && isForwarded) return undefined
   const ways = direct.length > 0 ? direct : ofType.filter(({ to }) => to.some(mayForward))
-  if (ways.length === 0) return `No route takes ${shellWord(type)} to the queue of ${consumer.name}.`
+  if (ways.length === 0) return `No route takes ${shellQuote(type)} to the queue of ${consumer.name}.`
   const which = direct.length > 0 ? `to ${consumer.name}` : 'to buses and topics'
   if (routesOf({ source, type }, ways).length > 0) return `The routes ${which} take this source now, but did not then.`
-  const sources = [...new Set(ways.flatMap((route) => route.source ?? []))].map(shellWord)
-  return `The routes ${which} take ${shellWord(type)} only from ${sources.length === 1 ? 'the source' : 'the sources'} ${sources.join(', ')}, and not from ${shellWord(source)}.`
+  const sources = [...new Set(ways.flatMap((route) => route.source ?? []))].map(shellQuote)
+  return `The routes ${which} take ${shellQuote(type)} only from ${sources.length === 1 ? 'the source' : 'the sources'} ${sources.join(', ')}, and not from ${shellQuote(source)}.`
 }

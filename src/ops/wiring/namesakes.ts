@@ -1,6 +1,6 @@
 import type { Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
 import { isConsumerWide } from '../consumer-wide.ts'
-import { type ConsumerResources, covers } from '../system.ts'
+import { type ConsumerResources, selectsHandler } from '../system.ts'
 import { nextHandlers } from './version-history.ts'
 
 /*
@@ -8,24 +8,30 @@ import { nextHandlers } from './version-history.ts'
  * its history when it moves between them, so its ledger rows do not say which queue it reads today.
  */
 
-type Known = ConsumerResources & { readonly nextVersion?: Manifest | undefined; readonly hasDeclaredTypes?: boolean }
+type NamesakeCandidate = ConsumerResources & {
+  readonly nextVersion?: Manifest | undefined
+  readonly hasDeclaredTypes?: boolean
+}
 
 /** Returns the consumer's handlers, or only those that may take `type`. It also works before the ledger is read. */
-function handlersIn(consumer: Known, type?: string): readonly string[] {
+function handlersIn(consumer: NamesakeCandidate, type?: string): readonly string[] {
   const { handlers, takes, decodeFirst, nextVersion, hasDeclaredTypes } = consumer
   const wanted = decodeFirst || nextVersion?.decodeFirst ? undefined : type
   if (handlers === undefined || hasDeclaredTypes) return nextHandlers(consumer, wanted)
   return wanted === undefined ? handlers : handlers.filter((name) => takes?.[name]?.includes(wanted) ?? true)
 }
 
-function nameInCode(consumer: Known): string | undefined {
+function nameInCode(consumer: NamesakeCandidate): string | undefined {
   return handlersIn(consumer)[0]?.split('/')[0]
 }
 
 /** Returns the namesakes of `consumer` among `all`. A consumer whose handlers are unknown has none. */
-export function namesakesOf<Consumer extends Known>(all: readonly Consumer[], consumer: Known): readonly Consumer[] {
+export function namesakesOf<Consumer extends NamesakeCandidate>(
+  all: readonly Consumer[],
+  consumer: NamesakeCandidate,
+): readonly Consumer[] {
   const name = nameInCode(consumer)
-  const isBeside = ({ ledgerTable, queueUrl }: Known): boolean =>
+  const isBeside = ({ ledgerTable, queueUrl }: NamesakeCandidate): boolean =>
     ledgerTable === consumer.ledgerTable && queueUrl !== consumer.queueUrl
   return name === undefined ? [] : all.filter((one) => isBeside(one) && nameInCode(one) === name)
 }
@@ -34,13 +40,13 @@ export function namesakesOf<Consumer extends Known>(all: readonly Consumer[], co
  * Whether the consumer has this handler now. `consumer` and `consumer/-` stand for any of its handlers. Handlers of
  * several types can share a name, and move separately, so pass `type` if it is known.
  */
-export function runsHandler(consumer: Known, name: string, type?: string): boolean {
+export function runsHandler(consumer: NamesakeCandidate, name: string, type?: string): boolean {
   const wanted = isConsumerWide(name) ? name.slice(0, -'/-'.length) : name
-  return handlersIn(consumer, type).some((handler) => covers(wanted, handler))
+  return handlersIn(consumer, type).some((handler) => selectsHandler(wanted, handler))
 }
 
 /** Returns the consumer to send a handler's message to: `origin`, unless the handler has moved to a namesake. */
-export function receiverOf<Consumer extends Known>(
+export function receiverOf<Consumer extends NamesakeCandidate>(
   all: readonly Consumer[],
   origin: Consumer,
   name: string,

@@ -1,23 +1,23 @@
 import { readPauseEnds } from '../../ledger/pauses/dynamo-pauses.ts'
 import { queueHash } from '../../table/sent.ts'
 import type { CheckedSystem } from '../system.ts'
-import { ifAllowed, type Unchecked } from '../unchecked.ts'
-import type { SentEvent, Versions } from './classify-delivery.ts'
-import { type Addressed, shareOf } from './shared-ledger.ts'
+import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
+import type { ConsumerHistory, SentEvent } from './classify-delivery.ts'
+import { type EventRouting, shareOf } from './shared-ledger.ts'
 import { unroutedNotes } from './unrouted.ts'
 import { historyOf, retentionSince } from './version-history.ts'
 import { readWiring, type WiredConsumer, type Wiring } from './wiring.ts'
 
 /** A consumer, with the version history and pauses that `verify` needs to check its events. */
 export type Recipient = Omit<WiredConsumer, 'manifests'> &
-  Versions & {
+  ConsumerHistory & {
     /** Why the consumer's events cannot be checked: it is listed in `except`, or IAM denies access to its ledger. */
     readonly unknown: 'except' | 'denied' | undefined
     /**
      * Whether ledger rows with this handler name belong to this consumer. Several consumers and workers can share one
      * ledger table. Among namesakes, the answer can depend on the event.
      */
-    readonly owns: (handler: string, event?: Addressed) => boolean
+    readonly owns: (handler: string, event?: EventRouting) => boolean
   }
 
 export type Recipients = Pick<Wiring, 'others' | 'routes'> & {
@@ -36,7 +36,7 @@ export type Recipients = Pick<Wiring, 'others' | 'routes'> & {
  * consumer is returned with `unknown: 'denied'`.
  */
 export async function readRecipients(system: CheckedSystem, except: readonly string[] = []): Promise<Recipients> {
-  const denied: Unchecked = new Set()
+  const denied: SkippedChecks = new Set()
   const wiring = await readWiring(system, denied)
   const { consumers, others } = wiring
   const read = async (consumer: WiredConsumer): Promise<Recipient> => {

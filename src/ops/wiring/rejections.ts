@@ -1,7 +1,7 @@
 import { MALFORMED, NO_ROUTE } from '../../base/stored-texts.ts'
 import type { RouteOutline } from '../../table/stored-routes.ts'
 import type { RowSummary } from '../row-summary.ts'
-import { ifAny } from '../unchecked.ts'
+import { undefinedIfEmpty } from '../unchecked.ts'
 import { routesOf } from './unrouted.ts'
 
 /** Whether the row is a dead letter because a destination has rejected its event. */
@@ -17,5 +17,5 @@ export function isRejected({ state, origin, failure }: RowSummary): boolean {
 export function notAcceptedBy(row: RowSummary, routes: readonly RouteOutline[] = []): readonly string[] | undefined {
   if (!isRejected(row)) return undefined
   const names = new Set(routesOf(row, routes).flatMap(({ to }) => to.map(({ name }) => name)))
-  return ifAny([...names].filter((name) => !row.accepted.includes(name)))
+  return undefinedIfEmpty([...names].filter((name) => !row.accepted.includes(name)))
 }

@@ -1,19 +1,19 @@
 import { handledTypes } from '../../deployment/declaration.ts'
 import { isSameQueue } from '../../table/sent.ts'
 import type { RouteOutline } from '../../table/stored-routes.ts'
+import { shellQuote } from '../format.ts'
 import type { RowSummary } from '../row-summary.ts'
-import { shellWord } from '../words.ts'
 import { handlersOf } from './handler-names.ts'
 import type { WiredConsumer, Wiring } from './wiring.ts'
 
 /** The event types that a consumer subscribes to, but that no route sends to it. */
-export type Unrouted = { readonly consumer: string; readonly types: readonly string[] }
+export type UnroutedTypes = { readonly consumer: string; readonly types: readonly string[] }
 
 /**
  * Finds event types that have a handler but no route. It reports nothing if the routes or the consumer's event types
  * are unknown.
  */
-export function findUnrouted({ consumers, routes }: Wiring): readonly Unrouted[] {
+export function findUnrouted({ consumers, routes }: Wiring): readonly UnroutedTypes[] {
   if (routes === undefined) return []
   return consumers.flatMap((consumer) => {
     const ways = routesInto(consumer, routes)
@@ -59,7 +59,7 @@ const NEW_ROUTE = 'A new route shows here within a minute.'
 export function unroutedNotes(wiring: Wiring): readonly string[] {
   return findUnrouted(wiring).map(({ consumer, types }) => {
     const them = types.length === 1 ? 'it' : 'them'
-    return `${consumer} handles ${types.map(shellWord).join(', ')}, but no route of this outbox sends ${them} to its queue. ${NEW_ROUTE} If you have deployed none, add one, unless these events come from somewhere else.`
+    return `${consumer} handles ${types.map(shellQuote).join(', ')}, but no route of this outbox sends ${them} to its queue. ${NEW_ROUTE} If you have deployed none, add one, unless these events come from somewhere else.`
   })
 }
 
@@ -82,5 +82,5 @@ export function lacksRoute(row: RowSummary, routes: readonly RouteOutline[] | un
 
 /** Formats the warning for a pending row that matches no route. See {@link lacksRoute}. */
 export function noRouteText({ source = '', type = '' }: Pick<RowSummary, 'source' | 'type'>): string {
-  return `No route takes ${shellWord(type)} of ${shellWord(source)}. Such an event stops its group, and becomes a dead letter after an hour. Deploy a route or a handler for it, or list its type in \`ignore\`. ${NEW_ROUTE}`
+  return `No route takes ${shellQuote(type)} of ${shellQuote(source)}. Such an event stops its group, and becomes a dead letter after an hour. Deploy a route or a handler for it, or list its type in \`ignore\`. ${NEW_ROUTE}`
 }

@@ -5,8 +5,8 @@ import { type Manifest, readManifests } from '../../ledger/manifests/dynamo-mani
 import { isSameQueue } from '../../table/sent.ts'
 import type { RouteOutline } from '../../table/stored-routes.ts'
 import { readRoutes } from '../store/dynamo-routes.ts'
-import { type CheckedSystem, type ConsumerResources, covers, ledgerNamed, ledgers } from '../system.ts'
-import { ifAllowed, type Unchecked } from '../unchecked.ts'
+import { type CheckedSystem, type ConsumerResources, ledgerNamed, ledgers, selectsHandler } from '../system.ts'
+import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
 import { namesakesOf } from './namesakes.ts'
 
 /**
@@ -58,19 +58,22 @@ export type Wiring = {
 }
 
 /**
- * Reads the consumers' handlers (see {@link readDeployed}) and the relay's routes. The routes cost two extra queries.
+ * Reads the consumers' handlers (see {@link readDeployedConsumers}) and the relay's routes. The routes cost two extra queries.
  */
-export async function readWiring(system: CheckedSystem, unchecked: Unchecked): Promise<Wiring> {
-  const [deployed, routes] = await Promise.all([readDeployed(system, unchecked), readRoutes(system)])
+export async function readWiring(system: CheckedSystem, unchecked: SkippedChecks): Promise<Wiring> {
+  const [deployed, routes] = await Promise.all([readDeployedConsumers(system, unchecked), readRoutes(system)])
   return { ...deployed, routes }
 }
 
-export type Deployed = Omit<Wiring, 'routes'>
+export type DeployedConsumers = Omit<Wiring, 'routes'>
 
 /**
  * Reads which handlers have run, with one query per ledger. If IAM denies a query, a warning is added to `unchecked`.
  */
-export async function readDeployed(system: CheckedSystem, unchecked: Unchecked): Promise<Deployed> {
+export async function readDeployedConsumers(
+  system: CheckedSystem,
+  unchecked: SkippedChecks,
+): Promise<DeployedConsumers> {
   const read = async (ledger: LedgerTable) => {
     const what = `the handlers in table ${ledger.tableName}: that needs dynamodb:Query`
     return [ledger.tableName, await ifAllowed(readManifests(ledger), what, unchecked)] as const
@@ -140,7 +143,8 @@ function declaredVersion(
   lastRun: Manifest | undefined,
 ): Manifest | undefined {
   const [name] = handlers[0]?.split('/') ?? []
-  if (name === undefined || !handlers.every((one) => covers(name, one) && Object.hasOwn(takes, one))) return undefined
+  if (name === undefined || !handlers.every((one) => selectsHandler(name, one) && Object.hasOwn(takes, one)))
+    return undefined
   const outlines = handlers.map((one) => ({ name: one.slice(name.length + 1), types: takes[one] ?? [] }))
   return { ...(lastRun ?? NEVER_RUN), name, handlers: outlines, ...(decodeFirst && { decodeFirst }) }
 }

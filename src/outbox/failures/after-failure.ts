@@ -3,16 +3,16 @@ import { OutboxError, propertyOf } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
 import type { Call } from '../call.ts'
 import type { CommitOutcome, CommitResult, Session } from '../commit.ts'
-import type { Findings, WriteAttempt } from '../plan-attempt.ts'
-import { committed, duplicate } from '../result.ts'
+import type { ExistingRows, WriteAttempt } from '../plan-attempt.ts'
+import { committedResult, duplicateResult } from '../result.ts'
 import type { RowAction } from '../row-action.ts'
 import { classifyError, type SendFailure } from './classify-error.ts'
-import { classifyRow, type Seen } from './classify-row.ts'
+import { classifyRow, type RowClassification } from './classify-row.ts'
 import { type Decision, decideCancellation } from './decide-cancellation.ts'
 import { explainInvalid, explainNoResponse, explainRefusal, tablesOf } from './explain-refusal.ts'
 
 /** An attempt to send a transaction that ended with an error or got no response. */
-export type Failed = {
+export type FailedSend = {
   readonly call: Call
   readonly attempt: WriteAttempt
   /**
@@ -26,7 +26,7 @@ export type Failed = {
 }
 
 /** Describes how to retry a failed transaction. */
-export type Resend = {
+export type RetryPlan = {
   readonly pace: 'busy' | 'unanswered' | 'refused'
   /** The name or code of the AWS error that caused the retry. */
   readonly reason: string
@@ -35,7 +35,7 @@ export type Resend = {
    * What the failed attempt learned about existing rows. If set, the transaction is rebuilt with this information.
    * Otherwise the same actions are sent again.
    */
-  readonly findings?: Findings
+  readonly findings?: ExistingRows
 }
 
 const FAILED = 'ConditionalCheckFailed'
@@ -44,7 +44,7 @@ const FAILED = 'ConditionalCheckFailed'
  * Interprets a failed transaction, and returns either its final outcome or how to retry it. Throws
  * `INVALID_TRANSACTION` if DynamoDB rejected the request as invalid, because no retry can fix that.
  */
-export async function afterFailure(session: Session, given: Failed): Promise<CommitOutcome | Resend> {
+export async function decideAfterFailure(session: Session, given: FailedSend): Promise<CommitOutcome | RetryPlan> {
   const { call, attempt, error: cause } = given
   const { writes, guards = [] } = call.request
   const failure = classifyError(cause, writes.length + guards.length + attempt.actions.length)
@@ -72,14 +72,18 @@ export async function afterFailure(session: Session, given: Failed): Promise<Com
 }
 
 /** Returns the final outcome once all retries are used up. */
-export async function giveUp(session: Session, failed: Failed, { pace, reason }: Resend): Promise<CommitOutcome> {
+export async function giveUp(
+  session: Session,
+  failed: FailedSend,
+  { pace, reason }: RetryPlan,
+): Promise<CommitOutcome> {
   if (failed.maybeApplied) return resolveUnknownOutcome(session, failed)
   return pace === 'refused'
     ? explainUnavailable(session, failed, reason)
     : { status: 'busy', reason, cause: failed.error }
 }
 
-async function explainUnavailable(session: Session, failed: Failed, reason: string): Promise<CommitOutcome> {
+async function explainUnavailable(session: Session, failed: FailedSend, reason: string): Promise<CommitOutcome> {
   const { call, attempt, error: cause } = failed
   const checksNumber = attempt.actions.some(({ holds, write }) => holds === 'number' && 'ConditionCheck' in write)
   // `ctx.commit` has its own messages.
@@ -95,7 +99,7 @@ async function explainUnavailable(session: Session, failed: Failed, reason: stri
  * - If another call's row occupies one of the keys, it was not committed.
  * - If there is no row, or the read fails, the outcome stays unknown.
  */
-async function resolveUnknownOutcome(session: Session, failed: Failed): Promise<CommitOutcome> {
+async function resolveUnknownOutcome(session: Session, failed: FailedSend): Promise<CommitOutcome> {
   const { error: cause } = failed
   try {
     const cancellation = describe(failed)
@@ -112,30 +116,30 @@ async function resolveUnknownOutcome(session: Session, failed: Failed): Promise<
   } catch {
     // The rows cannot be read, so the outcome stays unknown.
   }
-  return unknown(failed)
+  return unknownOutcome(failed)
 }
 
 /** Whether the row is the placeholder of an early cancellation, and the attempt expects it. A late copy still fits. */
-function overwritesPlaceholder({ findings }: WriteAttempt, { event, found }: SeenRow): boolean {
+function overwritesPlaceholder({ findings }: WriteAttempt, { event, found }: ClassifiedAction): boolean {
   return found === 'canceled' && event !== undefined && findings.canceled.has(event)
 }
 
-export function unknown(failed: Failed): CommitOutcome {
+export function unknownOutcome(failed: FailedSend): CommitOutcome {
   const { error: cause } = failed
   return { status: 'unknown', advice: explainNoResponse(cause), cause, ...unproven(failed) }
 }
 
-function unproven({ call, attempt, maybeApplied }: Failed): { readonly ifApplied?: CommitResult } {
+function unproven({ call, attempt, maybeApplied }: FailedSend): { readonly ifApplied?: CommitResult } {
   if (!maybeApplied || attempt.guards.length === 0) return {}
-  const { status: _, ...ifApplied } = committed(call, attempt)
+  const { status: _, ...ifApplied } = committedResult(call, attempt)
   return { ifApplied }
 }
 
 async function afterCancellation(
   session: Session,
-  failed: Failed,
+  failed: FailedSend,
   failure: SendFailure,
-): Promise<CommitOutcome | Resend> {
+): Promise<CommitOutcome | RetryPlan> {
   const { call, attempt, error: cause, maybeApplied } = failed
   const cancellation = describe(failed, failure)
   let { rows } = cancellation
@@ -148,7 +152,7 @@ async function afterCancellation(
       // Our read of the outbox rows was throttled, or conflicted with another transaction on the same rows. That
       // transaction may be writing the same events, so the outcome cannot be decided yet. Retry our transaction.
       if (kind === 'aborted' || kind === 'busy') return { pace: 'busy', reason, maybeApplied }
-      if (maybeApplied) return unknown(failed)
+      if (maybeApplied) return unknownOutcome(failed)
       return explainUnavailable(session, { ...failed, error }, reason)
     }
     decision = decideCancellation({ ...cancellation, rows })
@@ -188,7 +192,7 @@ async function afterCancellation(
 }
 
 /** An action on the outbox table, with its cancellation reason code and, if known, what is stored at its key. */
-type SeenRow = RowAction & { readonly code: string } & Partial<Seen>
+type ClassifiedAction = RowAction & { readonly code: string } & Partial<RowClassification>
 
 /**
  * Builds the input for `decideCancellation`, by pairing each action of the transaction with its code from DynamoDB's
@@ -197,11 +201,11 @@ type SeenRow = RowAction & { readonly code: string } & Partial<Seen>
  * If the error has no readable reasons, it is unknown which action failed. Each action on the outbox table is then
  * assumed to have failed its condition, so that the caller reads those rows to find out.
  */
-function describe({ call, attempt, maybeApplied }: Failed, failure?: SendFailure) {
+function describe({ call, attempt, maybeApplied }: FailedSend, failure?: SendFailure) {
   const { writes, guards = [], onExisting } = call.request
   const reasons = failure?.reasons
   const codeAt = (n: number) => reasons?.[n]?.code ?? 'None'
-  const rows = attempt.actions.map((action, n): SeenRow => {
+  const rows = attempt.actions.map((action, n): ClassifiedAction => {
     const { code = failure === undefined ? 'None' : FAILED, item } = reasons?.[writes.length + guards.length + n] ?? {}
     return { ...action, code, ...(item && classifyRow(call, action, item)) }
   })
@@ -217,30 +221,30 @@ function describe({ call, attempt, maybeApplied }: Failed, failure?: SendFailure
 /** Reads the items that the outbox actions target, in one snapshot, and classifies each. Rejects if the read fails. */
 async function readStoredRows(
   session: Session,
-  { call, attempt }: Failed,
-  rows: readonly SeenRow[],
-): Promise<SeenRow[]> {
+  { call, attempt }: FailedSend,
+  rows: readonly ClassifiedAction[],
+): Promise<ClassifiedAction[]> {
   const keys = rows.map(({ key }) => key)
   const items = keys.length === 0 ? [] : await session.readRows(call.tableName, keys)
   const seen = rows.map((row, n) => ({ ...row, ...classifyRow(call, row, items[n]) }))
   return seen.map((row) => (overwritesPlaceholder(attempt, row) ? { ...row, found: 'absent' } : row))
 }
 
-function outcomeOf(decision: Decision, { call, attempt, replaced }: Failed, rows: readonly SeenRow[]) {
+function outcomeOf(decision: Decision, { call, attempt, replaced }: FailedSend, rows: readonly ClassifiedAction[]) {
   const { kind } = decision
   if (kind === 'conflict') return { status: kind, reason: decision.reason } as const
   if (kind === 'committed') {
     // An earlier request may have committed instead, and canceled an event that this attempt takes for missing.
     const own = rows.filter(({ found }) => found === 'own')
     const applied = replaced !== undefined && rows.some(lacksNumberedEvent) ? replaced : attempt
-    return committed(call, { ...applied, findings: addFindings(applied.findings, own) })
+    return committedResult(call, { ...applied, findings: addFindings(applied.findings, own) })
   }
-  if (kind === 'duplicate') return duplicate(call, { ...attempt, findings: addFindings(attempt.findings, rows) })
+  if (kind === 'duplicate') return duplicateResult(call, { ...attempt, findings: addFindings(attempt.findings, rows) })
   return undefined
 }
 
 /** Whether an event is not stored under the sequence number that the attempt gave it. */
-function lacksNumberedEvent({ holds, event, found }: SeenRow): boolean {
+function lacksNumberedEvent({ holds, event, found }: ClassifiedAction): boolean {
   return holds === 'number' && event !== undefined && (found === 'absent' || found === 'other')
 }
 
@@ -248,7 +252,7 @@ function lacksNumberedEvent({ holds, event, found }: SeenRow): boolean {
  * Records what a failed attempt found in the table, for planning the next attempt: which events are duplicates, which
  * were canceled before they were written, and the state of each event to cancel.
  */
-function addFindings(before: Findings, rows: readonly SeenRow[]): Findings {
+function addFindings(before: ExistingRows, rows: readonly ClassifiedAction[]): ExistingRows {
   const stored = new Map(before.stored)
   const canceled = new Set(before.canceled)
   const cancels = new Map(before.cancels)
@@ -265,7 +269,7 @@ function addFindings(before: Findings, rows: readonly SeenRow[]): Findings {
  * data, so it is quoted only if it is known to be safe. Otherwise the error says where to find the message in
  * `error.cause`.
  */
-function invalid({ call, attempt, error: cause }: Failed, reason: string, index?: number): OutboxError {
+function invalid({ call, attempt, error: cause }: FailedSend, reason: string, index?: number): OutboxError {
   const reasons = propertyOf(cause, 'CancellationReasons')
   const hasReasons = index !== undefined && Array.isArray(reasons)
   const place = hasReasons ? `error.cause.CancellationReasons[${index}].Message` : 'error.cause'

@@ -1,4 +1,4 @@
-import { THROTTLING } from '../../aws/throttling.ts'
+import { THROTTLING_CODES } from '../../aws/throttling.ts'
 import { errorName, propertyOf } from '../../base/errors.ts'
 import { isObject } from '../../base/members.ts'
 import { omitUndefined } from '../../base/options.ts'
@@ -32,7 +32,7 @@ const KINDS: ReadonlyMap<string, SendFailure['kind']> = new Map(
     IdempotentParameterMismatchException: 'mismatch',
     IdempotentParameterMismatch: 'mismatch',
     TransactionConflictException: 'busy',
-    ...Object.fromEntries(THROTTLING.map((name) => [name, 'busy' as const])),
+    ...Object.fromEntries(THROTTLING_CODES.map((name) => [name, 'busy' as const])),
     ValidationException: 'invalid',
     SerializationException: 'invalid',
     CredentialsProviderError: 'unavailable',

@@ -3,7 +3,7 @@ import { repeatedEvent } from '../../old-formats/hashed-row.ts'
 import { rowState } from '../../table/row.ts'
 import type { Call } from '../call.ts'
 import { type CancelState, cancelStateOf } from '../cancel-row.ts'
-import type { StoredEvent } from '../plan-attempt.ts'
+import type { ExistingEvent } from '../plan-attempt.ts'
 import type { RowAction } from '../row-action.ts'
 import type { RowAtKey } from './decide-cancellation.ts'
 
@@ -11,7 +11,11 @@ import type { RowAtKey } from './decide-cancellation.ts'
  * Describes the existing item at a key that the transaction writes to. `stored` is set if an earlier call wrote the
  * same event. `cancel` is the state of an event that this call tries to cancel.
  */
-export type Seen = { readonly found: RowAtKey; readonly stored?: StoredEvent; readonly cancel?: CancelState }
+export type RowClassification = {
+  readonly found: RowAtKey
+  readonly stored?: ExistingEvent
+  readonly cancel?: CancelState
+}
 
 type Item = Readonly<Record<string, unknown>>
 
@@ -19,7 +23,7 @@ type Item = Readonly<Record<string, unknown>>
  * Classifies the existing outbox row at a key that the transaction writes to, for example as this call's own write, a
  * duplicate or a conflict. The item may have plain values or AttributeValues.
  */
-export function classifyRow(call: Call, action: RowAction, item: Item | undefined): Seen {
+export function classifyRow(call: Call, action: RowAction, item: Item | undefined): RowClassification {
   const { holds, expected } = action
   const row = item && plainItem(item)
   const cancel = cancelStateOf(row)
@@ -38,7 +42,7 @@ export function classifyRow(call: Call, action: RowAction, item: Item | undefine
   }
 }
 
-function classifyEventRow({ drafts }: Call, { holds, event }: RowAction, row: Item): Seen {
+function classifyEventRow({ drafts }: Call, { holds, event }: RowAction, row: Item): RowClassification {
   const { id, hash, canceled } = row
   const draft = event === undefined ? undefined : drafts[event]
   if (draft !== undefined && id === draft.id) return { found: 'own' }
@@ -49,7 +53,7 @@ function classifyEventRow({ drafts }: Call, { holds, event }: RowAction, row: It
   return { found: 'equal', stored: { id, ...stateOf(row) } }
 }
 
-function stateOf({ sequence, shard, canceled, due }: Item): StoredEvent {
+function stateOf({ sequence, shard, canceled, due }: Item): ExistingEvent {
   if (typeof sequence === 'number') return { sequence, state: 'stored' }
   const state = rowState(shard as string | undefined, canceled)
   if (state === 'waiting') return { state, deliverAt: new Date(Number(due)).toJSON() }

@@ -6,7 +6,7 @@ import type { Call } from '../call.ts'
 import type { Session } from '../commit.ts'
 import { classifyError } from './classify-error.ts'
 
-type Around = {
+type RefusalContext = {
   readonly session: Pick<Session, 'region' | 'probe'>
   readonly tables: readonly string[]
   /**
@@ -24,7 +24,7 @@ type Around = {
  */
 export async function explainRefusal(
   error: unknown,
-  { session, tables, checksNumber, mayProbe = true }: Around,
+  { session, tables, checksNumber, mayProbe = true }: RefusalContext,
 ): Promise<string> {
   const name = errorName(error)
   if (name === 'ResourceNotFoundException') {
@@ -77,7 +77,7 @@ const OTHER_DATABASE =
   "This client uses another database than `dev` or the test kit. Remove the client's own `endpoint`, or set DYNAMODB_ENDPOINT to that endpoint before you start them."
 
 /** Whether the client cannot even find the outbox table of `dev` or the test kit. Sends no request on AWS. */
-async function usesOtherDatabase({ probe }: Around['session']): Promise<boolean> {
+async function usesOtherDatabase({ probe }: RefusalContext['session']): Promise<boolean> {
   const table = localOutboxTable()
   return table !== undefined && (await probe(table).catch(errorName)) === 'ResourceNotFoundException'
 }
@@ -86,7 +86,10 @@ async function usesOtherDatabase({ probe }: Around['session']): Promise<boolean>
  * Finds out which tables may be missing, because DynamoDB's error does not say. It probes each table with a dummy key.
  * A table exists if the read succeeds, or fails only because of the key schema.
  */
-async function findMissing(tables: readonly string[], { probe }: Around['session']): Promise<readonly string[]> {
+async function findMissing(
+  tables: readonly string[],
+  { probe }: RefusalContext['session'],
+): Promise<readonly string[]> {
   if (tables.length === 1) return tables
   const answers = await Promise.all(tables.map((table) => probe(table).then(() => 'ok', errorName)))
   const missing = tables.filter((_, n) => !ANSWERS.has(answers[n] ?? ''))

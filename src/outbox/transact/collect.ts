@@ -23,7 +23,7 @@ export type Collector<Write> = {
   collect<Result>(work: (tx: Collector<Write>) => Promise<Result> | Result): Promise<Result>
 }
 
-type Collected<Write, Result> = {
+type CollectedWork<Write, Result> = {
   readonly writes: readonly Write[]
   readonly events: readonly NewEvent[]
   readonly cancels: readonly Cancel[]
@@ -37,7 +37,9 @@ type Work<Write, Result> = (tx: Collector<Write>) => Promise<Result> | Result
  * `INVALID_USE` if `work` returns while a nested `collect` is still running. After `work` has finished, using `tx`
  * throws `INVALID_USE`, because late additions would otherwise be silently lost.
  */
-export async function gather<Write, Result>(work: Work<Write, Result>): Promise<Collected<Write, Result>> {
+export async function runWithCollector<Write, Result>(
+  work: Work<Write, Result>,
+): Promise<CollectedWork<Write, Result>> {
   if (typeof work !== 'function') throw invalidSetting('collect', 'needs a function')
   const writes: Write[] = []
   const events: NewEvent[] = []
@@ -68,7 +70,7 @@ export async function gather<Write, Result>(work: Work<Write, Result>): Promise<
       use()
       inner++
       try {
-        const added = await gather(innerWork)
+        const added = await runWithCollector(innerWork)
         use()
         writes.push(...added.writes)
         events.push(...added.events)

@@ -9,15 +9,15 @@ import { type Call, type CommitDeps, groupOf, openCall } from '../call.ts'
 import { type CancelState, cancelStateOf } from '../cancel-row.ts'
 import { checkActionCount, checkTransaction } from '../check-transaction.ts'
 import type { CommitOutcome, CommitRequest, Session } from '../commit.ts'
-import { afterFailure, type Failed, giveUp, type Resend } from '../failures/after-failure.ts'
+import { decideAfterFailure, type FailedSend, giveUp, type RetryPlan } from '../failures/after-failure.ts'
 import { classifyError, type SendFailure } from '../failures/classify-error.ts'
-import { createDoubt, type Doubt } from '../failures/doubt.ts'
 import { explainRefusal } from '../failures/explain-refusal.ts'
-import { resendReplaced } from '../failures/replaced-requests.ts'
+import { createInDoubtTracker, type InDoubtTracker } from '../failures/in-doubt-tracker.ts'
+import { resendToDetectCommit } from '../failures/late-commits.ts'
 import { type AttributeWrite, type ClientWrite, type InternalWrite, marshalAction } from '../item-forms.ts'
 import { type Numbering, numberingAfter } from '../number-events.ts'
-import { type Findings, NOTHING_FOUND, planAttempt, type WriteAttempt } from '../plan-attempt.ts'
-import { committed, duplicate } from '../result.ts'
+import { type ExistingRows, NOTHING_FOUND, planAttempt, type WriteAttempt } from '../plan-attempt.ts'
+import { committedResult, duplicateResult } from '../result.ts'
 import { isOwnTimer, readTimers } from '../timers.ts'
 import { watchUpdates } from './local-watch.ts'
 
@@ -75,20 +75,20 @@ async function sendCall(deps: CommitDeps, call: Call, rejoin?: () => Promise<voi
   if ('status' in first) return first
   const send = prepareSend(deps.session, call, first)
   let attempt = first
-  let doubt: Doubt | undefined
+  let doubt: InDoubtTracker | undefined
   while (hasActions(call, attempt)) {
     try {
       await send(attempt)
-      return committed(call, attempt)
+      return committedResult(call, attempt)
     } catch (error) {
-      doubt ??= createDoubt()
+      doubt ??= createInDoubtTracker()
       const failed = { call, attempt, error, maybeApplied: doubt.maybeApplied(), replaced: doubt.replaced() }
       const next = await nextAttempt({ ...deps, send, wait, rejoin }, failed, doubt)
       if ('status' in next) return doubt.finalOutcome(next)
       attempt = next
     }
   }
-  return attempt.findings.stored.size === 0 ? committed(call, attempt) : duplicate(call, attempt)
+  return attempt.findings.stored.size === 0 ? committedResult(call, attempt) : duplicateResult(call, attempt)
 }
 
 type Send = (attempt: WriteAttempt) => Promise<unknown>
@@ -119,13 +119,19 @@ const CONFLICTS: ReadonlySet<string> = new Set(['ConditionalCheckFailed', 'Trans
  * - It expects another state of an event to cancel than the retry does, so only one of them can commit. Step 1 finds
  *   out which.
  */
-async function nextAttempt(deps: RetryDeps, failed: Failed, doubt: Doubt): Promise<WriteAttempt | CommitOutcome> {
+async function nextAttempt(
+  deps: RetryDeps,
+  failed: FailedSend,
+  doubt: InDoubtTracker,
+): Promise<WriteAttempt | CommitOutcome> {
   const { session, clock, send, wait, rejoin } = deps
   const { call, attempt } = failed
-  const next = await afterFailure(session, failed)
+  const next = await decideAfterFailure(session, failed)
 
   // 1. Earlier requests
-  const lateOutcome = await resendReplaced(doubt.possibleLateCommits(failed, next), send, () => wait('unanswered'))
+  const lateOutcome = await resendToDetectCommit(doubt.possibleLateCommits(failed, next), send, () =>
+    wait('unanswered'),
+  )
   if (lateOutcome !== undefined) return lateOutcome
   if ('status' in next) return next
 
@@ -147,7 +153,7 @@ async function nextAttempt(deps: RetryDeps, failed: Failed, doubt: Doubt): Promi
  * Whether the same actions are repeated with a new token. DynamoDB does not require one: it runs a canceled transaction
  * anew under its old token too. An emulator or a mock, however, may repeat its first response.
  */
-function getsNewToken({ call: { request }, attempt, error }: Failed, doubt: Doubt): boolean {
+function getsNewToken({ call: { request }, attempt, error }: FailedSend, doubt: InDoubtTracker): boolean {
   // The caller may rely on a stable token.
   if (request.token !== undefined || request.send !== undefined) return false
   // Only the old token keeps DynamoDB from committing both the retry and a late copy.
@@ -189,7 +195,7 @@ function inClientForm({ kind }: Session, { writes }: CommitRequest, attempt: Wri
 }
 
 /** How a failed read is retried. `aborted` means that the transactional read of a timer has conflicted with a write. */
-const READ_PACES: Partial<Record<SendFailure['kind'], Resend['pace']>> = {
+const READ_PACES: Partial<Record<SendFailure['kind'], RetryPlan['pace']>> = {
   aborted: 'busy',
   busy: 'refused',
   refused: 'refused',
@@ -206,7 +212,7 @@ const READ_PACES: Partial<Record<SendFailure['kind'], Resend['pace']>> = {
 async function plan(
   deps: CommitDeps,
   call: Call,
-  findings: Findings,
+  findings: ExistingRows,
   wait: Wait,
   token?: string,
 ): Promise<WriteAttempt | CommitOutcome> {
@@ -231,7 +237,7 @@ async function plan(
  * Finds the events in `cancels` that are canceled already. They would make the first request fail, and only that one has
  * the caller's `token`, which keeps a repeated call from committing again. If the read fails, nothing is found.
  */
-async function readCanceled(session: Session, call: Call): Promise<Findings> {
+async function readCanceled(session: Session, call: Call): Promise<ExistingRows> {
   const named = call.cancels.flatMap((cancel) => ('timer' in cancel ? [] : rowKey(cancel)))
   const keys = [...new Map(named.map((key) => [key.pk, key])).values()]
   if (keys.length === 0) return NOTHING_FOUND
@@ -257,7 +263,7 @@ async function readNumberings(
 }
 
 /** Returns the partition keys of the groups for which the call must assign `auto` sequence numbers. */
-function numberedGroups({ drafts }: Call, { stored }: Findings): ReadonlySet<string> {
+function numberedGroups({ drafts }: Call, { stored }: ExistingRows): ReadonlySet<string> {
   const groups = new Set<string>()
   for (const [n, draft] of drafts.entries()) {
     const pk = groupOf(draft)
@@ -308,7 +314,7 @@ function marshalWrite(session: Session, write: ClientWrite, n: number): Attribut
  * minutes.
  * - `refused`: the connection failed, or a read had a transient error. The retries take about 1 s in total.
  */
-export const MAX_TRIES: Readonly<Record<Resend['pace'], number>> = { busy: 25, unanswered: 8, refused: 4 }
+export const MAX_TRIES: Readonly<Record<RetryPlan['pace'], number>> = { busy: 25, unanswered: 8, refused: 4 }
 
 /**
  * The maximum time for which a call is retried, in milliseconds. A call must not commit long after it chose its `auto`
@@ -318,7 +324,7 @@ export const MAX_TRIES: Readonly<Record<Resend['pace'], number>> = { busy: 25, u
  */
 const LONGEST_CALL_MS = 120_000
 
-type Wait = (pace: Resend['pace']) => Promise<boolean>
+type Wait = (pace: RetryPlan['pace']) => Promise<boolean>
 
 /**
  * Returns a function that sleeps before the next retry. If the attempts or the time have run out, that function returns

@@ -20,7 +20,7 @@ import type {
   SendTransaction,
   Untyped,
 } from '../item-forms.ts'
-import { type Collector, gather } from './collect.ts'
+import { type Collector, runWithCollector } from './collect.ts'
 import { commitTransaction } from './commit-transaction.ts'
 import { withLocalWatch } from './local-watch.ts'
 
@@ -130,10 +130,10 @@ export type Outbox<Write = ClientWrite> = Committer & {
     work: (tx: Collector<Write>) => Promise<Result> | Result,
     options?: TransactOptions,
   ): Promise<TransactResult & { readonly result: Result }>
-} & Partial<Pulling>
+} & Partial<LegacyPullApi>
 
 /** @deprecated Use `createClaimer`. */
-type Pulling = {
+type LegacyPullApi = {
   /** @deprecated Use `createClaimer` of `dynamodb-outbox/worker`. */
   readonly pull: (options: PullOptions) => Puller
 }
@@ -176,8 +176,12 @@ const TABLE = { option: 'tableName', example: 'outbox-table', synchronous: ['pul
  *   events: [{ source: 'shop', type: 'order.placed', key: 'placed/o-1', data: { orderId: 'o-1' } }],
  * })
  */
-export function createOutbox(options: OutboxOptions & { readonly client: object }): Outbox<AttributeWrite> & Pulling
-export function createOutbox(options?: OutboxOptions & { readonly client?: never }): Outbox<DocumentWrite> & Pulling
+export function createOutbox(
+  options: OutboxOptions & { readonly client: object },
+): Outbox<AttributeWrite> & LegacyPullApi
+export function createOutbox(
+  options?: OutboxOptions & { readonly client?: never },
+): Outbox<DocumentWrite> & LegacyPullApi
 export function createOutbox(options: OutboxOptions = {}): Outbox {
   checkOptions('createOutbox', options, OPTIONS)
   const { tableName, region, clock = systemClock, traceparent, logger } = options
@@ -218,7 +222,7 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
     },
     collect: async (work, transactOptions = {}) => {
       checkOptions('collect', transactOptions, TRANSACT_OPTIONS)
-      const { result, ...gathered } = await keepAlive(gather(work))
+      const { result, ...gathered } = await keepAlive(runWithCollector(work))
       return { ...(await transact({ ...transactOptions, ...gathered })), result }
     },
   }

@@ -2,7 +2,7 @@ import { chunksOf } from '../../base/chunks.ts'
 import { errorName } from '../../base/errors.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import { FAST_FAILURE_MS, type TimeBudget } from '../../base/time-budget.ts'
-import type { Run } from '../../dispatch/run.ts'
+import type { DispatchRun } from '../../dispatch/run.ts'
 import { sha256 } from '../../event/event.ts'
 import type { IndexEntry } from '../../table/queries.ts'
 import { GRACE_MS, type RowKey } from '../../table/row.ts'
@@ -13,7 +13,8 @@ import type { Hint, Hints, RetryMark } from './hint.ts'
  * `timeIsUp()` is true when the Lambda timeout is near. The inherited `over()` is true then too, but also when all
  * destinations are down.
  */
-export type HintingRun = Run & Pick<TimeBudget, 'call'> & { readonly hints: Hints; readonly timeIsUp: () => boolean }
+export type HintingRun = DispatchRun &
+  Pick<TimeBudget, 'call'> & { readonly hints: Hints; readonly timeIsUp: () => boolean }
 
 /**
  * A timer that is due within this many milliseconds gets a delayed SQS message, which invokes the relay at the due

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { isOutboxError, OutboxError } from '../../base/errors.ts'
 import { isObject } from '../../base/members.ts'
 import { checkOptions, invalidSetting, isText, omitUndefined } from '../../base/options.ts'
-import type { Selection } from '../../deployment/declaration.ts'
+import type { RouteFilter } from '../../deployment/declaration.ts'
 import type { DestinationSetting } from '../../deployment/settings.ts'
 import { type MappedAttribute, readAttributeMapping } from '../../event/attribute-mapping.ts'
 import { checkDestinationName } from '../destinations.ts'
@@ -63,7 +63,7 @@ export type NamedDestination = DestinationSetting & { readonly kind: Kind }
 
 export type CheckedRoutes = {
   /** All routes to one name share one object. The relay would take two spellings for two destinations. */
-  readonly routes: readonly (Selection & { readonly to: readonly NamedDestination[] })[]
+  readonly routes: readonly (RouteFilter & { readonly to: readonly NamedDestination[] })[]
   readonly destinations: readonly NamedDestination[]
 }
 

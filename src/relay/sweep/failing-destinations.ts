@@ -2,11 +2,11 @@ import { type Heartbeat, nameInHeartbeat } from '../../table/heartbeat.ts'
 import { isMisconfigured } from '../failure-reasons.ts'
 import type { Sender } from '../sender.ts'
 
-type Failing = NonNullable<Heartbeat['failing']>
+type FailingDestinations = NonNullable<Heartbeat['failing']>
 
 /** Returns the destinations that a sweep could not send to. `before` is the result of the previous sweep. */
-export function failingDestinations(senders: readonly Sender[], before: Failing = []): Failing {
-  return senders.flatMap(({ name, failures, answered, paused }): Failing => {
+export function failingDestinations(senders: readonly Sender[], before: FailingDestinations = []): FailingDestinations {
+  return senders.flatMap(({ name, failures, answered, paused }): FailingDestinations => {
     // A breaker that is still open from the previous sweep lets no request through.
     if (failures.size === 0) return paused() ? before.filter((one) => one.destination === nameInHeartbeat(name)) : []
     const hasRecovered = answered() && !paused()

@@ -2,7 +2,7 @@ import { errorName } from '../../base/errors.ts'
 import { createPool } from '../../base/pool.ts'
 import type { ShardCursor } from '../../dispatch/sweep-index.ts'
 import type { IndexEntry } from '../../table/queries.ts'
-import { ALL_WAITING_SHARDS } from '../../table/row.ts'
+import { ALL_SCHEDULED_SHARDS } from '../../table/row.ts'
 import { fireTimers, untilDue } from '../fire-timers.ts'
 import { NEAR_MS, sendWakeUps } from '../hints/send-hints.ts'
 import type { RelayRun } from '../run.ts'
@@ -63,7 +63,7 @@ export async function sweepTimers(run: RelayRun): Promise<SweptTimers> {
  * shard cannot be read, the error name is appended to `reasons`.
  */
 async function* waitingEntries(run: RelayRun, until: number, reasons: string[]): AsyncGenerator<readonly IndexEntry[]> {
-  const cursors: ShardCursor[] = ALL_WAITING_SHARDS.map((shard) => ({ shard }))
+  const cursors: ShardCursor[] = ALL_SCHEDULED_SHARDS.map((shard) => ({ shard }))
   const read = async (cursor: ShardCursor): Promise<readonly IndexEntry[]> => {
     try {
       const range = { ...cursor, limit: PAGE_ENTRIES, until }

@@ -2,7 +2,7 @@ import { errorName, OutboxError } from '../../base/errors.ts'
 import { timeLeftIn } from '../../base/lambda-context.ts'
 import { omitUndefined } from '../../base/options.ts'
 import { createPool } from '../../base/pool.ts'
-import { ACTIVE_MS, mayRead, relayGroup } from '../../dispatch/groups/relay-group.ts'
+import { ACTIVE_MS, relayGroup, waitToReadMore } from '../../dispatch/groups/relay-group.ts'
 import { relayUngrouped } from '../../dispatch/relay-rows.ts'
 import {
   ALL_CURSORS,
@@ -17,11 +17,11 @@ import {
 import type { IndexEntry } from '../../table/queries.ts'
 import type { RowImage } from '../../table/read-row.ts'
 import type { RowKey } from '../../table/row.ts'
+import { classOf, interleaveByClass } from '../interleave.ts'
 import { logOverlaps } from '../log-overlaps.ts'
 import { createRowPages } from '../row-pages.ts'
 import { beginRun, type RelayOptions, type RelayRun, wireRelay } from '../run.ts'
 import type { InvocationContext } from '../stream-record.ts'
-import { classOf, takeTurns } from '../take-turns.ts'
 import { createHeartbeatStore, type HeartbeatStore } from './dynamo-heartbeats.ts'
 import { sweepTimers } from './sweep-timers.ts'
 import { writeHeartbeat } from './write-heartbeat.ts'
@@ -157,7 +157,7 @@ const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2
  */
 function inFairOrder<Work>(work: Iterable<Work>, entryOf: (one: Work) => IndexEntry, now: number): readonly Work[] {
   const start = (Math.floor(now / 60_000) * GOLDEN_RATIO) % 1
-  return takeTurns(work, (one) => classOf(indexedEvent(entryOf(one)), now), start)
+  return interleaveByClass(work, (one) => classOf(indexedEvent(entryOf(one)), now), start)
 }
 
 /**
@@ -174,7 +174,7 @@ async function drain(
 ): Promise<{ failed: number; stopped: boolean }> {
   const result = { failed: 0, stopped: false }
   const pages = createRowPages(async (keys) => {
-    if (!(await mayRead({ ...run, over }))) return []
+    if (!(await waitToReadMore({ ...run, over }))) return []
     const images = await sweepPage(run, keys)
     if (images === undefined) result.failed += 1
     return images ?? []

@@ -1,5 +1,5 @@
 import type { BatchStatementRequest, TransactWriteItem } from '@aws-sdk/client-dynamodb'
-import { invalid, unsupported } from './dynamo-errors.ts'
+import { unsupported, validationError } from './dynamo-errors.ts'
 import { createExpressions } from './dynamo-expressions.ts'
 import type { Condition, Update } from './dynamo-parser.ts'
 import type { Slot, StoredTable } from './dynamo-table.ts'
@@ -26,9 +26,10 @@ export type Action = {
 export function actionOf(given: TransactWriteItem, tableOf: TableOf): Action {
   const { Put, Update, Delete, ConditionCheck } = given
   const one = Put ?? Update ?? Delete ?? ConditionCheck
-  if (one === undefined || Object.keys(given).length > 1) throw invalid('An item of a transaction must be one action')
+  if (one === undefined || Object.keys(given).length > 1)
+    throw validationError('An item of a transaction must be one action')
   if (ConditionCheck && one.ConditionExpression === undefined)
-    throw invalid('A ConditionCheck needs a ConditionExpression')
+    throw validationError('A ConditionCheck needs a ConditionExpression')
   const table = tableOf(one.TableName)
   const key = Update?.Key ?? Delete?.Key ?? ConditionCheck?.Key
   const replacement = Put && table.checked(Put.Item ?? {})
@@ -88,7 +89,7 @@ export function statementOf(request: BatchStatementRequest, tableOf: TableOf): S
   const keys = parser.comparisons.filter(({ name, operator }) => operator === '=' && table.keyNames.includes(name))
   const key = Object.fromEntries(keys.map(({ name, value }) => [name, value]))
   if (parser.operators.includes('OR') && keys.some(({ name, value }) => !isEqual(value, key[name])))
-    throw invalid('The WHERE clause must name the key of only one item')
+    throw validationError('The WHERE clause must name the key of only one item')
   return {
     table,
     slot: table.slotOf(key),
@@ -102,7 +103,7 @@ export function statementOf(request: BatchStatementRequest, tableOf: TableOf): S
 
 function refuseKeyUpdate(table: StoredTable, update: Update | undefined): void {
   const key = update?.names.find((name) => table.keyNames.includes(name))
-  if (key !== undefined) throw invalid(`Cannot update attribute ${key}. This attribute is part of the key`)
+  if (key !== undefined) throw validationError(`Cannot update attribute ${key}. This attribute is part of the key`)
 }
 
 function updated(table: StoredTable, update: Update | undefined, item: DynamoItem): DynamoItem {

@@ -7,7 +7,7 @@ export function dynamoError(name: string, message = name, members: object = {}):
   return Object.assign(new Error(message), { name, $metadata: { httpStatusCode, attempts: 1 }, ...members })
 }
 
-export function invalid(message: string): Error {
+export function validationError(message: string): Error {
   return dynamoError('ValidationException', message)
 }
 
@@ -15,7 +15,7 @@ const CANNOT_PARSE = 'This fake cannot parse the expression'
 
 /** Throws for syntax that the fake does not understand, and that DynamoDB may accept. */
 export function unsupported(what: string): never {
-  throw invalid(`${CANNOT_PARSE}: ${what}. It is invalid, or the fake does not support it`)
+  throw validationError(`${CANNOT_PARSE}: ${what}. It is invalid, or the fake does not support it`)
 }
 
 export function isUnsupported({ message }: Error): boolean {

@@ -1,5 +1,5 @@
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
-import { invalid, unsupported } from './dynamo-errors.ts'
+import { unsupported, validationError } from './dynamo-errors.ts'
 import { type Condition, createParser, type Parser, type Scope, type Update } from './dynamo-parser.ts'
 import { type DynamoItem, normalizeValue } from './dynamo-values.ts'
 import { RESERVED_WORDS } from './reserved-words.ts'
@@ -21,14 +21,14 @@ const LITERALS: DynamoItem = { NULL: { NULL: true }, TRUE: { BOOL: true }, FALSE
 export function createExpressions(bindings: Bindings) {
   const { ExpressionAttributeNames: names = {}, ExpressionAttributeValues: values = {}, Parameters = [] } = bindings
   for (const name of ['ExpressionAttributeNames', 'ExpressionAttributeValues'] as const)
-    if (bindings[name] && Object.keys(bindings[name]).length === 0) throw invalid(`${name} must not be empty`)
+    if (bindings[name] && Object.keys(bindings[name]).length === 0) throw validationError(`${name} must not be empty`)
   // PartiQL statements skip the check against `RESERVED_WORDS`, because PartiQL has a different list of reserved words.
   const isStatement = 'Parameters' in bindings
   const left = new Set([...Object.keys(names), ...Object.keys(values)])
   let parameters = 0
   const bound = <Bound>(from: Readonly<Record<string, Bound>>, token: string): Bound => {
     const found = from[token]
-    if (found === undefined) throw invalid(`Invalid expression: ${token} is not defined`)
+    if (found === undefined) throw validationError(`Invalid expression: ${token} is not defined`)
     left.delete(token)
     return found
   }
@@ -37,7 +37,7 @@ export function createExpressions(bindings: Bindings) {
     nameOf: (token) => {
       if (/^#\w+$/.test(token)) return bound(names, token)
       if (!isStatement && RESERVED_WORDS.has(token.toUpperCase()))
-        throw invalid(`Invalid expression: Attribute name is a reserved keyword; reserved keyword: ${token}`)
+        throw validationError(`Invalid expression: Attribute name is a reserved keyword; reserved keyword: ${token}`)
       if (/^[A-Za-z]\w*$/.test(token)) return token
       if (isStatement && /^".+"$/.test(token)) return token.slice(1, -1)
       return unsupported(`"${token}" is not a name`)
@@ -51,7 +51,7 @@ export function createExpressions(bindings: Bindings) {
   }
   const parse = (text: string): Parser => {
     if (!isStatement && Buffer.byteLength(text) > MAX_EXPRESSION_BYTES)
-      throw invalid('Expression size has exceeded the maximum allowed size')
+      throw validationError('Expression size has exceeded the maximum allowed size')
     return createParser(text, scope)
   }
   return {
@@ -77,12 +77,13 @@ export function createExpressions(bindings: Bindings) {
       const parser = parse(text)
       const wanted = parser.list(parser.name)
       parser.end()
-      if (parser.names.size < wanted.length) throw invalid(`Two document paths overlap with each other: ${text}`)
+      if (parser.names.size < wanted.length)
+        throw validationError(`Two document paths overlap with each other: ${text}`)
       return parser.names
     },
     end: (): void => {
       if (parameters < Parameters.length) unsupported('a value in Parameters is unused')
-      if (left.size > 0) throw invalid(`Names or values are unused in expressions: ${[...left].join(', ')}`)
+      if (left.size > 0) throw validationError(`Names or values are unused in expressions: ${[...left].join(', ')}`)
     },
   }
 }

@@ -1,8 +1,8 @@
 import type { AttributeValue, QueryInput } from '@aws-sdk/client-dynamodb'
-import { invalid } from './dynamo-errors.ts'
+import { validationError } from './dynamo-errors.ts'
 import type { Expressions } from './dynamo-expressions.ts'
 import type { Comparison, Condition } from './dynamo-parser.ts'
-import type { Source, StoredTable } from './dynamo-table.ts'
+import type { StoredTable, TableOrIndex } from './dynamo-table.ts'
 import { type DynamoItem, isEqual, typeOf, type Value } from './dynamo-values.ts'
 
 export type KeyCondition = {
@@ -20,20 +20,20 @@ const KEY_OPERATORS = ['=', '<', '<=', '>', '>=', 'BETWEEN', 'begins_with']
 export function readKeyCondition(
   input: QueryInput,
   table: StoredTable,
-  source: Source,
+  source: TableOrIndex,
   expressions: Expressions,
 ): KeyCondition {
   const { KeyConditionExpression: text, ScanIndexForward = true, ExclusiveStartKey: start } = input
-  if (text === undefined) throw invalid('This fake supports no Query without a KeyConditionExpression')
+  if (text === undefined) throw validationError('This fake supports no Query without a KeyConditionExpression')
   const parser = expressions.parse(text)
   const matches = parser.condition()
   parser.end()
   const { comparisons, operators } = parser
   if (comparisons.length < operators.length || operators.some((operator) => !KEY_OPERATORS.includes(operator)))
-    throw invalid(`Invalid KeyConditionExpression: ${text}`)
+    throw validationError(`Invalid KeyConditionExpression: ${text}`)
   const equalityOf = (key: string): Comparison => {
     const found = comparisons.find(({ name, operator }) => name === key && operator === '=')
-    if (found === undefined) throw invalid(`Query condition missed key: ${key}`)
+    if (found === undefined) throw validationError(`Query condition missed key: ${key}`)
     return found
   }
   const partition = equalityOf(source.partition)
@@ -43,19 +43,19 @@ export function readKeyCondition(
   if (
     comparisons.some(({ name, operator, high }) => !source.keyNames.includes(name) || (operator === 'BETWEEN' && !high))
   )
-    throw invalid('Query key condition not supported')
+    throw validationError('Query key condition not supported')
   if (parser.names.size < comparisons.length)
-    throw invalid('KeyConditionExpressions must only contain one condition per key')
+    throw validationError('KeyConditionExpressions must only contain one condition per key')
   if (comparisons.some(({ name, value }) => typeOf(value) !== table.keyType(name)))
-    throw invalid('Condition parameter type does not match schema type')
+    throw validationError('Condition parameter type does not match schema type')
   const empty = comparisons.find(({ value }) => (value.S ?? value.B)?.length === 0)
-  if (empty !== undefined) throw invalid(`The key ${empty.name} cannot be compared with an empty value`)
+  if (empty !== undefined) throw validationError(`The key ${empty.name} cannot be compared with an empty value`)
 
   const range = comparisons.find(({ name }) => name === source.sort)
   const endsAt = (item: DynamoItem): boolean =>
     source === table.base && range !== undefined && isEqual(item[range.name], lastValue(range, ScanIndexForward))
   if (start !== undefined && (!matches(start) || endsAt(start)))
-    throw invalid('The provided starting key is outside query boundaries based on provided conditions')
+    throw validationError('The provided starting key is outside query boundaries based on provided conditions')
   return { partition: partition.value, range, matches, endsAt }
 }
 

@@ -1,5 +1,5 @@
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
-import { invalid } from './dynamo-errors.ts'
+import { validationError } from './dynamo-errors.ts'
 import { normalizeNumber } from './dynamo-numbers.ts'
 import { isEqual, membersOf, orderOf, typeOf, type Value, valueText } from './dynamo-values.ts'
 
@@ -37,7 +37,7 @@ export const COMPARISONS: Operators<boolean> = {
 }
 
 /** The functions that are conditions by themselves. */
-export const TESTS: Operators<boolean> = {
+export const PREDICATE_FUNCTIONS: Operators<boolean> = {
   attribute_exists: { operands: 1, needsName: true, apply: (one) => one !== undefined },
   attribute_not_exists: { operands: 1, needsName: true, apply: (one) => one === undefined },
   attribute_type: { check: checkTypeName, apply: (one, type) => one !== undefined && typeOf(one) === type?.S },
@@ -64,17 +64,17 @@ export const UPDATE_OPERATORS: Operators<Value> = {
 /** Returns an operand of an update. Throws if it is an attribute that the item does not have. */
 export function required(value: Value): AttributeValue {
   if (value !== undefined) return value
-  throw invalid('The provided expression refers to an attribute that does not exist in the item')
+  throw validationError('The provided expression refers to an attribute that does not exist in the item')
 }
 
 function checkBounds(_: Value, low: Value, high: Value): void {
   if (low === undefined || high === undefined || orderOf(low, high) <= 0) return
-  throw invalid('The BETWEEN operator requires bounds of the same data type, with the lower bound first')
+  throw validationError('The BETWEEN operator requires bounds of the same data type, with the lower bound first')
 }
 
 function checkTypeName(_: Value, type: Value): void {
   if (type !== undefined && !TYPES.includes(type.S ?? ''))
-    throw invalid(`Invalid attribute type name found; valid types: ${TYPES.join(', ')}`)
+    throw validationError(`Invalid attribute type name found; valid types: ${TYPES.join(', ')}`)
 }
 
 /** Returns where a string or binary value first occurs in another of its type, or -1. */
@@ -132,5 +132,5 @@ function listIn(value: Value): AttributeValue[] {
 }
 
 function wrongType(): never {
-  throw invalid('An operand in the update expression has an incorrect data type')
+  throw validationError('An operand in the update expression has an incorrect data type')
 }

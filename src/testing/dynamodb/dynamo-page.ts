@@ -1,9 +1,9 @@
 import type { QueryInput } from '@aws-sdk/client-dynamodb'
 import { itemSize } from '../../outbox/check-transaction.ts'
-import { dynamoError, invalid } from './dynamo-errors.ts'
+import { dynamoError, validationError } from './dynamo-errors.ts'
 import type { Expressions } from './dynamo-expressions.ts'
-import type { Source, StoredTable } from './dynamo-table.ts'
-import { type DynamoItem, definedNames, only, typeOf } from './dynamo-values.ts'
+import type { StoredTable, TableOrIndex } from './dynamo-table.ts'
+import { type DynamoItem, definedNames, pickAttributes, typeOf } from './dynamo-values.ts'
 
 const MAX_PAGE_BYTES = 1_048_576
 const SELECTS = ['ALL_ATTRIBUTES', 'ALL_PROJECTED_ATTRIBUTES', 'SPECIFIC_ATTRIBUTES', 'COUNT']
@@ -14,9 +14,9 @@ type PageInput = Pick<
 >
 
 /** The items that a Query or Scan has found, in their order. */
-export type Found = {
+export type FoundItems = {
   readonly table: StoredTable
-  readonly source: Source
+  readonly source: TableOrIndex
   readonly items: Iterable<DynamoItem>
   /** Whether an item comes after the last key of the previous page. */
   readonly isAfter: (item: DynamoItem, start: DynamoItem) => boolean
@@ -31,7 +31,7 @@ export type Found = {
  * Builds one page of Query or Scan results. As in DynamoDB, `Limit` and the 1 MB cap apply before the filter
  * expression.
  */
-export function readPage(input: PageInput, expressions: Expressions, found: Found): object {
+export function readPage(input: PageInput, expressions: Expressions, found: FoundItems): object {
   const { ExclusiveStartKey: start, Select } = input
   const { table, source } = found
   const filter = expressions.condition(input.FilterExpression, (name) => checkFiltered(name, found))
@@ -39,7 +39,8 @@ export function readPage(input: PageInput, expressions: Expressions, found: Foun
   expressions.end()
   const keyNames = new Set([...table.keyNames, ...source.keyNames])
   const limit = Math.min(limitOf(input), found.pageSize ?? Number.POSITIVE_INFINITY)
-  if (start !== undefined && !isKey(start, keyNames, table)) throw invalid('The provided starting key is invalid')
+  if (start !== undefined && !isKey(start, keyNames, table))
+    throw validationError('The provided starting key is invalid')
   checkSelect(input, found)
   if (source.isGlobal) for (const name of wanted ?? []) checkProjected(name, source)
   // A local secondary index fetches the attributes that it lacks from the table.
@@ -50,7 +51,7 @@ export function readPage(input: PageInput, expressions: Expressions, found: Foun
   let last: DynamoItem | undefined
   for (const item of found.items) {
     if (start !== undefined && !found.isAfter(item, start)) continue
-    const shown = fetches ? item : only(item, source.shows)
+    const shown = fetches ? item : pickAttributes(item, source.shows)
     read.push(shown)
     bytes += itemSize(shown)
     if (read.length === limit || bytes >= MAX_PAGE_BYTES) {
@@ -58,12 +59,12 @@ export function readPage(input: PageInput, expressions: Expressions, found: Foun
       break
     }
   }
-  const Items = read.filter(filter).map((item) => only(item, wanted))
+  const Items = read.filter(filter).map((item) => pickAttributes(item, wanted))
   return {
     ...(Select === 'COUNT' ? {} : { Items }),
     Count: Items.length,
     ScannedCount: read.length,
-    ...(last && { LastEvaluatedKey: only(last, keyNames) }),
+    ...(last && { LastEvaluatedKey: pickAttributes(last, keyNames) }),
   }
 }
 
@@ -71,7 +72,7 @@ export function readPage(input: PageInput, expressions: Expressions, found: Foun
 function limitOf({ Limit }: PageInput): number {
   if (Limit === undefined || Limit === null) return Number.POSITIVE_INFINITY
   if (typeof Limit !== 'number') throw dynamoError('SerializationException', 'Limit must be a number')
-  if (Limit < 1) throw invalid('Limit must be greater than or equal to 1')
+  if (Limit < 1) throw validationError('Limit must be greater than or equal to 1')
   return Math.floor(Limit)
 }
 
@@ -81,24 +82,28 @@ function isKey(key: DynamoItem, names: ReadonlySet<string>, { keyType }: StoredT
 }
 
 /** Throws if a Query cannot filter by this attribute. A Scan can filter by any. */
-function checkFiltered(name: string, { source, isQuery }: Found): void {
+function checkFiltered(name: string, { source, isQuery }: FoundItems): void {
   if (!isQuery) return
   if (source.keyNames.includes(name))
-    throw invalid(`Filter Expression can only contain non-primary key attributes: ${name}`)
+    throw validationError(`Filter Expression can only contain non-primary key attributes: ${name}`)
   checkProjected(name, source)
 }
 
-function checkProjected(name: string, { shows }: Source): void {
-  if (shows !== undefined && !shows.has(name)) throw invalid(`The secondary index does not project ${name}`)
+function checkProjected(name: string, { shows }: TableOrIndex): void {
+  if (shows !== undefined && !shows.has(name)) throw validationError(`The secondary index does not project ${name}`)
 }
 
-function checkSelect({ Select, ProjectionExpression, AttributesToGet }: PageInput, { table, source }: Found): void {
+function checkSelect(
+  { Select, ProjectionExpression, AttributesToGet }: PageInput,
+  { table, source }: FoundItems,
+): void {
   if (Select === undefined) return
-  if (!SELECTS.includes(Select)) throw invalid(`Select must be one of ${SELECTS.join(', ')}`)
+  if (!SELECTS.includes(Select)) throw validationError(`Select must be one of ${SELECTS.join(', ')}`)
   const namesAttributes = ProjectionExpression !== undefined || AttributesToGet !== undefined
   if (namesAttributes !== (Select === 'SPECIFIC_ATTRIBUTES'))
-    throw invalid('Select must be SPECIFIC_ATTRIBUTES with a ProjectionExpression, and only with one')
-  if (Select === 'ALL_PROJECTED_ATTRIBUTES' && source === table.base) throw invalid(`${Select} needs an IndexName`)
+    throw validationError('Select must be SPECIFIC_ATTRIBUTES with a ProjectionExpression, and only with one')
+  if (Select === 'ALL_PROJECTED_ATTRIBUTES' && source === table.base)
+    throw validationError(`${Select} needs an IndexName`)
   if (Select === 'ALL_ATTRIBUTES' && source.isGlobal && source.shows !== undefined)
-    throw invalid(`${Select} needs a global secondary index whose projection type is ALL`)
+    throw validationError(`${Select} needs a global secondary index whose projection type is ALL`)
 }

@@ -1,11 +1,11 @@
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
-import { invalid, unsupported } from './dynamo-errors.ts'
+import { unsupported, validationError } from './dynamo-errors.ts'
 import {
   COMPARISONS,
   CONDITION_FUNCTIONS,
   type Operators,
+  PREDICATE_FUNCTIONS,
   required,
-  TESTS,
   UPDATE_FUNCTIONS,
   UPDATE_OPERATORS,
 } from './dynamo-operators.ts'
@@ -75,7 +75,7 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
     const close = at
     take(')')
     if (!isStatement && lastGroup.open === open + 1 && lastGroup.close === close - 1)
-      throw invalid(`The expression has redundant parentheses: ${text}`)
+      throw validationError(`The expression has redundant parentheses: ${text}`)
     lastGroup = { open, close }
     return part
   }
@@ -123,7 +123,9 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
     }
     if (tokens[at] === '(') return enclosesOperand() ? comparison() : inBrackets(condition)
     const called = nextFunction() ?? ''
-    return Object.hasOwn(TESTS, called) ? test(TESTS, called, callOperands(CONDITION_FUNCTIONS)) : comparison()
+    return Object.hasOwn(PREDICATE_FUNCTIONS, called)
+      ? test(PREDICATE_FUNCTIONS, called, callOperands(CONDITION_FUNCTIONS))
+      : comparison()
   }
   /** Whether the next parentheses contain the first operand of a comparison, as in `(a) > :b`, and not a condition. */
   const enclosesOperand = (): boolean => {
@@ -144,7 +146,7 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
     if (skip('IN')) {
       operators.push('IN')
       const all = inBrackets(() => list(operand))
-      if (all.length > MAX_IN_OPERANDS) throw invalid('The IN operator is provided with too many operands')
+      if (all.length > MAX_IN_OPERANDS) throw validationError('The IN operator is provided with too many operands')
       return (item = {}) => all.some((other) => isEqual(one.of(item), other.of(item)))
     }
     const operator = take().toUpperCase()
@@ -155,7 +157,7 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
   const test = (known: Operators<boolean>, operator: string, operands: readonly Operand[]): Condition => {
     const [one, other, high] = operands
     if (!isStatement && one?.name !== undefined && one.name === other?.name && operator !== 'BETWEEN')
-      throw invalid(`The first operand must be distinct from the remaining operands; operator: ${operator}`)
+      throw validationError(`The first operand must be distinct from the remaining operands; operator: ${operator}`)
     const mirrored = MIRRORED[operator]
     if (one?.name && other?.value) comparisons.push({ name: one.name, operator, value: other.value, high: high?.value })
     if (one?.value && other?.name && mirrored)
@@ -169,7 +171,7 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
     const seen = new Set<string>()
     for (let clause = CLAUSES.find(skip); clause !== undefined; clause = CLAUSES.find(skip)) {
       if (!isStatement && seen.has(clause))
-        throw invalid(`The "${clause}" section can only be used once in an update expression`)
+        throw validationError(`The "${clause}" section can only be used once in an update expression`)
       seen.add(clause)
       do changes.push(change(clause))
       while (skip(','))
@@ -227,10 +229,11 @@ function bind<Result>(
   if (operator === undefined) return unsupported(`unexpected operator or function "${name}"`)
   const { apply, operands: count = 2, types, needsName, check } = operator
   const [one, other, third] = operands
-  if (operands.length !== count) throw invalid(`Incorrect number of operands for operator or function: ${name}`)
-  if (needsName && one?.name === undefined) throw invalid(`Operator or function requires a document path: ${name}`)
+  if (operands.length !== count) throw validationError(`Incorrect number of operands for operator or function: ${name}`)
+  if (needsName && one?.name === undefined)
+    throw validationError(`Operator or function requires a document path: ${name}`)
   if (types && operands.some(({ value }) => value && !types.includes(typeOf(value))))
-    throw invalid(`Incorrect operand type for operator or function: ${name} takes ${types.join(', ')}`)
+    throw validationError(`Incorrect operand type for operator or function: ${name} takes ${types.join(', ')}`)
   check?.(one?.value, other?.value, third?.value)
   return (item = {}) => apply(one?.of(item), other?.of(item), third?.of(item))
 }
@@ -238,7 +241,7 @@ function bind<Result>(
 /** As in DynamoDB, all operands are evaluated against the item as it was before the update. */
 function updateOf(changes: readonly Change[]): Update {
   const names = changes.map(({ name }) => name)
-  if (new Set(names).size < names.length) throw invalid('Two document paths overlap with each other')
+  if (new Set(names).size < names.length) throw validationError('Two document paths overlap with each other')
   const apply = (item: DynamoItem): DynamoItem => {
     const changed: Record<string, AttributeValue> = { ...item }
     for (const { name, of } of changes) {

@@ -5,19 +5,19 @@ import type {
   ScanInput,
   TransactGetItemsInput,
 } from '@aws-sdk/client-dynamodb'
-import { invalid } from './dynamo-errors.ts'
+import { validationError } from './dynamo-errors.ts'
 import { type Bindings, createExpressions } from './dynamo-expressions.ts'
 import { readKeyCondition } from './dynamo-key-condition.ts'
-import { type Found, readPage } from './dynamo-page.ts'
+import { type FoundItems, readPage } from './dynamo-page.ts'
 import type { Comparison } from './dynamo-parser.ts'
-import { compareItems, isIn, keyText, MAX_LAG_MS, type Slot, type Source, slotsOf } from './dynamo-table.ts'
-import { compareTexts, type DynamoItem, only, orderOf, valueText } from './dynamo-values.ts'
-import { cancel, type DynamoState, type FailPart } from './dynamo-writes.ts'
+import { compareItems, isIn, keyText, MAX_LAG_MS, type Slot, slotsOf, type TableOrIndex } from './dynamo-table.ts'
+import { compareTexts, type DynamoItem, orderOf, pickAttributes, valueText } from './dynamo-values.ts'
+import { cancellationError, type DynamoState, type FailPart } from './dynamo-writes.ts'
 
 const MAX_KEYS = 100
 
 /** An item, with the position of its partition in a Scan. */
-type Placed = { readonly item: DynamoItem; readonly place: string }
+type ScanItem = { readonly item: DynamoItem; readonly place: string }
 
 /**
  * Implements the fake DynamoDB's read operations. A strongly consistent `GetItem` waits for an in-progress transaction
@@ -47,11 +47,12 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
     const Responses: Record<string, DynamoItem[]> = {}
     const UnprocessedKeys: Record<string, object> = {}
     const all = Object.values(RequestItems).flatMap(({ Keys = [] }) => Keys)
-    if (all.length === 0 || all.length > MAX_KEYS) throw invalid(`1–${MAX_KEYS} keys are allowed, not ${all.length}`)
+    if (all.length === 0 || all.length > MAX_KEYS)
+      throw validationError(`1–${MAX_KEYS} keys are allowed, not ${all.length}`)
     for (const [name, asked] of Object.entries(RequestItems)) {
       const keys = asked.Keys ?? []
       const slots = keys.map((key) => tableOf(name).slotAt(key))
-      if (new Set(slots).size < slots.length) throw invalid('Provided list of item keys contains duplicates')
+      if (new Set(slots).size < slots.length) throw validationError('Provided list of item keys contains duplicates')
       const project = projectionOf(asked)
       const isLeft = keys.map((_, n) => failPart(n) !== undefined)
       Responses[name] = slots.flatMap((slot, n) => {
@@ -64,15 +65,16 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
     return { Responses, UnprocessedKeys }
   }
 
-  const sourceOf = ({ TableName, IndexName, ConsistentRead }: QueryInput | ScanInput): Source => {
+  const sourceOf = ({ TableName, IndexName, ConsistentRead }: QueryInput | ScanInput): TableOrIndex => {
     const table = tableOf(TableName)
     const source = IndexName === undefined ? table.base : table.indexes.get(IndexName)
     const state = table.indexStates.get(IndexName ?? '')
     if (source === undefined || state === 'creating')
-      throw invalid(`The table does not have the specified index: ${IndexName}`)
-    if (state === 'backfilling') throw invalid(`Cannot read from backfilling global secondary index: ${IndexName}`)
+      throw validationError(`The table does not have the specified index: ${IndexName}`)
+    if (state === 'backfilling')
+      throw validationError(`Cannot read from backfilling global secondary index: ${IndexName}`)
     if (source.isGlobal && ConsistentRead)
-      throw invalid('Consistent reads are not supported on global secondary indexes')
+      throw validationError('Consistent reads are not supported on global secondary indexes')
     return source
   }
 
@@ -86,7 +88,7 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
     const order = compareItems(source, table.keyNames)
     const all = slotsOf(table, source, valueText(partition))
     const slots = source === table.base && range?.operator === 'BETWEEN' ? within(all, range) : all
-    const isAfter: Found['isAfter'] = (item, start) => (ScanIndexForward ? 1 : -1) * order(item, start) > 0
+    const isAfter: FoundItems['isAfter'] = (item, start) => (ScanIndexForward ? 1 : -1) * order(item, start) > 0
     const matching = function* (): Generator<DynamoItem> {
       for (let n = 0; n < slots.length; n += 1) {
         const slot = slots[ScanIndexForward ? n : slots.length - 1 - n]
@@ -113,15 +115,17 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
       Segment < 0 ||
       Segment >= TotalSegments
     )
-      throw invalid('Segment and TotalSegments must be given together, and Segment must be from 0 to TotalSegments - 1')
+      throw validationError(
+        'Segment and TotalSegments must be given together, and Segment must be from 0 to TotalSegments - 1',
+      )
     const table = tableOf(TableName)
     const source = sourceOf(input)
     const withinPartition = compareItems(source, table.keyNames)
-    const placed = (item: DynamoItem): Placed => {
+    const placed = (item: DynamoItem): ScanItem => {
       const partition = keyText(item, [source.partition])
       return { item, place: `${hashOf(partition)} ${partition}` }
     }
-    const order = (one: Placed, other: Placed): number =>
+    const order = (one: ScanItem, other: ScanItem): number =>
       compareTexts(one.place, other.place) || withinPartition(one.item, other.item)
     const all = [...table.slots.values()].map((slot) => seen(slot, ConsistentRead)).filter((item) => item !== undefined)
     const mine = all
@@ -129,7 +133,7 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
       .map(placed)
       .filter(({ place }) => Number.parseInt(place, 16) % TotalSegments === Segment)
       .sort(order)
-    const isAfter: Found['isAfter'] = (item, start) => order(placed(item), placed(start)) > 0
+    const isAfter: FoundItems['isAfter'] = (item, start) => order(placed(item), placed(start)) > 0
     // DynamoDB may end a Scan page at any item. To simulate that, a test can pass a random number generator as the
     // option `luck`, and pages then have 1–6 items. The default `luck` always returns 0, which turns this off.
     const whim = luck('page', count)
@@ -139,15 +143,18 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
   }
 
   const transactGet = ({ TransactItems = [] }: TransactGetItemsInput): object => {
-    if (TransactItems.length === 0 || TransactItems.length > MAX_KEYS) throw invalid(`1–${MAX_KEYS} items are allowed`)
+    if (TransactItems.length === 0 || TransactItems.length > MAX_KEYS)
+      throw validationError(`1–${MAX_KEYS} items are allowed`)
     const reads = TransactItems.map(({ Get = { TableName: '', Key: {} } }) => {
       const project = projectionOf(Get)
       return { slot: tableOf(Get.TableName).slotAt(Get.Key), project }
     })
     if (new Set(reads.map(({ slot }) => slot)).size < reads.length)
-      throw invalid('Transaction request cannot include multiple operations on one item')
+      throw validationError('Transaction request cannot include multiple operations on one item')
     if (reads.some(({ slot }) => slot.pending !== undefined))
-      throw cancel(reads.map(({ slot }) => ({ Code: slot.pending === undefined ? 'None' : 'TransactionConflict' })))
+      throw cancellationError(
+        reads.map(({ slot }) => ({ Code: slot.pending === undefined ? 'None' : 'TransactionConflict' })),
+      )
     return {
       Responses: reads.map(({ slot, project }) => (slot.item === undefined ? {} : { Item: project(slot.item) })),
     }
@@ -160,7 +167,7 @@ function projectionOf(input: Bindings & Pick<GetItemInput, 'ProjectionExpression
   const expressions = createExpressions(input)
   const wanted = expressions.projection(input.ProjectionExpression)
   expressions.end()
-  return (item) => only(item, wanted)
+  return (item) => pickAttributes(item, wanted)
 }
 
 /**

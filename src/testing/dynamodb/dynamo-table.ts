@@ -1,6 +1,6 @@
 import type { AttributeValue, CreateTableInput, KeySchemaElement, Projection } from '@aws-sdk/client-dynamodb'
 import { itemSize } from '../../outbox/check-transaction.ts'
-import { invalid } from './dynamo-errors.ts'
+import { validationError } from './dynamo-errors.ts'
 import { compareTexts, type DynamoItem, definedNames, normalizeItem, orderOf, valueText } from './dynamo-values.ts'
 
 /**
@@ -30,7 +30,7 @@ export type Slot = {
 }
 
 /** A table, or one of its indexes. */
-export type Source = {
+export type TableOrIndex = {
   readonly partition: string
   readonly sort: string | undefined
   /** All attributes of the partition key. A GSI can have more than one. */
@@ -67,8 +67,8 @@ export type StoredTable = {
   readonly input: CreateTableInput
   readonly now: () => number
   readonly slots: ReadonlyMap<string, Slot>
-  readonly base: Source
-  readonly indexes: ReadonlyMap<string, Source>
+  readonly base: TableOrIndex
+  readonly indexes: ReadonlyMap<string, TableOrIndex>
   /** The state of each index, by name. An index without an entry is active. */
   readonly indexStates: Map<string, IndexState>
   readonly keyNames: readonly string[]
@@ -111,21 +111,21 @@ export function createStoredTable(input: CreateTableInput, now: () => number): S
     ]),
   )
   const keyType = (name: string): string => types.get(name) ?? 'S'
-  const checkKey = (item: DynamoItem, source: Source): void => {
+  const checkKey = (item: DynamoItem, source: TableOrIndex): void => {
     for (const name of source.keyNames) {
       const value = item[name]
       if (value === undefined) continue
       const most = source.partitionNames.includes(name) ? MAX_KEY_BYTES.HASH : MAX_KEY_BYTES.RANGE
       const type = keyType(name)
       if (!(type in value))
-        throw invalid(`Type mismatch for key ${name} expected: ${type} actual: ${Object.keys(value)}`)
+        throw validationError(`Type mismatch for key ${name} expected: ${type} actual: ${Object.keys(value)}`)
       const size = value.S === undefined ? (value.B?.byteLength ?? 1) : Buffer.byteLength(value.S)
-      if (size === 0 || size > most) throw invalid(`The key ${name} must have 1–${most} bytes`)
+      if (size === 0 || size > most) throw validationError(`The key ${name} must have 1–${most} bytes`)
     }
   }
   const slotOf = (item: DynamoItem): Slot => {
     if (keyNames.some((name) => item[name] === undefined))
-      throw invalid('One of the required keys was not given a value')
+      throw validationError('One of the required keys was not given a value')
     const key = keyText(item, keyNames)
     const known = slots.get(key)
     if (known !== undefined) return known
@@ -153,14 +153,14 @@ export function createStoredTable(input: CreateTableInput, now: () => number): S
     slotOf,
     slotAt: (key = {}) => {
       if (definedNames(key).length !== keyNames.length)
-        throw invalid('The provided key element does not match the schema')
+        throw validationError('The provided key element does not match the schema')
       return slotOf(key)
     },
     keyType,
     checked: (item) => {
-      if ('' in item) throw invalid('Empty attribute name')
+      if ('' in item) throw validationError('Empty attribute name')
       for (const index of indexes.values()) checkKey(item, index)
-      if (itemSize(item) > MAX_ITEM_BYTES) throw invalid('Item size has exceeded the maximum allowed size')
+      if (itemSize(item) > MAX_ITEM_BYTES) throw validationError('Item size has exceeded the maximum allowed size')
       return normalizeItem(item)
     },
     announce: (slot, after) => {
@@ -176,13 +176,13 @@ export function createStoredTable(input: CreateTableInput, now: () => number): S
   }
 }
 
-type OfIndex = {
+type IndexSettings = {
   readonly tableKeys: readonly string[]
   readonly Projection: Projection | undefined
   readonly isGlobal: boolean
 }
 
-function sourceOf(schema: readonly KeySchemaElement[] = [], index?: OfIndex): Source {
+function sourceOf(schema: readonly KeySchemaElement[] = [], index?: IndexSettings): TableOrIndex {
   const namesOf = (type: string): string[] =>
     schema.filter(({ KeyType }) => KeyType === type).map(({ AttributeName = '' }) => AttributeName)
   const partitionNames = namesOf('HASH')
@@ -198,7 +198,7 @@ function sourceOf(schema: readonly KeySchemaElement[] = [], index?: OfIndex): So
  * Adds an item to its partition in a table or index. Indexes are sparse, so an item that lacks one of the index's key
  * attributes is skipped.
  */
-function place(source: Source, slot: Slot, item: DynamoItem): void {
+function place(source: TableOrIndex, slot: Slot, item: DynamoItem): void {
   if (!isIn(source, item)) return
   const partition = valueText(item[source.partition] as AttributeValue)
   const known = source.partitions.get(partition)
@@ -211,7 +211,7 @@ function place(source: Source, slot: Slot, item: DynamoItem): void {
  * Returns the stored items (slots) of a partition. They are in sort key order for the base table, and unsorted for an
  * index.
  */
-export function slotsOf({ base, now }: StoredTable, source: Source, partition: string): readonly Slot[] {
+export function slotsOf({ base, now }: StoredTable, source: TableOrIndex, partition: string): readonly Slot[] {
   const slots = source.partitions.get(partition) ?? new Set()
   if (source !== base) {
     // Drop the items that have left the index, for example because they were deleted. Keep them for `MAX_LAG_MS` first,
@@ -229,7 +229,7 @@ export function slotsOf({ base, now }: StoredTable, source: Source, partition: s
   return sorted
 }
 
-export function isIn(source: Source, item: DynamoItem): boolean {
+export function isIn(source: TableOrIndex, item: DynamoItem): boolean {
   return source.keyNames.every((name) => item[name] !== undefined)
 }
 
@@ -241,7 +241,7 @@ export function keyText(item: DynamoItem, keyNames: readonly string[]): string {
  * Returns a comparator for the items of one partition. It compares by sort key, and breaks ties by the table's
  * primary key, so that the order is deterministic.
  */
-export function compareItems(source: Source, keyNames: readonly string[]) {
+export function compareItems(source: TableOrIndex, keyNames: readonly string[]) {
   const names = source.keyNames.filter((name) => name !== source.partition)
   return (one: DynamoItem, other: DynamoItem): number => {
     for (const name of names) {

@@ -1,6 +1,6 @@
 import type { AttributeValue } from '@aws-sdk/client-dynamodb'
 import { omitUndefined } from '../../base/options.ts'
-import { invalid } from './dynamo-errors.ts'
+import { validationError } from './dynamo-errors.ts'
 import { normalizeNumber } from './dynamo-numbers.ts'
 
 export type DynamoItem = Readonly<Record<string, AttributeValue>>
@@ -21,9 +21,9 @@ export function normalizeItem(item: DynamoItem, levels = MAX_DEPTH): DynamoItem 
 
 /** `levels` limits the nesting. By default there is no limit, because some Regions apply it only to stored values. */
 export function normalizeValue(value: AttributeValue, levels = Number.POSITIVE_INFINITY): AttributeValue {
-  if (levels === 0) throw invalid('Nesting Levels have exceeded supported limits')
+  if (levels === 0) throw validationError('Nesting Levels have exceeded supported limits')
   if (Object.keys(value).length !== 1) {
-    if (definedNames(value).length !== 1) throw invalid('An AttributeValue must contain exactly one data type')
+    if (definedNames(value).length !== 1) throw validationError('An AttributeValue must contain exactly one data type')
     return normalizeValue(omitUndefined(value) as AttributeValue, levels)
   }
   if (value.S !== undefined) return value
@@ -33,10 +33,11 @@ export function normalizeValue(value: AttributeValue, levels = Number.POSITIVE_I
   }
   if (value.L !== undefined) return { L: value.L.map((element) => normalizeValue(element, levels - 1)) }
   if (value.M !== undefined) return { M: normalizeItem(value.M, levels - 1) }
-  if (value.NULL === false) throw invalid('Null attribute value types must have the value of true')
+  if (value.NULL === false) throw validationError('Null attribute value types must have the value of true')
   const members = membersOf(value)?.map(valueText)
-  if (members?.length === 0) throw invalid('A set may not be empty')
-  if (members !== undefined && new Set(members).size < members.length) throw invalid('A set contains duplicates')
+  if (members?.length === 0) throw validationError('A set may not be empty')
+  if (members !== undefined && new Set(members).size < members.length)
+    throw validationError('A set contains duplicates')
   return value.NS === undefined ? value : { NS: value.NS.map(normalizeNumber) }
 }
 
@@ -56,7 +57,7 @@ export function membersOf(value: Value): AttributeValue[] | undefined {
 }
 
 /** Returns the item's attributes that have these names, or without names all of them. */
-export function only(item: DynamoItem, names: ReadonlySet<string> | undefined): DynamoItem {
+export function pickAttributes(item: DynamoItem, names: ReadonlySet<string> | undefined): DynamoItem {
   if (names === undefined) return item
   const kept: Record<string, AttributeValue> = {}
   for (const name in item) if (names.has(name)) kept[name] = item[name] as AttributeValue

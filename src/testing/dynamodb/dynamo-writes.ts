@@ -10,10 +10,10 @@ import type {
 } from '@aws-sdk/client-dynamodb'
 import { itemSize } from '../../outbox/check-transaction.ts'
 import { type Action, actionOf, type StatementAction, statementOf } from './dynamo-actions.ts'
-import { dynamoError, invalid, isUnsupported } from './dynamo-errors.ts'
+import { dynamoError, isUnsupported, validationError } from './dynamo-errors.ts'
 import { normalizeNumber } from './dynamo-numbers.ts'
 import type { Slot, StoredTable } from './dynamo-table.ts'
-import { compareTexts, type DynamoItem, only } from './dynamo-values.ts'
+import { compareTexts, type DynamoItem, pickAttributes } from './dynamo-values.ts'
 
 /** What the fake DynamoDB's read and write operations share: the clock, a random source (`luck`) and the tables. */
 export type DynamoState = {
@@ -51,7 +51,7 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
   const write = (input: TransactWriteItem & { readonly returns?: string | undefined }): object => {
     const { returns = 'NONE', ...given } = input
     const allowed = given.Update === undefined ? RETURN_VALUES : UPDATE_RETURN_VALUES
-    if (!allowed.includes(returns)) throw invalid(`ReturnValues must be one of ${allowed.join(', ')}`)
+    if (!allowed.includes(returns)) throw validationError(`ReturnValues must be one of ${allowed.join(', ')}`)
     const { table, slot, holds, change, showsItem, updates } = actionOf(given, tableOf)
     if (slot.pending !== undefined) throw dynamoError('TransactionConflictException')
     if (!holds(slot.item)) {
@@ -63,7 +63,7 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
     put(table, slot, item)
     if (returns === 'NONE') return {}
     const whole = (returns.endsWith('_OLD') ? old : item) ?? {}
-    const Attributes = returns.startsWith('UPDATED_') ? only(whole, new Set(updates)) : whole
+    const Attributes = returns.startsWith('UPDATED_') ? pickAttributes(whole, new Set(updates)) : whole
     return Object.keys(Attributes).length === 0 ? {} : { Attributes }
   }
 
@@ -77,7 +77,7 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
         return { TableName, request, action: actionOf(action, tableOf) }
       }),
     )
-    if (all.length === 0 || all.length > MAX_BATCH) throw invalid(`1–${MAX_BATCH} requests are allowed`)
+    if (all.length === 0 || all.length > MAX_BATCH) throw validationError(`1–${MAX_BATCH} requests are allowed`)
     refuseTwice(all.map(({ action }) => action))
     const UnprocessedItems: Record<string, object[]> = {}
     for (const [n, { TableName, request, action }] of all.entries()) {
@@ -97,7 +97,7 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
   const transact = async (input: TransactWriteItemsInput): Promise<object> => {
     const { TransactItems = [], ClientRequestToken: name } = input
     if (name === '' || (name?.length ?? 0) > MAX_TOKEN_LENGTH)
-      throw invalid(`ClientRequestToken must have 1–${MAX_TOKEN_LENGTH} characters`)
+      throw validationError(`ClientRequestToken must have 1–${MAX_TOKEN_LENGTH} characters`)
     const actions = actionsOf(TransactItems)
     const content = JSON.stringify(TransactItems)
     const known = name === undefined ? undefined : tokens.get(name)
@@ -122,9 +122,9 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
   type Result = { readonly table: StoredTable; readonly slot: Slot; readonly item: DynamoItem | undefined }
 
   const actionsOf = (items: readonly TransactWriteItem[]): Action[] => {
-    if (items.length === 0 || items.length > MAX_ACTIONS) throw invalid(`1–${MAX_ACTIONS} actions are allowed`)
+    if (items.length === 0 || items.length > MAX_ACTIONS) throw validationError(`1–${MAX_ACTIONS} actions are allowed`)
     if (items.some(({ Update }) => Update && Update.UpdateExpression === undefined))
-      throw invalid('An Update in a transaction needs an UpdateExpression')
+      throw validationError('An Update in a transaction needs an UpdateExpression')
     const actions = items.map((item) => actionOf(item, tableOf))
     refuseTwice(actions)
     return actions
@@ -132,7 +132,9 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
 
   const begin = (actions: readonly Action[]): Result[] => {
     if (actions.some(({ slot }) => slot.pending !== undefined))
-      throw cancel(actions.map(({ slot }) => ({ Code: slot.pending === undefined ? 'None' : 'TransactionConflict' })))
+      throw cancellationError(
+        actions.map(({ slot }) => ({ Code: slot.pending === undefined ? 'None' : 'TransactionConflict' })),
+      )
     const failed = actions.filter(({ holds, slot }) => !holds(slot.item))
     count += 1
     // DynamoDB does not always list every failed condition in `CancellationReasons`, so sometimes report only the
@@ -145,12 +147,13 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
         const shown = showsItem && slot.item !== undefined ? { Item: slot.item } : {}
         return { Code: 'ConditionalCheckFailed', Message: 'The conditional request failed', ...shown }
       })
-      throw cancel(reasons)
+      throw cancellationError(reasons)
     }
     const results = actions.map((action) => ({ table: action.table, slot: action.slot, ...attempt(action) }))
-    if (results.some(({ reason }) => reason)) throw cancel(results.map(({ reason }) => reason ?? { Code: 'None' }))
+    if (results.some(({ reason }) => reason))
+      throw cancellationError(results.map(({ reason }) => reason ?? { Code: 'None' }))
     const bytes = results.reduce((sum, { item = {} }) => sum + itemSize(item), 0)
-    if (bytes > MAX_TRANSACTION_BYTES) throw invalid('The items of a transaction must not exceed 4 MB together')
+    if (bytes > MAX_TRANSACTION_BYTES) throw validationError('The items of a transaction must not exceed 4 MB together')
     return results
   }
 
@@ -185,7 +188,8 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
   }
 
   const statements = ({ Statements = [] }: BatchExecuteStatementInput, failPart: FailPart): object => {
-    if (Statements.length === 0 || Statements.length > MAX_BATCH) throw invalid(`1–${MAX_BATCH} statements are allowed`)
+    if (Statements.length === 0 || Statements.length > MAX_BATCH)
+      throw validationError(`1–${MAX_BATCH} statements are allowed`)
     const actions = Statements.map((statement) => parseStatement(statement, tableOf))
     refuseTwice(actions.filter((action) => 'slot' in action))
     const answer = (action: StatementAction | Reason, fault: PartFault | undefined): object => {
@@ -215,7 +219,7 @@ export function put(table: StoredTable, slot: Slot, item: DynamoItem | undefined
   table.store(slot, item)
 }
 
-export function cancel(reasons: readonly Reason[]): Error {
+export function cancellationError(reasons: readonly Reason[]): Error {
   const codes = reasons.map(({ Code }) => Code).join(', ')
   const message = `Transaction cancelled, please refer cancellation reasons for specific reasons [${codes}]`
   return dynamoError('TransactionCanceledException', message, { CancellationReasons: reasons })
@@ -223,7 +227,7 @@ export function cancel(reasons: readonly Reason[]): Error {
 
 function refuseTwice(actions: readonly Action[]): void {
   if (new Set(actions.map(({ slot }) => slot)).size < actions.length)
-    throw invalid('A request cannot include multiple operations on one item')
+    throw validationError('A request cannot include multiple operations on one item')
 }
 
 /**

@@ -12,7 +12,7 @@ import { checkOptions, invalidSetting } from '../../base/options.ts'
 import { createTableInput, LEDGER_TABLE, OUTBOX_TABLE } from '../../table/definition.ts'
 import { createManualClock } from '../clocks.ts'
 import { inMemory, type ServiceFault } from '../fake-client.ts'
-import { dynamoError, invalid } from './dynamo-errors.ts'
+import { dynamoError, validationError } from './dynamo-errors.ts'
 import { createReads } from './dynamo-reads.ts'
 import { createStoredTable, type IndexState, type ItemChange, type StoredTable } from './dynamo-table.ts'
 import type { DynamoItem } from './dynamo-values.ts'
@@ -139,7 +139,7 @@ export function createFakeDynamo(options: FakeDynamoOptions = {}): FakeDynamo {
   const warnOfIgnored = createParameterWarnings()
   const execute: FakeDynamo['execute'] = async (action, input, fail = () => undefined) => {
     const run = actions[action]
-    if (run === undefined) throw invalid(`This fake does not support ${action}`)
+    if (run === undefined) throw validationError(`This fake does not support ${action}`)
     warnOfIgnored(input)
     return run(input as never, fail)
   }

@@ -6,10 +6,14 @@ import { declaredTypes } from '../../deployment/declared-types.ts'
 import type { ConsumerResources, OutboxSystem } from '../../ops/system.ts'
 import type { LocalAwsConnection } from '../lambda/connection.ts'
 import type { LocalQueueInfo } from '../sqs/local-queue.ts'
-import type { Takes } from '../type-router.ts'
+import type { Subscription } from '../type-router.ts'
 
 /** A consumer that `deliverTo` has started. */
-export type StartedConsumer = { readonly queue: LocalQueueInfo; readonly deadLetterUrl: string; readonly takes: Takes }
+export type StartedConsumer = {
+  readonly queue: LocalQueueInfo
+  readonly deadLetterUrl: string
+  readonly takes: Subscription
+}
 
 /**
  * Implements `aws.system`. Like a deployment, it declares the handlers, so that an operation knows them before their

@@ -5,16 +5,16 @@ import { checkOptions, invalidSetting, omitUndefined } from '../../base/options.
 import { parseTime } from '../../base/time.ts'
 import type { Committed } from '../../handler/task/local-report.ts'
 import { arrangeRetries, STREAM_HOP } from '../../relay/arrange-retries.ts'
-import type { LeftRow } from '../../relay/decide-retry.ts'
+import type { UnsettledRow } from '../../relay/decide-retry.ts'
 import { openHints } from '../../relay/hints/hint.ts'
 import { beginRun, type RelayOptions, wireRelay } from '../../relay/run.ts'
 import { sweepTimers } from '../../relay/sweep/sweep-timers.ts'
-import { WAITING } from '../../table/row.ts'
+import { SCHEDULED_PREFIX } from '../../table/row.ts'
 import type { SkippingClock } from '../clocks.ts'
 import type { LocalAwsConnection } from '../lambda/connection.ts'
 import { createDateShift } from '../shifted-date.ts'
-import { defaultTimeoutMs, type Source, type WaitOptions, type Watched, waitFor, waitUntilIdle } from '../wait.ts'
-import { readDues } from './start-parts.ts'
+import { defaultTimeoutMs, type IdleProbe, type Source, type WaitOptions, waitFor, waitUntilIdle } from '../wait.ts'
+import { readDueTimes } from './start-parts.ts'
 
 /** The kit's two ways to skip time. `LocalAws` describes them. */
 type LocalTime = {
@@ -24,7 +24,7 @@ type LocalTime = {
   readonly stop: () => void
 }
 
-type Kit = Required<Watched> & {
+type Kit = Required<IdleProbe> & {
   readonly connection: LocalAwsConnection & { readonly clock: SkippingClock }
   readonly idle: (options?: WaitOptions) => Promise<void>
   /** The options of the relay that was started last. */
@@ -54,7 +54,8 @@ export function createLocalTime(kit: Kit): LocalTime {
   const { speed } = address.scale
   const shift = createDateShift()
 
-  const nextTimer = async (): Promise<number> => Math.min(...(await readDues(dynamo, outboxTable, WAITING)))
+  const nextTimer = async (): Promise<number> =>
+    Math.min(...(await readDueTimes(dynamo, outboxTable, SCHEDULED_PREFIX)))
   const shiftBy = (ms: number): void => {
     shift.add(ms)
     clock.wake()
@@ -71,7 +72,7 @@ export function createLocalTime(kit: Kit): LocalTime {
   /** Fires the timers that are due by `end`. Returns false if some could not be read. */
   const fireUntil = async (relay: RelayOptions, end: number): Promise<boolean> => {
     const run = beginRun(await wireRelay('startRelay', relay)(), SENDING_MS * speed)
-    const unsentTimers: LeftRow[] = []
+    const unsentTimers: UnsettledRow[] = []
     // Without hints, the sweep fires the timers itself. On AWS the relay would fire them, so they get its retries.
     const { unread } = await sweepTimers({ ...run, hints: openHints(), end, unsentTimers })
     await arrangeRetries(run, unsentTimers, STREAM_HOP + 1)

@@ -3,16 +3,16 @@ import { marshalItem } from '../../aws/marshal.ts'
 import type { Clock } from '../../base/clock.ts'
 import { errorName, OutboxError } from '../../base/errors.ts'
 import { isObject } from '../../base/members.ts'
-import { checkOptions, inRange, invalidSetting, omitUndefined } from '../../base/options.ts'
+import { checkOptions, checkRange, invalidSetting, omitUndefined } from '../../base/options.ts'
 import { createConsumer } from '../../consumer/consumer.ts'
-import { EXIT } from '../../consumer/exit.ts'
+import { EXIT_HOOK_KEY } from '../../consumer/exit.ts'
 import type { ConsumerQueue } from '../../consumer/queue.ts'
 import { encodeBody } from '../../event/codec.ts'
 import type { Event, NewEvent } from '../../event/event.ts'
 import { jsonText } from '../../event/json.ts'
 import { validateEvent } from '../../event/validate.ts'
 import type { Around, Handler } from '../../handler/define/handler.ts'
-import { type Committed, REPORT, type Report, type Reporter } from '../../handler/task/local-report.ts'
+import { type Committed, type LocalReport, REPORT_HOOK_KEY, type Reporter } from '../../handler/task/local-report.ts'
 import { createLedger } from '../../ledger/dynamo-ledger.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
 import { isBetweenPages, isDeclined, isDone } from '../../ledger/format/state.ts'
@@ -78,7 +78,7 @@ export async function runOneHandler(
   options: RunHandlerOptions = {},
 ): Promise<Committed & { readonly declined?: true }> {
   checkOptions('runHandler', options, OPTIONS)
-  const hangsAfterMs = inRange('hangsAfterMs', options.hangsAfterMs, HANGS_AFTER)
+  const hangsAfterMs = checkRange('hangsAfterMs', options.hangsAfterMs, HANGS_AFTER)
   if (typeof handler?.run !== 'function') throw invalidSetting('handler', 'must be made by on')
   const { lambdaContext } = options
   if (lambdaContext !== undefined && !isObject(lambdaContext))
@@ -139,9 +139,9 @@ export async function runOneHandler(
   const pages: Committed[] = []
   const context = {
     getRemainingTimeInMillis: () => TIMEOUT_MS + limitMs,
-    [Symbol.for(REPORT)]: (report: Report) =>
+    [Symbol.for(REPORT_HOOK_KEY)]: (report: LocalReport) =>
       void ('committed' in report ? pages.push(report.committed) : aws.report(report)),
-    [Symbol.for(EXIT)]: () => {},
+    [Symbol.for(EXIT_HOOK_KEY)]: () => {},
   }
   let row: LedgerRow | undefined
   do {

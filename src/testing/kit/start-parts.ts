@@ -9,7 +9,7 @@ import { RELAY, SWEEPER } from '../../deployment/deployed-settings.ts'
 import { ownPartsOf } from '../../deployment/gaps.ts'
 import { decodeBody } from '../../event/codec.ts'
 import type { Event } from '../../event/event.ts'
-import { currentParts } from '../../handler/define/former-options.ts'
+import { upgradeLegacyOptions } from '../../handler/define/former-options.ts'
 import type { Handler } from '../../handler/define/handler.ts'
 import type { Committed } from '../../handler/task/local-report.ts'
 import { createLedger } from '../../ledger/dynamo-ledger.ts'
@@ -256,7 +256,7 @@ export function createStarters(
       ledger: createLedger({ ...client, tableName: ledgerTable, clock }),
       queue: createSqsQueue({ client: sqs, deadLetterQueueUrl: deadLetterUrl }),
     })
-    gaps.replaceParts(outlineOf(currentParts(options)), own)
+    gaps.replaceParts(outlineOf(upgradeLegacyOptions(options)), own)
     return consumer
   }
 
@@ -430,7 +430,7 @@ function watchPendingRows(client: DynamoDBClient, tableName: string): Source {
     running: () => [],
     catchUp: async () => {},
     remaining: async () => {
-      const { length } = await readDues(client, tableName, 'p#')
+      const { length } = await readDueTimes(client, tableName, 'p#')
       return length === 0 ? [] : [`${length} pending rows (no route matches them, or they wait for the sweeper)`]
     },
     stop: async () => {},
@@ -441,7 +441,11 @@ function watchPendingRows(client: DynamoDBClient, tableName: string): Source {
  * Returns the due times, in epoch milliseconds, of the outbox rows in one state. `shards` is the prefix that the GSI
  * partition key `shard` has in that state, such as `p#` for pending. Scans the whole GSI, which is small in tests.
  */
-export async function readDues(client: DynamoDBClient, TableName: string, shards: string): Promise<readonly number[]> {
+export async function readDueTimes(
+  client: DynamoDBClient,
+  TableName: string,
+  shards: string,
+): Promise<readonly number[]> {
   const dues: number[] = []
   let ExclusiveStartKey: ScanCommand['input']['ExclusiveStartKey']
   do {

@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts'
 import { errorName } from '../../base/errors.ts'
-import { MAPPED, REPORT, type Reporter } from '../../handler/task/local-report.ts'
+import { LOCAL_MAPPING_KEY, REPORT_HOOK_KEY, type Reporter } from '../../handler/task/local-report.ts'
 import type { LambdaContext, LambdaHandler } from '../lambda-events.ts'
 
 /** One invocation of a function. */
@@ -144,8 +144,8 @@ export function inProcess<Event>(handler: LambdaHandler<Event>, clock: Clock): R
       functionName,
       awsRequestId: requestId,
       getRemainingTimeInMillis: () => Math.max(0, deadline - clock.now()),
-      [Symbol.for(MAPPED)]: true,
-      ...(report && { [Symbol.for(REPORT)]: report }),
+      [Symbol.for(LOCAL_MAPPING_KEY)]: true,
+      ...(report && { [Symbol.for(REPORT_HOOK_KEY)]: report }),
     }
     return await handler(event, context)
   }

@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url'
 import { OutboxError } from '../../base/errors.ts'
 import { checkOptionsLeniently } from '../../base/lenient-options.ts'
 import { invalidSetting, isText } from '../../base/options.ts'
-import type { Report } from '../../handler/task/local-report.ts'
+import type { LocalReport } from '../../handler/task/local-report.ts'
 import type { TimeScale } from '../clocks.ts'
 import type { Invocation, Runner } from './function.ts'
 import { processRunner } from './process-runner.ts'
@@ -192,7 +192,7 @@ type Answer = {
    * A consumer's report about its handlers or commits. It is sent in a separate message before the response, so that it
    * arrives even if the process then crashes.
    */
-  readonly report?: Report
+  readonly report?: LocalReport
   readonly response?: unknown
   readonly error?: { readonly name: string; readonly message: string }
 }

@@ -1,5 +1,5 @@
 import { CONSUMER_MARK, DEV_VARIABLE } from '../../deployment/settings.ts'
-import { REPORT } from '../../handler/task/local-report.ts'
+import { REPORT_HOOK_KEY } from '../../handler/task/local-report.ts'
 
 /**
  * Extra code for the child processes of the `dev` command. It tags stdout and stderr output with the invocation's
@@ -67,7 +67,7 @@ process.on('message', async ({ event, functionName, requestId, deadline, scale, 
     awsRequestId: requestId,
     getRemainingTimeInMillis: () => Math.max(0, Math.floor(deadline - now())),
   }
-  if (reporting) context[Symbol.for('${REPORT}')] = (report) => process.send({ requestId, report: JSON.parse(JSON.stringify(report, asJson)) })
+  if (reporting) context[Symbol.for('${REPORT_HOOK_KEY}')] = (report) => process.send({ requestId, report: JSON.parse(JSON.stringify(report, asJson)) })
   try {
     const handler = await loaded
     process.send({ requestId, response: await request.run(requestId, handler, event, context) })

@@ -1,4 +1,4 @@
-import type { Report } from '../../handler/task/local-report.ts'
+import type { LocalReport } from '../../handler/task/local-report.ts'
 import type { SqsEvent } from '../lambda-events.ts'
 import type { Run } from './function.ts'
 import { failureItems } from './stream-batches.ts'
@@ -16,7 +16,7 @@ export function watchResponse<Event>(run: Run<Event>): Run<Event> {
     const batch = new Set(Records.map((record) => record?.messageId))
     const consumers = new Set<string>()
     let unfinished: { readonly consumer: string; readonly id: string }[] = []
-    const listen = (said: Report): void => {
+    const listen = (said: LocalReport): void => {
       if ('received' in said) {
         for (const id of said.received.filter((one) => batch.has(one))) {
           consumers.add(said.consumer)

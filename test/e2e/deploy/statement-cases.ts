@@ -3,10 +3,10 @@ import { type AttributeValue, type DynamoDBClient, PutItemCommand } from '@aws-s
 import { marshalItem } from '../../../src/aws/marshal.ts'
 import { systemClock } from '../../../src/base/clock.ts'
 import { describeThrown } from '../../../src/base/thrown.ts'
-import { openLane, relayRows } from '../../../src/dispatch/relay-rows.ts'
+import { createSendState, relayRows } from '../../../src/dispatch/relay-rows.ts'
 import type { Claim, ClaimRequest } from '../../../src/ledger/claim/decide-claim.ts'
 import { createLedger, earlyClaimWritesOf } from '../../../src/ledger/dynamo-ledger.ts'
-import { FOREVER, NEVER } from '../../../src/ledger/format/ledger-row.ts'
+import { NEVER_DUE, NEVER_EXPIRES } from '../../../src/ledger/format/ledger-row.ts'
 import type { Ledger } from '../../../src/ledger/ledger.ts'
 import { fireTimers } from '../../../src/relay/fire-timers.ts'
 import { beginRun, wireRelay } from '../../../src/relay/run.ts'
@@ -56,7 +56,7 @@ const asOwner =
 const failure = { attempts: 1, due: 1, reason: 'a check' }
 const complete = asOwner((ledger, own) => ledger.complete(own))
 const fail = asOwner((ledger, own) => ledger.fail(own, { ...failure, thrown: describeThrown(new Error('a check')) }))
-const giveUp = asOwner((ledger, own) => ledger.fail(own, { ...failure, due: NEVER }))
+const giveUp = asOwner((ledger, own) => ledger.fail(own, { ...failure, due: NEVER_DUE }))
 const release = asOwner((ledger, own) => ledger.release(own, failure))
 const withdraw = asOwner((ledger, own) => earlyClaimWritesOf(ledger)?.withdraw(own) ?? assert.fail('no early claims'))
 const TURN = { name: 'check', runs: 5, perSeconds: 1, at: 1 }
@@ -81,7 +81,7 @@ function inLedger(...steps: readonly Step[]): Prepare {
       ['claimed', 'written'].includes((await step?.(handling))?.status ?? '')
     for (const step of steps.slice(0, -1)) assert(await isDone(step), 'An earlier step of the case has failed')
     const key = { pk: id, sk: NAME }
-    const numbers = { lease: 0, attempts: 0, runs: 1, due: 0, changed: 0, round: 9, expires: FOREVER }
+    const numbers = { lease: 0, attempts: 0, runs: 1, due: 0, changed: 0, round: 9, expires: NEVER_EXPIRES }
     const rival = marshalItem({ ...key, ...numbers, status: 'done', token: 'rival' })
     return { TableName, Key: marshalItem(key), act: () => isDone(steps.at(-1)), rival }
   }
@@ -99,7 +99,7 @@ function inOutbox(options: RowOptions, changed: Item): Prepare {
     const act = async (): Promise<boolean> => {
       const run = beginRun(await wireRelay('check', settings)(), 120_000)
       if (options.shard === WAITING.shard) await fireTimers(run, [key])
-      else await relayRows(run, openLane(), { readings: [run.read(image)], readAt: run.clock.now() })
+      else await relayRows(run, createSendState(), { readings: [run.read(image)], readAt: run.clock.now() })
       await run.marker.flush()
       return run.counted('relayed') === 1
     }

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { expect, onTestFinished } from 'vitest'
 import { deriveRoutes, outlineOf } from '../../../src/deployment/declaration.ts'
-import { shellWord } from '../../../src/ops/words.ts'
+import { shellQuote } from '../../../src/ops/format.ts'
 import { heartbeatUpdate } from '../../../src/table/heartbeat.ts'
 import { type RouteOutline, routesHash, routesUpdate } from '../../../src/table/stored-routes.ts'
 import { startDynamo } from '../../support/dynamo.ts'
@@ -47,7 +47,7 @@ export async function openDrill(services: Record<string, Service>, options?: { f
   const type = async (line: string, code = 0): Promise<Typed> => {
     const beat = { at: world.clock.now(), pending: 0, oldestPendingMs: 0, ...swept }
     if (!hasOwnSweeper) await engine.client.send(new UpdateItemCommand(heartbeatUpdate(outboxTable, region, beat)))
-    const script = `${COMMAND.map(shellWord).join(' ')} ${line} --outbox-table ${outboxTable} --consumer ${specs.join(' ')}`
+    const script = `${COMMAND.map(shellQuote).join(' ')} ${line} --outbox-table ${outboxTable} --consumer ${specs.join(' ')}`
     const options = { env: { ...env, DRILL_SKIPPED_MS: String(world.clock.now() - Date.now()) }, maxBuffer: 2 ** 26 }
     const { printed, ...typed } = await new Promise<Typed & { printed: string }>((resolve) =>
       execFile('bash', ['--norc', '-c', script], options, (error, out, printed) => {

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { PutItemCommand } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
-import { shellWord } from '../../../src/ops/words.ts'
+import { shellQuote } from '../../../src/ops/format.ts'
 import { freePort } from '../../support/free-port.ts'
 import { row, unorderedRow } from '../../support/outbox-rows.ts'
 import { DAY, MINUTE } from '../../support/system.ts'
@@ -164,7 +164,7 @@ it('an event that came from another system can be looked up in the CLI by the id
     .filter(({ message }) => message === 'event became a dead letter')
     .map(({ eventId }) => String(eventId))
   const [decoded, unreadable, ofRow] = [/import/, UUID, /old/].map((form) =>
-    shellWord(logged.find((id) => form.test(id)) ?? ''),
+    shellQuote(logged.find((id) => form.test(id)) ?? ''),
   )
   for (const id of [decoded, unreadable, '123456', rowId])
     expect((await drill.type(`show ${id}`)).words).toContain('status dead')

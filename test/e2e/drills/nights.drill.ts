@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net'
 import { json } from 'node:stream/consumers'
 import { expect, it, onTestFinished } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
-import { shellWord } from '../../../src/ops/words.ts'
+import { shellQuote } from '../../../src/ops/format.ts'
 import { readPages } from '../../support/pages.ts'
 import { DAY, MINUTE } from '../../support/system.ts'
 import { upTo } from '../../support/up-to.ts'
@@ -55,7 +55,7 @@ async function openPrices(onDeadLetter: 'hold' | 'continue') {
   await drill.run()
   refused = 0
   const next = await drill.read('operate/runbook.md#a-dead-letter-belongs-to-a-group', {
-    'customer-9': shellWord(GROUP),
+    'customer-9': shellQuote(GROUP),
   })
   return { drill, prices, ids, next }
 }
@@ -69,7 +69,7 @@ it("`redrive` warns when later events of the dead letter's group were already ha
   expect(prices).toEqual([1, 3, 2])
   const runbook = (await readPages()).get('docs/operate/runbook.md') ?? ''
   const [, recipe = ''] = /## Later events[^#]*`(replay .*?)`/.exec(runbook) ?? []
-  const replay = recipe.replace('customer-9', () => shellWord(GROUP))
+  const replay = recipe.replace('customer-9', () => shellQuote(GROUP))
   expect((await drill.type(replay)).words).toContain('3 finished events may commit again')
   await drill.type(`${replay} --yes`)
   await drill.run()
@@ -79,7 +79,7 @@ it("`redrive` warns when later events of the dead letter's group were already ha
 it('the CLI shows which dead letter is blocking a group', async () => {
   const { drill, prices, ids, next } = await openPrices('hold')
   for (const { words } of [await drill.type('status', 1), await next('dead-letters', 1)])
-    expect(words).toContain(`shop/price holds group ${shellWord(GROUP)} of shop: 1 parked event behind ${ids[1]}`)
+    expect(words).toContain(`shop/price holds group ${shellQuote(GROUP)} of shop: 1 parked event behind ${ids[1]}`)
   expect((await drill.type(`show ${ids[2]}`)).words).toContain(`waits behind ${ids[1]}`)
   expect((await next('redrive')).words).not.toContain('!')
   expect(prices).toEqual([1])

@@ -4,7 +4,7 @@ import { SYSTEMS_PATH } from '../../../src/deployment/deployed-names.ts'
 import { relayEnvironment } from '../../../src/deployment/settings.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { GRACE_MS } from '../../../src/table/row.ts'
-import { readDues } from '../../../src/testing/kit/start-parts.ts'
+import { readDueTimes } from '../../../src/testing/kit/start-parts.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { bundleFunctions, openDeployment, SHIPPED, type Variant } from './deployment.ts'
 import { listen, type RuntimeFunction } from './runtime-api.ts'
@@ -98,7 +98,7 @@ describe.concurrent.for(VARIANTS)('in the Lambda runtime (Node $node, $format, $
     await aws.startRelay({ handler: relay.invoke })
     await lineWith(relay, 'HANGING')
     expect(await waitFor(() => relay.outcomes[0])).toMatchObject({ body: { batchItemFailures: expect.any(Array) } })
-    expect(await readDues(aws.dynamo, aws.outboxTable, 'p#')).toHaveLength(1)
+    expect(await readDueTimes(aws.dynamo, aws.outboxTable, 'p#')).toHaveLength(1)
     expect(await leftoversOf(relay)).toEqual(NOTHING)
   })
 

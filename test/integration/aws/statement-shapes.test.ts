@@ -7,7 +7,7 @@ import { createDynamoRowStore } from '../../../src/dispatch/dynamo-row-store.ts'
 import { pageActions } from '../../../src/ledger/claim/commit-actions.ts'
 import type { Claim } from '../../../src/ledger/claim/decide-claim.ts'
 import { createDynamoStore } from '../../../src/ledger/dynamo-ledger.ts'
-import { NEVER } from '../../../src/ledger/format/ledger-row.ts'
+import { NEVER_DUE } from '../../../src/ledger/format/ledger-row.ts'
 import { createClaims } from '../../../src/ledger/ledger.ts'
 import { marshalAction } from '../../../src/outbox/item-forms.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
@@ -87,7 +87,7 @@ async function walkLedger(): Promise<void> {
       renew: () => own && ledger.renew(own, now + 1),
       complete: () => own && ledger.complete(own),
       decline: () => own && ledger.decline(own),
-      fail: () => own && ledger.fail(own, { ...wait(), attempts: 1, ...any({}, { due: NEVER }), ...thrown() }),
+      fail: () => own && ledger.fail(own, { ...wait(), attempts: 1, ...any({}, { due: NEVER_DUE }), ...thrown() }),
       release: () => own && ledger.release(own, wait()),
       awaitTurn: () => own && ledger.awaitTurn(own, { name: 'limit', runs: 1, perSeconds: 1, at: now }, wait().due),
       noteOutOfTime: () => own && ledger.noteOutOfTime(own),

@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { ownName, withDevNames } from '../../../src/cli/dev-names.ts'
+import { resolveDevName, withDevNames } from '../../../src/cli/dev-names.ts'
 import { createConsumer, on } from '../../../src/consumer/index.ts'
 import { CONSUMERS_VARIABLE, consumerEnvironment, DEV_VARIABLE } from '../../../src/deployment/settings.ts'
 import { createOutbox } from '../../../src/index.ts'
@@ -22,7 +22,7 @@ it("under `dev`, CLI commands accept a consumer's file name in place of the cons
 
   // The alias does not apply to a deployed consumer, or when it would give two files the same consumer name.
   const consumers = [{ name: 'mail', ...names }]
-  expect(ownName({ consumers } as never, { env: {} } as never, 'MailConsumer')).toBe('MailConsumer')
+  expect(resolveDevName({ consumers } as never, { env: {} } as never, 'MailConsumer')).toBe('MailConsumer')
   const other = { ...names, name: 'mail', ledgerTable: 'other', queueUrl: queue.url.replace('Mail', 'Other') }
   await createAppTables(aws.dynamo, { other: ['pk', 'sk'] })
   const twins = [{ ...names, name: 'MailConsumer' }, other].map(({ outboxTable: _, ...one }) => one)

@@ -19,7 +19,7 @@ import { createManifests } from '../../../src/ledger/manifests/dynamo-manifests.
 import { queueName } from '../../../src/ops/store/sqs-queues.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
 import { writeVerifierState } from '../../../src/ops/verify/dynamo-verifier-state.ts'
-import { noLosses } from '../../../src/ops/verify/kept-losses.ts'
+import { noLosses } from '../../../src/ops/verify/recorded-losses.ts'
 import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
 import { type Heartbeat, heartbeatUpdate } from '../../../src/table/heartbeat.ts'

@@ -10,7 +10,7 @@ import { on } from '../../../src/handler/define/handler.ts'
 import { createManifests } from '../../../src/ledger/manifests/dynamo-manifests.ts'
 import { showMap } from '../../../src/ops/index.ts'
 import { deriveMap } from '../../../src/ops/map/derived-map.ts'
-import { outlined } from '../../../src/ops/map/read-map.ts'
+import { consumerFromOutline } from '../../../src/ops/map/read-map.ts'
 import { whoGets } from '../../../src/ops/map/who-gets.ts'
 import { createSweeper } from '../../../src/relay/index.ts'
 import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
@@ -205,14 +205,14 @@ it('`map` accepts two consumers with one name, and lists the second under its fi
 
 it('`map` cannot tell which event types are handled if the consumer sets `decodeFirst`', () => {
   const outline = { name: 'old', handlers: [{ name: 'run', types: ['a'] }], ignore: [], decodeFirst: true } as const
-  const map = whoGets(deriveMap([outlined(outline)]), { types: ['a', 'b'] })
+  const map = whoGets(deriveMap([consumerFromOutline(outline)]), { types: ['a', 'b'] })
   expect(map.types.map(({ handled }) => handled)).toEqual(['unknown', 'unknown'])
   expect(print(map)).not.toContain('!')
 })
 
 it('`map` escapes special characters in event types, in both Mermaid and terminal output', () => {
   const types = ['end', 'a"]) --> x', 'two\nlines', '<b>`*größe*`#1;', 'direction TB', '\u001b[2J']
-  const map = whoGets(deriveMap([outlined({ name: 'end', handlers: [{ name: 'run', types }], ignore: [] })]))
+  const map = whoGets(deriveMap([consumerFromOutline({ name: 'end', handlers: [{ name: 'run', types }], ignore: [] })]))
   const lines = toMermaid(map).split('\n')
   const labels = lines.flatMap((line) => /^ {2}n\d+\(\["([\p{L}\d#; ./-]*)"\]\)$/u.exec(line)?.[1] ?? [])
   const decoded = labels.map((text) => text.replace(/#(\d+);/g, (_, code) => String.fromCodePoint(Number(code))))
@@ -228,7 +228,7 @@ it("`map` warns on stderr when the chart exceeds Mermaid's size limits", async (
     return { name: 'all', handlers: [{ name: 'run', types }], ignore: [] }
   }
   const remark = (...size: Parameters<typeof declared>) =>
-    describeLargeChart(toMermaid(whoGets(deriveMap([outlined(declared(...size))]))))
+    describeLargeChart(toMermaid(whoGets(deriveMap([consumerFromOutline(declared(...size))]))))
   expect(remark(500)).toBeUndefined()
   expect(remark(450, 'x'.repeat(100))).toMatch(/450 arrows and \d{5} characters/)
   const { code, out, err } = await runCommand([

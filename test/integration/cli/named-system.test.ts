@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { runCli } from '../../../src/cli/run-cli.ts'
-import type { About } from '../../../src/console/views/api.ts'
+import type { ConsoleInfo } from '../../../src/console/views/api.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { listDeadLetters } from '../../../src/ops/dead-letters/list-dead-letters.ts'
 import { pause } from '../../../src/ops/pause/pause.ts'
@@ -186,7 +186,7 @@ describe('environment variables such as OUTBOX_TABLE', () => {
       const ended = runCli(['console', '--port', '0', '--json', ...flags], io, '0')
       const { origin, hash } = new URL(JSON.parse(await printed.promise).url)
       const answer = await fetch(`${origin}/api/about`, { headers: { authorization: `Bearer ${hash.slice(1)}` } })
-      const { options } = (await answer.json()) as About
+      const { options } = (await answer.json()) as ConsoleInfo
       stop.abort()
       await ended
       return options.trim()

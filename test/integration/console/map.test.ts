@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { readDevMap } from '../../../src/console/views/dev-map.ts'
 import { declaredTypes } from '../../../src/deployment/declared-types.ts'
-import { operatedNames, readDeployedOutboxes } from '../../../src/deployment/deployed-names.ts'
+import { pickOpsFields, readDeployedOutboxes } from '../../../src/deployment/deployed-names.ts'
 import { relayEnvironment } from '../../../src/deployment/settings.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { createManifests } from '../../../src/ledger/manifests/dynamo-manifests.ts'
@@ -126,7 +126,7 @@ it('the service map reads event types from SSM for a handler that has never run'
   const content = { ...system.consumers[2], kind: 'consumer', handler: 'f', handlers: ['mail/notify'] }
   const value = JSON.stringify({ ...content, takes: declaredTypes(outline(['order.shipped'])) })
   const [mail] = readDeployedOutboxes([{ name: '/dynamodb-outbox/Shop/Mail', value }])[0]?.consumers ?? []
-  const map = await readMap({ ...system, consumers: [operatedNames(mail as never)] }, undefined, mail?.takes)
+  const map = await readMap({ ...system, consumers: [pickOpsFields(mail as never)] }, undefined, mail?.takes)
   expect(map.consumers[0]).toEqual({
     name: 'mail',
     detail: '',

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { type ConsoleOptions, createConsoleApp } from '../../../src/console/app.ts'
 import { serveConsole } from '../../../src/console/serve.ts'
-import type { Answers } from '../../../src/console/views/api.ts'
+import type { ApiResponses } from '../../../src/console/views/api.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { LATER, startSystemWithVerifier } from '../../support/lossy-system.ts'
 
@@ -20,7 +20,7 @@ function pageOf(options: Pick<ConsoleOptions, 'system' | 'dev'>) {
     const headers = { host, origin: `http://${host}`, authorization: `Bearer ${token}` }
     const post = body === undefined ? {} : { method: 'POST', body: JSON.stringify(body) }
     const answer = await app.request(`/api/${path}`, { headers, ...post })
-    return { status: answer.status, body: (await answer.json()) as Answers['verify'] & Record<string, unknown> }
+    return { status: answer.status, body: (await answer.json()) as ApiResponses['verify'] & Record<string, unknown> }
   }
   const ended = async () => {
     await waitFor(async () => (await ask('verify')).body.run?.ended !== undefined)

@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto'
 import { describe, expect, it, vi } from 'vitest'
 import { type HandleFunction, on, permanentError } from '../../../src/consumer/index.ts'
-import { FOREVER } from '../../../src/ledger/format/ledger-row.ts'
+import { NEVER_EXPIRES } from '../../../src/ledger/format/ledger-row.ts'
 import { isIndexMissing } from '../../../src/ledger/operations/list-open.ts'
 import { readPartition } from '../../../src/ledger/store/dynamo-reads.ts'
-import { tombstone, transact } from '../../../src/ledger/store/dynamo-transactions.ts'
+import { toTombstone, transact } from '../../../src/ledger/store/dynamo-transactions.ts'
 import { createTableInput, LEDGER_TABLE } from '../../../src/table/definition.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { describeOnBoth } from '../../support/both-dynamos.ts'
@@ -47,7 +47,7 @@ describeOnBoth('failure tracking in the ledger', 'ledgerTable', (open) => {
     await kit.drain()
     await kit.clock.advance(60 * DAY)
     kit.sqs.deadLetters.purge()
-    expect(await kit.list('dead')).toMatchObject([{ ...key, state: 'dead', parts: 1, row: { expires: FOREVER } }])
+    expect(await kit.list('dead')).toMatchObject([{ ...key, state: 'dead', parts: 1, row: { expires: NEVER_EXPIRES } }])
     state.isBroken = false
     await kit.sendLetter(key, 1)
     await kit.sendLetter(key, 1)
@@ -72,7 +72,7 @@ describeOnBoth('failure tracking in the ledger', 'ledgerTable', (open) => {
 
   it('stores no payload or error message for an event erased by `forget`', async () => {
     const { kit, key } = setup(await open())
-    await transact(kit.table, tombstone(key.id, kit.clock.now()))
+    await transact(kit.table, toTombstone(key.id, kit.clock.now()))
     await kit.send(EVENT)
     await kit.invoke()
     expect(JSON.stringify(await readPartition(kit.table, key.id))).not.toContain('example.com')
@@ -141,7 +141,7 @@ describe('dead letters', () => {
     kit.wire.around = (_, send) => (state.effects > 0 ? Promise.reject(new Error('gone')) : send())
     await kit.redriveAll()
     await kit.invoke()
-    expect(await kit.list('dead')).toMatchObject([{ state: 'done', row: { expires: FOREVER } }])
+    expect(await kit.list('dead')).toMatchObject([{ state: 'done', row: { expires: NEVER_EXPIRES } }])
     kit.wire.around = (_, send) => send()
     await kit.drain()
     expect(state.effects).toEqual(1)
@@ -152,7 +152,7 @@ describe('dead letters', () => {
   it('no dead letter is stored if `forget` erases the event just before it is dead-lettered', async () => {
     const { kit, key } = setup()
     kit.wire.around = async (action, send) => {
-      if (action === 'TransactWriteItems') await transact(kit.table, tombstone(key.id, kit.clock.now()))
+      if (action === 'TransactWriteItems') await transact(kit.table, toTombstone(key.id, kit.clock.now()))
       return send()
     }
     await kit.send(EVENT)

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { hashedId } from '../../../src/event/life.ts'
+import { hashedId } from '../../../src/event/legacy-id.ts'
 import { forget, listRetries, pause, resume } from '../../../src/ops/index.ts'
 import { COMMIT, type OrderedGroup, openOrderedGroup } from '../../support/ordered-group.ts'
 import { asks, followedBy, type Match, precededBy, refused, unanswered } from '../../support/wire.ts'

@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto'
 import { describe, expect, it, vi } from 'vitest'
 import { type HandleFunction, on, permanentError, retryLater } from '../../../src/consumer/index.ts'
-import { FOREVER } from '../../../src/ledger/format/ledger-row.ts'
+import { NEVER_EXPIRES } from '../../../src/ledger/format/ledger-row.ts'
 import { deleteStaleLetter } from '../../../src/ledger/operations/change-ledger-entry.ts'
 import { firstInHold } from '../../../src/ledger/store/dynamo-reads.ts'
-import { tombstone, transact } from '../../../src/ledger/store/dynamo-transactions.ts'
+import { toTombstone, transact } from '../../../src/ledger/store/dynamo-transactions.ts'
 import { runs, TRIES_ALL } from '../../model/runs.ts'
 import { describeOnBoth } from '../../support/both-dynamos.ts'
 import { HELD_MS } from '../../support/consumer-kit.ts'
@@ -136,7 +136,7 @@ describe('when a dead letter blocks its group', () => {
       kit.fake
         .table('ledger')
         .items()
-        .filter(({ expires }) => Number(expires?.N) === FOREVER),
+        .filter(({ expires }) => Number(expires?.N) === NEVER_EXPIRES),
     ).toEqual([])
   })
 
@@ -163,7 +163,7 @@ describe('when a dead letter blocks its group', () => {
 
   it('a later event that `forget` has erased is dropped instead of waiting', async () => {
     const { kit, deliver, states, key } = setup()
-    await transact(kit.table, tombstone(key(3).id, kit.clock.now()))
+    await transact(kit.table, toTombstone(key(3).id, kit.clock.now()))
     await deliver(2, 3, 4)
     expect(await states()).toEqual(['2 dead', '4 parked'])
   })

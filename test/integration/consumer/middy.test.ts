@@ -3,7 +3,7 @@ import middy from '@middy/core'
 import eventNormalizer from '@middy/event-normalizer'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { instrumentConsumer } from '../../../functions/middleware.ts'
-import { EXIT } from '../../../src/consumer/exit.ts'
+import { EXIT_HOOK_KEY } from '../../../src/consumer/exit.ts'
 import { type Consumer, createConsumer, on, permanentError } from '../../../src/consumer/index.ts'
 import { bodyOf, createConsumerKit, FUNCTION_MS } from '../../support/consumer-kit.ts'
 import { listenToOutput } from '../../support/output.ts'
@@ -56,7 +56,7 @@ describe('the middy middleware `instrumentConsumer`', () => {
     const kit = createConsumerKit({ handlers: [hang] })
     const handler = middy(kit.consumer, { timeoutEarlyInMillis: 0 }).use(instrumentConsumer())
     let atExit: unknown
-    const exit = { [Symbol.for(EXIT)]: () => (atExit = lines()) }
+    const exit = { [Symbol.for(EXIT_HOOK_KEY)]: () => (atExit = lines()) }
     await kit.send({ n: 1 })
     const invoked = kit.invoke(10, (event, context) => inRequest('r', handler)(event, { ...context, ...exit }))
     await kit.pass(5000)

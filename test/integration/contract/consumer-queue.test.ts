@@ -10,7 +10,7 @@ import { readMessage } from '../../../src/consumer/message.ts'
 import type { ConsumerQueue } from '../../../src/consumer/queue.ts'
 import { createSqsQueue } from '../../../src/consumer/sqs-queue.ts'
 import { decodeRerun, RERUN_ATTRIBUTE } from '../../../src/event/codec.ts'
-import type { Exhausted } from '../../../src/ledger/claim/decide-claim.ts'
+import type { ExhaustedRow } from '../../../src/ledger/claim/decide-claim.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
 import { startLocalAws } from '../../../src/testing/kit/local-aws.ts'
 import { sqsRecord } from '../../../src/testing/lambda-events.ts'
@@ -65,7 +65,7 @@ describe.each(subjects)("the consumer's SQS adapter (tested against %s)", (_, cr
     const message = readMessage(
       sqsRecord({ body, groupId: `group-${bodies}`, attributes: { tenant: 'blue', outbox: 'old' } }),
     )
-    const exhausted: Exhausted = {
+    const exhausted: ExhaustedRow = {
       id: `event-${bodies}`,
       name: 'shop/reserve',
       token: 't',

@@ -5,7 +5,7 @@ import { DEFAULT_BACKOFF } from '../../../src/base/backoff.ts'
 import type { Claim, ClaimRequest } from '../../../src/ledger/claim/decide-claim.ts'
 import { toClosed } from '../../../src/ledger/claim/transitions.ts'
 import { createLedger, earlyClaimWritesOf, fromItem } from '../../../src/ledger/dynamo-ledger.ts'
-import { type LedgerKey, NEVER } from '../../../src/ledger/format/ledger-row.ts'
+import { type LedgerKey, NEVER_DUE } from '../../../src/ledger/format/ledger-row.ts'
 import type { ClaimOutcome } from '../../../src/ledger/ledger.ts'
 import { transact } from '../../../src/ledger/store/dynamo-transactions.ts'
 import { describeOnBoth, type OpenTable } from '../../support/both-dynamos.ts'
@@ -180,7 +180,7 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       proves('crash-while-dead-lettering'),
       async () => {
         const { ledger, request, claimed, round } = await setup()
-        await ledger.fail(await claimed(), { attempts: 3, due: NEVER, reason: 'broken' })
+        await ledger.fail(await claimed(), { attempts: 3, due: NEVER_DUE, reason: 'broken' })
         const outcome = await ledger.claim(request())
         if (outcome.status !== 'exhausted') throw new Error(`not exhausted but ${outcome.status}`)
         expect(outcome.exhausted).toMatchObject({ attempts: 3, failure: 'broken', round })

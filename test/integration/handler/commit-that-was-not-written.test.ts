@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { silentTelemetry } from '../../../src/base/telemetry.ts'
 import { completeLedger } from '../../../src/handler/define/complete-ledger.ts'
-import { notWritten } from '../../../src/handler/result/ledger-writes.ts'
+import { outcomeOfFailedWrite } from '../../../src/handler/result/ledger-writes.ts'
 import { memoryOf } from '../../../src/handler/task/memory.ts'
 import type { Task } from '../../../src/handler/task/task.ts'
 import type { LedgerRow } from '../../../src/ledger/format/ledger-row.ts'
@@ -46,5 +46,9 @@ it.each<[string, Unwritten, seconds: number]>([
   const dependencies = { telemetry: silentTelemetry, logger: silent, clock, ledger, memory: memoryOf(ledger, clock) }
   const task = { job: { name: 'c/h' }, arrival: { id: 'e', receiveCount: 1 } } as Task
   const because = outcome.status === 'unavailable' ? 'ledger' : 'row'
-  expect(notWritten(dependencies, task, { ...claim, runs: 1 }, outcome)).toEqual({ status: 'retry', due, because })
+  expect(outcomeOfFailedWrite(dependencies, task, { ...claim, runs: 1 }, outcome)).toEqual({
+    status: 'retry',
+    due,
+    because,
+  })
 })

@@ -5,7 +5,7 @@ import { afterAll, describe, expect, it, onTestFinished } from 'vitest'
 import { startFastForward } from '../../../src/cli/demo/fast-forward.ts'
 import { on, retryLater } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
-import { createLimits, restartLine } from '../../../src/ledger/rate-limits/dynamo-limits.ts'
+import { createLimits, resetTurnCounter } from '../../../src/ledger/rate-limits/dynamo-limits.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
 import { processFunction, startLocalAws, waitFor } from '../../../src/testing/index.ts'
 import { checkLimitsAndPages } from '../../e2e/deploy/assumptions.ts'
@@ -27,13 +27,13 @@ it("clearing a rate limit's backlog with `restartLine` does not let a handler ex
   const now = table.clock.now()
   const countItems = async () => (await aws.dynamo.send(new ScanCommand({ TableName: aws.ledgerTable }))).Count
   const before = await countItems()
-  await restartLine(table, rate)
+  await resetTurnCounter(table, rate)
   expect(await countItems()).toBe(before)
   const limits = createLimits(table)
   expect(await limits.takeTurn(rate)).toEqual(now)
   expect(await limits.takeSlot(rate, now)).toEqual(now)
   expect(await limits.takeTurn(rate)).toBeGreaterThan(now)
-  await restartLine(table, rate)
+  await resetTurnCounter(table, rate)
   expect(await limits.takeTurn(rate)).toEqual(now)
   expect(await createLimits(table).takeSlot(rate, now)).toEqual(undefined)
 })

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { sha256 } from '../../../src/event/event.ts'
 import { outgoingMessage } from '../../../src/relay/destinations.ts'
-import { type Attribute, type RowImage, readRow } from '../../../src/table/read-row.ts'
+import { type Attribute, parseRow, type RowImage } from '../../../src/table/read-row.ts'
 import { runs } from '../../model/runs.ts'
 import { json } from '../../support/any-event.ts'
 import { proves } from '../../support/cases.ts'
@@ -245,7 +245,7 @@ describe('the outbox row parser `readRow`', () => {
     )
     fc.assert(
       fc.property(image, (given) => {
-        const reading = readRow(given as RowImage, regions)
+        const reading = parseRow(given as RowImage, regions)
         if (reading.kind !== 'pending') return
         const { deduplicationId, groupId, body, rerun: sent = '' } = outgoingMessage(reading.row)
         for (const id of [deduplicationId, groupId]) expect(id).toMatch(/^[\x21-\x7e]{1,128}$/)
@@ -260,7 +260,7 @@ describe('the outbox row parser `readRow`', () => {
     const part = fc.string({ unit: fc.constantFrom('|', 'a', 'b', ' '), minLength: 1, maxLength: 5 })
     const key = fc.tuple(part, part)
     const idOf = ([pk, sk]: readonly [string, string]) => {
-      const reading = readRow(foreign(pk, sk), regions)
+      const reading = parseRow(foreign(pk, sk), regions)
       return reading.kind === 'pending' ? reading.row.id : expect.unreachable('not pending')
     }
     fc.assert(
@@ -275,7 +275,7 @@ describe('the outbox row parser `readRow`', () => {
   it('skips rows that need no relaying, even if their attributes are malformed', () => {
     const wrong = { body: undefined, v: { S: 'x' }, region: { N: '1' } }
     const others = unorderedRow('odd', { shard: 'w#shop#1', extra: wrong })
-    const kinds = [deadRow(odd(wrong)), relayedRow(odd(wrong)), others].map((image) => readRow(image, regions).kind)
+    const kinds = [deadRow(odd(wrong)), relayedRow(odd(wrong)), others].map((image) => parseRow(image, regions).kind)
     expect(kinds).toEqual(['settled', 'settled', 'passed'])
   })
 })

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { expect, it } from 'vitest'
-import { commandLine, inSystem } from '../../../src/ops/command-line.ts'
-import { shellWord } from '../../../src/ops/words.ts'
+import { commandLine, withSystemFlags } from '../../../src/ops/command-line.ts'
+import { shellQuote } from '../../../src/ops/format.ts'
 
 it('shellWord quotes any name so that it round-trips through bash', () => {
   const names = [
@@ -16,7 +16,7 @@ it('shellWord quotes any name so that it round-trips through bash', () => {
     "\u001b[31m'\\",
     'x\u202ey',
   ]
-  const line = names.map(shellWord).join(' ')
+  const line = names.map(shellQuote).join(' ')
   expect(line).not.toMatch(/[\p{Cc}\p{Bidi_Control}]/u)
   expect(execFileSync('bash', ['-c', `printf '%s\\0' ${line}`], { encoding: 'utf8' }).split('\0')).toEqual([
     ...names,
@@ -27,7 +27,7 @@ it('shellWord quotes any name so that it round-trips through bash', () => {
 it.each(['shop', '-shop', "-it's -- $(here)", '-a\n\\ -- b'])(
   'a suggested CLI command keeps `--region` as a flag next to the positional argument %j',
   (name) => {
-    const line = inSystem(commandLine('show', [name], { group: `a -- ${name}`, key: name }), ' --region r')
+    const line = withSystemFlags(commandLine('show', [name], { group: `a -- ${name}`, key: name }), ' --region r')
     const words = execFileSync('bash', ['-c', `printf '%s\\0' ${line}`], { encoding: 'utf8' }).split('\0')
     const flags = [
       '--group',

@@ -8,7 +8,7 @@ import { readHealth } from '../../../src/console/views/health.ts'
 import { retryLater } from '../../../src/consumer/index.ts'
 import { indexSortKey, openKeys } from '../../../src/ledger/format/open-index.ts'
 import { listRetries, pause, readStatus, showEvent, showGroup } from '../../../src/ops/index.ts'
-import { readNotedStatus } from '../../../src/ops/status/status.ts'
+import { readInternalStatus } from '../../../src/ops/status/status.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
 import { openCampaign } from '../../support/campaign.ts'
 import { upTo } from '../../support/up-to.ts'
@@ -37,7 +37,7 @@ describe('the backlog of a rate-limited handler', () => {
     const { shop } = await openBacklog(30)
     await shop.run(10 * MINUTE)
     const system = watched(shop, 10 * MINUTE)
-    const status = await readNotedStatus(system)
+    const status = await readInternalStatus(system)
     expect(status.concerns).toEqual([])
     expect(status.handlers).toEqual([])
     expect(status.unchecked).toEqual(undefined)
@@ -200,7 +200,7 @@ describe('`status` for a fan-out handler', () => {
     const id = await shop.write({ key: 'a', group: 'g' })
     const seen: string[] = []
     const look = async () => {
-      const status = await readNotedStatus(watched(shop, HOUR))
+      const status = await readInternalStatus(watched(shop, HOUR))
       expect(status.concerns).toEqual([])
       expect(status.handlers).toEqual([])
       expect(textOf(describeStatus(status, undefined))).toMatch(

@@ -4,7 +4,7 @@ import { createDynamoRowStore } from '../../../src/dispatch/dynamo-row-store.ts'
 import type { EventKey, NewEvent } from '../../../src/event/event.ts'
 import type { AttributeWrite, TransactionInput } from '../../../src/outbox/item-forms.ts'
 import { createOutbox, type Outbox, type Transaction } from '../../../src/outbox/transact/create-outbox.ts'
-import { rowKey, rowState, waitingShard } from '../../../src/table/row.ts'
+import { rowKey, rowState, scheduledShard } from '../../../src/table/row.ts'
 import { describeOnBoth, type OpenTable } from '../../support/both-dynamos.ts'
 import { type TestClock, testClock } from '../../support/clock.ts'
 import { networkError } from '../../support/faults.ts'
@@ -47,7 +47,7 @@ describeOnBoth('events scheduled with `deliverAt`', 'outboxTable', (open) => {
   const fire = () => {
     const key = rowKey(ref)
     const store = createDynamoRowStore({ client: table.client, tableName: table.tableName, clock })
-    return store.fire([{ ...key, shard: waitingShard(key) }], clock.now(), new AbortController().signal)
+    return store.fire([{ ...key, shard: scheduledShard(key) }], clock.now(), new AbortController().signal)
   }
 
   it('are stored as `waiting`, or as `pending` if they are already due', async () => {

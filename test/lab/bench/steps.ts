@@ -1,6 +1,6 @@
 import { type DynamoDBClient, paginateScan } from '@aws-sdk/client-dynamodb'
 import { createConsumer, createLedger, createSqsQueue, type HandleFunction, on } from '../../../src/consumer/index.ts'
-import { describeRunning } from '../../../src/handler/define/manifest.ts'
+import { runningVersionOf } from '../../../src/handler/define/manifest.ts'
 import { createOutbox, type NewEvent } from '../../../src/index.ts'
 import { createRelay, createSqsPublisher, createSweeper } from '../../../src/relay/index.ts'
 import { bodyOf } from '../../../src/table/read-row.ts'
@@ -71,7 +71,7 @@ export function openSteps({ engine, stub }: Services, tables: { readonly outbox:
         handlers: [on(TYPE, 'handle', handle)],
         logger: silent,
       }
-      await options.ledger.noteManifest?.({ ...describeRunning(options), queueUrl })
+      await options.ledger.noteManifest?.({ ...runningVersionOf(options), queueUrl })
       const consumer = createConsumer(options)
       return measured(async () => {
         for (const batch of chunks(rows, CONSUMER_BATCH))

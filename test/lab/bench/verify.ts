@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { marshalItem } from '../../../src/aws/marshal.ts'
-import { describeRunning } from '../../../src/handler/define/manifest.ts'
+import { runningVersionOf } from '../../../src/handler/define/manifest.ts'
 import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { LEDGER_TABLE, OUTBOX_TABLE } from '../../../src/table/definition.ts'
 import { encodeSent, queueHash } from '../../../src/table/sent.ts'
@@ -18,7 +18,7 @@ const CHILD = join(import.meta.dirname, 'verify-child.ts')
  * too, which alone grows to over 100 MB in a long run.
  */
 const HEAP = '--max-heap-size=160'
-const RUNNING = describeRunning({ name: 'shop', handlers: [{ name: 'ship', types: [TYPE] }] })
+const RUNNING = runningVersionOf({ name: 'shop', handlers: [{ name: 'ship', types: [TYPE] }] })
 /** One event in so many is lost. */
 const LOST = 100
 const DAY = 86_400_000

@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { QueryCommand } from '@aws-sdk/client-dynamodb'
 import { listOpen } from '../../../src/ledger/operations/list-open.ts'
 import { verify } from '../../../src/ops/index.ts'
-import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_WAITING_SHARDS, workerShards } from '../../../src/table/row.ts'
+import { ALL_DEAD_SHARDS, ALL_PENDING_SHARDS, ALL_SCHEDULED_SHARDS, workerShards } from '../../../src/table/row.ts'
 import { audit, type Violation } from './audit/audit.ts'
 import { type JournalLine, type Observations, readJournal, readObservations } from './audit/observations.ts'
 import { STORMY } from './faults/decide-fault.ts'
@@ -165,7 +165,7 @@ async function drain({ aws, left, pending, redrive }: Rig): Promise<void> {
     const todo = [
       ...pending(),
       dead,
-      await countRows(aws, [...ALL_WAITING_SHARDS, ...ALL_PENDING_SHARDS, ...workerShards(WORKER_SOURCE)]),
+      await countRows(aws, [...ALL_SCHEDULED_SHARDS, ...ALL_PENDING_SHARDS, ...workerShards(WORKER_SOURCE)]),
     ].join()
     quiet = todo === '0,0' ? quiet + 1 : 0
     if (todo !== last) moved = clock.now()

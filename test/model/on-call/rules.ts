@@ -1,11 +1,11 @@
-import { isClaimed, isGivenUp, type State, stateOf } from '../../../src/ledger/format/state.ts'
+import { isClaimed, isGivenUp, type LedgerState, stateOf } from '../../../src/ledger/format/state.ts'
 import { listDeadLetters, listRetries, readStatus, type Selection } from '../../../src/ops/index.ts'
 import { rowOf } from '../simulator/edges.ts'
 import { LANES } from './plan.ts'
 import { type Job, jobOf, laneOf, type World } from './world.ts'
 
 const HANDLERS = ['c/strict', 'c/renamed', 'c/loose']
-const DEAD: readonly State[] = ['exhausted', 'dead', 'redriven']
+const DEAD: readonly LedgerState[] = ['exhausted', 'dead', 'redriven']
 
 type Discarding = { readonly select: Selection; readonly retrying: boolean; readonly parked: boolean }
 

@@ -1,6 +1,6 @@
 import { type HandleFunction, on, permanentError, retryLater } from '../../../src/consumer/index.ts'
 
-import { isClaimed, type State, stateOf } from '../../../src/ledger/format/state.ts'
+import { isClaimed, type LedgerState, stateOf } from '../../../src/ledger/format/state.ts'
 import { rowOf } from '../simulator/edges.ts'
 import { count, DAY, MINUTE, nameOf, openSite, type Site } from '../simulator/site.ts'
 import { type Group, LANES, type Lane, type Plan, type Script } from './plan.ts'
@@ -73,7 +73,7 @@ export function openWorld({ seed, batch }: Plan) {
     deployed,
     record,
     handlerOf: (lane: Lane): string => `c/${lane === 'loose' ? lane : deployed.strict}`,
-    stateOf: ({ event, handler }: Job): State => stateOf(rowOf(ledger.get(event.id, handler))),
+    stateOf: ({ event, handler }: Job): LedgerState => stateOf(rowOf(ledger.get(event.id, handler))),
     writeScripted: (group: Group, plans: Partial<Record<Lane, Script>>): void => {
       const secret = `secret-${record.written.length}-`
       const event = { ...site.write(group, { data: secret }), secret }

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { fromItem } from '../../../src/ledger/dynamo-ledger.ts'
-import { FOREVER, type LedgerRow, NEVER, WITHDRAWN } from '../../../src/ledger/format/ledger-row.ts'
+import { type LedgerRow, NEVER_DUE, NEVER_EXPIRES, WITHDRAWN } from '../../../src/ledger/format/ledger-row.ts'
 import { isDead, isFirstClaim, isGivenUp } from '../../../src/ledger/format/state.ts'
 import type { Table } from '../simulator/dynamo.ts'
 import { count, type Observations, roundKey } from './observations.ts'
@@ -25,7 +25,7 @@ export function watchLedger(table: Table, observations: Observations, { skew, na
     const before = old === undefined ? undefined : fromItem(old)
     const after = fromItem(now)
     if (after === undefined) return observations.violation('a ledger row was written in a format that cannot be parsed')
-    if ((after.letter !== undefined) !== (after.expires === FOREVER))
+    if ((after.letter !== undefined) !== (after.expires === NEVER_EXPIRES))
       observations.violation(
         `${nameOf(after.id)} ${after.name}: a ledger row must expire if and only if it has no stored message`,
       )
@@ -51,7 +51,10 @@ export function watchLedger(table: Table, observations: Observations, { skew, na
     const isClaim = after.token !== before?.token
     const fault = isClaim ? faultOfClaim(before, after, at, skew) : faultOfEnd(before, after)
     const isLastCrash =
-      before?.status === 'alone' && before.lease <= at + skew && after.due === NEVER && after.attempts >= MAX_ATTEMPTS
+      before?.status === 'alone' &&
+      before.lease <= at + skew &&
+      after.due === NEVER_DUE &&
+      after.attempts >= MAX_ATTEMPTS
     if (!isClaim && after.status !== 'dead' && !isLastCrash && by?.owns(after.token) !== true)
       wrong(`${by?.name} changed the row, although another process owns the claim`)
     if (fault !== undefined) wrong(fault)
@@ -97,7 +100,7 @@ function faultOfClaim(before: LedgerRow | undefined, after: LedgerRow, at: numbe
         : `a ${before.status} row was claimed without starting a new round with 0 attempts`
     case 'failed':
       if (later && isAnew) return undefined
-      if (before.due === NEVER) return 'a row with no retries left was claimed without starting a new round'
+      if (before.due === NEVER_DUE) return 'a row with no retries left was claimed without starting a new round'
       if (!lapsed(before.due)) return 'a failed row was claimed before its retry was due'
       return after.status === 'running' && after.attempts === before.attempts
         ? undefined
@@ -124,7 +127,7 @@ function faultOfEnd(before: LedgerRow | undefined, after: LedgerRow): string | u
   const more = after.attempts - (before?.attempts ?? 0)
   if (after.status === 'dead') {
     if (from !== 'failed') return 'the row was marked as dead, which is allowed only from the status failed'
-    return before?.due === NEVER ? undefined : 'the row was marked as dead while a retry was still scheduled'
+    return before?.due === NEVER_DUE ? undefined : 'the row was marked as dead while a retry was still scheduled'
   }
   if (from !== 'running' && from !== 'alone')
     return 'the row was changed without a new claim after its result was stored'
@@ -136,7 +139,7 @@ function faultOfEnd(before: LedgerRow | undefined, after: LedgerRow): string | u
   // The owner of an early claim may confirm it, which changes only the time of the last write.
   if (isFirstClaim(before) && isDeepStrictEqual({ ...before, changed: after.changed }, after)) return undefined
   if (after.status !== 'failed') return 'a claimed row was changed by a write that is neither a result nor a new claim'
-  if (after.due !== NEVER && after.attempts >= MAX_ATTEMPTS)
+  if (after.due !== NEVER_DUE && after.attempts >= MAX_ATTEMPTS)
     return 'a retry was scheduled, although all attempts are used up'
   return more === 0 || more === 1 ? undefined : `one failure changed the attempt count by ${more}; expected 0 or 1`
 }

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { type Handler, on, retryLater } from '../../../src/consumer/index.ts'
-import { operatedNames, readDeployedOutboxes } from '../../../src/deployment/deployed-names.ts'
+import { pickOpsFields, readDeployedOutboxes } from '../../../src/deployment/deployed-names.ts'
 import type { EventView, OutboxStatus, VerifyResult } from '../../../src/ops/index.ts'
 import { runVerifier } from '../../../src/ops/verify/verifier.ts'
 import { kindsOf } from './harness/check.ts'
@@ -278,7 +278,7 @@ it('a loss that the verifier has recorded for the new consumer is resolved by a 
   const shop = openShop(1)
   const invokeVerifier = async (): Promise<number> => {
     const [deployed] = readDeployedOutboxes(shop.parameters().map(({ Name, Value }) => ({ name: Name, value: Value })))
-    const consumers = deployed?.consumers.map(operatedNames) ?? []
+    const consumers = deployed?.consumers.map(pickOpsFields) ?? []
     const { unaccounted } = await shop.perform(() => {
       const process = shop.simulator.spawn('operator')
       const clients = { dynamo: shop.simulator.dynamo.clientFor(process), sqs: shop.simulator.sqs.clientFor(process) }

@@ -1,5 +1,5 @@
 import type { Consumer } from '../../../src/consumer/consumer.ts'
-import { EXIT } from '../../../src/consumer/exit.ts'
+import { EXIT_HOOK_KEY } from '../../../src/consumer/exit.ts'
 import type { SqsRecord } from '../../../src/consumer/queue.ts'
 import type { LocalQueue } from '../../../src/testing/sqs/local-queue.ts'
 import type { StoredMessage } from '../../../src/testing/sqs/queue-state.ts'
@@ -88,7 +88,8 @@ export function consume(simulator: Simulator, mapping: Mapping): void {
     onReceive?.(process, Records)
     const context = {
       getRemainingTimeInMillis: () => end - process.clock.now(),
-      [Symbol.for(EXIT)]: mapping.canExit === false ? undefined : () => process.kill('the consumer exited its process'),
+      [Symbol.for(EXIT_HOOK_KEY)]:
+        mapping.canExit === false ? undefined : () => process.kill('the consumer exited its process'),
     }
     consumerOf(process)({ Records }, context).then(
       ({ batchItemFailures }) => {

@@ -1,6 +1,6 @@
 import type { BatchExecuteStatementInput } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
-import { executeStatements, localForm } from '../../../src/aws/execute-statements.ts'
+import { executeStatements, rewriteForDynoxide } from '../../../src/aws/execute-statements.ts'
 import { asStatement } from '../../../src/aws/update.ts'
 import { guardedStatement } from '../../../src/table/guard.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
@@ -37,7 +37,7 @@ it('a PartiQL UPDATE can be built in both DynamoDB syntax and local emulator syn
   const { Statement = '', Parameters } = asStatement('t', { pk: { S: 'k' } }, { set, remove: ['d'] })
   expect(Statement).toBe('UPDATE "t" SET "a" = ? SET "b" = NULL SET "c" = ? REMOVE "d" WHERE "pk" = ?')
   expect(Parameters).toEqual([{ N: '1' }, { S: 'x' }, { S: 'k' }])
-  expect(localForm(Statement)).toContain(' SET "a" = ?, "b" = NULL, "c" = ? REMOVE "d" ')
+  expect(rewriteForDynoxide(Statement)).toContain(' SET "a" = ?, "b" = NULL, "c" = ? REMOVE "d" ')
   expect(asStatement('t', { pk: { S: 'k' } }, { set }).Statement).toContain(' SET "a" = ?, "b" = NULL, "c" = ? WHERE ')
   expect(mark('a').Statement).toMatch(/ AND attribute_not_exists\("redrives"\)$/)
 })

@@ -1,7 +1,7 @@
 import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
 import { marshalItem, plainItem } from '../../../src/aws/marshal.ts'
-import { asUpdate, type Change } from '../../../src/aws/update.ts'
+import { asUpdate, type UpdateSpec } from '../../../src/aws/update.ts'
 import { createFakeDynamo } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 
 const key = marshalItem({ pk: 'a', sk: '-' })
@@ -9,7 +9,7 @@ const key = marshalItem({ pk: 'a', sk: '-' })
 /**
  * Applies `change` to an item in a fake table. Returns the updated attributes, or the error name if the update fails.
  */
-async function applied(before: object, change: Change) {
+async function applied(before: object, change: UpdateSpec) {
   const fake = createFakeDynamo()
   fake.table('outbox').put({ ...key, ...marshalItem(before) })
   const command = new UpdateItemCommand({ ...asUpdate('outbox', key, change), ReturnValues: 'ALL_NEW' })
@@ -32,7 +32,7 @@ it('an UpdateItem request works with reserved words, special characters and very
   expect(await applied(before, change)).toEqual({ ...set, first: 1, created: 2, count: 2 })
 })
 
-it.each<[string, Change, boolean]>([
+it.each<[string, UpdateSpec, boolean]>([
   ['succeeds if an attribute has the expected value', { expect: { round: { N: '1' } } }, true],
   ['fails if an attribute differs from the expected value', { expect: { round: { N: '2' } } }, false],
   ['fails if an attribute exists that must be absent', { expect: { round: undefined } }, false],

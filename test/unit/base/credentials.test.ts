@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { hideInUrl } from '../../../src/base/credentials.ts'
+import { redactUrls } from '../../../src/base/credentials.ts'
 import { failureReason } from '../../../src/base/errors.ts'
 
 it.each([
@@ -17,7 +17,7 @@ it.each([
 ])('hides only the credentials in %s', (text) => {
   const hidden = text.replaceAll('SECRET', '[hidden]')
   for (const secret of ['abc', 'a.b:c@d%2F==', '[hidden]'])
-    expect(hideInUrl(text.replaceAll('SECRET', secret))).toBe(hidden)
+    expect(redactUrls(text.replaceAll('SECRET', secret))).toBe(hidden)
 })
 
 it('hides a password before a stored reason is truncated', () => {
@@ -30,6 +30,6 @@ it('hides a password before a stored reason is truncated', () => {
 it.each(['a', '?', '.', '?a', '?a=', '&a=b', ';a', '://', '://a:', 'pass_'])('gets through 1 MB of %s', (part) => {
   for (const start of ['://', '?']) {
     const text = `${start}${part.repeat(1e6 / part.length)}=b`
-    expect(hideInUrl(text) === text).toBe(true)
+    expect(redactUrls(text) === text).toBe(true)
   }
 })

@@ -7,7 +7,7 @@ import { notChecked, render } from '../../../src/cli/report.ts'
 import { filterHints } from '../../../src/cli/selections.ts'
 import { frameText } from '../../../src/ops/show/frame-text.ts'
 import { judgeStatus } from '../../../src/ops/status/concerns.ts'
-import { asResult } from '../../../src/ops/status/status.ts'
+import { toPublicStatus } from '../../../src/ops/status/status.ts'
 import { runCommand } from '../../support/command-line.ts'
 
 const LAYOUT = { width: 80, systemFlags: '' }
@@ -31,7 +31,7 @@ it.each([
 
 it('`status` suggests a bad deployment as a possible cause of old SQS messages', () => {
   expect(render(describeStatus(busy(600_000), undefined), LAYOUT)).toMatch(/! a message of shop.*bad\sdeployment/s)
-  expect(asResult(busy(undefined)).notes).toEqual([expect.stringMatching(/Lambda throttles it.*bad deployment/)])
+  expect(toPublicStatus(busy(undefined)).notes).toEqual([expect.stringMatching(/Lambda throttles it.*bad deployment/)])
 })
 
 it('the CLI merges similar "Not checked" notices about several consumers or tables into one line', () => {

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest'
-import { finalReport, render, toPaste } from '../../../src/cli/report.ts'
+import { commandBlock, finalReport, render } from '../../../src/cli/report.ts'
 
 it('prints the verdict, the list, dangers before other warnings and each once, and last the next command', () => {
   const report = finalReport({
-    next: toPaste('status'),
+    next: commandBlock('status'),
     warnings: ['Late.', false, 'Charged twice.', 'Late.'],
     dangers: ['Charged twice.'],
     list: ['o-1', 'o-1'],

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { findCauses } from '../../../src/console/views/causes.ts'
+import { findRootCauses } from '../../../src/console/views/root-causes.ts'
 import type { Concern } from '../../../src/ops/notice.ts'
 import { judgeStatus } from '../../../src/ops/status/concerns.ts'
 import type { HandlerStatus } from '../../../src/ops/status/failures.ts'
@@ -44,7 +44,7 @@ function causesOf(
     ...{ pending: NONE, waiting: NONE, dead: NONE, handlers: [], holds: [], pauses: [], ...change },
   }
   const backlogs = old.map((name) => ({ ...consumer(name).queue, name, ageMs: HOUR, isExplained: true }))
-  return findCauses(
+  return findRootCauses(
     {
       ...facts,
       concerns: [...judgeStatus(facts, backlogs, { outboxTable: 'outbox' }).concerns, ...more],

@@ -1,7 +1,7 @@
 import { EventBridgeClient } from '@aws-sdk/client-eventbridge'
 import { CloudEvent } from 'cloudevents'
 import { describe, expect, it, vi } from 'vitest'
-import { checkReading, type ReadingOptions, readMessage } from '../../../src/consumer/message.ts'
+import { checkReadingOptions, type ReadingOptions, readMessage } from '../../../src/consumer/message.ts'
 import { createEventBridgePublisher } from '../../../src/relay/publishers/event-bridge-publisher.ts'
 import { createFakeEventBridge } from '../../../src/testing/fake-event-bridge.ts'
 import { sqsRecord } from '../../../src/testing/lambda-events.ts'
@@ -158,8 +158,8 @@ describe('a custom decode function', () => {
       expect(decode).toHaveBeenCalledOnce()
       expect(dataOf(body, { decode: () => undefined, decodeFirst: true })).toBe(1)
     }
-    expect(() => checkReading({ decodeFirst: true })).toThrow('needs a decode function')
-    expect(() => checkReading({ largeNumbers: 'number' as never })).toThrow('largeNumbers must be')
+    expect(() => checkReadingOptions({ decodeFirst: true })).toThrow('needs a decode function')
+    expect(() => checkReadingOptions({ largeNumbers: 'number' as never })).toThrow('largeNumbers must be')
   })
 })
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { createDynamoRowStore } from '../../../src/dispatch/dynamo-row-store.ts'
 import { createHeartbeatStore } from '../../../src/relay/sweep/dynamo-heartbeats.ts'
-import type { Mark } from '../../../src/table/transitions.ts'
+import type { RelayedMark } from '../../../src/table/transitions.ts'
 import { testClock } from '../../support/clock.ts'
 import { awsError } from '../../support/faults.ts'
 import { keyOfRow, orderedRow, unorderedRow } from '../../support/outbox-rows.ts'
@@ -33,7 +33,7 @@ function scripted(...answers: readonly unknown[]) {
 const row = unorderedRow('a')
 const key = keyOfRow(row)
 const guard = { ...key, shard: 'p#00' }
-const mark: Mark = { ...guard, expires: 9 } as Mark
+const mark: RelayedMark = { ...guard, expires: 9 } as RelayedMark
 
 describe('reading from the outbox table', () => {
   it('retries UnprocessedKeys with backoff, and returns all rows', async () => {

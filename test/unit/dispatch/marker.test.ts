@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import type { MetricKey } from '../../../src/base/telemetry.ts'
 import { createTimeBudget } from '../../../src/base/time-budget.ts'
 import { createMarker } from '../../../src/dispatch/marker.ts'
-import { type PendingRow, readRow } from '../../../src/table/read-row.ts'
+import { type PendingRow, parseRow } from '../../../src/table/read-row.ts'
 import { createManualClock } from '../../../src/testing/clocks.ts'
 import { proves } from '../../support/cases.ts'
 import { keyOfRow, REGION, relayedRow, stateOf, unorderedRow } from '../../support/outbox-rows.ts'
@@ -34,8 +34,8 @@ function setUp() {
   return { clock, store, marker, counts, put, flush: () => driven(clock, marker.flush()) }
 }
 
-function pending(image: Parameters<typeof readRow>[0]): PendingRow {
-  const reading = readRow(image, new Set([REGION]))
+function pending(image: Parameters<typeof parseRow>[0]): PendingRow {
+  const reading = parseRow(image, new Set([REGION]))
   if (reading.kind !== 'pending') throw new Error(reading.kind)
   return reading.row
 }

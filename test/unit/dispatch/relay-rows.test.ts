@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { openLane, relayRows } from '../../../src/dispatch/relay-rows.ts'
+import { createSendState, relayRows } from '../../../src/dispatch/relay-rows.ts'
 import { beginRun } from '../../../src/relay/run.ts'
 import { streamRecord } from '../../../src/testing/lambda-events.ts'
 import { proves } from '../../support/cases.ts'
@@ -108,7 +108,7 @@ describe('after a destination has failed, `relayRows`', () => {
     const row = orderedRow('g', 1)
     store.put(row)
     const run = beginRun(deps, 120_000)
-    const sending = relayRows(run, openLane(), { readings: [run.read(row)], readAt: clock.now() })
+    const sending = relayRows(run, createSendState(), { readings: [run.read(row)], readAt: clock.now() })
     expect(await driven(clock, sending)).toBe(goesOn)
   })
 })

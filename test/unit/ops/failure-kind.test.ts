@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { failureReason, thrownReason } from '../../../src/base/errors.ts'
 import { failureKind, listDeadLetters, redrive } from '../../../src/ops/index.ts'
-import { gaveUp } from '../../../src/worker/handle-row.ts'
+import { deadLetterResult } from '../../../src/worker/handle-row.ts'
 import { ANN, openWiredShop } from '../../support/wired-shop.ts'
 
 const NAMES = ['ann', 'bartholomew', 'çelik']
@@ -71,7 +71,10 @@ it('`redrive` can select dead letters by an error pattern that an earlier releas
 
 it("a worker keeps the error's `cause` when it truncates a long error message", () => {
   for (let length = 400; length < 600; length += 1) {
-    const answer = gaveUp('accounting/store-invoice', thrownReason(wrapped('q'.repeat(length), 'deadlock detected')))
+    const answer = deadLetterResult(
+      'accounting/store-invoice',
+      thrownReason(wrapped('q'.repeat(length), 'deadlock detected')),
+    )
     expect('reason' in answer && failureReason(answer.reason)).toMatch(
       /^accounting\/store-invoice: .*deadlock detected$/,
     )

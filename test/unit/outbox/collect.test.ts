@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest'
 import { isOutboxError } from '../../../src/base/errors.ts'
-import { type Collector, gather } from '../../../src/outbox/transact/collect.ts'
+import { type Collector, runWithCollector } from '../../../src/outbox/transact/collect.ts'
 import { proves } from '../../support/cases.ts'
 
 const event = (key: string) => ({ source: 's', type: 't', key, data: null })
 
 describe('outbox.collect', () => {
   it("gathers the callback's writes, events and timer cancellations in call order", async () => {
-    const gathered = await gather<number, string>(async (tx) => {
+    const gathered = await runWithCollector<number, string>(async (tx) => {
       tx.write(1, 2)
       tx.enqueue(event('a'))
       const inner = await tx.collect((joined) => {
@@ -24,7 +24,7 @@ describe('outbox.collect', () => {
   })
 
   it('drops the writes and events of a nested collect that throws, but keeps the rest', async () => {
-    const gathered = await gather<number, void>(async (tx) => {
+    const gathered = await runWithCollector<number, void>(async (tx) => {
       tx.write(1)
       await tx
         .collect((joined) => {
@@ -40,7 +40,7 @@ describe('outbox.collect', () => {
 
   it('throws if `tx` is used after the callback has returned', proves('no-silent-exit'), async () => {
     const kept: Collector<number>[] = []
-    await gather<number, void>(async (tx) => {
+    await runWithCollector<number, void>(async (tx) => {
       await tx.collect((joined) => void kept.push(joined, tx))
       expect(() => kept[0]?.write(1)).toThrow('Nothing can be added to this tx')
     })
@@ -56,7 +56,7 @@ describe('outbox.collect', () => {
   it('rejects if the callback returns while a nested collect is still running', proves('no-silent-exit'), async () => {
     const inner = Promise.withResolvers<void>()
     let joined: Promise<void> | undefined
-    const outer = gather<number, void>((tx) => {
+    const outer = runWithCollector<number, void>((tx) => {
       joined = tx.collect(() => inner.promise)
     })
     await expect(outer).rejects.toMatchObject({

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import {
   type DestinationFacts,
   decideRetry,
-  type Obstacle,
+  type PendingReason,
   type Retrier,
   type RetryFacts,
 } from '../../../src/relay/decide-retry.ts'
@@ -14,7 +14,7 @@ const failing: DestinationFacts = { ...idle, failures: ['InternalError'], fault:
 const down = { ...failing, isTripped: true }
 const denied = { ...failing, failures: ['AccessDeniedException'] }
 
-it.each<[string, Retrier, Obstacle, RetryFacts['wakeUps'], DestinationFacts[]]>([
+it.each<[string, Retrier, PendingReason, RetryFacts['wakeUps'], DestinationFacts[]]>([
   ['the table cannot be read', 'lambda', 'unread', 'usable', [failing, healthy]],
   ['it has no route', 'sweeper', 'other', 'usable', [failing]],
   ['the only destination fails', 'lambda', 'brief-fault', 'usable', [down]],

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { compileRoutes, namesInOneOrder } from '../../../src/relay/destinations.ts'
+import { compileRoutes, namesByFifoResource } from '../../../src/relay/destinations.ts'
 import { createFakeQueue } from '../../support/fake-queue.ts'
 
 const queue = (name: string) => createFakeQueue(name, { now: () => 0 })
@@ -37,7 +37,7 @@ it('lets the URLs of one FIFO queue share an order, and no others', () => {
     standardAgain: 'https://sqs.eu-west-1.amazonaws.com/111111111111/orders',
   }
   const publishers = Object.entries(urls).map(([name, queueUrl]) => ({ ...queue(name), queueUrl }))
-  expect(namesInOneOrder(publishers, 'eu-west-1')).toEqual([
+  expect(namesByFifoResource(publishers, 'eu-west-1')).toEqual([
     ['plain', 'vpcEndpoint', 'proxy'],
     ['otherRegion'],
     ['standard'],

@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest'
 import { sha256 } from '../../../src/event/event.ts'
 import { outgoingMessage } from '../../../src/relay/destinations.ts'
-import { type PendingRow, readRow } from '../../../src/table/read-row.ts'
+import { type PendingRow, parseRow } from '../../../src/table/read-row.ts'
 import { proves } from '../../support/cases.ts'
 import { eventId } from '../../support/identity.ts'
 import { orderedRow, REGION, unorderedRow } from '../../support/outbox-rows.ts'
 
-function messageOf(image: Parameters<typeof readRow>[0]) {
-  const reading = readRow(image, new Set([REGION]))
+function messageOf(image: Parameters<typeof parseRow>[0]) {
+  const reading = parseRow(image, new Set([REGION]))
   if (reading.kind !== 'pending') throw new Error(reading.kind)
   return outgoingMessage(reading.row satisfies PendingRow)
 }

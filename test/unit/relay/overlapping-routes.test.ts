@@ -1,7 +1,7 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { expect, it, vi } from 'vitest'
 import { systemClock } from '../../../src/base/clock.ts'
-import type { Selection } from '../../../src/deployment/declaration.ts'
+import type { RouteFilter } from '../../../src/deployment/declaration.ts'
 import { createSweeper, type Route } from '../../../src/relay/index.ts'
 import { createService } from '../../model/routes/services.ts'
 
@@ -11,7 +11,7 @@ function warningsOf(...routes: Route[]): unknown[] {
   return logger.warn.mock.calls.map(([, fields]) => fields)
 }
 
-it.each<[Selection, Selection, boolean]>([
+it.each<[RouteFilter, RouteFilter, boolean]>([
   [{}, {}, true],
   [{ type: 'a' }, {}, true],
   [{ type: 'a' }, { source: 'shop' }, true],

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import { readRow } from '../../../src/table/read-row.ts'
+import { parseRow } from '../../../src/table/read-row.ts'
 import { eventId } from '../../support/identity.ts'
 import { deadRow, orderedRow, REGION, relayedRow, unorderedRow } from '../../support/outbox-rows.ts'
 
 const OWN = new Set([REGION])
-const read = (image: Parameters<typeof readRow>[0]) => readRow(image, OWN)
+const read = (image: Parameters<typeof parseRow>[0]) => parseRow(image, OWN)
 
 describe('parsing an outbox row', () => {
   it('returns all fields of an unsent event without a group', () => {
@@ -46,7 +46,7 @@ describe('parsing an outbox row', () => {
     expect(read(unorderedRow('k', { shard: 'w#shop#0' })).kind).toBe('passed')
     expect(read(unorderedRow('k', { extra: { v: { N: '2' } } })).kind).toBe('newer')
     expect(read(unorderedRow('k', { region: 'eu-west-1' })).kind).toBe('elsewhere')
-    expect(readRow(unorderedRow('k', { region: 'eu-west-1' }), new Set([REGION, 'eu-west-1'])).kind).toBe('pending')
+    expect(parseRow(unorderedRow('k', { region: 'eu-west-1' }), new Set([REGION, 'eu-west-1'])).kind).toBe('pending')
   })
 
   it('returns the redrive count even if the rest of the row is malformed', () => {

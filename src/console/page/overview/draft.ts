@@ -1,10 +1,10 @@
-import type { Answers } from '../../views/api.ts'
+import type { ApiResponses } from '../../views/api.ts'
 
 /** The form fields that can be prefilled from an earlier event. */
 export type Draft = Readonly<Record<'type' | 'source' | 'group' | 'data', string>>
 
 /** Builds the form's initial values from an `earlier` event. `source` is the fallback if there is no such event. */
-export function draftOf(type: string, earlier: Answers['last-event'], source = 'app'): Draft {
+export function draftOf(type: string, earlier: ApiResponses['last-event'], source = 'app'): Draft {
   const { group = '', data = {} } = earlier
   return { type, source: earlier.source ?? source, group, data: JSON.stringify(data, undefined, 2) }
 }

@@ -1,7 +1,17 @@
 import { useSignal } from '@preact/signals'
+import { useApi } from '../api-client.ts'
 import { Kinds } from '../kinds.tsx'
-import { EventLink, Failure, groupAddress, nameOf, State, Table, Time, Unchecked, useAbout } from '../parts.tsx'
-import { useAnswer } from '../server.ts'
+import {
+  ErrorAlert,
+  EventLink,
+  groupAddress,
+  nameOf,
+  SkippedCheckNotes,
+  StateLabel,
+  Table,
+  Time,
+  useAbout,
+} from '../parts.tsx'
 
 /**
  * If a search finds more events than this, the list on screen is truncated, so a summary by type and state is shown
@@ -41,10 +51,10 @@ export function Events() {
 }
 
 function Groups({ find }: { readonly find: string }) {
-  const { data, error } = useAnswer('groups', { query: { find } })
+  const { data, error } = useApi('groups', { query: { find } })
   return (
     <>
-      {error.value !== undefined && <Failure text={error.value} />}
+      {error.value !== undefined && <ErrorAlert text={error.value} />}
       {data.value?.groups.map((one) => (
         <p key={groupAddress(one)}>
           <a href={groupAddress(one)}>
@@ -52,19 +62,19 @@ function Groups({ find }: { readonly find: string }) {
           </a>
         </p>
       ))}
-      <Unchecked parts={data.value?.unchecked} />
+      <SkippedCheckNotes parts={data.value?.unchecked} />
     </>
   )
 }
 
 function Found({ find }: { readonly find: string }) {
   const { isDev } = useAbout()
-  const { data, error } = useAnswer('events', { every: isDev ? 1500 : undefined, query: { find } })
+  const { data, error } = useApi('events', { every: isDev ? 1500 : undefined, query: { find } })
   const { events, kinds = [], isCut, unchecked } = data.value ?? {}
   const found = kinds.reduce((sum, kind) => sum + kind.count, 0)
   return (
     <>
-      <Failure text={error.value} />
+      <ErrorAlert text={error.value} />
       {found > MANY && (
         <>
           <Kinds kinds={kinds} />
@@ -79,12 +89,12 @@ function Found({ find }: { readonly find: string }) {
           Type: EventLink,
           Source: ({ source }) => source,
           Key: (event) => event.timer ?? nameOf(event),
-          State: ({ stateName, progress }) => <State name={stateName} text={progress} />,
+          State: ({ stateName, progress }) => <StateLabel name={stateName} text={progress} />,
           [isDev ? 'Created' : 'Since']: ({ created }) => <Time at={created} />,
         }}
       />
       {isCut && <p class="note">There are more events than were searched. Enter a source and a whole key.</p>}
-      <Unchecked parts={unchecked} />
+      <SkippedCheckNotes parts={unchecked} />
     </>
   )
 }

@@ -1,11 +1,11 @@
 import { useRef } from 'preact/hooks'
 import { messagesIn } from '../../../ops/status/status-facts.ts'
-import type { Answers } from '../../views/api.ts'
+import type { ApiResponses } from '../../views/api.ts'
 import { Time } from '../parts.tsx'
 import { totalsOf } from '../status.ts'
 
 /** Shows how many events are in each state. */
-export function Figures({ status }: { readonly status: Answers['status'] }) {
+export function Figures({ status }: { readonly status: ApiResponses['status'] }) {
   const { pending, waiting, workers, consumers, sweepers, dead } = status
   const totals = totalsOf(status)
   const queued = messagesIn(consumers.map(({ queue }) => queue))

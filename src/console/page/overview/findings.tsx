@@ -1,36 +1,36 @@
-import { sentenceOf } from '../../../ops/doctor/deployment.ts'
-import { Bounded } from '../folds.tsx'
-import { Failure, State } from '../parts.tsx'
-import { useAnswer } from '../server.ts'
+import { fixTextOf } from '../../../ops/doctor/deployment.ts'
+import { useApi } from '../api-client.ts'
+import { TruncatedList } from '../collapsible.tsx'
+import { ErrorAlert, StateLabel } from '../parts.tsx'
 
 /** Shows the misconfigurations that `doctor` has found in the deployed resources. */
 export function Findings() {
-  const { data, error } = useAnswer('findings')
+  const { data, error } = useApi('findings')
   const findings = data.value?.findings
   if (findings === undefined && error.value === undefined) return null
   return (
     <section>
       <h2>Deployment</h2>
-      <Failure text={error.value} />
+      <ErrorAlert text={error.value} />
       {findings?.length === 0 && <p>No problems found in the configuration. The status above shows the events.</p>}
-      <Bounded items={findings ?? []} noun="findings" isUrgent={({ severity }) => severity === 'error'}>
+      <TruncatedList items={findings ?? []} noun="findings" isUrgent={({ severity }) => severity === 'error'}>
         {(shown) =>
           shown.map(({ severity, resource, wrong, effect, property, ...fix }) => (
             <details key={`${resource} ${wrong}`}>
               <summary>
-                <State name={severity} /> {resource} {wrong}
+                <StateLabel name={severity} /> {resource} {wrong}
               </summary>
               <p>{effect}</p>
               <p>
                 {fix.ownFunction ? 'Setting' : 'In CDK'}: <code>{property}</code>
               </p>
               <p>
-                Fix: {sentenceOf(fix)} {fix.shell !== undefined && <code>{fix.shell}</code>}
+                Fix: {fixTextOf(fix)} {fix.shell !== undefined && <code>{fix.shell}</code>}
               </p>
             </details>
           ))
         }
-      </Bounded>
+      </TruncatedList>
     </section>
   )
 }

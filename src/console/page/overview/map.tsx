@@ -1,12 +1,12 @@
 import { useSignal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { useContext } from 'preact/hooks'
-import { backlogText, endText, rateText } from '../../../ops/limit-words.ts'
+import { pluralize } from '../../../ops/format.ts'
+import { backlogText, endText, rateText } from '../../../ops/format-limits.ts'
 import type { LimitStatus } from '../../../ops/status/limits.ts'
-import { count } from '../../../ops/words.ts'
-import type { Answers, MapConsumer, MapHandler, SystemMap } from '../../views/api.ts'
-import { eventAddress, Name, NameList, State, Unchecked, useAbout } from '../parts.tsx'
-import { useAnswer } from '../server.ts'
+import type { ApiResponses, MapConsumer, MapHandler, SystemMap } from '../../views/api.ts'
+import { useApi } from '../api-client.ts'
+import { eventAddress, Name, NameList, SkippedCheckNotes, StateLabel, useAbout } from '../parts.tsx'
 import { StatusContext } from '../status.ts'
 import { Lanes, placeLines } from './lanes.tsx'
 
@@ -30,7 +30,7 @@ const LARGE_MAP = 40
 /** Shows sources, consumers and handlers, with arrows for configured routes and observed event flows. */
 export function MapView({ map }: { readonly map: SystemMap }) {
   const { isDev } = useAbout()
-  const pulse = useAnswer('pulse', { every: isDev ? 2000 : 5000 }).data.value
+  const pulse = useApi('pulse', { every: isDev ? 2000 : 5000 }).data.value
   const { sources, consumers, others, links, unchecked } = map
   const { status } = useContext(StatusContext)
   const opened = useSignal<readonly string[]>([])
@@ -52,7 +52,7 @@ export function MapView({ map }: { readonly map: SystemMap }) {
     }
     const content = (
       <button type="button" class="small" aria-expanded={isOpen} onClick={toggle}>
-        {count(quiet.length, quiet.length < all.length ? 'more handler' : 'handler')} of {consumer.name}
+        {pluralize(quiet.length, quiet.length < all.length ? 'more handler' : 'handler')} of {consumer.name}
       </button>
     )
     return [
@@ -114,12 +114,12 @@ export function MapView({ map }: { readonly map: SystemMap }) {
           ? 'Arrows show where events have gone.'
           : `Arrows show the routes, and where events have gone${map.sampled ? ' in a sample of the ledgers' : ''}.`}
       </p>
-      <Unchecked parts={unchecked} />
+      <SkippedCheckNotes parts={unchecked} />
     </>
   )
 }
 
-type Status = Answers['status'] | undefined
+type Status = ApiResponses['status'] | undefined
 
 function isPaused(name: string, status: Status): boolean {
   return status?.pauses.some((pause) => `${name}/`.startsWith(`${pause.name}/`)) === true
@@ -145,7 +145,7 @@ function onlyFailing({ name }: MapConsumer, mapped: readonly MapHandler[], statu
     .map((open) => ({ name: open.name, takes: [], writes: [] }))
 }
 
-type ConsumerProps = { readonly consumer: MapConsumer; readonly pulse: Answers['pulse'] | undefined }
+type ConsumerProps = { readonly consumer: MapConsumer; readonly pulse: ApiResponses['pulse'] | undefined }
 
 function ConsumerRow({ consumer: { name, detail, note }, pulse }: ConsumerProps) {
   return (
@@ -171,7 +171,7 @@ function typesText(types: readonly string[]): string {
   return types.length > MAX_TYPES ? `${types.length} types` : types.join(', ') || 'all types'
 }
 
-function queueText(pulse: Answers['pulse'] | undefined, consumer: string): string {
+function queueText(pulse: ApiResponses['pulse'] | undefined, consumer: string): string {
   const queue = pulse?.consumers.find(({ name }) => name === consumer)?.queue
   if (queue === undefined) return ''
   return queue.unread
@@ -192,22 +192,24 @@ function HandlerRow({
   return (
     <>
       <div>
-        <Name text={name} /> {isPaused(name, status) && <State name="paused" />}
+        <Name text={name} /> {isPaused(name, status) && <StateLabel name="paused" />}
         {(['retrying', 'waiting', 'dead', 'parked'] as const).map(
           (state) =>
             open !== undefined &&
-            open[state] > 0 && <State key={state} name={state} text={`${open[state].toLocaleString('en')} ${state}`} />,
+            open[state] > 0 && (
+              <StateLabel key={state} name={state} text={`${open[state].toLocaleString('en')} ${state}`} />
+            ),
         )}
         {status?.planned
           ?.filter((waits) => waits.name === name && waits.limit === undefined)
           .map(({ count: events, capped, example, pages = 0 }) => (
             <a key={example} class="state" href={eventAddress(example)}>
               {events === 1
-                ? `at work, ${count(pages, 'page')} written`
-                : `writing the pages of ${capped ? 'at least ' : ''}${count(events, 'event')}`}
+                ? `at work, ${pluralize(pages, 'page')} written`
+                : `writing the pages of ${capped ? 'at least ' : ''}${pluralize(events, 'event')}`}
             </a>
           ))}
-        {unrouted && <State name="warning" text={`no route sends ${unrouted.join(', ')}`} />}
+        {unrouted && <StateLabel name="warning" text={`no route sends ${unrouted.join(', ')}`} />}
       </div>
       <small>
         {takes.length > 0 ? (
@@ -247,12 +249,14 @@ function Limit({ line, now }: { readonly line: LimitStatus; readonly now: number
         rate limit{limit.name !== name && ` ${limit.name}`}: {rateText(limit)}
       </small>{' '}
       {backlog > 0 && (
-        <State
+        <StateLabel
           name={stopped === 'late' ? 'bad' : 'waiting'}
           text={`backlog ${backlogText(line)}, ends ${endText(line, now)}`}
         />
       )}
-      {tooLate !== undefined && <State name="bad" text={`at least ${tooLate.toLocaleString('en')} will be given up`} />}
+      {tooLate !== undefined && (
+        <StateLabel name="bad" text={`at least ${tooLate.toLocaleString('en')} will be given up`} />
+      )}
     </div>
   )
 }

@@ -1,10 +1,10 @@
 import { useSignal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
 import type { CommitResult } from '../../../outbox/commit.ts'
-import type { Answers } from '../../views/api.ts'
-import { Bounded } from '../folds.tsx'
+import type { ApiResponses } from '../../views/api.ts'
+import { fetchApi, postAction, useApi } from '../api-client.ts'
+import { TruncatedList } from '../collapsible.tsx'
 import { ActionButton, eventAddress } from '../parts.tsx'
-import { act, read, useAnswer } from '../server.ts'
 import { type Draft, draftOf, typedFields } from './draft.ts'
 
 const FIELDS = ['type', 'source', 'key', 'group'] as const
@@ -23,7 +23,7 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
     { readonly draft: Draft; readonly isFound: boolean | undefined; readonly kept: readonly string[] } | undefined
   >(undefined)
   const lastSent = useRef<(Draft & { readonly key: string }) | undefined>(undefined)
-  const latest = useAnswer('last-event', { every: isUsed.value ? undefined : 2000 }).data.value
+  const latest = useApi('last-event', { every: isUsed.value ? undefined : 2000 }).data.value
   const field = (name: string): HTMLInputElement => form.current?.elements.namedItem(name) as HTMLInputElement
   const current = (): Draft => ({
     type: field('type').value,
@@ -35,7 +35,7 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
    * Prefills the form from an earlier event, but keeps the fields that the user has edited. An edited field is
    * overwritten anyway if it still has the value in `replaces`, which is usually the event that was just sent.
    */
-  const fill = (type: string, earlier: Answers['last-event'], replaces?: Draft): void => {
+  const fill = (type: string, earlier: ApiResponses['last-event'], replaces?: Draft): void => {
     const now = current()
     const draft = draftOf(type, earlier, now.source || undefined)
     const typed = typedFields(now, [draft, origin.value?.draft ?? [], replaces ?? []].flat())
@@ -52,7 +52,7 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
   }
   const choose = async (type: string, replaces?: Draft): Promise<void> => {
     use()
-    const earlier = type === '' ? {} : await read('last-event', { type })
+    const earlier = type === '' ? {} : await fetchApi('last-event', { type })
     // The user may have chosen another type in the meantime.
     if (field('type').value === type) fill(type, earlier, replaces)
   }
@@ -71,7 +71,7 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
     if (form.current?.reportValidity() !== true) return
     const draft = { ...current(), key: field('key').value }
     const named = FIELDS.map((name) => [name, field(name).value]).filter(([, value]) => value !== '')
-    const { events } = await act<CommitResult>('send', {
+    const { events } = await postAction<CommitResult>('send', {
       ...Object.fromEntries(named),
       data: parseData(draft.data.trim() || '{}'),
     })
@@ -82,7 +82,7 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
   return (
     <section>
       <h2>Send an event</h2>
-      <Bounded items={types} noun="types">
+      <TruncatedList items={types} noun="types">
         {(shown) => (
           <fieldset class="types" aria-label="Start from the last event of a type">
             {shown.map((type) => (
@@ -92,7 +92,7 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
             ))}
           </fieldset>
         )}
-      </Bounded>
+      </TruncatedList>
       <form ref={form} class="send" onFocusIn={use} onSubmit={(event) => event.preventDefault()}>
         <label>
           type <input name="type" required list="types" onChange={leaveType} />

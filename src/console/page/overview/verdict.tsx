@@ -1,11 +1,11 @@
 import { useContext } from 'preact/hooks'
+import { formatDuration, pluralize } from '../../../ops/format.ts'
 import { mergeAlike } from '../../../ops/unchecked.ts'
-import { count, duration } from '../../../ops/words.ts'
-import type { Answers } from '../../views/api.ts'
-import type { Cause, Screen } from '../../views/causes.ts'
-import { Bounded, Folded } from '../folds.tsx'
+import type { ApiResponses } from '../../views/api.ts'
+import type { RootCause, Screen } from '../../views/root-causes.ts'
+import { Collapsible, TruncatedList } from '../collapsible.tsx'
 import { now } from '../now.ts'
-import { Command, eventAddress, Failure, Notes, Time } from '../parts.tsx'
+import { Command, ErrorAlert, eventAddress, Notes, Time } from '../parts.tsx'
 import { StatusContext, totalsOf } from '../status.ts'
 
 const STEPS = {
@@ -28,7 +28,7 @@ export function Verdict() {
     return (
       <section class={error === undefined ? 'verdict' : 'verdict bad'}>
         <h1>{error === undefined ? 'Checking …' : 'The state is unknown'}</h1>
-        <Failure text={error} />
+        <ErrorAlert text={error} />
       </section>
     )
   const { causes, notes, at } = status
@@ -42,19 +42,19 @@ export function Verdict() {
           checked <Time at={at} />
         </small>
       </div>
-      <Bounded items={causes} noun="problems" most={MAX_CAUSES} isUrgent={({ mood }) => mood === 'bad'}>
+      <TruncatedList items={causes} noun="problems" most={MAX_CAUSES} isUrgent={({ mood }) => mood === 'bad'}>
         {(shown) => <Causes causes={shown} />}
-      </Bounded>
-      <Remarks notes={notes} summary={count(notes.length, 'note')} />
+      </TruncatedList>
+      <Remarks notes={notes} summary={pluralize(notes.length, 'note')} />
       <Remarks
         notes={unchecked.map((part) => `Not checked: ${part}.`)}
-        summary={`Not checked: ${count(unchecked.length, 'thing')}`}
+        summary={`Not checked: ${pluralize(unchecked.length, 'thing')}`}
       />
     </section>
   )
 }
 
-function Causes({ causes }: { readonly causes: readonly Cause[] }) {
+function Causes({ causes }: { readonly causes: readonly RootCause[] }) {
   if (causes.length === 0) return null
   return (
     <ol class="causes">
@@ -73,9 +73,9 @@ function Causes({ causes }: { readonly causes: readonly Cause[] }) {
               </small>
             )}{' '}
             {details.length > 0 && (
-              <Folded summary={count(details.length, 'detail')}>
+              <Collapsible summary={pluralize(details.length, 'detail')}>
                 <Notes notes={details} />
-              </Folded>
+              </Collapsible>
             )}
           </div>
           <div class="step">
@@ -91,19 +91,19 @@ function Causes({ causes }: { readonly causes: readonly Cause[] }) {
 
 function Remarks({ notes, summary }: { readonly notes: readonly string[]; readonly summary: string }) {
   const lines = <Notes notes={notes} />
-  return notes.length > MAX_NOTES ? <Folded summary={summary}>{lines}</Folded> : lines
+  return notes.length > MAX_NOTES ? <Collapsible summary={summary}>{lines}</Collapsible> : lines
 }
 
-function judge(status: Answers['status']): readonly [mood: string, headline: string] {
+function judge(status: ApiResponses['status']): readonly [mood: string, headline: string] {
   const { concerns, causes, unchecked = [] } = status
   const first = Math.min(...causes.flatMap(({ since }) => since ?? []))
-  const lasting = Number.isFinite(first) ? `, for ${duration(now.value - first)}` : ''
+  const lasting = Number.isFinite(first) ? `, for ${formatDuration(now.value - first)}` : ''
   if (concerns.length > 0 || causes.some(({ mood }) => mood === 'bad')) return ['bad', `Something is wrong${lasting}`]
   // Do not count events that wait by design (`planned`), such as for a rate limit, because they need no attention.
   const { retrying, waiting } = totalsOf({ ...status, planned: [] })
   const open = [
-    retrying > 0 && `${count(retrying, 'event is', 'events are')} retrying`,
-    waiting > 0 && `${count(waiting, 'event is', 'events are')} waiting`,
+    retrying > 0 && `${pluralize(retrying, 'event is', 'events are')} retrying`,
+    waiting > 0 && `${pluralize(waiting, 'event is', 'events are')} waiting`,
   ].filter(Boolean)
   if (open.length > 0) return ['warning', `${open.join(' and ')}${lasting}`]
   if (status.hasWarnings) return ['warning', 'No event is overdue or dead, but read the notes']

@@ -1,24 +1,24 @@
 import { useContext } from 'preact/hooks'
 import { useLocation } from 'preact-iso/router'
 import type { DeadGroup } from '../../../ops/dead-letters/list-dead-letters.ts'
-import { nameInListing } from '../../../ops/state-names.ts'
-import { count } from '../../../ops/words.ts'
-import { Bounded } from '../folds.tsx'
+import { pluralize } from '../../../ops/format.ts'
+import { stateNameInListing } from '../../../ops/state-names.ts'
+import { useApi } from '../api-client.ts'
+import { TruncatedList } from '../collapsible.tsx'
 import {
   ActionButton,
+  ErrorAlert,
   EventLink,
   eventAddress,
-  Failure,
   Name,
-  NextPage,
+  NextPageLink,
   nameOf,
-  State,
+  SkippedCheckNotes,
+  StateLabel,
   Table,
   Time,
-  Unchecked,
 } from '../parts.tsx'
-import { Resolve } from '../resolve.tsx'
-import { useAnswer } from '../server.ts'
+import { ResolveButtons } from '../resolve-buttons.tsx'
 import { StatusContext } from '../status.ts'
 
 /**
@@ -35,7 +35,7 @@ function DeadLetters() {
   const { status } = useContext(StatusContext)
   const numbers = [status?.dead.count, status?.handlers.map(({ dead, parked }) => [dead, parked])].join()
   const { after } = useLocation().query
-  const { data, error, again } = useAnswer('dead-letters', { query: { after, numbers } })
+  const { data, error, again } = useApi('dead-letters', { query: { after, numbers } })
   const { items, groups, hidden = 0, next, unchecked } = data.value ?? {}
   return (
     <>
@@ -43,9 +43,9 @@ function DeadLetters() {
         <h1>Dead letters</h1>
         <ActionButton run={again}>Refresh</ActionButton>
       </div>
-      <Failure text={error.value} />
+      <ErrorAlert text={error.value} />
       {(after ?? next) !== undefined && <p class="note">There are several pages. The numbers count this one.</p>}
-      <Bounded items={groups ?? []} noun="kinds of failure" most={6} isUrgent={() => true}>
+      <TruncatedList items={groups ?? []} noun="kinds of failure" most={6} isUrgent={() => true}>
         {(shown) =>
           shown.map((group) => (
             <KindOfFailure
@@ -55,7 +55,7 @@ function DeadLetters() {
             />
           ))
         }
-      </Bounded>
+      </TruncatedList>
       {status !== undefined && status.holds.length > 0 && (
         <section>
           <h2>Held groups</h2>
@@ -66,7 +66,7 @@ function DeadLetters() {
             columns={{
               Group: ({ id, group }) => <a href={eventAddress(id)}>{group ?? id}</a>,
               Handler: ({ handler }) => <Name text={handler} />,
-              Parked: ({ parked }) => count(parked, 'event'),
+              Parked: ({ parked }) => pluralize(parked, 'event'),
               Since: ({ since }) => <Time at={since} />,
             }}
           />
@@ -82,13 +82,15 @@ function DeadLetters() {
             Type: EventLink,
             Key: nameOf,
             Handler: ({ handler }) => <Name text={handler} />,
-            State: (item) => <State name={nameInListing(item)} />,
+            State: (item) => <StateLabel name={stateNameInListing(item)} />,
             Since: ({ since }) => <Time at={since} />,
           }}
         />
-        {hidden > 0 && <p class="note">SQS hides {count(hidden, 'more message')}: it shows only ten of each group.</p>}
-        <Unchecked parts={unchecked} />
-        <NextPage path="/dead-letters" after={next} />
+        {hidden > 0 && (
+          <p class="note">SQS hides {pluralize(hidden, 'more message')}: it shows only ten of each group.</p>
+        )}
+        <SkippedCheckNotes parts={unchecked} />
+        <NextPageLink path="/dead-letters" after={next} />
       </section>
     </>
   )
@@ -111,7 +113,7 @@ function KindOfFailure({ group, reason }: { readonly group: DeadGroup; readonly 
         {group.count > 1 && reason !== failure && 'The other errors differ at most in ids, numbers and names. '}
         <a href={eventAddress(example)}>Show the first event</a>
       </p>
-      <Resolve select={{ handler, ...(failure === '' ? {} : { failure }) }} />
+      <ResolveButtons select={{ handler, ...(failure === '' ? {} : { failure }) }} />
     </section>
   )
 }

@@ -1,29 +1,29 @@
 import { useSignal } from '@preact/signals'
 import { useLocation, useRoute } from 'preact-iso/router'
 import { commandLine } from '../../../ops/command-line.ts'
-import { nameInOutbox } from '../../../ops/state-names.ts'
-import { LOST_TEXT } from '../../../ops/verify/words.ts'
-import { count } from '../../../ops/words.ts'
+import { pluralize } from '../../../ops/format.ts'
+import { stateNameInOutbox } from '../../../ops/state-names.ts'
+import { LOST_TEXT } from '../../../ops/verify/format-findings.ts'
 import type { EventDetails } from '../../views/api.ts'
 import { byAttention, NOT_READ } from '../../views/fold.ts'
+import { postAction, useApi } from '../api-client.ts'
+import { Lines } from '../collapsible.tsx'
 import { FanOut } from '../fan-out.tsx'
-import { Lines } from '../folds.tsx'
 import { Kinds } from '../kinds.tsx'
 import {
   ActionButton,
   Command,
+  ErrorAlert,
   EventLink,
   eventAddress,
-  Failure,
   groupAddress,
   Name,
   NameList,
   Notes,
-  State,
-  Unchecked,
+  SkippedCheckNotes,
+  StateLabel,
   useAbout,
 } from '../parts.tsx'
-import { act, useAnswer } from '../server.ts'
 import { Timeline } from '../timeline.tsx'
 
 export function EventScreen() {
@@ -37,7 +37,7 @@ function EventOf() {
   const { isDev } = useAbout()
   const { params, query } = useRoute()
   const isShown = useSignal(isDev)
-  const { data, error, again } = useAnswer('event', {
+  const { data, error, again } = useApi('event', {
     query: {
       ...query,
       ...params,
@@ -55,7 +55,7 @@ function EventOf() {
     return again()
   }
   const event = data.value
-  const sendNow = (): Promise<void> => act('send-now', { id: event?.row?.id }).then(again)
+  const sendNow = (): Promise<void> => postAction('send-now', { id: event?.row?.id }).then(again)
   const earlier = (event?.summary ?? event?.chain)?.earlier
   return (
     <>
@@ -66,7 +66,7 @@ function EventOf() {
         {!isDev && <ActionButton run={refresh}>Refresh</ActionButton>}
         {isDev && event?.row?.state === 'waiting' && <ActionButton run={sendNow}>Send now</ActionButton>}
       </div>
-      <Failure text={error.value} />
+      <ErrorAlert text={error.value} />
       {event === undefined && error.value === undefined && <p class="empty">Loading …</p>}
       {event?.isFanOut && <FanOut id={event.id} refreshes={refreshes.value} />}
       {event !== undefined && (
@@ -96,7 +96,7 @@ function EventOf() {
             <Timeline events={event.timeline} current={event.id} />
             <Others event={event} />
             <Pages event={event} />
-            <Unchecked parts={event.unchecked} />
+            <SkippedCheckNotes parts={event.unchecked} />
           </section>
           <section>
             <h2>Event</h2>
@@ -127,12 +127,12 @@ function ChainState({ event: { timeline, chain, summary } }: { readonly event: E
   const text = (state: string): string => {
     const events = all.reduce((sum, one) => sum + (one.stateName === state ? one.count : 0), 0)
     if ((chain ?? summary) === undefined) return timeline[0]?.progress ?? state
-    return `${state === NOT_READ ? '' : least}${count(events, 'event')} ${state}${where}`
+    return `${state === NOT_READ ? '' : least}${pluralize(events, 'event')} ${state}${where}`
   }
   return (
     <>
       {[...new Set(all.map(({ stateName }) => stateName))].sort(byAttention).map((state) => (
-        <State key={state} name={state} text={text(state)} />
+        <StateLabel key={state} name={state} text={text(state)} />
       ))}
     </>
   )
@@ -154,7 +154,7 @@ function Others({ event: { id, summary } }: { readonly event: EventDetails }) {
   ].filter((note) => note !== false)
   return (
     <>
-      <h2>{count(events, 'more event')} in this chain</h2>
+      <h2>{pluralize(events, 'more event')} in this chain</h2>
       <Kinds kinds={kinds} />
       <Notes notes={notes.length === 0 ? [] : [notes.join(' ')]} />
       <p>
@@ -185,7 +185,7 @@ function Facts({ event: { id, event, row, forgotten, owedBy } }: { readonly even
     key,
     group: group && source ? <a href={groupAddress({ source, group })}>{group}</a> : group,
     sequence: event?.sequence,
-    row: row && nameInOutbox(row),
+    row: row && stateNameInOutbox(row),
     'not finished by': owedBy.length === 0 ? undefined : <NameList names={owedBy.map(({ name }) => name)} />,
     data: forgotten && 'deleted on request',
   }

@@ -1,20 +1,20 @@
 import { useLocation } from 'preact-iso/router'
 import type { GroupEvent } from '../../../ops/show/show-group.ts'
 import { needsAttention } from '../../views/fold.ts'
-import { Bounded } from '../folds.tsx'
+import { useApi } from '../api-client.ts'
+import { TruncatedList } from '../collapsible.tsx'
 import {
   ActionButton,
+  ErrorAlert,
   EventLink,
-  Failure,
   groupAddress,
   Name,
-  State,
+  SkippedCheckNotes,
+  StateLabel,
   Table,
   Time,
-  Unchecked,
   useAbout,
 } from '../parts.tsx'
-import { useAnswer } from '../server.ts'
 
 export function GroupScreen() {
   const { url } = useLocation()
@@ -26,7 +26,7 @@ function GroupOf() {
   const { isDev } = useAbout()
   const { query } = useLocation()
   const { source = '', group = '', after, scan } = query
-  const { data, error, again } = useAnswer('group', { query, every: isDev ? 1500 : undefined })
+  const { data, error, again } = useApi('group', { query, every: isDev ? 1500 : undefined })
   const { events, next, unchecked } = data.value ?? {}
   const address = (more: Readonly<Record<string, string>>): string =>
     groupAddress({ source, group }, { ...more, ...(scan !== undefined && { scan }) })
@@ -38,7 +38,7 @@ function GroupOf() {
         </h1>
         {!isDev && <ActionButton run={again}>Refresh</ActionButton>}
       </div>
-      <Failure text={error.value} />
+      <ErrorAlert text={error.value} />
       <section>
         <Table
           rows={events}
@@ -56,7 +56,7 @@ function GroupOf() {
             Created: ({ created }) => <Time at={created} />,
             Outbox: ({ state, due, failure }) => (
               <>
-                <State name={state} /> <Time at={due} /> {failure}
+                <StateLabel name={state} /> <Time at={due} /> {failure}
               </>
             ),
             Handlers,
@@ -69,7 +69,7 @@ function GroupOf() {
           </nav>
         )}
         <p class="note">Relayed rows expire, by default after 7 days. Then only events that have failed are listed.</p>
-        <Unchecked parts={unchecked} />
+        <SkippedCheckNotes parts={unchecked} />
       </section>
     </>
   )
@@ -79,14 +79,14 @@ const isFailing = ({ state }: GroupEvent['handlers'][number]): boolean => needsA
 
 function Handlers({ handlers }: GroupEvent) {
   return (
-    <Bounded items={handlers} noun="handlers" most={3} isUrgent={isFailing}>
+    <TruncatedList items={handlers} noun="handlers" most={3} isUrgent={isFailing}>
       {(shown) =>
         shown.map(({ name, ledgerTable, state, reason }) => (
           <div key={`${name} ${ledgerTable}`}>
-            <Name text={name} /> <State name={state} /> {reason !== undefined && <small>{reason}</small>}
+            <Name text={name} /> <StateLabel name={state} /> {reason !== undefined && <small>{reason}</small>}
           </div>
         ))
       }
-    </Bounded>
+    </TruncatedList>
   )
 }

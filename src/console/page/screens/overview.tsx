@@ -1,18 +1,18 @@
 import { useContext } from 'preact/hooks'
+import { useApi } from '../api-client.ts'
 import { Events } from '../overview/events.tsx'
 import { Figures } from '../overview/figures.tsx'
 import { Findings } from '../overview/findings.tsx'
 import { MapView } from '../overview/map.tsx'
 import { SendEvent } from '../overview/send-event.tsx'
 import { Verdict } from '../overview/verdict.tsx'
-import { Failure, useAbout } from '../parts.tsx'
-import { useAnswer } from '../server.ts'
+import { ErrorAlert, useAbout } from '../parts.tsx'
 import { StatusContext } from '../status.ts'
 
 export function OverviewScreen() {
   const { isDev } = useAbout()
   const { status } = useContext(StatusContext)
-  const { data: map, error } = useAnswer('map', { every: isDev ? 2000 : undefined })
+  const { data: map, error } = useApi('map', { every: isDev ? 2000 : undefined })
   const types = map.value?.consumers.flatMap(({ handlers }) => handlers.flatMap(({ takes }) => takes))
   return (
     <>
@@ -24,7 +24,7 @@ export function OverviewScreen() {
       <div class="columns">
         <section>
           <h2>Map</h2>
-          <Failure text={error.value} />
+          <ErrorAlert text={error.value} />
           {map.value && <MapView map={map.value} />}
         </section>
         {isDev ? <SendEvent types={[...new Set(types)]} /> : <Findings />}

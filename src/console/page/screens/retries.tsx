@@ -1,53 +1,53 @@
 import { useContext } from 'preact/hooks'
 import { useLocation } from 'preact-iso/router'
-import { failedBeforeTurn } from '../../../ops/limit-words.ts'
+import { pluralize } from '../../../ops/format.ts'
+import { failedBeforeTurn } from '../../../ops/format-limits.ts'
 import type { Retry } from '../../../ops/show/list-retries.ts'
-import { count } from '../../../ops/words.ts'
 import { foldRetries, isPaging } from '../../views/fold.ts'
 import { limitText } from '../../views/limit-text.ts'
-import { Bounded } from '../folds.tsx'
+import { postAction, useApi } from '../api-client.ts'
+import { TruncatedList } from '../collapsible.tsx'
 import {
   ActionButton,
   Command,
-  Due,
+  DueTime,
+  ErrorAlert,
   EventLink,
   eventAddress,
-  Failure,
   Name,
-  NextPage,
+  NextPageLink,
   nameOf,
-  State,
+  SkippedCheckNotes,
+  StateLabel,
   Table,
   Time,
-  Unchecked,
   useAbout,
 } from '../parts.tsx'
-import { act, useAnswer } from '../server.ts'
 import { StatusContext } from '../status.ts'
 
 export function RetriesScreen() {
   const { isDev } = useAbout()
   const { query } = useLocation()
-  const { data, error } = useAnswer('retries', { every: isDev ? 1500 : 30_000, query })
+  const { data, error } = useApi('retries', { every: isDev ? 1500 : 30_000, query })
   const { next, unchecked } = data.value ?? {}
   const items = data.value?.items.filter((retry) => !isPaging(retry))
   const pauses = useContext(StatusContext).status?.concerns.filter(({ kind }) => kind === 'paused') ?? []
   return (
     <>
       <h1>Retries</h1>
-      <Failure text={error.value} />
-      <Bounded items={pauses} noun="pauses" most={3} isUrgent={() => true}>
+      <ErrorAlert text={error.value} />
+      <TruncatedList items={pauses} noun="pauses" most={3} isUrgent={() => true}>
         {(shown) =>
           shown.map(({ text, command }) => (
             <section key={text}>
               <p>
-                <State name="paused" /> {text}.
+                <StateLabel name="paused" /> {text}.
               </p>
               {command !== undefined && <Command args={command} />}
             </section>
           ))
         }
-      </Bounded>
+      </TruncatedList>
       {(query['after'] ?? next) !== undefined && <Totals />}
       {items?.length === 0 && (
         <section>
@@ -56,16 +56,16 @@ export function RetriesScreen() {
           </p>
         </section>
       )}
-      <Bounded
+      <TruncatedList
         items={foldRetries(items ?? [])}
         noun="reasons"
         most={6}
         isUrgent={({ first }) => first.state === 'retrying' || failedBeforeTurn(first)}
       >
         {(shown) => shown.map(({ key, first, all }) => <Alike key={key} first={first} all={all} />)}
-      </Bounded>
-      <Unchecked parts={unchecked} />
-      <NextPage path="/retries" after={next} />
+      </TruncatedList>
+      <SkippedCheckNotes parts={unchecked} />
+      <NextPageLink path="/retries" after={next} />
     </>
   )
 }
@@ -104,7 +104,7 @@ function Totals() {
         isUrgent={({ state }) => state === 'retrying'}
         columns={{
           Handler: ({ name }) => <Name text={name} />,
-          Events: ({ state, events }) => <State name={state} text={`${events} ${state}`} />,
+          Events: ({ state, events }) => <StateLabel name={state} text={`${events} ${state}`} />,
           'Main reason': ({ example, why }) => <a href={eventAddress(example)}>{why || 'unknown'}</a>,
         }}
       />
@@ -125,7 +125,7 @@ function Alike({ first, all }: { readonly first: Retry; readonly all: readonly R
   return (
     <section>
       <h2>
-        {all.length.toLocaleString('en')} × <Name text={handler} /> <State name={state} />
+        {all.length.toLocaleString('en')} × <Name text={handler} /> <StateLabel name={state} />
       </h2>
       {isPlanned ? (
         <p>
@@ -149,7 +149,7 @@ function Alike({ first, all }: { readonly first: Retry; readonly all: readonly R
             </>
           ),
           ...(!isSame && { Why: (retry: Retry) => retry.reason }),
-          ...(all.some(({ pages }) => pages) && { Written: ({ pages = 0 }: Retry) => count(pages, 'page') }),
+          ...(all.some(({ pages }) => pages) && { Written: ({ pages = 0 }: Retry) => pluralize(pages, 'page') }),
           ...(all.some(({ attempts }) => attempts > 0) && { Attempts: ({ attempts }: Retry) => attempts }),
           Since: ({ since }) => <Time at={since} />,
           Next: ({ id, nextAt }) =>
@@ -157,9 +157,9 @@ function Alike({ first, all }: { readonly first: Retry; readonly all: readonly R
               <small>runs now</small>
             ) : (
               <>
-                <Due at={nextAt} />{' '}
+                <DueTime at={nextAt} />{' '}
                 {isDev && !isPlanned && !turn && (
-                  <ActionButton run={() => act('retry', { id })}>Retry now</ActionButton>
+                  <ActionButton run={() => postAction('retry', { id })}>Retry now</ActionButton>
                 )}
               </>
             ),

@@ -1,22 +1,22 @@
 import { useLocation } from 'preact-iso/router'
-import { time } from '../../../ops/words.ts'
+import { formatTime } from '../../../ops/format.ts'
 import type { EventLine } from '../../views/api.ts'
-import { ActionButton, EventLink, eventAddress, Failure, nameOf, Table, Time, useAbout } from '../parts.tsx'
-import { act, useAnswer } from '../server.ts'
+import { postAction, useApi } from '../api-client.ts'
+import { ActionButton, ErrorAlert, EventLink, eventAddress, nameOf, Table, Time, useAbout } from '../parts.tsx'
 
 export function TimersScreen() {
   const { isDev } = useAbout()
-  const { data, error } = useAnswer('timers', { every: isDev ? 1500 : 30_000 })
+  const { data, error } = useApi('timers', { every: isDev ? 1500 : 30_000 })
   const { route } = useLocation()
   const sendNow = async (id: string): Promise<void> => {
-    await act('send-now', { id })
+    await postAction('send-now', { id })
     // Leave the list, because the next row moves up, and a second click would send that event too.
     route(eventAddress(id))
   }
   return (
     <>
       <h1>Scheduled</h1>
-      <Failure text={error.value} />
+      <ErrorAlert text={error.value} />
       <section>
         <Table
           rows={data.value?.events}
@@ -28,7 +28,7 @@ export function TimersScreen() {
             Name: (event) => event.timer ?? nameOf(event),
             Fires: ({ due = 0 }) => (
               <>
-                {time(due)} <Time at={due} />
+                {formatTime(due)} <Time at={due} />
               </>
             ),
             ...(isDev && {

@@ -1,10 +1,10 @@
 import { useSignal } from '@preact/signals'
 import { useContext, useEffect } from 'preact/hooks'
+import { formatDuration, isTinyScan, pluralize, scanText } from '../../../ops/format.ts'
 import type { ScanEstimate } from '../../../ops/store/scan.ts'
-import { count, duration, isTinyScan, scanText } from '../../../ops/words.ts'
 import type { VerifyRun } from '../../views/verify-runs.ts'
-import { ActionButton, Failure, useAbout } from '../parts.tsx'
-import { act, useAnswer } from '../server.ts'
+import { postAction, useApi } from '../api-client.ts'
+import { ActionButton, ErrorAlert, useAbout } from '../parts.tsx'
 import { StatusContext } from '../status.ts'
 import { RunResult, StoredResult } from '../verify/results.tsx'
 
@@ -18,8 +18,8 @@ const AGES = [0, 10, 60, 600, 3600, 21_600, 86_400]
 export function VerifyScreen() {
   const { isDev } = useAbout()
   const { status } = useContext(StatusContext)
-  const { data, error, again } = useAnswer('verify')
-  const price = useAnswer('verify-estimate')
+  const { data, error, again } = useApi('verify')
+  const price = useApi('verify-estimate')
   const chosen = useSignal<number | undefined>(undefined)
   const run = data.value?.run
   const estimate = price.data.value?.estimate
@@ -36,7 +36,7 @@ export function VerifyScreen() {
           A check reads the whole outbox table, and changes nothing.
           {!isDev && estimate && !isTinyScan(estimate) && ` That is ${scanText(estimate)}.`}
         </p>
-        <Failure text={error.value ?? price.error.value} />
+        <ErrorAlert text={error.value ?? price.error.value} />
         {run !== undefined && run.ended === undefined ? (
           <Progress run={run} estimate={estimate} again={again} />
         ) : (
@@ -46,13 +46,13 @@ export function VerifyScreen() {
               <select value={afterSeconds} onChange={choose}>
                 {[...new Set([...AGES, afterSeconds])].map((seconds) => (
                   <option key={seconds} value={seconds}>
-                    {seconds === 0 ? 'of any age' : `older than ${duration(seconds * 1000)}`}
+                    {seconds === 0 ? 'of any age' : `older than ${formatDuration(seconds * 1000)}`}
                   </option>
                 ))}
               </select>
             </label>{' '}
             {price.data.value && (
-              <ActionButton run={() => act('verify', { afterSeconds }).then(again)}>Check now</ActionButton>
+              <ActionButton run={() => postAction('verify', { afterSeconds }).then(again)}>Check now</ActionButton>
             )}
           </div>
         )}
@@ -84,8 +84,8 @@ function Progress({ run: { seen }, estimate, again }: ProgressProps) {
   const rows = estimate?.rows ?? 0
   return (
     <div class="buttons">
-      <progress aria-label="Rows read" {...(seen < rows && { max: rows, value: seen })} /> {count(seen, 'row')} read{' '}
-      <ActionButton run={() => act('verify-stop', {})}>Stop</ActionButton>
+      <progress aria-label="Rows read" {...(seen < rows && { max: rows, value: seen })} /> {pluralize(seen, 'row')} read{' '}
+      <ActionButton run={() => postAction('verify-stop', {})}>Stop</ActionButton>
     </div>
   )
 }

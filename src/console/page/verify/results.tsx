@@ -1,22 +1,23 @@
 import type { Verified } from '../../../ops/status/verified.ts'
 import type { UnaccountedEvent } from '../../../ops/verify/findings.ts'
-import type { VerifyResult } from '../../../ops/verify/verify.ts'
 import {
+  countExpectedWaits,
   countTexts,
-  deliveries,
-  excused,
+  deliveriesText,
   expiredText,
   headline,
-  judge,
+  judgeFindings,
   repairTexts,
-} from '../../../ops/verify/words.ts'
+} from '../../../ops/verify/format-findings.ts'
+import type { VerifyResult } from '../../../ops/verify/verify.ts'
 import type { VerifyRun } from '../../views/verify-runs.ts'
-import { eventAddress, Failure, NameList, Table, Time, Unchecked } from '../parts.tsx'
-import { Overtaken, Settle } from './settle.tsx'
+import { ErrorAlert, eventAddress, NameList, SkippedCheckNotes, Table, Time } from '../parts.tsx'
+import { OvertakenGroups, RepairButtons } from './repair-buttons.tsx'
 
 export function RunResult({ run, again }: { readonly run: VerifyRun; readonly again: () => Promise<void> }) {
   const { result, error, ended, afterSeconds } = run
-  const { mood, text: verdict } = result === undefined ? { mood: 'bad', text: 'The check has failed' } : judge(result)
+  const { mood, text: verdict } =
+    result === undefined ? { mood: 'bad', text: 'The check has failed' } : judgeFindings(result)
   return (
     <section class={`verdict ${mood}`}>
       <div class="line">
@@ -25,7 +26,7 @@ export function RunResult({ run, again }: { readonly run: VerifyRun; readonly ag
           checked <Time at={ended} />
         </small>
       </div>
-      <Failure text={error} />
+      <ErrorAlert text={error} />
       {result?.warnings?.map((warning) => (
         <p key={warning} class="failure">
           {warning}
@@ -40,17 +41,17 @@ export function RunResult({ run, again }: { readonly run: VerifyRun; readonly ag
             </p>
           ))}
           <p>Check again when the handlers have run.</p>
-          <Overtaken groups={result.overtaken} />
+          <OvertakenGroups groups={result.overtaken} />
         </>
       )}
       {result?.noted && (
         <p>
-          <b>{deliveries(result.noted.count)} accepted.</b> An event that is still in its queue runs as usual.
+          <b>{deliveriesText(result.noted.count)} accepted.</b> An event that is still in its queue runs as usual.
         </p>
       )}
       {result && <Losses {...result} />}
-      {result && result.unaccounted + excused(result) > 0 && (
-        <Settle afterSeconds={afterSeconds} again={again} isOnlyExcused={result.unaccounted === 0} />
+      {result && result.unaccounted + countExpectedWaits(result) > 0 && (
+        <RepairButtons afterSeconds={afterSeconds} again={again} isOnlyExcused={result.unaccounted === 0} />
       )}
     </section>
   )
@@ -69,7 +70,7 @@ function Counts({ result, afterSeconds }: { readonly result: VerifyResult; reado
       {lines.map((line) => (
         <p key={line}>{line}</p>
       ))}
-      <Unchecked parts={unchecked} />
+      <SkippedCheckNotes parts={unchecked} />
     </>
   )
 }
@@ -83,7 +84,7 @@ export function StoredResult({ verified }: { readonly verified: Verified }) {
   return (
     <section class={`verdict ${unaccounted > 0 ? 'bad' : isWhole ? 'good' : 'warning'}`}>
       <div class="line">
-        <h2>The daily check: {unaccounted > 0 ? `${deliveries(unaccounted)} unaccounted` : found}</h2>
+        <h2>The daily check: {unaccounted > 0 ? `${deliveriesText(unaccounted)} unaccounted` : found}</h2>
         {at !== undefined && (
           <small>
             checked <Time at={at} />
@@ -98,14 +99,14 @@ export function StoredResult({ verified }: { readonly verified: Verified }) {
       )}
       {at !== undefined && (
         <p>
-          {lookedUp === undefined ? 'Counted' : `Looked up ${lookedUp.toLocaleString('en')} of`} {deliveries(checked)}.
-          A loss stays here until it is handled or accepted.
+          {lookedUp === undefined ? 'Counted' : `Looked up ${lookedUp.toLocaleString('en')} of`}{' '}
+          {deliveriesText(checked)}. A loss stays here until it is handled or accepted.
         </p>
       )}
       {unknown > 0 && <p>Cannot be followed: {unknown.toLocaleString('en')}. Check now to see why.</p>}
-      <Unchecked parts={unchecked} />
+      <SkippedCheckNotes parts={unchecked} />
       <Losses {...verified} />
-      {unaccounted > 0 && <Settle />}
+      {unaccounted > 0 && <RepairButtons />}
     </section>
   )
 }

@@ -11,7 +11,7 @@ import {
   showEvent,
   verify,
 } from '../../../../src/ops/index.ts'
-import { readEverywhere } from '../../../../src/ops/store/read-event.ts'
+import { readFromAllLedgers } from '../../../../src/ops/store/read-event.ts'
 import { checkSystem } from '../../../../src/ops/system.ts'
 import { readRecipients } from '../../../../src/ops/wiring/recipients.ts'
 import { declared, openFanOut } from '../../../support/fan-out.ts'
@@ -463,7 +463,7 @@ it('the search for follow-up events reports an incomplete result if there are mo
   const id = await world.start()
   const system = checkSystem('test', world.shop.system)
   const walk = { system, recipients: await readRecipients(system), withOwed: false }
-  const { ledgerEntries } = await readEverywhere(system, id)
+  const { ledgerEntries } = await readFromAllLedgers(system, id)
   const walked = await Promise.all([19, 20].map((most) => walkAllEffects({ ...walk, most }, ledgerEntries, () => [])))
   expect(walked.map(({ ids, isWhole }) => `${ids.size} ${isWhole}`)).toEqual(['19 false', '20 true'])
 })

@@ -1,7 +1,7 @@
 import { DeleteItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { retryLater } from '../../../../src/consumer/index.ts'
-import { hashedId } from '../../../../src/event/life.ts'
+import { hashedId } from '../../../../src/event/legacy-id.ts'
 import { toClosed } from '../../../../src/ledger/claim/transitions.ts'
 import { stateOf } from '../../../../src/ledger/format/state.ts'
 import { readRows } from '../../../../src/ledger/store/dynamo-reads.ts'

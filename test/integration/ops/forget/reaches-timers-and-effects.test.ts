@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { NewEvent } from '../../../../src/event/event.ts'
-import { FOREVER } from '../../../../src/ledger/format/ledger-row.ts'
+import { NEVER_EXPIRES } from '../../../../src/ledger/format/ledger-row.ts'
 import { sampleRetention } from '../../../../src/ledger/store/dynamo-reads.ts'
 import { type ForgetReport, forget, redrive, replay } from '../../../../src/ops/index.ts'
 import { createSqsPublisher } from '../../../../src/relay/publishers/sqs-publisher.ts'
@@ -90,7 +90,7 @@ describe('a timer that a handler set for 90 days ahead', () => {
     shop.handle = (run) => Promise.resolve(handle(run)).then(shop.crash)
     await redrive(shop.system, EVERY)
     await shop.run()
-    expect(shop.rows.get(id, 'c/pay')).toMatchObject({ status: { S: 'done' }, expires: { N: String(FOREVER) } })
+    expect(shop.rows.get(id, 'c/pay')).toMatchObject({ status: { S: 'done' }, expires: { N: String(NEVER_EXPIRES) } })
   })
 
   it('is erased by `forget --related` even if the parent event was replayed', async () => {

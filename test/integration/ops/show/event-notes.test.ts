@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest'
 import { readEventDetails } from '../../../../src/console/views/event-details.ts'
 import { on } from '../../../../src/consumer/index.ts'
+import { formatTime } from '../../../../src/ops/format.ts'
 import { showEvent } from '../../../../src/ops/index.ts'
 import { checkSystem } from '../../../../src/ops/system.ts'
-import { time } from '../../../../src/ops/words.ts'
 import { MINUTE, openWiredShop, type WiredShop } from '../../../support/wired-shop.ts'
 
 const notesOf = async ({ direct }: WiredShop, id: string) => (await showEvent(direct, { id }))?.notes
@@ -44,7 +44,7 @@ it('`show` says when a handler crashed, with a command for the logs of that time
   const expectLastCrash = async (): Promise<void> => {
     const [note = ''] = (await notesOf(shop, id)) ?? []
     const [from = 0, to = 0] = /--start-time (\d+) --end-time (\d+)/.exec(note)?.slice(1).map(Number) ?? []
-    expect(note).toContain(`c/pay last crashed or timed out between ${time(from)} and ${time(to)}`)
+    expect(note).toContain(`c/pay last crashed or timed out between ${formatTime(from)} and ${formatTime(to)}`)
     expect(crashes.at(-1)).toSatisfy((at) => from <= at && at <= to)
     expect(to - from).toBeLessThan(5 * MINUTE)
   }

@@ -1,7 +1,7 @@
 import { type DynamoDBClient, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
 import { on } from '../../../../src/consumer/index.ts'
-import { describeRunning } from '../../../../src/handler/define/manifest.ts'
+import { runningVersionOf } from '../../../../src/handler/define/manifest.ts'
 import { createLedger } from '../../../../src/ledger/dynamo-ledger.ts'
 import { discard, forget, type OutboxSystem, pause, resume, showEvent } from '../../../../src/ops/index.ts'
 import { createOutbox } from '../../../../src/outbox/transact/create-outbox.ts'
@@ -126,8 +126,8 @@ it('`show` lists the unfinished handlers of a polling worker', async () => {
     expect.stringContaining('type. If one has run, name its ledger (--ledger-table)'),
   ])
   const ledger = createLedger({ client, tableName: shop.ledger.tableName })
-  await ledger.noteManifest?.(describeRunning({ name: 'jobs', handlers: [shop.mail, shop.pay] }))
-  await ledger.noteManifest?.(describeRunning({ name: 'other', handlers: [shop.handler('x', 'item.sold')] }))
+  await ledger.noteManifest?.(runningVersionOf({ name: 'jobs', handlers: [shop.mail, shop.pay] }))
+  await ledger.noteManifest?.(runningVersionOf({ name: 'other', handlers: [shop.handler('x', 'item.sold')] }))
   expect(await shop.owed('job')).toEqual(['jobs/mail not started', 'jobs/pay not started'])
   await client.send(
     new UpdateItemCommand({
@@ -175,7 +175,7 @@ it('`show` reports what it could not check instead of guessing which handlers ar
 
 it("`show` reports the handlers as unknown if a custom decoder may change the event's type", async () => {
   const shop = await openShop()
-  const running = describeRunning({ name: 'shop', handlers: [shop.mail, shop.pay] })
+  const running = runningVersionOf({ name: 'shop', handlers: [shop.mail, shop.pay] })
   const outline = { ...running.outline, decodeFirst: true as const }
   shop.skip(HOUR)
   const ledger = createLedger({ client: shop.system.dynamo, tableName: shop.ledger.tableName, clock: shop.clock })

@@ -3,12 +3,12 @@ import { describe, expect, test } from 'vitest'
 import { describeStatus } from '../../../../src/cli/commands/status.ts'
 import { describeEvent } from '../../../../src/cli/render-event.ts'
 import { type Block, render } from '../../../../src/cli/report.ts'
-import { findCauses } from '../../../../src/console/views/causes.ts'
 import { foldRetries } from '../../../../src/console/views/fold.ts'
+import { findRootCauses } from '../../../../src/console/views/root-causes.ts'
 import { on, retryLater } from '../../../../src/consumer/index.ts'
 import { listRetries, pause, redrive, showEvent, verify } from '../../../../src/ops/index.ts'
-import { aboutLongQueues } from '../../../../src/ops/pause/in-flight.ts'
-import { readNotedStatus } from '../../../../src/ops/status/status.ts'
+import { longQueueNotices } from '../../../../src/ops/pause/in-flight.ts'
+import { readInternalStatus } from '../../../../src/ops/status/status.ts'
 import { heartbeatUpdate } from '../../../../src/table/heartbeat.ts'
 import { routesHash, routesUpdate } from '../../../../src/table/stored-routes.ts'
 import { upTo } from '../../../support/up-to.ts'
@@ -22,7 +22,7 @@ const textOf = (block: Block) => render(block, { width: 400, systemFlags: '' })
 
 /** Returns the status and its rendered text. It drops the `no-sweeper` warning, because these tests run no sweeper. */
 async function statusOf(shop: WiredShop) {
-  const status = await readNotedStatus(shop.system)
+  const status = await readInternalStatus(shop.system)
   const concerns = status.concerns.filter(({ kind }) => kind !== 'no-sweeper')
   return { ...status, concerns, text: textOf(describeStatus({ ...status, concerns }, undefined)) }
 }
@@ -46,7 +46,7 @@ describe('`status` for a failing, rate-limited handler', () => {
       ])
       await shop.run(4.1 * MINUTE)
     }
-    expect(findCauses(await statusOf(shop))).toMatchObject([
+    expect(findRootCauses(await statusOf(shop))).toMatchObject([
       { mood: 'bad', failure: { text: expect.stringMatching(/^Error: refused/) } },
     ])
     const { items } = await listRetries(shop.system)
@@ -292,7 +292,7 @@ test.each([
   ['does not warn about a FIFO queue whose 60,000 messages are all in flight', 'q.fifo', 0, 60_000, 0],
   ['does not warn about a long standard queue', 'q', 200_000, 1000, 0],
 ])('the queue-length check of `status` %s', (_, queueUrl, visible, inFlight, notes) => {
-  expect([...aboutLongQueues({ consumers: [{ name: 'c', queue: { queueUrl, visible, inFlight } }] })]).toHaveLength(
+  expect([...longQueueNotices({ consumers: [{ name: 'c', queue: { queueUrl, visible, inFlight } }] })]).toHaveLength(
     notes,
   )
 })

@@ -7,9 +7,9 @@ import { readHealth } from '../../../../src/console/views/health.ts'
 import { retryLater } from '../../../../src/consumer/index.ts'
 import { deniedCommitOf, deniedCommitReason, isDeniedCommit } from '../../../../src/ledger/format/denied-commit.ts'
 import type { LedgerRow } from '../../../../src/ledger/format/ledger-row.ts'
-import { aboutDeniedCommits, withDeniedCommit } from '../../../../src/ops/denied-commits.ts'
+import { deniedCommitNotices, withDeniedCommit } from '../../../../src/ops/denied-commits.ts'
 import { listRetries, type OutboxSystem, pause, showEvent } from '../../../../src/ops/index.ts'
-import { readNotedStatus } from '../../../../src/ops/status/status.ts'
+import { readInternalStatus } from '../../../../src/ops/status/status.ts'
 import { checkSystem } from '../../../../src/ops/system.ts'
 import { asks, refused } from '../../../support/wire.ts'
 import { ANN, MINUTE, openWiredShop } from '../../../support/wired-shop.ts'
@@ -21,7 +21,7 @@ const LIMITED = { rateLimit: { runs: 1, perSeconds: 60 } }
 const COMMIT = asks('TransactWriteItems', 'payments')
 
 const statusOf = async (system: OutboxSystem): Promise<string> =>
-  render(describeStatus(await readNotedStatus(system), system.outboxTable), LAYOUT)
+  render(describeStatus(await readInternalStatus(system), system.outboxTable), LAYOUT)
 
 async function openRefused(error: string, options?: Parameters<typeof openWiredShop>[0]) {
   const shop = openWiredShop(options)
@@ -166,5 +166,5 @@ it('keeps a denial only while the event waits', () => {
 })
 
 it("offers `pause` for a denial during the handler's own pause, which ends by itself", () => {
-  expect(aboutDeniedCommits([{ handler: 'c/pay', reason: '' }], [{ name: 'c/pay' }])[0]?.command).toBe('pause c/pay')
+  expect(deniedCommitNotices([{ handler: 'c/pay', reason: '' }], [{ name: 'c/pay' }])[0]?.command).toBe('pause c/pay')
 })

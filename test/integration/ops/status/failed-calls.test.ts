@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest'
 import { describeEvent } from '../../../../src/cli/render-event.ts'
 import { render } from '../../../../src/cli/report.ts'
-import { findCauses } from '../../../../src/console/views/causes.ts'
 import { foldRetries } from '../../../../src/console/views/fold.ts'
+import { findRootCauses } from '../../../../src/console/views/root-causes.ts'
 import { on, retryLater } from '../../../../src/consumer/index.ts'
 import { forget, listRetries, type OutboxSystem, redrive, showEvent } from '../../../../src/ops/index.ts'
-import { readNotedStatus } from '../../../../src/ops/status/status.ts'
+import { readInternalStatus } from '../../../../src/ops/status/status.ts'
 import { simulateLimited } from '../../../lab/bench/simulated/limited-consumer.ts'
 import { upTo } from '../../../support/up-to.ts'
 import { asks, refused } from '../../../support/wire.ts'
@@ -14,7 +14,7 @@ import { ANN, fail, MINUTE, openWiredShop, WHY } from '../../../support/wired-sh
 const limited = (runs: number, perSeconds: number) => openWiredShop({ handler: { rateLimit: { runs, perSeconds } } })
 const down = () => Promise.reject(retryLater({ reason: 'HTTP 503' }))
 const concernsOf = async ({ system }: { system: OutboxSystem }): Promise<string[]> =>
-  (await readNotedStatus(system)).concerns.flatMap(({ kind, text }) => (kind === 'no-sweeper' ? [] : text))
+  (await readInternalStatus(system)).concerns.flatMap(({ kind, text }) => (kind === 'no-sweeper' ? [] : text))
 
 describe('when a rate-limited handler postpones events,', () => {
   test('`status` reports a problem once the same event is postponed three times', async () => {
@@ -25,12 +25,12 @@ describe('when a rate-limited handler postpones events,', () => {
     expect(await concernsOf(shop)).toEqual([expect.stringMatching(/^c\/pay has 2 waiting events/)])
     await shop.run(4 * MINUTE)
     expect(await concernsOf(shop)).toContainEqual(expect.stringMatching(/^most calls of c\/pay fail.*HTTP 503/))
-    const causes = findCauses(await readNotedStatus(shop.system))
+    const causes = findRootCauses(await readInternalStatus(shop.system))
     expect(causes.find(({ failure }) => failure)).toMatchObject({ mood: 'bad', failure: { text: 'HTTP 503' } })
     shop.fix()
     await shop.run(1.2 * MINUTE)
     expect(await concernsOf(shop)).toEqual([])
-    expect((await readNotedStatus(shop.system)).notes).toContainEqual({
+    expect((await readInternalStatus(shop.system)).notes).toContainEqual({
       kind: 'put-off',
       text: expect.stringContaining('HTTP 503'),
     })

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { systemClock } from '../../../../src/base/clock.ts'
 import { on } from '../../../../src/handler/define/handler.ts'
 import { readStatus, showEvent } from '../../../../src/ops/index.ts'
-import { peek } from '../../../../src/ops/store/sqs-queues.ts'
+import { peekDlq } from '../../../../src/ops/store/sqs-queues.ts'
 import { startDynamo, type TestDynamo } from '../../../support/dynamo.ts'
 import { awsError } from '../../../support/faults.ts'
 import { MINUTE, startSystem } from '../../../support/system.ts'
@@ -59,5 +59,5 @@ it('peeking into the DLQ uses long polling on real SQS, because a short poll can
   const send = async ({ input }: { input: { WaitTimeSeconds: number } }) => ({
     Messages: input.WaitTimeSeconds > 0 ? [{ MessageId: 'on another server' }] : [],
   })
-  expect(await peek({ send } as never, 'https://sqs.eu-west-1.amazonaws.com/1/dead', systemClock)).toBe(1)
+  expect(await peekDlq({ send } as never, 'https://sqs.eu-west-1.amazonaws.com/1/dead', systemClock)).toBe(1)
 })

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { deployedFor } from '../../../../src/ops/verify/deployed.ts'
+import { repairTargetsOf } from '../../../../src/ops/verify/repair-targets.ts'
 import { ANN, createRecorder, startLossySystem } from '../../../support/lossy-system.ts'
 
 async function loseAndDeploy(after: Record<string, string>) {
@@ -56,7 +56,7 @@ it.for([
     names: { type: 'b' },
     traces: [],
   }
-  expect(deployedFor(check as never, loss as never).isSent).toBe(isSent)
+  expect(repairTargetsOf(check as never, loss as never).isSent).toBe(isSent)
 })
 
 it("`verify --repair` resends a lost event if a new handler's event types are still unknown", () => {
@@ -68,5 +68,5 @@ it("`verify --repair` resends a lost event if a new handler's event types are st
     nextVersion,
   }
   const loss = { found: { handlers: [] }, recipient, names: { type: 'b' }, traces: [] }
-  expect(deployedFor({ recipients: {} } as never, loss as never).isSent).toBe(true)
+  expect(repairTargetsOf({ recipients: {} } as never, loss as never).isSent).toBe(true)
 })

@@ -1,6 +1,6 @@
 import { PutItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
-import { hashedId } from '../../../../src/event/life.ts'
+import { hashedId } from '../../../../src/event/legacy-id.ts'
 import { forget } from '../../../../src/ops/index.ts'
 import { ANN, HOUR, LATER, startSystemWithVerifier } from '../../../support/lossy-system.ts'
 import { DAY, MINUTE } from '../../../support/system.ts'

@@ -1,6 +1,6 @@
 import { DeleteItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
-import { NEVER } from '../../../../src/ledger/format/ledger-row.ts'
+import { NEVER_DUE } from '../../../../src/ledger/format/ledger-row.ts'
 import { discard, listDeadLetters, pause, redrive, replay } from '../../../../src/ops/index.ts'
 import {
   ANN,
@@ -82,7 +82,7 @@ it('`verify --repair` dead-letters a lost event that has no attempts left', asyn
   const id = await world.deliver({ key: '1' })
   retrying.clear()
   // Simulate a crash after the last failed attempt, but before the dead letter is stored.
-  await update(world, world.ledger.tableName, [id, 'shop/pay'], 'SET due = :0', NEVER)
+  await update(world, world.ledger.tableName, [id, 'shop/pay'], 'SET due = :0', NEVER_DUE)
   world.queue.purge()
   world.skip(LATER)
   expect(await world.check({ repair: ANN })).toMatchObject({ events: [lost(id, 'shop/pay')], repaired: 1 })

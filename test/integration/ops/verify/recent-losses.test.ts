@@ -3,7 +3,7 @@ import { createVerifyRuns } from '../../../../src/console/views/verify-runs.ts'
 import { retryLater } from '../../../../src/consumer/index.ts'
 import { type OutboxSystem, pause, redrive, type VerifyOptions, verify } from '../../../../src/ops/index.ts'
 import { checkSystem } from '../../../../src/ops/system.ts'
-import { judge } from '../../../../src/ops/verify/words.ts'
+import { judgeFindings } from '../../../../src/ops/verify/format-findings.ts'
 import { waitFor } from '../../../../src/testing/wait.ts'
 import { awsError } from '../../../support/faults.ts'
 import { createRecorder, LATER, startLossySystem, startSystemWithVerifier } from '../../../support/lossy-system.ts'
@@ -37,8 +37,8 @@ describe('after a purge of recent events', () => {
     shop.queue.purge()
     const result = await check()
     expect(result).toEqual({ ...(await check({ afterSeconds: 21_600 })), ok: true, warnings: [WARNING] })
-    expect(judge(result)).toEqual({ mood: 'warning', text: expect.stringMatching(/^Nothing was looked up/) })
-    expect(judge({ ...result, young: 6 }).mood).toBe('warning')
+    expect(judgeFindings(result)).toEqual({ mood: 'warning', text: expect.stringMatching(/^Nothing was looked up/) })
+    expect(judgeFindings({ ...result, young: 6 }).mood).toBe('warning')
   })
 
   it("the console's default check warns too", async () => {

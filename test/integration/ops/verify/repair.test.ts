@@ -3,7 +3,7 @@ import type { SQSClient } from '@aws-sdk/client-sqs'
 import { describe, expect, it } from 'vitest'
 import { discard, forget, listDeadLetters, pause, redrive, replay } from '../../../../src/ops/index.ts'
 import { checkSystem } from '../../../../src/ops/system.ts'
-import { openCheck } from '../../../../src/ops/verify/check.ts'
+import { createVerifyContext } from '../../../../src/ops/verify/context.ts'
 import { findingsOf } from '../../../../src/ops/verify/findings.ts'
 import { beginPass, continuePass } from '../../../../src/ops/verify/pass.ts'
 import { ANN, createRecorder, HOUR, LATER, startLossySystem } from '../../../support/lossy-system.ts'
@@ -322,7 +322,10 @@ it('`verify` resumes its table scan from a checkpoint in the middle of a group',
   let [pass, steps] = [beginPass(world.clock.now()), 0]
   for (; !pass.whole; steps += 1) {
     const stop = new AbortController()
-    await continuePass(await openCheck(system, {}), pass, { signal: stop.signal, onProgress: () => stop.abort() })
+    await continuePass(await createVerifyContext(system, {}), pass, {
+      signal: stop.signal,
+      onProgress: () => stop.abort(),
+    })
     pass = JSON.parse(JSON.stringify(pass))
   }
   expect(steps).toBe(2)

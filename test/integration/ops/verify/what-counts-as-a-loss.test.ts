@@ -2,7 +2,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { PutItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import type { SQSClient } from '@aws-sdk/client-sqs'
 import { describe, expect, it } from 'vitest'
-import { describeRunning } from '../../../../src/handler/define/manifest.ts'
+import { runningVersionOf } from '../../../../src/handler/define/manifest.ts'
 import { createLedger } from '../../../../src/ledger/dynamo-ledger.ts'
 import { writeLossResolution } from '../../../../src/ledger/operations/dynamo-verify.ts'
 import { discard, pause, redrive, replay } from '../../../../src/ops/index.ts'
@@ -39,7 +39,7 @@ describe('consumer versions in the ledger', () => {
   it('`verify` uses the shortest ledger retention of all consumer versions', async () => {
     const handlers = [createRecorder().handler('pay')]
     const world = await startLossySystem({ shop: { handlers } })
-    const running = { ...describeRunning({ name: 'shop', handlers }), queueUrl: world.queue.url }
+    const running = { ...runningVersionOf({ name: 'shop', handlers }), queueUrl: world.queue.url }
     await createLedger({ ...world.ledger, keepDays: 20 }).noteManifest?.(running)
     world.skip(MINUTE)
     await world.deliver({})
@@ -80,7 +80,7 @@ describe('`verify` still reports a lost event', () => {
     const world = await startSystemWithVerifier()
     const id = await world.lose({})
     const ledger = createLedger(world.ledger)
-    const running = describeRunning({ name: 'other', handlers: [world.handler('count')] })
+    const running = runningVersionOf({ name: 'other', handlers: [world.handler('count')] })
     await ledger.noteManifest?.({ ...running, queueUrl: world.queue.url.replace('shop', 'other') })
     const { dynamo } = world.system
     const TableName = world.ledger.tableName

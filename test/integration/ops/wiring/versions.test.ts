@@ -1,10 +1,10 @@
 import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { PACKAGE_VERSION } from '../../../../src/base/version.ts'
-import { describeVersions, mixNotes } from '../../../../src/cli/doctor/render-versions.ts'
+import { describeVersions, mixedVersionNotes } from '../../../../src/cli/doctor/render-versions.ts'
 import { render } from '../../../../src/cli/report.ts'
 import { on } from '../../../../src/consumer/index.ts'
-import { describeRunning } from '../../../../src/handler/define/manifest.ts'
+import { runningVersionOf } from '../../../../src/handler/define/manifest.ts'
 import { createManifests, readManifests } from '../../../../src/ledger/manifests/dynamo-manifests.ts'
 import { readVersions } from '../../../../src/ops/doctor/versions.ts'
 import { checkSystem, type OutboxSystem } from '../../../../src/ops/system.ts'
@@ -42,7 +42,7 @@ async function openShop() {
     /** Simulates a process that runs the same handlers with the given package version. */
     runAs: (version: string, where: { queueUrl?: string } = { queueUrl }) => {
       world.skip(1000)
-      const running = describeRunning({ name: where.queueUrl ? 'shop' : 'jobs', handlers })
+      const running = runningVersionOf({ name: where.queueUrl ? 'shop' : 'jobs', handlers })
       return createManifests(world.ledger, 30 * 86_400, version)({ ...running, ...where })
     },
     sweep: createSweeper({
@@ -72,7 +72,7 @@ it('consumers and the sweeper record their package version when they run', async
     { part: 'consumer', name: 'mail', unknown: 'no-record' },
   ])
   expect(await text()).toMatch(/^All recorded package versions .* No recent record: .*consumer mail\.\n$/)
-  expect(mixNotes(await read())).toEqual([])
+  expect(mixedVersionNotes(await read())).toEqual([])
 })
 
 it('readVersions lists both package versions of a consumer during a canary deployment', async () => {
@@ -85,12 +85,12 @@ it('readVersions lists both package versions of a consumer during a canary deplo
   expect(await readManifests(ledger)).toMatchObject([{ version: before?.version, firstSeen: before?.firstSeen }])
   expect(await of('consumer', 'shop')).toEqual([PACKAGE_VERSION, '9.0.0'])
   expect(await text()).toMatch(/9\.0\.0 consumer shop \(seen \d+ s ago\)/)
-  expect(mixNotes(await read())).toHaveLength(1)
+  expect(mixedVersionNotes(await read())).toHaveLength(1)
 
   skip(3 * DAY)
   expect(await of('consumer', 'shop')).toEqual([PACKAGE_VERSION])
   expect(await text()).toMatch(/No recent record: .*consumer shop \(seen 3 d ago\)/)
-  expect(mixNotes(await read())).toEqual([])
+  expect(mixedVersionNotes(await read())).toEqual([])
 })
 
 it('readVersions detects that the sweeper was rolled back to an older release', async () => {
@@ -101,7 +101,7 @@ it('readVersions detects that the sweeper was rolled back to an older release', 
   expect(await of('sweeper')).toEqual([PACKAGE_VERSION])
   await sweepAsOlder(await system.dynamo.config.region())
   expect(await of('sweeper')).toEqual(['older'])
-  expect(mixNotes(await read())).toEqual([expect.stringContaining(`${PACKAGE_VERSION}, older than 0.2.0.`)])
+  expect(mixedVersionNotes(await read())).toEqual([expect.stringContaining(`${PACKAGE_VERSION}, older than 0.2.0.`)])
 })
 
 it("readVersions lists a polling worker's package version only if the worker has run recently", async () => {

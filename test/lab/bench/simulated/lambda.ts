@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib'
-import { MAPPED } from '../../../../src/handler/task/local-report.ts'
+import { LOCAL_MAPPING_KEY } from '../../../../src/handler/task/local-report.ts'
 import { type StreamRecord, streamRecord } from '../../../../src/testing/index.ts'
 import { matchesFilter } from '../../../../src/testing/lambda/event-filter.ts'
 import type { StoredMessage } from '../../../../src/testing/sqs/queue-state.ts'
@@ -63,7 +63,7 @@ export function createLambda(
       requests = 0
       const answer = await handler(event as never, {
         getRemainingTimeInMillis: () => begun + timeoutMs - scheduler.now(),
-        [Symbol.for(MAPPED)]: true,
+        [Symbol.for(LOCAL_MAPPING_KEY)]: true,
       })
       const { batchItemFailures = [] } = (answer ?? {}) as { batchItemFailures?: readonly { itemIdentifier: string }[] }
       if (batchItemFailures.length > 0 && !mayKeep) throw new Error(`the ${role} reported a failure`)

@@ -1,6 +1,6 @@
 import { createSqsPublisher, createSweeper } from '../../../../src/relay/index.ts'
 import { OUTBOX_TABLE } from '../../../../src/table/definition.ts'
-import { rowKey, waitingShard } from '../../../../src/table/row.ts'
+import { rowKey, scheduledShard } from '../../../../src/table/row.ts'
 import { createClients } from '../clients.ts'
 import { startEngine } from '../engine.ts'
 import { type Item, identities, pendingRow } from '../events.ts'
@@ -36,7 +36,7 @@ function backlog(count: number, now: number): Item[] {
 function timers(count: number, due: number): Item[] {
   return identities(count, 'timer').map((identity, n) => ({
     ...pendingRow(identity, due - HOUR),
-    shard: { S: waitingShard(rowKey(identity)) },
+    shard: { S: scheduledShard(rowKey(identity)) },
     due: { N: String(due + Math.floor((1000 * n) / count)) },
   }))
 }

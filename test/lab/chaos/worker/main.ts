@@ -1,4 +1,4 @@
-import { MAPPED } from '../../../../src/handler/task/local-report.ts'
+import { LOCAL_MAPPING_KEY } from '../../../../src/handler/task/local-report.ts'
 import type { LambdaContext } from '../../../../src/testing/index.ts'
 import type { Act } from '../plan.ts'
 import { functionOf } from './functions.ts'
@@ -28,7 +28,7 @@ const METHODS = {
     const context: LambdaContext = {
       functionName,
       awsRequestId: requestId,
-      [Symbol.for(MAPPED)]: true,
+      [Symbol.for(LOCAL_MAPPING_KEY)]: true,
       getRemainingTimeInMillis: () => Math.max(0, Math.floor(deadline - (processContext?.trueClock.now() ?? 0))),
     }
     return run?.(event as never, context)

@@ -2,7 +2,12 @@ import type { PublishBatchCommand } from '@aws-sdk/client-sns'
 import { omitUndefined } from '../../../../src/base/options.ts'
 import { createConsumer } from '../../../../src/consumer/consumer.ts'
 import { createSqsQueue } from '../../../../src/consumer/sqs-queue.ts'
-import { type DestinationSetting, optionalNumber, required, VARIABLES } from '../../../../src/deployment/settings.ts'
+import {
+  type DestinationSetting,
+  optionalNumber,
+  requiredVariable,
+  VARIABLES,
+} from '../../../../src/deployment/settings.ts'
 import { createLedger } from '../../../../src/ledger/dynamo-ledger.ts'
 import { createOutbox } from '../../../../src/outbox/transact/create-outbox.ts'
 import { createRelay, createSqsHints, createSqsPublisher, type RelayOptions } from '../../../../src/relay/index.ts'
@@ -149,14 +154,14 @@ export function openRegion(simulator: Simulator, region: string, first: Stack) {
           telemetry,
           ...codeOf(latest.consumers[id] as DeployedConsumer),
           ledger: createLedger({
-            ...tableFor(process, required(environment, VARIABLES.ledgerTable)),
+            ...tableFor(process, requiredVariable(environment, VARIABLES.ledgerTable)),
             ...omitUndefined({ keepDays }),
           }),
           ...(outboxTable && { outbox: createOutbox({ ...tableFor(process, outboxTable), region }) }),
           queue: createSqsQueue({
             client: sqs.clientFor(process),
-            queueUrl: required(environment, VARIABLES.queueUrl),
-            deadLetterQueueUrl: required(environment, VARIABLES.deadLetterQueueUrl),
+            queueUrl: requiredVariable(environment, VARIABLES.queueUrl),
+            deadLetterQueueUrl: requiredVariable(environment, VARIABLES.deadLetterQueueUrl),
           }),
         })
       },

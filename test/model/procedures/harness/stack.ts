@@ -1,5 +1,5 @@
 import { CONSUMER_OPTIONS, type ConsumerOptions } from '../../../../src/consumer/consumer.ts'
-import type { Selection } from '../../../../src/deployment/declaration.ts'
+import type { RouteFilter } from '../../../../src/deployment/declaration.ts'
 import type { RelayOptions } from '../../../../src/relay/index.ts'
 import type { Process } from '../../simulator/process.ts'
 import type { Simulator } from '../../simulator/simulator.ts'
@@ -23,7 +23,7 @@ export type DeployedConsumer = Options & {
   /** False: the construct lacks the prop `consumer`. */
   readonly isDeclared?: boolean
   /** The props `source` and `type`. False: the relay has no route to it. */
-  readonly route?: Selection | false
+  readonly route?: RouteFilter | false
   /** Instead of a route, it subscribes to this FIFO topic, with a filter on its types. The relay sends them there. */
   readonly topic?: string | undefined
 }

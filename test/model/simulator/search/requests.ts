@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { BatchStatementRequest } from '@aws-sdk/client-dynamodb'
 import { createTableInput, LEDGER_TABLE } from '../../../../src/table/definition.ts'
-import { cancel } from '../../../../src/testing/dynamodb/dynamo-writes.ts'
+import { cancellationError } from '../../../../src/testing/dynamodb/dynamo-writes.ts'
 import { createFakeDynamo } from '../../../../src/testing/dynamodb/fake-dynamo.ts'
 import type { Item, ModelDynamo } from '../dynamo.ts'
 import { awsError } from '../faults.ts'
@@ -94,7 +94,7 @@ export function faultsOf(from: Process, request: AnyRequest): string[] {
 
 export function conflictOf(request: AnyRequest): Error {
   const reasons = inputOf(request).TransactItems?.map((_, n) => ({ Code: n === 0 ? 'TransactionConflict' : 'None' }))
-  return reasons === undefined ? awsError('TransactionConflictException') : cancel(reasons)
+  return reasons === undefined ? awsError('TransactionConflictException') : cancellationError(reasons)
 }
 
 const scratch = createFakeDynamo()

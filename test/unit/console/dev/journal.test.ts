@@ -2,9 +2,9 @@ import { expect, it, vi } from 'vitest'
 import { DEFAULT_BACKOFF } from '../../../../src/base/backoff.ts'
 import { createJournal } from '../../../../src/console/dev/journal.ts'
 import { createTerminal } from '../../../../src/console/dev/terminal.ts'
-import { storyOf } from '../../../../src/console/views/event-story.ts'
+import { timelineEventOf } from '../../../../src/console/views/timeline-event.ts'
 import { on } from '../../../../src/consumer/index.ts'
-import { REPORT } from '../../../../src/handler/task/local-report.ts'
+import { REPORT_HOOK_KEY } from '../../../../src/handler/task/local-report.ts'
 import type { Claim } from '../../../../src/ledger/claim/decide-claim.ts'
 import { readEvent } from '../../../../src/ledger/store/ledger-entries.ts'
 import type { Run } from '../../../../src/testing/lambda/function.ts'
@@ -75,7 +75,7 @@ it('`dev` shows a separate duration for each handler, including one that crashed
   await send({ n: 1 })
   const [record] = sqs.queue.receive(1).map(({ body, handle = '' }) => sqsRecord({ body, receiptHandle: handle }))
   const invoked = invoke(({ event, report }) => {
-    const context = { getRemainingTimeInMillis: () => 60_000, [Symbol.for(REPORT)]: report }
+    const context = { getRemainingTimeInMillis: () => 60_000, [Symbol.for(REPORT_HOOK_KEY)]: report }
     return Promise.race([consumer(event, context), crashed.promise])
   }, record)
   await expect(invoked).rejects.toThrow('SIGKILL')
@@ -87,7 +87,10 @@ it('`dev` shows a separate duration for each handler, including one that crashed
 
   const { id } = key({ n: 1 })
   const handlers = (await readEvent(table, id)).ledgerEntries.flatMap(({ row }) => row ?? [])
-  const story = storyOf({ id, handlers, owedBy: [] } as never, [], { runs: journal.runs, unhandled: () => [] } as never)
+  const story = timelineEventOf({ id, handlers, owedBy: [] } as never, [], {
+    runs: journal.runs,
+    unhandled: () => [],
+  } as never)
   expect(story.handlers.map(({ steps }) => steps.map(({ ms }) => ms))).toEqual([[700], [0], [5000]])
 })
 
@@ -111,7 +114,7 @@ it.for([
     await send({ n: 1 })
     const [record] = sqs.queue.receive(1).map(({ body, handle = '' }) => sqsRecord({ body, receiptHandle: handle }))
     const invoked = invoke(({ event, report }) => {
-      const context = { getRemainingTimeInMillis: () => 60_000, [Symbol.for(REPORT)]: report }
+      const context = { getRemainingTimeInMillis: () => 60_000, [Symbol.for(REPORT_HOOK_KEY)]: report }
       return Promise.race([consumerWith({ ledger: newLedger(), handlers })(event, context), crashed.promise])
     }, record)
     await expect(invoked).rejects.toThrow('SIGKILL')
@@ -147,7 +150,7 @@ it('`dev` reports that an error thrown after ctx.commit is not retried', async (
       journal.addOutput(`${JSON.stringify({ level: 'warn', message, ...fields })}\n`, requestId),
     )
     const consumer = consumerWith({ ledger: newLedger(), handlers, logger: { info: () => {}, warn, error: () => {} } })
-    const context = { getRemainingTimeInMillis: () => 60_000, [Symbol.for(REPORT)]: report }
+    const context = { getRemainingTimeInMillis: () => 60_000, [Symbol.for(REPORT_HOOK_KEY)]: report }
     return consumer(event, context)
   }, record)
   expect(warn).toHaveBeenCalledOnce()

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { DEFAULT_BACKOFF } from '../../../../src/base/backoff.ts'
 import { type ClaimRequest, decideClaim } from '../../../../src/ledger/claim/decide-claim.ts'
-import { type LedgerRow, NEVER } from '../../../../src/ledger/format/ledger-row.ts'
+import { type LedgerRow, NEVER_DUE } from '../../../../src/ledger/format/ledger-row.ts'
 
 const NOW = 1_800_000_000_000
 const LIFE = NOW - 60_000
@@ -62,7 +62,7 @@ describe('deciding whether to run a handler for an event', () => {
     const anew = { status: 'free', state: { status: 'running', attempts: 0, round: LIFE + 1, runs: 2 } }
     expect(decideClaim(entry({ status: 'done', attempts: 3 }), later, NOW)).toEqual(anew)
     expect(decideClaim(entry({ status: 'dead', attempts: 8 }), later, NOW)).toEqual(anew)
-    expect(decideClaim(entry({ status: 'failed', due: NEVER }), later, NOW)).toEqual(anew)
+    expect(decideClaim(entry({ status: 'failed', due: NEVER_DUE }), later, NOW)).toEqual(anew)
     expect(decideClaim(entry({ status: 'alone', attempts: 7 }), later, NOW)).toEqual(anew)
   })
 
@@ -126,7 +126,7 @@ describe('deciding whether to run a handler for an event', () => {
   })
 
   it('refuses the run if the event has used up its attempts', () => {
-    const { failure, ...silent } = entry({ status: 'failed', attempts: 1, due: NEVER, failure: 'no stock' })
+    const { failure, ...silent } = entry({ status: 'failed', attempts: 1, due: NEVER_DUE, failure: 'no stock' })
     expect(decideClaim({ ...silent, failure: 'no stock' }, request(), NOW)).toMatchObject({
       status: 'exhausted',
       exhausted: { attempts: 1, failure, status: 'failed' },

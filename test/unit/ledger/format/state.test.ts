@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { type LedgerRow, NEVER } from '../../../../src/ledger/format/ledger-row.ts'
-import { nextTry, openState, type State, stateOf } from '../../../../src/ledger/format/state.ts'
+import { type LedgerRow, NEVER_DUE } from '../../../../src/ledger/format/ledger-row.ts'
+import { type LedgerState, nextTry, openState, stateOf } from '../../../../src/ledger/format/state.ts'
 import { LEDGER_TABLE } from '../../../../src/table/definition.ts'
 
 const base = {
@@ -16,8 +16,14 @@ const base = {
   expires: 9,
 }
 
-const ROWS: readonly (readonly [State, string, Pick<LedgerRow, 'status'> & Partial<LedgerRow>, string, number?])[] = [
-  ['running', 'a process has claimed the event', { status: 'running', due: NEVER, waits: true }, 'running', 70],
+const ROWS: readonly (readonly [
+  LedgerState,
+  string,
+  Pick<LedgerRow, 'status'> & Partial<LedgerRow>,
+  string,
+  number?,
+])[] = [
+  ['running', 'a process has claimed the event', { status: 'running', due: NEVER_DUE, waits: true }, 'running', 70],
   ['alone', 'the event is claimed for an isolated retry after a crash', { status: 'alone' }, 'running', 70],
   ['retrying', 'a failed event has a retry time', { status: 'failed', due: 60 }, 'retrying', 60],
   [
@@ -42,8 +48,8 @@ const ROWS: readonly (readonly [State, string, Pick<LedgerRow, 'status'> & Parti
     'parked',
     0,
   ],
-  ['exhausted', 'a failed event has no attempts left', { status: 'failed', due: NEVER, position: 0 }, 'dead'],
-  ['dead', 'the event is a dead letter', { status: 'dead', due: NEVER }, 'dead'],
+  ['exhausted', 'a failed event has no attempts left', { status: 'failed', due: NEVER_DUE, position: 0 }, 'dead'],
+  ['dead', 'the event is a dead letter', { status: 'dead', due: NEVER_DUE }, 'dead'],
   // If a crash made the event a dead letter, older releases leave the time of an earlier retry in `due`.
   ['dead', 'an older release left a past retry time on a dead letter', { status: 'dead', due: 50 }, 'dead'],
   ['redriven', 'a dead letter has a retry time later than its last change', { status: 'dead', due: 51 }, 'dead'],

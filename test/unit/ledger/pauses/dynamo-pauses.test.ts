@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { NEVER } from '../../../../src/ledger/format/ledger-row.ts'
+import { NEVER_DUE } from '../../../../src/ledger/format/ledger-row.ts'
 import { createPauses, REFRESH_MS, setPause } from '../../../../src/ledger/pauses/dynamo-pauses.ts'
 import { createFakeDynamo } from '../../../../src/testing/dynamodb/fake-dynamo.ts'
 import { testClock } from '../../../support/clock.ts'
@@ -23,7 +23,7 @@ it("a handler's pause is detected even if the pause state of another handler is 
   await pause('c/b')
   await pauses.refresh(['c/a'])
   await pauses.refresh(['c/a', 'c/b'])
-  expect([pauses.until('c/a'), pauses.until('c/b')]).toEqual([0, NEVER])
+  expect([pauses.until('c/a'), pauses.until('c/b')]).toEqual([0, NEVER_DUE])
 })
 
 it('repeated checks for paused handlers share one DynamoDB read until the cache expires', async () => {
@@ -32,7 +32,7 @@ it('repeated checks for paused handlers share one DynamoDB read until the cache 
   await pause('c')
   const first = pauses.refresh(['c/a', 'c/b'])
   await pauses.refresh(['c/b'])
-  expect(pauses.until('c/b')).toBe(NEVER)
+  expect(pauses.until('c/b')).toBe(NEVER_DUE)
   await first
   await pauses.refresh(['c/a'])
   expect(reads()).toBe(1)
@@ -54,6 +54,6 @@ it("an operator's pause is detected even if the handler pauses itself while the 
   await pauses.extend('c/a', clock.now() + 60_000, 'e2')
   const second = pauses.refresh(['c/a']).then(() => pauses.until('c/a'))
   answer.resolve()
-  expect(await second).toBe(NEVER)
+  expect(await second).toBe(NEVER_DUE)
   await first
 })

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import type { Manifest } from '../../../../src/ledger/manifests/dynamo-manifests.ts'
-import { classifyDelivery, takersSince } from '../../../../src/ops/wiring/classify-delivery.ts'
+import { classifyDelivery, subscribersSince } from '../../../../src/ops/wiring/classify-delivery.ts'
 import { type Recipient, whyUnknown } from '../../../../src/ops/wiring/recipients.ts'
 
 const NOW = 1_800_000_000_000
@@ -37,7 +37,7 @@ function countReads(versions: number): number {
     )
     expect(statuses).toEqual(['unaccounted', 'finished'])
     expect(whyUnknown(event, consumer, NOW)).toEqual(undefined)
-    expect(takersSince(consumer, NOW, 't7')).toEqual(['c/h7'])
+    expect(subscribersSince(consumer, NOW, 't7')).toEqual(['c/h7'])
   }
   check()
   reads = 0

@@ -1,0 +1,17 @@
+const EXPORTS = 'createConsumer|on|permanentError|retryLater|createOutbox|defineEvent'
+const HINTS: readonly (readonly [error: RegExp, hint: string])[] = [
+  [
+    /ResourceNotFoundException/,
+    'A table is missing. Start this command with --table name=key for each table of your handlers. But if your client has its own `endpoint`, it uses another database: remove that option, or set DYNAMODB_ENDPOINT to it.',
+  ],
+  [/QueueDoesNotExist/, 'A queue is missing. Start this command with --queue name for each queue of your app.'],
+  [
+    new RegExp(`(^|: |\\(0 ?, \\w+\\.)(${EXPORTS})\\)? is not a function|export named '(${EXPORTS})'`),
+    'Import createConsumer, on and permanentError from dynamodb-outbox/consumer, and createOutbox and defineEvent from dynamodb-outbox.',
+  ],
+]
+
+/** Appends advice to an error message that matches a common mistake. */
+export function withAdvice(error: string): string {
+  return [error, ...HINTS.flatMap(([pattern, hint]) => (pattern.test(error) ? [hint] : []))].join('\n')
+}

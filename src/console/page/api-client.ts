@@ -1,0 +1,103 @@
+import { type ReadonlySignal, useSignal } from '@preact/signals'
+import { useEffect, useRef } from 'preact/hooks'
+import type { ApiResponses } from '../views/api.ts'
+import { now } from './now.ts'
+
+const TOKEN = 'token'
+
+/**
+ * Moves the access token from the URL fragment to `localStorage`. The CLI puts it in the fragment because browsers
+ * never send that part to a server.
+ */
+export function keepToken(): void {
+  if (location.hash.length < 2) return
+  localStorage.setItem(TOKEN, location.hash.slice(1))
+  history.replaceState(null, '', location.pathname + location.search)
+}
+
+/** Calls the console's API. If the request fails, throws an error with the server's message. */
+async function request(path: string, init: RequestInit = {}): Promise<unknown> {
+  const headers = { authorization: `Bearer ${localStorage.getItem(TOKEN)}` }
+  const answer = await fetch(`/api/${path}`, { ...init, headers }).catch(() => {
+    throw new Error('The command behind this page has stopped. Start it again, and open the address that it prints.')
+  })
+  const body = await answer.json()
+  if (!answer.ok) throw new Error(body.error)
+  return body
+}
+
+export function postAction<Result = object>(action: string, input: object): Promise<Result> {
+  return request(action, { method: 'POST', body: JSON.stringify(input) }) as Promise<Result>
+}
+
+export type ApiState<Data> = {
+  readonly data: ReadonlySignal<Data | undefined>
+  readonly error: ReadonlySignal<string | undefined>
+  readonly again: () => Promise<void>
+}
+
+type Query = Readonly<Record<string, string | undefined>>
+
+type ApiOptions = {
+  /**
+   * The polling interval in ms. Polling stops while the browser tab is hidden. Default: no polling, only one request.
+   */
+  readonly every?: number | undefined
+  readonly query?: Query
+}
+
+export function useApi<Name extends keyof ApiResponses>(
+  name: Name,
+  { every, query = {} }: ApiOptions = {},
+): ApiState<ApiResponses[Name]> {
+  const data = useSignal<ApiResponses[Name] | undefined>(undefined)
+  const error = useSignal<string | undefined>(undefined)
+  const given = Object.entries(query).filter((pair): pair is [string, string] => pair[1] !== undefined)
+  const path = `${name}?${new URLSearchParams(given)}`
+  const latest = useRef(path)
+  latest.current = path
+  const again = async (): Promise<void> => {
+    try {
+      const answer = (await request(path)) as ApiResponses[Name]
+      if (latest.current !== path) return
+      now.value = Date.now()
+      data.value = answer
+      error.value = undefined
+    } catch (reason) {
+      error.value = (reason as Error).message
+    }
+  }
+  useEffect(() => {
+    let timer: ReturnType<typeof setTimeout> | undefined
+    let ended = false
+    const read = async (): Promise<void> => {
+      clearTimeout(timer)
+      const begun = performance.now()
+      await again()
+      // Wait at least as long as the last request took. Under `dev`, the console's server shares the CPU with the
+      // handlers, so fast polling of a slow endpoint would slow them down.
+      const rest = Math.max(every ?? 0, performance.now() - begun)
+      if (every !== undefined && !ended && !document.hidden) timer = setTimeout(read, rest)
+    }
+    const look = (): void => {
+      clearTimeout(timer)
+      if (every !== undefined && !document.hidden) void read()
+    }
+    document.addEventListener('visibilitychange', look)
+    void read()
+    return () => {
+      ended = true
+      clearTimeout(timer)
+      document.removeEventListener('visibilitychange', look)
+    }
+  }, [path, every])
+  return { data, error, again }
+}
+
+/** Fetches an API endpoint once. Unlike `useAnswer`, this is not a hook. */
+export function fetchApi<Name extends keyof ApiResponses>(
+  name: Name,
+  query: Record<string, string>,
+): Promise<ApiResponses[Name]> {
+  return request(`${name}?${new URLSearchParams(query)}`) as Promise<ApiResponses[Name]>
+}

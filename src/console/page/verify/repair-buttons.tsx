@@ -1,0 +1,148 @@
+import { useSignal } from '@preact/signals'
+import { useEffect, useRef } from 'preact/hooks'
+import { commandLine } from '../../../ops/command-line.ts'
+import {
+  deliveriesText,
+  groupNotice,
+  orderWarning,
+  REPLAY_WARNING,
+  repairTexts,
+  worstFirst,
+} from '../../../ops/verify/format-findings.ts'
+import type { VerifyResult } from '../../../ops/verify/verify.ts'
+import { postAction } from '../api-client.ts'
+import { TruncatedList } from '../collapsible.tsx'
+import { ActionButton, Command, useAbout } from '../parts.tsx'
+
+type Action = 'repair' | 'accept'
+type Plan = { readonly action: Action; readonly found: VerifyResult }
+
+type RepairButtonsProps = {
+  /**
+   * The `--after-seconds` value (minimum event age) of the `verify` run that found these events. A repair uses the same
+   * value, so that it covers the same events. Default: six hours.
+   */
+  readonly afterSeconds?: number
+  readonly again?: () => Promise<void>
+  /**
+   * True if `verify` reported no lost events, but only because it assumed that some unfinished events are still in SQS.
+   * That is wrong if the queue was purged, so the console still offers Repair, but not Accept.
+   */
+  readonly isOnlyExcused?: boolean
+}
+
+/**
+ * Renders the buttons for events that `verify` reports as possibly lost. Repair resends them, and Accept stops
+ * reporting them. Both show a dry run first. The console is read-only for a deployed system, so there it shows the CLI
+ * commands instead.
+ */
+export function RepairButtons({ afterSeconds, again, isOnlyExcused }: RepairButtonsProps) {
+  const { isDev } = useAbout()
+  const plan = useSignal<Plan | undefined>(undefined)
+  const age = { 'after-seconds': afterSeconds }
+  const why = isOnlyExcused && <p>If a queue was purged, those on the way may be lost too.</p>
+  if (!isDev)
+    return (
+      <div class="buttons">
+        {why}
+        {!isOnlyExcused && (
+          <p>Only if no handler needs them, accept their loss with --accept and --reason instead of --repair.</p>
+        )}
+        <p>To send them again, start with this dry run. Add --yes to do it.</p>
+        <Command args={commandLine('verify', [], { repair: true, ...age })} />
+      </div>
+    )
+  const dryRun = async (action: Action): Promise<void> => {
+    const found = await postAction<VerifyResult>(action, { afterSeconds, dryRun: true })
+    if (found.unaccounted > 0 || found.planned?.resent) plan.value = { action, found }
+    else await again?.()
+  }
+  const close = async (): Promise<void> => {
+    plan.value = undefined
+    await again?.()
+  }
+  return (
+    <div class="buttons">
+      {why}
+      <ActionButton run={() => dryRun('repair')}>Repair …</ActionButton>{' '}
+      {!isOnlyExcused && <ActionButton run={() => dryRun('accept')}>Accept …</ActionButton>}
+      {plan.value && <Confirm plan={plan.value} afterSeconds={afterSeconds} close={close} />}
+    </div>
+  )
+}
+
+type ConfirmProps = {
+  readonly plan: Plan
+  readonly afterSeconds: number | undefined
+  readonly close: () => Promise<void>
+}
+
+function Confirm({ plan: { action, found }, afterSeconds, close }: ConfirmProps) {
+  const dialog = useRef<HTMLDialogElement>(null)
+  const reason = useRef<HTMLInputElement>(null)
+  useEffect(() => dialog.current?.showModal(), [])
+  const confirm = async (): Promise<void> => {
+    if (reason.current?.reportValidity() !== true) return
+    await postAction(action, { afterSeconds, reason: reason.current.value || undefined })
+    await close()
+  }
+  const owing = found.events.flatMap(({ consumer, handlers }) => (handlers.length === 0 ? [consumer] : handlers))
+  const counts = Array.from(Map.groupBy(owing, String), ([name, { length }]) => `${length} in ${name}`)
+  const { planned, warnings = [] } = found
+  const what = deliveriesText(planned ? planned.repaired + (planned.resent ?? 0) : found.unaccounted)
+  return (
+    <dialog ref={dialog} aria-labelledby="question" onClose={close}>
+      <h2 id="question">{action === 'repair' ? `Send ${what} again?` : `Stop reporting ${what}?`}</h2>
+      <p>
+        {counts.join(', ')}
+        {found.unaccounted > found.events.length && ', and more'}
+      </p>
+      {planned ? (
+        <>
+          {[...repairTexts(planned, false), ...warnings].map((text) => (
+            <p key={text}>{text}</p>
+          ))}
+          <OvertakenGroups groups={found.overtaken} />
+        </>
+      ) : (
+        <p>Nothing is sent. An event that is still in its queue runs as usual.</p>
+      )}
+      <label>
+        Reason <input ref={reason} required={action === 'accept'} />
+      </label>
+      <div class="buttons">
+        <ActionButton run={confirm}>{action === 'repair' ? 'Repair' : 'Accept'}</ActionButton>{' '}
+        <button type="button" onClick={() => dialog.current?.close()}>
+          Cancel
+        </button>
+      </div>
+    </dialog>
+  )
+}
+
+const MAX_GROUPS = 5
+
+/**
+ * Lists the groups in which `verify --repair` could resend a lost event after later events have been handled. For each
+ * group, shows the dry run of a `replay` command that would run the group again in order.
+ */
+export function OvertakenGroups({ groups = [] }: { readonly groups: VerifyResult['overtaken'] }) {
+  if (groups.length === 0) return null
+  const lines = worstFirst(groups)
+    .map(groupNotice)
+    .map(({ text, command }) => (
+      <div key={text}>
+        <p>{text}</p>
+        {command && <Command args={command} />}
+      </div>
+    ))
+  return (
+    <>
+      <p class="failure">{orderWarning(groups.length)}</p>
+      <p class="failure">{REPLAY_WARNING}</p>
+      <TruncatedList items={lines} noun="groups" most={MAX_GROUPS}>
+        {(shown) => shown}
+      </TruncatedList>
+    </>
+  )
+}

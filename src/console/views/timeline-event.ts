@@ -1,0 +1,160 @@
+import { omitUndefined } from '../../base/options.ts'
+import type { HandlerState } from '../../ledger/store/ledger-entries.ts'
+import type { ChainEvent } from '../../ops/find/chain.ts'
+import { hasUnprovenRun } from '../../ops/lapsed-claim.ts'
+import { nextRunOf, plannedWait } from '../../ops/planned-waits.ts'
+import type { HistoryEntry } from '../../ops/row-summary.ts'
+import type { EventView } from '../../ops/show/show-event.ts'
+import { stateNameInChain } from '../../ops/state-names.ts'
+import { handlersWithoutRow, progressText } from '../../ops/wiring/handler-progress.ts'
+import type { DevFile, DevTools, HandlerRun, Step, TimelineEvent, TimelineHandler } from './api.ts'
+import { describeState, type HandlerResult, progressOf, stackOf, statesOf, worstState } from './describe-state.ts'
+
+/** The state shown under `dev` for an event that no consumer subscribes to. */
+export const UNHANDLED = { state: 'unhandled', stateName: 'unhandled' } as const
+
+/**
+ * Returns the names of the handlers that subscribe to an event's `type` but have not started on it yet. `files` are the
+ * consumer modules that `dev` has loaded.
+ */
+export function awaitedHandlers(
+  files: readonly DevFile[],
+  type: string | undefined,
+  started: readonly { readonly name: string }[],
+): readonly string[] {
+  return files
+    .flatMap(({ outline }) => outline ?? [])
+    .flatMap(({ name, handlers }) =>
+      handlers.filter(({ types }) => types.includes(type ?? '')).map((one) => `${name}/${one.name}`),
+    )
+    .filter((name) => !started.some((one) => one.name === name))
+}
+
+/** Builds the timeline entry for one event. `own` lists the steps that belong to no handler. */
+export function timelineEventOf(event: ChainEvent, own: readonly Step[], dev: DevTools | undefined): TimelineEvent {
+  const runs = dev?.runs(event.id).toReversed() ?? []
+  const isUntouched = event.handlers.length === 0
+  // List the handlers that have yet to start on this event. Under `dev`, if no handler has started, take the list from
+  // the currently loaded code. The user may have added the first handler for this type after the event was written, and
+  // `dev` then still delivers the event.
+  const awaited =
+    dev !== undefined && isUntouched && stateNameInChain(event) === 'relayed'
+      ? awaitedHandlers(dev.files(), event.type, []).map((name) => ({ name, text: 'not started' }))
+      : handlersWithoutRow(event).map((one) => ({ name: one.name, text: progressText(one) }))
+  const handlers = [
+    ...event.handlers.map((row) => handlerStory(row, runs)),
+    ...awaited.map((one): TimelineHandler => ({ ...one, ...statesOf('not started'), steps: [] })),
+  ]
+  const crashes = runs
+    .filter((run) => run.handlers.length === 0)
+    .map(({ at, error, output }) => ({
+      at,
+      state: 'failed',
+      text: 'the function failed',
+      output,
+      ...omitUndefined({ failure: error }),
+    }))
+  const isDead = own.some(({ state }) => state === 'dead')
+  const worst = dev?.unhandled().some(({ id }) => id === event.id)
+    ? UNHANDLED
+    : isDead
+      ? statesOf('dead')
+      : worstState(isUntouched && event.state !== 'relayed' ? [] : handlers)
+  return {
+    ...event,
+    state: event.state ?? 'unknown',
+    stateName: worst?.stateName ?? stateNameInChain(event) ?? 'unknown',
+    ...omitUndefined({ handled: worst?.state, progress: worst && progressOf(worst.stateName, handlers) }),
+    handlers,
+    steps: inOrder([...own, ...crashes]),
+  }
+}
+
+/**
+ * Returns the timeline steps that belong to no handler. These are the changes to the event's outbox row, and any DLQ
+ * message for the event that has no matching ledger row.
+ */
+export function ownSteps({ row, deadLetters, handlers }: EventView): readonly Step[] {
+  const steps = deadLetters
+    .filter(({ handler }) => !handlers.some(({ name }) => name === handler))
+    .map(
+      ({ since, handler, reason }): Step => ({ at: since, state: 'dead', text: `${handler} gave up`, failure: reason }),
+    )
+  if (row === undefined) return steps
+  const { state, created = 0, due = 0, failure, history } = row
+  if (state === 'dead')
+    steps.push({ at: created, state, text: 'dead in the outbox table', ...omitUndefined({ failure }) })
+  if (state === 'waiting') steps.push({ at: due, state, text: 'will be sent' })
+  return [...steps, ...history.map(actStep)]
+}
+
+function handlerStory(row: HandlerState, runs: readonly HandlerRun[]): TimelineHandler {
+  const seen = runs.flatMap(({ at, ms, output, handlers }) =>
+    // Console output is captured per invocation, and one invocation can run several handlers. Show the output only
+    // under the first of them, so that it is not repeated.
+    handlers.flatMap((result, n) =>
+      result.name === row.name ? [{ ms, ...result, at, output: n === 0 ? output : '' }] : [],
+    ),
+  )
+  const stored = describeState(row)
+  // If the ledger still says `running`, prefer the result that `dev` recorded for that run, which may show that the
+  // process crashed.
+  const { name, state, stateName, text } =
+    (stored.state === 'running' && seen.findLast(({ token }) => token === row.token)) || stored
+  const attempts =
+    seen.length > 0 ? seen.map(({ thrown, ...step }) => ({ ...step, stack: stackOf(thrown) })) : storedSteps(row)
+  const nextAt = stored.stateName === 'retrying' || stored.stateName === 'waiting' ? nextRunOf(row) : undefined
+  const provenRuns = hasUnprovenRun(row) ? row.runs - 1 : row.runs
+  // Check whether the timeline lacks some of the handler's runs. That can happen because `dev` remembers only recent
+  // invocations, and the ledger stores only recent errors.
+  const isCut = (seen.length > 0 ? seen.length : row.errors === undefined ? row.runs : attempts.length) < provenRuns
+  return {
+    name,
+    state,
+    stateName,
+    text,
+    ...omitUndefined({
+      nextAt,
+      turn: row.turn,
+      cursor: row.cursor,
+      planned: plannedWait(row),
+      runs: isCut ? provenRuns : undefined,
+    }),
+    steps: inOrder([...(row.paged ? attempts.map(asPageStep) : attempts), ...row.history.map(actStep)]),
+  }
+}
+
+type RunStep = Step & Pick<HandlerResult, 'textWithoutPages'>
+
+/**
+ * Removes "N pages written" from a step's text. The handler's heading shows the current total, and older totals next to
+ * it would be confusing.
+ */
+function asPageStep({ textWithoutPages, ...step }: RunStep): Step {
+  return { ...step, text: textWithoutPages ?? step.text, hasPages: true }
+}
+
+/**
+ * Builds timeline steps from a ledger row, which stores only the recent failed attempts and the latest state change.
+ */
+function storedSteps(row: HandlerState): readonly RunStep[] {
+  const failed = (row.errors ?? []).map((error) => ({
+    at: error.at,
+    state: 'failed',
+    text: `attempt ${error.attempt} failed`,
+    failure: `${error.name}: ${error.message}`,
+    stack: stackOf(error),
+  }))
+  const { state, text, textWithoutPages, failure, thrown } = describeState(row)
+  return thrown === undefined
+    ? [...failed, { at: row.changed, state, text, ...omitUndefined({ textWithoutPages, failure }) }]
+    : failed
+}
+
+function actStep({ at, action, by, reason }: HistoryEntry): Step {
+  return { at, state: action, isAct: true, text: `${action} by ${by}${reason === undefined ? '' : `: ${reason}`}` }
+}
+
+function inOrder(steps: readonly Step[]): readonly Step[] {
+  return steps.toSorted((a, b) => a.at - b.at)
+}

@@ -1,0 +1,53 @@
+import { HANDLER_NAME_PATTERN } from '../../base/options.ts'
+import { HANDLER_SEPARATOR } from '../../base/stored-texts.ts'
+import { isGivenUp } from '../../ledger/format/state.ts'
+import { eventIdOf, mayHaveOtherId } from '../find/find-event.ts'
+import { valuesOf } from '../one-or-many.ts'
+import type { RowSummary } from '../row-summary.ts'
+import type { Selection } from '../selection.ts'
+import { readRow } from '../store/dynamo-outbox-rows.ts'
+import { readFromAllLedgers } from '../store/read-event.ts'
+import { type DeadItem, rowItem } from '../stored-messages/dead-item.ts'
+import { type CheckedSystem, selectsHandler } from '../system.ts'
+import type { SkippedChecks } from '../unchecked.ts'
+
+type SelectContext = { readonly system: CheckedSystem; readonly select: Selection; readonly unchecked: SkippedChecks }
+
+/**
+ * A dead outbox row as a list item. When a worker polls the outbox, all its handlers share one outbox row per event.
+ * `isShared` is true if several of those handlers may have failed. Discarding the row could then affect a handler that
+ * the operator did not select.
+ */
+type NamedRow = { readonly item: DeadItem; readonly isShared: boolean }
+
+/**
+ * Converts a dead outbox row to a list item, with the event id and handler names that the operator's filters need. Two
+ * cases take an extra read:
+ *
+ * - If another program wrote the row, the event id in its body can differ from the row's id.
+ * - If several handlers of a worker failed, the row names only one. The others are in the ledger.
+ */
+export async function identifyDeadRow(
+  { system, select, unchecked }: SelectContext,
+  row: RowSummary,
+): Promise<NamedRow> {
+  const { ids } = select
+  const id = ids === undefined || ids.includes(row.id) ? row.id : await readEventId(system, row)
+  const item = { ...rowItem(row), id }
+  const [stated = ''] = item.reason.split(HANDLER_SEPARATOR, 1)
+  const [consumer = ''] = stated.split('/', 1)
+  const named = valuesOf(select.handler).filter((name) => selectsHandler(consumer, name))
+  if (item.handler !== 'worker' || !HANDLER_NAME_PATTERN.test(stated) || named.length === 0)
+    return { item, isShared: false }
+  if (named.includes(consumer)) return { item: { ...item, handlers: [stated] }, isShared: false }
+  const { ledgerEntries } = await readFromAllLedgers(system, await readEventId(system, row))
+  const dead = ledgerEntries.filter((one) => isGivenUp(one.row)).map(({ name }) => name)
+  if (dead.length === 0 && !named.includes(stated))
+    unchecked.add('which handlers gave up the dead rows of workers: add --ledger-table, or use --handler worker')
+  return { item: { ...item, handlers: [...new Set([stated, ...dead])] }, isShared: dead.length !== 1 }
+}
+
+async function readEventId(system: CheckedSystem, row: RowSummary): Promise<string> {
+  const found = mayHaveOtherId(row) ? await readRow(system, row) : undefined
+  return found === undefined ? row.id : eventIdOf(found)
+}

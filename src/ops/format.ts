@@ -1,0 +1,100 @@
+/* Formats times, numbers and names for results and CLI output. */
+
+/** Formats a duration with at most two units, for example `2 d 3 h` or `12 s`. */
+export function formatDuration(ms: number): string {
+  const seconds = Math.max(0, Math.floor(ms / 1000))
+  const parts: [number, string][] = [
+    [Math.floor(seconds / 86_400), 'd'],
+    [Math.floor(seconds / 3600) % 24, 'h'],
+    [Math.floor(seconds / 60) % 60, 'min'],
+    [seconds % 60, 's'],
+  ]
+  const first = parts.findIndex(([amount]) => amount > 0)
+  if (first < 0) return '0 s'
+  return parts
+    .slice(first, first + 2)
+    .filter(([amount]) => amount > 0)
+    .map(([amount, unit]) => `${amount} ${unit}`)
+    .join(' ')
+}
+
+/** Formats epoch milliseconds as a UTC time, for example `2026-11-30 20:15:00Z`. */
+export function formatTime(ms: number): string {
+  return new Date(ms)
+    .toISOString()
+    .replace(/\.\d+Z$/, 'Z')
+    .replace('T', ' ')
+}
+
+export function pluralize(amount: number, noun: string, plural = `${noun}s`): string {
+  return `${amount.toLocaleString('en')} ${amount === 1 ? noun : plural}`
+}
+
+/**
+ * Characters that are unsafe to print in a terminal: control characters such as ESC, line separators, and Unicode text
+ * direction controls.
+ */
+const UNPRINTABLE = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu
+
+/** Quotes a name, so that a shell passes it on as one argument and runs nothing in it. */
+export function shellQuote(text: string): string {
+  if (/^[\w@%+:,./-]+$/.test(text)) return text
+  if (text.search(UNPRINTABLE) < 0) return `'${text.replaceAll("'", "'\\''")}'`
+  const bytes = (character: string): string => encodeURIComponent(character).replaceAll('%', '\\x')
+  return `$'${text.replace(/['\\]/g, '\\$&').replace(UNPRINTABLE, bytes)}'`
+}
+
+/**
+ * Formats a group for a message, such as `group c-7 of shop`. Returns `a group` if the name is unknown, as it can be
+ * for an SQS message that another program sent.
+ */
+export function groupText({ source = '', group }: { readonly source?: string; readonly group?: string }): string {
+  return group === undefined ? 'a group' : `group ${shellQuote(group)} of ${shellQuote(source)}`
+}
+
+/** Whether a scan is too cheap to mention. */
+export function isTinyScan({ readUnits }: { readonly readUnits: number }): boolean {
+  return readUnits <= 2000
+}
+
+/** Formats the size and cost of a table scan, for example `about 1,200 rows, 1.4 MB, 180 read units`. */
+export function scanText({ rows, bytes, readUnits }: Readonly<Record<'rows' | 'bytes' | 'readUnits', number>>): string {
+  return `about ${pluralize(rows, 'row')}, ${size(bytes)}, ${pluralize(readUnits, 'read unit')}`
+}
+
+function size(bytes: number): string {
+  const megabytes = bytes / 1024 ** 2
+  return megabytes < 1
+    ? `${Math.ceil(bytes / 1024)} KB`
+    : `${megabytes.toLocaleString('en', { maximumFractionDigits: 1 })} MB`
+}
+
+/** Formats named counts, for example `1,200 handled, 3 dead`. */
+export function countsText(counts: Readonly<Record<string, number>>): string {
+  return Object.entries(counts)
+    .map(([name, amount]) => `${amount.toLocaleString('en')} ${name}`)
+    .join(', ')
+}
+
+/** Says why an event was not found under a source and a key or group. */
+export const NOT_IN_SOURCE =
+  'Its source may differ, because keys and groups belong to one source. Or it was never written, or it has expired.'
+
+/**
+ * Formats what a redrive or discard takes, for example `1 dead letter and 3 parked events`. `total` includes the
+ * events in `counts` that are not dead letters.
+ */
+export function lettersText(
+  total: number,
+  counts: Readonly<Record<string, Readonly<Record<string, number | undefined>>>> = {},
+): string {
+  const others = (['parked', 'retrying', 'waiting', 'running'] as const)
+    .map((state) => ({ state, events: Object.values(counts).reduce((sum, one) => sum + (one[state] ?? 0), 0) }))
+    .filter(({ events }) => events > 0)
+  const dead = others.reduce((rest, { events }) => rest - events, total)
+  const parts = [
+    ...(dead > 0 || others.length === 0 ? [pluralize(dead, 'dead letter')] : []),
+    ...others.map(({ state, events }) => pluralize(events, `${state} event`)),
+  ]
+  return [parts.slice(0, -1).join(', '), parts.at(-1)].filter(Boolean).join(' and ')
+}

@@ -1,0 +1,79 @@
+import type { EventNames } from '../../ledger/format/ledger-row.ts'
+import type { CheckedSystem } from '../system.ts'
+import type { SkippedChecks } from '../unchecked.ts'
+import { type AgeThreshold, OVERDUE_MS } from '../wiring/classify-delivery.ts'
+import { deniedAmong, deniedText, type Recipient, readRecipients } from '../wiring/recipients.ts'
+import type { RelayedEvent, Scope } from './deliveries.ts'
+import type { UnaccountedEvent } from './findings.ts'
+import { type ConsistentRecord, createQueueCheck, type IsBehind } from './look-up.ts'
+
+export const AFTER_SECONDS = { min: 0, max: 14 * 86_400, default: OVERDUE_MS / 1000, unit: 'seconds' }
+
+export type CheckOptions = {
+  /**
+   * Events that were sent less than this many seconds ago are not checked, because they may still be on their way. From
+   * 0 to 14 days. Default: 21600, which is six hours. Without this option, `repair` and `accept`, the result has a
+   * warning if a consumer has far more unfinished recent events than its queue has messages.
+   */
+  readonly afterSeconds?: number
+  /** Consumers to skip, by their `name` in the system. Their events count as `unknown`. Default: none. */
+  readonly except?: readonly string[]
+}
+
+/** The context shared by all steps of one `verify` run. */
+export type VerifyContext = Scope & {
+  readonly times: () => AgeThreshold
+  readonly isBehind: IsBehind
+  readonly unchecked: SkippedChecks
+}
+
+/**
+ * A possibly lost event: one that was sent to a consumer, but that a handler has not finished. Contains everything that
+ * `--repair` and `--accept` need.
+ */
+export type Loss = {
+  readonly found: UnaccountedEvent
+  /**
+   * True if the event seems to be waiting for a known reason, so it is not reported as lost. `--repair` still resends
+   * it, because its message could be gone anyway.
+   */
+  readonly isExcused: boolean
+  readonly recipient: Recipient
+  /**
+   * The event as read from the outbox table. Absent if `verify` found the event only in the ledger, as a dead letter or
+   * an event waiting behind one.
+   */
+  readonly event?: RelayedEvent
+  /** The event's source, type, group and sequence number. Undefined if the message is not a valid event. */
+  readonly names: Pick<EventNames, 'source' | 'type' | 'group' | 'sequence'> | undefined
+  /** The event's key. It is not part of `found`, which the verifier stores and logs. */
+  readonly key: string | undefined
+  /** The consumer's ledger records for this event, one per handler. */
+  readonly traces: readonly ConsistentRecord[]
+  /** Ordering key: events with the same value must be resent in order. */
+  readonly lane: string
+}
+
+/**
+ * Prepares a `verify` run by reading each consumer's recorded handlers and pauses. If IAM denies access to a consumer's
+ * ledger, a warning is added to `unchecked`, unless `isRequired` returns false for that consumer.
+ */
+export async function createVerifyContext(
+  system: CheckedSystem,
+  options: CheckOptions,
+  isRequired: (consumer: Recipient) => boolean = () => true,
+): Promise<VerifyContext> {
+  const { afterSeconds = AFTER_SECONDS.default, except = [] } = options
+  const times = (): AgeThreshold => ({ now: system.clock.now(), afterMs: afterSeconds * 1000 })
+  const recipients = await readRecipients(system, except)
+  const unchecked: SkippedChecks = new Set(deniedAmong(recipients).filter(isRequired).map(deniedText))
+  return { system, recipients, times, isBehind: createQueueCheck(times, unchecked), unchecked }
+}
+
+/** Filters the ledger records to those of the given handlers. */
+export function handlerRecordsOf(
+  handlers: readonly string[],
+  traces: readonly ConsistentRecord[],
+): readonly ConsistentRecord[] {
+  return traces.filter(({ name }) => handlers.includes(name))
+}

@@ -1,0 +1,208 @@
+import { chunksOf } from '../../base/chunks.ts'
+import { omitUndefined } from '../../base/options.ts'
+import { forEachConcurrently } from '../../base/pool.ts'
+import type { Identity } from '../wiring/classify-delivery.ts'
+import { runsHandler } from '../wiring/namesakes.ts'
+import type { Recipient } from '../wiring/recipients.ts'
+import { type EarlierLoss, stillLost } from './accept.ts'
+import type { Loss, VerifyContext } from './context.ts'
+import type { RelayedEvent } from './deliveries.ts'
+import { MAX_EVENTS, type UnaccountedEvent } from './findings.ts'
+import { CONCURRENT_READS } from './look-up.ts'
+
+/**
+ * A lost event, as recorded by the verifier. The record omits the event's key, group and payload, so it contains no
+ * personal data for `forget` to erase.
+ */
+export type RecordedLoss = EarlierLoss &
+  Partial<Pick<RelayedEvent, 'type'>> & {
+    /** The consumer's ledger table, which distinguishes consumers with the same name. */
+    readonly ledgerTable: string
+    /**
+     * When the event's outbox row expires, rounded down to the hour, in epoch milliseconds. Absent if there is no
+     * outbox row or it has no TTL.
+     */
+    readonly expires?: number
+  }
+
+/**
+ * A count of lost events whose ids were not recorded, because the verifier already lists the maximum (`MAX_KEPT`). Each
+ * count covers one consumer's events whose outbox rows expire in the same hour.
+ */
+export type CountedLosses = Pick<RecordedLoss, 'consumer' | 'ledgerTable' | 'expires'> & { count: number }
+
+/** The recorded lost events as plain JSON: some listed individually, the rest only counted. */
+export type RecordedLosses = { readonly listed: RecordedLoss[]; readonly counted: CountedLosses[] }
+
+type Owner = Pick<RecordedLoss, 'consumer' | 'ledgerTable'> & Partial<Pick<RecordedLoss, 'handlers' | 'type'>>
+
+const HOUR_MS = 3_600_000
+/**
+ * Maximum number of lost events to list individually. Any more are only counted. Rechecking this many takes a minute or
+ * two.
+ */
+export const MAX_LISTED_LOSSES = 100_000
+
+export const noLosses = (): RecordedLosses => ({ listed: [], counted: [] })
+
+export function totalOf({ listed, counted }: RecordedLosses): number {
+  return counted.reduce((sum, { count }) => sum + count, listed.length)
+}
+
+export function eventOf(loss: RecordedLoss, now: number): UnaccountedEvent {
+  const { id, consumer, handlers, source, type, sentAt } = loss
+  return { id, consumer, handlers, ...(hasExpired(loss, now) && { expired: omitUndefined({ source, type, sentAt }) }) }
+}
+
+/**
+ * Finds the consumer that a recorded loss belongs to, if it still exists. A unique consumer name is enough, because the
+ * ledger may have been restored under a different table name.
+ *
+ * If several consumers have the name, or none, the handlers decide. The new consumer of a move changes its listed name
+ * when the old one is removed.
+ */
+export function recipientOf({ recipients }: VerifyContext, loss: Owner): Recipient | undefined {
+  const { consumer, ledgerTable, handlers = [], type } = loss
+  const named = recipients.all.filter(({ name }) => name === consumer)
+  if (named.length === 1) return named[0]
+  const sharing = (named.length > 0 ? named : recipients.all).filter((one) => one.ledgerTable === ledgerTable)
+  const running = sharing.find((one) => handlers.some((name) => runsHandler(one, name, type)))
+  return running ?? sharing.find(({ name }) => name === consumer)
+}
+
+/**
+ * Returns a function that adds the lost events of the current `verify` run to `found`. If an earlier run has already
+ * recorded an event (in `before`), it goes into `again` instead, so that it is not counted twice.
+ */
+export function collectLosses(
+  check: VerifyContext,
+  before: RecordedLosses,
+  found: RecordedLosses,
+  again = new Set<RecordedLoss>(),
+) {
+  const find = createLossFinder(check, before)
+  return (losses: readonly Loss[]): void => {
+    for (const { found: lost, isExcused, recipient, event } of losses) {
+      if (isExcused) continue
+      const same = find(recipient, event ?? lost)
+      if (same !== undefined) again.add(same)
+      else addLoss(found, { ...lost, ledgerTable: recipient.ledgerTable, ...(event && keptOf(event, lost)) })
+      // Backfill `type` and `sentAt`, which older releases did not record. They are needed to describe the event after
+      // its outbox row has expired.
+      if (same !== undefined && event !== undefined) Object.assign(same, { type: event.type, sentAt: event.sentAt })
+    }
+  }
+}
+
+/**
+ * Returns a function that finds the verifier's record of a lost event, given the consumer and the event. It compares
+ * id, source and creation time. An event that was found only in the ledger is recorded without a `source`, so its id
+ * alone decides.
+ */
+export function createLossFinder(check: VerifyContext, { listed }: RecordedLosses) {
+  const known = Map.groupBy(listed, ({ id }) => id)
+  return (recipient: Recipient, event: Identity): RecordedLoss | undefined => {
+    const mayBe = ({ source, life }: RecordedLoss): boolean =>
+      source === undefined || event.source === undefined || (source === event.source && life === event.life)
+    return known.get(event.id)?.find((one) => recipientOf(check, one) === recipient && mayBe(one))
+  }
+}
+
+function keptOf(event: RelayedEvent, { handlers }: UnaccountedEvent): Partial<RecordedLoss> {
+  const { source, life, type, first, sentAt, expires } = event
+  return omitUndefined({
+    source,
+    life,
+    type,
+    sentAt,
+    expires: Number.isFinite(expires) ? Math.floor(expires / HOUR_MS) * HOUR_MS : undefined,
+    unowed: handlers.length === 0 ? { type, first } : undefined,
+  })
+}
+
+function addLoss({ listed, counted }: RecordedLosses, loss: RecordedLoss): void {
+  if (listed.length < MAX_LISTED_LOSSES) listed.push(loss)
+  else addCount(counted, loss, 1)
+}
+
+export function addCount(counted: CountedLosses[], of: Omit<CountedLosses, 'count'>, count: number): void {
+  const { consumer, ledgerTable, expires } = of
+  const same = counted.find((one) => isSameKind(one, of))
+  if (same !== undefined) same.count += count
+  else counted.push({ consumer, ledgerTable, count, ...(expires !== undefined && { expires }) })
+}
+
+export function isSameKind(one: Omit<CountedLosses, 'count'>, other: Omit<CountedLosses, 'count'>): boolean {
+  return one.expires === other.expires && one.consumer === other.consumer && one.ledgerTable === other.ledgerTable
+}
+
+export function hasExpired({ expires }: Pick<RecordedLoss, 'expires'>, now: number): boolean {
+  return expires !== undefined && expires <= now
+}
+
+/**
+ * Some lost events from earlier runs were only counted, without their ids. Returns the counts that must be kept after a
+ * complete scan.
+ *
+ * Normally the old counts are dropped, because the scan finds every event that is still lost. A count is kept if the
+ * scan could not have found its events: their outbox rows have expired, their consumer was not checked, or IAM denied
+ * access to a ledger (`wasDenied`).
+ */
+export function countsToCarryOver(
+  check: VerifyContext,
+  before: RecordedLosses,
+  found: RecordedLosses,
+  wasDenied: boolean,
+): CountedLosses[] {
+  const { now } = check.times()
+  return before.counted.flatMap((some) => {
+    const recipient = recipientOf(check, some)
+    if (recipient !== undefined && recipient.unknown === undefined && !wasDenied && !hasExpired(some, now)) return []
+    const isSame = (one: RecordedLoss | CountedLosses): boolean => isSameKind(one, some)
+    const count = some.count - totalOf({ listed: found.listed.filter(isSame), counted: found.counted.filter(isSame) })
+    return count > 0 ? [{ ...some, count }] : []
+  })
+}
+
+/**
+ * Merges the lost events from a complete `verify` run with those recorded earlier. An earlier loss that is listed by id
+ * is always kept, even if this run did not find it. Only {@link stillOpen} removes such losses, after checking the
+ * ledger.
+ */
+export function mergeLosses(
+  check: VerifyContext,
+  before: RecordedLosses,
+  found: RecordedLosses,
+  wasDenied: boolean,
+): RecordedLosses {
+  const merged = { listed: [...before.listed], counted: countsToCarryOver(check, before, found, wasDenied) }
+  for (const loss of found.listed) addLoss(merged, loss)
+  for (const some of found.counted) addCount(merged.counted, some, some.count)
+  return merged
+}
+
+/**
+ * Rechecks lost events in the ledgers, and returns those that are still lost. An event is dropped if it has since been
+ * handled, discarded, erased or moved, or if an operator has accepted the loss. Once `enough` events are confirmed as
+ * still lost, the rest are returned without checking.
+ */
+export async function stillOpen(
+  check: VerifyContext,
+  listed: readonly RecordedLoss[],
+  enough = MAX_LISTED_LOSSES,
+): Promise<RecordedLoss[]> {
+  const open: RecordedLoss[] = []
+  for (const page of chunksOf(listed, MAX_EVENTS))
+    open.push(...(open.length < enough ? await lookUp(check, page) : page))
+  return open
+}
+
+async function lookUp(check: VerifyContext, listed: readonly RecordedLoss[]): Promise<readonly RecordedLoss[]> {
+  const open: (RecordedLoss | undefined)[] = []
+  await forEachConcurrently(listed.entries(), CONCURRENT_READS, async ([n, loss]) => {
+    const recipient = recipientOf(check, loss)
+    const lost = await stillLost(check, recipient, loss)
+    open[n] = lost && { ...loss, ...lost }
+  })
+  return open.filter((loss) => loss !== undefined)
+}
