@@ -38,8 +38,8 @@ export function referencesStackOf(user: IConstruct, resource: IConstruct): boole
 }
 
 /**
- * Returns true if `noteUse` has recorded that the stack containing `user` depends on the stack containing `resource`.
- * Returns false for two constructs in the same stack.
+ * Returns true if `noteStackDependency` has recorded that the stack containing `user` depends on the stack containing
+ * `resource`. Returns false for two constructs in the same stack.
  */
 export function usesStackOf(user: IConstruct, resource: IConstruct): boolean {
   const [from, to] = sidesOf(user, resource)

@@ -28,8 +28,8 @@ export function rewriteForDynoxide(statement: string): string {
 /**
  * Sends up to 25 PartiQL statements, and returns the response for each, or undefined if DynamoDB returned none.
  *
- * DynamoDB and the local emulator accept slightly different syntax (see `localForm`). A statement that fails validation
- * has changed nothing, so it is retried in the other syntax.
+ * DynamoDB and the local emulator accept slightly different syntax (see `rewriteForDynoxide`). A statement that fails
+ * validation has changed nothing, so it is retried in the other syntax.
  *
  * Rejects if a whole request fails. In that case, it is unknown which statements were applied.
  */

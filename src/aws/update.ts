@@ -49,7 +49,7 @@ type UpdateOf<Value> = {
 const PLAIN_NAME = /^[A-Za-z]{1,16}$/
 
 /**
- * Builds the input of `UpdateItem`, or of a transaction's `Update` action, from a `Change`. The update creates a
+ * Builds the input of `UpdateItem`, or of a transaction's `Update` action, from an `UpdateSpec`. The update creates a
  * missing item, unless its condition prevents that.
  */
 export function asUpdate<Value = AttributeValue>(
@@ -100,7 +100,7 @@ export function asUpdate<Value>(tableName: string, key: Members<Value>, change: 
 }
 
 /**
- * Builds a PartiQL UPDATE statement from a `Change`. The statement never creates an item.
+ * Builds a PartiQL UPDATE statement from an `UpdateSpec`. The statement never creates an item.
  *
  * It uses only syntax that DynamoDB is known to accept: NULL is a literal, and if there is a REMOVE clause, each
  * assignment gets its own SET clause. Changes of the same shape produce the same statement text, so that DynamoDB can

@@ -30,24 +30,24 @@ type ReportInput = {
 const MAX_LISTED = 50
 const MAX_GROUPS = 10
 
-export function describeVerified(result: VerifyResult, asked: ReportInput): Block {
+export function describeVerified(result: VerifyResult, input: ReportInput): Block {
   const { unaccounted, events, noted, notes = [], warnings = [] } = result
-  const isRepair = asked.action === 'repair'
+  const isRepair = input.action === 'repair'
   const isDone = (noted ?? result.repaired) !== undefined
-  const next = describeNext(result, asked)
-  const purge = describePurge(result, asked)
+  const next = describeNext(result, input)
+  const purge = describePurge(result, input)
   return finalReport({
-    verdict: describeVerdict(result, asked),
+    verdict: describeVerdict(result, input),
     list: [
       describeEvents(noted?.events ?? events, noted?.count ?? unaccounted),
       unaccounted > 0 && !isDone && DOUBT,
-      countTexts(result, asked.afterSeconds),
-      asked.target,
+      countTexts(result, input.afterSeconds),
+      input.target,
     ],
     dangers: [isRepair && describeOvertaken(result.overtaken ?? []), ...warnings.map((warning) => `! ${warning}`)],
     warnings: [...notes.map((note) => `Note: ${note}`), notChecked(result)],
     // Operators paste the last command, so a plain check ends with the repair.
-    next: asked.action === undefined ? [purge, next] : [next, purge],
+    next: input.action === undefined ? [purge, next] : [next, purge],
   })
 }
 
@@ -96,20 +96,20 @@ function handlersText({ consumer, handlers }: UnaccountedEvent): string {
   return handlers.join(', ') + (handlers.every((name) => name.startsWith(`${consumer}/`)) ? '' : ` (in ${consumer})`)
 }
 
-function describeNext(result: VerifyResult, asked: ReportInput): Block {
+function describeNext(result: VerifyResult, input: ReportInput): Block {
   const { repaired = 0, resent = 0 } = result.planned ?? result
-  if (asked.action === 'repair') {
+  if (input.action === 'repair') {
     if (repaired + resent === 0) return ''
     return result.planned
       ? 'Add --yes to do it.'
-      : ['Check again when the handlers have run:', commandBlock(verifyLine(asked))]
+      : ['Check again when the handlers have run:', commandBlock(verifyLine(input))]
   }
   if (result.unaccounted === 0) return ''
-  if (asked.action === 'accept') return 'Add --yes to do it.'
+  if (input.action === 'accept') return 'Add --yes to do it.'
   return [
     'Only if no handler needs the unaccounted events, add --accept and --reason to accept their loss.',
     'To send them again, start with this dry run:',
-    commandBlock(verifyLine(asked, { repair: true })),
+    commandBlock(verifyLine(input, { repair: true })),
   ]
 }
 
@@ -117,15 +117,15 @@ function describeNext(result: VerifyResult, asked: ReportInput): Block {
  * Suggests the `verify` command to run if an SQS queue was purged. `verify` normally assumes that recent events, and
  * events that seem to be in transit, will still arrive. After a purge, those may be lost too.
  */
-function describePurge(result: VerifyResult, asked: ReportInput): Block {
+function describePurge(result: VerifyResult, input: ReportInput): Block {
   const { young, unaccounted, noted } = result
   const all = young ? { 'after-seconds': 0 } : {}
-  if (asked.action !== 'repair' && unaccounted === 0 && !noted?.count && countExpectedWaits(result) > 0)
+  if (input.action !== 'repair' && unaccounted === 0 && !noted?.count && countExpectedWaits(result) > 0)
     return [
       'If a queue was purged, start with this dry run:',
-      commandBlock(verifyLine(asked, { ...all, repair: true })),
+      commandBlock(verifyLine(input, { ...all, repair: true })),
     ]
-  const next = verifyLine(asked, { ...all, repair: asked.action === 'repair' })
+  const next = verifyLine(input, { ...all, repair: input.action === 'repair' })
   return young && ['To look up the newest events too, for example after a purge:', commandBlock(next)]
 }
 

@@ -117,7 +117,7 @@ export function readMessage(record: SqsRecord, reading: Decode | ReadingOptions 
   }
   const { content: opened, ...wrappers } =
     rerun === undefined || isValidRerun(rerun)
-      ? unwrapBody(body, { decode: decodeOwn, decodeFirst, largeNumbers: numbers.reading })
+      ? unwrapBody(body, { decode: decodeOwn, decodeFirst, largeNumbers: numbers.policy })
       : { content: BAD_RERUN }
   const sentAt = toNumber(record?.attributes?.SentTimestamp) || 0
   const content = opened.ok && opened.event.time === '' ? withTime(opened, firstSent(wrappers, sentAt)) : opened

@@ -46,7 +46,7 @@ export function createSendState(settled = new Set<string>()): SendState {
 const ROUTE_WAIT_MS = 3_600_000
 
 /** An outbox row that is not yet relayed or dead. `answers` holds each destination's response. */
-type OpenRow = { readonly reading: ParsedKeyedRow; readonly answers: Map<string, DeliveryResult> } & (
+type OpenRow = { readonly parsed: ParsedKeyedRow; readonly answers: Map<string, DeliveryResult> } & (
   | { readonly kind: 'sendable'; readonly row: PendingRow; readonly destinations: readonly string[] }
   /** It may be sent later, so its group waits: it has no route yet, has a newer format, or is another Region's. */
   | { readonly kind: 'blocking'; readonly row?: PendingRow }
@@ -57,12 +57,12 @@ type OpenRow = { readonly reading: ParsedKeyedRow; readonly answers: Map<string,
 /** Sends one row without a group, and marks it as relayed or dead. `heldBack` names the destinations that still need it. */
 export async function relayUngrouped(
   run: DispatchRun,
-  reading: ParsedRow,
+  parsed: ParsedRow,
   readAt: number,
 ): Promise<{ readonly isSettled: boolean; readonly heldBack: ReadonlySet<string> }> {
-  const lane = createSendState()
-  await relayRows(run, lane, { readings: [reading], readAt })
-  return { isSettled: lane.settled.size > 0, heldBack: lane.heldBack }
+  const sendState = createSendState()
+  await relayRows(run, sendState, { parsedRows: [parsed], readAt })
+  return { isSettled: sendState.settled.size > 0, heldBack: sendState.heldBack }
 }
 
 /**
@@ -76,28 +76,31 @@ export async function relayUngrouped(
  */
 export async function relayRows(
   run: DispatchRun,
-  lane: SendState,
-  { readings, readAt }: { readonly readings: readonly ParsedRow[]; readonly readAt: number },
+  sendState: SendState,
+  { parsedRows, readAt }: { readonly parsedRows: readonly ParsedRow[]; readonly readAt: number },
 ): Promise<boolean> {
-  let open = readings.map((reading) => openRow(run, lane, reading)).filter((row) => row !== undefined)
+  let open = parsedRows.map((parsed) => openRow(run, sendState, parsed)).filter((row) => row !== undefined)
   const notAfter = Math.min(readAt + READ_AGE_MS, run.sendsUntil ?? Number.POSITIVE_INFINITY)
-  while (open.length > 0 && !lane.blocked) {
+  while (open.length > 0 && !sendState.blocked) {
     const sendable = upTo(open, ({ kind }) => kind !== 'sendable')
-    await sendToAll(run, lane, sendable, notAfter)
-    const done = await settleInOrder(run, lane, open)
+    await sendToAll(run, sendState, sendable, notAfter)
+    const done = await settleInOrder(run, sendState, open)
     if (done === undefined) return false
     open = open.slice(done)
   }
-  if (open.length > 0 && !(await sendAhead(run, lane, open, notAfter))) return false
-  return !run.over() && (run.destinations.size === 0 || run.namesInOneOrder.some((names) => !isHeldBack(lane, names)))
+  if (open.length > 0 && !(await sendAhead(run, sendState, open, notAfter))) return false
+  return (
+    !run.over() &&
+    (run.destinations.size === 0 || run.namesByFifoResource.some((names) => !isHeldBack(sendState, names)))
+  )
 }
 
 /**
  * Returns the destinations that may receive the group's next row. Leaves out any destination that still needs an
  * earlier row, and those that share their order with it.
  */
-export function unblockedDestinations(run: DispatchRun, lane: SendState): readonly string[] {
-  return run.namesInOneOrder.flatMap((names) => (isHeldBack(lane, names) ? [] : names))
+export function unblockedDestinations(run: DispatchRun, sendState: SendState): readonly string[] {
+  return run.namesByFifoResource.flatMap((names) => (isHeldBack(sendState, names) ? [] : names))
 }
 
 function isHeldBack({ heldBack }: SendState, names: readonly string[]): boolean {
@@ -118,62 +121,67 @@ function upTo(rows: readonly OpenRow[], isInTheWay: (row: OpenRow) => boolean): 
  */
 async function sendAhead(
   run: DispatchRun,
-  lane: SendState,
+  sendState: SendState,
   open: readonly OpenRow[],
   notAfter: number,
 ): Promise<boolean> {
   const rows = upTo(open, ({ kind }) => kind === 'blocking')
-  await sendToAll(run, lane, rows, notAfter)
+  await sendToAll(run, sendState, rows, notAfter)
   for (const { row, answers } of rows) {
     for (const [name, answer] of answers) {
       if (answer.status !== 'refused') continue
       // Record the rejection on the row before sending later rows. Otherwise a later invocation would send this row
       // again, and the destination might then accept it out of order.
       if (!(await record(run, row, { refused: { name, reason: failureReason(answer.reason) } }))) continue
-      lane.heldBack.delete(name)
-      await sendToAll(run, lane, rows, notAfter)
+      sendState.heldBack.delete(name)
+      await sendToAll(run, sendState, rows, notAfter)
     }
   }
-  await recordAccepted(run, rows, unblockedDestinations(run, lane))
+  await recordAccepted(run, rows, unblockedDestinations(run, sendState))
   return rows.length === open.length
 }
 
-function sendToAll(run: DispatchRun, lane: SendState, rows: readonly OpenRow[], notAfter: number): Promise<unknown> {
-  return Promise.all(run.namesInOneOrder.map((names) => sendInOrder(run, lane, names, { rows, notAfter })))
+function sendToAll(
+  run: DispatchRun,
+  sendState: SendState,
+  rows: readonly OpenRow[],
+  notAfter: number,
+): Promise<unknown> {
+  return Promise.all(run.namesByFifoResource.map((names) => sendInOrder(run, sendState, names, { rows, notAfter })))
 }
 
 /**
  * Prepares a row for sending, and looks up its destinations. Returns undefined for a row that is relayed, dead,
  * unreadable or meant for a worker.
  */
-function openRow(run: DispatchRun, lane: SendState, reading: ParsedRow): OpenRow | undefined {
+function openRow(run: DispatchRun, sendState: SendState, parsed: ParsedRow): OpenRow | undefined {
   const answers = new Map<string, DeliveryResult>()
-  switch (reading.kind) {
+  switch (parsed.kind) {
     case 'unreadable':
-    case 'passed':
+    case 'skipped':
       return undefined
     case 'settled':
-      lane.settled.add(keyText(reading.key))
+      sendState.settled.add(keyText(parsed.key))
       return undefined
     case 'pending': {
-      const { row } = reading
+      const { row } = parsed
       if (row.derivedId) run.telemetry.count('foreignRows')
       const destinations = row.forgotten ? [] : run.destinationsOf(row)
-      if (destinations !== undefined) return { kind: 'sendable', reading, row, destinations, answers }
+      if (destinations !== undefined) return { kind: 'sendable', parsed, row, destinations, answers }
       run.telemetry.count('unroutedRows')
       // No route matches this row. Keep it pending for an hour after its `due` time, so that the route can still be
       // deployed, and then dead-letter it. If clock skew has put `due` far in the future, dead-letter it now.
       const waited = run.clock.now() - (row.due ?? Number.POSITIVE_INFINITY)
       const isLate = waited > ROUTE_WAIT_MS || (row.due !== undefined && waited < -DUE_HORIZON_MS)
-      if (isLate) return { kind: 'undeliverable', reading, row, answers, reason: NO_ROUTE }
-      return { kind: 'blocking', reading, row, answers }
+      if (isLate) return { kind: 'undeliverable', parsed, row, answers, reason: NO_ROUTE }
+      return { kind: 'blocking', parsed, row, answers }
     }
     case 'malformed':
       run.telemetry.count('malformedRows')
-      return { kind: 'undeliverable', reading, answers, reason: MALFORMED + reading.reason }
+      return { kind: 'undeliverable', parsed, answers, reason: MALFORMED + parsed.reason }
     default:
-      if (reading.kind === 'newer') run.telemetry.count('newerRows')
-      return { kind: 'blocking', reading, answers }
+      if (parsed.kind === 'newer') run.telemetry.count('newerRows')
+      return { kind: 'blocking', parsed, answers }
   }
 }
 
@@ -183,12 +191,12 @@ function openRow(run: DispatchRun, lane: SendState, reading: ParsedRow): OpenRow
  */
 async function sendInOrder(
   run: DispatchRun,
-  lane: SendState,
+  sendState: SendState,
   names: readonly string[],
   { rows, notAfter }: { readonly rows: readonly OpenRow[]; readonly notAfter: number },
 ): Promise<void> {
   for (const open of rows) {
-    if (isHeldBack(lane, names)) return
+    if (isHeldBack(sendState, names)) return
     if (open.kind !== 'sendable') continue
     const { row, destinations, answers } = open
     for (const name of names) {
@@ -196,7 +204,7 @@ async function sendInOrder(
       if (destination === undefined || answerOf(open, name)) continue
       const answer = await destination.send(row, notAfter)
       answers.set(name, answer)
-      if (answer.status !== 'accepted') lane.heldBack.add(name)
+      if (answer.status !== 'accepted') sendState.heldBack.add(name)
     }
   }
 }
@@ -208,20 +216,24 @@ async function sendInOrder(
  *
  * Returns how many rows are now relayed or dead, or undefined if dead-lettering failed.
  */
-async function settleInOrder(run: DispatchRun, lane: SendState, open: readonly OpenRow[]): Promise<number | undefined> {
+async function settleInOrder(
+  run: DispatchRun,
+  sendState: SendState,
+  open: readonly OpenRow[],
+): Promise<number | undefined> {
   for (const [index, openRow] of open.entries()) {
-    const { reading, answers } = openRow
+    const { parsed, answers } = openRow
     const next = decideRowState(openRow)
     if (next.state === 'relayed') {
       run.marker.mark(next.row)
-      lane.marked.push(reading.key)
-      lane.settled.add(keyText(reading.key))
-    } else if (next.state === 'dead' && (await deadLetterInOrder(run, lane, openRow, next.refusal))) {
-      lane.settled.add(keyText(reading.key))
-      for (const name of namesWith(answers, 'refused')) lane.heldBack.delete(name)
+      sendState.marked.push(parsed.key)
+      sendState.settled.add(keyText(parsed.key))
+    } else if (next.state === 'dead' && (await deadLetterInOrder(run, sendState, openRow, next.refusal))) {
+      sendState.settled.add(keyText(parsed.key))
+      for (const name of namesWith(answers, 'refused')) sendState.heldBack.delete(name)
       return index + 1
     } else {
-      lane.blocked = true
+      sendState.blocked = true
       if (next.state === 'pending') return index
       await recordAccepted(run, open.slice(index), [])
       return undefined
@@ -283,22 +295,22 @@ function namesWith(answers: ReadonlyMap<string, DeliveryResult>, wanted: Deliver
  */
 async function deadLetterInOrder(
   run: DispatchRun,
-  lane: SendState,
+  sendState: SendState,
   open: OpenRow,
   { reason: cause, logged }: Refusal,
 ): Promise<boolean> {
-  const { reading, answers } = open
+  const { parsed, answers } = open
   const destinations = open.kind === 'sendable' ? open.destinations : []
-  const row = reading.kind === 'pending' ? reading.row : reading.kind === 'malformed' ? reading : undefined
+  const row = parsed.kind === 'pending' ? parsed.row : parsed.kind === 'malformed' ? parsed : undefined
   if (row === undefined) return false
-  if (lane.marked.length > 0) await run.marker.flush()
-  const isMarked = !lane.marked.some(run.marker.failed)
-  lane.marked = []
+  if (sendState.marked.length > 0) await run.marker.flush()
+  const isMarked = !sendState.marked.some(run.marker.failed)
+  sendState.marked = []
   if (!isMarked) return false
-  const { pk, sk } = reading.key
+  const { pk, sk } = parsed.key
   const guard = {
     ...expectedOf({ ...row, pk, sk }),
-    hasData: reading.kind === 'pending',
+    hasData: parsed.kind === 'pending',
   }
   const reason = failureReason(cause)
   const change = {
@@ -334,7 +346,7 @@ async function recordAccepted(run: DispatchRun, rows: readonly OpenRow[], ahead:
   const last = rows.findLast(({ row }) => row?.group !== undefined)
   const write = async (open: OpenRow): Promise<void> => {
     const accepted = namesWith(open.answers, 'accepted')
-    const news = open === last ? ahead.filter((name) => !open.reading.ahead?.has(name)) : []
+    const news = open === last ? ahead.filter((name) => !open.parsed.ahead?.has(name)) : []
     if (accepted.length + news.length > 0) await record(run, open.row, { accepted, ahead: news })
   }
   await Promise.all(rows.map(write))

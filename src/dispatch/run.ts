@@ -50,7 +50,7 @@ export type DispatchRun = {
    * Each destination's name once, in a list with those that send to the same FIFO queue, topic or bus. The destinations
    * of one list share the order of each group.
    */
-  readonly namesInOneOrder: readonly (readonly string[])[]
+  readonly namesByFifoResource: readonly (readonly string[])[]
   /** The names of a row's destinations. Undefined if no route matches the row. */
   readonly destinationsOf: (row: Pick<PendingRow, 'source' | 'type'>) => readonly string[] | undefined
   /** How long a relayed row is kept, in seconds. */

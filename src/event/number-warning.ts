@@ -16,14 +16,14 @@ const WARNING =
  * strings, and `gaveText` becomes true so that the caller can log a warning.
  */
 export function watchNumbers(largeNumbers: LargeNumbers | undefined): {
-  reading: LargeNumberPolicy
+  policy: LargeNumberPolicy
   gaveText: boolean
 } {
   const asText = (digits: string): string => {
     watch.gaveText = true
     return digits
   }
-  const watch = { reading: largeNumbers ?? asText, gaveText: false }
+  const watch = { policy: largeNumbers ?? asText, gaveText: false }
   return watch
 }
 

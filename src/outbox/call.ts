@@ -144,10 +144,10 @@ export type Draft = {
 type Drafts = {
   readonly drafts: readonly Draft[]
   /**
-   * Maps each input event, in order, to its index in `drafts`. `twin` is true if the event duplicates an earlier event
-   * of the same call.
+   * Maps each input event, in order, to its index in `drafts`. `isDuplicate` is true if the event duplicates an earlier
+   * event of the same call.
    */
-  readonly draftOf: readonly { readonly draft: number; readonly twin: boolean }[]
+  readonly draftOf: readonly { readonly draft: number; readonly isDuplicate: boolean }[]
 }
 
 type DraftContext = {
@@ -164,19 +164,19 @@ const MAX_AHEAD_MS = 366 * 86_400_000
  * Checks the events of one call. Throws `INVALID_EVENT` with a path such as `events[1].data.total` if one is wrong.
  * Returns undefined if two events have the same key but a different type, group or data.
  */
-export async function draftEvents(events: readonly NewEvent[], around: DraftContext): Promise<Drafts | undefined> {
+export async function draftEvents(events: readonly NewEvent[], context: DraftContext): Promise<Drafts | undefined> {
   const drafts: Draft[] = []
-  const draftOf: { draft: number; twin: boolean }[] = []
+  const draftOf: { draft: number; isDuplicate: boolean }[] = []
   const byKey = new Map<string, number>()
-  const taken = [...events].map((event, n) => draftEvent(event, `events[${n}]`, around))
+  const taken = [...events].map((event, n) => draftEvent(event, `events[${n}]`, context))
   for (const { draft, check } of taken) {
     if (check !== undefined) await check()
     const key = draft.event.key && rowKey({ source: draft.event.source, key: draft.event.key }).pk
-    const twin = key === undefined ? undefined : byKey.get(key)
-    if (twin !== undefined && draft.hash !== drafts[twin]?.hash) return undefined
-    if (key !== undefined && twin === undefined) byKey.set(key, drafts.length)
-    draftOf.push({ draft: twin ?? drafts.length, twin: twin !== undefined })
-    if (twin === undefined) drafts.push(draft)
+    const originalIndex = key === undefined ? undefined : byKey.get(key)
+    if (originalIndex !== undefined && draft.hash !== drafts[originalIndex]?.hash) return undefined
+    if (key !== undefined && originalIndex === undefined) byKey.set(key, drafts.length)
+    draftOf.push({ draft: originalIndex ?? drafts.length, isDuplicate: originalIndex !== undefined })
+    if (originalIndex === undefined) drafts.push(draft)
   }
   return { drafts, draftOf }
 }
@@ -184,9 +184,9 @@ export async function draftEvents(events: readonly NewEvent[], around: DraftCont
 function draftEvent(
   given: NewEvent,
   path: string,
-  around: DraftContext,
+  context: DraftContext,
 ): { draft: Draft; check: DataCheck | undefined } {
-  const { traceparent, newId, now, logger = consoleLogger } = around
+  const { traceparent, newId, now, logger = consoleLogger } = context
   const valid = validateEvent(given, path)
   const converted = convertData(given, valid.data, path)
   const { dataText } = converted

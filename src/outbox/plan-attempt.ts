@@ -65,7 +65,7 @@ export type WriteAttempt = {
   readonly guards: readonly InternalWrite[]
   readonly actions: readonly RowAction[]
   readonly timers: readonly StoredTimer[]
-  readonly places: readonly (GroupPosition | undefined)[]
+  readonly positions: readonly (GroupPosition | undefined)[]
   readonly findings: ExistingRows
 }
 
@@ -79,11 +79,11 @@ type Plan = Pick<WriteAttempt, 'token' | 'findings' | 'timers'> & {
  * each group get consecutive sequence numbers.
  */
 export function planAttempt(call: Call, { token, findings, numberings, timers }: Plan): WriteAttempt {
-  const places = assignPositions(call.drafts, numberings, findings.stored)
+  const positions = assignPositions(call.drafts, numberings, findings.stored)
   const superseded = timers.filter((timer) => isSuperseded(call, timer)).map(({ event }) => event)
-  const written = places.map((_, n) => n).filter((n) => !findings.stored.has(n) && !superseded.includes(n))
+  const written = positions.map((_, n) => n).filter((n) => !findings.stored.has(n) && !superseded.includes(n))
   const actions: RowAction[] = []
-  for (const n of written) actions.push(...eventActions(call, findings, n, places[n]))
+  for (const n of written) actions.push(...eventActions(call, findings, n, positions[n]))
   for (const [pk, { others }] of numberings)
     for (const sequence of others) actions.push(freeNumber(call.tableName, { pk, sk: formatSequence(sequence) }))
   if (call.cancels.length > 0) actions.push(...cancelActions(call, findings))
@@ -93,15 +93,18 @@ export function planAttempt(call: Call, { token, findings, numberings, timers }:
   for (const timer of timers)
     if (timer.event === undefined || isDelivered(timer.event)) actions.push(...timerActions(call, timer, actions))
   const { guards = [], guardsFor } = call.request
-  if (guardsFor === undefined) return { token, findings, places, actions, timers, guards }
-  const names = written.map((n) => namesOf(call.drafts[n] as Draft, places[n]))
+  if (guardsFor === undefined) return { token, findings, positions, actions, timers, guards }
+  const names = written.map((n) => namesOf(call.drafts[n] as Draft, positions[n]))
   const times = written.filter(isDelivered).flatMap((n) => call.drafts[n]?.deliverAt ?? [])
   const recording = guardsFor(names, times.length === 0 ? undefined : Math.max(...times))
-  return { token, findings, places, actions, timers, guards: recording ?? guards }
+  return { token, findings, positions, actions, timers, guards: recording ?? guards }
 }
 
-function namesOf({ id, event: { source, type, key, group } }: Draft, place: GroupPosition | undefined): WrittenEvent {
-  return { id, source, type, ...omitUndefined({ key, group, sequence: place?.sequence }) }
+function namesOf(
+  { id, event: { source, type, key, group } }: Draft,
+  position: GroupPosition | undefined,
+): WrittenEvent {
+  return { id, source, type, ...omitUndefined({ key, group, sequence: position?.sequence }) }
 }
 
 /**
@@ -120,12 +123,12 @@ function eventActions(
   call: Call,
   findings: ExistingRows,
   event: number,
-  place: GroupPosition | undefined,
+  position: GroupPosition | undefined,
 ): RowAction[] {
   const replacesCancel = findings.canceled.has(event)
   const draft = call.drafts[event] as Draft
   const { path, event: content } = draft
-  const row = buildRow(call, draft, place)
+  const row = buildRow(call, draft, position)
   /**
    * Builds a conditional Put, which ensures that each event key and each sequence number is used only once:
    *
@@ -146,10 +149,10 @@ function eventActions(
   // This event's key was canceled before the event was written, and the cancellation left a row that this Put
   // overwrites. DynamoDB Streams records that as a MODIFY, but only an INSERT invokes the relay. So only the sweeper
   // will send this row. Set `due` so that it does so without its usual delay.
-  if (replacesCancel && place === undefined) return [put({ ...row, due: call.created }, 'key')]
-  if (place === undefined) return [put(row, content.key === undefined ? 'own' : 'key')]
+  if (replacesCancel && position === undefined) return [put({ ...row, due: call.created }, 'key')]
+  if (position === undefined) return [put(row, content.key === undefined ? 'own' : 'key')]
   const own = put(row, content.sequence === 'auto' ? 'number' : 'own')
-  const keyRow = buildKeyRow(call, draft, place.sequence)
+  const keyRow = buildKeyRow(call, draft, position.sequence)
   return keyRow === undefined ? [own] : [own, put(keyRow, 'key')]
 }
 
@@ -157,12 +160,12 @@ function eventActions(
 export function buildRow(
   call: Pick<Call, 'created' | 'region' | 'delivery'>,
   draft: Draft,
-  place: GroupPosition | undefined,
+  position: GroupPosition | undefined,
 ): OutboxRow {
   const { created, region } = call
   const { event, path, id, dataText, hash, deliverAt } = draft
   const { source, type, key, group, timer, headers, time = new Date(created).toISOString() } = event
-  const parts = { id, source, type, key, group, sequence: place?.sequence, timer, time, headers, dataText }
+  const parts = { id, source, type, key, group, sequence: position?.sequence, timer, time, headers, dataText }
   const text = encodeBody(parts)
   const at = eventRowKey(parts)
   const { shard, due } = indexKeys(at, call, deliverAt)
@@ -176,7 +179,7 @@ export function buildRow(
     created,
     shard,
     due,
-    ...omitUndefined({ hash: place === undefined ? hash : undefined, prev: place?.prev }),
+    ...omitUndefined({ hash: position === undefined ? hash : undefined, prev: position?.prev }),
   }
   const bytes = Buffer.byteLength(text)
   if (bytes > MAX_BODY_BYTES)

@@ -9,9 +9,9 @@ import { isSuperseded } from './timers.ts'
 
 /** Builds the caller's result for a transaction that was committed. */
 export function committedResult(call: Call, attempt: WriteAttempt): { readonly status: 'committed' } & CommitResult {
-  const events = call.draftOf.map(({ draft, twin }) => {
+  const events = call.draftOf.map(({ draft, isDuplicate }) => {
     const event = eventResult(call, attempt, draft)
-    return twin ? { ...event, inserted: false } : event
+    return isDuplicate ? { ...event, inserted: false } : event
   })
   return { status: 'committed', events, ...cancelResults(call, attempt, 'canceled') }
 }
@@ -27,7 +27,7 @@ export function duplicateResult(call: Call, attempt: WriteAttempt): { readonly s
   return { status: 'duplicate', events, ...cancelResults(call, attempt, 'skipped') }
 }
 
-function eventResult(call: Call, { places, findings, timers }: WriteAttempt, n: number): EnqueuedEvent {
+function eventResult(call: Call, { positions, findings, timers }: WriteAttempt, n: number): EnqueuedEvent {
   const stored = findings.stored.get(n)
   if (stored !== undefined) return { ...stored, inserted: false }
   const timer = timers.find(({ event }) => event === n)
@@ -35,7 +35,7 @@ function eventResult(call: Call, { places, findings, timers }: WriteAttempt, n: 
   const { id, deliverAt } = call.drafts[n] as Draft
   if (isCanceledBefore(call, findings, n)) return { id, inserted: true, state: 'canceled' }
   const previous = timer && (timer.state === 'waiting' ? 'canceled' : timer.state)
-  const written = { id, inserted: true, ...omitUndefined({ sequence: places[n]?.sequence, previous }) }
+  const written = { id, inserted: true, ...omitUndefined({ sequence: positions[n]?.sequence, previous }) }
   if (deliverAt === undefined) return { ...written, state: 'pending' }
   return { ...written, state: 'waiting', deliverAt: new Date(deliverAt).toISOString() }
 }

@@ -14,7 +14,7 @@ export type PendingReason =
   | 'other'
 
 /** A row that an invocation has left pending. */
-export type UnsettledRow = { readonly key: RowKey; readonly obstacle: PendingReason }
+export type UnsettledRow = { readonly key: RowKey; readonly pendingReason: PendingReason }
 
 /** What one invocation knows about a destination. */
 export type DestinationFacts = {
@@ -46,14 +46,17 @@ export type Retrier = 'lambda' | 'wake-up' | 'sweeper'
  * | wake-up | after 2, 7, 18, 41 and 88 s  | needs SQS, and costs invocations        |
  * | sweeper | after two to three minutes   | is late                                 |
  */
-export function decideRetry(obstacle: PendingReason, { isFromStream, wakeUps, destinations }: RetryFacts): Retrier {
+export function decideRetry(
+  pendingReason: PendingReason,
+  { isFromStream, wakeUps, destinations }: RetryFacts,
+): Retrier {
   const lambdaIfPossible = isFromStream ? 'lambda' : 'sweeper'
-  if (obstacle === 'other') return 'sweeper'
-  if (obstacle === 'unread') return lambdaIfPossible
+  if (pendingReason === 'other') return 'sweeper'
+  if (pendingReason === 'unread') return lambdaIfPossible
   // With one destination, there are no healthy events to hold up.
   const prefersLambda = destinations.length === 1 || wakeUps === 'none'
   if (isFromStream && prefersLambda && isWorthRetrying(destinations)) return 'lambda'
-  if (wakeUps === 'usable' && obstacle === 'brief-fault') return 'wake-up'
+  if (wakeUps === 'usable' && pendingReason === 'brief-fault') return 'wake-up'
   // If SQS is down and all destinations are queues, later records could not be sent either.
   const isAllDown = wakeUps === 'failed' && destinations.every(({ isQueue, hasAnswered }) => isQueue && !hasAnswered)
   return isAllDown ? lambdaIfPossible : 'sweeper'

@@ -93,9 +93,9 @@ async function fire(run: RelayRun, timers: readonly Timer[], readAt: number): Pr
   const fired = timers.filter((timer) => answers.get(timer) === 'written' && !isOrderedKey(timer))
   const send = async ({ pk, sk, image }: Timer): Promise<void> => {
     const key = { pk, sk }
-    const reading = run.read({ ...image, ...pendingFrom(key, at) })
-    const { isSettled, heldBack } = await relayUngrouped(run, reading, readAt)
-    if (!isSettled) run.unsentTimers?.push({ key, obstacle: pendingReasonOf(run, heldBack) })
+    const parsed = run.read({ ...image, ...pendingFrom(key, at) })
+    const { isSettled, heldBack } = await relayUngrouped(run, parsed, readAt)
+    if (!isSettled) run.unsentTimers?.push({ key, pendingReason: pendingReasonOf(run, heldBack) })
   }
   await Promise.all(fired.map(send))
 }

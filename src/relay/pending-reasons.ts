@@ -20,13 +20,13 @@ export function pendingReasonOf(run: RelayRun, heldBack: ReadonlySet<string>): P
  */
 export function pendingReasonOfRecord(
   run: RelayRun,
-  { reading }: InsertedRow,
+  { parsed }: InsertedRow,
   heldBack: ReadonlySet<string>,
 ): PendingReason {
-  const obstacle = pendingReasonOf(run, heldBack)
-  // An old record has no `reading`. The sweeper may already be sending its row.
-  const isTooOld = reading?.kind !== 'pending' || isNearlyDue(reading.row, run.clock.now())
-  return obstacle === 'brief-fault' && isTooOld ? 'unsent' : obstacle
+  const pendingReason = pendingReasonOf(run, heldBack)
+  // An old record has no `parsed`. The sweeper may already be sending its row.
+  const isTooOld = parsed?.kind !== 'pending' || isNearlyDue(parsed.row, run.clock.now())
+  return pendingReason === 'brief-fault' && isTooOld ? 'unsent' : pendingReason
 }
 
 /**

@@ -42,7 +42,7 @@ export async function relayInserts(run: RelayRun, records: readonly StreamRecord
   const old = all.filter(({ kind }) => kind === 'read-back')
   const left = await Promise.all([
     ...all.map((insert) =>
-      insert.kind === 'image' ? relaySingle(run, insert, { reading: insert.reading, readAt }) : [],
+      insert.kind === 'image' ? relaySingle(run, insert, { parsed: insert.parsed, readAt }) : [],
     ),
     ...chunksOf(old, READ_BACK_ROWS).map((page) => readBack(run, page)),
     relayGroups(run, groups, readAt),
@@ -51,7 +51,7 @@ export async function relayInserts(run: RelayRun, records: readonly StreamRecord
   // If a row was sent but could not be marked as relayed, the sweeper normally finds it in the GSI `pending`. But
   // another program may write rows without that index's sort key, `due`. `assignRetries` adds such rows to the index.
   const unindexed = all.filter(({ key, notInIndex }) => notInIndex !== undefined && run.marker.failed(key))
-  return assignRetries(run, [...left.flat(), ...unindexed.map((insert) => leftRecord(insert, 'other'))])
+  return assignRetries(run, [...left.flat(), ...unindexed.map((insert) => unsettledRecord(insert, 'other'))])
 }
 
 /** Returns the batch's new rows, deduplicated by key, because a stream batch can contain a record twice. */
@@ -73,10 +73,10 @@ function readInserts(run: RelayRun, records: readonly StreamRecord[], now: numbe
 async function relaySingle(
   run: RelayRun,
   insert: InsertedRow,
-  { reading, readAt }: { readonly reading: ParsedRow; readonly readAt: number },
+  { parsed, readAt }: { readonly parsed: ParsedRow; readonly readAt: number },
 ): Promise<UnsettledRecord[]> {
-  const { isSettled, heldBack } = await relayUngrouped(run, reading, readAt)
-  return isSettled ? [] : [leftRecord(insert, pendingReasonOfRecord(run, insert, heldBack))]
+  const { isSettled, heldBack } = await relayUngrouped(run, parsed, readAt)
+  return isSettled ? [] : [unsettledRecord(insert, pendingReasonOfRecord(run, insert, heldBack))]
 }
 
 /**
@@ -84,15 +84,15 @@ async function relaySingle(
  * mapping that starts at `TRIM_HORIZON` delivers a whole day of records, and most of those rows were relayed long ago.
  */
 async function readBack(run: RelayRun, page: readonly InsertedRow[]): Promise<UnsettledRecord[]> {
-  if (run.over()) return page.map((insert) => leftRecord(insert, 'other'))
+  if (run.over()) return page.map((insert) => unsettledRecord(insert, 'other'))
   const readAt = run.clock.now()
   try {
     const keys = page.map(({ key }) => key)
     const images = await readImages(run, keys)
     const relay = async (insert: InsertedRow): Promise<UnsettledRecord[]> => {
       const image = images.get(keyText(insert.key))
-      if (image === undefined) return [leftRecord(insert, 'other')]
-      return relaySingle(run, insert, { reading: run.read(image), readAt })
+      if (image === undefined) return [unsettledRecord(insert, 'other')]
+      return relaySingle(run, insert, { parsed: run.read(image), readAt })
     }
     return (await Promise.all(page.map(relay))).flat()
   } catch (error) {
@@ -109,11 +109,11 @@ async function relayGroups(run: RelayRun, inserts: readonly InsertedRow[], readA
     relayOrHandOver(run, plan, plan.start && readiness.get(plan.start)).catch((error: unknown) =>
       afterFailedRead(run, plan.records, error),
     )
-  const inTurns = interleaveByClass(groups, ({ records }) => {
-    const reading = records[0]?.reading
-    return classOf(reading?.kind === 'pending' ? reading.row : {}, readAt)
+  const interleaved = interleaveByClass(groups, ({ records }) => {
+    const parsed = records[0]?.parsed
+    return classOf(parsed?.kind === 'pending' ? parsed.row : {}, readAt)
   })
-  return (await Promise.all(inTurns.map((group) => pool.run(() => relay(group))))).flat()
+  return (await Promise.all(interleaved.map((group) => pool.run(() => relay(group))))).flat()
 }
 
 /**
@@ -132,7 +132,7 @@ async function relayOrHandOver(
   const stillPending = ({ settled, heldBack }: GroupResult): UnsettledRecord[] =>
     records
       .filter(({ key }) => !settled.has(keyText(key)))
-      .map((insert) => leftRecord(insert, pendingReasonOfRecord(run, insert, heldBack)))
+      .map((insert) => unsettledRecord(insert, pendingReasonOfRecord(run, insert, heldBack)))
   const sendHere = (from?: KnownRows): Promise<UnsettledRecord[]> =>
     relayGroup(run, { pk, sequences, start: from, reach: 'near' }).then(stillPending)
 
@@ -168,28 +168,28 @@ type GroupPlan = {
 function planGroup(pk: string, inserts: readonly InsertedRow[], readAt: number): GroupPlan {
   const records = inserts.toSorted((a, b) => (a.key.sk < b.key.sk ? -1 : 1))
   const sequences = records.map(({ key }) => Number(key.sk))
-  const readings: ParsedGroupRow[] = []
-  for (const [n, { reading }] of records.entries()) {
-    if (reading?.kind !== 'pending') break
-    const row = { ...reading, sequence: sequences[n] ?? 0 }
+  const parsedRows: ParsedGroupRow[] = []
+  for (const [n, { parsed }] of records.entries()) {
+    if (parsed?.kind !== 'pending') break
+    const row = { ...parsed, sequence: sequences[n] ?? 0 }
     if (n > 0 && precedingSequence(row) !== sequences[n - 1]) break
-    readings.push(row)
+    parsedRows.push(row)
   }
-  const [first] = readings
+  const [first] = parsedRows
   if (first === undefined) return { pk, records, sequences }
   const below = precedingSequence(first)
   const before = below === 0 ? undefined : { pk, sk: formatSequence(below) }
-  const next = sortKeyAfter((readings.at(-1) ?? first).key.sk)
-  return { pk, records, sequences, start: { readings, next, readAt, below, first: first.key, before } }
+  const next = sortKeyAfter((parsedRows.at(-1) ?? first).key.sk)
+  return { pk, records, sequences, start: { parsedRows, next, readAt, below, first: first.key, before } }
 }
 
 function afterFailedRead(run: RelayRun, inserts: readonly InsertedRow[], error: unknown): UnsettledRecord[] {
   run.logger.warn('table could not be read', { records: inserts.length, reason: errorName(error) })
-  return inserts.map((insert) => leftRecord(insert, 'unread'))
+  return inserts.map((insert) => unsettledRecord(insert, 'unread'))
 }
 
-function leftRecord(insert: InsertedRow, obstacle: PendingReason): UnsettledRecord {
-  return { insert, key: insert.key, obstacle }
+function unsettledRecord(insert: InsertedRow, pendingReason: PendingReason): UnsettledRecord {
+  return { insert, key: insert.key, pendingReason }
 }
 
 /** Passes each pending row to a wake-up, the sweeper or Lambda. Returns the `SequenceNumber`s of those for Lambda. */

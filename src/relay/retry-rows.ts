@@ -21,13 +21,13 @@ const CONCURRENT_GROUPS = 100
 export async function retryRows(run: RelayRun, keys: readonly RetriedKey[], hop: number): Promise<void> {
   const groups = new Map<string, RetriedKey[]>()
   const retry = async (key: RetriedKey, image: RowImage | undefined, readAt: number): Promise<void> => {
-    const reading = image && run.read(image)
-    if (reading?.kind !== 'pending') return
-    const { row } = reading
+    const parsed = image && run.read(image)
+    if (parsed?.kind !== 'pending') return
+    const { row } = parsed
     if (isNearlyDue(row, readAt) || isStopped(run, row)) return countIfLast(run, key)
     const until = Math.min(key.until, (row.due ?? 0) - LONGEST_CALL_MS)
     if (isOrderedKey(key)) return void groups.set(key.pk, [...(groups.get(key.pk) ?? []), { ...key, until }])
-    const { isSettled } = await relayUngrouped({ ...run, sendsUntil: until }, reading, readAt)
+    const { isSettled } = await relayUngrouped({ ...run, sendsUntil: until }, parsed, readAt)
     if (!isSettled) countIfLast(run, key)
     // This row's next retry can begin before the batch ends. So mark it now, with the others of its request.
     await nextImmediate().then(run.marker.flush)

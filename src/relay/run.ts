@@ -180,7 +180,7 @@ export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
     keepSeconds,
     read: (image) => parseRow(image, regions),
     destinations,
-    namesInOneOrder: namesByFifoResource(routing.publishers, ownRegion),
+    namesByFifoResource: namesByFifoResource(routing.publishers, ownRegion),
     destinationsOf: routing.destinationsOf,
     over: () => budget.over() || isSilent(),
     logsDestinations: true,

@@ -56,7 +56,7 @@ export type StreamResponse = { batchItemFailures: { itemIdentifier: string }[] }
  * - `read-back`: the row has no group, and must be read from the table first, because the record is too old or has no
  *   image.
  *
- * `reading` is the parsed `NewImage`. It is not set for an old record, because the sweeper may have sent the row since.
+ * `parsed` is the parsed `NewImage`. It is not set for an old record, because the sweeper may have sent the row since.
  */
 export type InsertedRow = {
   readonly key: RowKey
@@ -71,9 +71,9 @@ export type InsertedRow = {
    */
   readonly notInIndex?: Pick<ExpectedRow, 'shard' | 'storedId'>
 } & (
-  | { readonly kind: 'group'; readonly reading?: ParsedRow }
-  | { readonly kind: 'image'; readonly reading: ParsedRow }
-  | { readonly kind: 'read-back'; readonly reading?: never }
+  | { readonly kind: 'group'; readonly parsed?: ParsedRow }
+  | { readonly kind: 'image'; readonly parsed: ParsedRow }
+  | { readonly kind: 'read-back'; readonly parsed?: never }
 )
 
 type ParsedRecord =
@@ -101,15 +101,15 @@ export function readRecord(record: StreamRecord, at: { regions: ReadonlySet<stri
       ? { key, number }
       : { key, number, notInIndex: { shard, storedId: storedIdOf(image) } }
   if (image === undefined) return { ...taken, kind: isOrderedKey(key) ? 'group' : 'read-back' }
-  const reading = parseRow(keyOf(image) === undefined ? { ...change.Keys, ...image } : image, at.regions)
-  if (reading.kind === 'settled' || reading.kind === 'passed' || reading.kind === 'elsewhere') return { kind: 'skip' }
+  const parsed = parseRow(keyOf(image) === undefined ? { ...change.Keys, ...image } : image, at.regions)
+  if (parsed.kind === 'settled' || parsed.kind === 'skipped' || parsed.kind === 'elsewhere') return { kind: 'skip' }
   // An old record's image may be outdated. Measure the record's age from the row's `created` or the stream's timestamp,
   // whichever is earlier. `created` alone is not enough, because the producer's clock may be ahead.
   const created = numberOf(image['created']) ?? at.now
   const recorded = toNumber(change.ApproximateCreationDateTime ?? at.now / 1000) * 1000
   const isFresh = at.now - Math.min(created, recorded) <= GRACE_MS
-  if (isOrderedKey(key)) return { ...taken, kind: 'group', ...(isFresh ? { reading } : {}) }
-  return isFresh ? { ...taken, kind: 'image', reading } : { ...taken, kind: 'read-back' }
+  if (isOrderedKey(key)) return { ...taken, kind: 'group', ...(isFresh ? { parsed } : {}) }
+  return isFresh ? { ...taken, kind: 'image', parsed } : { ...taken, kind: 'read-back' }
 }
 
 /** If a stream record inserts a scheduled event in one of these Regions, returns its key and due time. Never throws. */

@@ -32,9 +32,9 @@ export async function takeOver(
   let hasReadPending = false
   const read: RelayRun['read'] = (image) => {
     rowsRead += 1
-    const reading = run.read(image)
-    hasReadPending ||= reading.kind === 'pending'
-    return reading
+    const parsed = run.read(image)
+    hasReadPending ||= parsed.kind === 'pending'
+    return parsed
   }
   const keys = sequences.map((sequence) => ({ pk, sk: formatSequence(sequence) }))
   let left: readonly UnsettledRow[]
@@ -42,10 +42,10 @@ export async function takeOver(
     const { settled, heldBack } = await relayGroup({ ...run, read }, { pk, sequences, reach })
     left = keys
       .filter((key) => !settled.has(keyText(key)))
-      .map((key) => ({ key, obstacle: pendingReasonOf(run, heldBack) }))
+      .map((key) => ({ key, pendingReason: pendingReasonOf(run, heldBack) }))
   } catch (error) {
     run.logger.warn('group could not be read', { reason: errorName(error) })
-    left = keys.map((key) => ({ key, obstacle: 'unread' }))
+    left = keys.map((key) => ({ key, pendingReason: 'unread' }))
   }
   if (left.length > 0 && reach === 'far') nearUntil.set(pk, run.clock.now() + rowsRead * WAIT_PER_ROW_MS)
   // The destination is back if it has accepted these rows.

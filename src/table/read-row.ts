@@ -85,13 +85,13 @@ export type PendingRow = RowKey & {
  */
 export type ParsedRow =
   | { readonly kind: 'pending'; readonly key: RowKey; readonly row: PendingRow }
-  /** The row is relayed, dead or canceled, and is skipped. */
+  /** The row is relayed, dead or canceled. */
   | { readonly kind: 'settled'; readonly key: RowKey }
   /**
    * The row is skipped because it is still scheduled, or because it uses the other delivery mode: a relay skips rows
    * for workers, and a worker skips rows for the relay.
    */
-  | { readonly kind: 'passed'; readonly key: RowKey }
+  | { readonly kind: 'skipped'; readonly key: RowKey }
   /** The row has the format of a newer version of this package. It stays pending. */
   | { readonly kind: 'newer'; readonly key: RowKey }
   /** The row was written in another Region, whose relay is responsible for sending it. */
@@ -127,7 +127,7 @@ export function parseRow(
   const shard = textOf(image['shard'])
   const state = rowState(shard)
   if (shard === undefined || state === 'relayed' || state === 'dead') return { kind: 'settled', key }
-  if (state !== (taker === 'worker' ? 'worker' : 'pending')) return { kind: 'passed', key }
+  if (state !== (taker === 'worker' ? 'worker' : 'pending')) return { kind: 'skipped', key }
   const region = textOf(image['region'])
   if (region !== undefined && !regions.has(region)) return { kind: 'elsewhere', key }
   const version = wholeNumber(image['v'])

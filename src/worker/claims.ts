@@ -110,7 +110,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
   const backoff = checkBackoff(options.backoff)
   const job = { kind: 'own-loop', name, maxAttempts, backoff } as const
   const table = openTable(options)
-  const { clock, ledger, leaseMs, poller, progress, schedule } = table
+  const { clock, ledger, leaseMs, poller, stalls, schedule } = table
   logPatterns(table.logger, patternsInRoutes([options]))
   /** Maps the token of each unfinished claim to its lease expiry. */
   const open = new Map<string, number>()
@@ -182,12 +182,12 @@ export function createClaimer(options: ClaimerOptions): Claimer {
       yield [{ pk, sk, due: 0 }]
       if (!needsMore()) return
     }
-    const { work, isWhole, failure } = await poller.poll(run, isStuck(progress.takeCounts()))
+    const { work, isComplete, failure } = await poller.poll(run, isStuck(stalls.takeCounts()))
     if (failure !== undefined) throw failure.error
     yield* work
-    if (isWhole || !needsMore()) return
+    if (isComplete || !needsMore()) return
     const tried = new Set(work.map(([key]) => workName(key)))
-    for await (const next of poller.wholePass(run)) {
+    for await (const next of poller.scanAll(run)) {
       if (!tried.has(workName(next[0]))) yield next
       if (!needsMore()) return
       tried.add(workName(next[0]))

@@ -26,11 +26,11 @@ export async function findEarlier(run: DispatchRun, { pk, sk }: PendingRow): Pro
     const range = { pk, to: formatSequence(to), limit, descending: true }
     const { images, more } = await run.callStore((store, signal) => store.readGroup(range, signal))
     for (const image of images) {
-      const reading = run.read(image)
-      if (reading.kind === 'unreadable' || !isOrderedKey(reading.key)) continue
+      const parsed = run.read(image)
+      if (parsed.kind === 'unreadable' || !isOrderedKey(parsed.key)) continue
       const act = lastActAt(image)
-      if (reading.key.sk === sk) redrive = act
-      else if (reading.kind === 'pending') lowest = Number(reading.key.sk)
+      if (parsed.key.sk === sk) redrive = act
+      else if (parsed.kind === 'pending') lowest = Number(parsed.key.sk)
       else if (act !== undefined && act === redrive) return lowest
     }
     if (!more) break

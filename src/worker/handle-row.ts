@@ -102,8 +102,8 @@ export function createRowHandler(worker: Worker): (row: PendingRow) => Promise<R
     }
     const begun = clock.now()
     while (next.length > 0) {
-      if (alone) await (reserves ? runReserved(worker, lock, row, runNext) : lock.alone(runNext))
-      else await lock.beside(runNext)
+      if (alone) await (reserves ? runReserved(worker, lock, row, runNext) : lock.exclusive(runNext))
+      else await lock.shared(runNext)
       if (clock.now() - begun >= SLICE_MS && worker.isWanted()) break
       next = dueBetweenPages(ends, clock.now(), () => plan(worker.contentOf(row)))
       alone = false
@@ -166,7 +166,7 @@ function runReserved(
     }
   }
   const renewing = renew().catch(() => {})
-  return lock.alone(async () => {
+  return lock.exclusive(async () => {
     waiting.abort(SLEEP_CANCELED)
     await renewing
     return task()

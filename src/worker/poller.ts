@@ -27,7 +27,7 @@ export type Poll = {
   /** Shuffled, so that workers rarely pick the same rows. */
   readonly work: readonly WorkUnit[]
   /** Whether `work` is all that is ready in the shards that could be read. */
-  readonly isWhole: boolean
+  readonly isComplete: boolean
   /** Whether reading ahead has paused in a long shard, so that the next poll should follow soon. */
   readonly isCatchingUp: boolean
   /** Set if no shard could be read. */
@@ -37,18 +37,18 @@ export type Poll = {
 /** Finds groups and ungrouped rows that are ready to be handled, in the GSI `pending`. */
 export type Poller = {
   /**
-   * `isClogged` means that the backlog consists mostly of work that cannot be finished now, so that a random pick would
-   * rarely find other work. The newest work is then preferred. Never rejects.
+   * `isMostlyStalled` means that the backlog consists mostly of work that cannot be finished now, so that a random pick
+   * would rarely find other work. The newest work is then preferred. Never rejects.
    */
-  readonly poll: (run: DispatchRun, isClogged: boolean) => Promise<Poll>
+  readonly poll: (run: DispatchRun, isMostlyStalled: boolean) => Promise<Poll>
   /** Yields the work of all shards, from their first page to their last. Logs and skips a shard that fails. */
-  readonly wholePass: (run: DispatchRun) => AsyncGenerator<WorkUnit>
+  readonly scanAll: (run: DispatchRun) => AsyncGenerator<WorkUnit>
 }
 
 type PollerOptions = {
   readonly source: string
   readonly clock: Clock
-  readonly progress: StallTracker
+  readonly stalls: StallTracker
   readonly schedule: Schedule
 }
 
@@ -57,7 +57,7 @@ type PollerOptions = {
  * shard, in which one group's backlog can hide other events behind hundreds of pages. So a poll that finds little work
  * also reads ahead: the entries of that shard that this process has never seen, and the newest ones.
  */
-export function createPoller({ source, clock, progress, schedule }: PollerOptions): Poller {
+export function createPoller({ source, clock, stalls, schedule }: PollerOptions): Poller {
   const shards: readonly ShardCursor[] = workerShards(source).map((shard) => ({ shard }))
   let cursors = shards
   /** For each long shard, the entry up to which this process has read ahead. */
@@ -67,7 +67,7 @@ export function createPoller({ source, clock, progress, schedule }: PollerOption
     const now = clock.now()
     return [...Map.groupBy(entries, workName).values()]
       .filter((work): work is [IndexEntry] => work.some(({ due }) => isDueAt(due, now)))
-      .filter((work) => !schedule.isPostponed(work) && !progress.isBackingOff(work))
+      .filter((work) => !schedule.isPostponed(work) && !stalls.isBackingOff(work))
       .map((work) => ({ work, place: clock.random() }))
       .sort((one, other) => one.place - other.place)
       .map(({ work }) => work)
@@ -98,7 +98,7 @@ export function createPoller({ source, clock, progress, schedule }: PollerOption
 
   /** A redriven row is new only by its `due`. So are the rows that return from a wait, which can crowd out all others. */
   const newestFirst = (work: readonly WorkUnit[]): WorkUnit[] => {
-    const untried = work.filter((one) => !progress.hasStalled(one))
+    const untried = work.filter((one) => !stalls.hasStalled(one))
     const newest = (time: 'created' | 'due'): WorkUnit[] =>
       untried.toSorted(([one], [other]) => (other[time] ?? 0) - (one[time] ?? 0)).slice(0, NEWEST_WORK[time])
     const chosen = new Set([...new Set([...newest('created'), ...newest('due'), ...work])].slice(0, MAX_WORK))
@@ -107,12 +107,12 @@ export function createPoller({ source, clock, progress, schedule }: PollerOption
   }
 
   return {
-    poll: async (run, isClogged) => {
+    poll: async (run, isMostlyStalled) => {
       const isFromStart = cursors.every(({ after }) => after === undefined)
       const page = await queryShards(run, cursors)
       // The kept entries go first, because the GSI does not show a `due` that was not written.
       const entries = [...schedule.keptEntries(), ...page.entries]
-      const readsAhead = page.next.length > 0 && (isClogged || readyWork(entries).length < MAX_WORK)
+      const readsAhead = page.next.length > 0 && (isMostlyStalled || readyWork(entries).length < MAX_WORK)
       const limit = readsAhead ? REREAD_ENTRIES : ENTRIES_PER_QUERY
       cursors = shards.map((first) => {
         const next = page.next.find(({ shard }) => shard === first.shard)
@@ -124,15 +124,15 @@ export function createPoller({ source, clock, progress, schedule }: PollerOption
       }
       const long = readsAhead ? page.next : []
       const gaps = await Promise.all(long.map(({ shard }) => readAhead(run, shard, entries).catch(warn)))
-      const work = isClogged ? newestFirst(readyWork(entries)) : readyWork(entries)
+      const work = isMostlyStalled ? newestFirst(readyWork(entries)) : readyWork(entries)
       return {
         work: work.slice(0, MAX_WORK),
-        isWhole: isFromStart && page.next.length === 0 && work.length <= MAX_WORK,
+        isComplete: isFromStart && page.next.length === 0 && work.length <= MAX_WORK,
         isCatchingUp: gaps.includes(true),
         failure: page.unread === shards.length ? { error: page.error } : undefined,
       }
     },
-    wholePass: async function* (run) {
+    scanAll: async function* (run) {
       for (let open = shards; open.length > 0; ) {
         const { entries, next } = await queryShards(run, open)
         yield* readyWork(entries)

@@ -82,7 +82,7 @@ export const TABLE_OPTIONS = {
 export type WorkerTable = AttemptDependencies & {
   readonly leaseMs: number
   readonly poller: Poller
-  readonly progress: StallTracker
+  readonly stalls: StallTracker
   readonly schedule: Schedule
   readonly beginVisit: BeginVisit
   /**
@@ -133,7 +133,7 @@ export function openTable(options: TableOptions): WorkerTable {
   const budget = createTimeBudget(clock, Number.POSITIVE_INFINITY)
   const readAt = new WeakMap<PendingRow, number>()
   const schedule = createSchedule({ store, budget, clock, logger, leaseMs })
-  const progress = createStallTracker(clock)
+  const stalls = createStallTracker(clock)
   const complete = completeLedger(ledger)
 
   return {
@@ -143,10 +143,10 @@ export function openTable(options: TableOptions): WorkerTable {
     logger,
     telemetry,
     leaseMs,
-    poller: createPoller({ source, clock, progress, schedule }),
-    progress,
+    poller: createPoller({ source, clock, stalls, schedule }),
+    stalls,
     schedule,
-    beginVisit: createVisits(progress, schedule),
+    beginVisit: createVisits(stalls, schedule),
     checkName: (worker) => {
       const check = async (): Promise<void> => {
         const otherWorker = (await complete.swapWorkerName(tableName, source, worker)) ?? worker
@@ -156,18 +156,18 @@ export function openTable(options: TableOptions): WorkerTable {
     },
     contentOf: ({ body, created = clock.now() }) => {
       const numbers = watchNumbers(largeNumbers)
-      const content = readBody(body, numbers.reading)
+      const content = readBody(body, numbers.policy)
       if (numbers.gaveText) warnOfNumberAsString(logger, options.logger, content)
       return withTime(content, created)
     },
     begin: async (isOver, stop) => {
       const regions = new Set([region ?? (await regionOf(client))])
       const read: DispatchRun['read'] = (image) => {
-        const reading = parseRow(image, regions, 'worker')
-        if (reading.kind === 'pending') readAt.set(reading.row, clock.now())
-        return reading
+        const parsed = parseRow(image, regions, 'worker')
+        if (parsed.kind === 'pending') readAt.set(parsed.row, clock.now())
+        return parsed
       }
-      const routing = { destinations: new Map(), namesInOneOrder: [], destinationsOf: () => undefined }
+      const routing = { destinations: new Map(), namesByFifoResource: [], destinationsOf: () => undefined }
       const marking = { keepSeconds: KEEP_RELAYED_SECONDS, stop }
       return createDispatchRun({ store, budget, clock, logger, telemetry, read, over: isOver, ...routing, ...marking })
     },

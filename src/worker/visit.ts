@@ -27,7 +27,7 @@ export type RowResult =
   | Extract<DeliveryResult, { status: 'refused' }>
   | { readonly status: 'waits'; readonly isStall: boolean }
 
-export type Rows = { readonly readings: readonly ParsedRow[]; readonly readAt: number }
+export type Rows = { readonly parsedRows: readonly ParsedRow[]; readonly readAt: number }
 
 type Visitor = {
   /** Never rejects. */
@@ -53,17 +53,17 @@ export async function readUngrouped(run: DispatchRun, work: readonly WorkUnit[])
   const keys = work.map(([key]) => key).filter((key) => !isOrderedKey(key))
   const readAt = run.clock.now()
   const images = keys.length === 0 ? [] : await run.callStore((store, signal) => store.readRows(keys, signal))
-  return { readings: images.map(run.read), readAt }
+  return { parsedRows: images.map(run.read), readAt }
 }
 
-export function createVisits(progress: StallTracker, schedule: Schedule): BeginVisit {
+export function createVisits(stalls: StallTracker, schedule: Schedule): BeginVisit {
   /** The sequence number at which each group's last visit stopped. The next poll may show only much later rows. */
   const heads = new Map<string, number>()
 
   const visitRow = async (run: DispatchRun, work: WorkUnit, { handle, rows = readUngrouped(run, [work]) }: Visitor) => {
-    const { readings, readAt } = await rows
-    const own = readings.filter((one) => one.kind !== 'unreadable' && workName(one.key) === workName(work[0]))
-    await relayRows(sendingTo(run, handle), createSendState(), { readings: own, readAt })
+    const { parsedRows, readAt } = await rows
+    const own = parsedRows.filter((one) => one.kind !== 'unreadable' && workName(one.key) === workName(work[0]))
+    await relayRows(sendingTo(run, handle), createSendState(), { parsedRows: own, readAt })
   }
 
   const visitGroup = async (run: DispatchRun, work: WorkUnit, { handle, isWanted }: Visitor) => {
@@ -137,7 +137,7 @@ export function createVisits(progress: StallTracker, schedule: Schedule): BeginV
     const end = async (): Promise<void> => {
       await run.marker.flush()
       const waitsAsPlanned = last?.status === 'waits' && !last.isStall
-      progress.note(work, marks.hasFinishedRow || (waitsAsPlanned && !marks.hasFailed))
+      stalls.note(work, marks.hasFinishedRow || (waitsAsPlanned && !marks.hasFailed))
     }
     const handled = visit()
     return { handled, ended: handled.then(end, end) }
@@ -153,7 +153,7 @@ function sendingTo(run: DispatchRun, handle: (row: PendingRow) => Promise<RowRes
     return result === undefined || result.status === 'waits' ? { status: 'unsent' } : result
   }
   const destinations = new Map([[HERE, { send, paused: () => false }]])
-  return { ...run, destinations, namesInOneOrder: [[HERE]], destinationsOf: () => [HERE] }
+  return { ...run, destinations, namesByFifoResource: [[HERE]], destinationsOf: () => [HERE] }
 }
 
 /** All visits share the marker, so that they can share its requests. This gives one visit a view of its own marks. */

@@ -102,7 +102,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
   const idleMs = checkRange('idleSeconds', options.idleSeconds, IDLE_SECONDS) * 1000
   const { outbox, logErrorMessages = false, signal = new AbortController().signal } = options
   const table = openTable(options)
-  const { clock, logger, progress, schedule } = table
+  const { clock, logger, stalls, schedule } = table
   checkRegistry(options, options.ledger ?? table.ledger, outbox)
   readVariables(table.ledger, outbox)
   logPatterns(logger, [...patternsInRoutes([options]), ...patternsInHandlers(options)])
@@ -168,7 +168,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
    */
   const startDue = async (work: readonly WorkUnit[]): Promise<number> => {
     const due = work.filter(([key]) => !busy.has(workName(key)))
-    const fresh = due.filter((work) => !progress.hasStalled(work)).length
+    const fresh = due.filter((work) => !stalls.hasStalled(work)).length
     for (const page of chunksOf(due, PAGE_ROWS)) if (!signal.aborted) await startPage(page)
     return fresh
   }
@@ -176,14 +176,14 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
   const nameCheck = table.checkName(options.name)
   const writeManifest = createManifestWriter(options)
   let noting: Promise<void> | undefined
-  let counts = progress.takeCounts()
+  let counts = stalls.takeCounts()
   for (let quiet = 0; !signal.aborted; ) {
     // Store the list of this worker's handlers in the ledger, so that the `verify` command knows which handlers should
     // have received an event. Do not await the write, so that a hanging request cannot delay polling.
     noting ??= writeManifest(table).finally(() => (noting = undefined))
     const { work, isCatchingUp } = await table.poller.poll(run, isStuck(counts) || hasTurns())
     const fresh = await startDue(work)
-    counts = progress.takeCounts()
+    counts = stalls.takeCounts()
     // New work counts as progress when it starts, and is subtracted again if it stalls.
     const moving = fresh - counts.newlyStalled + counts.recovered
     quiet = moving > 0 || isCatchingUp ? 0 : quiet + 1

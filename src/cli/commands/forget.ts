@@ -65,11 +65,11 @@ export function forgetCommand(io: Io): Command {
         const none = io.signal.aborted
           ? 'No erasure was completed.'
           : `Nothing was deleted. ${notFound('forget', args, options)}`
-        const asked = { mayBeMany: isGroup(ref) || related === true, none }
+        const input = { mayBeMany: isGroup(ref) || related === true, none }
         const events = report.events?.filter(({ id }) => !unerased.has(id)) ?? []
         return {
           json: withTarget(report, target, tally),
-          text: [describeTarget(target, createTally()), describeDone({ ...report, events }, asked), queued],
+          text: [describeTarget(target, createTally()), describeDone({ ...report, events }, input), queued],
           remarks: io.signal.aborted && STOPPED,
           ok: isFound(report) && isWhole,
         }

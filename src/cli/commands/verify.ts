@@ -62,7 +62,7 @@ export function verifyCommand(io: Io): Command {
     const flags = { 'after-seconds': request.afterSeconds, except: request.except }
     // The counts are from before the action, and cover only the listed events.
     const hasCounts = !yes && result.events.length === result.unaccounted
-    const asked = {
+    const input = {
       action,
       afterSeconds,
       flags,
@@ -70,7 +70,7 @@ export function verifyCommand(io: Io): Command {
     }
     return {
       json: action === undefined ? result : withTarget(result, target, tally),
-      text: describeVerified(result, asked),
+      text: describeVerified(result, input),
       remarks: io.signal.aborted && !result.ok && STOPPED,
       ok: result.ok,
     }

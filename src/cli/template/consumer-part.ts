@@ -19,7 +19,7 @@ export type TemplateConsumer = DeclaredConsumer & { readonly id: string; readonl
  * consumer's resources are copied for each of the user's consumers.
  */
 export const SAMPLE_CONSUMER_ID = 'Consumer'
-/** Matches `BUILT_ID` in logical ids and in the titles of dashboard graphs. */
+/** Matches `SAMPLE_CONSUMER_ID` in logical ids and in the titles of dashboard graphs. */
 const BUILT_IDS = /\b(Outbox)?Consumer(?=[A-Z]\w*[0-9A-F]{8}\b|: )/g
 
 /**

@@ -94,7 +94,7 @@ export function useApi<Name extends keyof ApiResponses>(
   return { data, error, again }
 }
 
-/** Fetches an API endpoint once. Unlike `useAnswer`, this is not a hook. */
+/** Fetches an API endpoint once. Unlike `useApi`, this is not a hook. */
 export function fetchApi<Name extends keyof ApiResponses>(
   name: Name,
   query: Record<string, string>,

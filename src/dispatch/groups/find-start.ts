@@ -81,7 +81,7 @@ export async function findStart(
   const isShort = search.reach === 'short'
   const rows = fromLastSettled(await readAround(run, search, sequence, isShort ? MAX_INLINE_BACKLOG + 1 : 1), sequence)
   if (isShort && isPendingBeforeGap(rows, sequence)) return 'behind'
-  const [first] = rows.readings
+  const [first] = rows.parsedRows
   if (first === undefined || needsNoRelay(first)) return rows
   const isEarlier = first.sequence < sequence
   const isFirst = precedingSequence(first) <= 0
@@ -94,21 +94,21 @@ export async function findStart(
   // The destinations in `ahead` already have everything up to and including the row `lowest`. Setting `below` tells the
   // caller not to check for missing rows before it.
   if (ahead !== undefined) return { ...start, ahead, below: lowest.sequence }
-  return settled === undefined ? start : { ...start, readings: [settled, ...start.readings] }
+  return settled === undefined ? start : { ...start, parsedRows: [settled, ...start.parsedRows] }
 }
 
 /**
  * Whether the previous row is pending, and its number is not the one just below. The relay could then not look it up by
  * its key, and another invocation may be sending it.
  */
-function isPendingBeforeGap({ readings }: GroupRows, sequence: number): boolean {
-  const previous = readings.findLast((reading) => reading.sequence < sequence)
+function isPendingBeforeGap({ parsedRows }: GroupRows, sequence: number): boolean {
+  const previous = parsedRows.findLast((parsed) => parsed.sequence < sequence)
   return previous?.kind === 'pending' && previous.sequence < sequence - 1
 }
 
 function fromLastSettled(rows: GroupRows, sequence: number): GroupRows {
-  const last = rows.readings.findLastIndex((reading) => reading.sequence < sequence && needsNoRelay(reading))
-  return last <= 0 ? rows : { ...rows, readings: rows.readings.slice(last) }
+  const last = rows.parsedRows.findLastIndex((parsed) => parsed.sequence < sequence && needsNoRelay(parsed))
+  return last <= 0 ? rows : { ...rows, parsedRows: rows.parsedRows.slice(last) }
 }
 
 type LowestPending = Pick<StartRows, 'ahead'> & { readonly lowest: ParsedGroupRow; readonly settled?: ParsedGroupRow }
@@ -122,19 +122,19 @@ async function searchBelow(
   let lowest = first
   let best = isEarlier && countAhead(first) > 0 ? first : undefined
   let seen = 0
-  for await (const reading of readDownward(run, { pk: search.pk, to: formatSequence(first.sequence - 1) })) {
-    if (needsNoRelay(reading)) return { lowest, settled: reading }
+  for await (const parsed of readDownward(run, { pk: search.pk, to: formatSequence(first.sequence - 1) })) {
+    if (needsNoRelay(parsed)) return { lowest, settled: parsed }
     if (search.reach === 'short') return 'behind'
-    lowest = reading
+    lowest = parsed
     seen += 1
-    if (countAhead(reading) > countAhead(best)) best = reading
+    if (countAhead(parsed) > countAhead(best)) best = parsed
     if (run.over() || isFarEnough(run, search, seen, best)) return best && { lowest: best, ahead: best.ahead }
   }
   return { lowest }
 }
 
-function countAhead(reading: ParsedGroupRow | undefined): number {
-  return reading?.ahead?.size ?? 0
+function countAhead(parsed: ParsedGroupRow | undefined): number {
+  return parsed?.ahead?.size ?? 0
 }
 
 /**
@@ -167,9 +167,9 @@ export async function findLastDeliveredRow(
   { pk, from }: { readonly pk: string; readonly from: string },
   names: readonly string[],
 ): Promise<ParsedGroupRow | undefined> {
-  for await (const reading of readDownward(run, { pk, from })) {
-    if (needsNoRelay(reading) || run.over()) break
-    if (names.every((name) => reading.ahead?.has(name))) return reading
+  for await (const parsed of readDownward(run, { pk, from })) {
+    if (needsNoRelay(parsed) || run.over()) break
+    if (names.every((name) => parsed.ahead?.has(name))) return parsed
   }
   return undefined
 }

@@ -38,7 +38,7 @@ export type ParsedGroupRow = ParsedKeyedRow & {
 /** Consecutive rows of one group. */
 export type GroupRows = {
   /** The parsed rows, in ascending order of sequence number. */
-  readonly readings: readonly ParsedGroupRow[]
+  readonly parsedRows: readonly ParsedGroupRow[]
   /** The sort key where the next read starts. Undefined if there are no more rows. */
   readonly next: string | undefined
   /**
@@ -64,12 +64,12 @@ export async function readUpward(run: DispatchRun, { pk, last }: GroupLimit, fro
   const wanted = last - Number.parseInt(from, 10) + 1
   const rows = await readRows(run, { pk, from, limit: wanted >= 1 ? Math.min(CHUNK_ROWS, wanted) : CHUNK_ROWS })
   let length = 0
-  for (const [index, reading] of rows.readings.entries()) {
+  for (const [index, parsed] of rows.parsedRows.entries()) {
     const before = length
-    length += reading.kind === 'pending' ? reading.row.body.length : 0
-    const isBeyond = reading.sequence > last
+    length += parsed.kind === 'pending' ? parsed.row.body.length : 0
+    const isBeyond = parsed.sequence > last
     if (isBeyond || (before > 0 && length > CHUNK_LENGTH))
-      return { ...rows, readings: rows.readings.slice(0, index), next: isBeyond ? undefined : reading.key.sk }
+      return { ...rows, parsedRows: rows.parsedRows.slice(0, index), next: isBeyond ? undefined : parsed.key.sk }
   }
   return rows
 }
@@ -81,7 +81,7 @@ export async function readUpward(run: DispatchRun, { pk, last }: GroupLimit, fro
 export async function readAround(run: DispatchRun, group: GroupLimit, sequence: number, back = 1): Promise<GroupRows> {
   for (let reads = 1; ; reads += 1) {
     const rows = await readUpward(run, group, formatSequence(Math.max(0, sequence - back)))
-    const isThere = rows.next !== undefined || rows.readings.some((reading) => reading.sequence >= sequence)
+    const isThere = rows.next !== undefined || rows.parsedRows.some((parsed) => parsed.sequence >= sequence)
     if (isThere || reads > TORN_READ_RETRIES) return rows
     await run.clock.sleep(jitter(reads, run.clock.random))
   }
@@ -98,8 +98,8 @@ export async function* readDownward(
   let rest = range
   for (let page = 0; ; page += 1) {
     const limit = PAGES_DOWNWARD[page] ?? 100
-    const { readings, next } = await readRows(run, { ...rest, limit, descending: true, bare: true })
-    yield* readings
+    const { parsedRows, next } = await readRows(run, { ...rest, limit, descending: true, bare: true })
+    yield* parsedRows
     if (next === undefined) return
     rest = { ...range, to: next }
   }
@@ -116,15 +116,15 @@ export async function* readDownward(
 export async function findGap(
   run: DispatchRun,
   pk: string,
-  { readings, below }: { readonly readings: readonly ParsedGroupRow[]; readonly below: number },
+  { parsedRows, below }: { readonly parsedRows: readonly ParsedGroupRow[]; readonly below: number },
 ): Promise<{ readonly index: number; readonly missing: number } | undefined> {
   let last = below
-  for (const [index, reading] of readings.entries()) {
-    const missing = precedingSequence(reading)
-    const isChecked = needsNoRelay(reading) || last >= missing
-    last = reading.sequence
+  for (const [index, parsed] of parsedRows.entries()) {
+    const missing = precedingSequence(parsed)
+    const isChecked = needsNoRelay(parsed) || last >= missing
+    last = parsed.sequence
     if (isChecked) continue
-    const pair = { pk, before: formatSequence(missing), sk: reading.key.sk }
+    const pair = { pk, before: formatSequence(missing), sk: parsed.key.sk }
     if ((await run.callStore((store, signal) => store.readBefore(pair, signal))) !== 'absent') return { index, missing }
   }
   return undefined
@@ -134,8 +134,8 @@ export async function findGap(
  * Returns the sequence number of the group's previous row, as the producer saw it when it wrote this row, or 0 if there
  * was none.
  */
-export function precedingSequence(reading: ParsedGroupRow): number {
-  return (reading.kind === 'pending' ? reading.row.prev : undefined) ?? reading.sequence - 1
+export function precedingSequence(parsed: ParsedGroupRow): number {
+  return (parsed.kind === 'pending' ? parsed.row.prev : undefined) ?? parsed.sequence - 1
 }
 
 /**
@@ -144,17 +144,17 @@ export function precedingSequence(reading: ParsedGroupRow): number {
 async function readRows(run: DispatchRun, range: GroupRange): Promise<GroupRows> {
   const readAt = run.clock.now()
   const { images, more } = await run.callStore((store, signal) => store.readGroup(range, signal))
-  const readings = images.flatMap((image) => {
-    const reading = run.read(image)
-    if (reading.kind === 'unreadable' || !isOrderedKey(reading.key)) return []
+  const parsedRows = images.flatMap((image) => {
+    const parsed = run.read(image)
+    if (parsed.kind === 'unreadable' || !isOrderedKey(parsed.key)) return []
     const { ahead, expires } = image
-    return [{ ...reading, sequence: Number(reading.key.sk), ahead: textsOf(ahead), expires: numberOf(expires) }]
+    return [{ ...parsed, sequence: Number(parsed.key.sk), ahead: textsOf(ahead), expires: numberOf(expires) }]
   })
   const last = keyOf(images.at(-1))?.sk
-  if (!more || last === undefined) return { readings, next: undefined, readAt }
+  if (!more || last === undefined) return { parsedRows, next: undefined, readAt }
   // In descending order, the next page starts with the last row again. That is harmless, because descending reads are
   // only used for searching, not for sending.
-  return { readings, next: range.descending ? last : sortKeyAfter(last), readAt }
+  return { parsedRows, next: range.descending ? last : sortKeyAfter(last), readAt }
 }
 
 /** Returns a sort key just after `sk`, so that a query that starts there begins with the next row. */
@@ -164,5 +164,5 @@ export function sortKeyAfter(sk: string): string {
 
 /** Whether this relay can skip a row, because it is already relayed or dead, or is meant for a worker. */
 export function needsNoRelay({ kind }: Pick<ParsedGroupRow, 'kind'>): boolean {
-  return kind === 'settled' || kind === 'passed'
+  return kind === 'settled' || kind === 'skipped'
 }

@@ -62,9 +62,9 @@ export async function relayGroup(run: DispatchRun, work: GroupWork): Promise<Gro
   while (next !== undefined && (await waitToReadMore(run))) {
     const start = known ?? (await findStart(run, group, next))
     if (start === undefined || start === 'behind') return { settled, heldBack, behind: start === 'behind' }
-    const lane = laneFrom(run, start, settled)
-    const reached = await relayUpward(run, lane, group, start, next)
-    for (const name of lane.heldBack) heldBack.add(name)
+    const sendState = laneFrom(run, start, settled)
+    const reached = await relayUpward(run, sendState, group, start, next)
+    for (const name of sendState.heldBack) heldBack.add(name)
     if (reached === undefined) break
     const done = Math.max(reached, next)
     next = sequences.find((sequence) => sequence > done)
@@ -94,27 +94,27 @@ function laneFrom(run: DispatchRun, { ahead }: StartRows, settled: Set<string>):
  */
 async function relayUpward(
   run: DispatchRun,
-  lane: SendState,
+  sendState: SendState,
   group: GroupWork & StartQuery,
   start: GroupRows,
   wanted: number,
 ): Promise<number | undefined> {
-  const readOn = createReader(run, lane, group)
+  const readOn = createReader(run, sendState, group)
   let reached = 0
   let chunk = start
   let tornReads = 0
-  while (!(group.stopsIfBeingSent && isBeingSent(run, lane, chunk))) {
+  while (!(group.stopsIfBeingSent && isBeingSent(run, sendState, chunk))) {
     reached = chunk.below ?? reached
-    const gap = await findGap(run, group.pk, { readings: chunk.readings, below: reached })
-    const readings = chunk.readings.slice(0, gap?.index)
-    if (!(await relayRows(run, lane, { readings, readAt: chunk.readAt }))) break
-    reached = readings.at(-1)?.sequence ?? reached
+    const gap = await findGap(run, group.pk, { parsedRows: chunk.parsedRows, below: reached })
+    const parsedRows = chunk.parsedRows.slice(0, gap?.index)
+    if (!(await relayRows(run, sendState, { parsedRows, readAt: chunk.readAt }))) break
+    reached = parsedRows.at(-1)?.sequence ?? reached
     if (gap === undefined) {
       tornReads = 0
-      const isOver = reached >= group.last || (reached >= wanted && readings.every(needsNoRelay))
+      const isOver = reached >= group.last || (reached >= wanted && parsedRows.every(needsNoRelay))
       if (isOver || chunk.next === undefined) return reached
       if (!(await waitToReadMore(run))) break
-      chunk = await readOn(chunk.next, readings.at(-1))
+      chunk = await readOn(chunk.next, parsedRows.at(-1))
     } else {
       tornReads += 1
       if (tornReads > TORN_READ_RETRIES) break
@@ -131,7 +131,7 @@ async function relayUpward(
  */
 function createReader(
   run: DispatchRun,
-  lane: SendState,
+  sendState: SendState,
   group: StartQuery,
 ): (from: string, before: ParsedGroupRow | undefined) => Promise<GroupRows> {
   let droppedOut = 0
@@ -140,10 +140,10 @@ function createReader(
     // already have. Only a caller that sends the whole group, such as the sweeper, skips rows.
     // Never skip right after a redriven row. More redriven rows may follow, and a destination needs them even if it
     // already has later events.
-    if (group.reach !== 'whole' || lane.heldBack.size === droppedOut || !isFirstRound(before))
+    if (group.reach !== 'whole' || sendState.heldBack.size === droppedOut || !isFirstRound(before))
       return readUpward(run, group, from)
-    droppedOut = lane.heldBack.size
-    const found = await findLastDeliveredRow(run, { pk: group.pk, from }, unblockedDestinations(run, lane))
+    droppedOut = sendState.heldBack.size
+    const found = await findLastDeliveredRow(run, { pk: group.pk, from }, unblockedDestinations(run, sendState))
     if (found === undefined) return readUpward(run, group, from)
     return { ...(await readUpward(run, group, found.key.sk)), below: found.sequence }
   }
@@ -154,13 +154,13 @@ function createReader(
  * relayed in the last few seconds, and the next row is still pending. A row's TTL (`expires`) is set when it is marked,
  * so the TTL minus the retention period is the time of marking.
  */
-function isBeingSent({ clock, keepSeconds }: DispatchRun, { settled }: SendState, { readings }: GroupRows): boolean {
-  return readings.some(({ kind, key, expires = 0 }, n) => {
+function isBeingSent({ clock, keepSeconds }: DispatchRun, { settled }: SendState, { parsedRows }: GroupRows): boolean {
+  return parsedRows.some(({ kind, key, expires = 0 }, n) => {
     const isFresh = kind === 'settled' && Math.abs(clock.now() - (expires - keepSeconds) * 1000) < ACTIVE_MS
-    return isFresh && !settled.has(keyText(key)) && isFirstRound(readings[n + 1])
+    return isFresh && !settled.has(keyText(key)) && isFirstRound(parsedRows[n + 1])
   })
 }
 
-function isFirstRound(reading: ParsedGroupRow | undefined): boolean {
-  return reading?.kind === 'pending' && reading.row.redrives === 0
+function isFirstRound(parsed: ParsedGroupRow | undefined): boolean {
+  return parsed?.kind === 'pending' && parsed.row.redrives === 0
 }

@@ -84,7 +84,7 @@ export type Claim = Pick<LedgerRow, 'id' | 'name' | 'token' | 'lease'> &
 export type Failure = {
   /** The attempts so far, including this one. */
   readonly attempts: number
-  /** When the event may be claimed again, in epoch milliseconds. `NEVER` means that this was the last attempt. */
+  /** When the event may be claimed again, in epoch milliseconds. `NEVER_DUE` means that this was the last attempt. */
   readonly due: number
   /** Why the attempt failed, for operators: 1–512 bytes without control characters. */
   readonly reason: string

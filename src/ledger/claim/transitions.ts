@@ -348,8 +348,8 @@ const nextToken = (row: LedgerRow | undefined, now: number): string => sha256(`$
 
 /**
  * Returns the ledger row attributes for an event that has to wait behind a dead letter of its group (the state
- * `parked`). The event can be new, redriven or replayed. `storeLetter` writes the attributes, together with the event's
- * position in the group's waiting list.
+ * `parked`). The event can be new, redriven or replayed. `toMessageStored` writes the attributes, together with the
+ * event's position in the group's waiting list.
  */
 export function toParked(row: LedgerRow | undefined, request: ClaimRequest, now: number): Item {
   const { round, life } = request

@@ -178,9 +178,9 @@ async function stop(
   const withoutHandler = new Set<string>()
   const planStop = createStopPlanner(system, recipients)
   const findUnfinished = (event: StoredEvent): StopPlan['rows'] => {
-    const { rows, doubts, lacksHandler } = planStop(event)
-    for (const doubt of doubts) unchecked.add(uncertaintyText(doubt))
-    hasHiddenHandlers ||= doubts.some(hidesHandlers)
+    const { rows, uncertainties, lacksHandler } = planStop(event)
+    for (const uncertainty of uncertainties) unchecked.add(uncertaintyText(uncertainty))
+    hasHiddenHandlers ||= uncertainties.some(hidesHandlers)
     if (lacksHandler) withoutHandler.add(event.id)
     return rows
   }
@@ -196,7 +196,7 @@ async function stop(
   /** The ids of finished or discarded events that have no follow-up events. Later traversals skip them. */
   const settled = new Set<string>()
   const writers = new Set<string>()
-  const lines = createTurnResetter()
+  const turns = createTurnResetter()
   let isMatched = handler === undefined
   let seen = 0
 
@@ -230,7 +230,7 @@ async function stop(
       const earlier = events
         .flatMap(({ ledgerEntries }) => ledgerEntries)
         .filter(({ row }) => stateOf(row) === 'discarded')
-      for (const one of [...earlier.filter(isSelected), ...own, ...results.map(({ last }) => last)]) lines.add(one)
+      for (const one of [...earlier.filter(isSelected), ...own, ...results.map(({ last }) => last)]) turns.add(one)
       for (const { row } of dryRun && handler === undefined ? events : [])
         if (row?.summary.state === 'dead') note(rowItem(row.summary).handler, 'dead', row.summary.type)
       const tried = new Set<LedgerEntry>(dryRun ? own : now)
@@ -289,7 +289,7 @@ async function stop(
     const again = await readEventById(system, id, first.names)
     last = await pass({ ...again, row: again.row ?? first.row })
   }
-  if (!dryRun && !signal?.aborted) await lines.restart()
+  if (!dryRun && !signal?.aborted) await turns.restart()
 
   const canRun = (states: object): boolean => Object.keys(states).some((state) => state !== 'dead')
   const writing = Object.entries(last.spared).filter(

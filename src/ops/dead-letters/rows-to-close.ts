@@ -26,7 +26,7 @@ type RowToClose = Parameters<typeof stopLedgerEntries>[0][number] & { readonly i
 export type StopPlan = {
   /** One entry per handler that can still run the event, whether or not its ledger row exists yet. */
   readonly rows: readonly RowToClose[]
-  readonly doubts: readonly Uncertainty[]
+  readonly uncertainties: readonly Uncertainty[]
   /**
    * True if the event may still be delivered, but we know of no handler for it. Discarding writes one ledger row per
    * handler, so this event cannot be stopped.
@@ -53,14 +53,14 @@ export function createStopPlanner(system: CheckedSystem, recipients: Recipients)
   return (event) => {
     const { id, names, row, ledgerEntries } = event
     const known = handlersOfType(recipients, typeOf(event))
-    const doubts: Uncertainty[] = []
-    const owed = progressAmong(system, recipients, (doubt) => doubts.push(doubt))(event)
+    const uncertainties: Uncertainty[] = []
+    const owed = progressAmong(system, recipients, (uncertainty) => uncertainties.push(uncertainty))(event)
       .owedBy.filter(({ state }) => state === 'not started')
       .map(({ name, ledgerTable }) => ({ name, ledger: ledgerNamed(system, ledgerTable) }))
-    if (row === undefined) doubts.push(...doubtsWithoutRow(recipients, event, known))
+    if (row === undefined) uncertainties.push(...uncertaintiesWithoutRow(recipients, event, known))
     // `forget` may have erased the record of which queues the event was sent to, while its message is still queued. So
     // assume that any consumer could receive it.
-    const isInDoubt = doubts.length > 0 || event.forgotten || row?.summary.forgotten !== undefined
+    const isInDoubt = uncertainties.length > 0 || event.forgotten || row?.summary.forgotten !== undefined
     const open = ledgerEntries.filter((one) => !isDone(one.row))
     const awaited = new Set([...open, ...owed].map(consumerKey))
     const isAwaited = (one: Handler): boolean => isInDoubt || awaited.has(consumerKey(one))
@@ -88,18 +88,18 @@ export function createStopPlanner(system: CheckedSystem, recipients: Recipients)
       ...notStarted.map((one) => toClose(newRow(one))),
       ...further.map((one) => toClose(newRow(one), one.kind !== 'current' || !isAwaited(one))),
     ]
-    return { rows, doubts, lacksHandler: lacksHandler(recipients, event, known) }
+    return { rows, uncertainties, lacksHandler: lacksHandler(recipients, event, known) }
   }
 }
 
-function doubtsWithoutRow(
+function uncertaintiesWithoutRow(
   { all }: Recipients,
   { ledgerEntries }: StoredEvent,
   known: readonly KnownHandler[],
 ): Uncertainty[] {
   const unknown = all.filter(({ lastRun, handlers, decodeFirst }) => !lastRun && (!handlers || decodeFirst))
-  const doubts = unknown.map(({ name }): Uncertainty => ({ kind: 'no-manifest', consumer: name }))
-  return known.length + ledgerEntries.length === 0 ? [...doubts, { kind: 'no-trace' }] : doubts
+  const uncertainties = unknown.map(({ name }): Uncertainty => ({ kind: 'no-manifest', consumer: name }))
+  return known.length + ledgerEntries.length === 0 ? [...uncertainties, { kind: 'no-trace' }] : uncertainties
 }
 
 /**

@@ -105,11 +105,11 @@ async function searchIds(
   const idsOf = (row: FoundRow): readonly string[] => [row.summary.id, eventIdOf(row)]
   const keys = trackKeyClashes(texts)
   const rowFits = (row: FoundRow): boolean => {
-    keys.meetRow(row)
+    keys.addRow(row)
     return idsOf(row).some(fits)
   }
   const mayFit = (row: IndexedRow): boolean => {
-    keys.meetIndexed(row)
+    keys.addIndexed(row)
     return row.id === undefined || fits(row.id)
   }
   const scanned = await searchOutbox(system, rowFits, search)

@@ -178,16 +178,19 @@ async function resolveId(
     (name: string) =>
     ({ id, event }: EventCandidate): boolean =>
       id === name || event?.id === name || id === `${event?.source}/${name}`
-  const fits = (known: EventCandidate): boolean => {
-    keys.meet(known)
-    return spellings.some((name) => isNamed(name)(known)) || (beginning !== undefined && known.id.startsWith(beginning))
+  const fits = (candidate: EventCandidate): boolean => {
+    keys.add(candidate)
+    return (
+      spellings.some((name) => isNamed(name)(candidate)) ||
+      (beginning !== undefined && candidate.id.startsWith(beginning))
+    )
   }
   const ofRow = (row: FoundRow): Match => ({ id: eventIdOf(row), event: { id: row.summary.id }, row })
   const places: (() => Promise<readonly Match[]>)[] = [
     async () => {
       const { found } = await searchLedgers(system, fits, search)
       const rows = await searchIndex(system, (row) => {
-        keys.meetIndexed(row)
+        keys.addIndexed(row)
         return row.id === undefined || fits({ id: row.id })
       })
       // Avoid counting an event twice. If another program wrote the event, its outbox row and its ledger row can have
@@ -202,7 +205,7 @@ async function resolveId(
       })),
     async () => {
       const rowFits = (row: FoundRow): boolean => {
-        keys.meetRow(row)
+        keys.addRow(row)
         return fits(ofRow(row))
       }
       return ((await searchOutbox(system, rowFits, search)) ?? []).map(ofRow)

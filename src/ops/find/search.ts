@@ -86,7 +86,7 @@ export type EventCandidate = { readonly id: string; readonly event?: Partial<Eve
 /** Searches the ledgers. `whole` is true if every ledger was scanned completely, including finished events. */
 export async function searchLedgers(
   system: CheckedSystem,
-  fits: (known: EventCandidate) => boolean,
+  fits: (candidate: EventCandidate) => boolean,
   { signal, scanLedgers, unchecked }: Search,
 ): Promise<{ readonly found: readonly EventCandidate[]; readonly whole: boolean }> {
   const found = new Map<string, EventCandidate>()
@@ -106,7 +106,7 @@ export async function searchLedgers(
 /** Searches the DLQs by receiving their messages, which hides the messages from other readers until the search ends. */
 export async function searchQueues(
   system: CheckedSystem,
-  fits: (known: EventCandidate) => boolean,
+  fits: (candidate: EventCandidate) => boolean,
   search: Search,
   named: readonly LedgerEntry[] = [],
 ): Promise<readonly DlqCopy[]> {

@@ -26,9 +26,9 @@ export const isShortNumber = (text: string): boolean => /^\d+$/.test(shortPrefix
 
 /** Notices the events whose key is a short prefix, among all that a search comes across. */
 export type KeyClashTracker = {
-  readonly meet: (known: EventCandidate) => void
-  readonly meetIndexed: (row: IndexedRow) => void
-  readonly meetRow: (row: FoundRow) => void
+  readonly add: (candidate: EventCandidate) => void
+  readonly addIndexed: (row: IndexedRow) => void
+  readonly addRow: (row: FoundRow) => void
   /** Whether `text` is the key of an event other than `id`. */
   readonly isKeyOfOther: (text: string, id: string) => boolean
 }
@@ -36,11 +36,11 @@ export type KeyClashTracker = {
 export function trackKeyClashes(texts: readonly string[]): KeyClashTracker {
   const keys = texts.filter((text) => shortPrefixIn(text) !== undefined).flatMap(spellingsOf)
   const owners = new Map<string | undefined, string[]>(keys.map((key) => [key, []]))
-  const meet = ({ id, event }: EventCandidate): void => void owners.get(event?.key)?.push(id)
+  const add = ({ id, event }: EventCandidate): void => void owners.get(event?.key)?.push(id)
   return {
-    meet,
-    meetIndexed: (row) => meet({ id: row.id ?? '', event: rowNames(row) }),
-    meetRow: (row) => {
+    add,
+    addIndexed: (row) => add({ id: row.id ?? '', event: rowNames(row) }),
+    addRow: (row) => {
       if (owners.size === 0) return
       // An event in a group has its key only in the body.
       const key = row.summary.group === undefined ? row.summary.key : eventIn(row.body)?.key

@@ -44,8 +44,8 @@ export async function walkNamed(
     if (isStopped()) break
     const readAt = clock.now()
     const images = await read(chunk)
-    const walkLane = async (lane: readonly RowKey[]): Promise<void> => {
-      for (const key of lane) {
+    const walkGroup = async (group: readonly RowKey[]): Promise<void> => {
+      for (const key of group) {
         const isFresh = dryRun || clock.now() - readAt <= FRESH_MS
         const image = (isFresh ? images : await read([key])).get(keyText(key))
         const row = await rowOf(image)
@@ -56,8 +56,8 @@ export async function walkNamed(
         onProgress?.(seen)
       }
     }
-    await forEachConcurrently(Map.groupBy(chunk, orderingKeyOf).values(), CONCURRENT_GROUPS, (lane) =>
-      walkLane(lane).catch((error: unknown) => {
+    await forEachConcurrently(Map.groupBy(chunk, orderingKeyOf).values(), CONCURRENT_GROUPS, (group) =>
+      walkGroup(group).catch((error: unknown) => {
         stop.abort()
         throw error
       }),

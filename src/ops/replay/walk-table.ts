@@ -134,7 +134,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
   }
 
   /** Replays one group or one ungrouped event. Returns false if it is left unfinished. */
-  const walkLane = async (key: NextRowKey, scanned?: Rows): Promise<boolean> => {
+  const walkGroup = async (key: NextRowKey, scanned?: Rows): Promise<boolean> => {
     const isBehind = watchLag(system)
     let isBlocked = false
     // A replay normally skips rows with an expired TTL at the start of a group. Newer rows may already be deleted, so
@@ -166,7 +166,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
     open.set(orderingKeyOf(key), key)
     if (scanned !== undefined) after = isOrderedKey(key) ? { pk: key.pk, sk: END_OF_GROUP } : key
     try {
-      if ((await walkLane(key, scanned)) || dryRun) open.delete(orderingKeyOf(key))
+      if ((await walkGroup(key, scanned)) || dryRun) open.delete(orderingKeyOf(key))
       else openBytes += Buffer.byteLength(JSON.stringify(key))
       if (openBytes > MAX_OPEN_BYTES) stop.abort()
     } catch (error) {
@@ -183,8 +183,8 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
       const readAt = clock.now()
       const last = keyOf(items.at(-1))
       const selected = items.filter((item) => !hasBegun(keyIn(item)) && fitsReplay(item, options))
-      const lanes = Map.groupBy(selected, (item) => orderingKeyOf(keyIn(item)))
-      await forEachConcurrently(lanes.values(), CONCURRENT_GROUPS, (images) => {
+      const groups = Map.groupBy(selected, (item) => orderingKeyOf(keyIn(item)))
+      await forEachConcurrently(groups.values(), CONCURRENT_GROUPS, (images) => {
         const key = keyIn(images[0])
         return runLane(isOrderedKey(key) ? { ...key, leading: true } : key, {
           images,

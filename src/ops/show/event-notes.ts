@@ -24,12 +24,12 @@ type NoteContext = {
 }
 
 /** Returns what the handlers' states do not say: who does not get the event, who wrote nothing, and who crashed. */
-export function eventNotes(event: FoundEvent, known: NoteContext): readonly EventNote[] {
+export function eventNotes(event: FoundEvent, context: NoteContext): readonly EventNote[] {
   // `forget` removes the evidence that these notes rely on.
   const entries = event.forgotten ? [] : event.ledgerEntries
   return [
-    ...leftOutNotes(event, known.recipients, known.listed).map((text) => ({ text })),
-    ...entries.flatMap((entry) => aboutFollowUps(entry, known.recipients) ?? aboutCrash(entry, known) ?? []),
+    ...leftOutNotes(event, context.recipients, context.listed).map((text) => ({ text })),
+    ...entries.flatMap((entry) => aboutFollowUps(entry, context.recipients) ?? aboutCrash(entry, context) ?? []),
   ]
 }
 

@@ -68,7 +68,7 @@ export async function readFailures(
   unchecked: SkippedChecks,
 ): Promise<
   Failures & {
-    readonly explains: IsDelayExpected
+    readonly isDelayExpected: IsDelayExpected
     readonly waitingOf: GetWaitingEvents
     readonly denied: readonly UnfinishedRun[]
   }
@@ -100,7 +100,7 @@ export async function readFailures(
     denied: withDeniedCommit(system, [...lists.flat(), ...inBacklogs]),
     handlers: names.map((name) => summarize(name, retries.get(name) ?? [], dead.get(name) ?? [], now)),
     holds: heldGroups(letters),
-    explains: (source, row) => open.some(({ explains }) => explains(source, row)),
+    isDelayExpected: (source, row) => open.some(({ isDelayExpected }) => isDelayExpected(source, row)),
     waitingOf: (waits) => open.flatMap((one) => one.planned.get(waits) ?? []),
     ...omitUndefined({ planned: undefinedIfEmpty(planned) }),
   }

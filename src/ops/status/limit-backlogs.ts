@@ -53,14 +53,16 @@ export function sharesTurns(a: LimitBacklog, b: LimitBacklog): boolean {
   return a === b || (isSameRate(a.limit, b.limit) && Boolean(isTogether))
 }
 
-/** Finds the line that waiting events belong to, even if a deployment has changed or renamed their limit. */
+/** Finds the backlog that waiting events belong to, even if a deployment has changed or renamed their limit. */
 export function limitBacklogOf<One extends HandlerLimit>(
-  lines: readonly One[],
+  backlogs: readonly One[],
   { name, limit }: PlannedWaits,
 ): One | undefined {
-  const own = limit === undefined ? [] : lines.filter((line) => line.name === name)
+  const own = limit === undefined ? [] : backlogs.filter((backlog) => backlog.name === name)
   return (
-    own.find((line) => isSameRate(line.limit, limit)) ?? own.find((line) => line.limit.name === limit?.name) ?? own[0]
+    own.find((backlog) => isSameRate(backlog.limit, limit)) ??
+    own.find((backlog) => backlog.limit.name === limit?.name) ??
+    own[0]
   )
 }
 
@@ -80,30 +82,30 @@ export function joinWaits(first: PlannedWaits, others: readonly PlannedWaits[], 
 }
 
 /** Returns one line for each handler and its current rate limit, sorted by handler. */
-export function findLimitBacklogs(known: BacklogContext): readonly LimitBacklog[] {
-  const { facts, queues, waitingOf } = known
-  const lines = declaredLines(known)
+export function findLimitBacklogs(context: BacklogContext): readonly LimitBacklog[] {
+  const { facts, queues, waitingOf } = context
+  const backlogs = declaredBacklogs(context)
   // If no consumer has recorded the handler's limit, take the one that an event has met last.
   const changedOf = (waits: PlannedWaits): number => Math.max(...waitingOf(waits).map(({ row }) => row.changed))
   for (const waits of (facts.planned ?? []).toSorted((a, b) => changedOf(b) - changedOf(a))) {
     const { name, limit } = waits
     if (limit === undefined) continue
-    const found = limitBacklogOf(lines, waits)
+    const found = limitBacklogOf(backlogs, waits)
     const isKnown = found !== undefined && (found.declared !== undefined || found.limit.name === limit.name)
-    const line: LimitBacklog = isKnown ? found : { name, limit, waiting: [], stale: [], queue: undefined }
-    const { waits: earlier = [] } = line
-    const list = isSameRate(line.limit, limit) ? 'waiting' : 'stale'
-    lines[isKnown ? lines.indexOf(found) : lines.length] = {
-      ...line,
-      waits: joinWaits(waits, [earlier].flat(), line.limit),
-      [list]: [...line[list], ...waitingOf(waits)],
+    const backlog: LimitBacklog = isKnown ? found : { name, limit, waiting: [], stale: [], queue: undefined }
+    const { waits: earlier = [] } = backlog
+    const list = isSameRate(backlog.limit, limit) ? 'waiting' : 'stale'
+    backlogs[isKnown ? backlogs.indexOf(found) : backlogs.length] = {
+      ...backlog,
+      waits: joinWaits(waits, [earlier].flat(), backlog.limit),
+      [list]: [...backlog[list], ...waitingOf(waits)],
       queue: queues.find((one) => one.planned?.includes(waits)),
     }
   }
-  return lines.sort((a, b) => a.name.localeCompare(b.name))
+  return backlogs.sort((a, b) => a.name.localeCompare(b.name))
 }
 
-function declaredLines({ wiring, queues }: BacklogContext): LimitBacklog[] {
+function declaredBacklogs({ wiring, queues }: BacklogContext): LimitBacklog[] {
   const workers = wiring.others.filter(({ queueUrl }) => queueUrl === undefined)
   const running = [
     ...wiring.consumers,
@@ -113,16 +115,16 @@ function declaredLines({ wiring, queues }: BacklogContext): LimitBacklog[] {
       queueUrl: undefined,
     })),
   ]
-  const lines = new Map<string, LimitBacklog>()
+  const backlogs = new Map<string, LimitBacklog>()
   for (const { lastRun: manifest, ledger, queueUrl } of running)
     for (const declared of manifest?.limits ?? []) {
       const { handler: name, limit } = declared
       const key = `${name} ${limit.name} ${limit.runs} ${limit.perSeconds}`
       const queue = queues.find((one) => one.queueUrl === queueUrl)
       // Merge the event types, because several handlers can share one name and subscribe to different types.
-      const types = [...(lines.get(key)?.types ?? []), ...declared.types]
+      const types = [...(backlogs.get(key)?.types ?? []), ...declared.types]
       const found = omitUndefined({ manifest, ledger })
-      lines.set(key, { name, limit, declared, types, queue, waiting: [], stale: [], ...found })
+      backlogs.set(key, { name, limit, declared, types, queue, waiting: [], stale: [], ...found })
     }
-  return [...lines.values()]
+  return [...backlogs.values()]
 }

@@ -44,19 +44,21 @@ export type LimitStatus = Backlog & {
  */
 export async function readLimits(
   system: CheckedSystem,
-  known: BacklogContext,
+  context: BacklogContext,
 ): Promise<{ readonly limits: readonly LimitStatus[]; readonly notes: readonly Notice[] }> {
-  const lines = await countQueued(system, findLimitBacklogs(known), known)
-  const limits = await Promise.all(lines.map((line) => readLine(system, line, lines, known)))
-  return { limits, notes: aboutSharing(lines) }
+  const backlogs = await countQueued(system, findLimitBacklogs(context), context)
+  const limits = await Promise.all(
+    backlogs.map((limitBacklog) => readLimitStatus(system, limitBacklog, backlogs, context)),
+  )
+  return { limits, notes: aboutSharing(backlogs) }
 }
 
 /** Names the handlers of each shared limit under which events wait. Different rates have a note of their own. */
-function aboutSharing(lines: readonly LimitBacklog[]): readonly Notice[] {
-  const texts = lines.flatMap((line) => {
-    const names = [...new Set(lines.filter((other) => sharesTurns(line, other)).map(({ name }) => name))]
-    if (line.waiting.length + line.stale.length === 0 || names.length < 2) return []
-    return `The rate limit ${line.limit.name} is shared by ${names.join(', ')}, so their events wait for each other. To let one handler go first, deploy a limit with another name for it, and divide the rate.`
+function aboutSharing(backlogs: readonly LimitBacklog[]): readonly Notice[] {
+  const texts = backlogs.flatMap((limitBacklog) => {
+    const names = [...new Set(backlogs.filter((other) => sharesTurns(limitBacklog, other)).map(({ name }) => name))]
+    if (limitBacklog.waiting.length + limitBacklog.stale.length === 0 || names.length < 2) return []
+    return `The rate limit ${limitBacklog.limit.name} is shared by ${names.join(', ')}, so their events wait for each other. To let one handler go first, deploy a limit with another name for it, and divide the rate.`
   })
   return Array.from(new Set(texts), (text) => ({ kind: 'shared-limit', text }))
 }
@@ -65,38 +67,38 @@ function aboutSharing(lines: readonly LimitBacklog[]): readonly Notice[] {
  * Finds a handler that shares this rate limit but configures a higher rate. Only currently deployed limits are
  * compared, because waiting events still carry the old rate for a few minutes after a deployment.
  */
-function findFaster({ ledger, limit }: LimitBacklog, lines: readonly LimitBacklog[]): LimitStatus['faster'] {
+function findFaster({ ledger, limit }: LimitBacklog, backlogs: readonly LimitBacklog[]): LimitStatus['faster'] {
   if (ledger === undefined) return undefined
-  const sharing = lines.filter(
+  const sharing = backlogs.filter(
     (other) => other.ledger?.tableName === ledger.tableName && other.limit.name === limit.name,
   )
   const faster = sharing.find((other) => intervalOf(other.limit) < intervalOf(limit))
   return faster && { name: faster.name, limit: faster.limit }
 }
 
-async function readLine(
+async function readLimitStatus(
   system: CheckedSystem,
-  line: CountedBacklog,
-  lines: readonly CountedBacklog[],
+  limitBacklog: CountedBacklog,
+  backlogs: readonly CountedBacklog[],
   { facts, pendingKinds }: BacklogContext,
 ): Promise<LimitStatus> {
-  const { name, limit, waits, waiting, stale, queued, queue, ledger } = line
-  const faster = findFaster(line, lines)
-  const pending = countPending(line, pendingKinds)
+  const { name, limit, waits, waiting, stale, queued, queue, ledger } = limitBacklog
+  const faster = findFaster(limitBacklog, backlogs)
+  const pending = countPending(limitBacklog, pendingKinds)
   const backlog = waiting.length + stale.length + queued + pending
   if (backlog === 0) return { name, limit, backlog, ...omitUndefined({ faster }) }
 
   const starvedSince = faster && ledger && (await readStarvedSince(ledger, limit, waiting))
   const isPaused = facts.pauses.some((pause) => selectsHandler(pause.name, name))
   const stopped: Backlog['stopped'] = isPaused ? 'paused' : waits?.late || starvedSince ? 'late' : undefined
-  const sharing = lines.filter((other) => sharesTurns(line, other))
-  const endAt = estimateEnd(line, sharing, facts.at)
+  const sharing = backlogs.filter((other) => sharesTurns(limitBacklog, other))
+  const endAt = estimateEnd(limitBacklog, sharing, facts.at)
   const givenUpAfterMs = queue?.retentionMs === undefined ? undefined : queue.retentionMs * MAX_RETENTION_FRACTION
   const tooLate =
     givenUpAfterMs === undefined || waiting.length === 0
       ? 0
-      : await countTooLate(system, line, givenUpAfterMs, facts.at)
-  const bound = boundOf(line, queued, pending, facts)
+      : await countTooLate(system, limitBacklog, givenUpAfterMs, facts.at)
+  const bound = boundOf(limitBacklog, queued, pending, facts)
   const end: Pick<Backlog, 'endAt' | 'stopped'> =
     stopped === undefined ? { endAt: Math.round(endAt + pending * intervalOf(limit)) } : { stopped }
   return {
@@ -119,17 +121,17 @@ async function readLine(
 const PICK_UP_MS = 360_000
 
 /** The last start time that is reserved under the current limit of these lines, or else `now`. */
-function lastTurn(lines: readonly LimitBacklog[], now: number): number {
-  return lines.flatMap(({ waiting }) => waiting).reduce((last, { row }) => Math.max(last, lastDue(row)), now)
+function lastTurn(backlogs: readonly LimitBacklog[], now: number): number {
+  return backlogs.flatMap(({ waiting }) => waiting).reduce((last, { row }) => Math.max(last, lastDue(row)), now)
 }
 
 /**
  * Estimates when a handler's last event starts. An event without a reserved time runs after all reserved times, also
- * after those of the other handlers in `sharing`, which includes the line itself.
+ * after those of the other handlers in `sharing`, which includes this backlog.
  */
-function estimateEnd(line: CountedBacklog, sharing: readonly CountedBacklog[], now: number): number {
-  const { limit, waits, queued, stale } = line
-  if (queued + stale.length === 0 && !waits?.capped) return lastTurn([line], now)
+function estimateEnd(limitBacklog: CountedBacklog, sharing: readonly CountedBacklog[], now: number): number {
+  const { limit, waits, queued, stale } = limitBacklog
+  if (queued + stale.length === 0 && !waits?.capped) return lastTurn([limitBacklog], now)
   const sum = (of: (one: CountedBacklog) => number): number => sharing.reduce((all, one) => all + of(one), 0)
   const [reserved, returning] = [sum(({ waiting }) => waiting.length), sum((one) => one.stale.length)]
   const lastAt = lastTurn(sharing, now)
@@ -138,22 +140,22 @@ function estimateEnd(line: CountedBacklog, sharing: readonly CountedBacklog[], n
   if (sharing.some((one) => one.waits?.capped))
     return Math.max(lastAt, now + (reserved + returning + queuedTurns(sharing)) * intervalOf(limit))
   // Groups take turns. Between two events of this handler, each waiting group of the others runs at most one event.
-  const others = reserved + returning - line.waiting.length - stale.length
+  const others = reserved + returning - limitBacklog.waiting.length - stale.length
   const turns = returning + Math.min(queuedTurns(sharing), queued * (1 + others))
   const pickedUp = stale.reduce((last, { row }) => Math.max(last, Math.min(lastDue(row), now + PICK_UP_MS)), now)
   return Math.max(lastAt + turns * intervalOf(limit), pickedUp)
 }
 
 function boundOf(
-  line: LimitBacklog,
+  limitBacklog: LimitBacklog,
   queued: number,
   pending: number,
   facts: BacklogContext['facts'],
 ): Backlog['bound'] {
-  if ((pending > 0 && facts.pending.capped) || (queued === 0 && line.waits?.capped)) return 'at least'
+  if ((pending > 0 && facts.pending.capped) || (queued === 0 && limitBacklog.waits?.capped)) return 'at least'
   // The count may be too high. Pending outbox events may already be in the queue or be routed elsewhere, and queued
   // events may not fall under this rate limit.
-  return pending > 0 || (queued > 0 && !needAllTurns(line)) ? 'at most' : undefined
+  return pending > 0 || (queued > 0 && !needAllTurns(limitBacklog)) ? 'at most' : undefined
 }
 
 /**
@@ -181,27 +183,27 @@ function needAllTurns({ declared, manifest, queue }: LimitBacklog): boolean {
  */
 async function countTooLate(
   system: CheckedSystem,
-  line: CountedBacklog,
+  limitBacklog: CountedBacklog,
   givenUpAfterMs: number,
   at: number,
 ): Promise<number> {
-  const { waiting, queued } = line
+  const { waiting, queued } = limitBacklog
   // The best case is that no other handler uses the limit.
-  const [lastAt, endAt] = [lastTurn([line], at), estimateEnd(line, [line], at)]
+  const [lastAt, endAt] = [lastTurn([limitBacklog], at), estimateEnd(limitBacklog, [limitBacklog], at)]
   const withTurn = waiting.filter((one) => lastDue(one.row) > sentAt(one) + givenUpAfterMs).length
   const now = system.clock.now()
   // Checking the events that are still queued is costly, so skip it if the backlog ends soon: within 5% of the time
   // that an event may wait. Only messages that are already old could expire by then, and `status` reports old messages
   // separately.
-  if (queued === 0 || !line.declared?.isForAll || endAt - now < givenUpAfterMs / 20) return withTurn
-  const { types } = line.declared
-  const followers = await readFollowers(system, line.queue, waiting)
+  if (queued === 0 || !limitBacklog.declared?.isForAll || endAt - now < givenUpAfterMs / 20) return withTurn
+  const { types } = limitBacklog.declared
+  const followers = await readFollowers(system, limitBacklog.queue, waiting)
   const found = followers.flatMap(({ type = '', created }) => (types.includes(type) ? (created ?? []) : []))
-  const others = needAllTurns(line) && !line.waits?.capped ? Math.max(0, queued - found.length) : 0
+  const others = needAllTurns(limitBacklog) && !limitBacklog.waits?.capped ? Math.max(0, queued - found.length) : 0
   // The result must be a lower bound, so assume the best case: the events closest to expiry, the oldest, run first.
   const sent = [...found.sort((a, b) => a - b).slice(-queued), ...Array<number>(others).fill(now)]
   let inTime = 0
-  for (const at of sent) if (lastAt + (inTime + 1) * intervalOf(line.limit) <= at + givenUpAfterMs) inTime += 1
+  for (const at of sent) if (lastAt + (inTime + 1) * intervalOf(limitBacklog.limit) <= at + givenUpAfterMs) inTime += 1
   return withTurn + sent.length - inTime
 }
 

@@ -45,16 +45,16 @@ export function judgePlanned({ at, pauses, planned = [], limits = [] }: StatusFa
   // While a limit changes, a handler's events wait under the old and the new one. Report them together.
   for (const [first, ...others] of Map.groupBy(planned, (one) => limitBacklogOf(limits, one) ?? one).values()) {
     if (first === undefined) continue
-    const line = limitBacklogOf(limits, first)
-    const waits = line === undefined ? first : joinWaits(first, others, line.limit)
+    const limitStatus = limitBacklogOf(limits, first)
+    const waits = limitStatus === undefined ? first : joinWaits(first, others, limitStatus.limit)
     if (isPaused(waits)) notes.push({ kind: 'planned', text: `${waitText(waits)}. Nothing runs until its pause ends.` })
-    else if (line?.starvedSince !== undefined) concerns.push(aboutStarved(line, at))
+    else if (limitStatus?.starvedSince !== undefined) concerns.push(aboutStarved(limitStatus, at))
     else if (waits.late > 0) concerns.push(aboutLate(waits, at))
-    else if (line?.tooLate !== undefined) concerns.push(aboutTooLate(waits, line, at))
-    else notes.push(aboutPlan(waits, line, at))
+    else if (limitStatus?.tooLate !== undefined) concerns.push(aboutTooLate(waits, limitStatus, at))
+    else notes.push(aboutPlan(waits, limitStatus, at))
   }
-  for (const line of limits.filter(({ faster, starvedSince }) => faster && starvedSince === undefined))
-    notes.push({ kind: 'different-limits', text: `${differenceText(line)}.` })
+  for (const limitStatus of limits.filter(({ faster, starvedSince }) => faster && starvedSince === undefined))
+    notes.push({ kind: 'different-limits', text: `${differenceText(limitStatus)}.` })
   return { concerns, notes }
 }
 
@@ -62,11 +62,11 @@ function differenceText({ name, limit, faster = { name, limit } }: LimitStatus):
   return `The rate limit ${limit.name} is ${rateText(limit)} in ${name}, but ${rateText(faster.limit)} in ${faster.name}. While ${faster.name} is busy, ${name} cannot run. Give both the same runs and perSeconds, or different names`
 }
 
-function aboutStarved(line: LimitStatus, now: number): InternalConcern {
-  const { name, starvedSince: since = now } = line
+function aboutStarved(limitStatus: LimitStatus, now: number): InternalConcern {
+  const { name, starvedSince: since = now } = limitStatus
   return {
     kind: 'late',
-    text: `${name} has missed its turns for ${formatDuration(now - since)}. ${differenceText(line)}`,
+    text: `${name} has missed its turns for ${formatDuration(now - since)}. ${differenceText(limitStatus)}`,
     since,
   }
 }
@@ -83,9 +83,9 @@ function waitText({ name, limit, capped, count: events }: PlannedWaits): string 
   return `${name} has ${many} waiting for a turn under ${which} (${rateText(limit)})`
 }
 
-function aboutPlan(waits: PlannedWaits, line: LimitStatus | undefined, now: number): Notice {
+function aboutPlan(waits: PlannedWaits, limitStatus: LimitStatus | undefined, now: number): Notice {
   const { pages, example } = waits
-  const text = [`${waitText(waits)}.`, ...(line === undefined ? [] : [endOf(waits, line, now)])].join(' ')
+  const text = [`${waitText(waits)}.`, ...(limitStatus === undefined ? [] : [endOf(waits, limitStatus, now)])].join(' ')
   if (pages === undefined) return { kind: 'planned', text }
   const command = commandLine('show', [example])
   return { kind: 'planned', text: `${text} This one has written ${pluralize(pages, 'page')}:`, command }
@@ -107,8 +107,8 @@ function endOf(
   return `${all}. If all of them need a turn with the same key, the backlog ends ${end}${risk}`
 }
 
-function aboutTooLate(waits: PlannedWaits, line: LimitStatus, now: number): InternalConcern {
-  const { tooLate = 0, givenUpAfterMs = 0, endAt = now } = line
+function aboutTooLate(waits: PlannedWaits, limitStatus: LimitStatus, now: number): InternalConcern {
+  const { tooLate = 0, givenUpAfterMs = 0, endAt = now } = limitStatus
   const text = `${waitText(waits)}. Its backlog ends in ${formatDuration(endAt - now)}, but its queue keeps a message for only ${formatDuration(givenUpAfterMs / MAX_RETENTION_FRACTION)}. So at least ${pluralize(tooLate, 'event becomes a dead letter', 'events become dead letters')}, ${formatDuration(givenUpAfterMs)} after being sent. Deploy a higher limit, or redrive afterwards`
   return { kind: 'queue', text, since: waits.since }
 }

@@ -59,7 +59,7 @@ type RetriesAndWaits = {
   readonly retries: readonly JudgedRetry[]
   /** One summary for each handler and rate limit, with its events. */
   readonly planned: ReadonlyMap<PlannedWaits, readonly OpenEvent[]>
-  readonly explains: IsDelayExpected
+  readonly isDelayExpected: IsDelayExpected
 }
 
 /** The unfinished events of one ledger. `capped` contains the handlers whose waiting events were only sampled. */
@@ -86,7 +86,7 @@ export async function readRetriesAndWaits(ledger: LedgerTable, unchecked: Skippe
   return {
     retries: listed.retries.map((event) => judgeRetry(event, now)),
     planned: new Map(Array.from(backlogs.values(), (waits) => [summarize(waits, listed, now), waits])),
-    explains: explainsRows(listed),
+    isDelayExpected: explainsRows(listed),
   }
 }
 

@@ -24,14 +24,14 @@ export type CountedBacklog = LimitBacklog & {
 
 export function countQueued(
   system: CheckedSystem,
-  lines: readonly LimitBacklog[],
-  known: BacklogContext,
+  backlogs: readonly LimitBacklog[],
+  context: BacklogContext,
 ): Promise<CountedBacklog[]> {
-  const { facts, waitingOf } = known
+  const { facts, waitingOf } = context
   const followers = new Map<Queue | undefined, Promise<readonly RowSummary[]>>()
-  const count = async (line: LimitBacklog): Promise<CountedBacklog> => {
-    const { name, queue, types, waits } = line
-    const own = [...line.waiting, ...line.stale]
+  const count = async (backlog: LimitBacklog): Promise<CountedBacklog> => {
+    const { name, queue, types, waits } = backlog
+    const own = [...backlog.waiting, ...backlog.stale]
     const sources = new Set(own.map(({ entry }) => entry.event?.source))
     const rows = facts.workers.reduce((sum, { source, count }) => sum + (sources.has(source) ? count : 0), 0)
     const all = queue === undefined ? rows : queue.visible + queue.inFlight
@@ -46,16 +46,16 @@ export function countQueued(
     const unreserved = Math.max(0, all - countIds(waiting))
     // The same holds for every message in flight of a standard queue, also outside another handler's sample.
     if (queue !== undefined && !isFifo(queue.queueUrl) && !waits?.capped && planned.some(({ capped }) => capped))
-      return { ...line, queued: Math.min(rest, queue.visible), unreserved }
-    const foreign = otherTypes(line)
-    if (rest === 0 || foreign.length === 0) return { ...line, queued: rest, unreserved }
+      return { ...backlog, queued: Math.min(rest, queue.visible), unreserved }
+    const foreign = otherTypes(backlog)
+    if (rest === 0 || foreign.length === 0) return { ...backlog, queued: rest, unreserved }
     // This read only lowers an upper bound, so its failure must not fail `status`.
     const reading = followers.get(queue) ?? readFollowers(system, queue, waiting).catch(() => [])
     followers.set(queue, reading)
     const { length } = (await reading).filter(({ type = '' }) => foreign.includes(type))
-    return { ...line, queued: Math.max(0, rest - length), unreserved }
+    return { ...backlog, queued: Math.max(0, rest - length), unreserved }
   }
-  return Promise.all(lines.map(count))
+  return Promise.all(backlogs.map(count))
 }
 
 const countIds = (events: readonly OpenEvent[]): number => new Set(events.map(({ entry }) => entry.id)).size
@@ -70,8 +70,8 @@ function otherTypes({ manifest, types = [] }: LimitBacklog): readonly string[] {
  * Counts the turns that the queued events of these handlers need at most. A message of an unknown type counts for
  * each handler of its queue, but needs a turn only for those that take its type.
  */
-export function queuedTurns(lines: readonly CountedBacklog[]): number {
-  const queues = Map.groupBy(lines, ({ queue, name }) => queue ?? consumerPart(name)).values()
+export function queuedTurns(backlogs: readonly CountedBacklog[]): number {
+  const queues = Map.groupBy(backlogs, ({ queue, name }) => queue ?? consumerPart(name)).values()
   return Array.from(queues, (own) => {
     const takers = (type: string): number => own.filter(({ types }) => types?.includes(type)).length
     const perMessage = Math.max(1, ...own.flatMap(({ types = [] }) => types).map(takers))

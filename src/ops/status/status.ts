@@ -93,7 +93,7 @@ export async function readInternalStatus(system: OutboxSystem): Promise<Internal
     waiting,
     { workers, waitingGroups },
     { overdueMs: _, ...dead },
-    { explains, waitingOf, denied, ...failures },
+    { isDelayExpected, waitingOf, denied, ...failures },
     pauses,
     verified,
     wiring,
@@ -101,7 +101,7 @@ export async function readInternalStatus(system: OutboxSystem): Promise<Internal
     readPulse(system).then((pulse) => confirmEmpty(checked, pulse, unchecked)),
     countPending(checked),
     countWaiting(checked),
-    readingFailures.then(({ explains }) => countWorkers(checked, explains, unchecked)),
+    readingFailures.then(({ isDelayExpected }) => countWorkers(checked, isDelayExpected, unchecked)),
     countShards(checked, ALL_DEAD_SHARDS),
     readingFailures,
     readPauses(checked, unchecked),
@@ -162,7 +162,7 @@ async function confirmEmpty({ sqs, clock }: CheckedSystem, pulse: Pulse, uncheck
 
 async function countWorkers(
   system: CheckedSystem,
-  explains: IsDelayExpected,
+  isDelayExpected: IsDelayExpected,
   unchecked: SkippedChecks,
 ): Promise<Pick<OutboxStatus, 'workers'> & { readonly waitingGroups: readonly WaitingGroups[] }> {
   const unknown = 'events for workers: if you have workers, name their sources with --worker-source'
@@ -173,7 +173,7 @@ async function countWorkers(
   const waitingGroups: WaitingGroups[] = []
   const count = async (source: string): Promise<OutboxStatus['workers'][number]> => {
     const rows: IndexedRow[] = []
-    const mayWait = (row: IndexedRow): boolean => explains(source, row)
+    const mayWait = (row: IndexedRow): boolean => isDelayExpected(source, row)
     const hooks: RowHooks = { mayWait, onRow: (row) => mayWait(row) || rows.push(row) }
     const { overdueMs: waitedMs, ...counted } = await countShards(system, workerShards(source), hooks)
     const overdueMs = system.clock.now() - earliestStart(rows)

@@ -50,7 +50,8 @@ export async function findStuck(
  * handler has finished it. If even one handler has finished it, the ledger works. The other handlers may simply have
  * been added later.
  */
-const isUnfinished = ({ isExcused, traces }: Loss): boolean => !isExcused && !traces.some(({ row }) => isDone(row))
+const isUnfinished = ({ isExcused, handlerRecords }: Loss): boolean =>
+  !isExcused && !handlerRecords.some(({ row }) => isDone(row))
 
 /**
  * Whether the event may have no ledger row simply because the consumer ignores its type. Consumers on older releases do

@@ -54,21 +54,21 @@ export async function stillLost(
   if (recipient === undefined || recipient.unknown !== undefined) return lost
   const account = await createReader(recipient).account(lost)
   if (account === undefined) return undefined
-  const { traces } = account
-  const unowed = traces.length === 0 && lost.unowed && { ...lost.unowed, expires: Number.POSITIVE_INFINITY }
-  if (unowed && classifyDelivery(unowed, traces, recipient, times()).status === 'finished') return undefined
+  const { handlerRecords } = account
+  const unowed = handlerRecords.length === 0 && lost.unowed && { ...lost.unowed, expires: Number.POSITIVE_INFINITY }
+  if (unowed && classifyDelivery(unowed, handlerRecords, recipient, times()).status === 'finished') return undefined
   // Work out again which handlers must finish the event. Since it was reported as lost, it may have reached a version
   // of the consumer that has different handlers.
-  const stored = traces.flatMap(({ row }) => row?.version ?? [])
+  const stored = handlerRecords.flatMap(({ row }) => row?.version ?? [])
   const took = recipient.manifests.filter(({ version }) => stored.includes(version))
-  const type = traces.find(({ row }) => row?.event !== undefined)?.row?.event?.type
+  const type = handlerRecords.find(({ row }) => row?.event !== undefined)?.row?.event?.type
   const open = openHandlers(
     took.length > 0 && type !== undefined
       ? subscribedHandlers(took, type).filter((name) => mayOwe(name, lost, recipient, times().now))
       : lost.handlers,
-    traces,
+    handlerRecords,
   )
-  if ((open.length === 0 && traces.length > 0) || isAccepted(account, lost, open)) return undefined
+  if ((open.length === 0 && handlerRecords.length > 0) || isAccepted(account, lost, open)) return undefined
   return { ...lost, handlers: open.map(({ name }) => name).sort() }
 }
 

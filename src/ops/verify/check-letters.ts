@@ -43,9 +43,9 @@ export function createLetterCheck(
     const hold = state === 'parked' ? placeInHold(entry.row)?.hold : undefined
     if (hold !== undefined && (await last.reader.head(hold))?.id !== id) return NOTHING
 
-    const account = (await last.reader.account({ id })) ?? { traces: [] }
-    const { traces } = account
-    const open = openHandlers([], traces).filter(
+    const account = (await last.reader.account({ id })) ?? { handlerRecords: [] }
+    const { handlerRecords } = account
+    const open = openHandlers([], handlerRecords).filter(
       (one) => one.hasLetter && recipient.owns(one.name, { type: event?.type }),
     )
     const { status, handlers } = classifyUnfinished(open, recipient, check.times())
@@ -70,7 +70,7 @@ export function createLetterCheck(
       else addUnaccounted(tally, found)
       return accepted
         ? []
-        : [{ found, isExcused, recipient, names: event, key: event?.key, traces, lane: entry.groupHash }]
+        : [{ found, isExcused, recipient, names: event, key: event?.key, handlerRecords, orderingKey: entry.groupHash }]
     }
   }
 

@@ -59,14 +59,14 @@ export const newGroupScanState = (pk: string): GroupScanState => ({
 })
 
 type DueDelivery = Extract<Delivery, { readonly status: 'due' }>
-type DeliveryEvidence = EventRecords & Pick<QueuePosition, 'isBehind' | 'isPassed'>
+type DeliveryEvidence = EventRecords & Pick<QueuePosition, 'isBehind' | 'isOvertaken'>
 type LookupResult = DeliveryEvidence | 'forgotten' | 'denied'
 
 /**
  * Adds one page of scanned outbox rows to the totals of the `verify` run, and returns the page's possibly lost events
  * in order. It is synchronous and never throws, so a page is never partially counted.
  */
-type AddToTotals = (tally: VerifyTally, lane: GroupScanState) => readonly Loss[]
+type AddToTotals = (tally: VerifyTally, scanState: GroupScanState) => readonly Loss[]
 
 /**
  * Returns a function that checks one scan page of the outbox table against the ledgers. Pass the pages in scan order.
@@ -89,7 +89,7 @@ export function createRowCheck(check: VerifyContext): (images: readonly RowImage
         own.map(({ event }) => event),
       )
       const open = own.filter(({ event }) => !isProvenFinished(recipient, event, prefetched.get(event), times))
-      for (const delivery of own) looked.set(delivery, { traces: prefetched.get(delivery.event) ?? [] })
+      for (const delivery of own) looked.set(delivery, { handlerRecords: prefetched.get(delivery.event) ?? [] })
       // `verify` concludes that an unfinished event is lost if a later event of its FIFO group was handled. So read the
       // later events first. In the opposite order, we could see event 1 as unfinished, both events could then run, and
       // we would see event 2 as handled and wrongly report event 1.
@@ -101,10 +101,10 @@ export function createRowCheck(check: VerifyContext): (images: readonly RowImage
         )
       })
     }
-    return (tally, lane) =>
+    return (tally, scanState) =>
       rows.flatMap(({ key, deliveries }) => {
-        if (lane.pk !== key.pk) Object.assign(lane, newGroupScanState(key.pk))
-        return deliveries.flatMap((one) => count({ check, times, tally, lane, key }, one, looked.get(one)) ?? [])
+        if (scanState.pk !== key.pk) Object.assign(scanState, newGroupScanState(key.pk))
+        return deliveries.flatMap((one) => count({ check, times, tally, scanState, key }, one, looked.get(one)) ?? [])
       })
   }
 }
@@ -117,14 +117,14 @@ export function createRowCheck(check: VerifyContext): (images: readonly RowImage
 export function isProvenFinished(
   recipient: Recipient,
   event: RelayedEvent,
-  traces: readonly HandlerRecord[] | undefined,
+  handlerRecords: readonly HandlerRecord[] | undefined,
   times: AgeThreshold,
 ): boolean {
-  if (!traces?.every(({ row }) => row !== undefined && isDone(row) && isSameEvent(event, row))) return false
+  if (!handlerRecords?.every(({ row }) => row !== undefined && isDone(row) && isSameEvent(event, row))) return false
   // The batch read fetched only the rows of handlers that the consumer has recorded. Ledger rows without a `version`
   // may come from an older release that recorded none, so there may be other, unfinished handlers.
-  if (traces.length > 0 && traces.every(({ row }) => row?.version === undefined)) return false
-  return ['finished', 'ignored'].includes(classifyDelivery(event, traces, recipient, times).status)
+  if (handlerRecords.length > 0 && handlerRecords.every(({ row }) => row?.version === undefined)) return false
+  return ['finished', 'ignored'].includes(classifyDelivery(event, handlerRecords, recipient, times).status)
 }
 
 async function lookUpConsistently(
@@ -137,10 +137,10 @@ async function lookUpConsistently(
   try {
     const account = await reader.account(event)
     if (account === undefined) return 'forgotten'
-    const seen = { ...account, isPassed: isOvertaken(event, account, last) }
-    if (seen.isPassed) return seen
-    const { status } = classifyDelivery(event, account.traces, recipient, { ...times, since: event.sentAt })
-    return status === 'unaccounted' ? { ...seen, isBehind: await check.isBehind(recipient, event, last) } : seen
+    const evidence = { ...account, isOvertaken: isOvertaken(event, account, last) }
+    if (evidence.isOvertaken) return evidence
+    const { status } = classifyDelivery(event, account.handlerRecords, recipient, { ...times, since: event.sentAt })
+    return status === 'unaccounted' ? { ...evidence, isBehind: await check.isBehind(recipient, event, last) } : evidence
   } catch (error) {
     if (!isDenied(error)) throw error
     check.unchecked.add(deniedText(recipient))
@@ -152,7 +152,7 @@ type CountContext = {
   readonly check: VerifyContext
   readonly times: AgeThreshold
   readonly tally: VerifyTally
-  readonly lane: GroupScanState
+  readonly scanState: GroupScanState
   readonly key: RowKey
 }
 
@@ -173,7 +173,7 @@ function countSeen(
   counting: CountContext,
   recipient: Recipient,
   event: RelayedEvent,
-  seen: DeliveryEvidence,
+  evidence: DeliveryEvidence,
 ): Loss | undefined {
   const { check, tally, key } = counting
   const {
@@ -183,11 +183,11 @@ function countSeen(
     renamed = [],
     renames = [],
     lacksManifest,
-  } = classifyInGroup(counting, recipient, event, seen)
+  } = classifyInGroup(counting, recipient, event, evidence)
   for (const name of skipped) if (!renamed.includes(name)) tally.skipped[name] = (tally.skipped[name] ?? 0) + 1
   const isOwed = status === 'waiting' || status === 'unaccounted'
   const isExcused = status === 'waiting' && !check.wasLost?.(recipient, event)
-  const accepted = isOwed && isAccepted(seen, event, handlerRecordsOf(handlers, seen.traces))
+  const accepted = isOwed && isAccepted(evidence, event, handlerRecordsOf(handlers, evidence.handlerRecords))
   if (accepted && !isExcused) {
     tally.accepted += 1
     return undefined
@@ -201,35 +201,46 @@ function countSeen(
   const found = { id: event.id, consumer: recipient.name, handlers }
   if (!isExcused) addUnaccounted(tally, found)
   const { source, group } = event
-  const lane = group === undefined ? key.pk : groupHash({ source, group })
-  return { found, isExcused, recipient, event, names: event, key: event.eventKey, traces: seen.traces, lane }
+  const orderingKey = group === undefined ? key.pk : groupHash({ source, group })
+  return {
+    found,
+    isExcused,
+    recipient,
+    event,
+    names: event,
+    key: event.eventKey,
+    handlerRecords: evidence.handlerRecords,
+    orderingKey,
+  }
 }
 
-/** Classifies an event, and records in `lane` whether it delays the later events of its FIFO group. */
+/** Classifies an event, and records in `scanState` whether it delays the later events of its FIFO group. */
 function classifyInGroup(
-  { times, lane, key }: CountContext,
+  { times, scanState, key }: CountContext,
   recipient: Recipient,
   event: RelayedEvent,
-  seen: DeliveryEvidence,
+  evidence: DeliveryEvidence,
 ): DeliveryVerdict {
   const { queueUrl } = recipient
-  const moved = lane.moved?.[queueUrl] ?? 0
-  const handled = lane.handled?.[queueUrl] ?? 0
+  const moved = scanState.moved?.[queueUrl] ?? 0
+  const handled = scanState.handled?.[queueUrl] ?? 0
   // If an earlier event of the group was handled recently, the group is still draining, so treat this event as queued
   // and not as lost. Under a rate limit that can take days, and the queued events have no ledger rows to show that they
   // are waiting.
   const isMoving = times.now < handled + times.afterMs
-  const verdict = classifyDelivery(event, seen.traces, recipient, {
+  const verdict = classifyDelivery(event, evidence.handlerRecords, recipient, {
     ...times,
     since: Math.max(event.sentAt, moved),
-    isBehind: seen.isBehind === true || isMoving || lane.blocked.includes(queueUrl),
-    isPassed: seen.isPassed === true,
+    isBehind: evidence.isBehind === true || isMoving || scanState.blocked.includes(queueUrl),
+    isOvertaken: evidence.isOvertaken === true,
   })
   if (!isOrderedKey(key) || !isFifo(queueUrl)) return verdict
-  if (verdict.blocks && !lane.blocked.includes(queueUrl)) lane.blocked.push(queueUrl)
-  lane.moved = { ...lane.moved, [queueUrl]: Math.max(moved, lastChange(seen.traces)) }
-  const own = seen.traces.filter(({ row }) => stateOf(row) === 'handled' && (row?.round ?? 0) <= (event.life ?? 0))
-  lane.handled = { ...lane.handled, [queueUrl]: Math.max(handled, lastChange(own)) }
+  if (verdict.blocks && !scanState.blocked.includes(queueUrl)) scanState.blocked.push(queueUrl)
+  scanState.moved = { ...scanState.moved, [queueUrl]: Math.max(moved, lastChange(evidence.handlerRecords)) }
+  const own = evidence.handlerRecords.filter(
+    ({ row }) => stateOf(row) === 'handled' && (row?.round ?? 0) <= (event.life ?? 0),
+  )
+  scanState.handled = { ...scanState.handled, [queueUrl]: Math.max(handled, lastChange(own)) }
   return verdict
 }
 

@@ -49,9 +49,9 @@ export type Loss = {
   /** The event's key. It is not part of `found`, which the verifier stores and logs. */
   readonly key: string | undefined
   /** The consumer's ledger records for this event, one per handler. */
-  readonly traces: readonly ConsistentRecord[]
+  readonly handlerRecords: readonly ConsistentRecord[]
   /** Ordering key: events with the same value must be resent in order. */
-  readonly lane: string
+  readonly orderingKey: string
 }
 
 /**
@@ -73,7 +73,7 @@ export async function createVerifyContext(
 /** Filters the ledger records to those of the given handlers. */
 export function handlerRecordsOf(
   handlers: readonly string[],
-  traces: readonly ConsistentRecord[],
+  handlerRecords: readonly ConsistentRecord[],
 ): readonly ConsistentRecord[] {
-  return traces.filter(({ name }) => handlers.includes(name))
+  return handlerRecords.filter(({ name }) => handlers.includes(name))
 }

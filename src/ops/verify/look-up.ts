@@ -55,7 +55,7 @@ export async function batchReadRecords(
 /** Everything that a consumer's ledger stores about one event. Times are in epoch milliseconds. */
 export type EventRecords = {
   /** One record for each handler that has a ledger row for the event, or a saved copy of its SQS message. */
-  readonly traces: readonly ConsistentRecord[]
+  readonly handlerRecords: readonly ConsistentRecord[]
   /** When an operator last accepted the event's loss with `verify --accept`. */
   readonly accepted?: number | undefined
   /** When `verify --repair` last resent the event. Recorded only for events in FIFO groups. */
@@ -76,7 +76,7 @@ export function createReader({ ledger, owns, share, queueUrls }: Recipient): Rea
     heads.set(hold, reading)
     return reading
   }
-  const traceOf = async (ledgerEntry: LedgerEntry): Promise<ConsistentRecord> => {
+  const recordOf = async (ledgerEntry: LedgerEntry): Promise<ConsistentRecord> => {
     const { id, name, row, parts, redrivenAt = 0 } = ledgerEntry
     const hold = isActive(row) ? placeInHold(row)?.hold : undefined
     const first = hold === undefined ? undefined : await head(hold)
@@ -105,7 +105,7 @@ export function createReader({ ledger, owns, share, queueUrls }: Recipient): Rea
     // Without its outbox row, an event may be from before a move, so the rows of moved handlers stay in.
     const isOwn = (name: string): boolean => owns(name, event) || (!event.sentTo && share?.isElsewhere(name) === true)
     const own = all.filter((one) => isOwn(one.name) && isSameEvent(event, one.row ?? one))
-    return { traces: await Promise.all(own.map(traceOf)), accepted: found.accepted, repaired: found.repaired }
+    return { handlerRecords: await Promise.all(own.map(recordOf)), accepted: found.accepted, repaired: found.repaired }
   }
   return { account, head }
 }
@@ -140,9 +140,9 @@ export function lastHandled(
   before?: LastHandledEvent,
 ): LastHandledEvent | undefined {
   let last = before
-  for (const [event, traces] of seen) {
+  for (const [event, handlerRecords] of seen) {
     const { sequence = -1, first } = event
-    const handled = ownRuns(recipient, traces).filter(
+    const handled = ownRuns(recipient, handlerRecords).filter(
       ({ row }) => row !== undefined && stateOf(row) === 'handled' && isSameEvent(event, row),
     )
     if (handled.length > 0 && sequence > (last?.sequence ?? -1)) last = { sequence, first, at: lastChange(handled) }
@@ -160,14 +160,14 @@ export function lastHandled(
  */
 export function isOvertaken(
   { sequence = Number.POSITIVE_INFINITY, first = 0, life = 0, wasRedriven }: Partial<RelayedEvent>,
-  { traces, repaired }: EventRecords,
+  { handlerRecords, repaired }: EventRecords,
   last: LastHandledEvent | undefined,
 ): boolean {
   if (last === undefined || last.sequence <= sequence || last.first < first) return false
   if (wasRedriven || repaired !== undefined) return false
   const wasSentAgain = ({ row, hasLetter, sentAgainAt = 0 }: HandlerRecord): boolean =>
     sentAgainAt > 0 || (row?.round ?? 0) > life || (hasLetter === true && isActive(row))
-  return lastChange(traces) <= last.at && !traces.some(wasSentAgain)
+  return lastChange(handlerRecords) <= last.at && !handlerRecords.some(wasSentAgain)
 }
 
 /** Tells whether an event is blocked by an earlier event of its FIFO group that is still in the consumer's queue. */
@@ -180,7 +180,7 @@ export type IsBehind = (
 type WaitingDelivery = {
   readonly groupHash: string
   readonly sequence: number
-  readonly traces: readonly HandlerRecord[]
+  readonly handlerRecords: readonly HandlerRecord[]
 }
 
 /**
@@ -199,9 +199,9 @@ export function createQueueCheck(timesNow: () => AgeThreshold, unchecked: Skippe
       // that wait, so the event looks overdue. Read the full row to tell the difference.
       const mayWait = isClaimed(row) && !classifyUnfinished([{ name, row }], recipient, timesNow()).blocks
       const [whole = row] = (mayWait && (await ifAllowed(readRows(recipient.ledger, [entry]), '', new Set()))) || []
-      const traces = [{ name, row: whole }]
-      if (classifyUnfinished(traces, recipient, timesNow()).blocks)
-        waiting.push({ groupHash: entry.groupHash, sequence, traces })
+      const handlerRecords = [{ name, row: whole }]
+      if (classifyUnfinished(handlerRecords, recipient, timesNow()).blocks)
+        waiting.push({ groupHash: entry.groupHash, sequence, handlerRecords })
     }
     return Map.groupBy(waiting, (one) => one.groupHash)
   }

@@ -117,13 +117,13 @@ async function shouldBeQueued(
 ): Promise<boolean> {
   const account = await reader.account(event)
   if (account === undefined) return false
-  const { status, handlers, lacksManifest } = classifyDelivery(event, account.traces, recipient, check.times())
+  const { status, handlers, lacksManifest } = classifyDelivery(event, account.handlerRecords, recipient, check.times())
   if (status === 'finished' || status === 'ignored') return false
   // A consumer whose handlers are unknown may have ignored the event.
   if (lacksManifest && handlers.length === 0) return false
   // A redrive or repair sends the event of a moved handler to another queue.
   if (handlers.length > 0 && handlers.every((name) => recipient.share?.isElsewhere(name, event.type))) return false
-  const open = handlerRecordsOf(handlers, account.traces)
+  const open = handlerRecordsOf(handlers, account.handlerRecords)
   const sentAgain = open.flatMap(({ sentAgainAt = 0, headSince = 0 }) => [sentAgainAt, headSince])
   return !isAccepted(account, event, open) && Math.max(account.repaired ?? 0, ...sentAgain) <= until
 }

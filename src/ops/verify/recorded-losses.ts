@@ -26,8 +26,8 @@ export type RecordedLoss = EarlierLoss &
   }
 
 /**
- * A count of lost events whose ids were not recorded, because the verifier already lists the maximum (`MAX_KEPT`). Each
- * count covers one consumer's events whose outbox rows expire in the same hour.
+ * A count of lost events whose ids were not recorded, because the verifier already lists the maximum
+ * (`MAX_LISTED_LOSSES`). Each count covers one consumer's events whose outbox rows expire in the same hour.
  */
 export type CountedLosses = Pick<RecordedLoss, 'consumer' | 'ledgerTable' | 'expires'> & { count: number }
 

@@ -24,14 +24,14 @@ export type RepairTargets = {
  */
 export function repairTargetsOf(
   { recipients }: VerifyContext,
-  { found, recipient, names, traces }: Loss,
+  { found, recipient, names, handlerRecords }: Loss,
 ): RepairTargets {
   const taking =
     names === undefined ? recipient.handlers : declaredSubscribers(recipient, recipients.routes, names.type)
   const hasMoved = (name: string): boolean => recipient.share?.isElsewhere(name, names?.type) === true
   // If no handler has seen the event, the repair message names no handlers. The consumer then runs whichever handlers
   // it has for the type, so a renamed handler gets the event too.
-  if (traces.length === 0) {
+  if (handlerRecords.length === 0) {
     const isTaken = taking?.length !== 0 || found.handlers.some(hasMoved)
     const isSent = isTaken || (recipient.nextVersion?.ignore.includes(names?.type ?? '') ?? false)
     return { handlers: found.handlers, isSent, isWhole: isSent }

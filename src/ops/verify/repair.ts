@@ -100,8 +100,8 @@ export function createRepair(
   const run = clock.id()
   const stuck = new Set<string>()
 
-  const sendLetters = async ({ recipient, traces }: Loss, handlers: readonly string[]): Promise<Outcome> => {
-    for (const { ledgerEntry } of handlerRecordsOf(handlers, traces)) {
+  const sendLetters = async ({ recipient, handlerRecords }: Loss, handlers: readonly string[]): Promise<Outcome> => {
+    for (const { ledgerEntry } of handlerRecordsOf(handlers, handlerRecords)) {
       if (ledgerEntry === undefined) continue
       const stored = storedLetter(system, ledgerEntry)
       // Pass the dead letter as already redriven, which makes `redrive` use a new SQS deduplication id. With the id of
@@ -137,24 +137,24 @@ export function createRepair(
   }
 
   const repair = async (loss: Loss): Promise<Outcome> => {
-    const { traces } = loss
+    const { handlerRecords } = loss
     const { handlers: deployed, isSent, isWhole } = repairTargetsOf(check, loss)
     if (!isSent) return 'removed'
-    if (traces.length === 0) return sendRow(loss, deployed)
+    if (handlerRecords.length === 0) return sendRow(loss, deployed)
     const { letters = [], rows = [] } = Object.groupBy(deployed, (name) =>
-      handlerRecordsOf([name], traces)[0]?.hasLetter ? 'letters' : 'rows',
+      handlerRecordsOf([name], handlerRecords)[0]?.hasLetter ? 'letters' : 'rows',
     )
     const outcomes = [await sendLetters(loss, letters), rows.length === 0 ? 'sent' : await sendRow(loss, rows)]
     return outcomes.find((one) => one !== 'sent') ?? (isWhole ? 'sent' : 'removed')
   }
 
   return async (losses) => {
-    const lanes = Map.groupBy(losses, ({ recipient, lane }) => `${recipient.queueUrl} ${lane}`)
-    await forEachConcurrently(lanes, CONCURRENT_READS, async ([lane, some]) => {
+    const groups = Map.groupBy(losses, ({ recipient, orderingKey }) => `${recipient.queueUrl} ${orderingKey}`)
+    await forEachConcurrently(groups, CONCURRENT_READS, async ([orderingKey, some]) => {
       for (const loss of some) {
         if (!signal?.aborted) await pace()
-        const outcome = signal?.aborted ? 'stopped' : stuck.has(lane) ? 'refused' : await repair(loss)
-        if (outcome === 'refused') stuck.add(lane)
+        const outcome = signal?.aborted ? 'stopped' : stuck.has(orderingKey) ? 'refused' : await repair(loss)
+        if (outcome === 'refused') stuck.add(orderingKey)
         report(outcome, loss)
       }
     })
@@ -179,8 +179,9 @@ async function send({ sqs }: CheckedSystem, queueUrl: string, message: OutgoingM
  * Returns `[undefined]` if no handler has seen the event. Without the attribute, the consumer runs all its current
  * handlers for the type.
  */
-function rerunsOf({ traces }: Loss, handlers: readonly string[]): readonly (string | undefined)[] {
-  if (traces.length === 0 || handlers.some((name) => isConsumerWide(name) && roundOf(name) === 0)) return [undefined]
+function rerunsOf({ handlerRecords }: Loss, handlers: readonly string[]): readonly (string | undefined)[] {
+  if (handlerRecords.length === 0 || handlers.some((name) => isConsumerWide(name) && roundOf(name) === 0))
+    return [undefined]
   return [...Map.groupBy(handlers, roundOf)].map(([round, names]) => encodeRerun({ round, handlers: names }))
 
   /**
@@ -189,7 +190,7 @@ function rerunsOf({ traces }: Loss, handlers: readonly string[]): readonly (stri
    * release, which saved no copy.
    */
   function roundOf(name: string): number {
-    const row = handlerRecordsOf([name], traces)[0]?.row
+    const row = handlerRecordsOf([name], handlerRecords)[0]?.row
     return row !== undefined && stateOf(row) === 'redriven' ? nextRound(row) : 0
   }
 }

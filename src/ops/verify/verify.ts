@@ -191,7 +191,7 @@ async function findAndRepair(run: Run): Promise<VerifyResult> {
       const { handlers, isSent, isWhole } = repairTargetsOf(check, loss)
       if (isSent) order.noteLate(loss, handlers)
       if (isSent) messages.set(loss.recipient, (messages.get(loss.recipient) ?? 0) + 1)
-      for (const { ledgerEntry } of repair ? handlerRecordsOf(handlers, loss.traces) : [])
+      for (const { ledgerEntry } of repair ? handlerRecordsOf(handlers, loss.handlerRecords) : [])
         for (const warning of ledgerEntry ? foreseeAttributeWarnings(ledgerEntry) : []) warnings.add(warning)
       if (!send) outcomes.add(isWhole ? 'sent' : 'removed', loss)
     }

@@ -59,7 +59,7 @@ export type QueuePosition = {
    * True if a later event of the FIFO group was handled, which proves that this event's message is no longer in the
    * queue.
    */
-  readonly isPassed?: boolean
+  readonly isOvertaken?: boolean
 }
 
 /** By default, an unfinished event is reported as lost only after this long: six hours. */
@@ -100,11 +100,11 @@ export type DeliveryVerdict = {
  */
 const REPAIR_WINDOW_MS = 2 * 86_400_000
 
-const namesOf = (traces: readonly HandlerRecord[]): string[] => traces.map(({ name }) => name)
+const namesOf = (handlerRecords: readonly HandlerRecord[]): string[] => handlerRecords.map(({ name }) => name)
 
 export function classifyDelivery(
   event: SentEvent,
-  traces: readonly HandlerRecord[],
+  handlerRecords: readonly HandlerRecord[],
   versions: ConsumerHistory,
   times: AgeThreshold & QueuePosition,
 ): DeliveryVerdict {
@@ -113,36 +113,36 @@ export function classifyDelivery(
   const { share } = versions
   const isOwn = (name: string): boolean => !share?.isLeft(name, event)
   const moved = share?.movedSince(event) ?? []
-  if (traces.length + moved.length === 0 && ignoredUntil >= event.first) {
+  if (handlerRecords.length + moved.length === 0 && ignoredUntil >= event.first) {
     const isHandled = subscribersSince(versions, event.first, event.type).some(isOwn)
     return { status: isHandled ? 'ignored' : 'finished', handlers: [] }
   }
-  const stored = new Set(ownRuns(versions, traces).flatMap(({ row }) => row?.version ?? []))
+  const stored = new Set(ownRuns(versions, handlerRecords).flatMap(({ row }) => row?.version ?? []))
   const took = [...stored].flatMap((version) => history.byVersion.get(version) ?? [])
   const expected = [...nextHandlers(versions, event.type), ...moved]
   const current = [...new Set(expected)].filter(isOwn)
   const owed =
     stored.size === 0
-      ? owedWithoutVersion(event, traces, current, versions)
+      ? owedWithoutVersion(event, handlerRecords, current, versions)
       : subscribedHandlers(took, event.type).filter(isOwn)
   // A consumer that has never run may ignore a type for which it declares no handler.
-  const mayIgnore = versions.lastRun === undefined && traces.length + owed.length === 0
+  const mayIgnore = versions.lastRun === undefined && handlerRecords.length + owed.length === 0
   const lacksManifest =
     versions.nextVersion === undefined || mayIgnore || [...stored].some((one) => !history.byVersion.has(one))
-  const open = openHandlers(owed, traces)
-  const skipped = findSkipped(event, traces, took, current, versions)
+  const open = openHandlers(owed, handlerRecords)
+  const skipped = findSkipped(event, handlerRecords, took, current, versions)
   const replaced = possibleRenames(versions, event.type, skipped, owed)
-  const handled = traces.filter(({ row }) => wasHandled(row))
+  const handled = handlerRecords.filter(({ row }) => wasHandled(row))
   const takenOver = possibleRenames(versions, event.type, namesOf(open), namesOf(handled))
   const more = { lacksManifest, skipped, renamed: renamedAmong(replaced), renames: [...replaced, ...takenOver] }
-  const standing = { ...times, since: Math.max(times.since ?? 0, lastChange(traces)) }
+  const standing = { ...times, since: Math.max(times.since ?? 0, lastChange(handlerRecords)) }
   // Check whether a pause keeps the message in the queue. A paused handler writes no ledger row, so any handler without
   // a row could be the cause, if it has ever subscribed to this event type.
   const rowless = everTook
     .map(({ name }) => name)
-    .filter((name) => isOwn(name) && !traces.some((one) => one.name === name))
-  const blocks = !times.isPassed && waitsForPause(rowless, open, versions, standing)
-  if (open.length === 0 && traces.length > 0) return { status: 'finished', handlers: [], blocks, ...more }
+    .filter((name) => isOwn(name) && !handlerRecords.some((one) => one.name === name))
+  const blocks = !times.isOvertaken && waitsForPause(rowless, open, versions, standing)
+  if (open.length === 0 && handlerRecords.length > 0) return { status: 'finished', handlers: [], blocks, ...more }
 
   const verdict = {
     ...classifyUnfinished(open, versions, standing),
@@ -159,9 +159,9 @@ export function classifyDelivery(
 /** Leaves out the ledger rows that a namesake has created, because they say nothing about this consumer's queue. */
 export function ownRuns(
   { share }: Pick<ConsumerHistory, 'share'>,
-  traces: readonly HandlerRecord[],
+  handlerRecords: readonly HandlerRecord[],
 ): readonly HandlerRecord[] {
-  return traces.filter(({ row }) => !share?.isForeign(row?.version))
+  return handlerRecords.filter(({ row }) => !share?.isForeign(row?.version))
 }
 
 /**
@@ -174,12 +174,12 @@ export function ownRuns(
  */
 function owedWithoutVersion(
   { type, first }: SentEvent,
-  traces: readonly HandlerRecord[],
+  handlerRecords: readonly HandlerRecord[],
   current: readonly string[],
   versions: ConsumerHistory,
 ): readonly string[] {
-  const discarded = traces.filter(({ row }) => stateOf(row) === 'discarded')
-  const stopped = [...discarded, ...traces.filter(({ row }) => versions.share?.isForeign(row?.version))]
+  const discarded = handlerRecords.filter(({ row }) => stateOf(row) === 'discarded')
+  const stopped = [...discarded, ...handlerRecords.filter(({ row }) => versions.share?.isForeign(row?.version))]
   if (stopped.length === 0) return current
   const { handlers } = historyOf(versions).ofType(type)
   const firstRun = (name: string): number | undefined => handlers.find((one) => one.name === name)?.from
@@ -202,8 +202,8 @@ export function classifyUnfinished(
   times: AgeThreshold & QueuePosition,
 ): DeliveryVerdict {
   const handlers = namesOf(open).sort()
-  if (times.isPassed) return { status: 'unaccounted', handlers, blocks: false }
-  const onTime = open.filter((trace) => times.now < (expectedAt(trace) ?? 0) + times.afterMs)
+  if (times.isOvertaken) return { status: 'unaccounted', handlers, blocks: false }
+  const onTime = open.filter((record) => times.now < (expectedAt(record) ?? 0) + times.afterMs)
   const isPaused = waitsForPause(handlers.length === 0 ? versions.names : handlers, open, versions, times)
   // The event blocks its FIFO group if it is paused or has a retry on schedule. A redriven event that has not run yet
   // does not, because its message is at the end of the queue.
@@ -215,14 +215,18 @@ export function classifyUnfinished(
  * Returns the handlers that still have to run an event: those with an unfinished ledger row, and expected handlers
  * (`owed`) with no row.
  */
-export function openHandlers(owed: readonly string[], traces: readonly HandlerRecord[]): readonly HandlerRecord[] {
+export function openHandlers(
+  owed: readonly string[],
+  handlerRecords: readonly HandlerRecord[],
+): readonly HandlerRecord[] {
   // A ledger row named `<consumer>/-` is a dead letter that reached no handler. It stands in for all of the consumer's
   // handlers, because redriving or discarding it applies to all of them.
-  const whole = traces.find(({ name, row }) => isConsumerWide(name) && stateOf(row) !== 'moved')
-  const rowless = owed.filter((name) => !traces.some((trace) => trace.name === name))
-  const own = whole === undefined ? traces : traces.filter((trace) => trace === whole || trace.hasLetter)
+  const whole = handlerRecords.find(({ name, row }) => isConsumerWide(name) && stateOf(row) !== 'moved')
+  const rowless = owed.filter((name) => !handlerRecords.some((record) => record.name === name))
+  const own =
+    whole === undefined ? handlerRecords : handlerRecords.filter((record) => record === whole || record.hasLetter)
   return [
-    ...own.filter((trace) => expectedAt(trace) !== undefined),
+    ...own.filter((record) => expectedAt(record) !== undefined),
     ...(whole === undefined ? rowless.map((name) => ({ name, row: undefined })) : []),
   ]
 }
@@ -266,8 +270,8 @@ export function expectedAt({
 }
 
 /** The time of the most recent update to any of these rows, in epoch milliseconds. 0 if there are no rows. */
-export function lastChange(traces: readonly HandlerRecord[]): number {
-  return Math.max(0, ...traces.map(({ row }) => row?.changed ?? 0))
+export function lastChange(handlerRecords: readonly HandlerRecord[]): number {
+  return Math.max(0, ...handlerRecords.map(({ row }) => row?.changed ?? 0))
 }
 
 /**
@@ -289,7 +293,7 @@ function waitsForPause(
   const live = names.filter((name) => running.length === 0 || !/\/[^-]/.test(name) || running.includes(name))
   const pauses = versions.pauseEnds.filter((pause) => live.some((name) => selectsHandler(pause.name, name)))
   if (!pauses.some(({ end }) => now < end + afterMs)) return false
-  const due = Math.max(since, ...open.map((trace) => expectedAt(trace) ?? 0))
+  const due = Math.max(since, ...open.map((record) => expectedAt(record) ?? 0))
   const spans = pauses.flatMap((pause) => pause.spans)
   return timeOutside(spans, due, now) < Math.max(OVERDUE_MS, afterMs)
 }
@@ -300,18 +304,18 @@ function waitsForPause(
  */
 function findSkipped(
   { type, first }: SentEvent,
-  traces: readonly HandlerRecord[],
+  handlerRecords: readonly HandlerRecord[],
   took: readonly Manifest[],
   current: readonly string[],
   versions: ConsumerHistory,
 ): readonly string[] {
-  const rows = traces.flatMap(({ row }) => (row?.version === undefined ? [] : [row]))
+  const rows = handlerRecords.flatMap(({ row }) => (row?.version === undefined ? [] : [row]))
   // Find when the consumer received the event. A redrive or replay (`round` above 0) overwrites the ledger row's
   // timestamps. In that case, use the earliest time at which the event can have been delivered.
   const takenAt = Math.min(...rows.map((row) => (row.round > 0 ? first : (row.since ?? row.changed))))
   const { handlers } = historyOf(versions).ofType(type)
   const wasKnown = (name: string): boolean => handlers.some((one) => one.name === name && one.from <= takenAt)
-  const had = (name: string): boolean => traces.some((one) => one.name === name || isConsumerWide(one.name))
+  const had = (name: string): boolean => handlerRecords.some((one) => one.name === name || isConsumerWide(one.name))
   const owed = subscribedHandlers(took, type)
   return took.length === 0 ? [] : current.filter((name) => !owed.includes(name) && !had(name) && wasKnown(name))
 }

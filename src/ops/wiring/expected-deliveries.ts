@@ -22,7 +22,7 @@ export type Subscriber = ConsumerHistory &
 export type EventFacts = {
   readonly system: CheckedSystem
   readonly recipients: Recipients
-  readonly onDoubt: OnUncertainty
+  readonly onUncertainty: OnUncertainty
   readonly row: RowSummary | undefined
   /** Hashes of the destinations that the relay sent the event to. Undefined if the outbox row does not record them. */
   readonly sentTo: readonly string[] | undefined
@@ -47,7 +47,7 @@ const LONGEST_IN_QUEUE_MS = 14 * 86_400_000
 
 /**
  * Returns the consumers or workers that should receive the event. If a consumer's ledger cannot be checked, as when IAM
- * denies access, it is omitted and reported to `onDoubt`.
+ * denies access, it is omitted and reported to `onUncertainty`.
  */
 export function expectedDeliveries(facts: EventFacts): readonly ExpectedDelivery[] {
   const { row } = facts
@@ -72,12 +72,12 @@ export function addressOf({ type, sentTo, row }: EventFacts): EventRouting {
   return { type: type || undefined, sentTo, region: row?.region }
 }
 
-function canFollow({ subscriber, first }: ExpectedDelivery<Recipient>, { system, onDoubt }: EventFacts): boolean {
+function canFollow({ subscriber, first }: ExpectedDelivery<Recipient>, { system, onUncertainty }: EventFacts): boolean {
   const { name: consumer, ledgerTable, unknown, decodeFirst } = subscriber
   const why = unknown ?? (decodeFirst ? 'decoded' : whyUnknown({ first }, subscriber, system.clock.now()))
-  if (why === 'denied') onDoubt({ kind: 'ledger-denied', consumer, ledgerTable })
-  if (why === 'decoded') onDoubt({ kind: 'decode-first', consumer })
-  if (why === 'too-old') onDoubt({ kind: 'ledger-expired', consumer })
+  if (why === 'denied') onUncertainty({ kind: 'ledger-denied', consumer, ledgerTable })
+  if (why === 'decoded') onUncertainty({ kind: 'decode-first', consumer })
+  if (why === 'too-old') onUncertainty({ kind: 'ledger-expired', consumer })
   return why === undefined
 }
 
@@ -94,7 +94,7 @@ function deliveriesOfRow(row: RowSummary, facts: EventFacts): readonly ExpectedD
 }
 
 function sentConsumers(facts: EventFacts): readonly Recipient[] {
-  if (facts.sentTo === undefined) facts.onDoubt({ kind: 'destinations-not-stored' })
+  if (facts.sentTo === undefined) facts.onUncertainty({ kind: 'destinations-not-stored' })
   return (facts.sentTo ?? []).flatMap((hash) => consumersAt(hash, facts))
 }
 
@@ -102,7 +102,7 @@ function sentConsumers(facts: EventFacts): readonly Recipient[] {
 function routedConsumers(row: RowSummary, facts: EventFacts): readonly Recipient[] {
   const { routes, all } = facts.recipients
   if (routes === undefined) {
-    facts.onDoubt({ kind: 'routes-not-stored' })
+    facts.onUncertainty({ kind: 'routes-not-stored' })
     return all.filter((one) => mayTake(one, facts))
   }
   const destinations = routesOf(row, routes).flatMap(({ to }) => to)
@@ -114,12 +114,12 @@ function routedConsumers(row: RowSummary, facts: EventFacts): readonly Recipient
  * which forwards an event to the consumers that subscribe to its type.
  */
 function consumersAt(hash: string, facts: EventFacts): readonly Recipient[] {
-  const { recipients, row, onDoubt } = facts
+  const { recipients, row, onUncertainty } = facts
   const direct = recipients.of(hash, row?.region)
   if (direct.length > 0) return direct
   const destinations = (recipients.routes ?? []).flatMap(({ to }) => to)
   const router = destinations.find((one) => one.forwardsTo !== undefined && destinationHash(one) === hash)
-  if (router === undefined) onDoubt({ kind: 'foreign-destination' })
+  if (router === undefined) onUncertainty({ kind: 'foreign-destination' })
   return (router?.forwardsTo ?? [])
     .flatMap((queueUrl) => consumersAt(queueHash(queueUrl, row?.region), facts))
     .filter((one) => mayTake(one, facts))
@@ -135,7 +135,7 @@ function deliveriesWithoutRow(facts: EventFacts): readonly ExpectedDelivery<Reci
     const firstRound = versionedRows(subscriber, facts).filter(({ round }) => round === 0)
     const times = firstRound.map(({ since, changed }) => since ?? changed)
     if (times.length > 0) return [{ subscriber, first: Math.min(...times) - LONGEST_IN_QUEUE_MS }]
-    if (mayTake(subscriber, facts)) facts.onDoubt({ kind: 'no-outbox-row', consumer: subscriber.name })
+    if (mayTake(subscriber, facts)) facts.onUncertainty({ kind: 'no-outbox-row', consumer: subscriber.name })
     return []
   })
 }
@@ -172,9 +172,9 @@ function isFinishedByWorkers(facts: EventFacts): boolean {
 function deliveriesToWorkers(facts: EventFacts): readonly ExpectedDelivery[] {
   const started = startedWorkers(facts)
   const fitting = started.length > 0 ? started : workersOf(facts).filter((one) => mayTake(one, facts))
-  if (fitting.length === 0) facts.onDoubt({ kind: 'no-worker' })
+  if (fitting.length === 0) facts.onUncertainty({ kind: 'no-worker' })
   if (started.length === 0 && fitting.length > 1)
-    facts.onDoubt({ kind: 'several-workers', workers: fitting.map(({ name }) => name) })
+    facts.onUncertainty({ kind: 'several-workers', workers: fitting.map(({ name }) => name) })
   return fitting.map((subscriber) => ({ subscriber, first: NOT_SENT }))
 }
 

@@ -82,17 +82,20 @@ const SKIPPED = 'a version without this handler took the event'
 
 /**
  * Reads the consumers' handlers, pauses and routes once. Returns a function that uses them to compute any event's state
- * in each handler. `onDoubt` is called whenever a result is uncertain.
+ * in each handler. `onUncertainty` is called whenever a result is uncertain.
  */
-export async function readProgress(system: CheckedSystem, onDoubt: OnUncertainty = () => {}): Promise<FindProgress> {
-  return progressAmong(system, await readRecipients(system), onDoubt)
+export async function readProgress(
+  system: CheckedSystem,
+  onUncertainty: OnUncertainty = () => {},
+): Promise<FindProgress> {
+  return progressAmong(system, await readRecipients(system), onUncertainty)
 }
 
 /** Like {@link readProgress}, but uses consumer data that has already been read. */
 export function progressAmong(
   system: CheckedSystem,
   recipients: Recipients,
-  onDoubt: OnUncertainty = () => {},
+  onUncertainty: OnUncertainty = () => {},
 ): FindProgress {
   return (event, unread = new Set()) => {
     const { id, names, row } = event
@@ -104,7 +107,7 @@ export function progressAmong(
     const facts: EventFacts = {
       system,
       recipients,
-      onDoubt,
+      onUncertainty,
       row: row?.summary,
       sentTo: row?.sent?.to,
       source,
@@ -180,23 +183,24 @@ function progressOf({ name, ledger, row, redrivenAt }: LedgerEntry): HandlerProg
 
 /** Returns the handlers of one consumer or worker that should run the event, but have no ledger row for it. */
 function missingHandlers({ subscriber, first }: ExpectedDelivery, facts: EventFacts): readonly HandlerProgress[] {
-  const { system, type, row, onDoubt } = facts
+  const { system, type, row, onUncertainty } = facts
   const now = system.clock.now()
-  const traces = ownLedgerEntries(subscriber, facts, addressOf(facts)).map(handlerRecordOf)
+  const handlerRecords = ownLedgerEntries(subscriber, facts, addressOf(facts)).map(handlerRecordOf)
   const verdict = classifyDelivery(
     { ...addressOf(facts), type, first, expires: Number.POSITIVE_INFINITY },
-    traces,
+    handlerRecords,
     subscriber,
     {
       now,
       afterMs: 0,
     },
   )
-  const doubt = doubtAbout(subscriber, verdict, traces)
-  if (doubt !== undefined) onDoubt(doubt)
+  const uncertainty = uncertaintyAbout(subscriber, verdict, handlerRecords)
+  if (uncertainty !== undefined) onUncertainty(uncertainty)
   // A handler without a ledger row has normally not started. But a worker also lists its finished handlers in the
   // outbox row (`accepted`), and their ledger rows may have expired since. Exclude those handlers.
-  const isMissing = (name: string): boolean => !traces.some((one) => one.name === name) && !row?.accepted.includes(name)
+  const isMissing = (name: string): boolean =>
+    !handlerRecords.some((one) => one.name === name) && !row?.accepted.includes(name)
   const { ledgerTable, pauseEnds } = subscriber
   const isPaused = (name: string): boolean =>
     pauseEnds.some((pause) => selectsHandler(pause.name, name) && now < pause.end)
@@ -218,16 +222,17 @@ function missingHandlers({ subscriber, first }: ExpectedDelivery, facts: EventFa
   ]
 }
 
-function doubtAbout(
+function uncertaintyAbout(
   subscriber: Subscriber,
   verdict: DeliveryVerdict,
-  traces: readonly HandlerRecord[],
+  handlerRecords: readonly HandlerRecord[],
 ): Uncertainty | undefined {
   const { name: consumer, lastRun, hasUnknownTypes } = subscriber
   if (verdict.status === 'ignored') return { kind: 'sometimes-ignored', consumer }
-  if (hasUnknownTypes && (traces.length === 0 || lastRun === undefined)) return { kind: 'types-unknown', consumer }
+  if (hasUnknownTypes && (handlerRecords.length === 0 || lastRun === undefined))
+    return { kind: 'types-unknown', consumer }
   if (!verdict.lacksManifest) return undefined
-  const isKnown = subscriber.nextVersion !== undefined && traces.length > 0
+  const isKnown = subscriber.nextVersion !== undefined && handlerRecords.length > 0
   return { kind: isKnown ? 'version-unknown' : 'no-manifest', consumer }
 }
 

@@ -10,7 +10,7 @@ export type Uncertainty =
   | { readonly kind: 'several-workers'; readonly workers: readonly string[] }
   | { readonly kind: keyof typeof ABOUT_EVENT }
 
-export type OnUncertainty = (doubt: Uncertainty) => void
+export type OnUncertainty = (uncertainty: Uncertainty) => void
 
 /**
  * For each reason why an event's handlers may be uncertain: `true` if a handler that we do not know about could receive
@@ -64,19 +64,20 @@ const ABOUT_EVENT = {
     'handlers of workers that have not started: no known ledger has a worker for this type. If one has run, name its ledger (--ledger-table), with dynamodb:Query on it',
 }
 
-export function uncertaintyText(doubt: Uncertainty): string {
-  if (doubt.kind === 'several-workers') return `which of the workers ${doubt.workers.join(', ')} takes this source`
-  if (!('consumer' in doubt)) return ABOUT_EVENT[doubt.kind]
+export function uncertaintyText(uncertainty: Uncertainty): string {
+  if (uncertainty.kind === 'several-workers')
+    return `which of the workers ${uncertainty.workers.join(', ')} takes this source`
+  if (!('consumer' in uncertainty)) return ABOUT_EVENT[uncertainty.kind]
   const why =
-    doubt.kind === 'ledger-denied'
-      ? `that needs dynamodb:Query on table ${doubt.ledgerTable}`
-      : ABOUT_CONSUMER[doubt.kind]
-  return `which handlers of ${doubt.consumer} have not started: ${why}`
+    uncertainty.kind === 'ledger-denied'
+      ? `that needs dynamodb:Query on table ${uncertainty.ledgerTable}`
+      : ABOUT_CONSUMER[uncertainty.kind]
+  return `which handlers of ${uncertainty.consumer} have not started: ${why}`
 }
 
 /**
- * Returns a callback that turns each uncertainty about an event's handlers (a `Doubt`) into a warning in `unchecked`.
+ * Returns a callback that turns each uncertainty about an event's handlers into a warning in `unchecked`.
  */
 export function addUncertaintyTo(unchecked: SkippedChecks): OnUncertainty {
-  return (doubt) => void unchecked.add(uncertaintyText(doubt))
+  return (uncertainty) => void unchecked.add(uncertaintyText(uncertainty))
 }

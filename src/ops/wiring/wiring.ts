@@ -58,7 +58,8 @@ export type Wiring = {
 }
 
 /**
- * Reads the consumers' handlers (see {@link readDeployedConsumers}) and the relay's routes. The routes cost two extra queries.
+ * Reads the consumers' handlers (see {@link readDeployedConsumers}) and the relay's routes. The routes cost two extra
+ * queries.
  */
 export async function readWiring(system: CheckedSystem, unchecked: SkippedChecks): Promise<Wiring> {
   const [deployed, routes] = await Promise.all([readDeployedConsumers(system, unchecked), readRoutes(system)])

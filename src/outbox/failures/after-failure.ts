@@ -226,8 +226,8 @@ async function readStoredRows(
 ): Promise<ClassifiedAction[]> {
   const keys = rows.map(({ key }) => key)
   const items = keys.length === 0 ? [] : await session.readRows(call.tableName, keys)
-  const seen = rows.map((row, n) => ({ ...row, ...classifyRow(call, row, items[n]) }))
-  return seen.map((row) => (overwritesPlaceholder(attempt, row) ? { ...row, found: 'absent' } : row))
+  const classified = rows.map((row, n) => ({ ...row, ...classifyRow(call, row, items[n]) }))
+  return classified.map((row) => (overwritesPlaceholder(attempt, row) ? { ...row, found: 'as-expected' } : row))
 }
 
 function outcomeOf(decision: Decision, { call, attempt, replaced }: FailedSend, rows: readonly ClassifiedAction[]) {
@@ -245,7 +245,7 @@ function outcomeOf(decision: Decision, { call, attempt, replaced }: FailedSend, 
 
 /** Whether an event is not stored under the sequence number that the attempt gave it. */
 function lacksNumberedEvent({ holds, event, found }: ClassifiedAction): boolean {
-  return holds === 'number' && event !== undefined && (found === 'absent' || found === 'other')
+  return holds === 'number' && event !== undefined && (found === 'as-expected' || found === 'other')
 }
 
 /**

@@ -29,16 +29,16 @@ export function classifyRow(call: Call, action: RowAction, item: Item | undefine
   const cancel = cancelStateOf(row)
   if (row?.['canceled'] === call.id) return { found: 'own', cancel }
   if (row?.['call'] === call.id) return { found: 'own' }
-  const free = (isAsExpected: boolean): RowAtKey => (isAsExpected ? 'absent' : 'other')
+  const compare = (isAsExpected: boolean): RowAtKey => (isAsExpected ? 'as-expected' : 'other')
   switch (holds) {
     case 'pointer':
-      return { found: free(row?.['call'] === expected) }
+      return { found: compare(row?.['call'] === expected) }
     case 'replaced':
-      return { found: free(row?.['id'] === expected && cancel === 'waiting') }
+      return { found: compare(row?.['id'] === expected && cancel === 'waiting') }
     case 'cancel':
-      return { found: free(cancel === expected), cancel }
+      return { found: compare(cancel === expected), cancel }
     default:
-      return row === undefined ? { found: 'absent' } : classifyEventRow(call, action, row)
+      return row === undefined ? { found: 'as-expected' } : classifyEventRow(call, action, row)
   }
 }
 

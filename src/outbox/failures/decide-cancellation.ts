@@ -4,16 +4,13 @@ import type { RowAction } from '../row-action.ts'
 /**
  * What already exists in the outbox table at a key that this call writes to:
  *
- * - `absent`: nothing, or a `canceled` row that the action overwrites.
+ * - `as-expected`: nothing, a `canceled` row that the action overwrites, or the row that the action expects to change.
  * - `own`: a row that this call wrote, which proves that its transaction was committed.
  * - `equal`: another call's row, with the same key and content.
  * - `canceled`: a row without an event, which records that the event was canceled before it was written.
  * - `other`: anything else.
- *
- * An action that changes a named timer or cancels an event usually expects a row to exist. For such an action, `absent`
- * means that the row is as expected.
  */
-export type RowAtKey = 'absent' | 'own' | 'equal' | 'canceled' | 'other'
+export type RowAtKey = 'as-expected' | 'own' | 'equal' | 'canceled' | 'other'
 
 /** What is known about a canceled transaction. */
 export type Cancellation = {

@@ -112,7 +112,8 @@ const CONFLICTS: ReadonlySet<string> = new Set(['ConditionalCheckFailed', 'Trans
  * 3. Other actions, if the rows are not as planned: for example without a duplicate, or with the next sequence number.
  *
  * Other actions need a new token, because a token stays bound to its content. DynamoDB could then commit both the retry
- * and a late copy of the old request. So `afterFailure` returns `findings` to plan with only if one of these is true:
+ * and a late copy of the old request. So `decideAfterFailure` returns `findings` to plan with only if one of these is
+ * true:
  *
  * - The old request was sent only once, so no copy can be in flight.
  * - Another call's row occupies one of its keys, so any copy would fail.

@@ -230,8 +230,8 @@ async function sweepPage(run: RelayRun, keys: readonly RowKey[]): Promise<readon
   const readAt = run.clock.now()
   try {
     const images = await run.callStore((store, signal) => store.readRows(keys, signal))
-    const readings = images.map((image) => run.read(image))
-    await Promise.all(readings.map((reading) => relayUngrouped(run, reading, readAt)))
+    const parsedRows = images.map((image) => run.read(image))
+    await Promise.all(parsedRows.map((parsed) => relayUngrouped(run, parsed, readAt)))
     return images
   } catch (error) {
     run.logger.warn('rows could not be read', { rows: keys.length, reason: errorName(error) })

@@ -99,7 +99,7 @@ function inOutbox(options: RowOptions, changed: Item): Prepare {
     const act = async (): Promise<boolean> => {
       const run = beginRun(await wireRelay('check', settings)(), 120_000)
       if (options.shard === WAITING.shard) await fireTimers(run, [key])
-      else await relayRows(run, createSendState(), { readings: [run.read(image)], readAt: run.clock.now() })
+      else await relayRows(run, createSendState(), { parsedRows: [run.read(image)], readAt: run.clock.now() })
       await run.marker.flush()
       return run.counted('relayed') === 1
     }

@@ -21,7 +21,7 @@ const data = {}
 it('the conditional writes for rate limits and pagination work on a DynamoDB emulator', () =>
   checkLimitsAndPages({ ...aws, client: aws.dynamo }))
 
-it("clearing a rate limit's backlog with `restartLine` does not let a handler exceed the rate", async () => {
+it("clearing a rate limit's backlog with `resetTurnCounter` does not let a handler exceed the rate", async () => {
   const table = { client: aws.dynamo, tableName: aws.ledgerTable, clock: createManualClock() }
   const rate = { name: 'restarted', runs: 1, perSeconds: 3600, key: '' }
   const now = table.clock.now()

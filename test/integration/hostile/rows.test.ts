@@ -225,7 +225,7 @@ describe('an outbox row without the GSI sort key `due`', () => {
   })
 })
 
-describe('the outbox row parser `readRow`', () => {
+describe('the outbox row parser `parseRow`', () => {
   const regions = new Set([REGION])
 
   it('accepts only rows that are valid for SQS, and never throws on arbitrary items', () => {
@@ -276,6 +276,6 @@ describe('the outbox row parser `readRow`', () => {
     const wrong = { body: undefined, v: { S: 'x' }, region: { N: '1' } }
     const others = unorderedRow('odd', { shard: 'w#shop#1', extra: wrong })
     const kinds = [deadRow(odd(wrong)), relayedRow(odd(wrong)), others].map((image) => parseRow(image, regions).kind)
-    expect(kinds).toEqual(['settled', 'settled', 'passed'])
+    expect(kinds).toEqual(['settled', 'settled', 'skipped'])
   })
 })

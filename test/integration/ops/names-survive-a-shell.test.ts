@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { commandLine, withSystemFlags } from '../../../src/ops/command-line.ts'
 import { shellQuote } from '../../../src/ops/format.ts'
 
-it('shellWord quotes any name so that it round-trips through bash', () => {
+it('shellQuote quotes any name so that it round-trips through bash', () => {
   const names = [
     'order/17',
     '',

@@ -108,7 +108,7 @@ describe('after a destination has failed, `relayRows`', () => {
     const row = orderedRow('g', 1)
     store.put(row)
     const run = beginRun(deps, 120_000)
-    const sending = relayRows(run, createSendState(), { readings: [run.read(row)], readAt: clock.now() })
+    const sending = relayRows(run, createSendState(), { parsedRows: [run.read(row)], readAt: clock.now() })
     expect(await driven(clock, sending)).toBe(goesOn)
   })
 })

@@ -36,7 +36,7 @@ it.each<[string, Retrier, PendingReason, RetryFacts['wakeUps'], DestinationFacts
   ['there are no wake-ups, and one breaker is open', 'sweeper', 'unsent', 'none', [down, idle]],
   ['there are no wake-ups, and all breakers are open', 'lambda', 'unsent', 'none', [down, down]],
   ['one of two has failed for minutes', 'sweeper', 'unsent', 'none', [{ ...failing, fault: 'lasting' }, idle]],
-])('if %s, a row goes to: %s', (_, retrier, obstacle, wakeUps, destinations) => {
-  expect(decideRetry(obstacle, { isFromStream: true, wakeUps, destinations })).toBe(retrier)
-  expect(decideRetry(obstacle, { isFromStream: false, wakeUps, destinations })).not.toBe('lambda')
+])('if %s, a row goes to: %s', (_, retrier, pendingReason, wakeUps, destinations) => {
+  expect(decideRetry(pendingReason, { isFromStream: true, wakeUps, destinations })).toBe(retrier)
+  expect(decideRetry(pendingReason, { isFromStream: false, wakeUps, destinations })).not.toBe('lambda')
 })

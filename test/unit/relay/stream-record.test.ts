@@ -15,7 +15,7 @@ describe("the relay's parser for DynamoDB stream records", () => {
       kind: 'image',
       key: { pk: 'K#shop/k', sk: '-' },
       number: '000000000000000000004',
-      reading: { kind: 'pending' },
+      parsed: { kind: 'pending' },
     })
     expect(hint).not.toHaveProperty('notInIndex')
   })
@@ -43,7 +43,7 @@ describe("the relay's parser for DynamoDB stream records", () => {
     expect(readRecord(bare as never, at)).toMatchObject({
       kind: 'image',
       key: { pk: 'K#shop/k', sk: '-' },
-      reading: { kind: 'pending' },
+      parsed: { kind: 'pending' },
     })
     const keyless = { ...rest, dynamodb: { ...dynamodb, Keys: undefined } }
     expect(readRecord(keyless as never, at)).toMatchObject({ kind: 'image', key: { pk: 'K#shop/k', sk: '-' } })

@@ -6,7 +6,7 @@ it("a task that holds the worker's exclusive lock never overlaps another task", 
   const clock = createManualClock()
   const lock = createLock()
   const story: string[] = []
-  const start = (how: 'alone' | 'beside', name: string) =>
+  const start = (how: 'exclusive' | 'shared', name: string) =>
     lock[how](async () => {
       story.push(`+${name}`)
       await clock.sleep(10)
@@ -14,11 +14,11 @@ it("a task that holds the worker's exclusive lock never overlaps another task", 
       throw new Error(name)
     }).catch(({ message }) => message)
   const ends = [
-    start('beside', 'a'),
-    start('alone', 'B'),
-    start('beside', 'c'),
-    start('alone', 'D'),
-    start('beside', 'e'),
+    start('shared', 'a'),
+    start('exclusive', 'B'),
+    start('shared', 'c'),
+    start('exclusive', 'D'),
+    start('shared', 'e'),
   ]
   await clock.advance(100)
   expect(await Promise.all(ends)).toEqual(['a', 'B', 'c', 'D', 'e'])

@@ -29,8 +29,8 @@ async function openShard() {
     hot: (count: number, due: number): void => {
       for (const _ of upTo(count)) put('G#shop/hot', formatSequence(++sequence), due)
     },
-    poll: async (isClogged = false): Promise<string[]> =>
-      (await table.poller.poll(run, isClogged)).work.map(([{ pk }]) => pk.replace(/^.#shop\//, '')),
+    poll: async (isMostlyStalled = false): Promise<string[]> =>
+      (await table.poller.poll(run, isMostlyStalled)).work.map(([{ pk }]) => pk.replace(/^.#shop\//, '')),
     pagesAhead: (): number => kit.wire.requests.filter(asks('Query', '<= :bound', '"ScanIndexForward":true')).length,
   }
 }
@@ -98,7 +98,7 @@ it('a poll skips a row that keeps stalling, but not once it has a new entry', as
   const shard = await openShard()
   shard.single('a', -MINUTE)
   const entry = { pk: 'K#shop/a', sk: '-', due: shard.clock.now() - MINUTE }
-  for (const _ of upTo(3)) shard.table.progress.note([entry], false)
+  for (const _ of upTo(3)) shard.table.stalls.note([entry], false)
   expect(await shard.poll()).toEqual([])
   shard.single('a', 0)
   expect(await shard.poll()).toEqual(['a'])

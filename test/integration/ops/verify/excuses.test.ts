@@ -179,8 +179,10 @@ describe('when a later event of the same group has already run, `verify`', () =>
     ['does not report an earlier, retrying event that has had another attempt since then', {}, { changed: 6 }, false],
     ['does not report an earlier, retrying event that is being replayed', {}, { round: 3 }, false],
   ] as const)('%s', ([, event, change, expected]) => {
-    const traces = [{ name: 'shop/pay', row: { status: 'failed', due: 9, round: 0, changed: 4, ...change } as never }]
-    expect(isOvertaken({ sequence: 1, ...event }, { traces }, { sequence: 2, first: 1, at: 5 })).toBe(expected)
+    const handlerRecords = [
+      { name: 'shop/pay', row: { status: 'failed', due: 9, round: 0, changed: 4, ...change } as never },
+    ]
+    expect(isOvertaken({ sequence: 1, ...event }, { handlerRecords }, { sequence: 2, first: 1, at: 5 })).toBe(expected)
   })
 
   it('does not report an earlier event that is a redriven dead letter', async () => {

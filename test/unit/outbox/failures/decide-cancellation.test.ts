@@ -20,7 +20,7 @@ function cancellation(given: Partial<Cancellation>): Cancellation {
 const own = row(FAILED, 'own')
 const equal = row(FAILED, 'equal')
 const other = row(FAILED, 'other')
-const absent = row('None', 'absent')
+const absent = row('None', 'as-expected')
 const unseen = row('None')
 const taken = row(FAILED, 'other', 'number')
 const chosen = row(FAILED, 'other', 'own')
@@ -69,7 +69,7 @@ describe('after a TransactionCanceledException, the transaction', () => {
     ['is a conflict if it contains both stored and new events', { rows: [equal, absent] }, conflict('stored already')],
     [
       'is retried if one event is stored and another conflicts with a concurrent transaction',
-      { rows: [equal, row('TransactionConflict', 'absent')] },
+      { rows: [equal, row('TransactionConflict', 'as-expected')] },
       again('TransactionConflict'),
     ],
     [
@@ -142,7 +142,7 @@ describe('after a TransactionCanceledException, the transaction', () => {
     ['is retried unchanged after throttling', { writes: ['ThrottlingError'] }, again('ThrottlingError')],
     [
       'is retried unchanged if the outbox row that it collided with no longer exists',
-      { rows: [row(FAILED, 'absent')] },
+      { rows: [row(FAILED, 'as-expected')] },
       again('TransactionCanceledException'),
     ],
   ])('%s', (_, given, decision) => {

@@ -37,7 +37,7 @@ it.for([
 })
 
 it('`verify --repair` delivers a lost event to a renamed handler that has not run yet', async () => {
-  const world = await loseAndDeploy({ pay: 'order.placed', trace: 'parcel.lost' })
+  const world = await loseAndDeploy({ pay: 'order.placed', record: 'parcel.lost' })
   expect(await world.check(REPAIR, world.declared)).toMatchObject({ repaired: 1 })
   await world.run()
   expect(world.runs.at(-1)).toBe('trace lost')
@@ -54,7 +54,7 @@ it.for([
     found: { handlers: [] },
     recipient: { hasUnknownTypes: true, queueUrl, handlers: ['shop/pay'] },
     names: { type: 'b' },
-    traces: [],
+    handlerRecords: [],
   }
   expect(repairTargetsOf(check as never, loss as never).isSent).toBe(isSent)
 })
@@ -67,6 +67,6 @@ it("`verify --repair` resends a lost event if a new handler's event types are st
     handlers: ['shop/pay'],
     nextVersion,
   }
-  const loss = { found: { handlers: [] }, recipient, names: { type: 'b' }, traces: [] }
+  const loss = { found: { handlers: [] }, recipient, names: { type: 'b' }, handlerRecords: [] }
   expect(repairTargetsOf({ recipients: {} } as never, loss as never).isSent).toBe(true)
 })
