@@ -42,11 +42,7 @@ export const ENTRY_PAGES: readonly EntryPage[] = [
       ['createConsumer', 'creates the Lambda function that runs your handlers', HANDLE],
       ['on', 'creates a handler for a type of event', HANDLE],
       ['HandlerContext', '`commit` writes effects exactly once, except in a replay', HANDLE],
-      [
-        'retryLater',
-        'makes an event wait without using up an attempt',
-        '[Other services](../guides/handle-events.md#call-external-apis)',
-      ],
+      ['retryLater', 'makes an event wait without using up an attempt', '[Other services](../guides/external-apis.md)'],
       ['permanentError', 'makes an event a dead letter at once', HANDLE],
     ],
   },

@@ -16,7 +16,10 @@ const WEIGHTS: readonly (readonly [RegExp, number])[] = [
     0.85,
   ],
   // What most users need
-  [/\/(concepts|write-events|handle-events|timers|recipes|testing|fan-out|status|dead-letters)\./, 1.25],
+  [
+    /\/(concepts|write-events|handle-events|external-apis|ordering|rate-limits|timers|recipes|testing|fan-out|status|dead-letters)\./,
+    1.25,
+  ],
 ]
 /** How much a word counts for a section if only another section of its page has it. */
 const ELSEWHERE_WEIGHT = 0.4

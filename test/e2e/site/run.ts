@@ -18,7 +18,7 @@ const DESK = { width: 1400, height: 900 }
 const PHONE = { width: 375, height: 740 }
 /** Where the first result of each search must lead. */
 const SEARCHES = {
-  order: 'docs/guides/write-events.html#keep-events-in-order',
+  order: 'docs/guides/ordering.html',
   'dead letter': 'docs/operate/dead-letters.html',
   rename: 'docs/guides/changes.html#rename-a-handler',
   'delay a message for more than 15 minutes': 'docs/guides/timers.html',

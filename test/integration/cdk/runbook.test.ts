@@ -6,7 +6,7 @@ import { grantedTo, synthesizeRoles } from '../../support/policies.ts'
 
 const runbook = (await readPages()).get('docs/operate/runbook.md') ?? ''
 const [, ...parts] = runbook.split(/^### /m)
-const entries = parts.map((entry) => [entry.split('\n', 1)[0] ?? '', entry] as const)
+const entries = parts.map((entry) => [entry.split('\n', 1)[0] ?? '', entry.replace(/^## .*/ms, '')] as const)
 
 it('docs/operate/runbook.md has one entry for each alarm of the constructs', () => {
   const template = synthesise((stack) => {

@@ -14,9 +14,11 @@ import { Queue } from 'aws-cdk-lib/aws-sqs'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { EventBridgeV2Destination, TransactionalOutbox } from '../../../cdk/index.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
+import { readWrittenRoutes } from '../../../src/relay/publishers/written-routes.ts'
 import { processFunction } from '../../../src/testing/lambda/process-function.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { createApp, ensureBundles, permissionsOf, resourceOf, someFunction, synthesise } from '../../support/cdk.ts'
+import { variablesOf } from '../../support/routed-functions.ts'
 import { environmentOf, relayMay } from '../cdk/kit.ts'
 import { openPage, writePage } from './open-page.ts'
 
@@ -130,4 +132,12 @@ it.each(['PutRawEvents', 'PublishBatch'])('the default relay and sweeper do not 
   ensureBundles()
   const hasClient = (name: string) => readFileSync(`dist/functions/${name}/index.mjs`, 'utf8').includes(request)
   expect(['relay', 'sweeper', 'all-destinations'].filter(hasClient)).toEqual(['all-destinations'])
+})
+
+it('a CDK app deploys the route that its test gives to deliverTo', async () => {
+  const { routes, addRoute } = await import(join(await writePage(PAGE), 'route.ts'))
+  const template = synthesise((stack) => addRoute(new TransactionalOutbox(stack, 'Outbox'), new Topic(stack, 'Orders')))
+  const deployed = variablesOf(template.toJSON()['Resources'], 'OutboxRelay')['OUTBOX_ROUTES'] ?? ''
+  const withoutAddress = (name: string, value: unknown): unknown => (name === 'topicArn' ? undefined : value)
+  expect(JSON.parse(deployed, withoutAddress)).toEqual(readWrittenRoutes('routes', routes).routes)
 })

@@ -362,65 +362,6 @@ describe('the recipe that combines many events into one API call', () => {
   })
 })
 
-describe('the concurrency limit recipes', () => {
-  /**
-   * Handles 12 events for each of two tenants, with `batches` concurrent invocations. Returns the peak handler
-   * concurrency, overall (`all`) and per tenant.
-   */
-  async function findPeaks(batches: number, batchSize: number, eventOf: (tenant: string, key: string) => object) {
-    const running: string[] = []
-    const peaks: Record<string, number> = {}
-    let done = 0
-    const report = on('report.requested', 'report', async ({ data }) => {
-      const { tenant } = data as { tenant: string }
-      running.push(tenant)
-      peaks['all'] = Math.max(peaks['all'] ?? 0, running.length)
-      peaks[tenant] = Math.max(peaks[tenant] ?? 0, running.filter((one) => one === tenant).length)
-      for (const _ of upTo(5)) await nextTurn()
-      running.splice(running.indexOf(tenant), 1)
-      done += 1
-    })
-    const shop = openWiredShop({ handlers: [report] })
-    for (const tenant of ['a', 'b']) for (const n of upTo(12)) await shop.write(eventOf(tenant, `${tenant}-${n}`))
-    await shop.relayPending()
-    const poll = async (): Promise<void> => {
-      for (let isBusy = true; isBusy; ) isBusy = await shop.deliver(batchSize)
-    }
-    await Promise.all(upTo(batches).map(poll))
-    expect(done).toBe(24)
-    return peaks
-  }
-
-  it('cap concurrent events at MaximumConcurrency by using a batch size of 1', async () => {
-    const { addReports } = await load('add-reports.ts')
-    const template = synthesise((stack) => {
-      const outbox = new TransactionalOutbox(stack, 'Outbox', { alarms: false, dashboard: false })
-      addReports(outbox, { handler: someFunction(stack) })
-    })
-    template.hasResourceProperties('AWS::Lambda::EventSourceMapping', {
-      FunctionName: { Ref: Object.keys(template.findResources('AWS::Lambda::Function')).at(-1) },
-      BatchSize: 1,
-      ScalingConfig: { MaximumConcurrency: 5 },
-    })
-    const ungrouped = (tenant: string) => ({ type: 'report.requested', data: { tenant } })
-    expect(await findPeaks(5, 1, ungrouped)).toMatchObject({ all: 5 })
-    expect(await findPeaks(5, 10, ungrouped)).toMatchObject({ all: 24 })
-  })
-
-  it.each([1, 10])('limit each tenant to three concurrent events, with a batch size of %i', async (batchSize) => {
-    const { reportRequested } = await load('request-report.ts')
-    expect(await findPeaks(10, batchSize, reportRequested)).toEqual({ all: 6, a: 3, b: 3 })
-  })
-
-  it("detect duplicates although a tenant's events are spread over several groups", async () => {
-    const { reportRequested } = await load('request-report.ts')
-    const { outbox } = openWiredShop()
-    const request = () => outbox.transact({ events: upTo(9).map((n) => reportRequested('a', `r-${n}`)) })
-    await request()
-    expect(await request()).toMatchObject({ duplicate: true })
-  })
-})
-
 describe('the recipe for large payloads in S3 (claim check)', () => {
   /** Starts a minimal fake S3 that stores uploaded objects by path. */
   async function startS3() {
@@ -573,15 +514,6 @@ it.each<[string, (shop: WiredShop) => WireFault]>([
     )
   },
 )
-
-it('the sample alarm watches the HandlerFailed metric', async () => {
-  const { alarmOnFailures } = await load('failure-alarm.ts')
-  const template = synthesise((stack) => {
-    const outbox = new TransactionalOutbox(stack, 'Outbox')
-    alarmOnFailures(outbox.addConsumer('Mail', { handler: someFunction(stack), consumerName: 'mail' }))
-  })
-  template.hasResourceProperties('AWS::CloudWatch::Alarm', { MetricName: 'HandlerFailed', Threshold: 3 })
-})
 
 it('the recipe for ReturnValues publishes each result of 20 concurrent updates once', async () => {
   const { aws, open, put, read } = await openPage(PAGE, { stock: ['sku'] })
