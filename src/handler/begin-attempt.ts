@@ -84,8 +84,9 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   }
   const unanswered = tombstone.status === 'unavailable' ? tombstone : pauseFailure()
   if (unanswered !== undefined) return releaseAfterFailedRead(dependencies, task, claim, unanswered)
-  const reason =
-    tombstone.status === 'forgotten' ? FORGOTTEN : task.job.kind === 'run' ? pageLimitReason(claim) : undefined
+  let reason: string | undefined
+  if (tombstone.status === 'forgotten') reason = FORGOTTEN
+  else if (task.job.kind === 'run') reason = pageLimitReason(claim)
   const fields = { eventId: claim.id, handler: name, attempt: claim.attempts + 1 }
   return {
     ...task,

@@ -95,10 +95,10 @@ export function createSender({ publisher, breaker, clock, budget, telemetry, log
     const now = clock.now()
     const sendable: QueuedMessage[] = []
     for (const entry of ready) {
-      const end = isPaused && breaker.stops(entry.eventClass) ? 'paused' : isOver ? 'time' : undefined
-      const reason = end ?? (now > entry.notAfter ? 'stale' : undefined)
-      if (reason === undefined) sendable.push(entry)
-      else entry.settle({ status: 'unsent', reason })
+      if (isPaused && breaker.stops(entry.eventClass)) entry.settle({ status: 'unsent', reason: 'paused' })
+      else if (isOver) entry.settle({ status: 'unsent', reason: 'time' })
+      else if (now > entry.notAfter) entry.settle({ status: 'unsent', reason: 'stale' })
+      else sendable.push(entry)
     }
     const { maxEntries, maxBytes } = publisher
     const { requests, rest } = planRequests(sendable, { maxEntries, maxBytes, maxRequests: room }, busy)

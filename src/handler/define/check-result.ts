@@ -36,13 +36,15 @@ export function checkResult<Result>(result: Result, logger: HandlerLogger | unde
  */
 export function checkWhenResult(answer: unknown): boolean {
   if (typeof answer === 'boolean') return answer
-  const isPromise = typeof propertyOf(answer, 'then') === 'function'
-  // Prevent an unhandled rejection from crashing the process.
-  if (isPromise) Promise.resolve(answer).catch(() => {})
-  const advice = isPromise
-    ? 'a promise. It cannot be async: do that check in the handler'
-    : `${answer === undefined || answer === null ? answer : `a value of type ${typeof answer}`}. Return a comparison`
-  throw new OutboxError('INVALID_USE', `\`when\` must return true or false, and has returned ${advice}.`)
+  const invalid = (returned: string): OutboxError =>
+    new OutboxError('INVALID_USE', `\`when\` must return true or false, and has returned ${returned}.`)
+  if (typeof propertyOf(answer, 'then') === 'function') {
+    // Prevent an unhandled rejection from crashing the process.
+    Promise.resolve(answer).catch(() => {})
+    throw invalid('a promise. It cannot be async: do that check in the handler')
+  }
+  if (answer === undefined || answer === null) throw invalid(`${answer}. Return a comparison`)
+  throw invalid(`a value of type ${typeof answer}. Return a comparison`)
 }
 
 /** The properties by which versions 3 and 4 of the library Effect mark their values. */

@@ -116,7 +116,9 @@ export function planWait(thrown: unknown, receiveCount: number, clock: Clock, ou
 function secondsOf(given: unknown, now: number): number | undefined {
   if (typeof given !== 'string') {
     if (typeof given !== 'number' || !Number.isFinite(given)) return undefined
-    return given < UNIX.seconds ? given : (given < UNIX.ms ? given : given / 1000) - now / 1000
+    if (given < UNIX.seconds) return given
+    const epochSeconds = given < UNIX.ms ? given : given / 1000
+    return epochSeconds - now / 1000
   }
   // Accept a list such as "120, 120" and use its first number, because `Headers` joins repeated headers with commas.
   if (/^\s*-?\d+(\.\d+)?\s*(,[\d\s.,]*)?$/.test(given)) return secondsOf(Number.parseFloat(given), now)
