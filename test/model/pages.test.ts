@@ -208,7 +208,7 @@ describe.for(RUNNERS)('a paginated fan-out handler in a %s', (runner) => {
         runner,
       },
     )
-    await site.until(() => site.effects.length === 3, MINUTE)
+    expect(await site.until(() => site.effects.length === 3, MINUTE)).toBe(true)
     expect(site.logs).toEqual([])
     await site.settle()
     expect(site.effects.length).toEqual(10)
@@ -288,7 +288,7 @@ describe.for(RUNNERS)('a paginated fan-out handler in a %s', (runner) => {
       pages: 10,
       functionMs: 900_000,
     })
-    await site.until(() => site.effects.length > 0, MINUTE)
+    expect(await site.until(() => site.effects.length > 0, MINUTE)).toBe(true)
     await site.operate((system) => ops.pause(system, { name: 'c/fan', by }))
     await site.settle()
     expect(site.effects.length).toBeLessThan(6)
@@ -398,7 +398,7 @@ describe('a paginated fan-out handler on an SQS queue', () => {
 
   it('continues promptly in the next invocation, even if its message has a high receive count', async () => {
     const site = open(({ commit, process }) => process.clock.sleep(5000).then(() => commit()), { pages: 12 })
-    await site.until(() => site.queue.depth().visible > 0, MINUTE)
+    expect(await site.until(() => site.queue.depth().visible > 0, MINUTE)).toBe(true)
     for (let receives = 0; receives < 200; receives += 1) site.queue.receive(1, 0)
     await site.settle()
     expect(site.effects).toEqual(upTo(12))
@@ -444,7 +444,7 @@ describe('a paginated fan-out handler on an SQS queue', () => {
 
   it('stops with a dead letter after 100,000 pages', async () => {
     const site = open(({ commit, process }) => process.clock.sleep(1000).then(() => commit()))
-    await site.until(() => site.effects.length === 1, MINUTE)
+    expect(await site.until(() => site.effects.length === 1, MINUTE)).toBe(true)
     const item = site.ledger.items().find(({ cursor }) => cursor)
     site.ledger.put({ ...item, paged: { M: { ...item?.['paged']?.M, inRound: { N: '99998' } } } } as never)
     await site.settle()

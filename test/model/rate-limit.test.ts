@@ -160,7 +160,7 @@ describe.for(RUNNERS)('a rate-limited handler in a %s', (runner) => {
   it('promptly drains a backlog that was postponed by a process whose clock ran a day fast', async () => {
     let skew = 86_400_000
     const site = open({ runs: 1, perSeconds: 5 }, 10, { runner, skewOf: () => skew })
-    await site.until(() => site.rows().filter(turnOf).length === 9, MINUTE)
+    expect(await site.until(() => site.rows().filter(turnOf).length === 9, MINUTE)).toBe(true)
     skew = 0
     await site.restart()
     site.writeMany(3)
@@ -353,7 +353,7 @@ describe('a rate-limited handler', () => {
     if (faults.length === 0) site.writeMany(1)
     await site.pass(5000)
     site.writeMany(1)
-    await site.until(() => site.queue.depth().visible > 0, MINUTE)
+    expect(await site.until(() => site.queue.depth().visible > 0, MINUTE)).toBe(true)
     for (let receives = 0; receives < 400; receives += 1) site.queue.receive(1, 0)
     await site.pass(60 * MINUTE)
     expect(site.counts.get('deferred')).toBe(1)

@@ -156,7 +156,9 @@ async function play({ runner, holds, rateLimit, events, acts, answers, commands,
       mayReorder = true
       // Waits for the consumer's first run to record its handlers in the ledger. `verify` needs that manifest to detect
       // lost events.
-      await site.until(() => site.ledger.items().some(({ pk }) => pk?.S === 'manifests'), 10 * MINUTE)
+      expect(await site.until(() => site.ledger.items().some(({ pk }) => pk?.S === 'manifests'), 10 * MINUTE)).toBe(
+        true,
+      )
       site.queue.purge()
       await repair()
     }

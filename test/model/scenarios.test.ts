@@ -93,7 +93,7 @@ const doubling = (error: () => Error): Scenario => ({
   handlerFault: throwing(error),
   play: async (site) => {
     site.write()
-    await site.until(() => site.attempts.length === 6, 10 * MINUTE)
+    expect(await site.until(() => site.attempts.length === 6, 10 * MINUTE)).toBe(true)
     expect(site.gaps()).toHaveLength(5)
     // The upper bound allows for 20 % jitter, and for an idle worker that polls only every five seconds.
     for (const [n, gap] of site.gaps().entries()) expect(gap).toSatisfy((s) => s >= 5 * 2 ** n && s <= 6 * 2 ** n + 6)
@@ -200,7 +200,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
     handlerFault: throwing(broken),
     play: async (site) => {
       site.write()
-      await site.until(() => site.attempts.length === 9, 20 * MINUTE)
+      expect(await site.until(() => site.attempts.length === 9, 20 * MINUTE)).toBe(true)
       expect(Math.min(...site.gaps())).toSatisfy((seconds) => seconds >= 50 && seconds < 85)
       expect(Math.max(...site.gaps())).toBeLessThan(106)
     },
@@ -231,7 +231,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
         ),
       )
       await site.operate((system) => ops.resume(system, { name: 'c/mail' }))
-      await site.until(() => site.counts.has('failed'), 10 * MINUTE)
+      expect(await site.until(() => site.counts.has('failed'), 10 * MINUTE)).toBe(true)
       expect(JSON.stringify(site.ledger.items())).toContain('the event is forgotten')
       expect(JSON.stringify(site.ledger.items())).not.toContain(SECRET)
     },
@@ -255,7 +255,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
     handlerFault: (name, { attempt }) => name.endsWith('2') && attempt === 1 && Promise.reject(broken()),
     play: async (site) => {
       for (let n = 0; n < 24; n += 1) site.write(`g${n % 8}-`)
-      await site.until(() => site.mails().length === 24, 5 * MINUTE)
+      expect(await site.until(() => site.mails().length === 24, 5 * MINUTE)).toBe(true)
       expect(site.starts.length).toEqual(32)
       expect(peakOf(site.starts, 3000)).toEqual(2)
       expect(site.mails().filter((name) => name.startsWith('g7'))).toEqual(['g7-1', 'g7-2', 'g7-3'])

@@ -1,5 +1,5 @@
 import fc from 'fast-check'
-import { it } from 'vitest'
+import { expect, it } from 'vitest'
 import { type HandleFunction, on } from '../../src/consumer/index.ts'
 import { faultsOf } from './simulator/fault-arbitraries.ts'
 import { holds } from './simulator/holds.ts'
@@ -50,7 +50,7 @@ it('slow handlers in a batch never cause lost, duplicated or reordered events', 
     for (const { group, at, script } of events) scheduler.in(at, () => scripts.set(site.write(group).name, [...script]))
     await site.pass(5 * MINUTE)
     site.stopFaults()
-    await site.until(() => queue.depth().visible + queue.depth().invisible === 0, 60 * MINUTE)
+    expect(await site.until(() => queue.depth().visible + queue.depth().invisible === 0, 60 * MINUTE)).toBe(true)
 
     for (const group of ['a', 'b', 'c']) {
       const written = [...scripts.keys()].filter((name) => name.startsWith(group)).map((name) => `h ${name}`)

@@ -102,7 +102,7 @@ describe.for(RUNNERS)('when a handler in a %s exceeds timeoutSeconds,', (runner)
       { role: 'consumer', op: 'TransactWriteItems', nth: 0, times: 1e6, kind: 'throttled', seconds: 0 },
     ] as const
     const site = limited((context, event) => count('h', event, context), { faults })
-    await site.until(() => stateOf(site.row()) === 'waiting', MINUTE)
+    expect(await site.until(() => stateOf(site.row()) === 'waiting', MINUTE)).toBe(true)
     expect((site.row()?.changed ?? 0) - (site.run('g1')?.at ?? 0)).toSatisfy((ms) => ms > 0 && ms < 3200)
   })
 

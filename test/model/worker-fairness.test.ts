@@ -24,7 +24,7 @@ describe("beside one tenant's backlog under a rate limit", () => {
       await site.pass(1500)
       others.push(site.write(undefined, { data: `small${n}` }).name)
     }
-    await site.until(() => others.every((name) => site.startedAt.has(name)), 20_000)
+    expect(await site.until(() => others.every((name) => site.startedAt.has(name)), 20_000)).toBe(true)
     expect(site.longestWait(others)).toBeLessThanOrEqual(FEW_POLLS_MS)
     // Postponing the backlog takes slots too, but the large tenant keeps most of its rate.
     expect(site.startedAt.size).toBeGreaterThan(0.7 * runs * 18)
@@ -63,7 +63,7 @@ describe.each(['worker', 'claimer'] as const)('while one group gets 500 events a
     for (const [n, group] of neighborsOf('hot', seconds / 5).entries())
       for (const ms of [0, 1000]) site.scheduler.in(4000 + n * 4900 + ms, () => others.push(site.write(group).name))
     await site.pass(seconds * 1000 + 1000)
-    await site.until(() => others.every((name) => site.startedAt.has(name)), 20_000)
+    expect(await site.until(() => others.every((name) => site.startedAt.has(name)), 20_000)).toBe(true)
     expect(site.longestWait(others)).toBeLessThanOrEqual(FEW_POLLS_MS)
   })
 })
@@ -108,6 +108,6 @@ it('beside 150 busy groups, new events start within 45 seconds', async () => {
     await site.pass(5000)
     others.push(site.write().name)
   }
-  await site.until(() => others.every((name) => site.startedAt.has(name)), 2 * MINUTE)
+  expect(await site.until(() => others.every((name) => site.startedAt.has(name)), 2 * MINUTE)).toBe(true)
   expect(site.longestWait(others)).toBeLessThanOrEqual(45_000)
 })

@@ -54,7 +54,7 @@ describe.each(['worker', 'claimer'] as const)('a %s', (runner) => {
       ],
     })
     for (const n of upTo(2 * EVENTS)) site.write(`g${n % EVENTS}-`)
-    await site.until(() => site.startedAt.size === EVENTS, 10 * MINUTE)
+    expect(await site.until(() => site.startedAt.size === EVENTS, 10 * MINUTE)).toBe(true)
     await site.pass(10_000)
     // A worker polls the eight shards every few seconds, and the claimer's loop twice a second.
     const polling = runner === 'worker' ? 4 : 16
