@@ -44,6 +44,7 @@ import { createQueues, LONGEST_RETENTION } from './consumer-queue.ts'
 import { readDeclaration } from './declared-consumer.ts'
 import { checkMove, listedName } from './namesakes.ts'
 import { reportConsumerGaps } from './report-gaps.ts'
+import { warnOfRejectedRules } from './rule-targets.ts'
 
 export type OutboxConsumerProps = {
   /**
@@ -256,6 +257,7 @@ export class OutboxConsumer extends Construct {
       const all = consumersInApp(this)
       reportConsumerGaps(this, all)
       checkMove(this, all)
+      warnOfRejectedRules(this, queue)
       return [...checkManagedInstances(this, handler)]
     }
     this.node.addValidation({ validate })

@@ -2,6 +2,7 @@ import { Annotations, attachCustomSynthesis, CfnResource, Resource, Stack, Stage
 import { type IGrantable, type IRole, Role } from 'aws-cdk-lib/aws-iam'
 import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import { Construct, type IConstruct } from 'constructs'
+import { renderResource } from '../rendered-resource.ts'
 
 /**
  * Makes CloudFormation deploy a producer function (`writer`) after the relay and the sweeper (`senders`), which contain
@@ -90,10 +91,7 @@ function reaches<Node>(start: Node, end: Node, next: (node: Node) => readonly No
 function usedResources(stack: Stack): (resource: CfnResource) => readonly CfnResource[] {
   const resources = stack.node.findAll().filter((one) => CfnResource.isCfnResource(one) && Stack.of(one) === stack)
   const byId = new Map((resources as CfnResource[]).map((one) => [stack.resolve(one.logicalId) as string, one]))
-  // Use the CDK's internal `_toCloudFormation`, because no public API returns a resource's properties with overrides
-  // applied.
-  const render = (resource: CfnResource): unknown => Reflect.get(resource, '_toCloudFormation').call(resource)
-  return (resource) => idsIn(stack.resolve(render(resource))).flatMap((id) => byId.get(id) ?? [])
+  return (resource) => idsIn(renderResource(resource)).flatMap((id) => byId.get(id) ?? [])
 }
 
 /**

@@ -1,0 +1,38 @@
+import { isDeepStrictEqual } from 'node:util'
+import { Annotations, CfnResource, Stack } from 'aws-cdk-lib'
+import type { IQueue } from 'aws-cdk-lib/aws-sqs'
+import type { Construct } from 'constructs'
+import { propertyOf } from '../../src/base/errors.ts'
+import { renderResource } from '../rendered-resource.ts'
+
+/**
+ * Warns of each EventBridge rule whose messages the consumer's queue will reject. A rule sends no deduplication id, so a
+ * FIFO queue needs content-based deduplication. Imported queues and the rules of other stacks are not checked.
+ */
+export function warnOfRejectedRules(consumer: Construct, queue: IQueue): void {
+  const resource = queue.node.defaultChild
+  if (!CfnResource.isCfnResource(resource)) return
+  const { stack } = resource
+  const isQueue = (target: unknown): boolean =>
+    isDeepStrictEqual(propertyOf(target, 'Arn'), stack.resolve(resource.getAtt('Arn')))
+  const rules = stack.node
+    .findAll()
+    .filter((one) => CfnResource.isCfnResource(one))
+    .filter((one) => one.cfnResourceType === 'AWS::Events::Rule' && Stack.of(one) === stack)
+    .filter((rule) => [settingOf(rule, 'Targets')].flat().some(isQueue))
+  if (rules.length === 0 || !needsDeduplicationId(resource)) return
+  Annotations.of(consumer).addWarningV2(
+    'dynamodb-outbox:rule-to-fifo-queue',
+    `This consumer's FIFO queue will reject the messages of ${rules.map(({ node }) => node.path).join(', ')}, because an EventBridge rule sends no deduplication id. Let the rule invoke a function that publishes an event, or turn on the queue's content-based deduplication. For a new consumer, you can set \`fifo: false\` instead.`,
+  )
+}
+
+/** False also if a parameter or a condition decides, because its value is not known yet. */
+function needsDeduplicationId(queue: CfnResource): boolean {
+  const flag = (name: string): string => String(settingOf(queue, name) ?? false)
+  return flag('FifoQueue') === 'true' && flag('ContentBasedDeduplication') === 'false'
+}
+
+function settingOf(resource: CfnResource, name: string): unknown {
+  return propertyOf(propertyOf(renderResource(resource), 'Properties'), name)
+}

@@ -1,0 +1,10 @@
+import type { CfnResource } from 'aws-cdk-lib'
+
+/**
+ * Returns a resource as it will stand in its stack's template. This uses the CDK's internal `_toCloudFormation`, because
+ * no public API applies the overrides.
+ */
+export function renderResource(resource: CfnResource): unknown {
+  const template = resource.stack.resolve(Reflect.get(resource, '_toCloudFormation').call(resource))
+  return Object.values(template?.Resources ?? {})[0]
+}
