@@ -81,8 +81,8 @@ export type RedriveOutcome = DeadItem & {
   /** `done`: redriven or discarded. `planned`: selected in a dry run. `kept`: selected, but could not be processed. */
   readonly outcome: 'done' | 'kept' | 'planned'
   /**
-   * The reason, if `outcome` is `kept`. In a redrive, it is also set if an attempt timed out or crashed,
-   * so that its external call may have succeeded.
+   * The reason, if `outcome` is `kept`. In a redrive, it is also set if an attempt timed out, crashed or got HTTP 500 or
+   * 502, so that its external call may have succeeded. An event without a note is not proven safe.
    */
   readonly note?: string
   /**

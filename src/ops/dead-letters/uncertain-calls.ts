@@ -10,16 +10,17 @@ import type { DeadItem } from '../stored-messages/dead-item.ts'
 import type { LetterTarget } from '../stored-messages/resolve-letters.ts'
 import type { CheckedSystem } from '../system.ts'
 import { isDenied, type SkippedChecks } from '../unchecked.ts'
+import { countFailedRuns, describeOldRuns, type FirstRun, findOldRuns } from './old-runs.ts'
 
 /*
- * An attempt that timed out or crashed has not seen the response to its external call, so that call may have
- * succeeded. A redrive repeats it, perhaps after the called service has forgotten the idempotency key.
- * `redrive` warns about such attempts.
+ * An attempt that timed out, crashed or got a server error has not seen the outcome of its external call, so that call
+ * may have succeeded. A redrive repeats it, perhaps after the called service has forgotten the idempotency key.
+ * `redrive` marks each event that has such an attempt. Age alone marks no event, because those marks would hide these.
  */
 
 /** A run without a known outcome. `at` is in epoch milliseconds, and is absent if it is not stored. */
 type UncertainRun = {
-  readonly how: 'timed out' | 'lost its connection' | 'crashed' | 'crashed or was postponed'
+  readonly how: 'timed out' | 'lost its connection' | 'crashed' | 'crashed or was postponed' | 'got HTTP 500 or 502'
   readonly at?: number
   /** Set if earlier runs are not stored, so that the first call may be older than `at`. */
   readonly mayBeOlder?: boolean
@@ -28,6 +29,8 @@ type UncertainRun = {
 /** These match the errors of HTTP clients and SDKs too, because most timeouts are their own and not the handler's. */
 const TIMED_OUT = /timed?out|timed out|time-out|AbortError|DEADLINE_EXCEEDED|\b504\b/i
 const DISCONNECTED = /ECONNRESET|EPIPE|UND_ERR_SOCKET|socket hang up/
+/** Does not match these digits inside an id, a path or a decimal number, or before a common unit. */
+const SERVER_ERROR = /(?<![\w.,/#$-])50[02](?!\w|[.,-]\d| (ms|bytes|char|cents))|Bad ?Gateway|Internal ?Server ?Error/i
 
 function howOf(text: string): UncertainRun['how'] | undefined {
   if (TIMED_OUT.test(text) || text.includes(TIME_RAN_OUT)) return 'timed out'
@@ -36,6 +39,8 @@ function howOf(text: string): UncertainRun['how'] | undefined {
 
 const textOf = (error: FailedAttempt): string =>
   [error, ...error.causes].map(({ name, code = '', message }) => `${name} ${code} ${message}`).join(' ')
+
+const lacksErrors = (row: LedgerRow): boolean => countFailedRuns(row) > Math.max(1, row.errors?.length ?? 0)
 
 /** Judges a dead letter by its reason alone. */
 function fromReason(reason: string, at: number | undefined, mayBeOlder: boolean): UncertainRun | undefined {
@@ -49,9 +54,8 @@ function fromReason(reason: string, at: number | undefined, mayBeOlder: boolean)
  * earlier errors were dropped.
  */
 function firstUncertainRun(row: LedgerRow): UncertainRun | 'unknown' | undefined {
-  const { errors = [], failure = '', attempts, runs, round, paged, changed, since = changed } = row
-  const failedRuns = runs - (paged?.runs ?? 0)
-  const mayBeOlder = failedRuns > Math.max(1, errors.length)
+  const { errors = [], failure = '', attempts, round, paged, changed, since = changed } = row
+  const mayBeOlder = lacksErrors(row)
   const thrown = errors.flatMap((error) => {
     const how = howOf(textOf(error))
     return how === undefined ? [] : [{ how, at: error.at, mayBeOlder }]
@@ -67,9 +71,21 @@ function firstUncertainRun(row: LedgerRow): UncertainRun | 'unknown' | undefined
   // are all there.
   const isCut = first.attempt > 1
   const canCount = attempts > 0 && (round === 0 || !(isCut || wasHandledBefore(row)))
-  const unexplained = canCount && failedRuns > errors.length + first.attempt - 1
+  const unexplained = canCount && countFailedRuns(row) > errors.length + first.attempt - 1
   const postponed: UncertainRun | undefined = unexplained ? { how: 'crashed or was postponed', at: begun } : undefined
   return earliest([...thrown, ...(last ? [last] : [])]) ?? postponed ?? (isCut ? 'unknown' : undefined)
+}
+
+/** Returns the earliest run that got a 500 or 502. Without stored errors, it judges by the dead letter's reason. */
+function firstServerError({ reason }: DeadItem, rows: readonly LedgerRow[]): UncertainRun | undefined {
+  const how = 'got HTTP 500 or 502'
+  if (rows.every(({ errors }) => errors === undefined)) return SERVER_ERROR.test(reason) ? { how } : undefined
+  const runs = rows.flatMap((row) =>
+    (row.errors ?? [])
+      .filter((error) => SERVER_ERROR.test(textOf(error)))
+      .map(({ at }): UncertainRun => ({ how, at, mayBeOlder: lacksErrors(row) })),
+  )
+  return earliest(runs)
 }
 
 export type CallCheck = {
@@ -77,7 +93,7 @@ export type CallCheck = {
   readonly ofLetters: (targets: readonly LetterTarget[]) => Promise<readonly (string | undefined)[]>
   /** The same for a dead outbox row. Only those of workers have run a handler. */
   readonly ofRow: (item: DeadItem) => Promise<string | undefined>
-  /** Returns one warning for each handler that has such dead letters. */
+  /** Returns one warning for each handler that has such dead letters, or old ones. */
   readonly warnings: () => readonly string[]
 }
 
@@ -96,27 +112,39 @@ export function createCallCheck(
   { dryRun, onUncertain }: CallCheckOptions,
 ): CallCheck {
   const found = new Map<string, UncertainRun[]>()
+  /** `listedAs` is the key in `found`, which is `worker` for all handlers of workers. */
+  const old: (FirstRun & { readonly listedAs: string })[] = []
   /** These reads only add warnings, so their failure must not fail the redrive. */
   const skip = (error: unknown): undefined => void unchecked.add(whyUnread(error))
   const ago = (at: number, mayBeOlder = false): string =>
     `${mayBeOlder ? 'at least ' : ''}${formatDuration(system.clock.now() - at)} ago`
-  const judge = (item: DeadItem, rows: readonly (LedgerRow | undefined)[]): string | undefined => {
-    const all = rows.flatMap((row) => (row === undefined || isDone(row) ? [] : (firstUncertainRun(row) ?? [])))
-    const run =
+  const judge = (item: DeadItem, read: readonly (LedgerRow | undefined)[]): string | undefined => {
+    const rows = read.filter((row) => row !== undefined)
+    old.push(...findOldRuns(item, rows, system.clock.now()).map((run) => ({ ...run, listedAs: item.handler })))
+    const unfinished = rows.filter((row) => !isDone(row))
+    const all = unfinished.flatMap((row) => firstUncertainRun(row) ?? [])
+    const unanswered =
       earliest(all.filter((one) => one !== 'unknown')) ??
       // A dead outbox row does not store when it failed.
       fromReason(item.reason, item.where === 'row' ? undefined : item.since, true)
-    if (run === undefined) {
-      if (dryRun && all.length > 0)
-        unchecked.add(`whether the first attempts of ${item.handler} timed out: the ledger keeps only the last errors`)
-      return undefined
-    }
+    if (unanswered === undefined && dryRun && all.length > 0)
+      unchecked.add(`whether the first attempts of ${item.handler} timed out: the ledger keeps only the last errors`)
+    const run = unanswered ?? firstServerError(item, unfinished)
+    if (run === undefined) return undefined
     const runs = found.get(item.handler) ?? []
     runs.push(run)
     onUncertain?.(item)
     found.set(item.handler, runs)
     return `An attempt ${run.how}${run.at === undefined ? '' : ` ${ago(run.at, run.mayBeOlder)}`}, so its call may have succeeded`
   }
+  const step = dryRun
+    ? 'Before you redrive, check with the called service which calls took effect, and whether it still keeps their idempotency keys.'
+    : 'Check with the called service which calls took effect twice.'
+  const advice = `${step} See "A call may have succeeded" in the runbook.`
+  const describeAges = (runs: readonly FirstRun[]): readonly string[] =>
+    [...Map.groupBy(runs, ({ handler }) => handler)].map(([handler, own]) =>
+      describeOldRuns(handler, own, system.clock.now()),
+    )
   const warning = ([handler, runs]: readonly [string, readonly UncertainRun[]]): string => {
     const hows = [...new Set(runs.map(({ how }) => how))].join(', or ')
     const { at } = earliest(runs) ?? {}
@@ -125,10 +153,8 @@ export function createCallCheck(
       at === undefined
         ? ''
         : ` The first was ${ago(at, mayBeOlder)}, at ${formatTime(at)}${mayBeOlder ? ' or earlier' : ''}.`
-    const advice = dryRun
-      ? 'Before you redrive, check with the called service which calls took effect, and whether it still keeps their idempotency keys.'
-      : 'Check with the called service which calls took effect twice.'
-    return `In ${handler}, ${pluralize(runs.length, 'event has', 'events have')} an attempt that ${hows}.${when} Its call may have succeeded, and a redrive repeats it. ${advice} See "A call may have succeeded" in the runbook.`
+    const marked = `In ${handler}, ${pluralize(runs.length, 'event has', 'events have')} an attempt that ${hows}.${when} Its call may have succeeded, and a redrive repeats it. ${advice}`
+    return [marked, ...describeAges(old.filter(({ listedAs }) => listedAs === handler))].join(' ')
   }
   return {
     ofLetters: async (targets) => {
@@ -148,7 +174,10 @@ export function createCallCheck(
       const { ledgerEntries = [] } = (await readFromAllLedgers(system, item.id).catch(skip)) ?? {}
       return judge(item, ledgerEntries.map(({ row }) => row).filter(isGivenUp))
     },
-    warnings: () => Array.from(found, warning),
+    warnings: () => [
+      ...Array.from(found, warning),
+      ...describeAges(old.filter(({ listedAs }) => !found.has(listedAs))).map((text) => `${text} ${advice}`),
+    ],
   }
 }
 

@@ -35,6 +35,11 @@ it.each([
   ['timed out', named('AbortError')],
   ['timed out', new Error('timeout of 5000ms exceeded')],
   ['timed out', named('TypeError', { cause: Object.assign(new Error('x'), { code: 'UND_ERR_HEADERS_TIMEOUT' }) })],
+  ['got HTTP 500 or 502', new Error('answered 502')],
+  ['got HTTP 500 or 502', new Error('Request failed with status code 500.')],
+  ['got HTTP 500 or 502', new Error('Bad Gateway')],
+  ['got HTTP 500 or 502', Object.assign(new Error('An unknown error occurred'), { statusCode: 500 })],
+  ['got HTTP 500 or 502', new Error('no mail', { cause: { name: 'application_error', statusCode: 502 } })],
   ['lost its connection', Object.assign(new Error('x'), { code: 'ECONNRESET' })],
 ])('the dry run warns that an earlier attempt %s, and says how long ago (%s)', async (how, error) => {
   const { planned, warnings, notes } = await dryRun(await openFailed(() => Promise.reject(error)))
@@ -149,4 +154,25 @@ it('the dry run judges by the last failure if it may not read the ledger rows', 
   expect(planned).toEqual(1)
   expect(warnings?.length).toEqual(1)
   expect(unchecked).toContainEqual(expect.stringContaining('whether earlier attempts timed out'))
+})
+
+it.each(['order-502 is unknown', 'more than 500 characters', 'costs 500.00', 'costs 1,500', 'no /items/500'])(
+  'the dry run does not take "%s" for a server error',
+  async (message) => {
+    const { planned, warnings } = await dryRun(await openFailed(() => Promise.reject(new Error(message))))
+    expect({ planned, warnings }).toEqual({ planned: 2, warnings: undefined })
+  },
+)
+
+it('a server error hides neither a timeout, nor that the first errors are no longer stored', async () => {
+  const shop = openWiredShop({ handler: { maxAttempts: 12 } })
+  shop.handle = ({ event, ctx }) =>
+    Promise.reject(event.key === 'a' && ctx.attempt === 12 ? named('TimeoutError') : new Error('HTTP 502 '.repeat(50)))
+  for (const key of ['a', 'b']) {
+    await shop.order([key])
+    await shop.run(100 * MINUTE)
+  }
+  const { notes, unchecked } = await dryRun(shop)
+  expect(notes).toEqual({ a: expect.stringContaining('timed out'), b: expect.stringContaining('502 at least') })
+  expect(unchecked).toEqual([expect.stringContaining('first attempts of c/pay timed out')])
 })
