@@ -3,6 +3,7 @@ import { forEachConcurrently } from '../base/pool.ts'
 import type { Invocation } from '../handler/task/invocation.ts'
 import { type Job, planJobs } from '../handler/task/jobs.ts'
 import { claimRequest } from '../handler/task/task.ts'
+import { NO_SIGNAL_HINT } from '../handler/timeout/time-limit.ts'
 import type { ClaimRequest } from '../ledger/claim/decide-claim.ts'
 import { unavailable } from '../ledger/store/unavailable.ts'
 import { createEarlyClaims } from './early-claim.ts'
@@ -181,6 +182,6 @@ async function endProcess(
     kept.map(({ message, due }) => ({ message, due: Math.max(due, now + AFTER_EXIT_MS) })),
     now,
   )
-  logger.error('the process ends, because a handler ignores ctx.signal and cannot be stopped', {})
+  logger.error('the process ends, because a handler ignores ctx.signal and cannot be stopped', { hint: NO_SIGNAL_HINT })
   exit?.()
 }

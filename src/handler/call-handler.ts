@@ -12,7 +12,7 @@ import type { HandlerEnd } from './result/decide-result.ts'
 import type { HandlerJob } from './task/jobs.ts'
 import type { Attempt, AttemptDependencies } from './task/task.ts'
 import { trackConcurrentHandlers } from './timeout/concurrent-handlers.ts'
-import { startTimeLimit } from './timeout/time-limit.ts'
+import { NO_SIGNAL_HINT, startTimeLimit } from './timeout/time-limit.ts'
 
 const IGNORES = 'the handler still runs two seconds after its timeoutSeconds; pass ctx.signal to its calls'
 const OUT_OF_TIME =
@@ -76,7 +76,7 @@ export async function callHandler(
   const running = watchHandler(job.name, run, onRepeatable)()
   let thrown = await (limit === undefined ? running : Promise.race([running, limit.ignored(commits.running)]))
   if (thrown === 'ignored') {
-    logger.error(IGNORES, {})
+    logger.error(IGNORES, { hint: NO_SIGNAL_HINT })
     attempt.onIgnored?.(running)
     thrown = attempt.onIgnored === undefined ? await running : undefined
   }

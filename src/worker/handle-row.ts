@@ -13,6 +13,7 @@ import { RESULT_LOGS } from '../handler/result/result-logs.ts'
 import { beginInvocation } from '../handler/task/invocation.ts'
 import { HANDLER_MISSING_MS, type Job, planJobs } from '../handler/task/jobs.ts'
 import { claimRequest, rateOf, type Task, type TaskOutcome } from '../handler/task/task.ts'
+import { NO_SIGNAL_HINT } from '../handler/timeout/time-limit.ts'
 import type { LedgerUnavailable } from '../ledger/store/unavailable.ts'
 import { roundFrom } from '../old-formats/hashed-id.ts'
 import type { PendingRow } from '../table/read-row.ts'
@@ -217,7 +218,9 @@ function withinLease({ clock, leaseMs }: Worker, job: Job): Job {
   const run: typeof job.run = (context, isRepeated) =>
     withinTime(clock, job.rate === undefined ? leaseMs : end - clock.now(), job.run(context, isRepeated), () => {
       const late = `the handler has not ended after ${leaseMs / 1000} s`
-      context.logger.error(`${late} and may still be running; use ctx.signal, or raise leaseSeconds`, {})
+      context.logger.error(`${late} and may still be running; use ctx.signal, or raise leaseSeconds`, {
+        hint: NO_SIGNAL_HINT,
+      })
       throw Object.assign(new Error(`${late} (leaseSeconds)`), { name: 'TimeoutError' })
     })
   return { ...job, run }

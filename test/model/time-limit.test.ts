@@ -219,7 +219,7 @@ describe('a timed-out handler that ignores its abort signal', () => {
     await site.pass(MINUTE)
     expect(site.ends).toEqual([])
     expect(site.run('g2')?.besideFirst).toEqual(false)
-    expect(site.logged('still runs two seconds').length).toEqual(1)
+    expect(site.logged('still runs two seconds')).toEqual([expect.stringContaining('takes no signal')])
     expect(site.row()?.failure).toContain('timeoutSeconds')
   })
 })

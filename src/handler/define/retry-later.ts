@@ -37,15 +37,15 @@ const UNIX = { seconds: 1e9, ms: 1e12 }
  * Creates an error for your handler to throw if the event has to wait, for example while another service is down. The
  * event comes back later, and no attempt is used up. Later events of its group wait behind it.
  *
- * Throw an ordinary error instead if your call may have succeeded, as after a timeout, a 502 or a 504. `retryLater` can
- * repeat the call for 13 days, which is longer than many providers remember an idempotency key.
+ * `retryLater` can repeat your call for 13 days, which is longer than many providers remember an idempotency key. So use
+ * it only if repeating the call is harmless, or if your handler first looks for its earlier call. Even after a 429 or a
+ * 503, an earlier attempt may have succeeded.
  *
  * @example
  * import { on, retryLater } from 'dynamodb-outbox/consumer'
  *
- * export const notify = on('order.placed', 'notify', async (_event, { idempotencyKey, signal }) => {
- *   const headers = { 'Idempotency-Key': idempotencyKey }
- *   const response = await fetch('https://api.example.com/notify', { method: 'POST', headers, signal })
+ * export const refresh = on('order.placed', 'refresh', async (_event, { signal }) => {
+ *   const response = await fetch('https://api.example.com/cache/orders', { method: 'DELETE', signal })
  *   if (response.status === 429) throw retryLater({ seconds: response.headers.get('Retry-After') })
  *   if (!response.ok) throw new Error(`The API responded with ${response.status}`)
  * })

@@ -85,3 +85,6 @@ export function startTimeLimit(clock: Clock, seconds: number, time: Task['time']
 }
 
 const never = (): Promise<never> => new Promise(() => {})
+
+/** The log's advice for a call that `ctx.signal` cannot stop. */
+export const NO_SIGNAL_HINT = 'if a client takes no signal, set its own timeout, and turn off its retries'
