@@ -42,6 +42,7 @@ const REFERENCED: readonly string[] = [
 
 /** Former headings that users' own runbooks and code may link to. */
 const RENAMED: readonly string[] = [
+  'README.md#alternatives-cost-and-limits',
   'docs/guides/destinations.md#custom-destinations-such-as-sns',
   'docs/guides/console.md#monorepos-and-path-aliases',
   ...[

@@ -46,7 +46,8 @@ async function followReadme(folder: string): Promise<void> {
   await writeFiles('README.md', folder)
   await follow('README.md#install-it', folder)
   await follow('README.md#run-it', folder)
-  await follow('README.md#when-you-are-on-call', folder)
+  // What README installs must be enough for the runbook's first commands.
+  await follow('docs/operate/runbook.md#runbook', folder)
   await typeDocumented('docs/start/get-started.md#7-deploy-it', 'echo ', folder)
   await type('../node_modules/.bin/cdk synth --quiet', folder)
 }
