@@ -17,7 +17,7 @@ const ROUTES = '[Destinations](../guides/destinations.md)'
 const TEST = '[Test your app](../guides/testing.md)'
 const OWN = '[Create the resources yourself](own-resources.md)'
 const WORKERS = '[Workers](../guides/workers.md)'
-const OPERATE = '[Status and search](../operate/status.md)'
+const OPERATE = '[Monitor and inspect events](../operate/status.md)'
 const DEAD = '[Dead letters](../operate/dead-letters.md)'
 
 /** A type that several entries use stands on the first page that exports it. */
@@ -42,7 +42,11 @@ export const ENTRY_PAGES: readonly EntryPage[] = [
       ['createConsumer', 'creates the Lambda function that runs your handlers', HANDLE],
       ['on', 'creates a handler for a type of event', HANDLE],
       ['HandlerContext', '`commit` writes effects exactly once, except in a replay', HANDLE],
-      ['retryLater', 'makes an event wait without using up an attempt', '[Other services](../guides/external-apis.md)'],
+      [
+        'retryLater',
+        'makes an event wait without using up an attempt',
+        '[Call external APIs](../guides/external-apis.md)',
+      ],
       ['permanentError', 'makes an event a dead letter at once', HANDLE],
     ],
   },
@@ -53,7 +57,7 @@ export const ENTRY_PAGES: readonly EntryPage[] = [
     first: [
       ['TransactionalOutbox', 'deploys the outbox. Then call `addProducer` and `addConsumer`', DEPLOY],
       ['AddConsumerProps', 'the options of `addConsumer`', DEPLOY],
-      ['OutboxConsumer', 'deploys a consumer in another stack', '[Several stacks](../guides/several-stacks.md)'],
+      ['OutboxConsumer', 'deploys a consumer in another stack', '[Cross-stack setups](../guides/several-stacks.md)'],
       ['OutboxRoute', 'sends events to a queue, a topic or an event bus of your own', ROUTES],
     ],
   },
@@ -86,7 +90,7 @@ export const ENTRY_PAGES: readonly EntryPage[] = [
       [
         'OutboxSystem',
         'names your tables and queues. It is the first argument of each function',
-        '[From your own code](commands.md#run-operations-from-code)',
+        '[Run operations from code](commands.md#run-operations-from-code)',
       ],
       ['readStatus', 'says what needs attention', OPERATE],
       ['showEvent', 'says what has happened to one event', OPERATE],

@@ -16,7 +16,7 @@ const IGNORED_LIMIT = 'But a handler that ignores its timeoutSeconds ends the pr
 export type ConsumerAlarmOptions = AlarmOptions & {
   /**
    * The `OldestMessage` alarm fires if a message has been in the queue this long.
-   * @default - 20 minutes, about twice as long as all retries of an event take
+   * @default - 20 minutes, about twice as long as the default retries of an event take
    */
   readonly oldestMessage?: Duration
 }
@@ -46,7 +46,7 @@ export function consumerAlarms(watched: WatchedConsumer, options: ConsumerAlarmO
       ]),
       there: deadLetterQueue.metricApproximateNumberOfMessagesVisible({ statistic: 'Maximum', period: QUARTER_HOUR }),
       meaning:
-        'A handler failed, and its events became dead letters. Fix the cause, and read the dry run of redrive before you redrive them. If an attempt timed out or crashed, its call may have succeeded, so check that first. Dead letters are kept until then, apart from two rare kinds that exist only in the dead-letter queue.',
+        'A handler failed, and its events became dead letters. Fix the cause, and read the dry run of redrive before you redrive them. The external call of any earlier attempt may have succeeded, so check that first. Dead letters are kept until then, apart from two rare kinds that exist only in the dead-letter queue.',
       next: 'dynamodb-outbox dead-letters',
     }),
     {
@@ -54,7 +54,7 @@ export function consumerAlarms(watched: WatchedConsumer, options: ConsumerAlarmO
       metric: queue.metricApproximateAgeOfOldestMessage({ statistic: 'Maximum', period: Duration.minutes(5) }),
       threshold: oldest.toSeconds(),
       missing: TreatMissingData.NOT_BREACHING,
-      meaning: `An event has been in the queue for ${oldest.toMinutes()} minutes. That is longer than all its retries take. The consumer is down or too slow, or its ledger table is not responding. Under a rate limit, or while a handler writes pages, this can be normal. If no message is in flight, doctor checks the event source mapping.`,
+      meaning: `An event has been in the queue for ${oldest.toMinutes()} minutes. A handler keeps failing or is paused, the consumer is down or too slow, or its ledger table is not responding. Under a rate limit, or while a handler writes pages, this can be normal. If no message is in flight, doctor checks the event source mapping.`,
       next: `dynamodb-outbox status; dynamodb-outbox doctor; ${tailLogs(handler)}`,
     },
     ...(queue.fifo ? [] : [stuckAlarm(watched, oldest)]),

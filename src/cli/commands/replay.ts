@@ -122,7 +122,7 @@ export function replayCommand(io: Io): Command {
     .option('--source <source>', 'send all events of this source; can be repeated', collect)
     .requiredOption('--handler <consumer/handler...>', 'the handlers that run again', collect)
     .option('--into <consumer>', 'the consumer that gets them; default: the one with the handlers')
-    .option('--missing', 'send only unfinished events; use after a purge')
+    .option('--missing', 'send only events that the handlers have not finished')
     .option('--type <type>', 'filter by event type; can be repeated', collect)
     .option('--group <group>', 'send only this group, without a scan; can be repeated', collect)
     .option('--from <time>', 'send only events created since then, such as 2026-01-31T12:00Z or 2h')

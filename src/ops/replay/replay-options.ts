@@ -55,8 +55,9 @@ export type ReplayOptions = ProgressOptions &
      */
     readonly consumer?: string
     /**
-     * Runs only handlers that have not finished the event. Use it after a queue was purged. Events whose ledger rows
-     * may have expired are skipped. Default: every handler runs again.
+     * Runs only handlers that have not finished the event. Use it for missed events that `verify` cannot follow, as
+     * after a rollback. After a queue was purged, use `verify` with `repair` instead. Events whose ledger rows may have
+     * expired are skipped. Default: every handler runs again.
      */
     readonly missing?: boolean
     /**
