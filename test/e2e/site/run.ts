@@ -19,6 +19,8 @@ const PHONE = { width: 375, height: 740 }
 /** Where the first result of each search must lead. */
 const SEARCHES = {
   order: 'docs/guides/ordering.html',
+  'rate limit': 'docs/guides/rate-limits.html',
+  'call an external API': 'docs/guides/external-apis.html',
   'dead letter': 'docs/operate/dead-letters.html',
   rename: 'docs/guides/changes.html#rename-a-handler',
   'delay a message for more than 15 minutes': 'docs/guides/timers.html',
@@ -38,7 +40,8 @@ const SEARCHES = {
 /** Other sections have these words too, so one of the first three results is enough. */
 const AMBIGUOUS_SEARCHES = {
   'lambda runs twice for the same message': 'docs/guides/handle-events.html#duplicate-messages',
-  'retries and timeouts': 'docs/guides/handle-events.html',
+  'retries and timeouts': 'docs/guides/external-apis.html',
+  'retries and backoff': 'docs/guides/handle-events.html#retries',
 }
 
 const problems: string[] = []
