@@ -13,6 +13,7 @@ import { packTarball } from '../../support/tarball.ts'
 import { installEmulator, PYTHON, startEmulator } from '../deploy/emulator/start.ts'
 import { ROOT, type } from '../deploy/shell.ts'
 import { tryCampaign } from './campaign.ts'
+import { tryPayments } from './payments.ts'
 import { tryThreeServices } from './three-services.ts'
 
 /**
@@ -29,6 +30,8 @@ Object.assign(process.env, env, {
   PATH: [dirname(PYTHON), process.env['PATH']].join(delimiter),
   CDK_REQUIRE_APPROVAL: 'never',
   PROVIDER_URL: `http://127.0.0.1:${await freePort()}`,
+  FAKE_PORT: String(await freePort()),
+  MAIL_FROM: 'shop@example.com',
   npm_config_prefer_offline: 'true',
   npm_config_audit: 'false',
 })
@@ -39,8 +42,9 @@ try {
   const files = await readdir(join(ROOT, 'examples'), { withFileTypes: true })
   const examples = files.filter((file) => file.isDirectory() && (only?.includes(file.name) ?? true))
   if (examples.length === 0) throw new Error('--only must be the name of a folder in examples.')
-  // The longest one starts first.
-  examples.sort((a, b) => Number(b.name === 'three-services') - Number(a.name === 'three-services'))
+  // The longest ones start first.
+  const longest = ['payments', 'three-services']
+  examples.sort((a, b) => longest.indexOf(b.name) - longest.indexOf(a.name))
   await installOnce(examples.map(({ name }) => join(folder, name)))
   await forEachConcurrently(examples, 2, async ({ name }) => {
     for (const line of [
@@ -52,6 +56,7 @@ try {
     await type('npm run check', join(folder, name))
     console.log(`${name}: installed, tested, deployed, compiled`)
     if (name === 'campaign') await tryCampaign(join(folder, name))
+    if (name === 'payments') await tryPayments(join(folder, name))
     if (name !== 'three-services') return
     const started = performance.now()
     await tryThreeServices(join(folder, name))

@@ -1,0 +1,34 @@
+import { on } from 'dynamodb-outbox/consumer'
+import { PaymentCreated, PaymentFailed, PaymentRequested } from './events.ts'
+import { createStripe, isSavedCard, STRIPE_RETRIES } from './stripe-client.ts'
+import { changeOrder, readOrder } from './tables.ts'
+
+/** The first half of a charge: creates a PaymentIntent and commits its id. Only that id is ever confirmed. */
+export const createPayment = on(
+  PaymentRequested,
+  'create-payment',
+  async ({ data }, ctx) => {
+    const order = await readOrder(data.orderId)
+    if (order.canceled || order.outcome || order.paymentId) return
+    const { orderId, email, cents } = order
+
+    const stripe = await createStripe()
+    if (!(await isSavedCard(stripe, order))) {
+      const events = [PaymentFailed.create({ source: 'payments', data: { orderId, email, cents } })]
+      await ctx.commit([changeOrder(order, { outcome: 'failed' })], { events })
+      return
+    }
+    // Never add `confirm: true`. Without it, no money moves, and a retry only leaves an unused PaymentIntent behind.
+    const { id: paymentId } = await stripe.paymentIntents.create({
+      amount: cents,
+      currency: 'usd',
+      customer: order.customer,
+      payment_method: order.card,
+      allowed_payment_method_types: ['card'],
+      metadata: { orderId },
+    })
+    const events = [PaymentCreated.create({ source: 'payments', data })]
+    await ctx.commit([changeOrder(order, { paymentId })], { events })
+  },
+  { ...STRIPE_RETRIES, emits: [PaymentCreated, PaymentFailed] },
+)

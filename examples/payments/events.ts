@@ -1,0 +1,21 @@
+import { defineEvent } from 'dynamodb-outbox'
+import { z } from 'zod'
+
+const order = z.object({ orderId: z.string() })
+const cents = z.number().int().positive()
+const outcome = order.extend({ email: z.string(), cents })
+const payout = z.object({ payoutId: z.string(), sellerId: z.string(), cents })
+const refund = z.object({ id: z.string() })
+
+export const PaymentRequested = defineEvent({ type: 'payment.requested', schema: order })
+export const PaymentCreated = defineEvent({ type: 'payment.created', schema: order })
+export const PaymentSucceeded = defineEvent({ type: 'payment.succeeded', schema: outcome })
+export const PaymentFailed = defineEvent({ type: 'payment.failed', schema: outcome })
+
+export const OrderCanceled = defineEvent({ type: 'order.canceled', schema: order })
+export const RefundChanged = defineEvent({ type: 'refund.changed', schema: refund })
+export const RefundFailed = defineEvent({ type: 'refund.failed', schema: refund })
+
+export const SettlementDue = defineEvent({ type: 'settlement.due', schema: z.object({ scheduledAt: z.string() }) })
+export const SettlementRequested = defineEvent({ type: 'settlement.requested', schema: order })
+export const PayoutRequested = defineEvent({ type: 'payout.requested', schema: payout })

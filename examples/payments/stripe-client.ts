@@ -1,0 +1,29 @@
+import Stripe from 'stripe'
+import { secret } from './secrets.ts'
+
+/** Options for a handler that calls Stripe up to three times. It retries for about 70 minutes. */
+export const STRIPE_RETRIES = { maxAttempts: 20, timeoutSeconds: 45 }
+
+export async function createStripe(): Promise<Stripe> {
+  const port = process.env.FAKE_PORT
+  return new Stripe(await secret('STRIPE_KEY'), {
+    // This client takes no `ctx.signal`. By default, it waits 80 seconds, three times.
+    timeout: 10_000,
+    maxNetworkRetries: 0,
+    ...(port !== undefined && { protocol: 'http', host: '127.0.0.1', port, telemetry: false }),
+  })
+}
+
+/** False if the card is unknown, was removed, or belongs to another customer. */
+export async function isSavedCard(
+  stripe: Stripe,
+  { card, customer }: { card: string; customer: string },
+): Promise<boolean> {
+  try {
+    const method = await stripe.paymentMethods.retrieve(card)
+    return method.type === 'card' && method.customer === customer
+  } catch (error) {
+    if (error instanceof Stripe.errors.StripeError && error.code === 'resource_missing') return false
+    throw error
+  }
+}
