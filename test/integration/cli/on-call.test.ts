@@ -1,4 +1,4 @@
-import { afterAll, expect, it } from 'vitest'
+import { afterAll, expect, it, onTestFinished, vi } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/consumer/index.ts'
 import { redrive } from '../../../src/ops/index.ts'
@@ -43,6 +43,19 @@ it('the redrive of a timed-out charge names its key, puts that danger first, and
   expect(done).not.toContain('TimeoutError')
   expect(done).not.toContain('charge: 1 dead')
   expect(plan + done).not.toContain('replay')
+})
+
+it('the redrive of a day-old dead letter warns of its age, and still exits with 0', async () => {
+  const charge = on('order.placed', 'charge', () => Promise.reject(new TypeError('a bug')), { maxAttempts: 1 })
+  const { write, run, type } = await open({ billing: { handlers: [charge] } })
+  await write({ key: '1' })
+  await run()
+  expect(await type('redrive --all')).not.toContain('!')
+  vi.useFakeTimers({ now: Date.now() + 26 * 60 * MINUTE, toFake: ['Date'], shouldAdvanceTime: true })
+  onTestFinished(() => void vi.useRealTimers())
+  const warned = /! In billing\/charge, 1 event first failed 1 d 2 h ago\..* exit 0$/
+  expect(await type('redrive --all')).toMatch(warned)
+  expect(await type('redrive --all --yes')).toMatch(warned)
 })
 
 it('`dead-letters` and `discard` select by type, and `redrive` does not', async () => {

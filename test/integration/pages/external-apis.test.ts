@@ -1,6 +1,7 @@
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { DAY, MINUTE, openWiredShop } from '../../support/wired-shop.ts'
+import { redrive } from '../../../src/ops/index.ts'
+import { ANN, DAY, HOUR, MINUTE, openWiredShop } from '../../support/wired-shop.ts'
 import { writePage } from './open-page.ts'
 import { failProvider, UNCERTAIN } from './provider-outage.ts'
 
@@ -42,7 +43,8 @@ it('the payment sample honors Retry-After without using up an attempt', async ()
     new Response('', { status: 503 }),
   ]
   const keys: unknown[] = []
-  const { chargeCard } = await openWith('charge-card.ts', async (_, { headers }) => {
+  const { chargeCard } = await openWith('charge-card.ts', async (_, { method, headers }) => {
+    if (method !== 'POST') return Response.json([])
     keys.push(new Headers(headers).get('Idempotency-Key'))
     return answers.shift() ?? new Response()
   })
@@ -53,4 +55,60 @@ it('the payment sample honors Retry-After without using up an attempt', async ()
   await shop.run(30 * MINUTE)
   expect(keys).toEqual(Array(3).fill(keys[0]))
   expect(await shop.listed()).toEqual([])
+})
+
+/** A provider that forgets a key after a day. `respond` is its response to a charge that it has stored as `status`. */
+async function openProvider(status: string, respond: () => Response) {
+  const charges: { reference: string; status: string; key: string | null; at: number }[] = []
+  const provider = { charges, status, respond, outage: undefined as number | undefined }
+  const { chargeCard } = await openWith('charge-card.ts', async (url, { method, headers, body }) => {
+    if (provider.outage) return new Response('<html>', { status: provider.outage })
+    if (method !== 'POST')
+      return Response.json(charges.filter(({ reference }) => reference === new URL(url).searchParams.get('reference')))
+    const key = new Headers(headers).get('Idempotency-Key')
+    const now = shop.clock.now()
+    if (!charges.some((one) => one.key === key && now - one.at < DAY))
+      charges.push({ reference: JSON.parse(String(body)).reference, status: provider.status, key, at: now })
+    return provider.respond()
+  })
+  const shop = openWiredShop({ handlers: [chargeCard] })
+  await shop.write({ key: 'k', data: { orderId: 'a&b #1', customerId: 'c', cents: 500 } })
+  await shop.run()
+  const redriveAll = async () => {
+    await redrive(shop.direct, { ...ANN, select: { all: true } })
+    await shop.run(2 * HOUR)
+  }
+  return { shop, provider, redriveAll }
+}
+
+it.each([
+  ['succeeded', 502],
+  ['succeeded', 503],
+  ['succeeded', 429],
+  ['pending', 503],
+])('the payment sample does not repeat a %s charge after a 502 and 26 hours of %i', async (status, outage) => {
+  const { shop, provider, redriveAll } = await openProvider(status, () => new Response('', { status: 502 }))
+  Object.assign(provider, { outage, respond: () => new Response() })
+  await shop.run(26 * HOUR)
+  provider.outage = undefined
+  await redriveAll()
+  expect(provider.charges).toHaveLength(1)
+  expect(await shop.listed()).toEqual([])
+  expect(shop.queue.depth()).toMatchObject({ visible: 0, invisible: 0 })
+})
+
+it('the payment sample does not take a bare 422 for a decline', async () => {
+  const { shop } = await openProvider('succeeded', () => Response.json({ code: 'in_progress' }, { status: 422 }))
+  await shop.run(2 * HOUR)
+  expect(await shop.listed()).toEqual([])
+})
+
+it('the payment sample gives up at once after a decline, and does not count that charge as paid', async () => {
+  const declined = () => Response.json({ code: 'card_declined' }, { status: 402 })
+  const { shop, provider, redriveAll } = await openProvider('failed', declined)
+  expect(await shop.listed()).toEqual(['k dead'])
+  Object.assign(provider, { status: 'succeeded', respond: () => new Response() })
+  shop.skip(26 * HOUR)
+  await redriveAll()
+  expect(provider.charges.map(({ status }) => status)).toEqual(['failed', 'succeeded'])
 })

@@ -13,12 +13,12 @@ async function openRecipe(file: string, name: string, tables: Parameters<typeof 
   return { ...page, sample, run }
 }
 
-/** Returns the headers and body of each request. */
+/** Returns the URL and body of each request. */
 function stubProvider(status: number): readonly string[] {
   const requests: string[] = []
-  vi.stubGlobal('fetch', async (_: string, { headers, body }: RequestInit) => {
-    requests.push(JSON.stringify({ headers, body }))
-    return new Response(null, { status })
+  vi.stubGlobal('fetch', async (url: string, { body }: RequestInit) => {
+    requests.push(JSON.stringify({ url, body }))
+    return Response.json(status === 422 ? { code: 'out_of_stock' } : {}, { status })
   })
   return requests
 }
@@ -66,7 +66,7 @@ it.each([
 ])('the saga repeats one request after a %i, and publishes %i failures', async (status, failures) => {
   const { aws, run } = await openRecipe('reserve-stock.ts', 'reserveStock')
   const requests = stubProvider(status)
-  await run({ sku: 'tea' })
-  expect(requests).toEqual([expect.stringContaining('Idempotency-Key'), requests[0]])
+  await run({ orderId: 'a/1', sku: 'tea' })
+  expect(requests).toEqual([expect.stringContaining('/reservations/a%2F1'), requests[0]])
   expect(await aws.events()).toHaveLength(failures)
 })

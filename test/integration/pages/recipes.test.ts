@@ -459,23 +459,24 @@ describe('an event type that has no handler yet', () => {
 async function openWarehouse(fault: Parameters<typeof failProvider>[1], ms = Number.POSITIVE_INFINITY) {
   const { reserveStock } = await load('reserve-stock.ts')
   const shop = openWiredShop({ handlers: [reserveStock], ignore: ['reservation.failed'] })
-  await shop.write({ key: 'k' })
+  await shop.write({ key: 'k', data: { orderId: '1', sku: 'tea' } })
   return Object.assign(shop, { calls: failProvider(shop, fault, ms) })
 }
 
 const failures = ({ outboxRows }: WiredShop) =>
   outboxRows.items().filter(({ type }) => type?.S === 'reservation.failed').length
 
-it.each([...UNCERTAIN.flatMap((fault) => [[fault, 6] as const, [fault, 540] as const]), [429, 1800] as const])(
-  'the saga sample reserves the stock after a %s that lasts %i seconds',
-  async (fault, seconds) => {
-    const shop = await openWarehouse(fault, seconds * 1000)
-    await shop.run(HOUR)
-    expect(shop.calls.filter(({ ok }) => ok).length).toEqual(1)
-    expect(failures(shop)).toEqual(0)
-    expect(await shop.listed()).toEqual([])
-  },
-)
+it.each([
+  ...UNCERTAIN.flatMap((fault) => [[fault, 6] as const, [fault, 540] as const]),
+  [422, 6] as const,
+  [429, 1800] as const,
+])('the saga sample reserves the stock after a %s that lasts %i seconds', async (fault, seconds) => {
+  const shop = await openWarehouse(fault, seconds * 1000)
+  await shop.run(HOUR)
+  expect(shop.calls.filter(({ ok }) => ok).length).toEqual(1)
+  expect(failures(shop)).toEqual(0)
+  expect(await shop.listed()).toEqual([])
+})
 
 it.each(UNCERTAIN)('the saga sample compensates after about ten minutes of a %s', async (fault) => {
   const shop = await openWarehouse(fault)
@@ -487,7 +488,7 @@ it.each(UNCERTAIN)('the saga sample compensates after about ten minutes of a %s'
 })
 
 it('the saga sample compensates immediately after a definite rejection', async () => {
-  const shop = await openWarehouse(422)
+  const shop = await openWarehouse(Response.json({ code: 'out_of_stock' }, { status: 422 }))
   await shop.run()
   expect(shop.calls.length).toEqual(1)
   expect(failures(shop)).toEqual(1)

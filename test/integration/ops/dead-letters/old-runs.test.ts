@@ -19,7 +19,15 @@ async function openFailed(handle: WiredShop['handle'], options: Parameters<typeo
 }
 
 async function replayAll(shop: WiredShop, more = {}) {
-  await replay(shop.direct, { ...ANN, source: 'shop', consumer: 'c', handlers: ['c/pay'], again: true, ...more })
+  await replay(shop.direct, {
+    ...ANN,
+    source: 'shop',
+    group: 'g',
+    consumer: 'c',
+    handlers: ['c/pay'],
+    again: true,
+    ...more,
+  })
   await shop.run(MINUTE)
 }
 
