@@ -1,11 +1,11 @@
 /** The sizes of the bundles in the last release, in bytes. */
 const RELEASED = {
-  relay: 517_636,
-  sweeper: 513_844,
-  'all-destinations': 588_767,
-  verifier: 581_708,
-  relayAboveClients: 50_347,
-  consumerAboveClients: 204_951,
+  relay: 517_741,
+  sweeper: 513_921,
+  'all-destinations': 588_876,
+  verifier: 581_775,
+  relayAboveClients: 50_383,
+  consumerAboveClients: 208_249,
 }
 
 /** Formats a bundle's size and its change, such as `155.1 kB (+1.2 kB since the last release)`. */

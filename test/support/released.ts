@@ -22,6 +22,7 @@ const COMMITS = new Map([
   ['215d6e04', '215d6e04703414ed60438e1410e03b7c1e12b2b6'],
   ['5cf58866', '5cf58866f885b5e1b6197cc64f3a5f37865d3fd1'],
   ['77254eac', '77254eac671284d55884229b5c254748c0b2c53d'],
+  ['3286c19d', '3286c19d43f4a7a9d12c088aedca4fc2d128a8be'],
 ] as const)
 export const RELEASES = [...COMMITS.keys()]
 export type Release = (typeof RELEASES)[number]

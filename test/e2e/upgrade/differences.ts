@@ -11,6 +11,7 @@ export const DIFFERENCES: Record<Release, string[]> = {
   '215d6e04': [],
   '5cf58866': [],
   '77254eac': [],
+  '3286c19d': [],
   '4c754112': [],
   fdd27bdf: [],
   '4fcef0a': [],
