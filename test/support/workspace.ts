@@ -22,9 +22,13 @@ export function openWorkspace(files: Files) {
   mkdirSync(join(folder, 'node_modules'))
   symlinkSync(TSX, join(folder, 'node_modules/tsx'), 'junction')
   for (const [path, content] of Object.entries(files)) write(path, content)
+  const ended = new AbortController()
+  onTestFinished(() => ended.abort())
   const node = (args: readonly string[], cwd = '.', env = {}) =>
     promisify(execFile)(process.env['WORKSPACE_NODE'] ?? process.execPath, args, {
       cwd: join(folder, cwd),
+      signal: ended.signal,
+      killSignal: 'SIGKILL',
       env: { ...process.env, ...env },
     })
   return { folder, write, node }

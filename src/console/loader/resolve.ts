@@ -4,7 +4,7 @@ import { dirname, extname, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import type * as Esbuild from 'esbuild'
 import { isFileIncluded } from 'get-tsconfig'
-import { isDependency, isTypeScript, nearestOptions, tsconfigOf } from './tsconfig-of.ts'
+import { isDependency, isReadingTsconfig, isTypeScript, nearestOptions, tsconfigOf } from './tsconfig-of.ts'
 
 /** Relative paths and URLs, to which no tsconfig applies. */
 const NEVER_AN_ALIAS = /^(\.\.?([\\/]|$)|file:|data:)/
@@ -26,6 +26,7 @@ export function createResolveHook(esbuild: typeof Esbuild): ResolveHookSync {
   const find = (request: Request): string | undefined =>
     rootMayHaveAliases || mayHaveAliases(request.folder) ? askEsbuild(esbuild, request) : undefined
   return (specifier, context, next) => {
+    if (isReadingTsconfig()) return next(specifier, context)
     const importer = context.parentURL?.startsWith('file:') ? fileURLToPath(context.parentURL) : undefined
     if (importer === undefined || isDependency(importer) || isBuiltin(specifier) || NEVER_AN_ALIAS.test(specifier))
       return next(specifier, context)

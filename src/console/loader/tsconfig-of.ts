@@ -25,14 +25,22 @@ export function nearestOptions(folder: string): object | undefined {
   return tsconfig && (tsconfig.config.compilerOptions ?? {})
 }
 
+let isReading = false
+
+/** `get-tsconfig` finds a base with `require.resolve`, which calls the resolve hooks. They must not read a tsconfig then. */
+export const isReadingTsconfig = (): boolean => isReading
+
 /**
  * Returns the `tsconfig.json` nearest to a folder, with `extends` resolved. A tsconfig that cannot be read is ignored,
  * as it is by tsx.
  */
 export function tsconfigOf(folder: string): TsconfigResult | undefined {
+  isReading = true
   try {
     return getTsconfig(folder, { typescriptVersion: false })
   } catch {
     return undefined
+  } finally {
+    isReading = false
   }
 }

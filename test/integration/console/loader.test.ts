@@ -127,6 +127,28 @@ describe.each(['module', 'commonjs'])('in a workspace of the type %s', (type) =>
     expect(await load(workspace, 'app/main.ts', cwd), JSON.stringify(packages)).toBe(expected)
   })
 
+  // With `paths` or `baseUrl` in the root, the resolve hook would not read any tsconfig.
+  it.each([
+    ['an installed package', 'tsconfig.json', '@bases/old/tsconfig.json', 'none'],
+    ['a workspace', 'app/tsconfig.json', 'linked/base.json', 'none'],
+    ['two packages', 'app/tsconfig.json', ['@bases/old', 'linked/base.json'], 'none'],
+    ['a package, in a library', 'app/lib/tsconfig.json', '@bases/old', 'none'],
+    ['a package that is not installed', 'app/tsconfig.json', '@bases/missing/tsconfig.json', 'field'],
+  ])('a tsconfig can extend %s', async (_, path, base, printed) => {
+    const workspace = open({
+      [path]: { extends: base },
+      'node_modules/@bases/old/package.json': {},
+      'node_modules/@bases/old/tsconfig.json': tsconfig({ target: 'es2020' }),
+      'node_modules/installed/index.js': '',
+      'linked/package.json': {},
+      'linked/base.json': { extends: '@bases/old/tsconfig.json' },
+      'app/lib/name.ts': `import 'installed'\n${SOURCES.field}`,
+      'app/main.ts': "import { name } from './lib/name'; console.log(name)",
+    })
+    symlinkSync(join(workspace.folder, 'linked'), join(workspace.folder, 'node_modules/linked'), 'junction')
+    expect(await load(workspace, 'app/main.ts')).toBe(printed)
+  })
+
   it("an Nx package has its decorators and the alias of a Lambda layer, when started from the package's folder", async () => {
     const workspace = open({
       ...LAYOUTS.nx({ ...DECORATORS, paths: { '/opt/nodejs/*': ['./layer/*'] } }),
