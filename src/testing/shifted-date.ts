@@ -72,6 +72,8 @@ function replaceDate(): Replacement {
   const shifted = Object.defineProperties(Object.setPrototypeOf(ShiftedDate, original), {
     ...Object.getOwnPropertyDescriptors(original),
     now: { value: now, writable: true, configurable: true },
+    // Dynamoose recognizes the type `Date` by this text.
+    toString: { value: () => original.toString(), writable: true, configurable: true },
   }) as DateConstructor
   const replacement: Replacement = { original, shifted, ms: 0 }
   processState().replacements.push(replacement)

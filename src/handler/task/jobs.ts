@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { type Backoff, DEFAULT_BACKOFF } from '../../base/backoff.ts'
+import { cloneInRealm } from '../../base/clone.ts'
 import { omitUndefined } from '../../base/options.ts'
 import type { MetricKey } from '../../base/telemetry.ts'
 import type { DecodedBody, Rerun } from '../../event/codec.ts'
@@ -159,7 +160,7 @@ export function planJob(
   const run = async (common: HandlerContext, isRepeated = false): Promise<void> => {
     // Give each handler its own copy of a shared event, so that one handler's mutations do not affect the next.
     const [own, wrappers] =
-      isShared || isRepeated ? [copyEvent(event, decodeAgain), structuredClone(envelope)] : [event, envelope]
+      isShared || isRepeated ? [copyEvent(event, decodeAgain), envelope && cloneInRealm(envelope)] : [event, envelope]
     const context = { ...common, ...omitUndefined({ envelope: wrappers }) }
     const handle = async () => checkResult(await taker.run(own, context), context.logger)
     if (around === undefined) return handle()
@@ -188,9 +189,9 @@ export function planJob(
  * such as class instances or functions, this calls `decode` again to get a second copy.
  */
 function copyEvent(event: Event, decodeAgain: JobInput['decodeAgain']): Event {
-  if (decodeAgain === undefined) return structuredClone(event)
+  if (decodeAgain === undefined) return cloneInRealm(event)
   try {
-    const copy = structuredClone(event)
+    const copy = cloneInRealm(event)
     if (isDeepStrictEqual(copy, event)) return copy
   } catch {
     // `structuredClone` throws if the event contains a function. Fall back to decoding it again.

@@ -213,6 +213,7 @@ describe('the shifted Date', () => {
     expect(before).toBeInstanceOf(Date)
     expect(new Date()).toBeInstanceOf(RealDate)
     expect(new Date().constructor).toBe(Date)
+    expect(Date.toString()).toBe(RealDate.toString())
     expect(new Deadline()).toBeInstanceOf(Deadline)
     expect(new Date(0).getTime()).toBe(Date.UTC(1970))
     await aws.stop()

@@ -1,0 +1,18 @@
+import { isObject, isPlain } from './members.ts'
+
+/**
+ * Like `structuredClone`, but the copy has the classes of this realm. Under Jest, `structuredClone` creates objects
+ * outside the test's sandbox, so they fail `instanceof Array` and `toStrictEqual`. The entries of a Map or Set still do.
+ */
+export function cloneInRealm<Value extends object>(value: Value): Value {
+  const copy = structuredClone(value)
+  if (isPlain(copy)) return copy
+  const objects = new Set<object>([copy])
+  // The loop also visits what it adds.
+  for (const object of objects) {
+    const ownClass: unknown = Reflect.get(globalThis, Object.getPrototypeOf(object).constructor.name)
+    if (typeof ownClass === 'function') Object.setPrototypeOf(object, ownClass.prototype)
+    if (!ArrayBuffer.isView(object)) for (const member of Object.values(object).filter(isObject)) objects.add(member)
+  }
+  return copy
+}
