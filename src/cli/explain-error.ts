@@ -14,9 +14,9 @@ export function explainError(error: unknown): string {
     return 'AWS rejected the request, because the clock of this machine is wrong. Set the clock, then repeat the command.'
   if (ACCESS_DENIED.has(name)) return missingPermission(text)
   if (EXPIRED.has(name))
-    return 'The AWS credentials have expired. Sign in again (`aws sso login`), then repeat the command.'
+    return 'The AWS credentials have expired. Sign in again (`aws login` or `aws sso login`), then repeat the command.'
   if (NO_CREDENTIALS.has(name) || /credential/i.test(name))
-    return 'No AWS credentials were found, or they are invalid. Sign in (`aws sso login`) or set AWS_PROFILE, then repeat the command.'
+    return 'No AWS credentials were found, or they are invalid. Sign in (`aws login` or `aws sso login`) or set AWS_PROFILE, then repeat the command.'
   if (/region/i.test(text) && /missing/i.test(text)) return 'No Region is set. Use --region, or set AWS_REGION.'
   if (/^Region not accepted/.test(text))
     return 'Invalid Region. Set --region or AWS_REGION to a name such as eu-central-1.'

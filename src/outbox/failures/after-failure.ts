@@ -88,7 +88,8 @@ async function explainUnavailable(session: Session, failed: FailedSend, reason: 
   const checksNumber = attempt.actions.some(({ holds, write }) => holds === 'number' && 'ConditionCheck' in write)
   // `ctx.commit` has its own messages.
   const mayProbe = call.request.guards === undefined
-  const advice = await explainRefusal(cause, { session, tables: tablesOf(call), checksNumber, mayProbe })
+  const context = { session, tables: tablesOf(call), outboxTable: call.tableName, checksNumber, mayProbe }
+  const advice = await explainRefusal(cause, context)
   return { status: 'unavailable', reason, advice, cause }
 }
 

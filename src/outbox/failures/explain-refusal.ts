@@ -4,11 +4,13 @@ import { errorName, propertyOf } from '../../base/errors.ts'
 import { DEV_VARIABLE, localOutboxTable } from '../../deployment/settings.ts'
 import type { Call } from '../call.ts'
 import type { Session } from '../commit.ts'
+import { watchedTables } from '../local-tables.ts'
 import { classifyError } from './classify-error.ts'
 
 type RefusalContext = {
   readonly session: Pick<Session, 'region' | 'probe'>
   readonly tables: readonly string[]
+  readonly outboxTable?: string
   /**
    * Whether the transaction has the extra ConditionCheck that `auto` sequence numbers need around midnight UTC. That
    * check requires its own IAM permission.
@@ -24,18 +26,22 @@ type RefusalContext = {
  */
 export async function explainRefusal(
   error: unknown,
-  { session, tables, checksNumber, mayProbe = true }: RefusalContext,
+  { session, tables, outboxTable = '', checksNumber, mayProbe = true }: RefusalContext,
 ): Promise<string> {
   const name = errorName(error)
   if (name === 'ResourceNotFoundException') {
     const missing = mayProbe ? await findMissing(tables, session) : tables
     const isElsewhere = mayProbe && (await usesOtherDatabase(session))
     const region = await session.region().catch(() => 'this Region')
-    return `DynamoDB cannot find ${describe(missing)} in ${region}. ${isElsewhere ? OTHER_DATABASE : adviseOnMissing(missing)}`
+    const problem = `DynamoDB cannot find ${describe(missing)} in ${region}.`
+    if (isElsewhere) return `${problem} ${OTHER_DATABASE}`
+    const local = mayProbe && missing.includes(outboxTable) ? await findLocalOutbox(session) : undefined
+    if (local === undefined || local === outboxTable) return `${problem} ${adviseOnMissing(missing)}`
+    return `${problem} Locally, the outbox table is ${local}, and the relay reads no other. Leave out \`tableName\` in createOutbox. It then uses OUTBOX_TABLE, which \`dev\` and the test kit's \`aws.env\` set, so do not overwrite that variable.`
   }
   const table = describe(tables)
   if (name === 'CredentialsProviderError')
-    return 'No AWS credentials were found. Log in (`aws sso login`), or set AWS_PROFILE or AWS_ACCESS_KEY_ID.'
+    return 'No AWS credentials were found. Log in (`aws login` or `aws sso login`), or set AWS_PROFILE or AWS_ACCESS_KEY_ID.'
   if (isClockSkew(error))
     return `AWS rejected the time of the request (${name}). Check the clock of this machine, then try again.`
   if (CREDENTIALS.has(name)) return `AWS does not accept the credentials (${name}). Renew them, then try again.`
@@ -80,6 +86,13 @@ const OTHER_DATABASE =
 async function usesOtherDatabase({ probe }: RefusalContext['session']): Promise<boolean> {
   const table = localOutboxTable()
   return table !== undefined && (await probe(table).catch(errorName)) === 'ResourceNotFoundException'
+}
+
+/** Returns the outbox table of `dev` or the test kit in the client's database. Sends no request on AWS. */
+async function findLocalOutbox({ probe }: RefusalContext['session']): Promise<string | undefined> {
+  for (const table of [localOutboxTable(), ...watchedTables()])
+    if (table !== undefined && (await probe(table).then(() => 'ok', errorName)) === 'ok') return table
+  return undefined
 }
 
 /**

@@ -229,7 +229,7 @@ async function plan(
     const pace = reason === 'TimeoutError' ? 'refused' : READ_PACES[kind]
     if (pace !== undefined && (await wait(pace))) return plan(deps, call, findings, wait, token)
     if (kind === 'busy' || kind === 'aborted') return { status: 'busy', reason, cause: error }
-    const advice = await explainRefusal(error, { session, tables: [call.tableName] })
+    const advice = await explainRefusal(error, { session, tables: [call.tableName], outboxTable: call.tableName })
     return { status: 'unavailable', reason, advice, cause: error }
   }
 }

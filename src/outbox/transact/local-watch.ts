@@ -3,6 +3,7 @@ import { inspect } from 'node:util'
 import { systemClock } from '../../base/clock.ts'
 import { isLocal } from '../../deployment/settings.ts'
 import type { CommitOutcome, CommitRequest } from '../commit.ts'
+import { WATCHES } from '../local-tables.ts'
 import { describeInvalidUpdate } from './invalid-updates.ts'
 import { areSameWrites, type Fingerprint, fingerprintOf } from './same-writes.ts'
 
@@ -34,8 +35,6 @@ type Watches = {
   updateWarnings?: Set<string>
 }
 
-/** The state is global, because an app and the test kit can load different copies of this package. */
-const WATCHES = Symbol.for('dynamodb-outbox.local-watches')
 const shared = globalThis as { [WATCHES]?: Watches }
 
 const MAX_KEYS = 10_000

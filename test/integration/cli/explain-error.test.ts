@@ -82,7 +82,8 @@ const NO_INDEX = 'The table does not have the specified index: pending'
 
 it.each<[string, RegExp, string?]>([
   ['AccessDeniedException', /A permission is missing/],
-  ['ExpiredTokenException', /credentials have expired.*aws sso login/],
+  ['ExpiredTokenException', /credentials have expired.*aws login.*aws sso login/],
+  ['CredentialsProviderError', /aws login.*aws sso login/],
   ['UnrecognizedClientException', /No AWS credentials/],
   ['InvalidSignatureException', /No AWS credentials/],
   ['InvalidSignatureException', /clock of this machine/, 'Signature expired: 20260101T110000Z is now earlier than …'],

@@ -349,3 +349,23 @@ it.each(['dev', 'the kit'])('under %s, a client of another database is told so',
   const mistyped = createOutbox().transact({ writes: [{ Put: { TableName: 'odrers', Item: { id: '1' } } }], events })
   await expect(mistyped).rejects.toThrow(tool === 'dev' ? 'with --table odrers=key, where' : 'Create the table')
 })
+
+it.each(['dev', 'the kit', 'a kit without its variables'])(
+  'under %s, a missing outbox table is not to be created',
+  async (tool) => {
+    const { aws } = await start({ setsVariables: tool !== 'a kit without its variables' })
+    if (tool === 'dev') vi.stubEnv('DYNAMODB_OUTBOX_DEV', 'yes')
+    const outbox = createOutbox({ client: aws.dynamo, tableName: 'library-outbox' })
+    for (const call of [
+      { events: [event('placed')] },
+      { events: [event('placed')], writes: [put({ id: { S: '1' } })] },
+      { events: [{ ...event('placed'), group: 'g' }] },
+      { cancels: [{ source: 'shop', key: 'k' }] },
+      { cancels: [{ source: 'shop', timer: 't' }] },
+    ]) {
+      const error = await outbox.transact(call).catch(String)
+      expect(error).toMatch(new RegExp(`library-outbox.* is ${aws.outboxTable},.* Leave out .tableName`))
+      expect(error).not.toMatch(/--table|Create the table/)
+    }
+  },
+)

@@ -23,7 +23,7 @@ const noConnection = (place: string) =>
 
 it.each([
   ['ResourceNotFoundException', 'cannot find the table outbox in eu-central-1. Create the table, or correct its'],
-  ['CredentialsProviderError', 'No AWS credentials were found. Log in'],
+  ['CredentialsProviderError', 'No AWS credentials were found. Log in (`aws login` or `aws sso login`)'],
   ['ExpiredTokenException', 'AWS does not accept the credentials (ExpiredTokenException). Renew them'],
   ['AccessDeniedException', 'AWS denied access to the table outbox.'],
   ['SomeOtherException', 'refused a call to the table outbox (SomeOtherException). For the reason, see'],
