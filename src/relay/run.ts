@@ -7,7 +7,7 @@ import { createTimeBudget } from '../base/time-budget.ts'
 import { logPatterns, patternsInRoutes } from '../deployment/patterns.ts'
 import { createDynamoRowStore } from '../dispatch/dynamo-row-store.ts'
 import { createDispatchRun, type Destination } from '../dispatch/run.ts'
-import { parseRow } from '../table/read-row.ts'
+import { parseRow, type RegionFilter } from '../table/read-row.ts'
 import { KEEP_RELAYED_SECONDS } from '../table/row.ts'
 import type { RowStore } from '../table/row-store.ts'
 import { type Breaker, createBreaker, probeIfAllOpen } from './breaker.ts'
@@ -75,6 +75,12 @@ export const RELAY_OPTIONS = {
   telemetry: true,
 } satisfies Record<keyof RelayOptions, true>
 
+/**
+ * Marks the options of the relay and sweeper of `deliverTo` and `dev`. They cannot know the Region in which the app will
+ * be deployed, so they send the rows of every Region.
+ */
+export const EVERY_REGION: symbol = Symbol.for('dynamodb-outbox.every-region')
+
 const KEEP = { min: 86_400, max: 31_536_000, default: KEEP_RELAYED_SECONDS, unit: 'seconds' }
 
 /**
@@ -97,6 +103,7 @@ export function wireRelay(
     store: createDynamoRowStore({ client, tableName, clock }),
     routing: compileRoutes(routes),
     keepSeconds: checkRange('keepRelayedSeconds', options.keepRelayedSeconds, KEEP),
+    takesEveryRegion: EVERY_REGION in options,
     breakers: new Map(),
     hints: openHints(options.hints),
     clock,
@@ -122,6 +129,7 @@ export type RelayDeps = {
   readonly routing: Routing
   /** The Regions whose rows are sent. */
   readonly regions: ReadonlySet<string>
+  readonly takesEveryRegion?: boolean
   readonly clock: Clock
   readonly telemetry: Telemetry
   readonly logger: Logger
@@ -134,7 +142,7 @@ export type RelayDeps = {
  * with workers.
  */
 export type RelayRun = HintingRun & {
-  readonly regions: ReadonlySet<string>
+  readonly regions: RegionFilter
   readonly senders: readonly Sender[]
   /** Collects the timers that were fired but not sent, for a caller that arranges their retries. */
   readonly unsentTimers?: UnsettledRow[]
@@ -148,7 +156,7 @@ export type RelayRun = HintingRun & {
 
 /** Creates the context for one invocation, which has `remainingMs` left until its timeout. */
 export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
-  const { store, routing, regions, clock, logger, keepSeconds, breakers } = deps
+  const { store, routing, clock, logger, keepSeconds, breakers } = deps
   const counts = new Map<MetricKey, number>()
   const telemetry: Telemetry = {
     count: (metric, value = 1) => {
@@ -159,7 +167,8 @@ export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
   const budget = createTimeBudget(clock, remainingMs)
   const shared = { clock, budget, telemetry, logger }
   const destinations = new Map<string, Destination>()
-  const [ownRegion] = regions
+  const [ownRegion] = deps.regions
+  const regions: RegionFilter = deps.takesEveryRegion ? { has: isText } : deps.regions
   const senders = routing.publishers.map((publisher) => {
     const breaker = breakers.get(publisher.name) ?? createBreaker(clock, deps)
     breakers.set(publisher.name, breaker)

@@ -7,6 +7,7 @@ import {
   numberOf,
   type ParsedRow,
   parseRow,
+  type RegionFilter,
   type RowImage,
   storedIdOf,
   textOf,
@@ -87,7 +88,7 @@ type ParsedRecord =
  * Parses a stream record. Skips everything except INSERTs of pending rows that were written in one of `regions`. Never
  * throws, even for a malformed record.
  */
-export function readRecord(record: StreamRecord, at: { regions: ReadonlySet<string>; now: number }): ParsedRecord {
+export function readRecord(record: StreamRecord, at: { regions: RegionFilter; now: number }): ParsedRecord {
   // `null` also counts as missing, because the caller may use plain JavaScript.
   const change = record?.dynamodb ?? undefined
   if (record?.eventName !== 'INSERT' || change === undefined) return { kind: 'skip' }
@@ -113,7 +114,7 @@ export function readRecord(record: StreamRecord, at: { regions: ReadonlySet<stri
 }
 
 /** If a stream record inserts a scheduled event in one of these Regions, returns its key and due time. Never throws. */
-export function readTimer(record: StreamRecord, regions: ReadonlySet<string>): IndexEntry | undefined {
+export function readTimer(record: StreamRecord, regions: RegionFilter): IndexEntry | undefined {
   const image = record?.eventName === 'INSERT' ? record.dynamodb?.NewImage : undefined
   if (rowState(textOf(image?.['shard'])) !== 'waiting' || !regions.has(textOf(image?.['region']) ?? ''))
     return undefined

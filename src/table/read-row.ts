@@ -113,15 +113,13 @@ type MalformedRow = {
   readonly reason: string
 }
 
+export type RegionFilter = { readonly has: (region: string) => boolean }
+
 /**
  * Parses and classifies a row for a relay or a worker. `regions` lists the Regions whose rows the caller is responsible
  * for.
  */
-export function parseRow(
-  image: RowImage,
-  regions: ReadonlySet<string>,
-  taker: 'relay' | 'worker' = 'relay',
-): ParsedRow {
+export function parseRow(image: RowImage, regions: RegionFilter, taker: 'relay' | 'worker' = 'relay'): ParsedRow {
   const key = keyOf(image)
   if (key === undefined) return { kind: 'unreadable' }
   const shard = textOf(image['shard'])

@@ -1,7 +1,7 @@
 import type { AttributeValue, UpdateItemCommandInput } from '@aws-sdk/client-dynamodb'
 import { asUpdate } from '../aws/update.ts'
 import { sha256 } from '../event/event.ts'
-import { type Attribute, eventIdentityOf, keyOf, type RowImage, textOf } from './read-row.ts'
+import { type Attribute, eventIdentityOf, keyOf, type RegionFilter, type RowImage, textOf } from './read-row.ts'
 import { isOrderedKey, itemKey, type RowKey, rowKey, rowState, rowVersion } from './row.ts'
 import { pendingFrom } from './transitions.ts'
 
@@ -24,7 +24,7 @@ export type ReplacedRow = { readonly id: string; readonly key: RowKey; readonly 
  * that it can be restored. The old image must be a pending or dead row of a group, written in one of `regions`. Returns
  * undefined for any other change. Never throws.
  */
-export function readReplaced(before: RowImage, after: RowImage, regions: ReadonlySet<string>): ReplacedRow | undefined {
+export function readReplaced(before: RowImage, after: RowImage, regions: RegionFilter): ReplacedRow | undefined {
   const key = keyOf(before)
   const region = textOf(before['region']) ?? ''
   const isOpen = textOf(before['shard']) !== undefined && before['forgotten'] === undefined

@@ -4,8 +4,8 @@ import { SCHEDULED_PREFIX } from './row.ts'
 export type StreamFilter = Readonly<Record<string, unknown>>
 
 type FilterOptions = {
-  /** The relay's own Region, followed by any Regions whose events it sends during a failover. */
-  readonly regions: readonly string[]
+  /** The relay's own Region, followed by any Regions whose events it sends during a failover. `exists` matches all. */
+  readonly regions: readonly (string | { readonly exists: true })[]
   /**
    * Whether the relay has an SQS queue for timers. If so, a new scheduled row must invoke the relay too, so that it can
    * send a delayed message for the timer.

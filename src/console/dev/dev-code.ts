@@ -27,6 +27,8 @@ type DevCode = {
   readonly load: () => Promise<Subscription>
 }
 
+const SLOW_LOAD_SECONDS = 15
+
 export function createDevCode(aws: LocalAws, { file, env, onLoad, onOutput, print }: Options): DevCode {
   const [loader, ...fallbacks] = loadersOf(file)
   const functionOf = (nodeArgs: readonly string[], output = onOutput): ProcessFunction =>
@@ -58,19 +60,28 @@ export function createDevCode(aws: LocalAws, { file, env, onLoad, onOutput, prin
     return status === 'fulfilled' && !signal.aborted
   }
 
+  const warnOfSlowLoad = (): void =>
+    print(
+      `dev: ${file} is still loading after ${SLOW_LOAD_SECONDS} seconds, and handles no events until it has loaded. Check whether its start-up code waits for something, such as a connection.\n`,
+    )
+
   const load = async (): Promise<Subscription> => {
     loading.abort()
     loading = new AbortController()
     const { signal } = loading
+    const ended = new AbortController()
+    aws.clock.sleep(SLOW_LOAD_SECONDS * 1000, AbortSignal.any([signal, ended.signal])).then(warnOfSlowLoad, () => {})
     try {
       return await loadWith(loader)
     } catch (error) {
       for (const fallback of fallbacks) {
         if (!(await works(fallback, signal))) continue
         print(`dev: ${fallbackWarning(file, fallback)}\n`)
-        return loadWith(fallback)
+        return await loadWith(fallback)
       }
       throw error
+    } finally {
+      ended.abort()
     }
   }
 

@@ -4,6 +4,7 @@ import { CONSUMERS_VARIABLE } from '../../deployment/settings.ts'
 import { readDeadLetter } from '../../ops/stored-messages/read-copy.ts'
 import { checkSystem } from '../../ops/system.ts'
 import { createOutbox } from '../../outbox/transact/create-outbox.ts'
+import { EVERY_REGION } from '../../relay/run.ts'
 import { createTables } from '../../table/dynamo-create-tables.ts'
 import type { AppTables } from '../../testing/dynamodb/app-tables.ts'
 import { deleteTables } from '../../testing/dynamodb/own-tables.ts'
@@ -45,6 +46,7 @@ type RunningDev = Pick<RunningConsole, 'url' | 'stop'> & { readonly dynamoEndpoi
 
 const LOAD_MS = 10_000
 const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
+const RELAY_SETTINGS = { logger: QUIET, [EVERY_REGION]: true }
 
 /**
  * Starts everything that `dev` runs on this machine: the DynamoDB and SQS emulators, the relay, the sweeper, the user's
@@ -107,9 +109,9 @@ export async function startDev(options: DevOptions): Promise<RunningDev> {
     }
     const loaded = load()
     const routes = router.routes()
-    await aws.startRelay({ routes, logger: QUIET })
+    await aws.startRelay({ routes, ...RELAY_SETTINGS })
     // Run the sweeper once now. It writes the routes to the outbox table, where the console and the CLI read them.
-    await aws.startSweeper({ routes, logger: QUIET }).run()
+    await aws.startSweeper({ routes, ...RELAY_SETTINGS }).run()
     const about = { mode: 'dev', title: files.join(', '), options: '' } as const
     const console = await serveConsole({ explain, page, about, ...consoleOf(aws, router, consumers) }, port)
     ending.push(console.stop)
@@ -174,7 +176,7 @@ function consoleOf(
 ): Pick<ConsoleOptions, 'system' | 'dev'> {
   const outbox = createOutbox({ client: dynamo, tableName: outboxTable })
   const system = { dynamo, sqs, clock, outboxTable, consumers: consumers.map(({ resources }) => resources) }
-  const relay = { client: dynamo, tableName: outboxTable, routes: router.routes(), clock, logger: QUIET }
+  const relay = { client: dynamo, tableName: outboxTable, routes: router.routes(), clock, ...RELAY_SETTINGS }
   return {
     system,
     dev: {

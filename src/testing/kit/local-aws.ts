@@ -27,6 +27,7 @@ import { type Source, type WaitOptions, waitUntilIdle } from '../wait.ts'
 import { repeatHandlersOf } from './always-retry.ts'
 import { describeFailingHandlers } from './failing-handlers.ts'
 import { createLocalTime, describeLaggingTimer } from './local-time.ts'
+import { describeOtherRegions } from './other-regions.ts'
 import { createStarters, type Starters } from './start-parts.ts'
 import { readWrittenEvents } from './written-events.ts'
 
@@ -229,14 +230,16 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     reporter: gaps.reporter,
     keep,
   })
+  let relay: RelayOptions | undefined
   let advice: readonly string[] = []
   const ledger = { client: dynamo, tableName: tables.ledgerTable, clock }
-  const explain = async (retryAdvice?: string): Promise<readonly string[]> =>
-    lack === undefined ? [...(await describeFailingHandlers(ledger, retryAdvice)), ...advice] : [lack]
+  const explain = async (retryAdvice?: string): Promise<readonly string[]> => [
+    ...(await describeOtherRegions(connection, relay)),
+    ...(lack === undefined ? [...(await describeFailingHandlers(ledger, retryAdvice)), ...advice] : [lack]),
+  ]
   const watched = { sources: () => sources, activity: () => activity }
   const idle = (wait?: WaitOptions): Promise<void> =>
     waitUntilIdle({ ...watched, explain: () => explain(SKIP_THE_WAIT) }, wait)
-  let relay: RelayOptions | undefined
   const time = createLocalTime({
     ...watched,
     connection,

@@ -22,7 +22,7 @@ import { logOverlaps } from '../../relay/log-overlaps.ts'
 import { createSqsPublisher } from '../../relay/publishers/sqs-publisher.ts'
 import { NO_ROUTES, readWrittenRoutes, type WrittenRoute } from '../../relay/publishers/written-routes.ts'
 import { createRelay } from '../../relay/relay.ts'
-import { RELAY_OPTIONS, type RelayOptions } from '../../relay/run.ts'
+import { EVERY_REGION, RELAY_OPTIONS, type RelayOptions } from '../../relay/run.ts'
 import { createSweeper } from '../../relay/sweep/sweeper.ts'
 import { OUTBOX_TABLE } from '../../table/definition.ts'
 import { streamFilters } from '../../table/stream-filters.ts'
@@ -109,7 +109,6 @@ export type Starters = {
    * `dynamodb-outbox/ops`. Throws `INVALID_USE` before `deliverTo` has finished.
    *
    * `deliverTo` starts no sweeper, so `readStatus` reports the concern `no-sweeper`, and `showMap` knows no routes.
-   * An operation that reads the DLQ takes a second, because it ends with a long poll.
    *
    * @example
    * import { on } from 'dynamodb-outbox/consumer'
@@ -199,8 +198,9 @@ const ONE_CALL =
  * the relay's Region. If `wakeUps` is true, it also matches scheduled rows, so that the relay can arrange to be invoked
  * when they are due.
  */
-export function relayFilter(wakeUps: boolean): FilterPattern {
-  return streamFilters({ regions: [LOCAL_REGION], wakeUps, globalTable: false })[0] as FilterPattern
+export function relayFilter(wakeUps: boolean, takesEveryRegion = false): FilterPattern {
+  const region = takesEveryRegion ? ({ exists: true } as const) : LOCAL_REGION
+  return streamFilters({ regions: [region], wakeUps, globalTable: false })[0] as FilterPattern
 }
 
 type StarterDependencies = Connections & {
@@ -277,7 +277,7 @@ export function createStarters(
   let relays = 0
   const connectRelay = (
     handler: FunctionCode<StreamEvent>,
-    wakeUps: boolean,
+    filter: FilterPattern,
     mapping: RelayStart['mapping'],
   ): Promise<StreamSource> => {
     watchRows()
@@ -287,7 +287,7 @@ export function createStarters(
       bisect: true,
       maxRetries: 10,
       reportBatchItemFailures: true,
-      filter: relayFilter(wakeUps),
+      filter,
       timeoutMs: RELAY_TIMEOUT_MS,
       ...mapping,
       handler,
@@ -298,7 +298,7 @@ export function createStarters(
     const withHints = { ...options, hints: createRelayHints(connection, urls, hasSkipped, findQueue) }
     const relay = createRelay(withHints)
     onRelay(withHints)
-    const stream = await connectRelay(relay, true, mapping)
+    const stream = await connectRelay(relay, relayFilter(true, EVERY_REGION in options), mapping)
     connectHints(aws, urls, oneRetryAtATime(relay))
     hintUrls = urls
     return stream
@@ -344,9 +344,9 @@ export function createStarters(
         starters.startConsumer({ queue, consumer })
       }
       gaps.setConsumers(started.flatMap(({ takes }) => (takes === 'everything' ? [] : takes)))
-      const routes = router.routes()
-      await starters.startRelay({ routes })
-      keep(sendDueRows({ client: dynamo, tableName: outboxTable, routes, clock }))
+      const relay = { routes: router.routes(), [EVERY_REGION]: true }
+      await starters.startRelay(relay)
+      keep(sendDueRows({ ...relay, client: dynamo, tableName: outboxTable, clock }))
       delivering = [...(delivering ?? []), ...started]
     },
     system: () => describeSystem(connection, delivering),
@@ -359,12 +359,12 @@ export function createStarters(
     },
     startRelay: async ({ handler, mapping, ...destinations } = {}) => {
       checkFor(handler)('startRelay', destinations, { ...RELAY_OPTIONS, queue: true, handler: true, mapping: true })
-      if (handler !== undefined) return connectRelay(handler, false, mapping)
+      if (handler !== undefined) return connectRelay(handler, relayFilter(false), mapping)
       const options = relayOptions(destinations)
       logOverlaps(options)
       if (options.hints === undefined) return connectWithHints(options, mapping)
       onRelay(options)
-      return connectRelay(createRelay(options), options.hints.wakeUp !== undefined, mapping)
+      return connectRelay(createRelay(options), relayFilter(options.hints.wakeUp !== undefined), mapping)
     },
     startSweeper: ({ handler, everyMs = SWEEP_MS, timeoutMs = SWEEPER_TIMEOUT_MS, ...destinations } = {}) => {
       checkFor(handler)('startSweeper', destinations, {

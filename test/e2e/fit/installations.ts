@@ -130,7 +130,7 @@ export const INSTALLATIONS: readonly Installation[] = [
     packages: [
       ...aws('latest'),
       ...typescript('7'),
-      ...['aws-cdk-lib@latest', 'constructs@10', 'tsx', 'esbuild', '@middy/core@7'],
+      ...['aws-cdk-lib@latest', 'constructs@10', 'tsx', 'esbuild', '@middy/core@7', '@tsconfig/node24'],
       ...['jest@30', '@types/jest@30', '@swc/core', '@swc/jest'],
     ],
     projects: [

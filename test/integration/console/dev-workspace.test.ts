@@ -2,8 +2,10 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
+import { createDevCode } from '../../../src/console/dev/dev-code.ts'
 import { startDev } from '../../../src/console/dev/start-dev.ts'
 import { CONSUMER_MARK } from '../../../src/deployment/settings.ts'
+import { startLocalAws } from '../../../src/testing/index.ts'
 import { waitFor } from '../../../src/testing/wait.ts'
 import { openWorkspace, SOURCES, tsconfig } from '../../support/workspace.ts'
 
@@ -128,4 +130,44 @@ it.each(['commonjs', 'module'])('`dev` reloads a changed mail template in a pack
   await until((text) => text.includes('sends Dear {{name}}'))
   write('mail.hbs', 'Hello {{name}}')
   expect(await until((text) => text.includes('sends Hello {{name}}'))).not.toContain('SyntaxError')
+})
+
+it('`dev` delivers the events and timers of another Region, also with "Send now"', async () => {
+  const { write } = openFolder()
+  const handler = `${IMPORTS}
+    export const handler = createConsumer({ name: 'desk', handlers: [on('t', 'h', ({ key }) => console.log('got', key))] })`
+  const app = `import { createOutbox } from ${source('index.ts')}
+    process.env.AWS_REGION = 'eu-west-2'
+    const event = (key, ms) => ({ source: 'shop', type: 't', key, data: {}, deliverAt: ms && Date.now() + ms })
+    await createOutbox().transact({ events: [event('now'), event('soon', 500), event('tomorrow', 86_400_000)] })`
+  const { dev, until } = await start(write('handler.mjs', handler), [process.execPath, write('app.mjs', app)])
+  await until((text) => text.includes('got now') && text.includes('got soon'))
+  const { origin, hash } = new URL(dev.url())
+  const headers = { origin, authorization: `Bearer ${hash.slice(1)}` }
+  const { events } = Object(await (await fetch(`${origin}/api/timers`, { headers })).json())
+  await fetch(`${origin}/api/send-now`, { method: 'POST', headers, body: JSON.stringify({ id: events[0].id }) })
+  expect(await until((text) => text.includes('got tomorrow'))).not.toContain('Region')
+})
+
+it('`dev` names only a file that is still loading after 15 seconds', async () => {
+  const { write } = openFolder()
+  await using aws = await startLocalAws()
+  const printed: string[] = []
+  const load = (file: string) => {
+    const code = createDevCode(aws, {
+      file,
+      env: {},
+      onLoad: () => {},
+      onOutput: () => {},
+      print: (text) => printed.push(text),
+    })
+    onTestFinished(code.shared.stop)
+    return code.load()
+  }
+  await load(write('quick.mjs', 'export const handler = () => {}'))
+  load(write('stuck.mjs', 'await new Promise(() => {})')).catch(() => {})
+  await aws.advanceTime(1000)
+  expect(printed).toEqual([])
+  await aws.advanceTime(15_000)
+  expect(printed).toEqual([expect.stringContaining('stuck.mjs is still loading after 15 seconds')])
 })
