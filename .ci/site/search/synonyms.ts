@@ -79,7 +79,7 @@ export const SYNONYMS: Readonly<Record<string, string>> = {
   pause: 'suspend, halt, temporarily, maintenance',
   shutdown: 'sigterm, sigint, shut down, close, terminate',
   tenant: 'customer, fair, starve',
-  external: 'third party, webhook, stripe, http',
+  external: 'third party, stripe, http',
 
   // Operations
   backlog: 'pile up, lag, falling behind, backed up',

@@ -26,7 +26,8 @@ const SEARCHES = {
   'delay a message for more than 15 minutes': 'docs/guides/timers.html',
   'skip retries for a permanent error': 'docs/guides/handle-events.html#skip-retries',
   'How do I get a graceful shutdown?': 'docs/guides/workers.html',
-  'cron jobs': 'docs/concepts.html#what-the-package-does-not-do',
+  'cron jobs': 'docs/guides/recipes.html#run-a-cron-job',
+  webhook: 'docs/guides/recipes.html#receive-a-webhook',
   // Words that the stemmer would merge with others.
   'custom serializer': 'docs/reference/event-rules.html#payload-serialization',
   liveness: 'docs/guides/workers.html#run-workers-in-production',
