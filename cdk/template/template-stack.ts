@@ -8,25 +8,34 @@ import {
   type IStackSynthesizer,
   RemovalPolicy,
   Stack,
+  type StackProps,
 } from 'aws-cdk-lib'
 import { ManagedPolicy, Role, ServicePrincipal } from 'aws-cdk-lib/aws-iam'
 import { Architecture, type CfnFunction, Code, Function as LambdaFunction, Runtime } from 'aws-cdk-lib/aws-lambda'
 import { LogGroup, RetentionDays } from 'aws-cdk-lib/aws-logs'
 import { type ITopic, Topic } from 'aws-cdk-lib/aws-sns'
 import type { Construct } from 'constructs'
+import type { TransactionalOutboxProps } from '../outbox/outbox-props.ts'
 import { TransactionalOutbox } from '../outbox/transactional-outbox.ts'
+
+type Options = Pick<StackProps, 'env'> & {
+  readonly verify?: boolean
+  /** Further props of the outbox, to compare an edited template with. */
+  readonly propsIn?: (stack: Stack) => TransactionalOutboxProps
+}
 
 /**
  * An outbox with one consumer, as a CloudFormation template for deployments without the CDK. The code comes from S3.
  */
 export class TemplateStack extends Stack {
-  constructor(scope: Construct, id: string, { verify = false } = {}) {
+  constructor(scope: Construct, id: string, { verify = false, propsIn, ...stackProps }: Options = {}) {
     super(scope, id, {
+      ...stackProps,
       description: 'Transactional outbox with one consumer, made by dynamodb-outbox',
       synthesizer: new DefaultStackSynthesizer({ generateBootstrapVersionRule: false }) as IStackSynthesizer,
     })
     const topic = new Topic(this, 'Alarms') as ITopic
-    const outbox = new TransactionalOutbox(this, 'Outbox', { alarms: { topic }, verify })
+    const outbox = new TransactionalOutbox(this, 'Outbox', { alarms: { topic }, verify, ...propsIn?.(this) })
     const handler = this.createHandler()
     const consumer = outbox.addConsumer('Consumer', { handler, emitsEvents: true })
     const writer = new ManagedPolicy(this, 'WriterPolicy', {

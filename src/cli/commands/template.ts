@@ -22,10 +22,12 @@ import { withoutFunction } from '../template/own-functions.ts'
 import { readConsumers } from '../template/read-consumers.ts'
 import { checkAgainstConsumers, readRoutes } from '../template/read-routes.ts'
 import { archiveOf, repeatConsumer } from '../template/repeat-consumer.ts'
+import { runEdit } from '../template/run-edit.ts'
 
 type Options = {
   readonly out: string
   readonly routes?: readonly string[]
+  readonly edit?: readonly string[]
   readonly keep?: string
   readonly verify?: boolean
   readonly ownFunctions?: boolean
@@ -45,13 +47,14 @@ export function templateCommand(io: Io): Command {
       'template shipping.ts --own-functions --out infra/',
       'template payment.ts shipping.ts --out infra/',
       'template --routes routes.json --out infra/',
+      'template shipping.ts --edit outbox-edit.mjs --out infra/',
       'template --out infra/',
     ],
   }
   return createCommand<Options>(
     about,
     io,
-    async ({ out, routes: routesFiles, keep, verify = false, ownFunctions = false, yes, json }, sources) => {
+    async ({ out, routes: routesFiles, edit, keep, verify = false, ownFunctions = false, yes, json }, sources) => {
       const path = join(out, 'template.json')
       if (existsSync(path) && !yes)
         throw usageError(`${path} exists. Add --yes to replace it. You lose your changes in this file.`)
@@ -59,7 +62,8 @@ export function templateCommand(io: Io): Command {
       const consumers = nameConsumers(await readAll(sources, io), keep)
       checkAgainstConsumers(written, consumers)
       const routes = routesOf(consumers, written)
-      const { stack, archives } = await render(consumers, written, { verify, ownFunctions })
+      const { stack: generated, archives } = await render(consumers, written, { verify, ownFunctions })
+      const stack = edit === undefined ? generated : await runEdit(edit, generated, io)
       const parent = await findParent(path)
       const template = formatTemplate(parent?.uploads ? withLocalCode(stack, Object.keys(archives)) : stack)
       const contents = { 'template.json': template, ...archives }
@@ -100,6 +104,7 @@ export function templateCommand(io: Io): Command {
     )
     .requiredOption('--out <folder>', 'the folder for template.json, relay.zip and sweeper.zip')
     .option('--routes <file>', 'a JSON file with routes to your own queues, topics and event buses', collect)
+    .option('--edit <file>', 'an .mjs file whose default export changes the template', collect)
     .option('--own-functions', 'leave out the consumers’ Lambda functions, because your own tool deploys them')
     .option(
       '--keep <consumer>',
@@ -181,7 +186,9 @@ function describe(
   const { Resources, Outputs } = JSON.parse(template) as Template
   for (const { id, timeLimit } of consumers) {
     const [, own] = Object.entries(Resources).find(([key]) => key.slice(0, -8) === `${id}Function`) ?? []
-    const tooShort = own && describeShortTimeout(timeLimit, Number(own.Properties['Timeout']))
+    // An edit can make the timeout a parameter, whose value is unknown here.
+    const seconds = Number(own?.Properties['Timeout'])
+    const tooShort = Number.isNaN(seconds) ? undefined : describeShortTimeout(timeLimit, seconds)
     if (tooShort !== undefined) warnings.push(`${tooShort} With --own-functions, you set the timeout yourself.`)
   }
   const policies = Object.keys(Outputs).filter((key) => /^OperatorPolicy\d*$/.test(key))

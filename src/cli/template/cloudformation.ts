@@ -1,5 +1,17 @@
 /* The parts of a CloudFormation template that the `template` command reads or changes. */
 
+/** The key in a template's `Metadata` that names the file of `--edit`. */
+export const EDITED_BY = 'DynamodbOutboxEdit'
+/** Security settings that only an edit writes. */
+export const SECURITY_SETTINGS = [
+  'PermissionsBoundary',
+  'VpcConfig',
+  'KmsKeyArn',
+  'KmsKeyId',
+  'KmsMasterKeyId',
+  'KMSMasterKeyId',
+]
+
 export type Resource = {
   Type: string
   Properties: Record<string, unknown>
@@ -10,6 +22,7 @@ export type Output = { readonly Description: string; readonly Value: unknown; re
 
 export type Template = {
   Description: string
+  Metadata?: Record<string, unknown>
   Parameters: Record<string, object>
   Conditions?: Record<string, object>
   Resources: Record<string, Resource>

@@ -1,22 +1,21 @@
+import { isDeepStrictEqual } from 'node:util'
 import { readTextFile } from '../../base/text-file.ts'
 import type { RouteFilter } from '../../deployment/declaration.ts'
 import { VARIABLES } from '../../deployment/settings.ts'
-import type { Template } from './cloudformation.ts'
+import { EDITED_BY, SECURITY_SETTINGS, type Template } from './cloudformation.ts'
 import { findLostRoutes } from './compare-routes.ts'
 import { destinationsIn } from './own-destinations.ts'
 
 type Resources = Template['Resources']
 
+const STORE = /^AWS::(SQS::Queue|DynamoDB::\w*Table)$/
 const WITHOUT_VERIFIER = 'The new template lacks the verifier and its alarms. To keep them, add --verify.'
 const WITH_FUNCTIONS =
   'The new template deploys a function for each consumer, and lacks the outputs for your own. To keep them, add --own-functions.'
 const WITHOUT_FUNCTIONS =
   'The new template deletes the functions of your consumers. Their events wait in the queues until you have deployed your own.'
-
-/** Security settings that this command never writes. */
-const ADDED_BY_HAND = ['PermissionsBoundary', 'VpcConfig', 'KmsKeyArn', 'KmsKeyId', 'KmsMasterKeyId', 'KMSMasterKeyId']
 const KEEP_CHANGES =
-  'If you still need that, add it again before you deploy, or see "Customize the template" in docs/guides/without-cdk.md.'
+  'If you still need that, add it with --edit or --routes before you deploy. See "Customize the template" in docs/guides/without-cdk.md.'
 
 /**
  * Compares `template` with the previous template at `path`, and warns about what deploying it would remove. The file's
@@ -35,11 +34,14 @@ export function describeLosses(path: string, template: Template, routes: readonl
   const hasConsumers = Object.keys(after).some((id) => /Ledger[0-9A-F]{8}$/.test(id))
   const loses = (json: string): boolean =>
     JSON.stringify(before).includes(json) && !JSON.stringify(after).includes(json)
-  const settings = ADDED_BY_HAND.filter((name) => loses(`"${name}":`))
+  const settings = SECURITY_SETTINGS.filter((name) => loses(`"${name}":`))
   const inFile = [...formerDestinations.values(), ...destinations.values()]
   const changes = [...findLostRoutes(before, routes, inFile), ...settings.map((name) => `your ${name}`)]
+  const edit = template.Metadata?.[EDITED_BY] ? undefined : previous.Metadata?.[EDITED_BY]
   return [
+    ...(edit ? [`The new template lacks the changes of ${edit}. To keep them, add --edit with that file.`] : []),
     ...describeLostStores(before, after),
+    ...describeReplacedStores(before, after),
     ...describeLostDestinations(formerDestinations, destinations),
     ...(changes.length > 0 ? [`The new template lacks ${changes.join(', ')}. ${KEEP_CHANGES}`] : []),
     ...(loses('"verifier.zip"') ? [WITHOUT_VERIFIER] : []),
@@ -71,12 +73,29 @@ function describeLostDestinations(
   return [`The new template lacks ${names.join(', ')}. If you deploy it, no more events are sent there. ${advice}`]
 }
 
+/** Warns about queues and tables that keep their logical id, but would no longer have the current data. */
+function describeReplacedStores(before: Resources, after: Resources): readonly string[] {
+  return Object.entries(after).flatMap(([id, { Type, Properties }]) => {
+    if (!STORE.test(Type) || !before[id]) return []
+    const isUsedIn = (resources: Resources): boolean => JSON.stringify(resources).includes(`{"Ref":"${id}"}`)
+    if (Type.endsWith('GlobalTable') && !isUsedIn(before) && isUsedIn(after))
+      return [
+        `The new template uses ${id} again. If you have restored that table, keep the call of restore in your edit.`,
+      ]
+    return ['TableName', 'QueueName', 'FifoQueue']
+      .filter((name) => !isDeepStrictEqual(before[id]?.Properties?.[name], Properties?.[name]))
+      .map(
+        (name) => `The ${name} of ${id} has changed. If it is deployed, CloudFormation replaces it with an empty one.`,
+      )
+  })
+}
+
 /**
  * Warns about queues and tables whose logical id is in the previous template but not in the new one. A mere rename of
  * the id is a loss too, because CloudFormation then creates a new, empty resource.
  */
 function describeLostStores(before: Resources, after: Resources): readonly string[] {
-  const isStore = (id: string): boolean => /^AWS::(SQS::Queue|DynamoDB::\w*Table)$/.test(before[id]?.Type ?? '')
+  const isStore = (id: string): boolean => STORE.test(before[id]?.Type ?? '')
   const lost = Object.keys(before).filter((id) => isStore(id) && !Object.hasOwn(after, id))
   if (lost.length === 0) return []
   const wasBuilt = lost.some((id) => id.startsWith('OutboxConsumerQueue'))

@@ -1,0 +1,147 @@
+// Edits for `dynamodb-outbox template --edit`, for settings that span several resources. Copy this file, and call its
+// functions from your own edit. "Customize the template" in docs/guides/without-cdk.md says what to prepare for each.
+
+const RELAY = 'OutboxRelay5EB66629'
+const SWEEPER = 'OutboxSweeperD9EF836C'
+const VERIFIER = 'OutboxVerifier8A659242'
+const INTERNAL_MAPPINGS = ['OutboxRelayWakeUpsMappingC740C9C8', 'OutboxRelayHandOversMapping7352A393']
+const TABLE = 'AWS::DynamoDB::GlobalTable'
+
+const KEY_ACTIONS = [
+  'kms:Decrypt',
+  'kms:DescribeKey',
+  'kms:Encrypt',
+  'kms:GenerateDataKey',
+  'kms:ReEncryptFrom',
+  'kms:ReEncryptTo',
+]
+const NETWORK_ACTIONS = [
+  'ec2:AssignPrivateIpAddresses',
+  'ec2:CreateNetworkInterface',
+  'ec2:DeleteNetworkInterface',
+  'ec2:DescribeNetworkInterfaces',
+  'ec2:DescribeSubnets',
+  'ec2:UnassignPrivateIpAddresses',
+]
+
+/**
+ * Encrypts the tables, queues and logs with a customer managed KMS key, whose own policy must allow CloudWatch Logs.
+ * `keyArn` is an ARN, or a reference such as `{ Ref: 'KeyArn' }`.
+ */
+export function encryptionKey(template, keyArn) {
+  if (!isReference(keyArn) && !/^arn:[\w-]+:kms:[\w-]+:\d{12}:key\/[\w-]+$|^\{\{resolve:/.test(keyArn))
+    throw new Error('encryptionKey needs the ARN of a key. IAM accepts neither an alias nor a key id')
+  for (const logs of all(template, 'AWS::Logs::LogGroup')) logs.KmsKeyId = keyArn
+  for (const queue of all(template, 'AWS::SQS::Queue')) {
+    delete queue.SqsManagedSseEnabled
+    queue.KmsMasterKeyId = keyArn
+  }
+  for (const table of all(template, TABLE)) {
+    table.SSESpecification = { SSEEnabled: true, SSEType: 'KMS' }
+    table.Replicas[0].SSESpecification = { KMSMasterKeyId: keyArn }
+  }
+  for (const policy of all(template, 'AWS::IAM::Policy', 'AWS::IAM::ManagedPolicy'))
+    if (/"(dynamodb|sqs):/.test(JSON.stringify(policy))) allow(policy, KEY_ACTIONS, keyArn)
+}
+
+/**
+ * Runs the generated functions in a VPC. The subnets must reach DynamoDB, SQS and each destination, and SSM with
+ * `--verify`. Each setting is a list of ids, or a reference to a list.
+ */
+export function vpc(template, { subnetIds, securityGroupIds } = {}) {
+  if (![subnetIds, securityGroupIds].every((ids) => isReference(ids) || (Array.isArray(ids) && ids[0])))
+    throw new Error('vpc needs { subnetIds, securityGroupIds }, each with a list of ids')
+  for (const { fn, policy } of generatedFunctions(template)) {
+    fn.VpcConfig = structuredClone({ SubnetIds: subnetIds, SecurityGroupIds: securityGroupIds })
+    // Lambda creates the network interfaces later, so there is no narrower resource.
+    allow(policy, NETWORK_ACTIONS, '*')
+  }
+}
+
+/** Reserves `total` concurrent executions for the relay, and one more for the sweeper. */
+export function reservedConcurrency({ Resources }, total) {
+  if (!Number.isInteger(total) || total < 10) throw new Error('reservedConcurrency needs a whole number of at least 10')
+  Resources[RELAY].Properties.ReservedConcurrentExecutions = total
+  Resources[SWEEPER].Properties.ReservedConcurrentExecutions = 1
+  // Each internal queue may use a quarter, which leaves half for the table's stream.
+  const MaximumConcurrency = Math.min(1000, Math.floor(total / 4))
+  for (const id of INTERNAL_MAPPINGS)
+    Object.assign(Resources[id].Properties, { BatchSize: 10, ScalingConfig: { MaximumConcurrency } })
+}
+
+/** Sets how long an event stays in the outbox table after it was relayed. */
+export function keepRelayed({ Resources }, { days } = {}) {
+  // The row of a lost event must not expire before the verifier has checked it.
+  const least = VERIFIER in Resources ? 4 : 1
+  if (!Number.isInteger(days) || days < least || days > 365)
+    throw new Error(`keepRelayed needs { days }, with a whole number from ${least} to 365`)
+  for (const id of [RELAY, SWEEPER])
+    Resources[id].Properties.Environment.Variables.OUTBOX_KEEP_RELAYED_SECONDS = String(days * 86_400)
+}
+
+/**
+ * Removes the alarms, the dashboard and the metrics, and lets CloudFormation DELETE ALL DATA with the stack. Give such
+ * a stage its own `--out`, so that this template never reaches production.
+ */
+export function throwawayStage(template) {
+  for (const table of all(template, TABLE)) table.Replicas[0].DeletionProtectionEnabled = false
+  for (const [id, resource] of Object.entries(template.Resources)) {
+    if (resource.DeletionPolicy) Object.assign(resource, { DeletionPolicy: 'Delete', UpdateReplacePolicy: 'Delete' })
+    if (resource.Type.startsWith('AWS::CloudWatch::')) delete template.Resources[id]
+  }
+  for (const { fn } of generatedFunctions(template)) fn.Environment.Variables.POWERTOOLS_METRICS_DISABLED = 'true'
+}
+
+/**
+ * Points each `Ref` and `Fn::GetAtt` of the table with the logical id `id` at a restored table. A ledger needs no
+ * `streamArn`. The damaged table stays in the stack, so KEEP THIS CALL FOR GOOD, or the stack returns to that table.
+ */
+export function restore(template, id, { tableArn, streamArn } = {}) {
+  const tables = Object.keys(template.Resources).filter((key) => template.Resources[key].Type === TABLE)
+  if (!tables.includes(id)) throw new Error(`restore needs the logical id of a table: ${tables.join(', ')}`)
+  const [, name] = /^arn:[\w-]+:dynamodb:[\w-]+:\d{12}:table\/([\w.-]+)$/.exec(tableArn) ?? []
+  if (name === undefined) throw new Error('restore needs { tableArn }, with the ARN of the restored table')
+  if (template.Resources[id].Properties.StreamSpecification && !streamArn?.startsWith(`${tableArn}/stream/`))
+    throw new Error(`restore needs { streamArn }, with the LatestStreamArn of ${name}`)
+  const text = JSON.stringify(template)
+  if (!text.includes(`{"Ref":"${id}"}`)) throw new Error(`${id} is restored twice. Keep only the newest call`)
+  if (text.includes(`"${tableArn}"`))
+    throw new Error(`The template already uses ${name}. Restore each table under its own name`)
+
+  const replacements = new Map([
+    [JSON.stringify({ Ref: id }), name],
+    [JSON.stringify({ 'Fn::GetAtt': [id, 'Arn'] }), tableArn],
+    [JSON.stringify({ 'Fn::GetAtt': [id, 'StreamArn'] }), streamArn],
+  ])
+  const replaceIn = (parent) => {
+    for (const [key, value] of Object.entries(parent)) {
+      const replacement = replacements.get(JSON.stringify(value))
+      if (replacement !== undefined) parent[key] = replacement
+      else if (typeof value === 'object' && value !== null) replaceIn(value)
+    }
+  }
+  replaceIn(template)
+}
+
+/** Returns the properties of the resources of these types. */
+function all({ Resources }, ...types) {
+  return Object.values(Resources)
+    .filter(({ Type }) => types.includes(Type))
+    .map((resource) => (resource.Properties ??= {}))
+}
+
+/** Returns the properties of each generated function, and those of its role's policy. */
+function generatedFunctions({ Resources }) {
+  return Object.values(Resources).flatMap(({ Type, Properties: fn, DependsOn = [] }) => {
+    const id = [DependsOn].flat().find((one) => one.includes('RoleDefaultPolicy'))
+    return Type === 'AWS::Lambda::Function' && id ? [{ fn, policy: Resources[id].Properties }] : []
+  })
+}
+
+function allow(policy, actions, Resource) {
+  policy.PolicyDocument.Statement.push({ Action: [...actions], Effect: 'Allow', Resource })
+}
+
+function isReference(value) {
+  return Object.keys(value ?? {}).some((key) => key === 'Ref' || key.startsWith('Fn::'))
+}

@@ -1,0 +1,133 @@
+import { mkdtempSync } from 'node:fs'
+import { join } from 'node:path'
+import { App, Duration, type Stack } from 'aws-cdk-lib'
+import { SecurityGroup, Vpc } from 'aws-cdk-lib/aws-ec2'
+import { Key } from 'aws-cdk-lib/aws-kms'
+import { beforeAll, describe, expect, inject, it } from 'vitest'
+import type { TransactionalOutboxProps } from '../../../cdk/outbox/outbox-props.ts'
+import { TemplateStack } from '../../../cdk/template/template-stack.ts'
+import type { Template } from '../../../src/cli/template/cloudformation.ts'
+import { withoutFunction } from '../../../src/cli/template/own-functions.ts'
+import { ensureTemplates } from '../../support/cdk.ts'
+import { openProject } from './edit-kit.ts'
+
+beforeAll(() => ensureTemplates())
+
+const REGION = 'eu-west-2'
+const KEY = `arn:aws:kms:${REGION}:111111111111:key/1234abcd`
+const TABLES = `arn:aws:dynamodb:${REGION}:111111111111:table`
+const WITH_KEY = `edits.encryptionKey(template, '${KEY}')`
+const IN_VPC = `edits.vpc(template, { subnetIds: ['subnet-1'], securityGroupIds: ['sg-1'] })`
+const RESTORE_TABLE = `edits.restore(template, 'OutboxTableF17138FA', { tableArn: '${TABLES}/events', streamArn: '${TABLES}/events/stream/1' })`
+const restoreLedger = (name: string): string =>
+  `edits.restore(template, 'OutboxConsumerLedger5EE5C903', { tableArn: '${TABLES}/${name}' })`
+
+type PropsIn = (stack: Stack) => TransactionalOutboxProps
+
+function synthesize(propsIn: PropsIn, verify: boolean): Template {
+  const outdir = mkdtempSync(join(inject('testFiles'), 'synth-'))
+  const app = new App({ outdir, analyticsReporting: false, builtinCloudFormationValidation: false })
+  const { stackName } = new TemplateStack(app, 'Outbox', { verify, propsIn, env: { region: REGION } })
+  return app.synth().getStackByName(stackName).template
+}
+
+/** Turns references into text, and policies into sorted lists of single permissions. Leaves out `DependsOn`. */
+function normalize({ Resources, Outputs }: Template): Record<string, unknown> {
+  const split = ({ Action, Resource, ...rest }: Record<string, unknown>) =>
+    [Action].flat().flatMap((action) => [Resource].flat().map((arn) => JSON.stringify([action, arn, rest])))
+  return JSON.parse(JSON.stringify({ ...Resources, Outputs }), (key, value) => {
+    // The props do not reach a consumer's own function and logs. Another test covers them.
+    if (key === 'DependsOn' || /^Consumer(Function|Logs|RoleDefaultPolicy)/.test(key)) return undefined
+    if (key === 'Statement') return [...new Set(value.flatMap(split))].sort()
+    if (value.Ref) return value.Ref === 'AWS::Region' ? REGION : `<${value.Ref}>`
+    return value['Fn::GetAtt']?.join('.') ?? value['Fn::Join']?.[1].join(value['Fn::Join'][0]) ?? value
+  })
+}
+
+describe.each<[string, PropsIn]>([
+  [WITH_KEY, (stack) => ({ encryptionKey: Key.fromKeyArn(stack, 'Key', KEY) })],
+  [
+    IN_VPC,
+    (stack) => ({
+      vpc: Vpc.fromVpcAttributes(stack, 'Vpc', {
+        vpcId: 'vpc-1',
+        availabilityZones: ['a'],
+        privateSubnetIds: ['subnet-1'],
+      }),
+      securityGroups: [SecurityGroup.fromSecurityGroupId(stack, 'Group', 'sg-1')],
+      hints: true,
+    }),
+  ],
+  ['edits.reservedConcurrency(template, 10)', () => ({ reservedConcurrency: 10 })],
+  ['edits.reservedConcurrency(template, 5000)', () => ({ reservedConcurrency: 5000 })],
+  ['edits.keepRelayed(template, { days: 30 })', () => ({ keepRelayed: Duration.days(30) })],
+])('%s', (edit, propsIn) => {
+  it.each([false, true])('equals the constructs, also with --own-functions (--verify: %s)', async (verify) => {
+    const { generate } = await openProject()
+    const flags = verify ? ['--verify'] : []
+    const synthesized = synthesize(propsIn, verify)
+    expect(normalize((await generate(edit, ...flags)).template)).toEqual(normalize(synthesized))
+    const own = await generate(edit, ...flags, '--own-functions')
+    expect(normalize(own.template)).toEqual(normalize(withoutFunction(synthesized)))
+  })
+})
+
+it('the key and the VPC cover the function of each consumer', async () => {
+  const { generate, consumers } = await openProject()
+  const { Resources } = (await generate(`${WITH_KEY}; ${IN_VPC}`, await consumers(['mail', 'shipping']))).template
+  for (const id of ['Mail', 'Shipping']) {
+    expect(Resources[`${id}LogsE1B78D1C`]?.Properties).toEqual({ RetentionInDays: 90, KmsKeyId: KEY })
+    expect(Resources[`${id}Function40CB859D`]?.Properties['VpcConfig']).toEqual({
+      SubnetIds: ['subnet-1'],
+      SecurityGroupIds: ['sg-1'],
+    })
+    expect(JSON.stringify(Resources[`${id}RoleDefaultPolicy2C8B36A4`])).toMatch(
+      /kms:Decrypt.*ec2:CreateNetworkInterface/,
+    )
+  }
+})
+
+it('a throwaway stage retains nothing, and has no monitoring', async () => {
+  const { text } = await (await openProject()).generate('edits.throwawayStage(template)', '--verify')
+  expect(text).not.toMatch(/"Retain|AWS::CloudWatch|"DeletionProtectionEnabled":true/)
+  expect(text.match(/"POWERTOOLS_METRICS_DISABLED":"true"/g)).toHaveLength(4)
+})
+
+it('restored tables replace every use of the damaged ones, and dropping such an edit gives a warning', async () => {
+  const { generate } = await openProject()
+  const flags = ['--verify', '--own-functions']
+  const plain = await generate('relay.MemorySize = 1024', ...flags)
+  const { template, err } = await generate(
+    `${RESTORE_TABLE}; ${restoreLedger('ledger')}; relay.MemorySize = 1024`,
+    ...flags,
+  )
+  const expected = plain.text
+    .replaceAll('{"Ref":"OutboxTableF17138FA"}', '"events"')
+    .replace(/\{\s+"Ref": "OutboxTableF17138FA"\s+\}/, '"events"')
+    .replaceAll('{"Fn::GetAtt":["OutboxTableF17138FA","Arn"]}', `"${TABLES}/events"`)
+    .replaceAll('{"Fn::GetAtt":["OutboxTableF17138FA","StreamArn"]}', `"${TABLES}/events/stream/1"`)
+    .replaceAll('{"Ref":"OutboxConsumerLedger5EE5C903"}', '"ledger"')
+    .replaceAll('{"Fn::GetAtt":["OutboxConsumerLedger5EE5C903","Arn"]}', `"${TABLES}/ledger"`)
+  expect(template).toEqual(JSON.parse(expected))
+  expect(JSON.stringify(template).match(/F17138FA|5EE5C903/g)).toHaveLength(2)
+  expect(err).not.toContain('The new template')
+  expect((await generate(RESTORE_TABLE, ...flags)).err).toContain('uses OutboxConsumerLedger5EE5C903 again')
+})
+
+it.each([
+  [`edits.encryptionKey(template, 'alias/shop')`, 'encryptionKey needs the ARN'],
+  [`edits.vpc(template, { subnetIds: 'subnet-1,subnet-2', securityGroupIds: ['sg-1'] })`, 'vpc needs'],
+  ['edits.reservedConcurrency(template, 9)', 'at least 10'],
+  ['edits.keepRelayed(template, { days: 3 })', 'from 4 to 365'],
+  ['edits.keepRelayed(template, 30)', 'needs { days }'],
+  [`edits.restore(template, 'OutboxTable')`, 'OutboxTableF17138FA, OutboxConsumerLedger5EE5C903'],
+  [`edits.restore(template, 'OutboxTableF17138FA', { tableArn: 'events' })`, 'needs { tableArn }'],
+  [RESTORE_TABLE.replace('events/stream', 'damaged/stream'), 'LatestStreamArn of events'],
+  [`${RESTORE_TABLE}; ${restoreLedger('events')}`, 'already uses events'],
+  [`${restoreLedger('first')}; ${restoreLedger('second')}`, 'restored twice'],
+])('%s is refused, with the line of the call', async (edit, message) => {
+  const { code, err } = await (await openProject()).run(edit, '--verify')
+  expect(code).toBe(2)
+  expect(err).toContain('edit.mjs:4: ')
+  expect(err).toContain(message)
+})
