@@ -40,8 +40,11 @@ export function encryptionKey(template, keyArn) {
     table.SSESpecification = { SSEEnabled: true, SSEType: 'KMS' }
     table.Replicas[0].SSESpecification = { KMSMasterKeyId: keyArn }
   }
-  for (const policy of all(template, 'AWS::IAM::Policy', 'AWS::IAM::ManagedPolicy'))
+  for (const [id, { Type, Properties: policy }] of Object.entries(template.Resources)) {
+    // Operators get the key with their first policy. The further ones have no room for it.
+    if (!/^AWS::IAM::(Managed)?Policy$/.test(Type) || /^OperatorPolicy\d+Part$/.test(id)) continue
     if (/"(dynamodb|sqs):/.test(JSON.stringify(policy))) allow(policy, KEY_ACTIONS, keyArn)
+  }
 }
 
 /**
@@ -123,10 +126,10 @@ export function restore(template, id, { tableArn, streamArn } = {}) {
   replaceIn(template)
 }
 
-/** Returns the properties of the resources of these types. */
-function all({ Resources }, ...types) {
+/** Returns the properties of the resources of this type. */
+function all({ Resources }, type) {
   return Object.values(Resources)
-    .filter(({ Type }) => types.includes(Type))
+    .filter(({ Type }) => Type === type)
     .map((resource) => (resource.Properties ??= {}))
 }
 

@@ -32,6 +32,7 @@ import { destroy, typeForSample, updateInPlace } from './sample.ts'
 import { AWS_PACE, pace, ROOT, run, throwIfStopped } from './shell.ts'
 import { createSteps } from './steps.ts'
 import { deployTemplate } from './template.ts'
+import { deployEdits, deployRestoredTables, lintShippedEdits } from './template-edits.ts'
 import { removeAll } from './things.ts'
 import { deployWithOpenTofu, deployWithSam, mockPulumi } from './tools.ts'
 import { moveToTopics } from './topics.ts'
@@ -179,6 +180,10 @@ async function deployOthers(): Promise<void> {
   await step(['deployments'], 'docs/guides/without-cdk.md, word by word', () =>
     deployTemplate(join(shop, 'without-cdk')),
   )
+  const deployed = join(shop, 'without-cdk/after')
+  await step(['deployments'], 'edits are deployed, and outlast a second consumer', () => deployEdits(deployed))
+  await step(['deployments'], 'an edit moves the stack to restored tables', () => deployRestoredTables(deployed))
+  await step(['deployments'], 'cfn-lint passes each ready-made edit', () => lintShippedEdits(deployed))
   await step(['routes'], 'a nested outbox feeds filtered queues', () =>
     deployNestedRoutes(join(shop, 'nested'), deployLikeSamCli),
   )

@@ -31,8 +31,9 @@ export const RELEASE = '4fcef0a'
 export async function deployTemplate(folder: string): Promise<void> {
   await moveToOwnFunctions(folder, {}, (app) => follow('docs/guides/without-cdk.md#serverless-framework', app))
   // The part `tools` deploys these.
-  for (const section of ['sam', 'terraform']) await writeFiles(`${PAGE}#${section}`, folder)
-  await type('cfn-lint template.yaml && hcl2tojson --quiet outbox.tf', folder)
+  for (const section of ['sam', 'terraform', 'attach-a-policy-to-an-existing-role'])
+    await writeFiles(`${PAGE}#${section}`, folder)
+  await type('cfn-lint template.yaml && hcl2tojson --quiet outbox.tf && hcl2tojson --quiet existing-role.tf', folder)
   // This test has installed MiniStack already, and runs on the same corrections.
   await follow('docs/guides/without-cdk.md#try-it-on-an-emulator', join(folder, '..'), {
     'pip install': 'pip install --dry-run --no-index --no-deps',
@@ -78,7 +79,7 @@ export async function moveToOwnFunctions(
   assert.match(old, /"name":"shipping"/)
 }
 
-/** Edits the generated template as the runbook says for an account that limits each function to 512 MB. */
+/** The emulator limits each function to 512 MB. This also serves releases that have no `--edit`. */
 export async function lowerSweeperMemory(folder: string): Promise<void> {
   const path = join(folder, 'infra/template.json')
   const edited = (await readFile(path, 'utf8')).replace(/(?<="MemorySize": ?)1769/, '512')

@@ -9,12 +9,13 @@ import { TemplateStack } from '../../../cdk/template/template-stack.ts'
 import type { Template } from '../../../src/cli/template/cloudformation.ts'
 import { withoutFunction } from '../../../src/cli/template/own-functions.ts'
 import { ensureTemplates } from '../../support/cdk.ts'
+import { upTo } from '../../support/up-to.ts'
 import { openProject } from './edit-kit.ts'
 
 beforeAll(() => ensureTemplates())
 
 const REGION = 'eu-west-2'
-const KEY = `arn:aws:kms:${REGION}:111111111111:key/1234abcd`
+const KEY = `arn:aws:kms:${REGION}:111111111111:key/1234abcd-12ab-34cd-56ef-1234567890ab`
 const TABLES = `arn:aws:dynamodb:${REGION}:111111111111:table`
 const WITH_KEY = `edits.encryptionKey(template, '${KEY}')`
 const IN_VPC = `edits.vpc(template, { subnetIds: ['subnet-1'], securityGroupIds: ['sg-1'] })`
@@ -86,6 +87,21 @@ it('the key and the VPC cover the function of each consumer', async () => {
     )
   }
 })
+
+it.each(['--verify', '--own-functions'])(
+  "with the key and %s, the operators' policies fit IAM's limit",
+  async (flag) => {
+    const { generate, consumers } = await openProject()
+    const { template } = await generate(WITH_KEY, await consumers(upTo(20).map((n) => `service-${n}`)), flag)
+    const deployed = (name: string, value: unknown) =>
+      name === 'Resource' ? [value].flat().map((arn) => (typeof arn === 'string' ? arn : 'x'.repeat(130))) : value
+    const policies = Object.entries(template.Resources)
+      .filter(([id]) => id.startsWith('OperatorPolicy'))
+      .map(([, { Properties }]) => JSON.stringify(Properties['PolicyDocument'], deployed))
+    expect(policies[0]).toContain(KEY)
+    expect(Math.max(...policies.map(({ length }) => length))).toBeLessThanOrEqual(6144)
+  },
+)
 
 it('a throwaway stage retains nothing, and has no monitoring', async () => {
   const { text } = await (await openProject()).generate('edits.throwawayStage(template)', '--verify')
