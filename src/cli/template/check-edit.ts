@@ -46,6 +46,8 @@ function* findBrokenStructure({ Parameters, Conditions, Resources, Outputs }: Te
   for (const [id, resource] of Object.entries(Resources)) {
     if (resource.Type === undefined) yield `${id} has no Type.`
     for (const key of Object.keys(resource)) if (!ATTRIBUTE.test(key)) yield `${id}.${key} belongs in its Properties.`
+    for (const key of ['DeletionPolicy', 'UpdateReplacePolicy', 'DependsOn'])
+      if (resource.Properties?.[key]) yield `${key} is not a property. Set template.Resources.${id}.${key}.`
   }
   const defined = { ...Parameters, ...Conditions, ...Resources }
   for (const [path, name] of valuesIn({ Conditions, Resources, Outputs })) {

@@ -110,6 +110,7 @@ describe('a refusal leaves the previous files as they were', () => {
     [`table.Replicas = [{ Region: 'eu-west-1' }]`, /has lost DeletionProtectionEnabled, .*PointInTimeRecovery/],
     ['Resources.OutboxConsumerMapping9F56403D.Properties = {}', /has lost ReportBatchItemFailures/],
     [`Resources.${RELAY}.MemorySize = 512`, /MemorySize belongs in its Properties/],
+    [`table.DeletionPolicy = 'Delete'`, /DeletionPolicy is not a property/],
     ['Resources.Relay = { Properties: {} }', /Relay has no Type/],
     [`template.Parameters = { Stage: { Type: 'String' } }`, /refers to CodeBucket/],
     ['delete Resources.Alarms04B5A0BF', /refers to Alarms04B5A0BF/],
