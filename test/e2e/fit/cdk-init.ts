@@ -3,6 +3,7 @@ import { globSync } from 'node:fs'
 import { mkdir, readFile, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { readBlocks } from '../../support/pages.ts'
+import { TIME_LIMITS } from '../deploy/clients.ts'
 import { ROOT, typeUntil } from '../deploy/shell.ts'
 
 /*
@@ -33,7 +34,7 @@ const FILES = {
   'client.ts': `import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
     import { DynamoDBDocumentClient } from '@aws-sdk/lib-dynamodb'
 
-    export const connect = () => DynamoDBDocumentClient.from(new DynamoDBClient({ region: 'eu-west-2' }))`,
+    export const connect = () => DynamoDBDocumentClient.from(new DynamoDBClient({ ...${JSON.stringify(TIME_LIMITS)}, region: 'eu-west-2' }))`,
   'test/timer.test.ts': `import { createOutbox } from 'dynamodb-outbox'
     import { on } from 'dynamodb-outbox/consumer'
     import { redrive } from 'dynamodb-outbox/ops'

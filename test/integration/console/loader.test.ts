@@ -105,6 +105,14 @@ const plans = fc.sample(
 )
 
 const PRINT = "import { name } from './name'; console.log(name)"
+/** An endless recursion of resolve hooks is only slow, because the stack overflow is caught. This makes it fail. */
+const EXIT_ON_RECURSION = `let depth = 0
+  process.getBuiltinModule('module').registerHooks({
+    resolve: (specifier, context, next) => {
+      if (++depth > 10) process.exit(9)
+      try { return next(specifier, context) } finally { depth-- }
+    },
+  })`
 const DECORATORS = { experimentalDecorators: true }
 
 describe.each(['module', 'commonjs'])('in a workspace of the type %s', (type) => {
@@ -131,7 +139,7 @@ describe.each(['module', 'commonjs'])('in a workspace of the type %s', (type) =>
   it.each([
     ['an installed package', 'tsconfig.json', '@bases/old/tsconfig.json', 'none'],
     ['a workspace', 'app/tsconfig.json', 'linked/base.json', 'none'],
-    ['two packages', 'app/tsconfig.json', ['@bases/old', 'linked/base.json'], 'none'],
+    ['two packages', 'app/lib/tsconfig.json', ['@bases/old/tsconfig.json', 'linked/base.json'], 'none'],
     ['a package, in a library', 'app/lib/tsconfig.json', '@bases/old', 'none'],
     ['a package that is not installed', 'app/tsconfig.json', '@bases/missing/tsconfig.json', 'field'],
   ])('a tsconfig can extend %s', async (_, path, base, printed) => {
@@ -143,7 +151,7 @@ describe.each(['module', 'commonjs'])('in a workspace of the type %s', (type) =>
       'linked/package.json': {},
       'linked/base.json': { extends: '@bases/old/tsconfig.json' },
       'app/lib/name.ts': `import 'installed'\n${SOURCES.field}`,
-      'app/main.ts': "import { name } from './lib/name'; console.log(name)",
+      'app/main.ts': `${EXIT_ON_RECURSION}\nimport('./lib/name').then(({ name }) => console.log(name))`,
     })
     symlinkSync(join(workspace.folder, 'linked'), join(workspace.folder, 'node_modules/linked'), 'junction')
     expect(await load(workspace, 'app/main.ts')).toBe(printed)
