@@ -6,8 +6,8 @@ import { propertyOf } from '../../src/base/errors.ts'
 import { renderResource } from '../rendered-resource.ts'
 
 /**
- * Warns of each EventBridge rule whose messages the consumer's queue will reject. A rule sends no deduplication id, so a
- * FIFO queue needs content-based deduplication. Imported queues and the rules of other stacks are not checked.
+ * Warns of each EventBridge rule or schedule whose messages the consumer's queue will reject. They send no deduplication
+ * id, so a FIFO queue needs content-based deduplication. Imported queues and other stacks are not checked.
  */
 export function warnOfRejectedRules(consumer: Construct, queue: IQueue): void {
   const resource = queue.node.defaultChild
@@ -18,13 +18,17 @@ export function warnOfRejectedRules(consumer: Construct, queue: IQueue): void {
   const rules = stack.node
     .findAll()
     .filter((one) => CfnResource.isCfnResource(one))
-    .filter((one) => one.cfnResourceType === 'AWS::Events::Rule' && Stack.of(one) === stack)
-    .filter((rule) => [settingOf(rule, 'Targets')].flat().some(isQueue))
+    .filter((one) => Stack.of(one) === stack && targetsOf(one).some(isQueue))
   if (rules.length === 0 || !needsDeduplicationId(resource)) return
   Annotations.of(consumer).addWarningV2(
     'dynamodb-outbox:rule-to-fifo-queue',
-    `This consumer's FIFO queue will reject the messages of ${rules.map(({ node }) => node.path).join(', ')}, because an EventBridge rule sends no deduplication id. Let the rule invoke a function that publishes an event, or turn on the queue's content-based deduplication. For a new consumer, you can set \`fifo: false\` instead.`,
+    `This consumer's FIFO queue will reject the messages of ${rules.map(({ node }) => node.path).join(', ')}, because an EventBridge rule or schedule sends no deduplication id. Let it invoke a function that publishes an event, or turn on the queue's content-based deduplication. For a new consumer, you can set \`fifo: false\` instead.`,
   )
+}
+
+function targetsOf(resource: CfnResource): readonly unknown[] {
+  if (resource.cfnResourceType === 'AWS::Events::Rule') return [settingOf(resource, 'Targets')].flat()
+  return resource.cfnResourceType === 'AWS::Scheduler::Schedule' ? [settingOf(resource, 'Target')] : []
 }
 
 /** False also if a parameter or a condition decides, because its value is not known yet. */

@@ -2,6 +2,7 @@ import { CfnParameter, type CfnResource, Stack } from 'aws-cdk-lib'
 import { Annotations, Match } from 'aws-cdk-lib/assertions'
 import { CfnRule, Rule, Schedule } from 'aws-cdk-lib/aws-events'
 import { SqsQueue } from 'aws-cdk-lib/aws-events-targets'
+import { CfnSchedule } from 'aws-cdk-lib/aws-scheduler'
 import { type IQueue, Queue } from 'aws-cdk-lib/aws-sqs'
 import type { Construct } from 'constructs'
 import { expect, it } from 'vitest'
@@ -49,6 +50,15 @@ it.each<Case>([
         targets: [{ id: 'a', arn: queueOf(stack).queueArn }],
       }),
   ],
+  [
+    'the queue as a CfnSchedule',
+    (stack) =>
+      new CfnSchedule(stack, 'Daily', {
+        scheduleExpression: 'rate(1 day)',
+        flexibleTimeWindow: { mode: 'OFF' },
+        target: { arn: queueOf(stack).queueArn, roleArn: 'arn:aws:iam::111111111111:role/scheduler' },
+      }),
+  ],
 ])('warns of a rule that targets %s', (_, build) => {
   expect(warningsOf(build)).toEqual([expect.stringContaining('will reject the messages of Stack/Daily')])
 })
@@ -64,6 +74,14 @@ it.each<Case>([
   ['an imported queue', (stack) => cron(stack, consume(stack, Queue.fromQueueArn(stack, 'Imported', ARN)))],
   ['another queue', (stack) => [queueOf(stack), cron(stack, new Queue(stack, 'Other', { fifo: true }))]],
   ['another queue by an override', (stack) => override(cron(stack, queueOf(stack)), ARN, 'Targets.0.Arn')],
+  [
+    'the queue from another stack',
+    (stack) =>
+      cron(
+        new Stack(stack.node.root, 'Other'),
+        Queue.fromQueueAttributes(stack, 'Shared', { queueArn: queueOf(stack).queueArn, fifo: true }),
+      ),
+  ],
 ])('does not warn of a rule that targets %s', (_, build) => {
   expect(warningsOf(build)).toEqual([])
 })
