@@ -1,6 +1,10 @@
 import { expect, it } from 'vitest'
+import { MALFORMED } from '../../../../src/base/stored-texts.ts'
 import { on, permanentError, retryLater } from '../../../../src/consumer/index.ts'
+import type { LedgerRow } from '../../../../src/ledger/format/ledger-row.ts'
+import { findOldRuns } from '../../../../src/ops/dead-letters/old-runs.ts'
 import { discard, type OutboxSystem, redrive, replay } from '../../../../src/ops/index.ts'
+import type { DeadItem } from '../../../../src/ops/stored-messages/dead-item.ts'
 import { asks, refused } from '../../../support/wire.ts'
 import { ANN, HOUR, MINUTE, openWiredShop, WHY, type WiredShop } from '../../../support/wired-shop.ts'
 import { openWiredWorkers } from '../../../support/wired-workers.ts'
@@ -61,6 +65,55 @@ it('warns once for each handler', async () => {
   const shop = await openFailed(bug, { names: ['mail', 'pay'] })
   shop.skip(26 * HOUR)
   expect((await warningsOf(shop.direct))?.toSorted()).toEqual([expect.stringMatching(/^In c\/mail/), ...A_DAY_OLD])
+})
+
+it("keeps the age of one handler out of another's warning about a server error", async () => {
+  const handle: WiredShop['handle'] = ({ handler }) =>
+    handler === 'mail' ? Promise.reject(new Error('answered 502')) : bug()
+  const shop = await openFailed(handle, { names: ['mail', 'pay'] })
+  shop.skip(26 * HOUR)
+  expect(await warningsOf(shop.direct)).toEqual([expect.not.stringContaining('c/pay'), ...A_DAY_OLD])
+})
+
+it('counts only the old events, and reports the age of the oldest', async () => {
+  const shop = await openFailed(bug)
+  for (const key of ['b', 'c']) {
+    shop.skip(13 * HOUR)
+    await shop.order([key], 'g')
+  }
+  expect(await warningsOf(shop.direct)).toEqual([expect.stringContaining('2 events first failed up to 1 d 2 h ago')])
+})
+
+it('does not count committed pages as failed runs', async () => {
+  const shop = await openFailed(({ ctx }) => (ctx.cursor ? refuse() : ctx.commit([], { next: 1 })))
+  await shop.run(26 * HOUR)
+  expect(await shop.listed()).toEqual(['a dead'])
+  expect(await warningsOf(shop.direct)).toBeUndefined()
+})
+
+it('finds no old run in a row that has finished meanwhile, or in a reason that names no handler', () => {
+  const item = { where: 'row', handler: 'worker', reason: 'w/pay: a bug', since: 0 } as DeadItem
+  const finished = { name: 'w/pay', status: 'done', runs: 2, changed: 0 } as LedgerRow
+  expect(findOldRuns(item, [], 26 * HOUR)).toHaveLength(1)
+  expect(findOldRuns(item, [finished], 26 * HOUR)).toEqual([])
+  expect(findOldRuns({ ...item, reason: `${MALFORMED}no body` }, [], 26 * HOUR)).toEqual([])
+})
+
+it('finds a recent server error in the reason if it may not read the ledger rows', async () => {
+  const shop = await openFailed(() => Promise.reject(new Error('answered 502')))
+  shop.operator.always(asks('BatchGetItem'), refused('AccessDeniedException'))
+  expect(await warningsOf(shop.system)).toEqual([expect.stringContaining('got HTTP 500 or 502')])
+})
+
+it("does not warn of a worker's event that had no handler", async () => {
+  const { write, start, handler, until, isDead, pass, system } = openWiredWorkers()
+  await write({ type: 'another.type', data: 'a' })
+  const worker = start([handler('pay')])
+  await until(() => isDead('a'), 3 * HOUR)
+  await worker.stop()
+  await pass(26 * HOUR)
+  for (const one of [system, { ...system, ledgerTables: [] }])
+    expect(String(await warningsOf(one))).not.toContain('may have succeeded')
 })
 
 it.each([
