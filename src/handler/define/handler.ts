@@ -241,7 +241,8 @@ export type HandlerContext = {
    * An idempotency key of 64 hex digits, to pass to other services so that they do the work only once. It is the same
    * for every attempt. If you make several calls, add a different prefix for each. If you paginate with the `next`
    * option of `ctx.commit`, each page gets its own key. If a service accepts no key, a retry can repeat your call, so
-   * give each such call its own handler.
+   * give each such call its own handler. Services forget a key, often after a day, so for money, also look for your
+   * earlier call.
    */
   readonly idempotencyKey: string
   /** True if the event was sent again by a redrive or a replay. */
