@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
 import { discard, pause, redrive, replay, resume } from 'dynamodb-outbox/ops'
 import { startLocalAws } from 'dynamodb-outbox/testing'
+import { json } from './http.ts'
 import { FakeProviders, type Fault, failure } from './local/fake-providers.ts'
 import { signWebhook } from './local/fake-stripe.ts'
 import { apiRequest, type Call, DIRECTORY } from './local/sample-data.ts'
@@ -26,8 +27,11 @@ Object.assign(process.env, aws.env, { FAKE_SECRET: SECRET, MAIL_FROM: 'shop@exam
 const api = await import('./api.ts')
 const webhook = await import('./stripe-webhook.ts')
 const startJob = await import('./start-job.ts')
+const { cancelPayment } = await import('./cancel-payment.ts')
 const { chargeCard } = await import('./charge-card.ts')
 const { refundPayment } = await import('./refund-payment.ts')
+const { respondOnce } = await import('./respond-once.ts')
+const { sendReceipt } = await import('./send-receipt.ts')
 const { createStripe } = await import('./stripe-client.ts')
 const { db, readOrder } = await import('./tables.ts')
 const { payments } = await import('./payments.ts')
@@ -224,9 +228,11 @@ test('a replay of all events after 26 hours changes nothing', async () => {
   await runJob()
   await skipHours(26)
   const intents = fake.stripe.intents.length
+  const { Items } = await db.scan({ TableName: 'orders' })
   await replayAll()
   await expectTotals({ charged: 2000, refunded: 1000, paidOut: 900, receipts: 2, declines: 3 })
   assert.equal(fake.stripe.intents.length, intents)
+  assert.deepEqual((await db.scan({ TableName: 'orders' })).Items, Items)
 })
 
 describe('a charge', () => {
@@ -251,6 +257,15 @@ describe('a charge', () => {
     await expectTotals(PAID)
   })
 
+  test('ignores the event of an old try while the next has no PaymentIntent', async () => {
+    const orderId = await place('pm_declined')
+    fake.downRoute = CREATE
+    await payAgain(orderId)
+    assert.deepEqual((await aws.runHandler(chargeCard, { data: { orderId } })).items, [])
+    fake.downRoute = undefined
+    await expectTotals({ ...PAID, declines: 1 })
+  })
+
   test('is not blocked by a cached 500', async () => {
     for (const route of [CREATE, CONFIRM]) fake.faults.set(route, () => failure(500, 'api_error'))
     await place()
@@ -264,10 +279,14 @@ describe('a charge', () => {
   })
 
   test('does not take the 400 after an overlapping confirm for a decline', async () => {
-    const complete = completeLater(CONFIRM, { blockRetries: true })
-    await place()
-    during(CONFIRM, complete)
-    fake.downRoute = undefined
+    const resumeHandler = await pauseHandler('payments/charge-card')
+    const orderId = await place()
+    fake.faults.set(CONFIRM, (run) => {
+      run()
+      return run()
+    })
+    await assert.rejects(aws.runHandler(chargeCard, { data: { orderId } }), { statusCode: 400 })
+    await resumeHandler()
     await expectTotals(PAID)
   })
 
@@ -278,16 +297,19 @@ describe('a charge', () => {
     await expectTotals(PAID)
   })
 
-  test("fails for an unknown card, and for another customer's", async () => {
+  test("fails for an unknown card, another customer's card, and a bank account", async () => {
     fake.stripe.cards.set('pm_other', 'cus_2')
     await place('pm_unknown')
     await place('pm_other')
-    await expectTotals({ declines: 2 })
+    fake.stripe.cards.set('pm_bank', 'cus_1')
+    await place('pm_bank')
+    await expectTotals({ declines: 3 })
   })
 
   test('does not take an outage for a removed card', async () => {
-    fake.faults.set('GET /v1/payment_methods/:id', () => BAD_GATEWAY)
+    fake.downRoute = 'GET /v1/payment_methods/:id'
     await place()
+    fake.downRoute = undefined
     await expectTotals(PAID)
   })
 
@@ -376,6 +398,17 @@ describe('a cancellation', () => {
     await expectTotals({ charged: 1000, refunded: 1000 })
   })
 
+  test('finishes only when Stripe says so', async () => {
+    fake.downRoute = CONFIRM
+    const orderId = await place()
+    for (const answer of [failure(400, 'invalid_request_error'), { status: 200, body: { status: 'processing' } }]) {
+      fake.faults.set(CANCEL, () => answer)
+      await assert.rejects(aws.runHandler(cancelPayment, { data: { orderId } }), /invalid_request_error|processing/)
+    }
+    await cancel(orderId)
+    await expectTotals({})
+  })
+
   test('after a decline is final, and can be repeated', async () => {
     const orderId = await place('pm_declined')
     await cancel(orderId)
@@ -421,8 +454,20 @@ describe('a receipt', () => {
   test('is sent once after a lost response', async () => {
     succeedBut(MAIL, 'lost')
     const subject = `Receipt for order ${await place()}`
+    await skipHours(26)
     await expectTotals(PAID)
     assert.deepEqual(fake.mails, [{ to: 'customer@example.org', subject, text: 'You paid $10.00. Thank you!' }])
+  })
+
+  test("is aborted at the handler's timeout", async (t) => {
+    const fetch = t.mock.method(globalThis, 'fetch')
+    succeedBut(MAIL, new Promise(() => {}))
+    const event = {
+      type: 'payment.succeeded',
+      data: { orderId: '1', email: 'customer@example.org', cents: 1 },
+    } as const
+    await assert.rejects(aws.runHandler(sendReceipt, event, { hangsAfterMs: 200 }), { name: 'TimeoutError' })
+    assert.equal(fetch.mock.calls.at(-1)?.arguments[1]?.signal?.aborted, true)
   })
 
   test('survives a 429, an outage, and a redrive 26 hours later', async () => {
@@ -504,6 +549,24 @@ describe('the API', () => {
     await expectTotals(PAID)
   })
 
+  test('returns the stored reply also if an event has its own key', async (t) => {
+    t.mock.method(console, 'warn', () => {}) // the kit warns that the two calls have different writes
+    for (const dataOf of [() => ({}), () => ({ id: randomUUID() })]) {
+      const key = randomUUID()
+      const decide = async () => ({
+        reply: json(200, { id: randomUUID() }),
+        events: [{ source: 'shop', type: 'settlement.due', key, data: { scheduledAt: 'now', ...dataOf() } }],
+      })
+      const request = { userId: 'u1', key, request: [] }
+      let first: unknown
+      const second = await respondOnce(request, async () => {
+        first = await respondOnce(request, decide)
+        return decide()
+      })
+      assert.deepEqual(first, second)
+    }
+  })
+
   test('repeats a refusal, and rejects its key for another request', async () => {
     const request = { body: { ...body, sku: 'coffee' }, key: randomUUID() }
     assert.equal((await call('POST /orders', request)).statusCode, 404)
@@ -541,6 +604,12 @@ describe('the daily job', () => {
     await resumeHandler()
     await expectTotals(PAID_OUT)
     assert.deepEqual([await countEvents('settlement.due'), await countEvents('payout.requested')], [2, 1])
+  })
+
+  test('has a key that another job cannot share, and needs its time', async () => {
+    await assert.rejects(runJob('<aws.scheduler.scheduled-time>'), /Pass the scheduled `time`/)
+    await runJob('2027-04-01T05:00:00Z')
+    assert.equal((await events())[0]?.key, 'settlement.due/2027-04-01T05:00:00.000Z')
   })
 
   test('takes more orders than fit on a page', async () => {

@@ -10,8 +10,8 @@ import { Runtime } from 'aws-cdk-lib/aws-lambda'
 import { NodejsFunction } from 'aws-cdk-lib/aws-lambda-nodejs'
 import { ContextAttribute, Schedule, ScheduleExpression, ScheduleTargetInput } from 'aws-cdk-lib/aws-scheduler'
 import { LambdaInvoke } from 'aws-cdk-lib/aws-scheduler-targets'
-import { Secret } from 'aws-cdk-lib/aws-secretsmanager'
 import { Topic } from 'aws-cdk-lib/aws-sns'
+import { StringParameter } from 'aws-cdk-lib/aws-ssm'
 import { TransactionalOutbox } from 'dynamodb-outbox/cdk'
 import { SettlementDue } from './events.ts'
 import { mail } from './mail.ts'
@@ -21,6 +21,7 @@ const { MAIL_FROM, AWS_ENDPOINT_URL, FAKE_PORT = '4026' } = process.env
 if (!MAIL_FROM) throw new Error('Set MAIL_FROM to the address that sends the receipts. See README.md.')
 
 const stack = new Stack(new App(), 'PaymentsExample')
+const SECRETS_PATH = `/${stack.stackName}`
 const topic = new Topic(stack, 'Alarms')
 
 const key = (name: string): Attribute => ({ name, type: AttributeType.STRING })
@@ -42,6 +43,7 @@ const settings = {
     ORDERS_TABLE: orders.tableName,
     REPLIES_TABLE: replies.tableName,
     DIRECTORY_TABLE: directory.tableName,
+    SECRETS_PATH,
     MAIL_FROM,
     // On an emulator of AWS, the functions call the fake providers.
     ...(AWS_ENDPOINT_URL && { FAKE_PORT }),
@@ -55,9 +57,9 @@ const send = new NodejsFunction(stack, 'Mail', { ...settings, entry: 'mail.ts' }
 for (const table of [orders, replies]) table.grant(api, 'dynamodb:GetItem', 'dynamodb:PutItem')
 orders.grant(pay, 'dynamodb:GetItem', 'dynamodb:PutItem', 'dynamodb:Scan')
 for (const reader of [api, pay]) directory.grant(reader, 'dynamodb:GetItem')
-addSecret('StripeKey', 'STRIPE_KEY_ARN', pay)
-addSecret('StripeWebhookSecret', 'STRIPE_WEBHOOK_SECRET_ARN', webhook)
-addSecret('ResendKey', 'RESEND_KEY_ARN', send)
+grantSecret('stripe-key', pay)
+grantSecret('stripe-webhook-secret', webhook)
+grantSecret('resend-key', send)
 
 const outbox = new TransactionalOutbox(stack, 'Outbox', { memorySize: 512, alarms: { topic } })
 for (const producer of [api, webhook, startJob]) outbox.addProducer(producer)
@@ -95,11 +97,10 @@ new Schedule(stack, 'Settlement', {
 })
 addAlarm('JobLost', startJob.metric('AsyncEventsDropped', { statistic: 'Sum' }))
 
-/** The secret starts with a random value, which you replace after the deployment. */
-function addSecret(id: string, variable: string, reader: NodejsFunction): void {
-  const secret = new Secret(stack, id)
-  secret.grantRead(reader)
-  reader.addEnvironment(variable, secret.secretArn)
+/** You create the parameter yourself, so that its value is in no template. */
+function grantSecret(name: string, reader: NodejsFunction): void {
+  const parameterName = `${SECRETS_PATH}/${name}`
+  StringParameter.fromSecureStringParameterAttributes(stack, name, { parameterName }).grantRead(reader)
 }
 
 function addAlarm(id: string, metric: Metric): void {

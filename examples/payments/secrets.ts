@@ -1,7 +1,7 @@
-import { GetSecretValueCommand, SecretsManagerClient } from '@aws-sdk/client-secrets-manager'
+import { GetParameterCommand, SSMClient } from '@aws-sdk/client-ssm'
 
 const CACHE_MS = 5 * 60_000
-const client = new SecretsManagerClient()
+const client = new SSMClient()
 const cache = new Map<string, { value: string; until: number }>()
 
 /** Call it inside a function, and not on import: `cdk synth` imports your handlers without these variables. */
@@ -11,14 +11,15 @@ export function setting(name: string): string {
   return value
 }
 
-/** Reads the secret whose ARN is in the environment variable `<name>_ARN`. */
+/** Reads a SecureString below `SECRETS_PATH` in SSM Parameter Store. Tests and `dev` set `FAKE_SECRET` instead. */
 export async function secret(name: string): Promise<string> {
   if (process.env.FAKE_SECRET) return process.env.FAKE_SECRET
   const cached = cache.get(name)
   if (cached && cached.until > Date.now()) return cached.value
-  const command = new GetSecretValueCommand({ SecretId: setting(`${name}_ARN`) })
-  const { SecretString: value } = await client.send(command, { abortSignal: AbortSignal.timeout(5000) })
-  if (!value) throw new Error(`Store the secret ${name} as plain text`)
+  const command = new GetParameterCommand({ Name: `${setting('SECRETS_PATH')}/${name}`, WithDecryption: true })
+  const { Parameter } = await client.send(command, { abortSignal: AbortSignal.timeout(5000) })
+  const value = Parameter?.Value
+  if (!value) throw new Error(`The parameter ${name} has no value`)
   cache.set(name, { value, until: Date.now() + CACHE_MS })
   return value
 }

@@ -27,5 +27,5 @@ export const sendReceipt = on(
 
 async function createResend(): Promise<Resend> {
   const port = process.env.FAKE_PORT
-  return new Resend(await secret('RESEND_KEY'), port === undefined ? {} : { baseUrl: `http://127.0.0.1:${port}` })
+  return new Resend(await secret('resend-key'), port === undefined ? {} : { baseUrl: `http://127.0.0.1:${port}` })
 }

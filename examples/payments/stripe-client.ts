@@ -6,7 +6,7 @@ export const STRIPE_RETRIES = { maxAttempts: 20, timeoutSeconds: 45 }
 
 export async function createStripe(): Promise<Stripe> {
   const port = process.env.FAKE_PORT
-  return new Stripe(await secret('STRIPE_KEY'), {
+  return new Stripe(await secret('stripe-key'), {
     // This client takes no `ctx.signal`. By default, it waits 80 seconds, three times.
     timeout: 10_000,
     maxNetworkRetries: 0,

@@ -8,7 +8,7 @@ const outbox = createOutbox()
 
 /** Verifies the signature, stores an event, and only then responds with 200. sync-refund.ts does the work. */
 export async function handler(request: HttpRequest): Promise<Reply> {
-  const signingSecret = await secret('STRIPE_WEBHOOK_SECRET')
+  const signingSecret = await secret('stripe-webhook-secret')
   let hook: Stripe.Event
   try {
     hook = Stripe.webhooks.constructEvent(rawBody(request), request.headers['stripe-signature'] ?? '', signingSecret)

@@ -43,7 +43,8 @@ export class FakeStripe {
     const refund = this.refunds.find((one) => one.id === id)
     switch (route) {
       case 'GET /v1/payment_methods/:id':
-        return this.cards.has(id) ? ok({ id, type: 'card', customer: this.cards.get(id) }) : MISSING
+        if (!this.cards.has(id)) return MISSING
+        return ok({ id, type: id === 'pm_bank' ? 'us_bank_account' : 'card', customer: this.cards.get(id) })
       case 'POST /v1/payment_intents':
         return this.#create(params)
       case 'GET /v1/payment_intents/:id':

@@ -3,15 +3,16 @@ import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { GetFunctionConfigurationCommand, InvokeCommand, LambdaClient } from '@aws-sdk/client-lambda'
+import { PutParameterCommand, SSMClient } from '@aws-sdk/client-ssm'
 import { DynamoDBDocument } from '@aws-sdk/lib-dynamodb'
 import { FakeProviders } from '../../../examples/payments/local/fake-providers.ts'
 import { signWebhook } from '../../../examples/payments/local/fake-stripe.ts'
 import { apiRequest, type Call, DIRECTORY } from '../../../examples/payments/local/sample-data.ts'
 import { TIME_LIMITS } from '../deploy/clients.ts'
-import { eventually, type, typeUntil } from '../deploy/shell.ts'
+import { eventually, typeUntil } from '../deploy/shell.ts'
 import { resourcesOf } from './resources-of.ts'
 
-const SECRETS = { StripeKey: 'fake-stripe', ResendKey: 'fake-resend', StripeWebhookSecret: 'fake-signing' }
+const SECRETS = { 'stripe-key': 'fake-stripe', 'resend-key': 'fake-resend', 'stripe-webhook-secret': 'fake-signing' }
 
 type Resource = { readonly Type: string; readonly Properties: Readonly<Record<string, unknown>> }
 
@@ -19,7 +20,7 @@ type Resource = { readonly Type: string; readonly Properties: Readonly<Record<st
 export async function tryPayments(folder: string): Promise<void> {
   const started = performance.now()
   await checkAuthentication(folder)
-  const fake = new FakeProviders({ stripe: SECRETS.StripeKey, resend: SECRETS.ResendKey })
+  const fake = new FakeProviders({ stripe: SECRETS['stripe-key'], resend: SECRETS['resend-key'] })
   const port = await fake.start(Number(process.env['FAKE_PORT']))
   try {
     const nameOf = await resourcesOf('PaymentsExample')
@@ -49,8 +50,9 @@ async function prepareStack(nameOf: (id: string) => string, port: number): Promi
     const { Environment } = await new LambdaClient(TIME_LIMITS).send(command)
     assert.equal(Environment?.Variables?.['FAKE_PORT'], String(port), `${id} would call the real provider`)
   }
-  for (const [id, value] of Object.entries(SECRETS))
-    await type(`aws secretsmanager put-secret-value --secret-id '${nameOf(id)}' --secret-string ${value}`)
+  const ssm = new SSMClient(TIME_LIMITS)
+  for (const [name, Value] of Object.entries(SECRETS))
+    await ssm.send(new PutParameterCommand({ Name: `/PaymentsExample/${name}`, Type: 'SecureString', Value }))
   const db = DynamoDBDocument.from(new DynamoDBClient(TIME_LIMITS))
   for (const Item of DIRECTORY) await db.put({ TableName: nameOf('Directory'), Item })
 }
@@ -82,7 +84,7 @@ async function playOrders(nameOf: (id: string) => string, fake: FakeProviders): 
   )
 
   const hook = { id: 'evt_1', type: 'refund.created', data: { object: fake.stripe.refunds[0] } }
-  await invoke('Webhook', signWebhook(hook, SECRETS.StripeWebhookSecret))
+  await invoke('Webhook', signWebhook(hook, SECRETS['stripe-webhook-secret']))
   await eventually("the refund's status", async () =>
     assert.equal((await call('GET /orders/{orderId}', { orderId })).refundStatus, 'succeeded'),
   )
