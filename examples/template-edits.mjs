@@ -90,14 +90,15 @@ export function throwawayStage(template) {
   for (const table of all(template, TABLE)) table.Replicas[0].DeletionProtectionEnabled = false
   for (const [id, resource] of Object.entries(template.Resources)) {
     if (resource.DeletionPolicy) Object.assign(resource, { DeletionPolicy: 'Delete', UpdateReplacePolicy: 'Delete' })
-    if (resource.Type.startsWith('AWS::CloudWatch::')) delete template.Resources[id]
+    if (resource.Type?.startsWith('AWS::CloudWatch::')) delete template.Resources[id]
   }
   for (const { fn } of generatedFunctions(template)) fn.Environment.Variables.POWERTOOLS_METRICS_DISABLED = 'true'
 }
 
 /**
- * Points each `Ref` and `Fn::GetAtt` of the table with the logical id `id` at a restored table. A ledger needs no
- * `streamArn`. The damaged table stays in the stack, so KEEP THIS CALL FOR GOOD, or the stack returns to that table.
+ * Points each reference to the table with the logical id `id` at a restored table, so call it after your other edits.
+ * A ledger needs no `streamArn`. The damaged table stays in the stack, so KEEP THIS CALL FOR GOOD, or the stack returns
+ * to that table.
  */
 export function restore(template, id, { tableArn, streamArn } = {}) {
   const tables = Object.keys(template.Resources).filter((key) => template.Resources[key].Type === TABLE)
@@ -112,14 +113,17 @@ export function restore(template, id, { tableArn, streamArn } = {}) {
     throw new Error(`The template already uses ${name}. Restore each table under its own name`)
 
   const replacements = new Map([
-    [JSON.stringify({ Ref: id }), name],
-    [JSON.stringify({ 'Fn::GetAtt': [id, 'Arn'] }), tableArn],
-    [JSON.stringify({ 'Fn::GetAtt': [id, 'StreamArn'] }), streamArn],
+    [id, name],
+    [`${id}.Arn`, tableArn],
+    [`${id}.StreamArn`, streamArn],
   ])
+  // This covers the variables of an `Fn::Sub`.
+  const substitute = (value) => value.replace(/\$\{([\w.]+)\}/g, (whole, target) => replacements.get(target) ?? whole)
   const replaceIn = (parent) => {
     for (const [key, value] of Object.entries(parent)) {
-      const replacement = replacements.get(JSON.stringify(value))
+      const replacement = replacements.get(value?.Ref ?? [value?.['Fn::GetAtt']].flat().join('.'))
       if (replacement !== undefined) parent[key] = replacement
+      else if (typeof value === 'string') parent[key] = substitute(value)
       else if (typeof value === 'object' && value !== null) replaceIn(value)
     }
   }

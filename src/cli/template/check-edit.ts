@@ -1,20 +1,22 @@
 import { type Resource, SECURITY_SETTINGS, type Template } from './cloudformation.ts'
 
 /** A value that JSON lacks, as text: alone, or within a name or an ARN. A sentence may contain such a word. */
-const NOT_A_VALUE = /(?<=^|^\S*[:/_-])(undefined|NaN|Infinity)(?=$|[:/._-]\S*$)|\[object \w+\]( with a property)?/
-const ATTRIBUTE =
-  /^(Type|Properties|Condition|DependsOn|Metadata|Version|(Creation|Deletion|Update|UpdateReplace)Policy)$/
+const UNSET = /(?<=^|^\S*[:/_-])(undefined|NaN)(?=$|[:/._-]\S*$)/
+const NOT_JSON = /\[object \w+\]( with a property)?/
 
-/** Yields the reasons to refuse an edit. Take only the first, because each check relies on those before it. */
+/**
+ * Yields the reasons to refuse an edit. Take only the first, because each check relies on those before it. A broken
+ * reference or an unknown property is left to cfn-lint and CloudFormation.
+ */
 export function* findMistakes(generated: Template, edited: Template): Generator<string> {
   const original = new Set(Array.from(valuesIn(generated), ([, value]) => value))
   for (const [path, value] of valuesIn(edited)) {
     const isEmpty = value === null || (value === '' && SECURITY_SETTINGS.some((name) => path.endsWith(`.${name}`)))
-    const [found] = isEmpty ? ['no value'] : (!original.has(value) && NOT_A_VALUE.exec(String(value))) || []
-    if (found === undefined) continue
-    yield found.startsWith('[')
-      ? `${path} has ${found}, which is not JSON. Is an await, an index or an Fn::Sub missing?`
-      : `${path} has ${found}. Is an environment variable unset? To remove a property, use delete.`
+    if (!isEmpty && original.has(value)) continue
+    const unset = isEmpty ? 'no value' : UNSET.exec(String(value))?.[0]
+    if (unset) yield `${path} has ${unset}. Is an environment variable unset? To remove a property, use delete.`
+    const object = NOT_JSON.exec(String(value))?.[0]
+    if (object) yield `${path} has ${object}, which is not JSON. Is an await, an index or an Fn::Join missing?`
   }
   for (const section of ['Parameters', 'Resources', 'Outputs'] as const)
     if (typeof edited[section] !== 'object') yield `The template has lost its ${section}.`
@@ -22,8 +24,6 @@ export function* findMistakes(generated: Template, edited: Template): Generator<
     const kept = edited.Resources[id]
     if (kept?.Type === resource.Type) yield* findLosses(id, resource, kept)
   }
-  // A transform can add resources, and has a syntax of its own.
-  if (!('Transform' in edited)) yield* findBrokenStructure(edited)
 }
 
 /** Finds what an assignment has overwritten. CloudFormation would deploy most of these templates without an error. */
@@ -39,21 +39,6 @@ function* findLosses(id: string, { Properties: before = {} }: Resource, after: R
     const lost = names.filter((name) => !JSON.stringify(after.Properties?.[property] ?? {}).includes(`"${name}"`))
     if (lost.length > 0)
       yield `${id} has lost ${lost.join(', ')} from its ${property}. Add to it, and do not replace it.`
-  }
-}
-
-function* findBrokenStructure({ Parameters, Conditions, Resources, Outputs }: Template): Generator<string> {
-  for (const [id, resource] of Object.entries(Resources)) {
-    if (resource.Type === undefined) yield `${id} has no Type.`
-    for (const key of Object.keys(resource)) if (!ATTRIBUTE.test(key)) yield `${id}.${key} belongs in its Properties.`
-    for (const key of ['DeletionPolicy', 'UpdateReplacePolicy', 'DependsOn'])
-      if (resource.Properties?.[key]) yield `${key} is not a property. Set template.Resources.${id}.${key}.`
-  }
-  const defined = { ...Parameters, ...Conditions, ...Resources }
-  for (const [path, name] of valuesIn({ Conditions, Resources, Outputs })) {
-    const isReference = /\.(Ref|Fn::(GetAtt|If)\.0)$|^Resources\.\w+\.(Condition|DependsOn(\.\d+)?)$/.test(path)
-    if (isReference && typeof name === 'string' && !name.startsWith('AWS::') && !(name in defined))
-      yield `${path} refers to ${name}, which the template does not define.`
   }
 }
 

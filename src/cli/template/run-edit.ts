@@ -17,11 +17,12 @@ const DRAIN_MS = 2000
 const EDITOR = `
 const answer = (message) => process.send(message, () => process.exit())
 // JSON would silently drop or empty these values. As text, the parent finds them.
-const reveal = (_, value) =>
-  ['string', 'boolean'].includes(typeof value) || Number.isFinite(value) || value === null ? value
-  : Array.isArray(value) ? (Object.keys(value).length > value.length ? '[object Array] with a property' : value)
-  : Object(value) !== value ? String(value)
-  : ({}).toString.call(value) === '[object Object]' ? value : ({}).toString.call(value)
+const reveal = (_, value) => {
+  if (value === undefined || Number.isNaN(value)) return String(value)
+  const kind = Object.prototype.toString.call(value)
+  if (Array.isArray(value) && Object.keys(value).length > value.length) return kind + ' with a property'
+  return / (String|Number|Boolean|Null|Array|Object)]/.test(kind) ? value : kind
+}
 process.once('message', async ({ url, template }) => {
   const propertiesOf = (type) => {
     const all = Object.values(template.Resources)
@@ -38,7 +39,11 @@ process.once('message', async ({ url, template }) => {
     if (typeof edit !== 'function') throw new Error('Its default export must be a function: export default function (template, propertiesOf) { … }')
     const result = await edit(template, propertiesOf)
     if (result !== template && (result?.Resources || result?.Parameters || result?.Outputs)) throw new Error('It returned a copy. Change the template in place, and return nothing')
-    await new Promise((resolve) => { process.once('beforeExit', resolve); setTimeout(resolve, ${DRAIN_MS}).unref() })
+    const isBusy = await new Promise((resolve) => {
+      process.once('beforeExit', () => resolve(false))
+      setTimeout(resolve, ${DRAIN_MS}, true).unref()
+    })
+    if (isBusy) console.error('warning: The edit has left work running, whose changes are not in the template. Await each promise.')
     answer({ json: JSON.stringify(template, reveal) })
   } catch (error) {
     // Node tells the line of a module's syntax error only if nothing catches it.

@@ -28,11 +28,13 @@ it.each([
   `return relay.Description = 'changed'`,
   `return Object.assign(relay, { Description: 'changed' })`,
   `relay.Description = 'changed'; return template`,
-  `relay.Description = 'changed'; setInterval(() => {}, 1000)`,
+  `relay.Tags = [{ Key: 'changed', Value: 'Infinity' }]`,
+  `Resources['Fn::Transform'] = { Name: 'AWS::Include', Parameters: { Location: 'changed' } }`,
+  `Resources.Mine = { Type: 'Custom::Mine', Properties: { DeletionPolicy: 'changed' } }`,
   `;[relay].forEach(async (fn) => { await new Promise(setImmediate); fn.Description = 'changed' })`,
   `propertiesOf('AWS::SNS::Topic').pop().DisplayName = 'changed'`,
   `relay.Description = 'changed, but not undefined'; relay.Environment.Variables.EMPTY = ''`,
-  `template.Transform = 'AWS::LanguageExtensions'; Resources['Fn::ForEach::Topics'] = ['N', ['changed'], {}]`,
+  `template.Transform = 'AWS::LanguageExtensions'; Resources['Fn::ForEach::Topics'] = ['N', ['changed'], {}]; edits.throwawayStage(template)`,
 ])('accepts %s', async (body) => {
   expect((await project.generate(body)).text).toContain('"changed')
 })
@@ -109,11 +111,7 @@ describe('a refusal leaves the previous files as they were', () => {
     [`relay.Environment = { Variables: { STAGE: 'test' } }`, /has lost OUTBOX_TABLE, OUTBOX_ROUTES/],
     [`table.Replicas = [{ Region: 'eu-west-1' }]`, /has lost DeletionProtectionEnabled, .*PointInTimeRecovery/],
     ['Resources.OutboxConsumerMapping9F56403D.Properties = {}', /has lost ReportBatchItemFailures/],
-    [`Resources.${RELAY}.MemorySize = 512`, /MemorySize belongs in its Properties/],
-    [`table.DeletionPolicy = 'Delete'`, /DeletionPolicy is not a property/],
-    ['Resources.Relay = { Properties: {} }', /Relay has no Type/],
-    [`template.Parameters = { Stage: { Type: 'String' } }`, /refers to CodeBucket/],
-    ['delete Resources.Alarms04B5A0BF', /refers to Alarms04B5A0BF/],
+    ['relay.MemorySize = 1 / 0', /MemorySize has no value/],
     ['delete template.Outputs', /has lost its Outputs/],
   ])('%s', async (body, message) => {
     expect(await refusal(body)).toMatch(message)
@@ -139,6 +137,7 @@ it.each([
   [`propertiesOf('AWS::SQS::Queue')[0].QueueName = 'a'`, 'relay.MemorySize = 1024', 'The QueueName of'],
   [undefined, 'delete Resources.OutboxConsumerQueueA552E2B3.Properties.FifoQueue', 'The FifoQueue of'],
   [undefined, `template = { ...template, Description: 'mine' }`, 'has not changed the template'],
+  [undefined, 'relay.MemorySize = 1024; setInterval(() => {}, 1000)', 'has left work running'],
   [undefined, `template.Outputs = { Mine: { Value: 'a' } }`, 'has removed the outputs OutboxTable, '],
   [undefined, `template.Metadata = { Note: 'a'.repeat(30_000) }`, 'only from S3'],
 ])('after %s, warns about %s', async (first, second, warning) => {

@@ -130,6 +130,21 @@ it('restored tables replace every use of the damaged ones, and dropping such an 
   expect((await generate(RESTORE_TABLE, ...flags)).err).toContain('uses OutboxConsumerLedger5EE5C903 again')
 })
 
+it("a restore also redirects the references in the user's own resources", async () => {
+  const Resources = [
+    { 'Fn::GetAtt': 'OutboxTableF17138FA.Arn' },
+    { 'Fn::Sub': `\${OutboxTableF17138FA.Arn}/index/*` },
+    { 'Fn::Sub': [`\${Tables}/\${OutboxTableF17138FA}`, { Tables: TABLES }] },
+  ]
+  const backup = JSON.stringify({ Type: 'Custom::Backup', Properties: { Resources } })
+  const { template } = await (await openProject()).generate(`Resources.Backup = ${backup}; ${RESTORE_TABLE}`)
+  expect(template.Resources['Backup']?.Properties['Resources']).toEqual([
+    `${TABLES}/events`,
+    { 'Fn::Sub': `${TABLES}/events/index/*` },
+    { 'Fn::Sub': [`\${Tables}/events`, { Tables: TABLES }] },
+  ])
+})
+
 it.each([
   [`edits.encryptionKey(template, 'alias/shop')`, 'encryptionKey needs the ARN'],
   [`edits.vpc(template, { subnetIds: 'subnet-1,subnet-2', securityGroupIds: ['sg-1'] })`, 'vpc needs'],
