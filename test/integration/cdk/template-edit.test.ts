@@ -28,6 +28,7 @@ it.each([
   `return relay.Description = 'changed'`,
   `return Object.assign(relay, { Description: 'changed' })`,
   `relay.Description = 'changed'; return template`,
+  `delete Resources.OutboxConsumerMapping9F56403D; relay.Description = 'changed'`,
   `relay.Tags = [{ Key: 'changed', Value: 'Infinity' }]`,
   `Resources['Fn::Transform'] = { Name: 'AWS::Include', Parameters: { Location: 'changed' } }`,
   `Resources.Mine = { Type: 'Custom::Mine', Properties: { DeletionPolicy: 'changed' } }`,
@@ -52,6 +53,20 @@ it('what an edit prints goes to stderr, and leaves the JSON intact', async () =>
     `relay.MemorySize = 1024; console.log('one'); (await import('node:fs')).writeSync(1, 'two')`,
   )
   expect(err).toBe('one\ntwo')
+})
+
+it('does not wait for a background program that the edit has started', async () => {
+  // The program ends when its output is closed.
+  const args = JSON.stringify(['-e', `setInterval(() => process.stdout.write('.'), 100)`])
+  const { template } = await project.generate(
+    `template.Description = 'mine'; (await import('node:child_process')).spawn(process.execPath, ${args}, { stdio: 'inherit' }).unref()`,
+  )
+  expect(template.Description).toBe('mine')
+})
+
+it('a generated name may contain "undefined"', async () => {
+  const consumers = await project.consumers(['pricing'], ['price-undefined.found'])
+  expect((await project.generate('relay.MemorySize = 1024', consumers)).text).toContain('price-undefined.found')
 })
 
 it('no two parts of the template share an object', async () => {
