@@ -191,7 +191,8 @@ export function planJob(
 function copyEvent(event: Event, decodeAgain: JobInput['decodeAgain']): Event {
   if (decodeAgain === undefined) return cloneInRealm(event)
   try {
-    const copy = cloneInRealm(event)
+    // Under Jest, this copy is from another realm and never equal, so `decode` makes the copy.
+    const copy = structuredClone(event)
     if (isDeepStrictEqual(copy, event)) return copy
   } catch {
     // `structuredClone` throws if the event contains a function. Fall back to decoding it again.

@@ -1,8 +1,9 @@
+import { runInNewContext } from 'node:vm'
 import middy from '@middy/core'
 import { type } from 'arktype'
 import type { Context } from 'aws-lambda'
 import * as v from 'valibot'
-import { describe, expect, it, vi } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { z } from 'zod'
 import { systemClock } from '../../../src/base/clock.ts'
 import { type Around, on, permanentError, processOnce, retryLater } from '../../../src/consumer/index.ts'
@@ -279,5 +280,33 @@ describe('with a custom `decode` function and two handlers,', () => {
     await consume({ handlers, consumer: { decode, decodeFirst: true } })
     expect(lengths).toEqual([2, 2])
     expect(decode.mock.calls.length).toEqual(1)
+  })
+})
+
+describe('if `structuredClone` returns the objects of another realm, as under Jest,', () => {
+  beforeEach(() => {
+    const [clone, parse] = [structuredClone, runInNewContext('JSON.parse')]
+    // The fakes clone their items too. Only events and envelopes change their realm.
+    vi.stubGlobal('structuredClone', (value?: { headers?: object; sqs?: object }) =>
+      value?.headers || value?.sqs ? parse(JSON.stringify(value)) : clone(value),
+    )
+  })
+  afterEach(() => vi.unstubAllGlobals())
+
+  it('two handlers get an event and an envelope of their own realm', async () => {
+    const classes: unknown[] = []
+    const handlers = ['a', 'b'].map((name) =>
+      on('order.placed', name, ({ headers }, ctx) => classes.push(headers.constructor, ctx.envelope?.constructor)),
+    )
+    await consume({ handlers })
+    expect(classes).toEqual(Array(4).fill(Object))
+  })
+
+  it('two handlers get the non-enumerable properties that `decode` has set', async () => {
+    const decode = () => ({ id: '1', source: 'old', type: 't', data: Object.defineProperty({}, 'n', { value: 1 }) })
+    const seen: unknown[] = []
+    const handlers = ['a', 'b'].map((name) => on('t', name, ({ data }) => seen.push(Object(data).n)))
+    await consume({ handlers, consumer: { decode, decodeFirst: true } })
+    expect(seen).toEqual([1, 1])
   })
 })
