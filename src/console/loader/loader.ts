@@ -66,10 +66,12 @@ function findPackage(name: string, importer: string): string | undefined {
 
 /** What Node says if CommonJS code requires a package that can only be imported. */
 const ONLY_ESM = /No "exports" main defined|require\(\) of ES Module|is not defined by "exports" in .*@middy/
+/** What Node says if a package is installed, but lacks the file that its package.json names. */
+const NOT_BUILT = /Cannot find (module|package) '[^']*[\\/]node_modules[\\/]/
 
 /**
- * Returns advice for a user's file that failed to load with this error message. It covers four possible causes: an
- * ESM-only package, UTF-16 encoding, a missing tsx, and an old Node.js version.
+ * Returns advice for a user's file that failed to load with this error message. It covers five possible causes: an
+ * ESM-only package, UTF-16 encoding, a package that is not built, a missing tsx, and an old Node.js version.
  */
 export function loadAdvice(file: string, error: string): readonly string[] {
   if (ONLY_ESM.test(error))
@@ -77,6 +79,18 @@ export function loadAdvice(file: string, error: string): readonly string[] {
       'A CommonJS file cannot load an ESM-only package, such as middy 7. Keep the consumer in a plain .ts file, and move only the wrapper that imports this package to an .mts file (.mjs for JavaScript).',
     ]
   if (isUtf16(file)) return [`${file} is saved as UTF-16, which Node cannot load. Save it as UTF-8.`]
+  return [...(NOT_BUILT.test(error) ? [buildAdvice(file)] : []), ...typeScriptAdvice(file)]
+}
+
+/** Nx exports a package's sources under a condition that only its tsconfig sets. Node, tsx and esbuild ignore that. */
+function buildAdvice(file: string): string {
+  const advice = 'If the missing file belongs to a package of your workspace, build that package first.'
+  const conditions = tsconfigOf(dirname(resolve(file)))?.config.compilerOptions?.customConditions
+  if (!Array.isArray(conditions) || conditions.length === 0) return advice
+  return `${advice} To load its sources instead, set NODE_OPTIONS="${conditions.map((one) => `--conditions=${one}`).join(' ')}".`
+}
+
+function typeScriptAdvice(file: string): readonly string[] {
   if (!isTypeScript(file)) return []
   if (findTsx(file) === undefined) return ['If Node cannot load your TypeScript: npm install --save-dev tsx']
   return 'registerHooks' in module ? [] : ["For the path aliases of a monorepo's packages, use Node.js 22.15 or later."]

@@ -344,3 +344,21 @@ it.each([
   expect(out, err).toContain(name)
   expect(err.includes('loaded as text')).toBe(name === 'welcome')
 })
+
+it.each(['module', 'commonjs'])('`map` says how to load an unbuilt workspace package of type %s', async (type) => {
+  const { folder, write } = openWorkspace({
+    'package.json': { type },
+    'rules/package.json': { type, exports: { '@shop/source': './index.ts', default: './dist/index.js' } },
+    'rules/index.ts': "export const name: string = 'desk'",
+    'main.ts': `import { name } from 'rules'
+      export const desk = { name, handlers: [{ name: 'h', types: ['order.placed'] }] }`,
+  })
+  symlinkSync(join(folder, 'rules'), join(folder, 'node_modules/rules'), 'junction')
+  const map = () => runCommand(['map', join(folder, 'main.ts')])
+  expect((await map()).err).toMatch(/build that package first\.$/m)
+
+  write('tsconfig.json', tsconfig({ customConditions: ['development', '@shop/source'] }))
+  vi.stubEnv('NODE_OPTIONS', /NODE_OPTIONS="(.+)"/.exec((await map()).err)?.[1])
+  onTestFinished(() => void vi.unstubAllEnvs())
+  expect(await map()).toMatchObject({ err: '', out: expect.stringContaining('order.placed') })
+})
