@@ -1,4 +1,5 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import { PurgeQueueCommand } from '@aws-sdk/client-sqs'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
@@ -72,6 +73,21 @@ it('the operations treat a row of another Region as their own', async () => {
   expect(shop.shipped).toEqual(['o-1', 'o-1'])
   await forget(system, ref, { by })
   expect(JSON.stringify(await showEvent(system, ref, { data: true }))).not.toContain('Ada')
+})
+
+it('verify repairs a lost event of another Region', async () => {
+  const { aws, outbox, shop, shipping } = await start({ region: 'eu-west-2' })
+  await aws.deliverTo(shipping)
+  shop.isDown = true
+  await outbox.transact({ events: [event('o-1')] })
+  await aws.advanceTime(1000)
+  await aws.sqs.send(new PurgeQueueCommand({ QueueUrl: aws.queue('consumer-1.fifo').url }))
+  await aws.advanceTime(8 * HOUR)
+  shop.isDown = false
+  const options = { afterSeconds: 0, onEstimate: () => true, repair: { by } }
+  expect(await verify(aws.system(), options)).toMatchObject({ unaccounted: 1, repaired: 1 })
+  await aws.idle()
+  expect(shop.shipped).toEqual(['o-1'])
 })
 
 it('startRelay and startSweeper leave the rows of another Region, and idle names both Regions', async () => {
