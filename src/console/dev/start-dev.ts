@@ -108,10 +108,10 @@ export async function startDev(options: DevOptions): Promise<RunningDev> {
       )
     }
     const loaded = load()
-    const routes = router.routes()
-    await aws.startRelay({ routes, ...RELAY_SETTINGS })
+    const relay = { routes: router.routes(), ...RELAY_SETTINGS }
+    await aws.startRelay(relay)
     // Run the sweeper once now. It writes the routes to the outbox table, where the console and the CLI read them.
-    await aws.startSweeper({ routes, ...RELAY_SETTINGS }).run()
+    await aws.startSweeper(relay).run()
     const about = { mode: 'dev', title: files.join(', '), options: '' } as const
     const console = await serveConsole({ explain, page, about, ...consoleOf(aws, router, consumers) }, port)
     ending.push(console.stop)

@@ -93,10 +93,24 @@ it('verify repairs a lost event of another Region', async () => {
 it('startRelay and startSweeper leave the rows of another Region, and idle names both Regions', async () => {
   const { aws, outbox } = await start({ region: 'eu-west-2' })
   const queue = await aws.createQueue('orders')
-  await aws.startRelay({ queue })
+  const relay = await aws.startRelay({ queue })
+  const handler = vi.fn()
+  await aws.startRelay({ handler })
   await outbox.transact({ events: [event('o-1')] })
   await aws.advanceTime(HOUR)
   await aws.startSweeper({ queue, logger: silent }).run()
   await expect(aws.idle({ timeoutMs: 50 })).rejects.toThrow(/in the Region eu-west-2, .* only those of us-east-1/)
   expect(aws.queue(queue.url).depth().visible).toBe(0)
+  expect(relay.function.counts().invoked).toBe(0)
+  expect(handler).not.toHaveBeenCalled()
+})
+
+it('under deliverTo, idle does not blame the Region for a failing handler', async () => {
+  const { aws, outbox, shop, shipping } = await start({ region: 'eu-west-2' })
+  await aws.deliverTo(shipping)
+  shop.isDown = true
+  await outbox.transact({ events: [event('now'), event('later', { deliverAt: Date.now() + HOUR })] })
+  const error = await aws.idle({ timeoutMs: 50 }).catch(String)
+  expect(error).toContain('Still waiting')
+  expect(error).not.toContain('Region')
 })

@@ -52,6 +52,14 @@ describe('on a global table, `replay`', () => {
     expect(await start(shop, { ...options, group: 'g' })).not.toHaveProperty('warnings')
   })
 
+  it('warns although both Regions have the same queue URL, as on an emulator', async () => {
+    const shop = await openShop()
+    await sweep(shop)
+    await writeFar(shop, 'a')
+    await sweep(shop, { region: FAR })
+    expect((await start(shop)).warnings).toEqual([expect.stringContaining('1 event that another Region has sent')])
+  })
+
   it('goes by the Region that sent an event after a failover, not by the one that wrote it', async () => {
     const shop = await openShop()
     await writeFar(shop, 'taken over here')
@@ -144,7 +152,7 @@ describe.each([
   ])('%s', async (_, fault) => {
     const shop = await openShop()
     await shop.order([1])
-    await sweep(shop, {})
+    await sweep(shop)
     shop.operator.always(read, fault)
     expect(await start(shop, { dryRun: false })).toMatchObject({ replayed: 1, whole: true })
   })
