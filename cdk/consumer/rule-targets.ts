@@ -20,10 +20,16 @@ export function warnOfRejectedRules(consumer: Construct, queue: IQueue): void {
     .filter((one) => CfnResource.isCfnResource(one))
     .filter((one) => Stack.of(one) === stack && targetsOf(one).some(isQueue))
   if (rules.length === 0 || !needsDeduplicationId(resource)) return
-  Annotations.of(consumer).addWarningV2(
-    'dynamodb-outbox:rule-to-fifo-queue',
-    `This consumer's FIFO queue will reject the messages of ${rules.map(({ node }) => node.path).join(', ')}, because an EventBridge rule or schedule sends no deduplication id. Let it invoke a function that publishes an event, or turn on the queue's content-based deduplication. For a new consumer, you can set \`fifo: false\` instead.`,
-  )
+  const text = `This consumer's FIFO queue will reject the messages of ${rules.map(({ node }) => node.path).join(', ')}, because an EventBridge rule or schedule sends no deduplication id. Let it invoke a function that publishes an event, or turn on the queue's content-based deduplication. For a new consumer, you can set \`fifo: false\` instead.`
+  // An app whose rules never fire is sound, and a warning would fail its `cdk synth --strict`.
+  if (rules.some(isAlwaysEnabled)) Annotations.of(consumer).addWarningV2('dynamodb-outbox:rule-to-fifo-queue', text)
+  else Annotations.of(consumer).addInfo(text)
+}
+
+/** False also if a parameter or a condition decides. */
+function isAlwaysEnabled(rule: CfnResource): boolean {
+  const isConditional = propertyOf(renderResource(rule), 'Condition') !== undefined
+  return !isConditional && String(settingOf(rule, 'State') ?? 'ENABLED').startsWith('ENABLED')
 }
 
 function targetsOf(resource: CfnResource): readonly unknown[] {

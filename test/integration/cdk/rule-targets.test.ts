@@ -1,4 +1,4 @@
-import { CfnParameter, type CfnResource, Stack } from 'aws-cdk-lib'
+import { CfnCondition, CfnParameter, type CfnResource, Fn, Stack } from 'aws-cdk-lib'
 import { Annotations, Match } from 'aws-cdk-lib/assertions'
 import { CfnRule, Rule, Schedule } from 'aws-cdk-lib/aws-events'
 import { SqsQueue } from 'aws-cdk-lib/aws-events-targets'
@@ -84,4 +84,23 @@ it.each<Case>([
   ],
 ])('does not warn of a rule that targets %s', (_, build) => {
   expect(warningsOf(build)).toEqual([])
+})
+
+it.each<[string, (rule: CfnRule) => unknown]>([
+  ['is disabled', (rule) => rule.addPropertyOverride('State', 'DISABLED')],
+  ['a parameter may disable', (rule) => rule.addPropertyOverride('State', new CfnParameter(rule.stack, 'State').value)],
+  [
+    'a condition may leave out',
+    (rule) => {
+      const expression = Fn.conditionEquals(rule.stack.region, 'eu-west-2')
+      rule.cfnOptions.condition = new CfnCondition(rule.stack, 'HasCron', { expression })
+    },
+  ],
+])('only informs of a rule that %s, so that cdk synth --strict passes', (_, change) => {
+  const stack = new Stack(createApp(), 'Stack')
+  change(cron(stack, queueOf(stack)).node.defaultChild as CfnRule)
+  const annotations = Annotations.fromStack(stack)
+  const text = Match.stringLikeRegexp('will reject the messages of Stack/Daily')
+  expect(annotations.findWarning('*', text)).toEqual([])
+  expect(annotations.findInfo('*', text)).toHaveLength(1)
 })
