@@ -234,7 +234,8 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
   let advice: readonly string[] = []
   const ledger = { client: dynamo, tableName: tables.ledgerTable, clock }
   const explain = async (retryAdvice?: string): Promise<readonly string[]> => [
-    ...(await describeOtherRegions(connection, relay)),
+    // A failed scan must not hide the other reasons.
+    ...(await describeOtherRegions(connection, relay).catch(() => [])),
     ...(lack === undefined ? [...(await describeFailingHandlers(ledger, retryAdvice)), ...advice] : [lack]),
   ]
   const watched = { sources: () => sources, activity: () => activity }

@@ -1,7 +1,7 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { PurgeQueueCommand } from '@aws-sdk/client-sqs'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { on } from '../../../src/consumer/index.ts'
+import { createConsumer, on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { forget, redrive, replay, showEvent, verify } from '../../../src/ops/index.ts'
 import { startLocalAws } from '../../../src/testing/index.ts'
@@ -113,4 +113,20 @@ it('under deliverTo, idle does not blame the Region for a failing handler', asyn
   const error = await aws.idle({ timeoutMs: 50 }).catch(String)
   expect(error).toContain('Still waiting')
   expect(error).not.toContain('Region')
+})
+
+it('idle names a failing handler even if it cannot scan for other Regions', async () => {
+  const { aws, outbox, shop, shipping } = await start({})
+  const queue = await aws.createQueue('orders')
+  aws.startConsumer({ queue, consumer: createConsumer(shipping) })
+  await aws.startRelay({ queue })
+  shop.isDown = true
+  await outbox.transact({ events: [event('o-1')] })
+  await aws.advanceTime(1000)
+  aws.dynamo.middlewareStack.add(
+    (next, { commandName }) =>
+      (request) =>
+        commandName === 'ScanCommand' ? Promise.reject(new Error('This app must not scan')) : next(request),
+  )
+  await expect(aws.idle({ timeoutMs: 50 })).rejects.toThrow('The handler shipping/ship has failed')
 })
