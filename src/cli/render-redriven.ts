@@ -1,5 +1,6 @@
 import { omitUndefined } from '../base/options.ts'
 import type { RedriveOutcome, RedriveSummary } from '../ops/dead-letters/redrive.ts'
+import { GOT_SERVER_ERROR } from '../ops/dead-letters/uncertain-calls.ts'
 import { countsText, groupText, lettersText, pluralize, shellQuote } from '../ops/format.ts'
 import type { DeadItem, HandlerCounts } from '../ops/stored-messages/dead-item.ts'
 import { addOne } from '../ops/tally.ts'
@@ -42,13 +43,19 @@ export function describeOutcomes(outcomes: readonly RedriveOutcome[], done: stri
       exact: deadLetterLabel(one),
     }
   }
-  const sorted = outcomes.toSorted((a, b) => Number(a.note === undefined) - Number(b.note === undefined))
+  const sorted = outcomes.toSorted((a, b) => rankOf(a) - rankOf(b))
   return truncatedList(sorted, (first) => {
     const lines = first.map(line)
     const shared = lines.length > 1 && lines.every(({ text }) => text === lines[0]?.text) && lines[0]?.text
     const shown = shared ? lines.map((one) => ({ ...one, text: '' })) : lines
     return [entries(['event', 'handler', 'outcome'], shown), shared && `For each of these: ${shared}`]
   })
+}
+
+/** After an outage, nearly every event has a server error, so that note must not hide the rarer ones. */
+function rankOf({ note }: RedriveOutcome): number {
+  if (note === undefined) return 2
+  return note.includes(GOT_SERVER_ERROR) ? 1 : 0
 }
 
 /** Only a dry run shows the last failure. Below "redriven", it would read as a new one. */

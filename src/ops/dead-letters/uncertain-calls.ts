@@ -18,9 +18,11 @@ import { countFailedRuns, describeOldRuns, type FirstRun, findOldRuns } from './
  * `redrive` marks each event that has such an attempt. Age alone marks no event, because those marks would hide these.
  */
 
+export const GOT_SERVER_ERROR = 'got HTTP 500 or 502'
+
 /** A run without a known outcome. `at` is in epoch milliseconds, and is absent if it is not stored. */
 type UncertainRun = {
-  readonly how: 'timed out' | 'lost its connection' | 'crashed' | 'crashed or was postponed' | 'got HTTP 500 or 502'
+  readonly how: 'timed out' | 'lost its connection' | 'crashed' | 'crashed or was postponed' | typeof GOT_SERVER_ERROR
   readonly at?: number
   /** Set if earlier runs are not stored, so that the first call may be older than `at`. */
   readonly mayBeOlder?: boolean
@@ -78,7 +80,7 @@ function firstUncertainRun(row: LedgerRow): UncertainRun | 'unknown' | undefined
 
 /** Returns the earliest run that got a 500 or 502. Without stored errors, it judges by the dead letter's reason. */
 function firstServerError({ reason }: DeadItem, rows: readonly LedgerRow[]): UncertainRun | undefined {
-  const how = 'got HTTP 500 or 502'
+  const how = GOT_SERVER_ERROR
   if (rows.every(({ errors }) => errors === undefined)) return SERVER_ERROR.test(reason) ? { how } : undefined
   const runs = rows.flatMap((row) =>
     (row.errors ?? [])
