@@ -6,6 +6,7 @@ import { type Metric, TreatMissingData } from 'aws-cdk-lib/aws-cloudwatch'
 import { SnsAction } from 'aws-cdk-lib/aws-cloudwatch-actions'
 import { UserPool } from 'aws-cdk-lib/aws-cognito'
 import { type Attribute, AttributeType, ProjectionType, TableV2 } from 'aws-cdk-lib/aws-dynamodb'
+import { PolicyStatement } from 'aws-cdk-lib/aws-iam'
 import { Runtime } from 'aws-cdk-lib/aws-lambda'
 import { NodejsFunction } from 'aws-cdk-lib/aws-lambda-nodejs'
 import { ContextAttribute, Schedule, ScheduleExpression, ScheduleTargetInput } from 'aws-cdk-lib/aws-scheduler'
@@ -55,7 +56,10 @@ const startJob = new NodejsFunction(stack, 'StartJob', { ...settings, entry: 'st
 const pay = new NodejsFunction(stack, 'Payments', { ...settings, entry: 'payments.ts', timeout: Duration.seconds(90) })
 const send = new NodejsFunction(stack, 'Mail', { ...settings, entry: 'mail.ts' })
 for (const table of [orders, replies]) table.grant(api, 'dynamodb:GetItem', 'dynamodb:PutItem')
-orders.grant(pay, 'dynamodb:GetItem', 'dynamodb:PutItem', 'dynamodb:Scan')
+orders.grant(pay, 'dynamodb:GetItem', 'dynamodb:PutItem')
+pay.addToRolePolicy(
+  new PolicyStatement({ actions: ['dynamodb:Scan'], resources: [`${orders.tableArn}/index/unsettled`] }),
+)
 for (const reader of [api, pay]) directory.grant(reader, 'dynamodb:GetItem')
 grantSecret('stripe-key', pay)
 grantSecret('stripe-webhook-secret', webhook)
@@ -100,7 +104,8 @@ addAlarm('JobLost', startJob.metric('AsyncEventsDropped', { statistic: 'Sum' }))
 /** You create the parameter yourself, so that its value is in no template. */
 function grantSecret(name: string, reader: NodejsFunction): void {
   const parameterName = `${SECRETS_PATH}/${name}`
-  StringParameter.fromSecureStringParameterAttributes(stack, name, { parameterName }).grantRead(reader)
+  const { parameterArn } = StringParameter.fromSecureStringParameterAttributes(stack, name, { parameterName })
+  reader.addToRolePolicy(new PolicyStatement({ actions: ['ssm:GetParameter'], resources: [parameterArn] }))
 }
 
 function addAlarm(id: string, metric: Metric): void {
