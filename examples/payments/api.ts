@@ -86,7 +86,8 @@ async function showOrder(userId: string, orderId: string): Promise<Reply> {
   const order = await findOwnOrder(userId, orderId)
   if (!order) return json(404, { error: 'No such order' })
   const status = order.canceled ? 'canceled' : (order.outcome ?? 'pending')
-  return json(200, { status, refundStatus: order.refundStatus })
+  const refunds = Object.values(order.refunds ?? {})
+  return json(200, { status, refundStatus: refunds.find((one) => one !== 'succeeded') ?? refunds[0] })
 }
 
 async function findOwnOrder(userId: string, orderId: string): Promise<Order | undefined> {

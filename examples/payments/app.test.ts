@@ -29,6 +29,7 @@ const webhook = await import('./stripe-webhook.ts')
 const startJob = await import('./start-job.ts')
 const { cancelPayment } = await import('./cancel-payment.ts')
 const { chargeCard } = await import('./charge-card.ts')
+const { paySeller } = await import('./pay-seller.ts')
 const { refundPayment } = await import('./refund-payment.ts')
 const { respondOnce } = await import('./respond-once.ts')
 const { sendReceipt } = await import('./send-receipt.ts')
@@ -141,6 +142,19 @@ async function redriveAfter26Hours(): Promise<void> {
   assert.equal(deadLetters(), 1)
   fake.isDown = false
   await redriveAll()
+}
+
+function refundInDashboard(amount: number): void {
+  const params = { payment_intent: fake.stripe.intents.at(-1)?.id, amount: String(amount) }
+  assert.equal(fake.stripe.handle(REFUND, '', params).status, 200)
+}
+
+/** The bank rejects all refunds so far, and Stripe sends their webhooks. */
+async function failRefunds(status = 'failed'): Promise<void> {
+  for (const refund of fake.stripe.refunds) {
+    refund.status = status
+    await webhook.handler(signWebhook({ id: randomUUID(), type: 'refund.updated', data: { object: refund } }, SECRET))
+  }
 }
 
 function finishProcessing(): void {
@@ -288,6 +302,20 @@ describe('a charge', () => {
     await assert.rejects(aws.runHandler(chargeCard, { data: { orderId } }), { statusCode: 400 })
     await resumeHandler()
     await expectTotals(PAID)
+  })
+
+  test('fails if the bank wants authentication', async () => {
+    await place('pm_3ds')
+    await expectTotals({ declines: 1 })
+  })
+
+  test('below the minimum is a dead letter, which a cancellation resolves', async () => {
+    await db.put({ TableName: 'directory', Item: { id: 'product/tea', cents: 49, sellerId: 's1' } })
+    const orderId = await place()
+    await expectTotals({ deadLetters: 1 })
+    await cancel(orderId)
+    await redriveAll()
+    await expectTotals({})
   })
 
   test('waits for a slow bank', async () => {
@@ -440,6 +468,82 @@ describe('a refund', () => {
     await expectTotals({ ...PAID, refunded: 300 })
   })
 
+  test('is found behind a full page of newer refunds', async () => {
+    const { orderId, paymentId = '' } = await readOrder(await place())
+    const refund = { refundId: 'first', paymentId, orderId, cents: 100 }
+    await refundPayment(refund)
+    for (let count = 0; count < 100; count++) refundInDashboard(1)
+    await skipHours(26)
+    await refundPayment(refund)
+    await expectTotals({ ...PAID, refunded: 200 })
+  })
+
+  test('after a cached 500 is made once the key has expired', async () => {
+    fake.faults.set(REFUND, () => failure(500, 'api_error'))
+    await cancel(await place())
+    await redriveAfter26Hours()
+    await expectTotals(REFUNDED)
+  })
+
+  for (const cents of [300, 1000]) {
+    test(`of ${cents} cents in the Dashboard leaves the rest to a cancellation`, async () => {
+      const { orderId, paymentId = '' } = await readOrder(await place())
+      refundInDashboard(cents)
+      await cancel(orderId)
+      await expectTotals(REFUNDED)
+      const more = refundPayment({ refundId: 'more', paymentId, orderId, cents: 100 })
+      await assert.rejects(more, { code: 'charge_already_refunded' })
+    })
+  }
+
+  test('in the Dashboard is reported if it fails', async () => {
+    await place()
+    refundInDashboard(1000)
+    await failRefunds('canceled')
+    await expectTotals({ ...PAID, deadLetters: 1 })
+  })
+
+  test('is reported if it fails after another of the same order', async () => {
+    const { orderId, paymentId = '' } = await readOrder(await place())
+    for (const refundId of ['first', 'second']) await refundPayment({ refundId, paymentId, orderId, cents: 100 })
+    await failRefunds()
+    await failRefunds()
+    await expectTotals({ ...PAID, deadLetters: 2 })
+  })
+
+  test('is reported on its order if it fails, and does not block another part', async () => {
+    const { orderId, paymentId = '' } = await readOrder(await place())
+    for (const status of ['succeeded', 'failed', 'succeeded']) {
+      await refundPayment({ refundId: randomUUID(), paymentId, orderId, cents: 100 })
+      const object = Object.assign(fake.stripe.refunds.at(-1) ?? {}, { status })
+      await webhook.handler(signWebhook({ id: randomUUID(), type: 'refund.updated', data: { object } }, SECRET))
+      await runDue()
+    }
+    await expectTotals({ ...PAID, refunded: 200, deadLetters: 1 })
+    assert.equal((await show(orderId)).refundStatus, 'failed')
+  })
+
+  test('of the rest does not repeat a failed part, which a person repays', async () => {
+    const { orderId, paymentId = '' } = await readOrder(await place())
+    await refundPayment({ refundId: 'part', paymentId, orderId, cents: 300 })
+    await failRefunds()
+    await cancel(orderId)
+    await expectTotals({ ...PAID, deadLetters: 2 })
+  })
+
+  test('of a disputed charge is a dead letter', async () => {
+    const error = { type: 'invalid_request_error', code: 'charge_disputed', message: 'Disputed' }
+    const disputed: Fault = () => {
+      fake.faults.set(REFUND, disputed)
+      return { status: 400, body: { error } }
+    }
+    fake.faults.set(REFUND, disputed)
+    await cancel(await place())
+    await skipHours(2)
+    fake.faults.clear()
+    await expectTotals({ ...PAID, deadLetters: 1 })
+  })
+
   test('that fails becomes a dead letter', async () => {
     succeedBut(REFUND, BAD_GATEWAY, { goDown: true })
     await cancel(await place())
@@ -519,10 +623,19 @@ describe('webhooks', () => {
   })
 
   test("of another type, or for another app's refund, are ignored", async () => {
-    fake.stripe.refunds.push({ id: 're_1', status: 'failed', amount: 1, payment_intent: 'pi_1', metadata: {} })
+    const stripe = await createStripe()
+    await stripe.paymentIntents.create({
+      amount: 500,
+      currency: 'usd',
+      customer: 'cus_1',
+      payment_method: 'pm_visa',
+      confirm: true,
+    })
+    refundInDashboard(500)
+    for (const refund of fake.stripe.refunds) refund.status = 'failed'
     await deliver(hookOf('refund.failed'))
     await deliver(hookOf('charge.updated'))
-    await expectTotals({})
+    await expectTotals({ charged: 500 })
     assert.equal((await events()).length, 1)
   })
 
@@ -637,6 +750,20 @@ describe('the daily job', () => {
     await cancel(orderId)
     await resumeHandler()
     await expectTotals(REFUNDED)
+  })
+
+  test('pays once if two runs of a payout overlap', async () => {
+    const pay = () => aws.runHandler(paySeller, { data: { payoutId: 'order/1', sellerId: 's1', cents: 900 } })
+    during(TRANSFER, () => assert.rejects(pay(), { statusCode: 409 }))
+    await pay()
+    await expectTotals({ paidOut: 900 })
+  })
+
+  test("rounds the seller's share down to whole cents", async () => {
+    await db.put({ TableName: 'directory', Item: { id: 'product/tea', cents: 995, sellerId: 's1' } })
+    await place()
+    await runJob()
+    await expectTotals({ charged: 995, receipts: 1, paidOut: 895 })
   })
 
   test('ends the time to cancel', async () => {

@@ -14,7 +14,7 @@ export const PaymentFailed = defineEvent({ type: 'payment.failed', schema: outco
 
 export const OrderCanceled = defineEvent({ type: 'order.canceled', schema: order })
 export const RefundChanged = defineEvent({ type: 'refund.changed', schema: refund })
-export const RefundFailed = defineEvent({ type: 'refund.failed', schema: refund })
+export const RefundFailed = defineEvent({ type: 'refund.failed', schema: refund.extend(order.shape) })
 
 export const SettlementDue = defineEvent({ type: 'settlement.due', schema: z.object({ scheduledAt: z.string() }) })
 export const SettlementRequested = defineEvent({ type: 'settlement.requested', schema: order })

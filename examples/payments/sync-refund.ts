@@ -1,5 +1,6 @@
 import { on, permanentError } from 'dynamodb-outbox/consumer'
 import { RefundChanged, RefundFailed } from './events.ts'
+import { hasFailed, REFUND_FAILED } from './refund-payment.ts'
 import { createStripe, STRIPE_RETRIES } from './stripe-client.ts'
 import { changeOrder, findOrder } from './tables.ts'
 
@@ -9,18 +10,22 @@ export const syncRefund = on(
   'sync-refund',
   async ({ data }, ctx) => {
     const stripe = await createStripe()
-    const { status, metadata } = await stripe.refunds.retrieve(data.id)
-    const order = metadata?.orderId ? await findOrder(metadata.orderId) : undefined
-    if (!order) return // this app did not make the refund
-    if (order.refundStatus === status) return
-    const hasFailed = status === 'failed' || status === 'canceled'
-    const events = hasFailed ? [RefundFailed.create({ source: 'payments', data })] : []
-    await ctx.commit([changeOrder(order, { refundStatus: status })], { events })
+    const refund = await stripe.refunds.retrieve(data.id)
+    const { id, status, payment_intent: paymentId } = refund
+    if (typeof paymentId !== 'string') return
+    // Take the order's id from the payment, because a refund from Stripe's Dashboard does not have it.
+    const { orderId } = (await stripe.paymentIntents.retrieve(paymentId)).metadata
+    const order = orderId ? await findOrder(orderId) : undefined
+    if (!order) return // this app did not make the payment
+    if (order.refunds?.[id] === status) return
+    const report = { source: 'payments', data: { id, orderId: order.orderId } }
+    const events = hasFailed(refund) ? [RefundFailed.create(report)] : []
+    await ctx.commit([changeOrder(order, { refunds: { ...order.refunds, [id]: status } })], { events })
   },
   { ...STRIPE_RETRIES, emits: [RefundFailed] },
 )
 
 /** A bank can reject a refund days later. That needs a person, so this makes a dead letter, which triggers an alarm. */
 export const reportRefund = on(RefundFailed, 'report-refund', () => {
-  throw permanentError('The refund failed. Repay it another way')
+  throw permanentError(REFUND_FAILED)
 })

@@ -18,7 +18,8 @@ export type Order = {
   outcome?: 'paid' | 'failed'
   /** Separate from `outcome`, because a canceled order may or may not have been charged. */
   canceled?: true
-  refundStatus?: string | null
+  /** The status of each refund, by Stripe's id. */
+  refunds?: Record<string, string | null>
   /** The order's id, while it waits for the daily job. This is the key of a sparse index. */
   unsettled?: string
   /** The daily job has requested the seller's payout. */

@@ -17,7 +17,7 @@ export function failure(status: number, name: string): Answer {
 
 /**
  * Plays Stripe and Resend on 127.0.0.1. It forgets an idempotency key after a day. Until then, it rejects the key with another
- * body, and repeats the first response, even a 500 from Stripe.
+ * body or during its first request, and repeats the first response, even a 500 from Stripe whose request completes later.
  */
 export class FakeProviders {
   readonly stripe = new FakeStripe()
@@ -73,13 +73,21 @@ export class FakeProviders {
       return answer
     }
     const params = Object.fromEntries(new URLSearchParams(body || search))
-    const run = (): Answer => remember(isMail ? this.#send(body) : this.stripe.handle(route, id, params))
+    let hasCachedError = false
+    const run = (): Answer => {
+      const answer = isMail ? this.#send(body) : this.stripe.handle(route, id, params)
+      return hasCachedError ? answer : remember(answer)
+    }
 
     const fault = this.faults.get(route)
     if (!fault) return run()
     this.faults.delete(route)
+    const inUse = remember(failure(409, isMail ? 'concurrent_idempotent_requests' : 'idempotency_error'))
     const answer = await fault(run)
-    return answer !== 'lost' && answer.status === 500 && !isMail ? remember(answer) : answer
+    if (this.#seen.get(key)?.answer === inUse) this.#seen.delete(key)
+    if (answer === 'lost' || answer.status !== 500 || isMail) return answer
+    hasCachedError = true
+    return remember(answer)
   }
 
   #send(body: string): Answer {

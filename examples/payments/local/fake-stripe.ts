@@ -2,27 +2,38 @@ import { createHmac, randomUUID } from 'node:crypto'
 
 export type Answer = { status: number; body: object | string }
 type Params = Record<string, string | undefined>
-type Intent = { id: string; status: string; amount: number; customer: string; payment_method: string | null }
+type Intent = {
+  id: string
+  status: string
+  amount: number
+  customer: string
+  payment_method: string | null
+  metadata: Params
+}
 type Refund = { id: string; status: string; amount: number; payment_intent: string; metadata: Params }
 type Transfer = { id: string; amount: number; destination: string; transfer_group: string | undefined }
 
 const newId = (prefix: string): string => `${prefix}_${randomUUID().replaceAll('-', '')}`
 const sum = (items: { amount: number }[]): number => items.reduce((total, { amount }) => total + amount, 0)
 const ok = (body: object): Answer => ({ status: 200, body: structuredClone(body) })
-const list = (data: object[]): Answer => ok({ object: 'list', data, has_more: false })
+const isEffective = ({ status }: Refund): boolean => status !== 'failed' && status !== 'canceled'
 const invalid = (message: string, code?: string, status = 400): Answer => ({
   status,
   body: { error: { type: 'invalid_request_error', message, code } },
 })
 const MISSING = invalid('No such object', 'resource_missing', 404)
 const WRONG_STATE = invalid('The status of the PaymentIntent does not allow this', 'payment_intent_unexpected_state')
+const BAD_AMOUNT = invalid('The fake needs a positive whole amount in usd')
 const UNUSABLE_CARD = invalid('The customer has no such card')
 
-/** The part of Stripe that this app uses. It declines `pm_declined`, and leaves a payment with `pm_slow` processing. */
+/**
+ * The part of Stripe that this app uses. It declines `pm_declined`, wants authentication for `pm_3ds`, and leaves a payment
+ * with `pm_slow` processing.
+ */
 export class FakeStripe {
   /** The customer of each card. A removed card has `null`. */
   readonly cards = new Map<string | null, string | null>(
-    ['pm_visa', 'pm_declined', 'pm_slow'].map((id) => [id, 'cus_1']),
+    ['pm_visa', 'pm_declined', 'pm_3ds', 'pm_slow'].map((id) => [id, 'cus_1']),
   )
   readonly accounts = new Set(['acct_1', 'acct_2'])
   readonly intents: Intent[] = []
@@ -33,7 +44,7 @@ export class FakeStripe {
   totals(): { charged: number; refunded: number; paidOut: number } {
     return {
       charged: sum(this.intents.filter(({ status }) => status === 'succeeded')),
-      refunded: sum(this.refunds.filter(({ status }) => status !== 'failed')),
+      refunded: sum(this.refunds.filter(isEffective)),
       paidOut: sum(this.transfers),
     }
   }
@@ -50,26 +61,29 @@ export class FakeStripe {
       case 'GET /v1/payment_intents/:id':
         return intent ? ok(intent) : MISSING
       case 'POST /v1/payment_intents/:id/confirm':
-        return intent ? this.#confirm(intent) : MISSING
+        return intent ? this.#confirm(intent, params) : MISSING
       case 'POST /v1/payment_intents/:id/cancel':
         if (!intent) return MISSING
         return intent.status.startsWith('requires_') ? ok(Object.assign(intent, { status: 'canceled' })) : WRONG_STATE
       case 'POST /v1/refunds':
         return intent ? this.#refund(intent, params) : MISSING
       case 'GET /v1/refunds':
-        return list(this.refunds.filter(matching(params)))
+        return list(this.refunds, params)
       case 'GET /v1/refunds/:id':
         return refund ? ok(refund) : MISSING
       case 'POST /v1/transfers':
         return this.#transfer(params)
       case 'GET /v1/transfers':
-        return list(this.transfers.filter(matching(params)))
+        return list(this.transfers, params)
       default:
         return invalid(`The fake does not support ${route}`, undefined, 404)
     }
   }
 
-  #create({ amount, customer = '', payment_method = '', confirm }: Params): Answer {
+  #create(params: Params): Answer {
+    const { amount, currency, customer = '', payment_method = '', confirm } = params
+    if (!isDollarAmount(amount, currency)) return BAD_AMOUNT
+    if (Number(amount) < 50) return invalid('The amount must be at least 50 cents', 'amount_too_small')
     if (this.cards.get(payment_method) !== customer) return UNUSABLE_CARD
     const intent = {
       id: newId('pi'),
@@ -77,17 +91,21 @@ export class FakeStripe {
       amount: Number(amount),
       customer,
       payment_method,
+      metadata: { orderId: params['metadata[orderId]'] },
     }
     this.intents.push(intent)
-    return confirm === 'true' ? this.#confirm(intent) : ok(intent)
+    return confirm === 'true' ? this.#confirm(intent, params) : ok(intent)
   }
 
-  #confirm(intent: Intent): Answer {
+  #confirm(intent: Intent, { off_session }: Params): Answer {
     if (intent.status !== 'requires_confirmation') return WRONG_STATE
     if (this.cards.get(intent.payment_method) !== intent.customer) return UNUSABLE_CARD
-    if (intent.payment_method === 'pm_declined') {
+    const needsCustomer = intent.payment_method === 'pm_3ds'
+    if (needsCustomer && off_session !== 'true') return ok(Object.assign(intent, { status: 'requires_action' }))
+    if (needsCustomer || intent.payment_method === 'pm_declined') {
+      const code = needsCustomer ? 'authentication_required' : 'card_declined'
       Object.assign(intent, { status: 'requires_payment_method', payment_method: null })
-      const error = { type: 'card_error', code: 'card_declined', message: 'Declined', payment_intent: { ...intent } }
+      const error = { type: 'card_error', code, message: 'Declined', payment_intent: { ...intent } }
       return { status: 402, body: { error } }
     }
     intent.status = intent.payment_method === 'pm_slow' ? 'processing' : 'succeeded'
@@ -96,16 +114,18 @@ export class FakeStripe {
 
   #refund(intent: Intent, params: Params): Answer {
     if (intent.status !== 'succeeded') return WRONG_STATE
-    const left = intent.amount - sum(this.refunds.filter((one) => one.payment_intent === intent.id))
+    const left = intent.amount - sum(this.refunds.filter((one) => one.payment_intent === intent.id && isEffective(one)))
     const amount = Number(params.amount ?? left)
-    if (left === 0 || amount > left) return invalid('The charge is already refunded')
+    if (left === 0) return invalid('The charge is already refunded', 'charge_already_refunded')
+    if (amount > left) return invalid('The amount is more than is left of the charge')
     const metadata = { refundId: params['metadata[refundId]'], orderId: params['metadata[orderId]'] }
     const refund = { id: newId('re'), status: 'succeeded', amount, payment_intent: intent.id, metadata }
     this.refunds.push(refund)
     return ok(refund)
   }
 
-  #transfer({ amount, destination = '', transfer_group }: Params): Answer {
+  #transfer({ amount, currency, destination = '', transfer_group }: Params): Answer {
+    if (!isDollarAmount(amount, currency)) return BAD_AMOUNT
     if (!this.accounts.has(destination)) return invalid('No such destination')
     const transfer = { id: newId('tr'), amount: Number(amount), destination, transfer_group }
     this.transfers.push(transfer)
@@ -113,8 +133,15 @@ export class FakeStripe {
   }
 }
 
-function matching(params: Params): (item: Record<string, unknown>) => boolean {
-  return (item) => Object.entries(params).every(([name, value]) => name === 'limit' || item[name] === value)
+function isDollarAmount(cents: string | undefined, currency: string | undefined): boolean {
+  return currency === 'usd' && /^[1-9]\d*$/.test(cents ?? '')
+}
+
+/** Returns one page, with the newest item first. */
+function list(items: Record<string, unknown>[], { limit = '10', starting_after, ...filter }: Params): Answer {
+  const found = items.filter((item) => Object.entries(filter).every(([name, value]) => item[name] === value)).reverse()
+  const rest = found.slice(found.findIndex(({ id }) => id === starting_after) + 1)
+  return ok({ object: 'list', data: rest.slice(0, Number(limit)), has_more: rest.length > Number(limit) })
 }
 
 /** Returns the request with which Stripe would deliver this event now. */
