@@ -46,11 +46,11 @@ async function placeOrder(userId: string, body: unknown): Promise<Decision> {
   const { customer, email } = user
   const { cents, sellerId } = product
   const orderId = randomUUID()
-  const Item: Order = { orderId, version: 1, userId, customer, email, cents, sellerId, card: input.card }
+  const Item: Order = { orderId, version: 1, userId, customer, email, cents, sellerId, tryNumber: 1, card: input.card }
   return {
     reply: json(202, { orderId }),
     writes: [{ Put: { TableName: process.env.ORDERS_TABLE, Item } }],
-    events: [PaymentRequested.create({ source: 'shop', data: { orderId } })],
+    events: [PaymentRequested.create({ source: 'shop', data: { orderId, tryNumber: 1 } })],
   }
 }
 
@@ -62,10 +62,11 @@ async function payAgain(userId: string, orderId: string, body: unknown): Promise
   if (order.canceled) return refuse(409, 'The order is canceled')
   // A try without an outcome may have charged the card, however old it is.
   if (order.outcome !== 'failed') return refuse(409, 'The payment has not failed')
+  const tryNumber = order.tryNumber + 1
   return {
     reply: json(202, { orderId }),
-    writes: [changeOrder(order, { card: input.card, paymentId: undefined, outcome: undefined })],
-    events: [PaymentRequested.create({ source: 'shop', data: { orderId } })],
+    writes: [changeOrder(order, { tryNumber, card: input.card, paymentId: undefined, outcome: undefined })],
+    events: [PaymentRequested.create({ source: 'shop', data: { orderId, tryNumber } })],
   }
 }
 

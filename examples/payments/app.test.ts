@@ -89,9 +89,10 @@ async function pauseHandler(name: string): Promise<() => Promise<unknown>> {
   return () => resume(aws.system(), { name })
 }
 
-async function replayAll(): Promise<void> {
+async function replayAll(selected?: { id: string }[]): Promise<void> {
   const handlers = payments.handlers.map(({ name }) => `payments/${name}`)
-  await replay(aws.system(), { events: (await events()).map(({ id }) => ({ id })), handlers, again: true, by: 'test' })
+  const ids = (selected ?? (await events())).map(({ id }) => ({ id }))
+  await replay(aws.system(), { events: ids, handlers, again: true, by: 'test' })
 }
 
 /** Waits for all retries. Then checks all money, mails and dead letters of this test. Whatever you leave out must be 0. */
@@ -271,14 +272,19 @@ describe('a charge', () => {
     await expectTotals(PAID)
   })
 
-  test('ignores the event of an old try while the next has no PaymentIntent', async () => {
-    const orderId = await place('pm_declined')
-    fake.downRoute = CREATE
-    await payAgain(orderId)
-    assert.deepEqual((await aws.runHandler(chargeCard, { data: { orderId } })).items, [])
-    fake.downRoute = undefined
-    await expectTotals({ ...PAID, declines: 1 })
-  })
+  for (const route of [CREATE, CONFIRM])
+    test(`is not taken over by a replay of the last try while ${route} fails`, async () => {
+      const orderId = await place('pm_declined')
+      const firstTry = await events()
+      fake.downRoute = route
+      await payAgain(orderId)
+      await skipHours(2)
+      fake.downRoute = undefined
+      await replayAll(firstTry)
+      await runDue()
+      await redriveAll()
+      await expectTotals({ ...PAID, declines: 1 })
+    })
 
   test('is not blocked by a cached 500', async () => {
     for (const route of [CREATE, CONFIRM]) fake.faults.set(route, () => failure(500, 'api_error'))
@@ -287,7 +293,7 @@ describe('a charge', () => {
   })
 
   test('succeeds once if two runs overlap', async () => {
-    during(CONFIRM, (orderId) => aws.runHandler(chargeCard, { data: { orderId } }))
+    during(CONFIRM, (orderId) => aws.runHandler(chargeCard, { data: { orderId, tryNumber: 1 } }))
     await place()
     await expectTotals(PAID)
   })
@@ -299,7 +305,7 @@ describe('a charge', () => {
       run()
       return run()
     })
-    await assert.rejects(aws.runHandler(chargeCard, { data: { orderId } }), { statusCode: 400 })
+    await assert.rejects(aws.runHandler(chargeCard, { data: { orderId, tryNumber: 1 } }), { statusCode: 400 })
     await resumeHandler()
     await expectTotals(PAID)
   })
@@ -364,7 +370,7 @@ describe('a charge', () => {
     const resumeHandler = await pauseHandler('payments/charge-card')
     const orderId = await place()
     succeedBut(CONFIRM, new Promise(() => {}))
-    await assert.rejects(aws.runHandler(chargeCard, { data: { orderId } }, { hangsAfterMs: 40_000 }), {
+    await assert.rejects(aws.runHandler(chargeCard, { data: { orderId, tryNumber: 1 } }, { hangsAfterMs: 40_000 }), {
       type: 'StripeConnectionError',
     })
     await resumeHandler()
@@ -610,6 +616,18 @@ describe('webhooks', () => {
     await expectTotals({ ...PAID, deadLetters: 1 })
     assert.equal((await show(orderId)).refundStatus, 'failed')
     assert.equal(await countEvents('refund.changed'), 2)
+  })
+
+  test('report a failed refund even if a replay has stored its status first', async () => {
+    await cancel(await place())
+    await runDue()
+    await deliver(hookOf('refund.created'))
+    await runDue()
+    for (const refund of fake.stripe.refunds) refund.status = 'failed'
+    await replayAll((await events()).filter(({ source }) => source === 'stripe'))
+    await runDue()
+    await deliver(hookOf('refund.failed'))
+    await expectTotals({ ...PAID, deadLetters: 1 })
   })
 
   test('for one refund share a group, so that their fetches do not race', async () => {

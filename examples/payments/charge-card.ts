@@ -14,6 +14,8 @@ export const chargeCard = on(
   async ({ data }, ctx) => {
     const order = await readOrder(data.orderId)
     const { orderId, paymentId, email, cents } = order
+    // A replay commits no follow-up events, so a replayed old try must not do the work of the current one.
+    if (order.tryNumber !== data.tryNumber) return
     if (order.canceled || order.outcome || !paymentId) return
 
     const stripe = await createStripe()

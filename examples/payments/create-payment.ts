@@ -9,6 +9,8 @@ export const createPayment = on(
   'create-payment',
   async ({ data }, ctx) => {
     const order = await readOrder(data.orderId)
+    // A replay commits no follow-up events, so a replayed old try must not do the work of the current one.
+    if (order.tryNumber !== data.tryNumber) return
     if (order.canceled || order.outcome || order.paymentId) return
     const { orderId, email, cents } = order
 

@@ -2,13 +2,14 @@ import { defineEvent } from 'dynamodb-outbox'
 import { z } from 'zod'
 
 const order = z.object({ orderId: z.string() })
+const paymentTry = order.extend({ tryNumber: z.number() })
 const cents = z.number().int().positive()
 const outcome = order.extend({ email: z.string(), cents })
 const payout = z.object({ payoutId: z.string(), sellerId: z.string(), cents })
 const refund = z.object({ id: z.string() })
 
-export const PaymentRequested = defineEvent({ type: 'payment.requested', schema: order })
-export const PaymentCreated = defineEvent({ type: 'payment.created', schema: order })
+export const PaymentRequested = defineEvent({ type: 'payment.requested', schema: paymentTry })
+export const PaymentCreated = defineEvent({ type: 'payment.created', schema: paymentTry })
 export const PaymentSucceeded = defineEvent({ type: 'payment.succeeded', schema: outcome })
 export const PaymentFailed = defineEvent({ type: 'payment.failed', schema: outcome })
 

@@ -17,8 +17,8 @@ export const syncRefund = on(
     const { orderId } = (await stripe.paymentIntents.retrieve(paymentId)).metadata
     const order = orderId ? await findOrder(orderId) : undefined
     if (!order) return // this app did not make the payment
-    if (order.refunds?.[id] === status) return
-    const report = { source: 'payments', data: { id, orderId: order.orderId } }
+    // The key reports a failure once. The stored status cannot decide that, because a replay stores it without the event.
+    const report = { source: 'payments', key: `refund-failed/${id}`, data: { id, orderId: order.orderId } }
     const events = hasFailed(refund) ? [RefundFailed.create(report)] : []
     await ctx.commit([changeOrder(order, { refunds: { ...order.refunds, [id]: status } })], { events })
   },

@@ -12,7 +12,8 @@ export type Order = {
   cents: number
   /** Stripe's id of the customer. */
   customer: string
-  /** The PaymentMethod, the PaymentIntent and the outcome of the current try. */
+  /** The number, the PaymentMethod, the PaymentIntent and the outcome of the current try. */
+  tryNumber: number
   card: string
   paymentId?: string
   outcome?: 'paid' | 'failed'
