@@ -1,6 +1,6 @@
 import { request } from 'node:http'
 import { text } from 'node:stream/consumers'
-import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type RunningConsole, serveConsole } from '../../../src/console/serve.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
@@ -126,10 +126,8 @@ it("the console's API redrives dead letters selected by handler and error messag
   expect((await ask('/api/redrive', { body: { select } })).body).toMatchObject({ done: 1 })
 })
 
-it("the console's dry run warns of a day-old dead letter", async () => {
+it("the console's dry run warns of an old dead letter", async () => {
   await resources.die({ n: 3 }, 'shop/pay', 'A bug')
-  vi.useFakeTimers({ now: Date.now() + 26 * 3_600_000, toFake: ['Date'], shouldAdvanceTime: true })
-  onTestFinished(() => void vi.useRealTimers())
   const { body } = await ask('/api/redrive', { body: { select: { handler: 'shop/pay' }, dryRun: true } })
   expect(body.warnings).toEqual([expect.stringMatching(/^In shop\/pay, 1 event .* may have expired/)])
 })

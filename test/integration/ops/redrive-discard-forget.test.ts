@@ -43,7 +43,8 @@ describe('redrive', () => {
     const done: string[] = []
     const onOutcome = ({ id, outcome }: { id: string; outcome: string }) => done.push(`${id} ${outcome}`)
     const summary = await redrive(world.system, { select, by: 'ann', reason: 'quota raised', onOutcome })
-    expect(summary).toEqual({ ...NOTHING, done: 2, left: 2, counts: { 'shop/mail': { dead: 2 } } })
+    const warnings = [expect.stringContaining('In shop/mail, 2 events first failed')]
+    expect(summary).toEqual({ ...NOTHING, done: 2, left: 2, warnings, counts: { 'shop/mail': { dead: 2 } } })
     expect(done.toSorted()).toEqual([`${idOf(1)} done`, `${idOf(2)} done`].toSorted())
     expect(world.depths()).toMatchObject({ queue: { visible: 2 }, deadLetters: { visible: 1, invisible: 0 } })
     const act = { action: 'redrive', by: 'ann', reason: 'quota raised', at: expect.any(Number) }
@@ -75,12 +76,13 @@ describe('redrive', () => {
     const onOutcome = ({ outcome }: { outcome: string }) => outcomes.push(outcome)
     const planned = await redrive(world.system, { ...options, dryRun: true, onOutcome })
     const counts = { relay: { dead: 1 }, 'shop/stock': { dead: 1 } }
-    expect(planned).toEqual({ ...NOTHING, counts, planned: 2, left: 2 })
+    const warnings = [expect.stringContaining('In shop/stock, 1 event first failed')]
+    expect(planned).toEqual({ ...NOTHING, counts, warnings, planned: 2, left: 2 })
     expect(outcomes).toEqual(['planned', 'planned'])
     expect(world.depths()).toEqual(before)
     expect(await world.entry({ n: 3 }, 'shop/stock')).not.toHaveProperty('history')
     expect(await world.row(event4)).not.toHaveProperty('redrives')
-    expect(await redrive(world.system, options)).toEqual({ ...NOTHING, counts, done: 2, left: 2 })
+    expect(await redrive(world.system, options)).toEqual({ ...NOTHING, counts, warnings, done: 2, left: 2 })
     expect(await world.row(event4)).toMatchObject({ redrives: 1 })
     expect(world.arrived()).toHaveLength(1)
   })

@@ -228,6 +228,7 @@ describe('dead letters stored only in the DLQ', () => {
       left: 0,
       hidden: 0,
       counts: { 'c/pay': { dead: 14 } },
+      warnings: [expect.stringContaining('1 event first failed 1 d ago')],
     })
     await shop.run()
     expect(shop.done).toEqual(paid(upTo(14)))

@@ -37,7 +37,7 @@ it.for([
 })
 
 it('`verify --repair` delivers a lost event to a renamed handler that has not run yet', async () => {
-  const world = await loseAndDeploy({ pay: 'order.placed', record: 'parcel.lost' })
+  const world = await loseAndDeploy({ pay: 'order.placed', trace: 'parcel.lost' })
   expect(await world.check(REPAIR, world.declared)).toMatchObject({ repaired: 1 })
   await world.run()
   expect(world.runs.at(-1)).toBe('trace lost')
