@@ -3,8 +3,7 @@ import { build, type Plugin } from 'esbuild'
 
 /** The input for esbuild: either entry files, or source code as a string. */
 export type Source =
-  | { readonly entryPoints: string[] }
-  | { readonly stdin: { readonly contents: string; readonly resolveDir: string } }
+  { readonly entryPoints: string[] } | { readonly stdin: { readonly contents: string; readonly resolveDir: string } }
 /**
  * A built bundle. `gzip` is its compressed size in bytes, and `files` lists the source files that it includes.
  *

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { API, SignatureKind, SymbolFlags, type Symbol as TypeSymbol } from 'typescript/unstable/sync'
+import { API, SignatureKind, SymbolFlags, type Symbol as TypeSymbol } from 'typescript/sync'
 
 export type Text = { readonly getText: () => string; readonly getFullText: () => string }
 
@@ -23,7 +23,7 @@ export function openProject() {
   const api = new API({ cwd: ROOT })
   // Its settings leave out the types of other packages. They take half a minute, and only their names are shown.
   const config = join(import.meta.dirname, 'tsconfig.json')
-  const project = api.updateSnapshot({ openProjects: [config] }).getProject(config)
+  const project = api.createSnapshot({ openProjects: [config] }).getConfiguredProject(config)
   if (project === undefined) throw new Error(`${config} cannot be read`)
   const { checker, program } = project
 

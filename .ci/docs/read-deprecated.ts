@@ -1,4 +1,4 @@
-import { SymbolFlags, type Type, type Symbol as TypeSymbol } from 'typescript/unstable/sync'
+import { SymbolFlags, type Type, type Symbol as TypeSymbol } from 'typescript/sync'
 import { isOwn, type Project } from './open-project.ts'
 import { oneLine, typeNamesIn } from './print-code.ts'
 

@@ -10,8 +10,7 @@ export type OwnItem = InternalItem
 export type OwnValue = InternalValue
 /** @deprecated Use `Handled`. */
 export type HandledType<Output, Type extends string> =
-  | Type
-  | { readonly type: Type; readonly schema: StandardSchema<unknown, Output> }
+  Type | { readonly type: Type; readonly schema: StandardSchema<unknown, Output> }
 
 type Help = {
   /** @deprecated docs/reference/metrics.md explains each metric. */

@@ -28,8 +28,7 @@ export const MAX_DEPTH = 1000
 
 /** The result of parsing JSON. On failure, `reason` never quotes the input. */
 export type JsonResult =
-  | { readonly ok: true; readonly value: unknown }
-  | { readonly ok: false; readonly reason: string }
+  { readonly ok: true; readonly value: unknown } | { readonly ok: false; readonly reason: string }
 
 export const NOT_JSON = { ok: false, reason: 'the body is not JSON' } as const
 const TOO_DEEP = { ok: false, reason: `the body is nested more than ${MAX_DEPTH} levels deep` } as const

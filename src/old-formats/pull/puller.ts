@@ -43,9 +43,7 @@ export type PulledEvent = Pick<Hold, 'claims' | 'lease'> & {
 
 /** @deprecated Use `ClaimedEvent`, whose `fail` method returns whether the failure was stored. */
 export type FailOutcome =
-  | { readonly status: 'retrying'; readonly due: number }
-  | { readonly status: 'dead' }
-  | { readonly status: 'lost' }
+  { readonly status: 'retrying'; readonly due: number } | { readonly status: 'dead' } | { readonly status: 'lost' }
 
 /** @deprecated Use `Claimer`. */
 export type Puller = {

@@ -125,13 +125,7 @@ function byQueue(all: readonly Recipient[], region: string | undefined): Readonl
  * - `ignored`: one consumer version ignores its type, and another handles it.
  */
 export type UnknownReason =
-  | 'other-destination'
-  | 'not-recorded'
-  | 'except'
-  | 'denied'
-  | 'too-old'
-  | 'decoded'
-  | 'ignored'
+  'other-destination' | 'not-recorded' | 'except' | 'denied' | 'too-old' | 'decoded' | 'ignored'
 
 /** Returns the reason why a consumer's ledger cannot show whether an event was handled, or undefined if it can. */
 export function whyUnknown(

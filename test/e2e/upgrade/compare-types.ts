@@ -8,7 +8,7 @@ import {
   SymbolFlags,
   type Type,
   TypeFlags,
-} from 'typescript/unstable/sync'
+} from 'typescript/sync'
 import { inject } from 'vitest'
 import { ROOT } from '../../support/released.ts'
 
@@ -32,7 +32,7 @@ export function compareTypes(before: Sources, after: Sources): string[] {
   writeFileSync(config, JSON.stringify({ extends: join(ROOT, '.ci/docs/tsconfig.json'), include }))
   const api = new API({ cwd: ROOT })
   try {
-    const project = api.updateSnapshot({ openProjects: [config] }).getProject(config)
+    const project = api.createSnapshot({ openProjects: [config] }).getConfiguredProject(config)
     if (project === undefined) throw new Error(`${config} cannot be read`)
     const { checker, program } = project
     const exportsOf = ({ folder, entries }: Sources, entry: string): Map<string, Member> => {

@@ -18,14 +18,7 @@ export const ROLES = [
 export type Role = (typeof ROLES)[number]
 
 export type HandlerName =
-  | 'main/apply'
-  | 'main/notify'
-  | 'side/mirror'
-  | 'side/echo'
-  | 'plain/record'
-  | 'plain/ring'
-  | 'desk/file'
-  | 'desk/copy'
+  'main/apply' | 'main/notify' | 'side/mirror' | 'side/echo' | 'plain/record' | 'plain/ring' | 'desk/file' | 'desk/copy'
 /** Where the rows of a type go, and which handlers must have handled each event in the end. */
 type TypeRule = { readonly to: readonly QueueName[]; readonly handlers: readonly HandlerName[] }
 
