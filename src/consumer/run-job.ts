@@ -111,7 +111,6 @@ export function taskOf(
     event: content.ok ? content.event : undefined,
     sequenceNumber: isText(sequenceNumber) ? sequenceNumber : undefined,
     redriven: rerun !== undefined,
-    eventsAgain: rerun?.events,
   }
   const onTimeUsed = (): void => {
     groupState.hasUsedTime = true

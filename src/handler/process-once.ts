@@ -190,8 +190,8 @@ export async function processOnce<Result>(
   const dependencies = { ledger: complete, memory, ...safeInstruments(options), clock, outbox }
   const { signal = new AbortController().signal } = options
   const attempt = runAttempt(dependencies, {
-    job: { kind: 'run', name, maxAttempts, backoff, run },
-    arrival: { id: eventId, round, receiveCount, redriven: false, eventsAgain },
+    job: { kind: 'run', name, maxAttempts, backoff, run, eventsAgain },
+    arrival: { id: eventId, round, receiveCount, redriven: false },
     time: { lease, deadline, signal },
     alone,
   })

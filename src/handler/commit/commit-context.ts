@@ -94,8 +94,8 @@ export function createCommitContext(
   limit?: TimeLimit,
 ): CommitContext {
   const { ledger, outbox, report } = dependencies
-  const { claim, logger } = attempt
-  const skipsEvents = wasHandled(claim.row) && !attempt.arrival.eventsAgain
+  const { job, claim, logger } = attempt
+  const skipsEvents = wasHandled(claim.row) && !(job.kind === 'run' && job.eventsAgain)
   const answers: CommitPromise[] = []
   const unanswered: UnansweredCommit[] = []
   let state: CommitState = { status: 'open' }

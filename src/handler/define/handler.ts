@@ -33,6 +33,7 @@ export type Handler = {
   readonly onDeadLetter?: 'continue' | 'hold'
   readonly timeoutSeconds?: number
   readonly emits?: readonly string[]
+  readonly eventsAgain?: boolean
   /**
    * The `rateLimit` option. Its `key` function is wrapped, so that the event's data is validated against the schema
    * before the user's function sees it.
@@ -52,6 +53,13 @@ export type HandlerOptions<Limited extends Event = Event> = {
    * events.
    */
   readonly emits?: readonly Handled[]
+  /**
+   * If true, each replay writes this handler's follow-up events and cancels, as with `--with-events`. Set it only if the
+   * handler commits them together with a write that can succeed only once, because of a condition or a status that it
+   * reads first. Any other handler would repeat its events in each replay. Default: the replay of a finished event saves
+   * only the items.
+   */
+  readonly eventsAgain?: boolean
   /** The number of failed attempts after which the event becomes a dead letter. 1–100. Default: 8. */
   readonly maxAttempts?: number
   /** How long to wait between attempts. Default: 5 seconds, doubling up to 300. */
@@ -81,6 +89,7 @@ export type HandlerOptions<Limited extends Event = Event> = {
 
 const OPTIONS = {
   emits: true,
+  eventsAgain: true,
   maxAttempts: true,
   backoff: true,
   onDeadLetter: true,
@@ -145,7 +154,7 @@ export function on<const What extends Handled>(
   checkShortName('handler name', name)
   if (typeof handle !== 'function') throw invalidSetting('handle', 'must be a function')
   checkOptions(`on("${name}")`, options, OPTIONS)
-  const { onDeadLetter = 'continue', timeoutSeconds, rateLimit, when } = options
+  const { onDeadLetter = 'continue', timeoutSeconds, rateLimit, when, eventsAgain } = options
   const checked = checkHandlerOptions(name, options)
   const { key, ...rate } = rateLimit ?? { runs: 0, perSeconds: 0 }
   const typed = (event: Event, data: unknown) => ({ ...event, data }) as HandledEvent<What>
@@ -164,7 +173,7 @@ export function on<const What extends Handled>(
     name,
     onDeadLetter,
     ...checked,
-    ...omitUndefined({ timeoutSeconds, rateLimit: rateLimit && { ...rate, ...(key && { key: keyOf }) } }),
+    ...omitUndefined({ timeoutSeconds, eventsAgain, rateLimit: rateLimit && { ...rate, ...(key && { key: keyOf }) } }),
     ...(when && { when: async (event: Event) => checkWhenResult(when(typed(event, await validated(kinds, event)))) }),
     run: named.runOutboxHandler,
   }
@@ -184,6 +193,7 @@ function checkHandlerOptions(
       throw invalidSetting('onDeadLetter', 'must be "continue" or "hold"')
     checkRange('timeoutSeconds', timeoutSeconds, RANGES.leaseSeconds)
     if (rateLimit !== undefined) checkRateLimit(rateLimit)
+    checkType('eventsAgain', options.eventsAgain, 'boolean')
     checkType('when', options.when, 'function')
     return {
       maxAttempts: checkRange('maxAttempts', maxAttempts, RANGES.maxAttempts),

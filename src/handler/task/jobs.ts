@@ -39,6 +39,8 @@ export type Job = {
        */
       readonly maxDepth?: number | undefined
       readonly timeoutSeconds?: number | undefined
+      /** If true, `ctx.commit` writes events and cancels even if the handler has finished this event before. */
+      readonly eventsAgain?: boolean | undefined
       readonly rate?: Rate | undefined
       /** Returns this event's rate-limit key, by calling the user's `rateLimit.key` function. */
       readonly rateKey?: () => unknown
@@ -146,7 +148,7 @@ export function isReplayed({ rerun }: JobInput): boolean {
  * the same event, so that this handler receives its own copy.
  */
 export function planJob(
-  { content, envelope, decodeAgain }: JobInput,
+  { content, rerun, envelope, decodeAgain }: JobInput,
   registry: Registry,
   name: string,
   isShared = false,
@@ -179,6 +181,7 @@ export function planJob(
     holds: onDeadLetter === 'hold',
     maxDepth,
     timeoutSeconds,
+    eventsAgain: taker.eventsAgain || rerun?.events,
     when: when && (() => when.call(taker, copyEvent(event, decodeAgain))),
     ...limited,
   }

@@ -40,11 +40,6 @@ export type Arrival = Omit<OrderFields, 'event'> & {
   readonly receiveCount?: number
   readonly redriven: boolean
   /**
-   * If true, a handler that has already finished this event writes its follow-up events and cancellations again instead
-   * of skipping them.
-   */
-  readonly eventsAgain?: boolean | undefined
-  /**
    * The event's ledger row. Set only for an event that has waited in the ledger behind a dead letter (`onDeadLetter:
    * 'hold'`), and has no SQS message of its own.
    */
