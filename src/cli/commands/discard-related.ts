@@ -1,27 +1,34 @@
 import { isOutboxError } from '../../base/errors.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { isText, omitUndefined } from '../../base/options.ts'
+import { type EventList, stopListed } from '../../ops/dead-letters/discard-listed.ts'
 import {
   type DiscardRelatedSummary,
   type StopFanOutResult,
   stopFanOut,
 } from '../../ops/dead-letters/discard-related.ts'
-import { isGroup } from '../../ops/forget/forget.ts'
-import { countsText, pluralize } from '../../ops/format.ts'
+import type { EventRef } from '../../ops/find/find-event.ts'
+import { splitIds } from '../../ops/find/pasted-id.ts'
+import { isInLedger, oneId, resolveIdsToChange } from '../../ops/find/resolve-ids.ts'
+import type { SearchOptions } from '../../ops/find/search.ts'
+import { countsText, pluralize, shellQuote } from '../../ops/format.ts'
 import { valuesOf } from '../../ops/one-or-many.ts'
 import { FILTER_NAMES, type Filter } from '../../ops/selection.ts'
+import { checkSystem, type OutboxSystem } from '../../ops/system.ts'
 import { createTally, type Tally } from '../../ops/tally.ts'
 import { type ConfirmFlags, operatorName } from '../command.ts'
-import { readEventName, searchOptions } from '../event-name.ts'
+import { searchOptions } from '../event-name.ts'
 import { explainError } from '../explain-error.ts'
 import type { FoundSystem } from '../find-system.ts'
+import { withoutLineEnd } from '../flags.ts'
 import { withResumption } from '../held-groups.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
-import { type Block, notChecked, type Report } from '../report.ts'
+import { type Block, notChecked, type Report, truncatedList, verbatim } from '../report.ts'
 import { describeTarget, printTarget, withTarget } from '../target.ts'
 
-type Options = Filter & ConfirmFlags & { readonly all?: true; readonly cause?: string; readonly scan?: boolean }
+type Options = Filter &
+  ConfirmFlags & { readonly all?: true; readonly cause?: string; readonly scan?: boolean; readonly json?: boolean }
 
-/** Runs `discard <id> --related`, which discards the unfinished work of an event and of all its follow-up events. */
+/** Runs `discard <id>... --related`, which discards the unfinished work of events and of all their follow-up events. */
 export async function discardRelatedReport(
   { system, target, systemFlags }: Pick<FoundSystem, 'system' | 'target' | 'systemFlags'>,
   args: readonly string[],
@@ -33,14 +40,13 @@ export async function discardRelatedReport(
     (flag) => flag !== 'handler' && options[flag] !== undefined,
   )
   if (other !== undefined) throw usageError(`--related cannot be combined with --${other}. Only --handler narrows it.`)
-  if (args.length === 0 || args.length > 2)
-    throw usageError('--related needs one event: its id, or its source and key. For several, run it once for each.')
+  if (args.flatMap(splitIds).length === 0)
+    throw usageError('--related needs at least one event id, or a source and a key. Nothing was discarded.')
   if (reason === undefined) throw usageError(NEEDS_REASON)
   const search = searchOptions(io, options)
-  const ref = await readEventName(system, args, {}, search, 'change')
-  if (isGroup(ref)) throw usageError('--related needs one event, not a group.')
+  const named = await readArguments(system, args, search)
   if (yes) printTarget(io, target)
-  const progress = showProgress(io, 'effects read')
+  const progress = showProgress(io, 'ids' in named ? 'events read' : 'effects read')
   const request = {
     ...search,
     by: operatorName(options.by, io),
@@ -49,9 +55,11 @@ export async function discardRelatedReport(
     onProgress: progress.seen,
     ...omitUndefined({ handler: valuesOf(options.handler)[0] }),
   }
-  const stopped = await withResumption(io, { systemFlags, takesParked: true }, (resumption) =>
-    stopFanOut(system, ref, request, resumption).finally(progress.end),
-  ).catch((error: unknown) => {
+  const stopped = await withResumption(io, { systemFlags, takesParked: true }, (resumption) => {
+    const stopping: Promise<StopFanOutResult> =
+      'ids' in named ? stopListed(system, named, request, resumption) : stopFanOut(system, named, request, resumption)
+    return stopping.finally(progress.end)
+  }).catch((error: unknown) => {
     // Rethrowing makes the CLI exit with code 2, which means "nothing was changed". That is correct for a dry run or
     // invalid input. After any other error with --yes, some events may already be discarded, so print the error here
     // and exit with 1.
@@ -63,8 +71,23 @@ export async function discardRelatedReport(
   return {
     json: withTarget(summary, target, tallyOf(summary)),
     text: [describeTarget(target, yes ? createTally() : tallyOf(work)), describeStop(stopped, yes)],
+    hints: options.json && followUpWarning(stopped, yes),
     ok: summary.stopped,
   }
+}
+
+/** One argument is an id or its first characters, unless it holds a pasted list. Two can be a source and a key. */
+async function readArguments(
+  system: OutboxSystem,
+  args: readonly string[],
+  search: SearchOptions,
+): Promise<EventRef | EventList> {
+  const [first = '', second = ''] = args
+  if (args.length === 2 && args.every(isText))
+    return { ids: args, pair: { source: first, key: withoutLineEnd(second) } }
+  if (args.length > 1) return { ids: args }
+  if (splitIds(first).length > 1 && !(await isInLedger(checkSystem('discard', system), first))) return { ids: args }
+  return { id: oneId(await resolveIdsToChange(system, args, search)) }
 }
 
 function tallyOf({ counts }: Pick<DiscardRelatedSummary, 'counts'>): Tally {
@@ -76,12 +99,26 @@ function tallyOf({ counts }: Pick<DiscardRelatedSummary, 'counts'>): Tally {
 
 export const NEEDS_REASON = 'discard needs --reason. Say why you discard these events. The reason is recorded.'
 
-function describeStop({ summary, work }: StopFanOutResult, isDone: boolean): Block {
+/** A follow-up event with a key or a timer name is stored once, even if wanted events have asked for it too. */
+function followUpWarning({ followUps }: StopFanOutResult, isDone: boolean): Block {
+  return (
+    Object.keys(followUps).length > 0 &&
+    `! Follow-up events ${isDone ? 'were' : 'would be'} discarded too: ${countsText(followUps)}. If one has a key or a timer name, an event that you keep may depend on it.`
+  )
+}
+
+function idLines(ids: readonly string[] = []): Block {
+  return truncatedList(ids, (first) => first.map((id) => verbatim(`  ${shellQuote(id)}`)))
+}
+
+function describeStop(result: StopFanOutResult, isDone: boolean): Block {
+  const { summary, work, events } = result
+  const { handled, missing } = summary
   const { effects, precautions = 0, running, spared = {}, woken, leftover, withoutHandler, problems = [] } = summary
   const rows = summary.rows - precautions
   const would = isDone ? '' : 'would be '
   const sentences = [
-    `The event has ${pluralize(effects, 'effect')}${isDone ? '' : ' so far'}.`,
+    `The ${events === 1 ? 'event has' : `${pluralize(events, 'event')} have`} ${pluralize(effects, 'effect')}${isDone ? '' : ' so far'}.`,
     rows === 0 && precautions > 0
       ? 'No unfinished work was found to discard.'
       : `${pluralize(rows, 'row')} ${would}discarded, one for each event and handler.`,
@@ -90,7 +127,12 @@ function describeStop({ summary, work }: StopFanOutResult, isDone: boolean): Blo
   ]
   return [
     rows > 0 && `Types: ${countsText(work.types)}.`,
-    sentences.filter(Boolean).join(' '),
+    events > 0 && sentences.filter(Boolean).join(' '),
+    followUpWarning(result, isDone),
+    handled && [
+      `! ${pluralize(handled.length, 'event was', 'events were')} already handled by at least one handler. Discarding does not undo that work:`,
+      idLines(handled),
+    ],
     isDone &&
       rows > 0 &&
       'Their messages leave the queue without a run when they are next received. During a pause, they stay. Until they have left, `status` counts them, and new events under their rate limit can wait behind them.',
@@ -105,6 +147,7 @@ function describeStop({ summary, work }: StopFanOutResult, isDone: boolean): Blo
       `! ${pluralize(withoutHandler, 'unfinished event has', 'unfinished events have')} no known handler. A new handler that is not declared can still run such an event. Pause its consumer, and run this again after that consumer has received a message. Then resume it.`,
     notChecked(summary),
     problems.map((problem) => `! ${problem}`),
+    missing && ['Not found:', idLines(missing)],
     !isDone && summary.rows > 0 && 'Add --yes to do it.',
   ]
 }

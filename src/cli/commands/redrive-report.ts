@@ -142,9 +142,11 @@ function selectionHints({ filter, ambiguous, summary, outcomes }: ActionResult, 
 }
 
 function missingNotes({ missing = [], aborted }: RedriveSummary): readonly string[] {
-  return missing.map(
-    (id) => `! ${aborted ? 'Stopped before' : 'No selected dead letter has the id'} ${shellQuote(id)}.`,
-  )
+  if (aborted) return missing.map((id) => `! Stopped before ${shellQuote(id)}.`)
+  const notes = missing.map((id) => `! No selected dead letter has the id ${shellQuote(id)}.`)
+  return notes.length === 0
+    ? []
+    : [...notes, 'Such an event may be handled, or only queued. `show` with its id says which.']
 }
 
 /**

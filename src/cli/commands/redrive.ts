@@ -77,7 +77,7 @@ export function redriveCommand(io: Io): Command {
 
 export function discardCommand(io: Io): Command {
   const command = addSelection(systemCommand<Options>(DISCARD, io, discard), 'one-by-one', FILTER_NAMES)
-    .option('--related', 'discard one event and all its effects, including queued and scheduled ones')
+    .option('--related', 'discard these events and all their effects, including queued and scheduled ones')
     .option('--retrying', 'also discard events that are running, retrying, waiting or redriven')
     .option('--parked', 'also discard events that are parked in a held group')
   return addConfirmOptions(command)

@@ -1,13 +1,15 @@
+import { KEYS_PER_READ } from '../../aws/batch-read.ts'
+import { chunksOf } from '../../base/chunks.ts'
 import { OutboxError } from '../../base/errors.ts'
 import { checkOptions, invalidSetting, isText, omitUndefined } from '../../base/options.ts'
-import { isGivenUp, placeInHold, stateOf } from '../../ledger/format/state.ts'
+import { isDeclined, isGivenUp, placeInHold, stateOf } from '../../ledger/format/state.ts'
 import { stopLedgerEntries } from '../../ledger/operations/change-ledger-entry.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { checkBooleans } from '../check-booleans.ts'
 import { hasWritten, walkAllEffects } from '../find/effects.ts'
-import { checkRef, type EventRef, type FoundEvent, findEvent, readEventById } from '../find/find-event.ts'
+import { checkRef, type EventRef, type FoundEvent, findEvent, isStored, readEventById } from '../find/find-event.ts'
 import { readPastedRef } from '../find/resolve-ids.ts'
-import type { SearchOptions } from '../find/search.ts'
+import type { Search, SearchOptions } from '../find/search.ts'
 import { NOT_IN_SOURCE, shellQuote } from '../format.ts'
 import { stateNameOfRow } from '../planned-waits.ts'
 import { type HistoryEntry, historyEntry } from '../row-summary.ts'
@@ -99,9 +101,20 @@ export type DiscardRelatedSummary = WithSkippedChecks & {
 }
 
 export type StopFanOutResult = {
-  readonly summary: DiscardRelatedSummary
+  /** Only the summary of one event has an `id`. Only that of a list has `handled` and `missing`. */
+  readonly summary: Omit<DiscardRelatedSummary, 'id'> & {
+    readonly id?: string
+    readonly handled?: readonly string[]
+    readonly missing?: readonly string[]
+  }
   /** The discarded rows without the precautions. */
   readonly work: Pick<DiscardRelatedSummary, 'counts' | 'types'>
+  /** The number of named events. */
+  readonly events: number
+  /** The ids of the named events that at least one selected handler has run to the end. */
+  readonly handled: readonly string[]
+  /** The follow-up events whose work was discarded, counted by type. */
+  readonly followUps: Readonly<Record<string, number>>
 }
 
 const MAX_PASSES = 5
@@ -128,26 +141,35 @@ export async function stopFanOut(
   ref: EventRef,
   options: DiscardRelatedOptions,
   resumption: Resumption = createResumption(),
-): Promise<StopFanOutResult> {
+): Promise<StopFanOutResult & { readonly summary: DiscardRelatedSummary }> {
+  const { system, act, search } = checkStop(outbox, options)
+  checkRef('discardRelated', ref)
+  const event = await findEvent(system, await readPastedRef(system, ref, options), search)
+  options.signal?.throwIfAborted()
+  if (event === undefined || !isStored(event))
+    throw new OutboxError('INVALID_SETTING', 'id' in ref ? NOT_FOUND : `Event not found. ${NOT_IN_SOURCE}`)
+  const result = await stopEvents(system, [event], act, options, resumption)
+  return { ...result, summary: { id: event.id, ...result.summary } }
+}
+
+/** Validates the options, and returns what is needed to find and stop events. Throws `INVALID_SETTING`. */
+export function checkStop(
+  outbox: OutboxSystem,
+  options: DiscardRelatedOptions,
+): { readonly system: CheckedSystem; readonly act: HistoryEntry; readonly search: Search } {
   checkOptions('discardRelated', options, OPTIONS)
   checkBooleans(options, ['dryRun', 'scanLedgers'])
-  checkRef('discardRelated', ref)
   const system = checkSystem('discardRelated', outbox)
-  const { by, reason, handler, signal } = options
+  const { by, reason, handler } = options
   if (reason === undefined) throw invalidSetting('reason', 'must be set: say why you discard these events')
   if (handler !== undefined && !isText(handler))
     throw invalidSetting('handler', 'must be the name of one handler, as "consumer/handler"')
   const act = historyEntry('discard', { by, reason, at: system.clock.now() })
-  const search = { ...options, unchecked: new Set<string>() }
-  const event = await findEvent(system, await readPastedRef(system, ref, options), search)
-  signal?.throwIfAborted()
-  if (event === undefined || (event.row === undefined && event.ledgerEntries.length === 0 && event.names === undefined))
-    throw new OutboxError('INVALID_SETTING', 'id' in ref ? NOT_FOUND : `Event not found. ${NOT_IN_SOURCE}`)
-  return stop(system, event, act, options, resumption)
+  return { system, act, search: { ...options, unchecked: new Set() } }
 }
 
 const NOT_FOUND =
-  'Event not found. It was never written, or it has expired, or only a scan finds it: use its source and key, as in `discard <source> <key> --related`. For several events, discard each on its own.'
+  'Event not found. It was never written, or it has expired, or only a scan finds it: use its source and key, as in `discard <source> <key> --related`.'
 
 /**
  * Whether this ledger row must be discarded last, after all follow-up events have been visited. That applies to rows
@@ -164,14 +186,20 @@ const entryKey = (entry: LedgerEntry): string => `${handlerKey(entry)} ${entry.i
 const stateName = ({ row, parts }: LedgerEntry): string =>
   row === undefined ? (parts > 0 ? 'unknown' : 'not started') : stateNameOfRow(row)
 
-async function stop(
+const hasRun = ({ row }: LedgerEntry): boolean => stateOf(row) === 'handled' && !isDeclined(row)
+
+/**
+ * Stops distinct events and their follow-up events in one walk, with all dead letters last. Stopping one event after
+ * another would resume a held group while other events of the list are still parked in it.
+ */
+export async function stopEvents(
   system: CheckedSystem,
-  first: FoundEvent,
+  named: readonly FoundEvent[],
   act: HistoryEntry,
   { by, reason, handler, dryRun = false, signal, onProgress }: DiscardRelatedOptions,
   resumption: Resumption,
 ): Promise<StopFanOutResult> {
-  const { id } = first
+  const roots = new Set(named.map(({ id }) => id))
   const recipients = await readRecipients(system)
   const unchecked: SkippedChecks = new Set(deniedAmong(recipients).map(deniedText))
   let hasHiddenHandlers = deniedAmong(recipients).length > 0
@@ -187,7 +215,10 @@ async function stop(
   const isSelected = ({ name }: LedgerEntry): boolean => handler === undefined || selectsHandler(handler, name)
   const all = { tally: createTally(), types: new Map<string, number>() }
   const work = { tally: createTally(), types: new Map<string, number>() }
-  const note = (name: string, state: string, type = 'unknown', isPrecaution = false): void => {
+  const followUps = new Map<string, string>()
+  const handled = new Set<string>()
+  const note = (id: string, name: string, state: string, type = 'unknown', isPrecaution = false): void => {
+    if (!isPrecaution && !roots.has(id)) followUps.set(id, type)
     for (const { tally, types } of isPrecaution ? [all] : [all, work]) {
       tally.add(name, state)
       addOne(types, type)
@@ -197,15 +228,15 @@ async function stop(
   const settled = new Set<string>()
   const writers = new Set<string>()
   const turns = createTurnResetter()
-  let isMatched = handler === undefined
+  let isMatched = handler === undefined || roots.size === 0
   let seen = 0
 
   /**
-   * Walks once through an event and all its follow-up events. Each event is discarded before its follow-up events are
-   * read, so that its handlers cannot write new ones unnoticed. `found` in the result is true if any event was
-   * unfinished.
+   * Walks once through the named events and all their follow-up events. Each event is discarded before its follow-up
+   * events are read, so that its handlers cannot write new ones unnoticed. `found` in the result is true if any event
+   * was unfinished.
    */
-  const pass = async (root: StoredEvent) => {
+  const pass = async (read: (root: FoundEvent) => StoredEvent | Promise<StoredEvent>) => {
     const spared = createTally()
     let found = false
     const visit = async (events: readonly StoredEvent[]): Promise<readonly LedgerEntry[]> => {
@@ -224,15 +255,21 @@ async function stop(
         : await stopLedgerEntries(now, act, (one) => !goesLast(one))
       const precautions = new Set(own.filter(({ isPrecaution }) => isPrecaution).map(entryKey))
       for (const { last } of results.filter(({ isClosed }) => isClosed))
-        note(last.name, stateName(last), typeOf.get(last.id), last.row === undefined && precautions.has(entryKey(last)))
+        note(
+          last.id,
+          last.name,
+          stateName(last),
+          typeOf.get(last.id),
+          last.row === undefined && precautions.has(entryKey(last)),
+        )
       // Collect the ledger rows whose rate-limit reservations must be freed. Include rows that were discarded earlier,
       // because that command may have been interrupted before it freed them.
       const earlier = events
         .flatMap(({ ledgerEntries }) => ledgerEntries)
         .filter(({ row }) => stateOf(row) === 'discarded')
       for (const one of [...earlier.filter(isSelected), ...own, ...results.map(({ last }) => last)]) turns.add(one)
-      for (const { row } of dryRun && handler === undefined ? events : [])
-        if (row?.summary.state === 'dead') note(rowItem(row.summary).handler, 'dead', row.summary.type)
+      for (const { id, row } of dryRun && handler === undefined ? events : [])
+        if (row?.summary.state === 'dead') note(id, rowItem(row.summary).handler, 'dead', row.summary.type)
       const tried = new Set<LedgerEntry>(dryRun ? own : now)
       const sameRow = (a: LedgerEntry) => (b: LedgerEntry) =>
         a.name === b.name && a.ledger.tableName === b.ledger.tableName
@@ -253,18 +290,35 @@ async function stop(
       seen = Math.max(seen, effects)
       onProgress?.(seen)
     }
-    const walk = { system, recipients, withOwed: true, settled, onProgress: progress, ...omitUndefined({ signal }) }
-    const { ids } = await walkAllEffects(walk, await visit([root]), visit)
+    const causes: LedgerEntry[] = []
+    for (const some of chunksOf(named, KEYS_PER_READ)) {
+      const events = await Promise.all(some.map(read))
+      for (const { id, ledgerEntries } of events) if (ledgerEntries.filter(isSelected).some(hasRun)) handled.add(id)
+      causes.push(...(await visit(events)))
+      if (signal?.aborted) break
+    }
+    const walk = {
+      system,
+      recipients,
+      withOwed: true,
+      settled,
+      roots,
+      onProgress: progress,
+      ...omitUndefined({ signal }),
+    }
+    const { ids } = await walkAllEffects(walk, causes, visit)
     return { ids, found, spared: spared.counts() }
   }
 
   let leftover = 0
   /**
-   * Runs the regular `discard` on the event and its follow-up events. That discards dead letters in the ledgers and in
-   * the outbox, and deletes their DLQ messages. It also resumes groups that an interrupted command left waiting behind
+   * Runs the regular `discard` on the events and their follow-up events. That discards dead letters in the ledgers and
+   * in the outbox, and deletes their DLQ messages. It also resumes groups that an interrupted command left waiting behind
    * a discarded dead letter.
    */
   const discardLetters = async (ids: ReadonlySet<string>): Promise<void> => {
+    const [cause] = roots
+    if (cause === undefined) return
     const summary = await actOnSelection(
       'discard',
       system,
@@ -273,21 +327,23 @@ async function stop(
         reason,
         retrying: true,
         parked: true,
-        select: { cause: id, ...omitUndefined({ handler }) },
+        select: { cause, ...omitUndefined({ handler }) },
         ...omitUndefined({ signal }),
-        onOutcome: (one) => one.outcome === 'done' && note(one.handler, stateNameInListing(one), one.type),
+        onOutcome: (one) => one.outcome === 'done' && note(one.id, one.handler, stateNameInListing(one), one.type),
       },
-      { tree: new Set([id, ...ids]), resumption },
+      { tree: new Set([...roots, ...ids]), resumption },
     )
     leftover = summary.hidden + (summary.leftover ?? 0)
   }
 
-  let last = await pass(first)
+  let last = await pass((root) => root)
   for (let passes = 1; !dryRun && isMatched && !signal?.aborted; passes += 1) {
     if (last.found || passes === 1) await discardLetters(last.ids)
     if (!last.found || passes === MAX_PASSES || signal?.aborted) break
-    const again = await readEventById(system, id, first.names)
-    last = await pass({ ...again, row: again.row ?? first.row })
+    last = await pass(async ({ id, names, row }) => {
+      const again = await readEventById(system, id, names)
+      return { ...again, row: again.row ?? row }
+    })
   }
   if (!dryRun && !signal?.aborted) await turns.restart()
 
@@ -308,8 +364,7 @@ async function stop(
   const counts = all.tally.counts()
   const sum = (amounts: Iterable<number>): number => [...amounts].reduce((total, amount) => total + amount, 0)
   const rows = sum(all.types.values())
-  const summary: DiscardRelatedSummary = {
-    id,
+  const summary: StopFanOutResult['summary'] = {
     stopped: problems.length === 0,
     effects: seen,
     rows,
@@ -323,7 +378,15 @@ async function stop(
     ...omitUndefined({ problems: undefinedIfEmpty(problems), unchecked: undefinedIfEmpty(unchecked) }),
     ...(signal?.aborted && { aborted: true }),
   }
-  return { summary, work: { counts: work.tally.counts(), types: Object.fromEntries(work.types) } }
+  const followUpTypes = new Map<string, number>()
+  for (const type of followUps.values()) addOne(followUpTypes, type)
+  return {
+    summary,
+    work: { counts: work.tally.counts(), types: Object.fromEntries(work.types) },
+    events: roots.size,
+    handled: [...roots].filter((id) => handled.has(id)),
+    followUps: Object.fromEntries(followUpTypes),
+  }
 }
 
 const STILL_FOUND = `Each of ${MAX_PASSES} passes found something that was not finished. Run it again. If that does not help, pause the handlers, and look at the event with \`show\`.`

@@ -37,6 +37,8 @@ type Walk = ProgressOptions & {
    * their children. So include only events that have no follow-up events.
    */
   readonly settled?: ReadonlySet<string>
+  /** The ids of the events at which the traversal starts. One of them can follow from another, and is then skipped. */
+  readonly roots?: ReadonlySet<string>
   /** The maximum number of follow-up events to visit. */
   readonly most?: number
 }
@@ -57,7 +59,7 @@ type Visit = (effects: readonly Effect[]) => Promise<readonly LedgerEntry[]> | r
  * event's children are read only after `visit` has finished for that event.
  */
 export async function walkAllEffects(walk: Walk, causes: readonly LedgerEntry[], visit: Visit): Promise<WalkResult> {
-  const { signal, settled, most = Number.POSITIVE_INFINITY } = walk
+  const { signal, settled, roots, most = Number.POSITIVE_INFINITY } = walk
   const ids = new Set<string>()
   const stack = [namedBy(causes)]
   let isCut = false
@@ -66,7 +68,7 @@ export async function walkAllEffects(walk: Walk, causes: readonly LedgerEntry[],
     for (let top = stack.at(-1); top !== undefined && batch.length < KEYS_PER_READ && !isCut; top = stack.at(-1)) {
       const { done, value: effect } = await top.next()
       if (done) stack.pop()
-      else if (ids.has(effect.id)) continue
+      else if (ids.has(effect.id) || roots?.has(effect.id)) continue
       else if (ids.size === most) isCut = true
       else if (ids.add(effect.id) && !settled?.has(effect.id)) batch.push(effect)
     }

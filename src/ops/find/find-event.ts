@@ -44,6 +44,11 @@ export type FoundEvent = StoredEvent & {
   readonly copies?: readonly DlqCopy[] | undefined
 }
 
+/** Whether a table or a DLQ knows the event. A lookup by id also returns a result for an id that never existed. */
+export function isStored({ row, ledgerEntries, names }: FoundEvent): boolean {
+  return row !== undefined || ledgerEntries.length > 0 || names !== undefined
+}
+
 /** Throws `INVALID_SETTING` if the reference is incomplete. */
 export function checkRef(owner: string, ref: EventRef): void {
   const { id, source, key, group, sequence } = Object(ref)

@@ -31,6 +31,13 @@ export function spellingsOf(text: string): readonly string[] {
   return [...new Set([text, trimmed, bare, ...[hex].flat().flatMap((id) => [id, id.toLowerCase()])])]
 }
 
+/** Like {@link spellingsOf}, but a pasted id of this package needs no lookup of its other spellings. */
+export function idsMeantBy(text: string): readonly string[] {
+  const spellings = spellingsOf(text)
+  const uuid = spellings.find((id) => isOwnId(id.toLowerCase()))
+  return uuid !== undefined && isOwnId(uuid) ? [uuid] : spellings
+}
+
 /**
  * Splits a pasted list of ids. UUIDs can be separated by any whitespace. Other ids may contain spaces, so they need one
  * line each.

@@ -1,0 +1,72 @@
+import { OutboxError } from '../../base/errors.ts'
+import { omitUndefined } from '../../base/options.ts'
+import { checkRef, type EventRef, findEvent, isStored, mayHaveOtherId } from '../find/find-event.ts'
+import { type FoundEvents, findEvents } from '../find/find-events.ts'
+import { spellingsOf } from '../find/pasted-id.ts'
+import { NOT_IN_SOURCE, pluralize } from '../format.ts'
+import type { Resumption } from '../stored-messages/resumption.ts'
+import type { OutboxSystem } from '../system.ts'
+import { undefinedIfEmpty } from '../unchecked.ts'
+import { checkStop, type DiscardRelatedOptions, type StopFanOutResult, stopEvents } from './discard-related.ts'
+
+/** The arguments of the command. Two of them can also be a source and a key, and `pair` is that reading. */
+export type EventList = { readonly ids: readonly string[]; readonly pair?: EventRef | undefined }
+
+/**
+ * Like `stopFanOut`, for a list of whole ids. It finds all events before the first write, and stops them in one walk.
+ * If some ids lead to no event, it stops the others, and `stopped` is false.
+ *
+ * Throws `INVALID_SETTING` before any write if a scan is needed and declined, or if a source and key name no event.
+ */
+export async function stopListed(
+  outbox: OutboxSystem,
+  { ids, pair }: EventList,
+  options: DiscardRelatedOptions,
+  resumption: Resumption,
+): Promise<StopFanOutResult> {
+  const { system, act, search } = checkStop(outbox, options)
+  if (pair !== undefined) checkRef('discardRelated', pair)
+  const named = pair && (await findEvent(system, pair, search))
+  options.signal?.throwIfAborted()
+  if (named !== undefined && isStored(named)) {
+    const result = await stopEvents(system, [named], act, options, resumption)
+    return { ...result, summary: { id: named.id, ...result.summary } }
+  }
+
+  const found = await findEvents(system, ids, search)
+  const { events, missing, needsScan } = found
+  if (ids.length === 2 && !areIds(ids, found)) {
+    const advice = needsScan ? ' If these are two ids, add --scan.' : ' The two arguments were also tried as ids.'
+    throw new OutboxError('INVALID_SETTING', `Event not found. ${NOT_IN_SOURCE}${advice}`)
+  }
+  if (needsScan)
+    throw new OutboxError(
+      'INVALID_SETTING',
+      `Nothing was discarded, because only a scan of the outbox table can find ${pluralize(missing.length, 'id')} of the list. Add --scan.`,
+    )
+
+  const result = await stopEvents(system, events, act, options, resumption)
+  const { problems = [], ...rest } = result.summary
+  const notFound = `${pluralize(missing.length, 'id was', 'ids were')} not found. A list needs whole ids, of events that have not expired.`
+  const summary = {
+    ...(events.length === 1 && missing.length === 0 && omitUndefined({ id: events[0]?.id })),
+    ...rest,
+    stopped: rest.stopped && missing.length === 0,
+    ...omitUndefined({
+      problems: undefinedIfEmpty(missing.length === 0 ? problems : [...problems, notFound]),
+      handled: undefinedIfEmpty(result.handled),
+      missing: undefinedIfEmpty(missing),
+    }),
+  }
+  return { ...result, summary }
+}
+
+/**
+ * Whether two arguments are ids, although they could be a mistyped source and its key. A key is often the id of another
+ * event, such as its cause, and that event must not be discarded instead.
+ */
+function areIds([first = '']: readonly string[], { events, missing, needsScan }: FoundEvents): boolean {
+  const spellings = spellingsOf(first)
+  if (spellings.some((id) => !mayHaveOtherId({ id }))) return events.length > 0 || needsScan
+  return !missing.some((id) => spellings.includes(id)) && events.length > 0
+}

@@ -1,0 +1,246 @@
+import { DescribeTableCommand, DynamoDBClient, PutItemCommand } from '@aws-sdk/client-dynamodb'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { permanentError } from '../../../src/base/errors.ts'
+import { on } from '../../../src/consumer/index.ts'
+import { EXIT, runCommand } from '../../support/command-line.ts'
+import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
+import { MINUTE } from '../../support/system.ts'
+import { startSystemWithCli } from '../../support/system-with-cli.ts'
+
+let engine: TestDynamo
+beforeAll(async () => {
+  engine = await startDynamo()
+})
+afterAll(() => engine.stop())
+
+const UNKNOWN = '00000000-0000-4000-8000-000000000000'
+const UNKNOWN_TOO = '00000000-0000-4000-8000-000000000001'
+
+/** Two consumers take each order. The data `timer` makes `shop/pay` set a named timer, and `bad` makes it fail. */
+async function openShop() {
+  const runs: string[] = []
+  const pay = on('order.placed', 'pay', async ({ key, data }, ctx) => {
+    runs.push(`pay ${key}`)
+    if (data === 'bad') throw permanentError('refused')
+    const deliverAt = new Date(Date.now() + 60 * MINUTE)
+    const events = [{ source: 'shop', type: 'order.unpaid', timer: 'unpaid/1', data: {}, deliverAt }]
+    if (data === 'timer') await ctx.commit([], { events })
+  })
+  const send = on('order.placed', 'send', ({ key }) => void runs.push(`send ${key}`), {
+    when: ({ data }) => data !== 'bad',
+  })
+  const world = await startSystemWithCli(engine.client, {
+    shop: { handlers: [pay, on('order.unpaid', 'remind', () => {})] },
+    mail: { handlers: [send] },
+  })
+  await world.write({ key: 'first' })
+  await world.run()
+  runs.length = 0
+  const cli = async (...args: readonly string[]) => {
+    const { code, out, err } = await runCommand(['discard', '--reason', 'test', ...args, ...world.where])
+    const json = args.includes('--json') && out !== '' ? JSON.parse(out) : undefined
+    return { code, json, words: (out + err).replace(/\s+/g, ' ') }
+  }
+  return {
+    ...world,
+    cli,
+    stop: (...args: readonly string[]) => cli('--related', '--json', '--yes', ...args),
+    /** Writes events, and sends them to the queues. */
+    queued: async (...keys: readonly string[]) => {
+      const ids = []
+      for (const key of keys) ids.push(await world.write({ key }))
+      await world.relayPending()
+      return ids as [string, string, string, ...string[]]
+    },
+    ran: () => world.run().then(() => runs.toSorted()),
+  }
+}
+
+/** Makes the CLI see an outbox table of 1 GB. */
+function enlargeTable(): void {
+  const { send } = DynamoDBClient.prototype
+  const spy = vi.spyOn(DynamoDBClient.prototype, 'send').mockImplementation(function (this: unknown, ...args) {
+    if (args[0] instanceof DescribeTableCommand) return Promise.resolve({ Table: { TableSizeBytes: 2 ** 30 } })
+    return Reflect.apply(send, this, args)
+  })
+  onTestFinished(() => spy.mockRestore())
+}
+
+describe('`discard --related` with a list', () => {
+  it('stops each event once, however its id was pasted', async () => {
+    const shop = await openShop()
+    const [a, b, c, d = ''] = await shop.queued('a', 'b', 'c', 'd', 'kept')
+    const list = [a, '', `${b}\r`, `"${c}"\r`, '\r', a, `'${a}'`, d.toUpperCase(), d]
+    const counts = { 'mail/send': { 'not started': 4 }, 'shop/pay': { 'not started': 4 } }
+    expect((await shop.cli('--related', ...list)).words).toMatch(/The 4 events have 0 effects so far\. 8 rows .*--yes/)
+    const { code, json } = await shop.stop(...list)
+    expect(code).toBe(EXIT.ok)
+    expect(json).toEqual({
+      ...{ stopped: true, effects: 0, rows: 8, counts, types: { 'order.placed': 8 }, running: 0 },
+      target: expect.anything(),
+    })
+    expect(await shop.ran()).toEqual(['pay kept', 'send kept'])
+    expect(await shop.stop(...list)).toMatchObject({ code: EXIT.ok, json: { stopped: true, rows: 0 } })
+  })
+
+  it('takes the lines of a file as one argument', async () => {
+    const shop = await openShop()
+    const ids = await shop.queued('a', 'b', 'c')
+    expect(await shop.stop(`${ids.join('\r\n')}\r`)).toMatchObject({ code: EXIT.ok, json: { rows: 6 } })
+    expect(await shop.ran()).toEqual([])
+  })
+
+  it('names the handled and the missing ids, and discards the others', async () => {
+    const shop = await openShop()
+    const [done] = await shop.queued('done')
+    const dead = await shop.write({ key: 'dead', data: 'bad' })
+    const before = await shop.ran()
+    const [a, b] = await shop.queued('a', 'kept')
+    const list = [done, dead, a, `"${UNKNOWN}"\r`, UNKNOWN, b.slice(0, 8)]
+    const { words } = await shop.cli('--related', ...list)
+    expect(words).toMatch(
+      new RegExp(`1 event was already handled.*: ${done} .*Not found: ${UNKNOWN} ${b.slice(0, 8)} `),
+    )
+    expect(await shop.stop(...list)).toMatchObject({
+      code: EXIT.incomplete,
+      json: { stopped: false, rows: 3, handled: [done], missing: [UNKNOWN, b.slice(0, 8)] },
+    })
+    expect(await shop.ran()).toEqual([...before, 'pay kept', 'send kept'].sort())
+    expect(shop.deadLetters.depth().visible).toBe(0)
+  })
+
+  it('exits with 1 if all ids are missing', async () => {
+    const shop = await openShop()
+    const missing = [UNKNOWN, UNKNOWN_TOO, 'other']
+    expect(await shop.stop(...missing, '--handler', 'shop/pay')).toMatchObject({
+      code: EXIT.incomplete,
+      json: { rows: 0, missing, problems: [expect.stringContaining('3 ids were not found')] },
+    })
+  })
+
+  it('with `--handler`, leaves the events to the other handlers, and ignores what those have handled', async () => {
+    const shop = await openShop()
+    await runCommand(['pause', 'mail/send', '--yes', ...shop.where])
+    shop.skip(MINUTE)
+    const ids = await shop.queued('a', 'b', 'c')
+    expect(await shop.ran()).toEqual(['pay a', 'pay b', 'pay c'])
+    expect((await shop.cli('--related', '--json', ...ids)).json.handled).toEqual(ids)
+    const more = await shop.queued('d')
+    const { code, json } = await shop.stop(...ids, ...more, '--handler', 'mail/send')
+    expect({ code, ...json }).toMatchObject({ code: EXIT.ok, rows: 4, spared: { 'shop/pay': { 'not started': 1 } } })
+    expect(json.handled).toBeUndefined()
+    await runCommand(['resume', 'mail/send', '--yes', ...shop.where])
+    await shop.run(10 * MINUTE)
+    expect(await shop.ran()).toEqual(['pay a', 'pay b', 'pay c', 'pay d'])
+  })
+
+  it('changes nothing if some ids need `--scan`', async () => {
+    const shop = await openShop()
+    const dead = await shop.write({ key: 'dead', data: 'bad' })
+    await shop.run()
+    const ids = await shop.queued('a', 'b')
+    const later = await shop.write({ key: 'later', deliverAt: new Date(Date.now() + 60 * MINUTE) })
+    enlargeTable()
+    const before = await shop.scan(shop.ledger.tableName)
+    for (const list of [[dead, later, ...ids], ids])
+      expect(await shop.stop(...list)).toMatchObject({
+        code: EXIT.refused,
+        words: expect.stringMatching(/Nothing was discarded.* 2 ids .*Add --scan/),
+      })
+    expect(await shop.scan(shop.ledger.tableName)).toEqual(before)
+    expect(await shop.stop(dead, later)).toMatchObject({ code: EXIT.ok, json: { rows: 3 } })
+    expect(await shop.stop(dead, later, ...ids, '--scan')).toMatchObject({ code: EXIT.ok, json: { rows: 4 } })
+  })
+
+  it('finds the rows of another program', async () => {
+    const shop = await openShop()
+    for (const id of ['one', 'two']) {
+      const body = JSON.stringify({ specversion: '1.0', id, source: 'shop', type: 'order.placed', data: {} })
+      const texts = { pk: `K#shop/${id}`, sk: '-', id, body, type: 'order.placed', shard: 'p#00', region: 'us-east-1' }
+      const numbers = { v: { N: '1' }, due: { N: '1' }, created: { N: String(Date.now()) } }
+      const Item = { ...Object.fromEntries(Object.entries(texts).map(([name, S]) => [name, { S }])), ...numbers }
+      await engine.client.send(new PutItemCommand({ TableName: shop.system.outboxTable, Item }))
+    }
+    expect(await shop.stop('shop/one\r', 'two')).toMatchObject({ code: EXIT.ok, json: { rows: 4 } })
+    expect(await shop.ran()).toEqual([])
+  })
+
+  it.for([[[]], [['']], [['', '\r']], [['\r\n', ' ', '']]])('refuses the empty list %j', async ([list = []]) => {
+    const shop = await openShop()
+    await shop.queued('a')
+    const words = expect.stringContaining('needs at least one event id')
+    expect(await shop.stop(...list)).toMatchObject({ code: EXIT.refused, words })
+    expect((await shop.stop(...list, '--type', 'order.placed')).code).toBe(EXIT.refused)
+    expect(await shop.ran()).toEqual(['pay a', 'send a'])
+  })
+})
+
+describe('`discard --related` with two arguments', () => {
+  it('prefers a source and a key, even if both are also ids', async () => {
+    const shop = await openShop()
+    const [source, key] = await shop.queued('a', 'b')
+    const id = await shop.write({ source, key })
+    expect(await shop.stop(source, key)).toMatchObject({ code: EXIT.ok, json: { id, rows: 2 } })
+    expect(await shop.ran()).toEqual(['pay a', 'pay b', 'send a', 'send b'])
+  })
+
+  it('takes them as ids otherwise', async () => {
+    const shop = await openShop()
+    const [a, b, c, d = '', e = ''] = await shop.queued('a', 'b', 'c', 'd', 'e')
+    expect(await shop.stop(`${a}\r`, `${b}\r`)).toMatchObject({ code: EXIT.ok, json: { rows: 4 } })
+    expect(await shop.stop(UNKNOWN, c)).toMatchObject({ code: EXIT.incomplete, json: { missing: [UNKNOWN] } })
+    expect(await shop.stop(d, d)).toMatchObject({ code: EXIT.ok, json: { id: d, rows: 2 } })
+    expect(await shop.stop('', e)).toMatchObject({ code: EXIT.ok, json: { id: e, rows: 2 } })
+    expect(await shop.ran()).toEqual([])
+  })
+
+  it('does not take the key of a mistyped source for an id', async () => {
+    const shop = await openShop()
+    const [cause] = await shop.queued('a')
+    const refusal = { code: EXIT.refused, words: expect.stringContaining('Event not found. Its source may differ') }
+    for (const pair of [
+      ['shpo', cause],
+      ['shop', 'typo'],
+      ['shop', ''],
+      [UNKNOWN, UNKNOWN_TOO],
+    ])
+      expect(await shop.stop(...pair), pair.join()).toMatchObject(refusal)
+    expect(await shop.ran()).toEqual(['pay a', 'send a'])
+  })
+})
+
+it('`discard --related` keeps its JSON for one event, and warns of a timer that another event shares', async () => {
+  const shop = await openShop()
+  const kept = await shop.write({ key: 'kept', data: 'timer' })
+  await shop.run()
+  const id = await shop.write({ key: 'duplicate', data: 'timer' })
+  await shop.run()
+  const warning = '! Follow-up events would be discarded too: 1 order.unpaid.'
+  for (const args of [[id], [id, '--json'], ['shop', 'duplicate'], [kept, id]])
+    expect((await shop.cli('--related', ...args)).words).toContain(warning)
+  const { code, json, words } = await shop.stop(id)
+  expect(code).toBe(EXIT.ok)
+  expect(Object.keys(json)).toEqual([
+    'id',
+    'stopped',
+    'effects',
+    'rows',
+    'counts',
+    'types',
+    'running',
+    'unchecked',
+    'target',
+  ])
+  expect(words).toContain('Follow-up events were discarded too')
+  expect((await shop.stop(id)).words).not.toContain('Follow-up')
+  expect((await shop.stop(UNKNOWN)).code).toBe(EXIT.refused)
+})
+
+it('`discard` without `--related` says why an id is not a dead letter', async () => {
+  const shop = await openShop()
+  const [id] = await shop.queued('a')
+  expect(await shop.cli(id)).toMatchObject({
+    code: EXIT.incomplete,
+    words: expect.stringContaining(`has the id ${id}. Such an event may be handled, or only queued.`),
+  })
+})

@@ -1,0 +1,157 @@
+import { describe, expect, it } from 'vitest'
+import { stopListed } from '../../../../src/ops/dead-letters/discard-listed.ts'
+import type { DiscardRelatedOptions, OutboxSystem } from '../../../../src/ops/index.ts'
+import { createResumption } from '../../../../src/ops/stored-messages/resumption.ts'
+import { openFanOut } from '../../../support/fan-out.ts'
+import { asks, atEachRequest, followedBy, readsIndex, refused, unanswered } from '../../../support/wire.ts'
+import { HOUR, openWiredShop, WHY } from '../../../support/wired-shop.ts'
+import { openWiredWorkers } from '../../../support/wired-workers.ts'
+
+const stop = (system: OutboxSystem, ids: readonly string[], options: Partial<DiscardRelatedOptions> = {}) =>
+  stopListed(system, { ids }, { ...WHY, onEstimate: () => true, ...options }, createResumption())
+
+/** Two groups are held by a dead letter, with wanted and unwanted events behind it. The handler is fixed by now. */
+async function openHeld() {
+  const shop = openWiredShop({ handler: { onDeadLetter: 'hold' } })
+  const ids: string[] = []
+  for (const group of ['g', 'h']) {
+    const [dead, first, , second = ''] = await shop.order(
+      ['dead', 'first', 'kept', 'second'].map((key) => `${key}-${group}`),
+      group,
+    )
+    ids.push(dead, first, second)
+  }
+  shop.fix()
+  return { shop, ids }
+}
+
+describe('a list of events in held groups', () => {
+  const KEPT = ['pay kept-g', 'pay kept-h']
+
+  it('is stopped before the groups resume, however fast the consumer is', async () => {
+    const { shop, ids } = await openHeld()
+    const queued = await shop.write({ key: 'queued', group: 'g' })
+    await shop.relayPending()
+    shop.operator.always((request) => !readsIndex(request), followedBy(shop.run))
+    const { summary } = await stop(shop.system, [...ids, queued])
+    expect(summary).toMatchObject({ stopped: true, rows: 7, woken: 2 })
+    await shop.run(HOUR)
+    expect(shop.done.sort()).toEqual(KEPT)
+  })
+
+  it.for(['a lost response', 'an error', 'Ctrl-C', 'a crash'] as const)(
+    'can be discarded again after %s at any request',
+    async (fault) => {
+      await atEachRequest(
+        openHeld,
+        ({ shop }) => shop.operator,
+        ({ shop, ids }) => stop(shop.system, ids),
+        async ({ shop, ids }, match, where) => {
+          const interrupt = new AbortController()
+          const crash = Promise.withResolvers<void>()
+          let isAlive = true
+          const die = (): void => {
+            isAlive = false
+            crash.resolve()
+          }
+          const faults = {
+            'a lost response': unanswered,
+            'an error': refused('AccessDeniedException'),
+            'Ctrl-C': followedBy(() => interrupt.abort()),
+            'a crash': followedBy(die),
+          }
+          shop.operator.once(match, faults[fault])
+          const [dynamo, sqs] = [
+            shop.operator.tap(shop.direct.dynamo, () => isAlive),
+            shop.operator.tap(shop.direct.sqs, () => isAlive),
+          ]
+          const first = stop({ ...shop.direct, dynamo, sqs }, ids, { signal: interrupt.signal })
+          await Promise.race([first.catch(() => {}), crash.promise])
+          await shop.run(HOUR)
+          expect((await stop(shop.direct, ids)).summary.stopped, where).toBe(true)
+          await shop.run(HOUR)
+          expect(shop.done.sort(), where).toEqual(KEPT)
+          expect(await shop.listed(), where).toEqual([])
+        },
+        readsIndex,
+      )
+    },
+  )
+})
+
+it('finds 250 queued events with one scan, and stops them after an interruption', async () => {
+  const shop = openWiredShop()
+  shop.fix()
+  await shop.order(['first'])
+  const ids = []
+  for (let n = 0; n < 250; n++) ids.push(await shop.write({ key: String(n) }))
+  await shop.relayPending()
+  const interrupt = new AbortController()
+  shop.operator.once(
+    asks('TransactWrite'),
+    followedBy(() => interrupt.abort()),
+  )
+  const { summary } = await stop(shop.system, ids, { signal: interrupt.signal })
+  expect(summary).toMatchObject({ stopped: false, aborted: true, rows: 100 })
+  expect(shop.operator.requests.filter(asks('Scan', shop.system.outboxTable, '"Segment":0'))).toHaveLength(1)
+  expect((await stop(shop.system, ids)).summary).toMatchObject({ stopped: true, rows: 150 })
+  await shop.run(HOUR)
+  expect(shop.done).toEqual(['pay first'])
+})
+
+it.for([true, false])('counts a follow-up event once if the list names it too (dry run: %s)', async (dryRun) => {
+  const world = openFanOut({ pages: 1, perPage: 3 })
+  const id = await world.start()
+  const mail = world.shop.outboxRows.items().find(({ pk }) => pk?.S === 'K#mail/a/0')?.['id']?.S ?? ''
+  expect(await stop(world.shop.system, [mail, id, mail], { dryRun })).toMatchObject({
+    summary: { stopped: true, effects: 2, rows: 3, handled: [id] },
+    followUps: { 'mail.due': 2 },
+  })
+})
+
+it('discards a dead letter that exists only in the DLQ', async () => {
+  const shop = openWiredShop()
+  const ids = [shop.clock.id(), shop.clock.id(), shop.clock.id()]
+  for (const id of ids) {
+    const MessageBody = JSON.stringify({ specversion: '1.0', id, source: 'other', type: 'order.placed', data: {} })
+    shop.deadLetters.accept({ MessageBody, MessageGroupId: id, MessageDeduplicationId: id })
+  }
+  expect((await stop(shop.system, ids)).summary.missing).toBeUndefined()
+  expect(await shop.listed()).toEqual([])
+})
+
+describe('a list of events for workers', () => {
+  /** `handled` is finished, `dead` is a dead letter, and the others wait. */
+  async function openWorkers() {
+    const world = openWiredWorkers()
+    const handlers = ['pay', 'mail'].map((name) =>
+      world.handler(name, ({ data }) => data === 'dead' && Promise.reject(new Error('refused')), { maxAttempts: 1 }),
+    )
+    const run = async (): Promise<string[]> => {
+      const worker = world.start(handlers)
+      await world.drain()
+      await worker.stop()
+      return world.runs.splice(0).sort()
+    }
+    const early = await world.write({ data: 'handled' }, { data: 'dead' })
+    await run()
+    const late = await world.write({ data: 'a', group: 'g' }, { data: 'kept', group: 'g' }, { data: 'b' })
+    const ids = [...early.events, ...late.events].map(({ id = '' }) => id).toSpliced(3, 1)
+    return { ...world, run, ids }
+  }
+
+  it.for([true, false])('is stopped in all handlers (scan allowed: %s)', async (mayScan) => {
+    const { system, ids, run, answered, isDead } = await openWorkers()
+    const { summary } = await answered(stop(system, ids, { onEstimate: () => mayScan }))
+    expect(summary).toMatchObject({ stopped: true, handled: [ids[0]] })
+    expect(isDead('dead')).toBe(false)
+    expect(await run()).toEqual(['mail kept', 'pay kept'])
+  })
+
+  it('is stopped in one handler', async () => {
+    const { system, ids, run, answered } = await openWorkers()
+    const { summary } = await answered(stop(system, ids.toSpliced(1, 1), { handler: 'shop/pay' }))
+    expect(summary).toMatchObject({ stopped: true, rows: 2 })
+    expect(await run()).toEqual(['mail a', 'mail b', 'mail kept', 'pay kept'])
+  })
+})
