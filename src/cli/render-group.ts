@@ -18,25 +18,41 @@ type Page = {
 
 export function describeGroup(view: GroupView, { isFirst, isScanned, next }: Page): Block {
   const { events } = view
-  const listed = (width: number) =>
-    events.map((event) => ({
-      cells: [String(event.sequence), shellQuote(event.id), event.state],
-      text: aboutText(event),
-      exact: handlersText(event, width - FRAME),
-    }))
   const where = isFirst && next === undefined ? '' : ' on this page'
   const summary =
     events.length === 0
       ? emptyText(view, isFirst)
       : `${pluralize(events.length, 'event')} of ${groupText(view)}${where}.${unfinishedText(events)}`
   return [
-    ({ width }) => renderEntries(['sequence', 'event', 'state'], listed(width), width),
+    eventTable(['sequence', 'event', 'state'], events, ({ sequence, id, state }) => [
+      String(sequence),
+      shellQuote(id),
+      state,
+    ]),
     events.map(({ sequence, body }) => body !== undefined && verbatim(`${sequence} ${body}`)),
     summary,
     isFirst && !isScanned && EXPIRY,
     notChecked(view),
     next !== undefined && ['There are more. Next page:', commandBlock(next)],
   ]
+}
+
+type ListedEvent = Pick<GroupEvent, 'type' | 'key' | 'created' | 'due' | 'failure' | 'handlers'>
+
+/** Lists events, each with its type, key and times, and its state in each handler. */
+export function eventTable<Listed extends ListedEvent>(
+  head: readonly string[],
+  events: readonly Listed[],
+  cellsOf: (event: Listed) => readonly string[],
+): Block {
+  return ({ width }) => {
+    const listed = events.map((event) => ({
+      cells: cellsOf(event),
+      text: aboutText(event),
+      exact: handlersText(event, width - FRAME),
+    }))
+    return renderEntries(head, listed, width)
+  }
 }
 
 /** Counts the unfinished events, and says how many of them are dead or parked. Each event counts once. */
@@ -58,7 +74,7 @@ function emptyText(view: GroupView, isFirst: boolean): string {
   return `Found no events of ${groupText(view)}. Both names must match exactly.`
 }
 
-function aboutText({ type, key, created, due, failure }: GroupEvent): string {
+function aboutText({ type, key, created, due, failure }: ListedEvent): string {
   return [
     [type, key].flatMap((name) => (name ? [shellQuote(name)] : [])).join(' '),
     created !== undefined && `created ${formatTime(created)}`,
@@ -69,7 +85,7 @@ function aboutText({ type, key, created, due, failure }: GroupEvent): string {
     .join(', ')
 }
 
-function handlersText({ handlers }: GroupEvent, width: number): string {
+function handlersText({ handlers }: ListedEvent, width: number): string {
   const fields = handlers.map((handler): Field => [`  ${handler.name}`, progressText(handler)])
   return renderFields(fields, width).trimEnd()
 }

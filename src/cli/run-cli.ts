@@ -12,6 +12,7 @@ import { mapCommand } from './commands/map.ts'
 import { pauseCommand, resumeCommand } from './commands/pause.ts'
 import { discardCommand, redriveCommand } from './commands/redrive.ts'
 import { replayCommand } from './commands/replay.ts'
+import { searchCommand } from './commands/search.ts'
 import { showCommand } from './commands/show.ts'
 import { statusCommand } from './commands/status.ts'
 import { templateCommand } from './commands/template.ts'
@@ -61,6 +62,7 @@ export async function runCli(argv: readonly string[], given: Omit<Io, 'finish'>,
     deadLettersCommand(io),
     showCommand(io),
     listCommand(io),
+    searchCommand(io),
     mapCommand(io),
     verifyCommand(io),
     redriveCommand(io),

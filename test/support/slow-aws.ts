@@ -7,7 +7,7 @@ import { onTestFinished, vi } from 'vitest'
 /** `silent`: the request takes effect, but gets no response. `denied`: it has no effect. */
 export type Fate = 'answered' | 'silent' | 'denied'
 
-export type Gate = { decide: (action: string) => Fate | Promise<Fate> }
+export type Gate = { decide: (action: string, body: string) => Fate | Promise<Fate> }
 
 /**
  * Puts a server between the CLI and the local services that `connectCommand` has named. `decide` can delay each request,
@@ -21,7 +21,7 @@ export async function openGate(): Promise<Gate> {
       const { method, headers } = request
       const body = await buffer(request).catch(() => undefined)
       if (body === undefined) return
-      const fate = await gate.decide(String(headers['x-amz-target']).replace(/^.*\./, ''))
+      const fate = await gate.decide(String(headers['x-amz-target']).replace(/^.*\./, ''), String(body))
       if (fate === 'denied') return void response.writeHead(400).end('{"__type":"AccessDeniedException"}')
       forward(target, { method, headers }, (answer) =>
         fate === 'silent' ? answer.resume() : answer.pipe(response.writeHead(answer.statusCode ?? 500, answer.headers)),

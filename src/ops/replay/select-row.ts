@@ -10,12 +10,16 @@ import type { ReplayOptions } from './replay-options.ts'
  * checked.
  */
 export function fitsReplay(image: RowImage, options: ReplayOptions): boolean {
-  const { source, type, from = 0, to = Number.POSITIVE_INFINITY } = options
-  const key = keyOf(image)
-  if (key === undefined || (image['body'] === undefined && image['forgotten'] === undefined)) return false
-  // A row written by another program may lack `created`. Estimate the creation time from `due`, when the sweeper would
-  // pick up the row, which is normally `GRACE_MS` after creation.
-  const created = numberOf(image['created']) ?? Math.max(0, (numberOf(image['due']) ?? 0) - GRACE_MS)
+  const isEvent = keyOf(image) !== undefined && (image['body'] !== undefined || image['forgotten'] !== undefined)
+  return isEvent && fitsFilter(image, options)
+}
+
+export type RowFilter = Pick<ReplayOptions, 'source' | 'type' | 'from' | 'to'>
+
+/** Whether an item of the outbox table matches the source, type and time filters. It need not be an event. */
+export function fitsFilter(image: RowImage, filter: RowFilter): boolean {
+  const { source, type, from = 0, to = Number.POSITIVE_INFINITY } = filter
+  const created = createdOf(image)
   const names = namesIn(image)
   return (
     anyOf(source, (name) => names.source.includes(name)) &&
@@ -23,6 +27,14 @@ export function fitsReplay(image: RowImage, options: ReplayOptions): boolean {
     created >= from &&
     created < to
   )
+}
+
+/**
+ * A row written by another program may lack `created`. The time is then estimated from `due`, when the sweeper would
+ * pick up the row, which is normally `GRACE_MS` after creation.
+ */
+export function createdOf(image: RowImage): number {
+  return numberOf(image['created']) ?? Math.max(0, (numberOf(image['due']) ?? 0) - GRACE_MS)
 }
 
 /**

@@ -14,7 +14,7 @@ type Matches = { readonly notice: (image: RowImage) => void; readonly unmatched:
  * Tracks filter values that match no event. This reveals mistakes that the event count would not: a typo in one entry
  * of a list, or several names passed as one comma-separated string.
  */
-export function watchMatches(options: ReplayOptions): Matches {
+export function watchMatches(options: Pick<ReplayOptions, (typeof FIELDS)[number]>): Matches {
   let unseen = FIELDS.flatMap((field) => {
     const names = valuesOf(options[field])
     return names.filter((name) => names.length > 1 || name.includes(',')).map((name) => ({ field, name }))

@@ -211,7 +211,7 @@ export async function readInternalEventView(
   }
 }
 
-function whyNotSent({ row, ledgerEntries }: FoundEvent, { routes, all }: Recipients): EventView['notSent'] {
+export function whyNotSent({ row, ledgerEntries }: FoundEvent, { routes, all }: Recipients): EventView['notSent'] {
   if (row === undefined) return undefined
   if (lacksRoute(row.summary, routes)) return 'unrouted'
   const { type = '', forgotten } = row.summary

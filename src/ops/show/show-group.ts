@@ -234,8 +234,8 @@ async function describePlace(
 }
 
 /** Reads an event from every ledger. Tables that deny access are returned in `unread`. */
-async function lookUp(
-  { system, unchecked }: GroupQuery,
+export async function lookUp(
+  { system, unchecked }: Omit<GroupQuery, 'group'>,
   id: string,
   names: EventNames | undefined,
   row: FoundRow | undefined,

@@ -1,0 +1,121 @@
+import type { Command } from 'commander'
+import { omitUndefined } from '../../base/options.ts'
+import { checkName } from '../../event/validate.ts'
+import { isSmallTable } from '../../ops/find/search.ts'
+import { countsText, pluralize, scanText, shellQuote } from '../../ops/format.ts'
+import { MAX_MEGABYTES, type SearchedEvent, type SearchResult, searchEvents } from '../../ops/replay/search-events.ts'
+import type { RowFilter } from '../../ops/replay/select-row.ts'
+import { mayScan, type ScanEstimate } from '../../ops/store/scan.ts'
+import { checkSystem } from '../../ops/system.ts'
+import { addOne, createTally } from '../../ops/tally.ts'
+import { systemCommand } from '../command.ts'
+import { collect, wholeNumber } from '../flags.ts'
+import { type Io, showProgress, usageError } from '../io.ts'
+import { consentToScan } from '../render.ts'
+import { eventTable } from '../render-group.ts'
+import { type Block, indented, notChecked, truncatedList, verbatim } from '../report.ts'
+import { unmatchedHints } from '../selections.ts'
+import { timeOption } from '../time-option.ts'
+
+type Options = {
+  readonly source?: readonly string[]
+  readonly type?: readonly string[]
+  readonly from?: string
+  readonly to?: string
+  readonly data?: boolean
+  readonly limit: string
+  readonly scan?: boolean
+}
+
+const SHOWN_EVENTS = 20
+
+export function searchCommand(io: Io): Command {
+  const about = {
+    name: 'search',
+    summary: 'find events by source, type and time, with what each handler has done',
+    examples: [
+      'search --source shop --from 2h',
+      'search --type order.paid --from 2026-01-31 --to 2026-02-01',
+      'search --source shop --type order.paid --data --scan --json',
+    ],
+  }
+  return systemCommand<Options>(about, io, async (found) => {
+    const { options } = found
+    const system = checkSystem('search', found.system)
+    const request = { ...filterOf(io, options), limit: wholeNumber('--limit', options.limit, 1) }
+    if (system.outboxTable === undefined)
+      throw usageError('search reads the outbox table. Name it with --outbox-table.')
+    await mayScan(system, { onEstimate: options.scan ? consentToScan(io) : requireSmallTable })
+    const progress = showProgress(io, 'rows read')
+    const result = await searchEvents(system, {
+      ...request,
+      data: options.data === true,
+      signal: io.signal,
+      onProgress: progress.seen,
+    }).finally(progress.end)
+    const { events, cutBy, lacksLedger, unchecked } = result
+    return {
+      json: { events, more: cutBy !== undefined, unchecked },
+      text: describeEvents(events),
+      hints: describeGaps(result),
+      ok: cutBy === undefined && !lacksLedger,
+    }
+  })
+    .option('--source <source>', 'filter by source; can be repeated', collect)
+    .option('--type <type>', 'filter by event type; can be repeated', collect)
+    .option('--from <time>', 'only events created since then, such as 2026-01-31T12:00Z or 2h')
+    .option('--to <time>', 'only events created before then')
+    .option('--data', 'also show the events’ data')
+    .option('--limit <events>', 'stop, and exit with 1, if more events match', '50000')
+    .option('--scan', 'read the outbox table even if it is over 16 MB')
+}
+
+function filterOf(io: Io, { source, type, ...times }: Options): RowFilter {
+  for (const name of source ?? []) checkName('--source', name, 'source')
+  for (const name of type ?? []) checkName('--type', name, 'type')
+  const from = times.from === undefined ? undefined : timeOption(io, '--from', times.from)
+  const to = times.to === undefined ? undefined : timeOption(io, '--to', times.to)
+  if (from !== undefined && to !== undefined && from > to) throw usageError('--from must not be later than --to.')
+  return omitUndefined({ source, type, from, to })
+}
+
+function requireSmallTable(estimate: ScanEstimate): boolean {
+  if (isSmallTable(estimate)) return true
+  throw usageError(`search reads the whole outbox table: ${scanText(estimate)}. To allow that, add --scan.`)
+}
+
+function describeEvents(events: readonly SearchedEvent[]): Block {
+  if (events.length === 0)
+    return 'Found no events. Names must match exactly, and sent events expire from the outbox table (keepRelayed).'
+  const states = new Map<string, number>()
+  const tally = createTally()
+  for (const { state, handlers } of events) {
+    addOne(states, state)
+    for (const handler of handlers) tally.add(handler.name, handler.state)
+  }
+  const showFirst = (first: readonly SearchedEvent[]): Block => [
+    eventTable(['event', 'source', 'state'], first, ({ id, source = '', state }) => [
+      shellQuote(id),
+      shellQuote(source),
+      state,
+    ]),
+    first.map(({ id, body }) => body !== undefined && verbatim(`${shellQuote(id)} ${body}`)),
+  ]
+  return [
+    truncatedList(events, showFirst, SHOWN_EVENTS),
+    `${pluralize(events.length, 'event')}: ${countsText(Object.fromEntries(states))}.`,
+    indented(Object.entries(tally.counts()).map(([name, counts]) => `${name}: ${countsText(counts)}`)),
+  ]
+}
+
+function describeGaps(result: SearchResult): Block {
+  const { events, cutBy, lacksLedger, unmatched = {} } = result
+  const isCut = `! The list is cut after ${pluralize(events.length, 'event')}, which are an arbitrary part and not the oldest.`
+  return [
+    notChecked(result),
+    unmatchedHints(unmatched, 'repeat'),
+    lacksLedger && '! A ledger could not be read, so finished events can look unhandled. Fix that, and search again.',
+    cutBy === 'limit' && `${isCut} Raise --limit, or narrow the search.`,
+    cutBy === 'size' && `${isCut} It has reached ${MAX_MEGABYTES} MB. Narrow the search with --type, --from and --to.`,
+  ]
+}

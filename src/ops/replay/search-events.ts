@@ -1,0 +1,200 @@
+import { chunksOf } from '../../base/chunks.ts'
+import { omitUndefined } from '../../base/options.ts'
+import { createPool } from '../../base/pool.ts'
+import { type EventNames, eventNamesOf, type LedgerRow } from '../../ledger/format/ledger-row.ts'
+import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
+import { KEEP_RELAYED_SECONDS, rowNames } from '../../table/row.ts'
+import { eventIdOf, type FoundEvent } from '../find/find-event.ts'
+import { formatDuration, formatTime, pluralize, shellQuote } from '../format.ts'
+import { shownRow } from '../planned-waits.ts'
+import type { ProgressOptions } from '../progress.ts'
+import { NO_LEDGER } from '../show/list-retries.ts'
+import { whyNotSent } from '../show/show-event.ts'
+import { lookUp } from '../show/show-group.ts'
+import { type NameInOutbox, stateNameInOutbox } from '../state-names.ts'
+import { type FoundRow, foundRow, scanItems } from '../store/dynamo-outbox-rows.ts'
+import { eventIn } from '../store/row-event.ts'
+import { scanTable } from '../store/scan.ts'
+import { type CheckedSystem, ledgers } from '../system.ts'
+import { ifAllowed, type SkippedChecks, undefinedIfEmpty, type WithSkippedChecks } from '../unchecked.ts'
+import { type FindProgress, type HandlerProgress, progressAmong } from '../wiring/handler-progress.ts'
+import { deniedAmong, deniedText, type Recipients, readRecipients } from '../wiring/recipients.ts'
+import { addUncertaintyTo } from '../wiring/uncertainty.ts'
+import { createdOf, fitsFilter, type RowFilter } from './select-row.ts'
+import { readKeepSeconds } from './stale-start.ts'
+import { type Unmatched, watchMatches } from './unmatched.ts'
+
+type SearchedHandler = HandlerProgress & Partial<Pick<LedgerRow, 'changed' | 'wrote'>> & { readonly declined?: true }
+
+/** An event of the outbox table. Times are in epoch milliseconds. */
+export type SearchedEvent = Partial<Omit<EventNames, 'id'>> & {
+  readonly id: string
+  readonly timer?: string
+  readonly state: NameInOutbox
+  readonly created: number
+  /** When a scheduled event is sent. */
+  readonly due?: number
+  readonly handlers: readonly SearchedHandler[]
+  /** The event as JSON. Absent if it was forgotten or canceled, or cannot be decoded. */
+  readonly body?: string
+}
+
+export type SearchResult = WithSkippedChecks & {
+  /** The oldest first. Events of the same millisecond are sorted by id, so that each search has the same order. */
+  readonly events: readonly SearchedEvent[]
+  /** Why matching events are missing. A scan has no order, so `events` is then an arbitrary part. */
+  readonly cutBy?: 'limit' | 'size'
+  /** True if IAM denied reading a ledger. Its handlers are missing, so finished events can look unhandled. */
+  readonly lacksLedger: boolean
+  readonly unmatched?: Unmatched
+}
+
+type SearchRequest = RowFilter & ProgressOptions & { readonly data: boolean; readonly limit: number }
+
+/** The result is printed as one string, which V8 limits to 512 MB. */
+export const MAX_MEGABYTES = 200
+const CONCURRENCY = 32
+/** Progress and limits are checked after this many rows, because a page of a scan can have thousands. */
+const ROWS_PER_STEP = 50
+
+type Item = Parameters<typeof foundRow>[0]
+
+/**
+ * Scans the outbox table for the events that a replay with this filter would select, but in every state. Each event
+ * costs one query per ledger. Its payload is dropped right after that, unless `data` is set.
+ *
+ * Rejects with `signal.reason` if the signal aborts, and with AWS SDK errors unchanged.
+ */
+export async function searchEvents(system: CheckedSystem, request: SearchRequest): Promise<SearchResult> {
+  const { data, limit, signal, onProgress } = request
+  const unchecked = new Set(ledgers(system).length === 0 ? [NO_LEDGER] : [])
+  await noteExpiredEvents(system, request, unchecked)
+  const recipients = await readRecipients(system)
+  for (const consumer of deniedAmong(recipients)) unchecked.add(deniedText(consumer))
+  const reading: Reading = {
+    system,
+    unchecked,
+    data,
+    recipients,
+    findProgress: progressAmong(system, recipients, addUncertaintyTo(unchecked)),
+    deniedLedgers: new Set(deniedAmong(recipients).map(({ ledgerTable }) => ledgerTable)),
+    undecoded: [],
+  }
+  const matches = watchMatches(request)
+  const pool = createPool(CONCURRENCY)
+  const stop = new AbortController()
+  const stopped = AbortSignal.any([stop.signal, ...(signal ? [signal] : [])])
+  let bytes = 0
+
+  const readEvents = async (item: Item): Promise<readonly SearchedEvent[]> => {
+    const [row] = isEvent(item) && fitsFilter(item, request) ? foundRow(item) : []
+    if (row === undefined || stopped.aborted) return []
+    matches.notice(item)
+    const event = await readEvent(reading, row, createdOf(item))
+    bytes += Buffer.byteLength(JSON.stringify(event))
+    if (bytes <= MAX_MEGABYTES * 1024 ** 2) return [event]
+    stop.abort()
+    return []
+  }
+  const { rows, more } = await scanTable(system, {
+    ...omitUndefined({ onProgress }),
+    limit,
+    signal: stopped,
+    read: async function* (_, segment) {
+      try {
+        for await (const page of scanItems(system, segment))
+          for (const items of page.length === 0 ? [page] : chunksOf(page, ROWS_PER_STEP))
+            yield await Promise.all(items.map((item) => pool.run(() => readEvents(item))))
+      } catch (error) {
+        stop.abort()
+        throw error
+      }
+    },
+    pick: (found) => found.flat(),
+  })
+  signal?.throwIfAborted()
+
+  const [example] = reading.undecoded.sort()
+  if (example !== undefined)
+    unchecked.add(
+      `the body of ${pluralize(reading.undecoded.length, 'event')}, such as ${shellQuote(example)}: it is damaged, or is not a CloudEvent. See \`show --data\``,
+    )
+  const cutBy = stop.signal.aborted ? 'size' : more ? 'limit' : undefined
+  return {
+    events: rows.toSorted((one, other) => one.created - other.created || (one.id < other.id ? -1 : 1)),
+    lacksLedger: reading.deniedLedgers.size > 0,
+    ...omitUndefined({ cutBy, unchecked: undefinedIfEmpty(unchecked) }),
+    ...omitUndefined({ unmatched: cutBy ? undefined : matches.unmatched() }),
+  }
+}
+
+/** A canceled event has lost its body. A cancellation that came before its event has no id either. */
+function isEvent({ body, forgotten, canceled, id }: Item): boolean {
+  return body !== undefined || forgotten !== undefined || (canceled !== undefined && id !== undefined)
+}
+
+async function noteExpiredEvents(system: CheckedSystem, filter: RowFilter, unchecked: SkippedChecks): Promise<void> {
+  const earliest = filter.from ?? filter.to
+  if (earliest === undefined) return
+  const keepMs = 1000 * ((await ifAllowed(readKeepSeconds(system), 'keep', new Set())) ?? KEEP_RELAYED_SECONDS)
+  const horizon = system.clock.now() - keepMs
+  // The CLI has computed `--from 7d` a moment ago, and that should not count as longer than 7 days.
+  if (earliest < horizon - 60_000)
+    unchecked.add(
+      `events that were sent before ${formatTime(horizon)}: the outbox table keeps them for only ${formatDuration(keepMs)} (keepRelayed). Look in your own tables or logs`,
+    )
+}
+
+type Reading = {
+  readonly system: CheckedSystem
+  readonly unchecked: SkippedChecks
+  readonly data: boolean
+  readonly recipients: Recipients
+  readonly findProgress: FindProgress
+  readonly deniedLedgers: Set<string>
+  /** The ids of events whose body cannot be decoded. */
+  readonly undecoded: string[]
+}
+
+async function readEvent(reading: Reading, row: FoundRow, created: number): Promise<SearchedEvent> {
+  const { summary } = row
+  const content = eventIn(row.body)
+  const stored = await lookUp(reading, eventIdOf(row), content && eventNamesOf(content), row)
+  for (const table of stored.unread) reading.deniedLedgers.add(table)
+  const state = stateNameInOutbox(summary)
+  if (content === undefined && state !== 'forgotten' && state !== 'canceled') reading.undecoded.push(stored.id)
+  const names: Partial<EventNames> = { ...rowNames(summary), ...stored.names }
+  const { source, type = summary.type, key, group, sequence, cause } = names
+  const { handlers } = reading.findProgress(stored, stored.unread)
+  if (handlers.length === 0 && mayBeForWorkers(stored, reading.recipients))
+    reading.unchecked.add(
+      `the handlers of workers for the source ${shellQuote(source ?? '')}: no known ledger has some of its events. Name the ledger of each worker with --ledger-table`,
+    )
+  return {
+    id: stored.id,
+    // The row of an event without a key is stored under the event's id.
+    ...omitUndefined({ source, type, key: key === summary.id ? undefined : key, group, sequence }),
+    ...omitUndefined({ timer: content?.timer, cause }),
+    state,
+    created,
+    ...omitUndefined({ due: state === 'scheduled' ? summary.due : undefined }),
+    handlers: handlers.map((handler) => withResult(handler, stored.ledgerEntries)),
+    ...omitUndefined({ body: reading.data && content !== undefined ? row.body : undefined }),
+  }
+}
+
+/** A worker stores no destinations when it has finished an event. Nor does the relay, if the type is ignored. */
+function mayBeForWorkers(event: FoundEvent, recipients: Recipients): boolean {
+  const { summary, sent } = event.row ?? {}
+  if (summary?.state === 'worker' || summary?.origin !== undefined) return true
+  const isSentNowhere = summary !== undefined && stateNameInOutbox(summary) === 'relayed' && !sent?.to.length
+  return isSentNowhere && whyNotSent(event, recipients) !== 'ignored'
+}
+
+function withResult(handler: HandlerProgress, ledgerEntries: readonly LedgerEntry[]): SearchedHandler {
+  const { row } =
+    ledgerEntries.find(({ name, ledger }) => name === handler.name && ledger.tableName === handler.ledgerTable) ?? {}
+  if (row === undefined) return handler
+  const { changed, wrote, declined } = shownRow(row)
+  return { ...handler, changed, ...omitUndefined({ wrote, declined }) }
+}
