@@ -6,6 +6,21 @@ import { CAUSED_BY, ELLIPSIS } from '../base/stored-texts.ts'
  * (400–599) are kept, because they distinguish causes.
  */
 export function failureKind(reason: string): string {
+  // With a digit in place of its first letter, such an id is masked exactly like the other ids of its service.
+  return kindWithLetterIds(reason.replace(LETTER_ID, (_, prefix: string, rest: string) => `${prefix}0${rest}`))
+}
+
+/**
+ * Matches a random id that happens to have no digit, such as `req_AbCdEfGhIjKlMn`: a lowercase prefix, `_`, and at least
+ * 14 letters of mixed case. A wider pattern would also mask error codes.
+ */
+const LETTER_ID = /\b([a-z][a-z_]*_)(?=[a-z]*[A-Z])(?=[A-Z]*[a-z])[A-Za-z]([A-Za-z]{13,})\b/g
+
+/**
+ * Like `failureKind`, but keeps ids that have no digit. Releases up to 0.12.0 printed this for each group of dead
+ * letters, and users have copied it into `--failure` filters.
+ */
+export function kindWithLetterIds(reason: string): string {
   return reason.split(CAUSED_BY).map(kindOfError).join(CAUSED_BY)
 }
 

@@ -1,6 +1,6 @@
 import { checkOptions, invalidSetting, isText } from '../base/options.ts'
 import type { EventNames } from '../ledger/format/ledger-row.ts'
-import { failureKind, maskValues } from './failure-kind.ts'
+import { failureKind, kindWithLetterIds, maskValues } from './failure-kind.ts'
 import { anyOf, checkOneOrMany, valuesOf } from './one-or-many.ts'
 import { selectsHandler } from './system.ts'
 
@@ -66,7 +66,7 @@ const FILTERS: Readonly<Record<keyof Filter, FilterRule>> = {
   failure: {
     rule: 'must be a part of the failure text',
     fits: ({ reason = '' }, text) =>
-      [reason, failureKind(reason), maskValues(reason)].some((form) => form.includes(text)),
+      [reason, failureKind(reason), kindWithLetterIds(reason), maskValues(reason)].some((form) => form.includes(text)),
   },
   source: { rule: 'must be a name', fits: ({ source }, name) => source === name },
   group: { rule: 'must be a name', fits: ({ group }, name) => group === name },

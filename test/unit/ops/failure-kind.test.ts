@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
 import { failureReason, thrownReason } from '../../../src/base/errors.ts'
+import { failureKind as currentKind } from '../../../src/ops/failure-kind.ts'
 import { failureKind, listDeadLetters, redrive } from '../../../src/ops/index.ts'
 import { deadLetterResult } from '../../../src/worker/handle-row.ts'
 import { ANN, openWiredShop } from '../../support/wired-shop.ts'
@@ -67,6 +68,51 @@ it('`redrive` can select dead letters by an error pattern that an earlier releas
   const failure = failureKind('Error: {"code":"card_expired","name":"ann"}')
   expect(failure).toBe('Error: {…:…,…:…}')
   expect(await redrive(direct, { select: { failure }, ...ANN })).toMatchObject({ done: 6 })
+})
+
+const REQUEST_IDS: Readonly<Record<string, string>> = {
+  ann: 'req_AbCdEfGhIjKlMn',
+  bartholomew: 'req_zyxwvutsrqponM',
+  çelik: 'req_Ab3dEfGhIjKlMn',
+}
+
+it.each<[string, (cause: string, id: string) => Error]>([
+  ['brackets', (cause, id) => new Error(`[${id}] ${cause}`)],
+  ['a path', (cause, id) => new Error(`GET /requests/${id}/log: ${cause}`)],
+  ['the last word of a sentence', (cause, id) => new Error(`${cause} in ${id}.`)],
+  ['a longer prefix', (cause, id) => new Error(`${cause} in cs_test_${id}`)],
+  ['a message in JSON', (code, id) => json({ message: `${id} has failed`, code })],
+  ['the name of a property', (code, id) => json({ [id]: { code } })],
+  ['the cause', (cause, id) => wrapped('no payout', `[${id}] ${cause}`)],
+  ['a shortened error', (cause, id) => wrapped(`${'1'.repeat(190)} ${id} ${QUERY}`, cause)],
+])('ids with and without a digit are one kind of failure in %s', async (_, errorOf) => {
+  const { direct } = await openDead(CARD, (cause, name) => errorOf(cause, REQUEST_IDS[name] ?? ''))
+  const { groups } = await listDeadLetters(direct)
+  expect(groups.map(({ count }) => count)).toEqual([3, 3])
+  for (const { failure } of groups)
+    expect(await redrive(direct, { select: { failure }, ...ANN })).toMatchObject({ done: 3 })
+})
+
+it.each([
+  'req_AbCdEfGhIjKlM',
+  'card_authenticationrequired',
+  'error_AUTHENTICATIONREQUIRED',
+  'Stripe_AuthenticationRequired',
+  'ERR_auth_AuthenticationRequired',
+  'auth_AuthenticationRequired_again',
+  'ProvisionedThroughputExceededException',
+])('%s is not taken for an id', (word) => {
+  expect(currentKind(`Error: ${word}`)).toBe(`Error: ${word}`)
+})
+
+it.each([
+  ['0.4.0', 'Error: [req_AbCdEfGhIjKlMn] order # {…:…}', 2],
+  ['0.12.0', 'Error: [req_AbCdEfGhIjKlMn] order # {code:card_expired}', 1],
+  ['0.12.0 for an id with a digit', 'Error: [#] order # {code:card_expired}', 3],
+])('a filter that was printed by %s still selects its dead letters', async (_, failure, planned) => {
+  const errorOf: Throw = (code, name) => new Error(`[${REQUEST_IDS[name]}] order 17 ${JSON.stringify({ code })}`)
+  const { direct } = await openDead(CARD, errorOf)
+  expect(await redrive(direct, { select: { failure }, dryRun: true, ...ANN })).toMatchObject({ planned })
 })
 
 it("a worker keeps the error's `cause` when it truncates a long error message", () => {
