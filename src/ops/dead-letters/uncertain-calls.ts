@@ -19,10 +19,13 @@ import { countFailedRuns, describeOldRuns, type FirstRun, findOldRuns } from './
  */
 
 export const GOT_SERVER_ERROR = 'got HTTP 500 or 502'
+const GOT_UNREADABLE_RESPONSE = 'got an unreadable response'
+
+type ServerFault = typeof GOT_SERVER_ERROR | typeof GOT_UNREADABLE_RESPONSE
 
 /** A run without a known outcome. `at` is in epoch milliseconds, and is absent if it is not stored. */
 type UncertainRun = {
-  readonly how: 'timed out' | 'lost its connection' | 'crashed' | 'crashed or was postponed' | typeof GOT_SERVER_ERROR
+  readonly how: 'timed out' | 'lost its connection' | 'crashed' | 'crashed or was postponed' | ServerFault
   readonly at?: number
   /** Set if earlier runs are not stored, so that the first call may be older than `at`. */
   readonly mayBeOlder?: boolean
@@ -30,13 +33,21 @@ type UncertainRun = {
 
 /** These match the errors of HTTP clients and SDKs too, because most timeouts are their own and not the handler's. */
 const TIMED_OUT = /timed?out|timed out|time-out|AbortError|DEADLINE_EXCEEDED|\b504\b/i
-const DISCONNECTED = /ECONNRESET|EPIPE|UND_ERR_SOCKET|socket hang up/
+/** Stripe's client has no socket code in its error, and uses the same text if it could not connect at all. */
+const DISCONNECTED = /ECONNRESET|EPIPE|UND_ERR_SOCKET|socket hang up|An error occurred with our connection to Stripe/
 /** Does not match these digits inside an id, a path or a decimal number, or before a common unit. */
 const SERVER_ERROR = /(?<![\w.,/#$-])50[02](?!\w|[.,-]\d| (ms|bytes|char|cents))|Bad ?Gateway|Internal ?Server ?Error/i
+/** Stripe's client drops the status of a response that is not JSON, such as a gateway's 502 or 504. */
+const UNREADABLE_RESPONSE = /Invalid JSON received from the Stripe API/
 
 function howOf(text: string): UncertainRun['how'] | undefined {
   if (TIMED_OUT.test(text) || text.includes(TIME_RAN_OUT)) return 'timed out'
   return DISCONNECTED.test(text) ? 'lost its connection' : undefined
+}
+
+function serverFaultOf(text: string): ServerFault | undefined {
+  if (SERVER_ERROR.test(text)) return GOT_SERVER_ERROR
+  return UNREADABLE_RESPONSE.test(text) ? GOT_UNREADABLE_RESPONSE : undefined
 }
 
 const textOf = (error: FailedAttempt): string =>
@@ -78,14 +89,17 @@ function firstUncertainRun(row: LedgerRow): UncertainRun | 'unknown' | undefined
   return earliest([...thrown, ...(last ? [last] : [])]) ?? postponed ?? (isCut ? 'unknown' : undefined)
 }
 
-/** Returns the earliest run that got a 500 or 502. Without stored errors, it judges by the dead letter's reason. */
+/** Returns the earliest run that got a `ServerFault`. Without stored errors, it judges by the dead letter's reason. */
 function firstServerError({ reason }: DeadItem, rows: readonly LedgerRow[]): UncertainRun | undefined {
-  const how = GOT_SERVER_ERROR
-  if (rows.every(({ errors }) => errors === undefined)) return SERVER_ERROR.test(reason) ? { how } : undefined
+  if (rows.every(({ errors }) => errors === undefined)) {
+    const how = serverFaultOf(reason)
+    return how && { how }
+  }
   const runs = rows.flatMap((row) =>
-    (row.errors ?? [])
-      .filter((error) => SERVER_ERROR.test(textOf(error)))
-      .map(({ at }): UncertainRun => ({ how, at, mayBeOlder: lacksErrors(row) })),
+    (row.errors ?? []).flatMap((error) => {
+      const how = serverFaultOf(textOf(error))
+      return how === undefined ? [] : [{ how, at: error.at, mayBeOlder: lacksErrors(row) }]
+    }),
   )
   return earliest(runs)
 }

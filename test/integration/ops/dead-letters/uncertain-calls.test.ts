@@ -11,6 +11,14 @@ const refuse = (): never => {
   throw new Error('the provider answered 503')
 }
 
+/** The messages of stripe 23.4.0 after a 502 or 504 in HTML, and a connection that closes before or during the response. */
+const STRIPE_ERRORS = [
+  ['got an unreadable response', 'Invalid JSON received from the Stripe API'],
+  ['got an unreadable response', '[req_AbCdEfGhIjKlMn] Invalid JSON received from the Stripe API'],
+  ['lost its connection', 'An error occurred with our connection to Stripe. Request was retried 1 times.'],
+  ['lost its connection', '[req_AbCdEfGhIjKlMn] An error occurred with our connection to Stripe.'],
+] as const
+
 /** Lets the first run of the event `a` end like this, and all other runs with an ordinary error. */
 async function openFailed(first: (shop: WiredShop) => unknown, options: Parameters<typeof openWiredShop>[0] = {}) {
   const shop = openWiredShop({ handler: { maxAttempts: 3 }, ...options })
@@ -41,6 +49,7 @@ it.each([
   ['got HTTP 500 or 502', Object.assign(new Error('An unknown error occurred'), { statusCode: 500 })],
   ['got HTTP 500 or 502', new Error('no mail', { cause: { name: 'application_error', statusCode: 502 } })],
   ['lost its connection', Object.assign(new Error('x'), { code: 'ECONNRESET' })],
+  ...STRIPE_ERRORS.map(([how, message]): [string, Error] => [how, new Error(message)]),
 ])('the dry run warns that an earlier attempt %s, and says how long ago (%s)', async (how, error) => {
   const { planned, warnings, notes } = await dryRun(await openFailed(() => Promise.reject(error)))
   expect(planned).toBe(2)
@@ -154,6 +163,16 @@ it('the dry run judges by the last failure if it may not read the ledger rows', 
   expect(planned).toEqual(1)
   expect(warnings?.length).toEqual(1)
   expect(unchecked).toContainEqual(expect.stringContaining('whether earlier attempts timed out'))
+})
+
+it.each(STRIPE_ERRORS)('a dead letter of a worker says by its reason alone that it %s (%s)', async (how, message) => {
+  const { write, start, handler, until, isDead, system } = openWiredWorkers()
+  await write({ data: 'a' })
+  const worker = start([handler('pay', () => Promise.reject(new Error(message)), { maxAttempts: 1 })])
+  await until(() => isDead('a'))
+  await worker.stop()
+  const { warnings } = await redrive({ ...system, ledgerTables: [] }, { ...ANN, select: { all: true }, dryRun: true })
+  expect(warnings).toEqual([expect.stringContaining(`${how}. Its call may have succeeded`)])
 })
 
 it.each(['order-502 is unknown', 'more than 500 characters', 'costs 500.00', 'costs 1,500', 'no /items/500'])(
