@@ -12,7 +12,7 @@ import { createSqsPublisher } from '../../src/relay/publishers/sqs-publisher.ts'
 import { createRelay } from '../../src/relay/relay.ts'
 import { createTableInput, LEDGER_TABLE } from '../../src/table/definition.ts'
 import { createManualClock, skippingClock } from '../../src/testing/clocks.ts'
-import { createFakeDynamo } from '../../src/testing/dynamodb/fake-dynamo.ts'
+import { createFakeDynamo, type FakeDynamoOptions } from '../../src/testing/dynamodb/fake-dynamo.ts'
 import { streamRecord } from '../../src/testing/lambda-events.ts'
 import { createSqsService } from '../../src/testing/sqs/sqs-server.ts'
 import { sqsRecord } from '../model/simulator/sqs-record.ts'
@@ -47,6 +47,7 @@ type Options = Deployment & {
   readonly visibilitySeconds?: number
   /** Without it, each random number is 0.5. */
   readonly seed?: number
+  readonly fakeDynamo?: FakeDynamoOptions
 }
 
 /** One run of a handler. */
@@ -77,6 +78,7 @@ export function openWiredShop({
   fifo = true,
   visibilitySeconds = 1800,
   seed,
+  fakeDynamo,
   ...firstDeployment
 }: Options = {}) {
   const time = skippingClock({ ...createManualClock(), ...(seed !== undefined && { random: seededRandom(seed) }) })
@@ -84,7 +86,7 @@ export function openWiredShop({
   const skipping: Clock = { ...time, sleep: async (ms) => skip(ms) }
   // A long sleep with a signal is a time limit, and must not make the time pass.
   const clock: Clock = { ...time, sleep: (ms, signal) => (signal && ms > 1000 ? time : skipping).sleep(ms, signal) }
-  const fake = createFakeDynamo({ clock })
+  const fake = createFakeDynamo({ clock, ...fakeDynamo })
   const service = createSqsService({ clock: skipping, endpoint: 'http://sqs.invalid', refuseRequest: () => undefined })
   const [dynamo, sqs] = [fastClient(fake), fastSqs(service)]
   const [consumer, operator, relay] = [createWire(), createWire(), createWire()]
