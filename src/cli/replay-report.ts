@@ -32,6 +32,7 @@ export function describeReplay(summary: ReplaySummary, { request, plan, said, hi
     ],
     dangers: [
       ...unsaid.filter(isWithEventsAdvice),
+      dryRun && skipWarning(request, summary, plan !== undefined),
       plan !== undefined && !missing && `! Events that a handler has finished may commit again. ${COUNTS_TWICE}`,
       plan !== undefined &&
         !missing &&
@@ -76,6 +77,25 @@ const COUNTS_TWICE =
 /** The ledger does not tell whether a finished handler has committed, or has only returned. */
 export function repeatWarning(repeated: number): string {
   return `! ${pluralize(repeated, 'finished event')} may commit again. ${COUNTS_TWICE}`
+}
+
+const SKIPS =
+  '! For a finished event, a replay saves the items of `ctx.commit`, but skips its follow-up events and cancels, unless the handler has `eventsAgain`. A second replay may not recover them.'
+
+/**
+ * Warns that a replay skips follow-up events. It is not among the library's warnings, because it also applies to a correct
+ * rebuild, and a script may stop at any warning. It does not depend on `emits`, which a fix may have only just added.
+ */
+export function skipWarning(
+  { withEvents, missing, events: named }: ReplayOptions,
+  { repeated, warnings = [], events = [] }: Pick<ReplaySummary, 'repeated' | 'warnings' | 'events'>,
+  isEstimate = false,
+): Block {
+  if (withEvents || missing || !(isEstimate || repeated)) return undefined
+  if (warnings.some(isWithEventsAdvice)) return SKIPS
+  if (named === undefined && events.some(({ noFollowUp }) => noFollowUp))
+    return `${SKIPS} Check the events marked "no follow-up", although a sound run can have that mark too. Replay those that lack a follow-up first, by name and with --with-events.`
+  return `${SKIPS} If the first run left them out, replay with --with-events.`
 }
 
 const DOLLARS_PER_MILLION_READ_UNITS = 0.125

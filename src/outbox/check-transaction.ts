@@ -22,9 +22,9 @@ export type TransactionParts = {
   readonly guards: readonly AttributeWrite[]
   /**
    * The actions on the outbox table. For error messages, `path` identifies the input that each action came from, such
-   * as `events[1]`.
+   * as `events[1]`. `isCancel` marks the cancel of a key.
    */
-  readonly rows: readonly { readonly path: string; readonly write: AttributeWrite }[]
+  readonly rows: readonly { readonly path: string; readonly write: AttributeWrite; readonly isCancel?: boolean }[]
   /**
    * The number of groups that use `auto` sequence numbers. Around midnight UTC, each such group needs one extra
    * ConditionCheck. That action is counted all day, because otherwise a transaction that works at noon could exceed the
@@ -108,6 +108,10 @@ function knownSize(write: AttributeWrite): number {
   return itemSize(write.Put?.Item ?? write.Update?.Key ?? write.Delete?.Key ?? write.ConditionCheck?.Key ?? {})
 }
 
+const COMBINE = 'DynamoDB allows one action for each item. Combine them'
+const USE_TIMER =
+  'An event cannot be moved by canceling its key and writing it again. Give it a `timer` name instead of a `key`, and set that timer again. The code that cancels the event must then know this name'
+
 /** Throws if two actions target the same item, which DynamoDB does not allow in a transaction. */
 function checkTargets({ writes, guards, rows }: TransactionParts): void {
   const targets = [
@@ -125,10 +129,10 @@ function checkTargets({ writes, guards, rows }: TransactionParts): void {
       const names = Object.keys(key ?? attributes).sort()
       const text = JSON.stringify(names.map((name) => [name, valueText(attributes[name])]))
       const before = seen.get(text)
-      if (before !== undefined)
-        throw refused(
-          `${before} and ${path} are for the same item. DynamoDB allows one action for each item. Combine them`,
-        )
+      if (before !== undefined) {
+        const advice = rows.some((row) => row.path === path && row.isCancel) ? USE_TIMER : COMBINE
+        throw refused(`${before} and ${path} are for the same item. ${advice}`)
+      }
       seen.set(text, path)
     }
   }

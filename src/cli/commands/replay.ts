@@ -11,7 +11,7 @@ import { collect, perSecondOf } from '../flags.ts'
 import { type Io, showProgress } from '../io.ts'
 import { consentToScan } from '../render.ts'
 import { readReplayNames } from '../replay-names.ts'
-import { describeReplay, exactTimes, repeatWarning } from '../replay-report.ts'
+import { describeReplay, exactTimes, repeatWarning, skipWarning } from '../replay-report.ts'
 import { printToStderr } from '../report.ts'
 import { unmatchedHints } from '../selections.ts'
 import { describeTarget, printTarget, withTarget } from '../target.ts'
@@ -93,7 +93,11 @@ export function replayCommand(io: Io): Command {
           said.add(warning)
           printToStderr(io, `! ${warning}`)
         },
-        onCounted: (repeated) => printToStderr(io, repeated > 0 && repeatWarning(repeated)),
+        onCounted: (repeated) =>
+          printToStderr(
+            io,
+            repeated > 0 && [skipWarning(request, { repeated, warnings: [...said] }), repeatWarning(repeated)],
+          ),
         onSent: ({ handler, state }) => tally.add(handler, state === 'none' ? 'new' : state),
       }
       checkReplay(checkSystem('replay', system), request)
@@ -113,7 +117,7 @@ export function replayCommand(io: Io): Command {
           hints: options.json ? [] : hints,
           target: describeTarget(target, yes ? createTally() : tally),
         }),
-        hints: options.json && hints,
+        hints: options.json && [hints, !yes && skipWarning(request, { ...summary, warnings: [] }, plan !== undefined)],
         ok: isDone || plan !== undefined,
       }
     },
@@ -128,7 +132,7 @@ export function replayCommand(io: Io): Command {
     .option('--from <time>', 'send only events created since then, such as 2026-01-31T12:00Z or 2h')
     .option('--to <time>', 'send only events created before then; default: now')
     .option('--per-second <events>', 'send at most this many events per second', '100')
-    .option('--with-events', 'let the handlers write their follow-up events again')
+    .option('--with-events', 'let the handlers write follow-up events and cancels again')
     .option('--with-discarded', 'also send events that you have discarded')
     .option('--again', 'repeat a replay that has ended, or run a named event once more')
     .option('--scan', 'read the table, to count the events or to find ids')

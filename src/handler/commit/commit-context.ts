@@ -9,10 +9,11 @@ import type { Commit } from '../define/handler.ts'
 import { checkNext } from '../pages/cursor.ts'
 import type { Attempt, AttemptDependencies } from '../task/task.ts'
 import type { TimeLimit } from '../timeout/time-limit.ts'
-import { commitError, recoveredResult, skippedResult, type UnansweredCommit, writtenBy } from './commit-outcome.ts'
+import { commitError, recoveredResult, type UnansweredCommit, writtenBy } from './commit-outcome.ts'
 import { type CommitOptions, planRequest } from './commit-request.ts'
-import { warnDropped } from './dropped-times.ts'
+import { logDroppedDeliveries } from './dropped-deliveries.ts'
 import { warnOfPastTimes } from './past-times.ts'
+import { logSkipped, skippedResult } from './skipped-events.ts'
 
 /** The outcome of the `ctx.commit` calls in one handler run. */
 export type CommitState =
@@ -120,10 +121,13 @@ export function createCommitContext(
   const committed = (items: readonly ClientWrite[], options: CommitOptions, outcome: CommitOutcome): CommitResult => {
     const { events = [], cancels = [] } = skipsEvents ? {} : options
     report?.({ id: claim.id, handler: claim.name, committed: { items, events, cancels } })
-    if (skipsEvents) return skippedResult(logger, options)
+    if (skipsEvents) {
+      logSkipped(dependencies, attempt, items, options, state.status === 'paged')
+      return skippedResult(options)
+    }
     const { status: _, ...result } =
       'events' in outcome ? outcome : { status: 'committed', ...recoveredResult(unanswered, outcome) }
-    warnDropped(logger, events, result)
+    logDroppedDeliveries(logger, events, result)
     return result
   }
 

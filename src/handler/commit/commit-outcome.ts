@@ -1,31 +1,16 @@
 import { explainUnknownOperation, UNKNOWN_OPERATION } from '../../aws/unknown-operation.ts'
 import { type ErrorDetails, errorName, OutboxError, propertyOf } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
-import type { Logger } from '../../base/telemetry.ts'
-import { checkCancel } from '../../event/validate.ts'
 import type { Claim } from '../../ledger/claim/decide-claim.ts'
 import { parseDetails } from '../../ledger/format/ledger-row.ts'
 import { committedBy } from '../../ledger/format/state.ts'
 import type { CommitOutcome, CommitResult } from '../../outbox/commit.ts'
 import type { ClientWrite } from '../../outbox/item-forms.ts'
-import type { CommitOptions } from './commit-request.ts'
 
 /* Converts the outcome of a transaction into the result that `ctx.commit` returns, or the error that it throws. */
 
 /** A commit that got no response from DynamoDB, with the result to return if it turns out to have succeeded. */
 export type UnansweredCommit = { readonly result: CommitResult; readonly cursor: string | undefined }
-
-/**
- * Builds the `ctx.commit` result for a replayed event that the handler has finished before. Its follow-up events and
- * cancellations are not written again, and are reported as `skipped`.
- */
-export function skippedResult(logger: Logger, { events = [], cancels = [] }: CommitOptions): CommitResult {
-  const message = 'the handler has finished this event before, so its events and cancels are not written again'
-  if (events.length + cancels.length > 0) logger.info(message, { events: events.length, cancels: cancels.length })
-  const result = { events: events.map(() => ({ inserted: false, state: 'skipped' }) as const), tooLate: [] }
-  if (cancels.length === 0) return result
-  return { ...result, cancels: cancels.map((one, n) => ({ ...checkCancel(one, `cancels[${n}]`), status: 'skipped' })) }
-}
 
 /**
  * Returns what a `ctx.commit` has written: `end` if it marked the event as handled, `page` if it stored a `next`

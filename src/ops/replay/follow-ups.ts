@@ -5,7 +5,10 @@ import { lastManifestWith } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import type { HandlerRow } from './read-handlers.ts'
 
-/* A replay skips follow-up events unless `withEvents` is set. So each choice is wrong for some events. */
+/*
+ * A replay skips follow-up events unless `withEvents` is set, so each choice is wrong for some events. A handler with
+ * `eventsAgain` never skips them. The ledger does not record that option, so these texts must hold with and without it.
+ */
 
 /** Whether a handler has written follow-up events for an event. */
 export type FollowUpState = 'not-run' | 'none' | 'written'
@@ -37,7 +40,7 @@ export function withEventsAdvice(
     if (silent.length === 0 || !declaresEmits(consumer, handler)) return []
     const alone = writers.some(({ name }) => name !== handler) ? ' for this handler' : ''
     const cure = alone || silent.length < events.length ? `replay such events${alone} separately, with` : 'add'
-    return `${handler} wrote no follow-up event for ${exampleEventsText(silent)}. A replay writes none either, unless you ${cure} ${DECIDE_NOW}`
+    return `${handler} wrote no follow-up event for ${exampleEventsText(silent)}. If it lacks \`eventsAgain\`, a replay writes none either, unless you ${cure} ${DECIDE_NOW}`
   })
 }
 
@@ -46,7 +49,7 @@ export function isWithEventsAdvice(warning: string): boolean {
 }
 
 export const WRITTEN_AGAIN =
-  'With --with-events, these are written again, and can take effect twice. Name only the events that have none.'
+  'With --with-events, those without a key are written again, and can take effect twice. Those with a key are never corrected: other data throws EVENT_CONFLICT, after the handler has repeated its calls. Unless the handler skips finished work, name only the events that have none.'
 
 /** `unknown` counts the events whose ledger rows have expired, or could not be read. */
 export function writtenAgainWarning({ known, unknown }: Record<'known' | 'unknown', number>): string | undefined {

@@ -282,9 +282,9 @@ function checkAttempt(
   writes: readonly AttributeWrite[],
   own: readonly AttributeWrite[],
 ): void {
-  const rows: { path: string; write: AttributeWrite }[] = []
-  for (const [n, { path }] of actions.entries())
-    if (path !== undefined) rows.push({ path, write: own[guards.length + n] as AttributeWrite })
+  const rows = actions.flatMap(({ path, holds }, n) =>
+    path === undefined ? [] : { path, write: own[guards.length + n] as AttributeWrite, isCancel: holds === 'cancel' },
+  )
   checkTransaction({
     writes,
     guards: own.slice(0, guards.length),

@@ -2,8 +2,9 @@ import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { type Clock, systemClock } from '../../base/clock.ts'
 import { OutboxError } from '../../base/errors.ts'
 import { keepAlive } from '../../base/keep-alive.ts'
+import { isObject } from '../../base/members.ts'
 import { checkOptions, invalidSetting, isText, omitUndefined } from '../../base/options.ts'
-import type { Logger } from '../../base/telemetry.ts'
+import { consoleLogger, type Logger } from '../../base/telemetry.ts'
 import { withVariable } from '../../deployment/first-use.ts'
 import { VARIABLES } from '../../deployment/settings.ts'
 import type { Cancel, NewEvent } from '../../event/event.ts'
@@ -48,8 +49,8 @@ export type OutboxOptions = ClientChoice & {
    */
   readonly traceparent?: () => string | undefined
   /**
-   * Receives warnings about event data, for example when fields are lost in the conversion to JSON. Default: JSON lines
-   * on the console.
+   * Receives warnings about a call, for example when fields of an event's data are lost in the conversion to JSON.
+   * Default: JSON lines on the console.
    */
   readonly logger?: Logger
 }
@@ -62,8 +63,8 @@ export type TransactOptions = {
    */
   readonly onExisting?: OnExisting
   /**
-   * Sends the `TransactWriteItems` request, for frameworks that must send it themselves. Default: the outbox's
-   * client sends it.
+   * Sends the `TransactWriteItems` request, for frameworks that must send it themselves. It must throw if the request
+   * fails, because a returned failure counts as a commit. Default: the outbox's client sends it.
    */
   readonly send?: SendTransaction
   /** @deprecated Give an event a `key` instead. The `ClientRequestToken` of the first request, 1–36 characters. */
@@ -158,6 +159,9 @@ const TRANSACTION = {
   token: true,
 } satisfies Record<keyof Parameters<Outbox['transact']>[0], true>
 
+const SECOND_ARGUMENT =
+  'transact takes one argument, and ignores the second, including any events or cancels in it. Call transact({ writes, events, cancels })'
+
 const TABLE = { option: 'tableName', example: 'outbox-table', synchronous: ['pull'] }
 
 /**
@@ -201,8 +205,10 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
   const session = createSession(chosen)
   const commit = (request: CommitRequest) => keepAlive(commitTransaction({ session, clock, outbox }, request))
   const watchedCommit = withLocalWatch(tableName, commit)
-  const transact: Outbox['transact'] = async (transaction) => {
+  const transact: Outbox['transact'] = async (transaction, ...[second]: unknown[]) => {
     checkOptions('transact', transaction, TRANSACTION)
+    // `calls.map(outbox.transact)` passes an index, which is harmless.
+    if (isObject(second)) (logger ?? consoleLogger).warn(SECOND_ARGUMENT, {})
     const { writes = [], events = [], onExisting = 'cancel', ...rest } = transaction
     const outcome = await watchedCommit({ writes, events, onExisting, ...rest })
     if (outcome.status !== 'committed' && outcome.status !== 'duplicate') throw outcomeError(outcome)

@@ -31,17 +31,18 @@ it('seven events whose error was swallowed are repaired, first one and then all,
   await writeFile(join(folder, 'ids.txt'), swallowed.map((n) => `${ids[n - 1]}\r\n`).join(''))
   swallowed = []
 
-  const open = (flags: string) =>
+  const open = (changes = {}) =>
     drill.read('operate/replay.md#replay-named-events', {
       'shop order/18 order/19': `"$(cat ${folder}/ids.txt)"`,
       'order/18': 'order/7',
-      'shop/send-confirmation': `shop/book-parcel${flags}`,
+      'shop/send-confirmation': 'shop/book-parcel',
+      ...changes,
     })
-  const { words } = await (await open(''))('replay', 0, 'dry')
+  const { words } = await (await open({ ' --with-events': '' }))('replay', 0, 'dry')
   expect(words).toContain(`1 event would be replayed. ${ids[6]} order.placed shop order/7 no follow-up`)
   expect(words).toMatch(/wrote no follow-up event .*--with-events.* may commit again.* returns its old response\./)
 
-  const next = await open(' --with-events')
+  const next = await open()
   await next('replay')
   await drill.run(MINUTE)
   expect(parcels.at(-1)).toEqual(7)

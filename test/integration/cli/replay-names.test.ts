@@ -1,5 +1,5 @@
 import { DescribeTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb'
-import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
@@ -219,4 +219,56 @@ it('`replay --with-events` warns before it offers --yes for a source that it has
   const { type } = await openShop(['1'])
   expect((await type('--source', 'shop', ...PAY, '--with-events')).said).toMatch(/written again.* --yes/)
   expect((await type('--source', 'shop', ...PAY)).said).not.toContain('written again')
+})
+
+describe('`replay` says once that it skips follow-up events and cancels', () => {
+  const SKIPS =
+    /skips its follow-up events and cancels, unless the handler has `eventsAgain`\. A second replay may not/g
+  const SOURCE = ['--source', 'shop']
+
+  it.each([
+    ['the estimate', SOURCE],
+    ["a source's dry run", [...SOURCE, '--scan']],
+    ["a source's dry run with --json", [...SOURCE, '--scan', '--json']],
+    ["a source's replay", [...SOURCE, '--yes']],
+    ['a named dry run', ['shop', '1']],
+    ['a named replay', ['shop', '1', '--yes']],
+    ['a named replay with --json', ['shop', '1', '--yes', '--json']],
+  ])('in %s, with and without `emits`', async (_, args) => {
+    const { type } = await openShop(['1'])
+    for (const handler of ['shop/pay', 'shop/mail']) {
+      const { code, said, out, err } = await type(...args, '--handler', handler)
+      expect(code).toBe(EXIT.ok)
+      expect(said.match(SKIPS)).toHaveLength(1)
+      expect(said).toContain('--with-events')
+      if (args.includes('--yes')) expect(err).toContain('eventsAgain')
+      if (args.includes('--json')) expect(out).not.toContain('A second replay may not')
+    }
+  })
+
+  it('but not with --with-events or --missing, or if no event is finished', async () => {
+    const { type } = await openShop(['1', 'bad'])
+    for (const args of [
+      [...SOURCE, '--with-events'],
+      [...SOURCE, '--with-events', '--yes'],
+      [...SOURCE, '--missing'],
+      ['--source', 'other', '--scan'],
+      ['shop', 'bad', '--yes'],
+    ])
+      expect((await type(...args, ...PAY)).said, `${args}`).not.toMatch(SKIPS)
+  })
+
+  it('and advises naming the events of a source that lack a follow-up', async () => {
+    const { type } = await openShop(['1'])
+    const advice = /no follow-up .* a sound run can have that mark too\. .* by name and with --with-events/
+    expect((await type(...SOURCE, '--scan', '--handler', 'shop/mail')).said).toMatch(advice)
+    expect((await type(...SOURCE, '--scan', ...PAY)).said).not.toContain('that mark')
+  })
+})
+
+it('`replay --with-events` says that it corrects no follow-up event that has a key', async () => {
+  const { type } = await openShop(['1'])
+  expect((await type('--source', 'shop', ...PAY, '--with-events')).said).toMatch(
+    /never corrected: other data throws EVENT_CONFLICT, after the handler has repeated its calls\. Unless the handler skips/,
+  )
 })
