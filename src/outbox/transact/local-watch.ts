@@ -149,7 +149,7 @@ async function compareWrites(table: TableWatch, request: CommitRequest, commit: 
 }
 
 const skippedWrites = (type: string): string =>
-  `Two calls had the same \`key\` for an event ${inspect(type)}, but different writes. The later call was a duplicate, so its writes were skipped too. Deployed, a key lasts for days. Unless that call was a retry, give each change its own key, or pass \`onExisting: 'commit'\`.`
+  `Two calls had the same \`key\` for an event ${inspect(type)}, but different writes. The later call was a duplicate, so its writes were skipped too. Deployed, a key lasts for days. Unless that call was a retry, give each change its own key. You can also pass \`onExisting: 'commit'\`, but a retry then applies its writes again.`
 
 export const repeatableWarning = (handler: string, tableName: string): string =>
   `${handler} writes an event without a \`key\` to ${tableName} with \`transact\` or \`collect\`, which never join the handler's transaction. Deployed, a retry of the handler can write that call's items and events twice. Pass them to \`ctx.commit\` instead. Or give one event of the call a key made from \`ctx.idempotencyKey\`, keep its group and data the same in each attempt, and do not pass \`onExisting: 'commit'\`. See "One service for an API and a handler" in docs/guides/recipes.md.`

@@ -285,6 +285,14 @@ describe('calls with the same key and different writes', () => {
       await createOutbox().transact({ writes: [put({ id: '1', v })], events: [event(type, type)] })
   }
 
+  it("are told what `onExisting: 'commit'` does to a retry", async () => {
+    const { said } = await start()
+    await writeTwice('changed')
+    expect(said()).toEqual([
+      expect.stringContaining("`onExisting: 'commit'`, but a retry then applies its writes again"),
+    ])
+  })
+
   it('get a warning for each event type', async () => {
     const { said } = await start()
     for (const type of ['changed', 'deposited', 'changed']) await writeTwice(type)
