@@ -20,6 +20,8 @@ export type GapWatch = {
    */
   readonly replaceParts: (outline: ConsumerOutline, own: OwnParts) => void
   readonly addUnhandled: (type: string) => void
+  /** Prints any other warning, unless it was printed before. */
+  readonly sayOnce: (text: string) => void
   /**
    * Creates the callback through which one consumer's Lambda function reports its handlers and commits. `variables`
    * holds the environment variables, such as `SHOP_TABLE`, that `dev` sets automatically. A warning reminds the user to
@@ -113,6 +115,7 @@ export function createGapWatch(
 
   return {
     setConsumers,
+    sayOnce,
     replaceParts: (outline, own) => check({ consumers: [{ name: outline.name, outline, ...own }] }),
     addUnhandled: (type) => check({ unhandled: [type] }),
     reporter: (variables = {}) => {

@@ -92,7 +92,10 @@ export type SqsEvent = { Records: SqsRecord[] }
 /** Lambda's partial batch response, which lists the records to retry. */
 export type BatchResponse = { batchItemFailures: { itemIdentifier: string }[] }
 
-/** The subset of the Lambda context that the test kit passes to functions. */
+/**
+ * The context that the test kit passes to functions. At run time, it also has Lambda's other fields, such as
+ * `invokedFunctionArn`. To read those, declare your parameter as `Context` of `@types/aws-lambda`.
+ */
 export type LambdaContext = {
   readonly functionName: string
   readonly awsRequestId: string

@@ -89,7 +89,8 @@ async function readFiles(files: readonly string[], io: Io): Promise<MapFacts> {
 
 function withOwnLoop(file: string): MappedConsumer {
   const name = basename(file).replace(/\.\w+$/, '')
-  const note = 'Its handler is not made by createConsumer, so its types are not known.'
+  const note =
+    'Its handler is not made by createConsumer, or does not pass an empty batch on to its consumer. So its types are not known.'
   return { ...consumerFromOutline({ name, handlers: [], ignore: [] }), isWhole: false, note }
 }
 

@@ -4,7 +4,13 @@ import { statSync } from 'node:fs'
 import { devNull } from 'node:os'
 import { pathToFileURL } from 'node:url'
 import { stripVTControlCharacters } from 'node:util'
-import { decoratorWarnings, fallbackWarning, loadAdvice, loadersOf } from '../../console/loader/loader.ts'
+import {
+  decoratorWarnings,
+  fallbackWarning,
+  findWorkingLoader,
+  loadAdvice,
+  loadersOf,
+} from '../../console/loader/loader.ts'
 import {
   type ConsumerDeclaration,
   type ConsumerOutline,
@@ -16,7 +22,10 @@ import { DEFAULT_CLIENT } from '../../deployment/default-ledger.ts'
 import { ownPartsOf } from '../../deployment/gaps.ts'
 import { CONSUMER_MARK, consumerEnvironment } from '../../deployment/settings.ts'
 import { REPORT_HOOK_KEY } from '../../handler/task/local-report.ts'
+import { describeFailedCall } from '../../testing/lambda/ask-consumer.ts'
+import { contextFields } from '../../testing/lambda/local-context.ts'
 import { scriptArguments } from '../../testing/lambda/script-arguments.ts'
+import { onScriptMessage, SEND_TO_PARENT } from '../../testing/lambda/script-messages.ts'
 import { type Io, usageError } from '../io.ts'
 import type { DeclaredConsumer } from './consumer-part.ts'
 
@@ -30,7 +39,8 @@ const DRAIN_MS = 1000
  * into one file.
  */
 const READER = `
-const answer = (message) => process.send(message, () => process.exit())
+${SEND_TO_PARENT}
+const answer = (message) => sendToParent(message, () => process.exit())
 const describe = (error, depth = 0) => {
   const own = typeof error === 'string' ? error : error?.message || (error instanceof Error ? error.name : require('node:util').inspect(error))
   const causes = depth < 5 ? [error?.cause ?? [], error instanceof AggregateError ? error.errors : []].flat() : []
@@ -50,8 +60,13 @@ import(file).then(async (module) => {
     // As under dev, a consumer reports its outline when it is invoked without messages.
     let report
     const reported = new Promise((resolve) => { report = resolve })
-    const context = { awsRequestId: 'map', functionName: 'map', getRemainingTimeInMillis: () => 30000, [Symbol.for(reportName)]: report }
-    const said = await Promise.race([reported, handler({ Records: [] }, context, () => {})])
+    const context = { ...${JSON.stringify(contextFields('map', 'map'))}, getRemainingTimeInMillis: () => 30000, [Symbol.for(reportName)]: report }
+    let said
+    try {
+      said = await Promise.race([reported, handler({ Records: [] }, context, () => {})])
+    } catch (error) {
+      return answer({ error: describe(error), wasCalled: true })
+    }
     if (!said?.outline) return answer({ hasOwnLoop: true, functions })
     options.push(said.outline)
   }
@@ -68,6 +83,8 @@ type Answer = {
   /** How many functions the file exports, if it creates a consumer. */
   readonly functions?: number
   readonly error?: string
+  /** Whether the file has loaded, and the error is that of its handler. */
+  readonly wasCalled?: true
   readonly isKilled?: boolean
   /** The end of what the file has written to standard error. */
   readonly stderr?: string
@@ -103,8 +120,11 @@ async function read(file: string, io: Io, wanted: Exports): Promise<Answer> {
   if (statSync(file, { throwIfNoEntry: false })?.isFile() !== true)
     throw usageError(`There is no file ${file}. Name the modules that export the options of your consumers.`)
   const answer = await load(file, io, wanted)
-  const { declarations = [], hasOwnLoop, error, stderr } = answer
-  if (error !== undefined) throw usageError(describeLoadError(file, error.trim(), stderr?.trim()))
+  const { declarations = [], hasOwnLoop, error, wasCalled, stderr } = answer
+  if (error !== undefined) {
+    const describe = wasCalled ? describeCallError : describeLoadError
+    throw usageError(describe(file, error.trim(), stderr?.trim()))
+  }
   if (declarations.length === 0 && !hasOwnLoop)
     throw usageError(
       `${file} does not export the options of createConsumer. Add: export const shipping = { name: 'shipping', handlers: [ship] }`,
@@ -113,21 +133,24 @@ async function read(file: string, io: Io, wanted: Exports): Promise<Answer> {
   return answer
 }
 
-/**
- * Explains why a file failed to load. Includes multi-line errors and stderr in full, because validation libraries list
- * missing environment variables there.
- */
-function describeLoadError(file: string, error: string, stderr = ''): string {
-  if (/\.json$/i.test(file)) return `${file} is not a module. If it has your routes, put --routes before it.`
+/** Includes multi-line errors and stderr in full, because validation libraries list missing variables there. */
+function describeCause(error: string, stderr = ''): string {
   const text = stderr === '' ? error : `${error}\nIt printed:\n${stderr}`
   // Remove color codes, and convert tabs and Windows line endings. The CLI would otherwise print these control
   // characters as question marks.
-  const cause = stripVTControlCharacters(text).replaceAll('\r\n', '\n').replaceAll('\t', '  ')
-  const advice = [
+  return stripVTControlCharacters(text).replaceAll('\r\n', '\n').replaceAll('\t', '  ')
+}
+
+const describeCallError = (file: string, error: string, stderr?: string): string =>
+  `${file}: ${describeFailedCall(describeCause(error, stderr))}\nTo avoid this call, export the options of createConsumer.`
+
+function describeLoadError(file: string, error: string, stderr?: string): string {
+  if (/\.json$/i.test(file)) return `${file} is not a module. If it has your routes, put --routes before it.`
+  const cause = describeCause(error, stderr)
+  const advice = loadAdvice(file, error, [
     'If it has start-up code, set the variables that this needs, or export the options from a file of their own.',
     ...decoratorWarnings(file),
-    ...loadAdvice(file, error),
-  ]
+  ])
   const sentence = cause.includes('\n') ? `${cause}\n` : `${cause.replace(/\.$/, '')}. `
   return `${file} could not be loaded: ${sentence}${advice.join('\n')}`
 }
@@ -146,18 +169,20 @@ const PLACEHOLDERS = {
   }),
 }
 
-/** Tries each loader of the file. If all of them fail, returns the first error. */
+/** Tries each loader of the file, and the first one repeatedly. If all of them fail, returns the first error. */
 async function load(file: string, io: Io, wanted: Exports): Promise<Answer> {
-  const [loader, ...fallbacks] = loadersOf(file)
+  const loaders = loadersOf(file)
+  const [loader] = loaders
   const first = await loadWith(loader, file, io.signal, wanted)
   if (first.error === undefined || first.isKilled) return first
-  for (const fallback of fallbacks) {
-    const answer = await loadWith(fallback, file, io.signal, wanted)
-    if (answer.error !== undefined) continue
-    io.err(`warning: ${fallbackWarning(file, fallback)}\n`)
-    return answer
-  }
-  return first
+  let answer = first
+  const working = await findWorkingLoader(loaders, async (one) => {
+    const next = await loadWith(one, file, io.signal, wanted)
+    if (next.error === undefined) answer = next
+    return next.error === undefined
+  })
+  if (working !== undefined && working !== loader) io.err(`warning: ${fallbackWarning(file, working)}\n`)
+  return answer
 }
 
 /** Loads the user's file in a child process, so that its output and timers do not affect the CLI. */
@@ -184,8 +209,8 @@ async function loadWith(
   // would never fire.
   child.once('exit', () => AbortSignal.timeout(DRAIN_MS).addEventListener('abort', () => child.stderr?.destroy()))
   let answer: Answer | undefined
-  child.once('message', (message: Answer) => {
-    answer = message
+  onScriptMessage(child, (message: Answer) => {
+    answer ??= message
   })
   const [code] = await once(child, 'close')
   const error = code === null ? `it took more than ${LOAD_MS / 1000} s` : `it ended with exit code ${code}`

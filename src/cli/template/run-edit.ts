@@ -5,6 +5,7 @@ import { basename } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { loadAdvice, loadersOf } from '../../console/loader/loader.ts'
 import { scriptArguments } from '../../testing/lambda/script-arguments.ts'
+import { onScriptMessage, SEND_TO_PARENT } from '../../testing/lambda/script-messages.ts'
 import { type Io, usageError } from '../io.ts'
 import { findMistakes } from './check-edit.ts'
 import { EDITED_BY, type Template } from './cloudformation.ts'
@@ -15,7 +16,8 @@ const DRAIN_MS = 2000
 
 /** The script of the child process. It is a string for `node -e`, because the CLI is bundled into one file. */
 const EDITOR = `
-const answer = (message) => process.send(message, () => process.exit())
+${SEND_TO_PARENT}
+const answer = (message) => sendToParent(message, () => process.exit())
 // JSON would silently drop or empty these values. As text, the parent finds them.
 const reveal = (_, value) => {
   if (value === undefined || Number.isNaN(value)) return String(value)
@@ -93,7 +95,7 @@ async function runInChild(path: string, template: Template, { err, signal }: Io)
     child.once('exit', () => AbortSignal.timeout(DRAIN_MS).addEventListener('abort', () => output?.destroy()))
   }
   let answer: Answer | undefined
-  child.on('message', (message: Answer) => {
+  onScriptMessage(child, (message: Answer) => {
     answer = message
   })
   child.send({ url: pathToFileURL(path).href, template })

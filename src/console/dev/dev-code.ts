@@ -6,7 +6,7 @@ import type { Runner } from '../../testing/lambda/function.ts'
 import { createProcessFunction, type ProcessFunction } from '../../testing/lambda/process-function.ts'
 import type { SqsEvent } from '../../testing/lambda-events.ts'
 import type { Subscription } from '../../testing/type-router.ts'
-import { fallbackWarning, loadersOf } from '../loader/loader.ts'
+import { fallbackWarning, findWorkingLoader, loadersOf } from '../loader/loader.ts'
 import { PER_PROCESS } from './dev-function.ts'
 import { reloadingRunner } from './reloading-runner.ts'
 
@@ -30,7 +30,8 @@ type DevCode = {
 const SLOW_LOAD_SECONDS = 15
 
 export function createDevCode(aws: LocalAws, { file, env, onLoad, onOutput, print }: Options): DevCode {
-  const [loader, ...fallbacks] = loadersOf(file)
+  const loaders = loadersOf(file)
+  const [loader] = loaders
   const functionOf = (nodeArgs: readonly string[], output = onOutput): ProcessFunction =>
     createProcessFunction(
       { module: resolve(file), env, nodeArgs, onOutput: output },
@@ -74,12 +75,13 @@ export function createDevCode(aws: LocalAws, { file, env, onLoad, onOutput, prin
     try {
       return await loadWith(loader)
     } catch (error) {
-      for (const fallback of fallbacks) {
-        if (!(await works(fallback, signal))) continue
-        print(`dev: ${fallbackWarning(file, fallback)}\n`)
-        return await loadWith(fallback)
-      }
-      throw error
+      const working = await findWorkingLoader(loaders, (one) => works(one, signal))
+      if (working === undefined || signal.aborted) throw error
+      const [reason] = (error as Error).message.split('\n')
+      const note =
+        working === loader ? `${file} is started again after an error. ${reason}` : fallbackWarning(file, working)
+      print(`dev: ${note}\n`)
+      return await loadWith(working)
     } finally {
       ended.abort()
     }

@@ -2,6 +2,7 @@ import { ChangeMessageVisibilityCommand } from '@aws-sdk/client-sqs'
 import type { ConsumerOutline } from '../../deployment/declaration.ts'
 import { consumerEnvironment, DEV_VARIABLE, VARIABLES } from '../../deployment/settings.ts'
 import { runningVersionOf } from '../../handler/define/manifest.ts'
+import type { Reporter } from '../../handler/task/local-report.ts'
 import { createLedger } from '../../ledger/dynamo-ledger.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
@@ -12,6 +13,8 @@ import type { ConsumerResources } from '../../ops/system.ts'
 import { createSqsPublisher } from '../../relay/publishers/sqs-publisher.ts'
 import type { GapWatch } from '../../testing/gap-watch.ts'
 import type { LocalAws } from '../../testing/kit/local-aws.ts'
+import { SKIPPED_CALL } from '../../testing/lambda/ask-consumer.ts'
+import { isFailedStart } from '../../testing/lambda/failed-start.ts'
 import type { Runner } from '../../testing/lambda/function.ts'
 import type { SqsEvent } from '../../testing/lambda-events.ts'
 import type { TypeRouter } from '../../testing/type-router.ts'
@@ -72,7 +75,14 @@ export async function startDevConsumer(
     others().find((other) => other.describe().outline?.name === own && other.resources.name === own)
   const isShared = (row: LedgerRow): boolean =>
     others().some((other) => other.resources.ledgerTable === ledger.tableName && mayHaveRun(other.outline(), row))
-  const journal = createJournal(ledger, terminal, { onReport: gaps.reporter(onlyInDev(env)), isShared })
+  /** Whether the current code has answered the empty batch without a consumer's outline. */
+  let takesEverything = false
+  const toGaps = gaps.reporter(onlyInDev(env))
+  const onReport: Reporter = (said) => {
+    if ('outline' in said && takesEverything) gaps.sayOnce(`${resources.name}: ${SKIPPED_CALL}`)
+    toGaps(said)
+  }
+  const journal = createJournal(ledger, terminal, { onReport, isShared })
   for (const warning of decoratorWarnings(file)) print(`dev: ${warning}\n`)
   const code = createDevCode(aws, { file, env, onLoad, onOutput: journal.addOutput, print })
   const observe = (one: Runner<SqsEvent>): Runner<SqsEvent> => ({
@@ -105,11 +115,13 @@ export async function startDevConsumer(
   let loads = 0
   const load = async (): Promise<void> => {
     const own = ++loads
+    takesEverything = false
     try {
       const takes = await code.load()
       if (own !== loads) return
       const outline = takes === 'everything' ? undefined : takes
       loaded = outline
+      takesEverything = outline === undefined
       const other = outline && namesakeOf(outline.name)
       if (other !== undefined && other.resources.ledgerTable !== resources.ledgerTable) {
         // On one ledger, only one of two handlers with the same name would run an event.
@@ -128,7 +140,8 @@ export async function startDevConsumer(
       if (own !== loads) return
       const error = withAdvice((thrown as Error).message)
       described = { ...described, error }
-      print(`${resources.name}: ${[error, ...loadAdvice(file, error)].join('\n')}\n`)
+      const advice = isFailedStart(thrown) ? loadAdvice(file, error) : []
+      print(`${resources.name}: ${[error, ...advice, 'Save a source file to try again.'].join('\n')}\n`)
     }
   }
   return { resources, env, runs: journal.runs, describe: () => described, outline: () => loaded, load, retry }

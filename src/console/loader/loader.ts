@@ -3,6 +3,7 @@ import module, { createRequire } from 'node:module'
 import { dirname, extname, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { readTextFile } from '../../base/text-file.ts'
+import { MAX_STARTS } from '../../testing/lambda/failed-start.ts'
 import { isTypeScript, nearestConfig, tsconfigOf } from './tsconfig-of.ts'
 
 type NodeArguments = readonly string[]
@@ -45,6 +46,19 @@ function compilersOf(file: string): readonly [NodeArguments, ...NodeArguments[]]
   return [using('nearest'), using('shared'), ...(hasOwnTsconfig ? [plainTsx] : [])]
 }
 
+/**
+ * Returns the loader to use after the first one has failed, or undefined if none works. Start-up code can fail only for
+ * a while, so the first loader gets further starts, and one more before a fallback takes the credit.
+ */
+export async function findWorkingLoader(
+  [first, ...fallbacks]: ReturnType<typeof loadersOf>,
+  works: (loader: NodeArguments) => Promise<boolean>,
+): Promise<NodeArguments | undefined> {
+  for (const fallback of fallbacks) if (await works(fallback)) return (await works(first)) ? first : fallback
+  for (let starts = 1; starts < MAX_STARTS; starts += 1) if (await works(first)) return first
+  return undefined
+}
+
 /** The warning for a file that only a later one of its loaders could load. */
 export function fallbackWarning(file: string, loader: NodeArguments): string {
   if (loader.includes(HANDLEBARS_AS_TEXT))
@@ -68,18 +82,25 @@ function findPackage(name: string, importer: string): string | undefined {
 const ONLY_ESM = /No "exports" main defined|require\(\) of ES Module|is not defined by "exports" in .*@middy/
 /** What Node says if a package is installed, but lacks the file that its package.json names. */
 const NOT_BUILT = /Cannot find (module|package) '[^']*[\\/]node_modules[\\/]/
+const NOT_FOUND = /Cannot find (module|package)/
+/** What esbuild and Node say about a top-level `await` in CommonJS, or in a file that CommonJS requires. */
+const TOP_LEVEL_AWAIT = /top-level await|await is only valid in async functions and the top level/i
 
 /**
- * Returns advice for a user's file that failed to load with this error message. It covers five possible causes: an
- * ESM-only package, UTF-16 encoding, a package that is not built, a missing tsx, and an old Node.js version.
+ * Returns advice for a user's file that failed to load with this error message. If the cause is not certain, the advice
+ * starts with the caller's `guesses`.
  */
-export function loadAdvice(file: string, error: string): readonly string[] {
+export function loadAdvice(file: string, error: string, guesses: readonly string[] = []): readonly string[] {
+  if (TOP_LEVEL_AWAIT.test(error))
+    return [
+      'Only an ES module can use `await` outside an async function. Rename that file, and the files that import it, to .mts (.mjs for JavaScript), or set "type": "module" in your package.json.',
+    ]
   if (ONLY_ESM.test(error))
     return [
       'A CommonJS file cannot load an ESM-only package, such as middy 7. Keep the consumer in a plain .ts file, and move only the wrapper that imports this package to an .mts file (.mjs for JavaScript).',
     ]
   if (isUtf16(file)) return [`${file} is saved as UTF-16, which Node cannot load. Save it as UTF-8.`]
-  return [...(NOT_BUILT.test(error) ? [buildAdvice(file)] : []), ...typeScriptAdvice(file)]
+  return [...guesses, ...(NOT_BUILT.test(error) ? [buildAdvice(file)] : []), ...typeScriptAdvice(file, error)]
 }
 
 /** Nx exports a package's sources under a condition that only its tsconfig sets. Node, tsx and esbuild ignore that. */
@@ -90,10 +111,11 @@ function buildAdvice(file: string): string {
   return `${advice} To load its sources instead, set NODE_OPTIONS="${conditions.map((one) => `--conditions=${one}`).join(' ')}".`
 }
 
-function typeScriptAdvice(file: string): readonly string[] {
+function typeScriptAdvice(file: string, error: string): readonly string[] {
   if (!isTypeScript(file)) return []
   if (findTsx(file) === undefined) return ['If Node cannot load your TypeScript: npm install --save-dev tsx']
-  return 'registerHooks' in module ? [] : ["For the path aliases of a monorepo's packages, use Node.js 22.15 or later."]
+  if ('registerHooks' in module || !NOT_FOUND.test(error)) return []
+  return ["For the path aliases of a monorepo's packages, use Node.js 22.15 or later."]
 }
 
 function isUtf16(file: string): boolean {

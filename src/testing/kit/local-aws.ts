@@ -28,6 +28,7 @@ import { repeatHandlersOf } from './always-retry.ts'
 import { describeFailingHandlers } from './failing-handlers.ts'
 import { createLocalTime, describeLaggingTimer } from './local-time.ts'
 import { describeOtherRegions } from './other-regions.ts'
+import { createProgress } from './progress.ts'
 import { createStarters, type Starters } from './start-parts.ts'
 import { readWrittenEvents } from './written-events.ts'
 
@@ -220,14 +221,16 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     (line) => console.warn(line),
     (handler, sent) => describeLaggingTimer(handler, sent, clock.now()),
   )
+  const progress = createProgress()
   const connections = createConnections({
     connection,
     findQueue: queue,
     onActivity: () => {
       activity += 1
     },
+    onFinished: progress.onFinished,
     onError: options.onFunctionError ?? reportFailure,
-    reporter: gaps.reporter,
+    reporter: () => progress.watch(gaps.reporter()),
     keep,
   })
   let relay: RelayOptions | undefined
@@ -245,6 +248,7 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     ...watched,
     connection,
     explain,
+    progress,
     idle,
     relay: () => relay,
     isStopped: () => stopped !== undefined,

@@ -14,6 +14,7 @@ import type { SkippingClock } from '../clocks.ts'
 import type { LocalAwsConnection } from '../lambda/connection.ts'
 import { createDateShift } from '../shifted-date.ts'
 import { defaultTimeoutMs, type IdleProbe, type Source, type WaitOptions, waitFor, waitUntilIdle } from '../wait.ts'
+import type { Progress } from './progress.ts'
 import { readDueTimes } from './start-parts.ts'
 
 /** The kit's two ways to skip time. `LocalAws` describes them. */
@@ -30,6 +31,7 @@ type Kit = Required<IdleProbe> & {
   /** The options of the relay that was started last. */
   readonly relay: () => RelayOptions | undefined
   readonly isStopped: () => boolean
+  readonly progress: Progress
 }
 
 /** One call of `advanceTime`. `deadline` and `lastSkipAt` are values of `performance.now()`. */
@@ -135,7 +137,7 @@ export function createLocalTime(kit: Kit): LocalTime {
       } catch (error) {
         checkRunning()
         if (!isOutboxError(error, 'TIMED_OUT')) throw error
-        const lines = [describeTimeout(call, error.message), ...(await kit.explain().catch(() => []))]
+        const lines = [describeTimeout(call, kit.progress, error.message), ...(await kit.explain().catch(() => []))]
         throw new OutboxError('TIMED_OUT', lines.join('\n'))
       } finally {
         endTurn()
@@ -180,12 +182,22 @@ function withoutWaits(source: Omit<Source, 'stop'>): Omit<Source, 'stop'> {
   return source.running === undefined ? source : { pending: source.running, catchUp: source.catchUp }
 }
 
-function describeTimeout({ ms, timeoutMs, skipped, steps, lastSkipAt }: Advance, unfinished: string): string {
-  const isStuck = performance.now() - lastSkipAt > timeoutMs / 2
-  const advice = isStuck
-    ? `Time cannot move while something runs or is due. Look for a handler that does not end, or that schedules a time in the past.\n${unfinished}`
-    : 'Each timer and each retry takes a step. Skip less time, cancel recurring timers, or raise timeoutMs.'
-  return `advanceTime timed out after ${timeoutMs} ms. It has skipped ${skipped} of ${ms} ms in ${steps} ${steps === 1 ? 'step' : 'steps'}. ${advice}`
+function describeTimeout(call: Advance, progress: Progress, unfinished: string): string {
+  const { ms, timeoutMs, skipped, steps } = call
+  return `advanceTime timed out after ${timeoutMs} ms. It has skipped ${skipped} of ${ms} ms in ${steps} ${steps === 1 ? 'step' : 'steps'}. ${adviceFor(call, progress, unfinished)}`
+}
+
+/** Chooses the advice by what has happened in the second half of the call. */
+function adviceFor({ timeoutMs, lastSkipAt }: Advance, progress: Progress, unfinished: string): string {
+  const isRecent = (at: number): boolean => performance.now() - at <= timeoutMs / 2
+  const isFinishing = isRecent(progress.finishedAt())
+  if (isRecent(lastSkipAt))
+    return isFinishing
+      ? `${STILL_FINISHING} Each timer and each retry takes a step. Skip less time if events never stop, or cancel recurring timers.`
+      : 'Each timer and each retry takes a step. Skip less time, cancel recurring timers, or raise timeoutMs.'
+  return isFinishing || isRecent(progress.returnedAt())
+    ? `${STILL_FINISHING} If they never stop, look for a handler that keeps publishing events, or that schedules a time in the past.\n${unfinished}`
+    : `Time cannot move while something runs or is due. Look for a handler that does not end, or that schedules a time in the past.\n${unfinished}`
 }
 
 /** Returns a warning if a handler has computed a timer from a `Date` that is behind the kit's time, `now`. */
@@ -195,6 +207,7 @@ export function describeLaggingTimer(handler: string, { events }: Committed, now
   return `The handler ${handler} has scheduled an event for a time that aws.clock has already passed, because skipToNextEvent and speed leave Date.now() behind. Use aws.advanceTime(ms) instead, which also moves Date.`
 }
 
+const STILL_FINISHING = 'Events were still finishing, so raise timeoutMs, or test with fewer events.'
 const NEEDS_RELAY =
   'needs to know where the relay sends events. First call deliverTo, or startRelay with queue or routes.'
 const WITH_SPEED = 'advanceTime cannot be combined with speed. Remove that option from startLocalAws.'

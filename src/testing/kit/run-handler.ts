@@ -23,6 +23,7 @@ import { createOutbox } from '../../outbox/transact/create-outbox.ts'
 import { timerRowKey } from '../../table/timer-row.ts'
 import { type SkippingClock, skippingClock } from '../clocks.ts'
 import type { LocalAwsConnection } from '../lambda/connection.ts'
+import { contextFields } from '../lambda/local-context.ts'
 import { sqsRecord } from '../lambda-events.ts'
 import { realSleep } from '../real-time.ts'
 
@@ -40,7 +41,7 @@ export type RunHandlerOptions = {
    */
   readonly hangsAfterMs?: number
   /**
-   * The object to pass to the handler as `ctx.lambdaContext`. Default: a context with only `getRemainingTimeInMillis`.
+   * The object to pass to the handler as `ctx.lambdaContext`. Default: a context like Lambda's, with local values.
    */
   readonly lambdaContext?: object
 }
@@ -138,6 +139,7 @@ export async function runOneHandler(
   const consumer = createConsumer({ name, handlers, around, clock, queue: NO_QUEUE, ledger, outbox })
   const pages: Committed[] = []
   const context = {
+    ...contextFields('consumer', clock.id()),
     getRemainingTimeInMillis: () => TIMEOUT_MS + limitMs,
     [Symbol.for(REPORT_HOOK_KEY)]: (report: LocalReport) =>
       void ('committed' in report ? pages.push(report.committed) : aws.report(report)),

@@ -27,8 +27,7 @@ import { createSweeper } from '../../relay/sweep/sweeper.ts'
 import { OUTBOX_TABLE } from '../../table/definition.ts'
 import { streamFilters } from '../../table/stream-filters.ts'
 import type { GapWatch } from '../gap-watch.ts'
-import { askConsumer } from '../lambda/ask-consumer.ts'
-import { type Connections, type FunctionCode, runnerOf } from '../lambda/connect-sources.ts'
+import type { Connections, FunctionCode } from '../lambda/connect-sources.ts'
 import { DEAD_LETTER_QUEUE, type LocalAwsConnection } from '../lambda/connection.ts'
 import type { FilterPattern } from '../lambda/event-filter.ts'
 import type { FunctionOptions } from '../lambda/function.ts'
@@ -52,6 +51,7 @@ import {
 } from './local-hints.ts'
 import { describeSystem, type StartedConsumer } from './local-system.ts'
 import { type RunHandlerOptions, runOneHandler, type TestEvent } from './run-handler.ts'
+import { subscribe } from './subscribe.ts'
 
 /**
  * Where a local relay or sweeper sends events. Set either `queue`, which receives all events, or `routes`. The other
@@ -334,14 +334,11 @@ export function createStarters(
         const consumer = isOptions(given) ? buildConsumer({ ...queue, deadLetterUrl }, given) : given
         if (consumer === given) onFunction()
         const setTakes = router.add(createSqsPublisher({ client: sqs, queueUrl: queue.url }))
-        const runner = runnerOf(consumer, connection)
-        // Discover the consumer's event types by invoking it with an empty batch. If that fails, route every event to
-        // the consumer, so that its error surfaces on the first delivery.
-        const takes = await askConsumer(runner, clock).catch(() => 'everything' as const)
+        const warn = (text: string): void => gaps.sayOnce(`Consumer ${n + 1} of deliverTo: ${text}`)
+        const { takes, mapping } = await subscribe(consumer, connection, warn)
         started.push({ queue, deadLetterUrl, takes })
         await setTakes(takes)
-        await runner.stop()
-        starters.startConsumer({ queue, consumer })
+        starters.startConsumer({ queue, consumer, mapping })
       }
       gaps.setConsumers(started.flatMap(({ takes }) => (takes === 'everything' ? [] : takes)))
       const relay = { routes: router.routes(), [EVERY_REGION]: true }

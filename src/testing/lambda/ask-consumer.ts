@@ -2,11 +2,12 @@ import type { Clock } from '../../base/clock.ts'
 import type { LocalReport } from '../../handler/task/local-report.ts'
 import type { SqsEvent } from '../lambda-events.ts'
 import type { Subscription } from '../type-router.ts'
-import { createFunction, type Runner } from './function.ts'
+import { isFailedStart } from './failed-start.ts'
+import { createFunction, describeFailure, type Runner } from './function.ts'
 
 /**
  * Discovers which event types a consumer subscribes to, by invoking it with an empty SQS batch. Rejects if the function
- * throws an error.
+ * does not start, or with an explanation of this call if it throws an error.
  */
 export async function askConsumer(runner: Runner<SqsEvent>, clock: Clock): Promise<Subscription> {
   let takes: Subscription = 'everything'
@@ -14,6 +15,14 @@ export async function askConsumer(runner: Runner<SqsEvent>, clock: Clock): Promi
     if ('outline' in said) takes = said.outline
   }
   const outcome = await createFunction({}, { clock, runner, report }).invoke({ Records: [] })
-  if (outcome.status === 'error') throw outcome.error
-  return takes
+  if (outcome.status !== 'error') return takes
+  throw isFailedStart(outcome.error) ? outcome.error : new Error(describeFailedCall(describeFailure(outcome)))
 }
+
+const EMPTY_BATCH = "To learn a consumer's event types, dynamodb-outbox calls its function with an empty batch"
+
+export const describeFailedCall = (error: string): string =>
+  `${EMPTY_BATCH}, and that call failed: ${error}\nIf a wrapper reads \`event.Records[0]\`, let it accept \`undefined\` there, and still call the consumer.`
+
+/** The warning for a function that has called its consumer for an event, but not for the empty batch. */
+export const SKIPPED_CALL = `${EMPTY_BATCH}. This function did not pass it on, so it gets events of every type. Let your wrapper call the consumer even if \`event.Records\` is empty.`

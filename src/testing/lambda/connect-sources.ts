@@ -34,6 +34,10 @@ export type Connections = {
   readonly schedule: (connection: ScheduleConnection) => Schedule
 }
 
+/** An internal setting of a function: a callback for each time that a consumer in it reports its handlers. */
+export const ON_OUTLINE = Symbol('on outline')
+export type Watched = { readonly [ON_OUTLINE]?: () => void }
+
 const FUNCTION = {
   name: true,
   timeoutMs: true,
@@ -71,6 +75,8 @@ type ConnectDependencies = {
   readonly connection: LocalAwsConnection
   readonly findQueue: (urlOrName: string) => LocalQueue
   readonly onActivity: () => void
+  /** Called when a function has finished messages of a queue. */
+  readonly onFinished: () => void
   readonly onError: (functionName: string, error: unknown) => void
   /** Creates the callback through which one consumer function reports its handlers and commits. */
   readonly reporter: () => Reporter
@@ -85,6 +91,7 @@ export function createConnections({
   connection,
   findQueue,
   onActivity,
+  onFinished,
   onError,
   reporter,
   keep,
@@ -92,8 +99,16 @@ export function createConnections({
   const { dynamo, clock, address } = connection
   const { scale } = address
 
-  const build = <Event>(settings: FunctionOptions & { readonly handler: FunctionCode<Event> }): LocalFunction<Event> =>
-    createFunction(settings, { clock, runner: runnerOf(settings.handler, connection), onError, report: reporter() })
+  const build = <Event>(
+    settings: FunctionOptions & Watched & { readonly handler: FunctionCode<Event> },
+  ): LocalFunction<Event> => {
+    const toKit = reporter()
+    const report: Reporter = (said) => {
+      if ('outline' in said) settings[ON_OUTLINE]?.()
+      toKit(said)
+    }
+    return createFunction(settings, { clock, runner: runnerOf(settings.handler, connection), onError, report })
+  }
 
   return {
     connectStream: async (settings) => {
@@ -124,7 +139,7 @@ export function createConnections({
           'timeoutMs',
           `must be at most the visibility timeout of the queue, ${target.visibilityMs()} ms`,
         )
-      return keep(createQueueSource(settings, { clock, queue: target, function: built, onActivity }))
+      return keep(createQueueSource(settings, { clock, queue: target, function: built, onActivity, onFinished }))
     },
     schedule: (settings) => {
       checkOptions('schedule', settings, SCHEDULE)

@@ -2,6 +2,7 @@ import type { Clock } from '../../base/clock.ts'
 import { errorName } from '../../base/errors.ts'
 import { LOCAL_MAPPING_KEY, REPORT_HOOK_KEY, type Reporter } from '../../handler/task/local-report.ts'
 import type { LambdaContext, LambdaHandler } from '../lambda-events.ts'
+import { contextFields } from './local-context.ts'
 
 /** One invocation of a function. */
 export type Invocation<Event> = {
@@ -141,8 +142,7 @@ export function createFunction<Event>(
 export function inProcess<Event>(handler: LambdaHandler<Event>, clock: Clock): Runner<Event> {
   const run: Run<Event> = async ({ event, functionName, requestId, deadline, report }) => {
     const context: LambdaContext = {
-      functionName,
-      awsRequestId: requestId,
+      ...contextFields(functionName, requestId),
       getRemainingTimeInMillis: () => Math.max(0, deadline - clock.now()),
       [Symbol.for(LOCAL_MAPPING_KEY)]: true,
       ...(report && { [Symbol.for(REPORT_HOOK_KEY)]: report }),

@@ -7,9 +7,12 @@ import { checkOptionsLeniently } from '../../base/lenient-options.ts'
 import { invalidSetting, isText } from '../../base/options.ts'
 import type { LocalReport } from '../../handler/task/local-report.ts'
 import type { TimeScale } from '../clocks.ts'
+import { asFailedStart, MAX_STARTS } from './failed-start.ts'
 import type { Invocation, Runner } from './function.ts'
+import { contextFields } from './local-context.ts'
 import { processRunner } from './process-runner.ts'
 import { scriptArguments } from './script-arguments.ts'
+import { onScriptMessage } from './script-messages.ts'
 
 export type ProcessFunctionOptions = {
   /** The path or `file:` URL of the module that exports the handler. */
@@ -69,6 +72,8 @@ type Sandbox = {
    * invocation then reports that error.
    */
   readonly loaded: Promise<void>
+  /** Whether that import failed, or has no handler. */
+  hasFailed: boolean
   /** The callbacks that are waiting for a response from the child process, by request id. */
   readonly waiting: Map<string, (answer: Answer) => void>
   /** Resolves when the child process has ended, with a reason such as `SIGKILL` or `exit code 1`. */
@@ -80,8 +85,9 @@ type Sandbox = {
 /**
  * Runs a handler in child processes, which act like Lambda's execution environments. Each process runs one invocation
  * at a time, and is then reused. A timeout or a call to `kill` kills the process. If a process crashes, its invocation
- * fails, and the next invocation gets a new process. The child processes exit with your test process, even if it
- * crashes.
+ * fails, and the next invocation gets a new process. The same holds if the module throws while it loads. After three
+ * such starts in a row, the process is kept and fails each invocation at once, so that a test of many retries stays
+ * fast. The child processes exit with your test process, even if it crashes.
  */
 export function processFunction(options: ProcessFunctionOptions): ProcessFunction {
   checkOptionsLeniently('processFunction', options, OPTIONS)
@@ -96,6 +102,8 @@ export function createProcessFunction(options: ProcessFunctionOptions, dev?: Dev
 
   const createRunner = <Event>(scale: TimeScale, sourceEnv: Readonly<Record<string, string>>): Runner<Event> => {
     const alive = new Set<Sandbox>()
+    /** The failed starts in a row. Processes that start side by side count once, because one fault fails them all. */
+    let failedStarts = 0
 
     const start = (): Sandbox => {
       const sandbox = startSandbox(options, { ...sourceEnv, ...options.env }, dev)
@@ -103,14 +111,23 @@ export function createProcessFunction(options: ProcessFunctionOptions, dev?: Dev
         set.add(sandbox)
         void sandbox.gone.then(() => set.delete(sandbox))
       }
+      const failedBefore = failedStarts
+      void sandbox.loaded.then(() => {
+        if (!sandbox.hasFailed) failedStarts = 0
+        else if (failedStarts === failedBefore) failedStarts += 1
+      })
       return sandbox
     }
 
+    const isDiscarded = ({ child, hasFailed }: Sandbox): boolean =>
+      child.killed || (hasFailed && failedStarts < MAX_STARTS)
+
     const take = async (): Promise<Sandbox> => {
-      const hasRoom = ({ child, taken }: Sandbox): boolean => !child.killed && taken < (dev?.perProcess ?? 1)
+      for (const one of alive) if (isDiscarded(one) && one.taken === 0) one.child.kill('SIGKILL')
+      const hasRoom = (one: Sandbox): boolean => !isDiscarded(one) && one.taken < (dev?.perProcess ?? 1)
       const sandbox = [...alive].find(hasRoom) ?? start()
       sandbox.taken += 1
-      await unlessGone(sandbox, sandbox.loaded)
+      await unlessGone(sandbox, sandbox.loaded).catch((error: Error) => Promise.reject(asFailedStart(error)))
       return sandbox
     }
 
@@ -171,10 +188,12 @@ function startSandbox(
   const exit = new AbortController()
   setMaxListeners(0, exit.signal)
   void gone.then((reason) => exit.abort(reason))
-  const sandbox: Sandbox = { child, gone, exited: exit.signal, loaded, taken: 0, waiting: new Map() }
-  child.on('message', (message: Message) => {
-    if (message.ready) ready()
-    else if (message.file !== undefined) dev?.onLoad(message.file)
+  const sandbox: Sandbox = { child, gone, exited: exit.signal, loaded, hasFailed: false, taken: 0, waiting: new Map() }
+  onScriptMessage(child, (message: Message) => {
+    if (message.start !== undefined) {
+      sandbox.hasFailed = message.start === 'failed'
+      ready()
+    } else if (message.file !== undefined) dev?.onLoad(message.file)
     else if (message.output !== undefined) onOutput?.(message.output, message.requestId)
     else sandbox.waiting.get(message.requestId ?? '')?.(message)
   })
@@ -198,11 +217,11 @@ type Answer = {
 }
 
 /**
- * An IPC message from a child process: a response, a report, a `ready` signal, the path of a loaded `file`, or console
- * `output`.
+ * An IPC message from a child process: a response, a report, the result of its `start`, the path of a loaded `file`, or
+ * console `output`.
  */
 type Message = Answer & {
-  readonly ready?: true
+  readonly start?: 'loaded' | 'failed'
   readonly file?: string
   readonly output?: string
   readonly requestId?: string
@@ -214,10 +233,12 @@ async function invokeIn<Event>(sandbox: Sandbox, invocation: Invocation<Event>, 
   const answered = new Promise<Answer>((resolve) =>
     waiting.set(requestId, (answer) => (answer.report === undefined ? resolve(answer) : report?.(answer.report))),
   )
-  child.send({ event, functionName, requestId, deadline, scale, reporting: report !== undefined }, () => {})
+  const fields = contextFields(functionName, requestId)
+  child.send({ event, fields, requestId, deadline, scale, reporting: report !== undefined }, () => {})
   const { response, error } = await unlessGone(sandbox, answered)
-  if (error !== undefined) throw Object.assign(new Error(error.message), { name: error.name })
-  return response
+  if (error === undefined) return response
+  const thrown = Object.assign(new Error(error.message), { name: error.name })
+  throw sandbox.hasFailed ? asFailedStart(thrown) : thrown
 }
 
 /** Rejects if the process ends before `work` does. A race against `gone` would keep every result until then. */

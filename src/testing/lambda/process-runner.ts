@@ -1,5 +1,6 @@
 import { CONSUMER_MARK, DEV_VARIABLE } from '../../deployment/settings.ts'
 import { REPORT_HOOK_KEY } from '../../handler/task/local-report.ts'
+import { SEND_TO_PARENT } from './script-messages.ts'
 
 /**
  * Extra code for the child processes of the `dev` command. It tags stdout and stderr output with the invocation's
@@ -8,7 +9,7 @@ import { REPORT_HOOK_KEY } from '../../handler/task/local-report.ts'
  * Reporting ES modules needs `registerHooks`, so before Node.js 22.15 only CommonJS files are reported.
  */
 const FOR_DEV = `
-const tell = (file) => /[\\\\/]node_modules[\\\\/]/.test(file) || process.send({ file })
+const tell = (file) => /[\\\\/]node_modules[\\\\/]/.test(file) || sendToParent({ file })
 require('node:module').registerHooks?.({
   resolve: (specifier, context, next) => {
     const resolved = next(specifier, context)
@@ -22,7 +23,7 @@ for (const stream of [process.stdout, process.stderr]) {
   stream.write = (chunk, ...more) => {
     const requestId = request.getStore()
     if (requestId === undefined) return write(chunk, ...more)
-    process.send({ requestId, output: Buffer.from(chunk).toString() }, more.find((one) => typeof one === 'function'))
+    sendToParent({ requestId, output: Buffer.from(chunk).toString() }, more.find((one) => typeof one === 'function'))
     return true
   }
 }
@@ -33,6 +34,7 @@ for (const stream of [process.stdout, process.stderr]) {
  * file would be missing if this package is bundled. The child exits when its parent does.
  */
 export const processRunner = (isDev: boolean): string => `
+${SEND_TO_PARENT}
 const [url, name] = process.argv.slice(1)
 const request = new (require('node:async_hooks').AsyncLocalStorage)()
 let afterLoad
@@ -55,24 +57,23 @@ const asJson = (_, value) => {
   if (value instanceof Map) return Object.fromEntries(value)
   return typeof value === 'bigint' ? String(value) : value
 }
-const ready = () => {
+const ready = (start) => {
   afterLoad?.()
-  process.send({ ready: true })
+  sendToParent({ start })
 }
-loaded.then(ready, ready)
-process.on('message', async ({ event, functionName, requestId, deadline, scale, reporting }) => {
+loaded.then(() => ready('loaded'), () => ready('failed'))
+process.on('message', async ({ event, fields, requestId, deadline, scale, reporting }) => {
   const now = () => scale.origin + (Date.now() - scale.origin) * scale.speed
   const context = {
-    functionName,
-    awsRequestId: requestId,
+    ...fields,
     getRemainingTimeInMillis: () => Math.max(0, Math.floor(deadline - now())),
   }
-  if (reporting) context[Symbol.for('${REPORT_HOOK_KEY}')] = (report) => process.send({ requestId, report: JSON.parse(JSON.stringify(report, asJson)) })
+  if (reporting) context[Symbol.for('${REPORT_HOOK_KEY}')] = (report) => sendToParent({ requestId, report: JSON.parse(JSON.stringify(report, asJson)) })
   try {
     const handler = await loaded
-    process.send({ requestId, response: await request.run(requestId, handler, event, context) })
+    sendToParent({ requestId, response: await request.run(requestId, handler, event, context) })
   } catch (error) {
-    process.send({ requestId, error: { name: error?.name ?? 'Error', message: String(error?.message ?? error) } })
+    sendToParent({ requestId, error: { name: error?.name ?? 'Error', message: String(error?.message ?? error) } })
   }
 })
 `

@@ -54,6 +54,7 @@ type QueueSourceDependencies = {
   readonly queue: LocalQueue
   readonly function: LocalFunction<SqsEvent>
   readonly onActivity: () => void
+  readonly onFinished?: () => void
 }
 
 const THROTTLE_RETRY_MS = 100
@@ -67,7 +68,7 @@ const THROTTLE_RETRY_MS = 100
  * the receive count.
  */
 export function createQueueSource(settings: QueueSettings, deps: QueueSourceDependencies): QueueSource {
-  const { clock, queue, function: target, onActivity } = deps
+  const { clock, queue, function: target, onActivity, onFinished } = deps
   const { batchSize = 10, windowMs = 0, maxConcurrency = 5, reportBatchItemFailures = false, filter = [] } = settings
   const patterns = (Array.isArray(filter) ? filter : [filter]) as readonly FilterPattern[]
   const stopped = new AbortController()
@@ -99,6 +100,7 @@ export function createQueueSource(settings: QueueSettings, deps: QueueSourceDepe
         ? judgeQueueResponse([...handles.keys()], reportBatchItemFailures ? response : undefined)
         : []
     for (const messageId of done) queue.delete(handles.get(messageId) ?? '')
+    if (done.length > 0) onFinished?.()
   }
 
   const takeBatch = (): StoredMessage[] =>

@@ -120,6 +120,49 @@ describe('advanceTime', () => {
     expect(hoursAhead()).toBe(4)
   })
 
+  it.each([
+    ['a backlog', 0, true],
+    ['many timers', HOUR, true],
+    ['many retries', HOUR, false],
+  ])('says whether events were still finishing at a timeout with %s', async (_, gap, finishes) => {
+    let elapsed = 0
+    const aws = await start(
+      on('due', 'run', () => {
+        elapsed += 100
+        if (!finishes) throw retryLater({ seconds: 600 })
+      }),
+    )
+    vi.spyOn(performance, 'now').mockImplementation(() => elapsed)
+    const eventAt = (n: number): NewEvent => (gap === 0 ? { ...event, group: 'g' } : dueIn((n + 1) * gap))
+    await write(aws, ...Array.from({ length: 30 }, (_, n) => eventAt(n)))
+    const message = await aws.advanceTime(2 * DAY, { timeoutMs: 300 }).catch(String)
+    expect(message).toContain('advanceTime timed out')
+    expect(message?.includes('Events were still finishing, so raise timeoutMs')).toBe(finishes)
+    expect(message).not.toContain('does not end')
+  })
+
+  it('blames a handler that does not end if the other events have finished long ago', async () => {
+    let elapsed = 0
+    const end = Promise.withResolvers<void>()
+    const hang = vi.fn(() => end.promise)
+    const aws = await start(
+      on('due', 'run', () => {}),
+      on('busy', 'hang', hang),
+    )
+    vi.spyOn(performance, 'now').mockImplementation(() => elapsed)
+    await write(aws, event)
+    await aws.idle()
+    await write(aws, { ...event, type: 'busy' })
+    await waitFor(() => hang.mock.calls.length > 0)
+    const advancing = aws.advanceTime(DAY, { timeoutMs: 300 }).catch(String)
+    elapsed = 400
+    await aws.events()
+    elapsed = 800
+    const message = await advancing
+    end.resolve()
+    expect(message).toContain('Look for a handler that does not end')
+  })
+
   it('skips past the retry of a consumer that has stopped', async () => {
     const aws = await start()
     const queue = await aws.createQueue('shop', { deadLetter: true })
