@@ -1,9 +1,13 @@
 // Edits for `dynamodb-outbox template --edit`, for settings that span several resources. Copy this file, and call its
 // functions from your own edit. "Customize the template" in docs/guides/without-cdk.md says what to prepare for each.
 
+import { isDeepStrictEqual } from 'node:util'
+
 const RELAY = 'OutboxRelay5EB66629'
 const SWEEPER = 'OutboxSweeperD9EF836C'
 const VERIFIER = 'OutboxVerifier8A659242'
+const CONSUMER_FUNCTION = /Function40CB859D$/
+const GENERATED_TABLE = /^OutboxTableF17138FA$|Ledger5EE5C903$/
 const INTERNAL_MAPPINGS = ['OutboxRelayWakeUpsMappingC740C9C8', 'OutboxRelayHandOversMapping7352A393']
 const TABLE = 'AWS::DynamoDB::GlobalTable'
 
@@ -36,14 +40,15 @@ export function encryptionKey(template, keyArn) {
     delete queue.SqsManagedSseEnabled
     queue.KmsMasterKeyId = keyArn
   }
-  for (const table of all(template, TABLE)) {
+  for (const table of tablesOf(template)) {
     table.SSESpecification = { SSEEnabled: true, SSEType: 'KMS' }
     table.Replicas[0].SSESpecification = { KMSMasterKeyId: keyArn }
   }
-  for (const [id, { Type, Properties: policy }] of Object.entries(template.Resources)) {
+  for (const [id, { Type, Properties }] of Object.entries(template.Resources)) {
     // Operators get the key with their first policy. The further ones have no room for it.
-    if (!/^AWS::IAM::(Managed)?Policy$/.test(Type) || /^OperatorPolicy\d+Part$/.test(id)) continue
-    if (/"(dynamodb|sqs):/.test(JSON.stringify(policy))) allow(policy, KEY_ACTIONS, keyArn)
+    if (!/^AWS::IAM::((Managed|Role)?Policy|Role)$/.test(Type) || /^OperatorPolicy\d+Part$/.test(id)) continue
+    for (const policy of Properties.Policies ?? [Properties])
+      if (/"(dynamodb|sqs):/.test(JSON.stringify(policy))) allow(policy, KEY_ACTIONS, keyArn)
   }
 }
 
@@ -54,10 +59,16 @@ export function encryptionKey(template, keyArn) {
 export function vpc(template, { subnetIds, securityGroupIds } = {}) {
   if (![subnetIds, securityGroupIds].every((ids) => isReference(ids) || (Array.isArray(ids) && ids[0])))
     throw new Error('vpc needs { subnetIds, securityGroupIds }, each with a list of ids')
-  for (const { fn, policy } of generatedFunctions(template)) {
-    fn.VpcConfig = structuredClone({ SubnetIds: subnetIds, SecurityGroupIds: securityGroupIds })
+  for (const { id, fn, policyId } of generatedFunctions(template)) {
+    fn.Properties.VpcConfig = structuredClone({ SubnetIds: subnetIds, SecurityGroupIds: securityGroupIds })
+    if (policyId === undefined) {
+      console.error(`warning: ${id} has lost its generated policy. Allow its role ${NETWORK_ACTIONS.join(', ')}.`)
+      continue
+    }
     // Lambda creates the network interfaces later, so there is no narrower resource.
-    allow(policy, NETWORK_ACTIONS, '*')
+    allow(template.Resources[policyId].Properties, NETWORK_ACTIONS, '*')
+    // Lambda checks these permissions when the function joins the VPC.
+    fn.DependsOn = [...new Set([fn.DependsOn ?? [], policyId].flat())]
   }
 }
 
@@ -87,12 +98,14 @@ export function keepRelayed({ Resources }, { days } = {}) {
  * a stage its own `--out`, so that this template never reaches production.
  */
 export function throwawayStage(template) {
-  for (const table of all(template, TABLE)) table.Replicas[0].DeletionProtectionEnabled = false
+  for (const table of tablesOf(template))
+    for (const replica of table.Replicas) replica.DeletionProtectionEnabled = false
   for (const [id, resource] of Object.entries(template.Resources)) {
     if (resource.DeletionPolicy) Object.assign(resource, { DeletionPolicy: 'Delete', UpdateReplacePolicy: 'Delete' })
     if (resource.Type?.startsWith('AWS::CloudWatch::')) delete template.Resources[id]
   }
-  for (const { fn } of generatedFunctions(template)) fn.Environment.Variables.POWERTOOLS_METRICS_DISABLED = 'true'
+  for (const { fn } of generatedFunctions(template))
+    fn.Properties.Environment.Variables.POWERTOOLS_METRICS_DISABLED = 'true'
 }
 
 /**
@@ -137,16 +150,36 @@ function all({ Resources }, type) {
     .map((resource) => (resource.Properties ??= {}))
 }
 
-/** Returns the properties of each generated function, and those of its role's policy. */
+/** Returns the properties of the tables. Throws if an earlier edit has given a generated table another type. */
+function tablesOf(template) {
+  for (const [id, { Type }] of Object.entries(template.Resources))
+    if (GENERATED_TABLE.test(id) && Type !== TABLE)
+      throw new Error(`${id} is no longer of type ${TABLE}. Call this edit before you change the type`)
+  return all(template, TABLE)
+}
+
+/**
+ * Returns each generated function, with the id of its role's policy unless an earlier edit has removed that. It goes by
+ * logical ids, because an edit can replace any property. A renamed or copied function is found by its `DependsOn`.
+ */
 function generatedFunctions({ Resources }) {
-  return Object.values(Resources).flatMap(({ Type, Properties: fn, DependsOn = [] }) => {
-    const id = [DependsOn].flat().find((one) => one.includes('RoleDefaultPolicy'))
-    return Type === 'AWS::Lambda::Function' && id ? [{ fn, policy: Resources[id].Properties }] : []
+  const policies = Object.keys(Resources).filter((id) => /RoleDefaultPolicy[0-9A-F]{8}$/.test(id))
+  return Object.entries(Resources).flatMap(([id, fn]) => {
+    if ([RELAY, SWEEPER, VERIFIER].includes(id) || CONSUMER_FUNCTION.test(id)) {
+      const name = id.replace(/(Function)?[0-9A-F]{8}$/, '')
+      return [{ id, fn, policyId: policies.find((one) => one.startsWith(`${name}RoleDefaultPolicy`)) }]
+    }
+    const policyId = policies.find((one) => [fn.DependsOn].flat().includes(one))
+    return fn.Type === 'AWS::Lambda::Function' && policyId ? [{ id, fn, policyId }] : []
   })
 }
 
-function allow(policy, actions, Resource) {
-  policy.PolicyDocument.Statement.push({ Action: [...actions], Effect: 'Allow', Resource })
+/** A second call with the same actions extends the statement of the first, because IAM limits a policy's size. */
+function allow({ PolicyDocument: { Statement } }, actions, Resource) {
+  const statement = { Action: [...actions], Effect: 'Allow', Resource }
+  const earlier = Statement.find((one) => isDeepStrictEqual({ ...one, Resource }, statement))
+  if (earlier === undefined) Statement.push(statement)
+  else earlier.Resource = [...new Set([earlier.Resource, Resource].flat())]
 }
 
 function isReference(value) {

@@ -103,6 +103,83 @@ it.each(['--verify', '--own-functions'])(
   },
 )
 
+describe('after an edit of your own', () => {
+  const eachFunction = (change: string): string =>
+    `for (const fn of Object.values(Resources)) if (fn.Type === 'AWS::Lambda::Function') ${change}`
+  const functionsIn = ({ Resources }: Template) =>
+    Object.entries(Resources).filter(([, { Type }]) => Type === 'AWS::Lambda::Function')
+  const ROLE = 'Resources.OutboxRelayRole97A1E0CF.Properties'
+  const POLICY = 'Resources.OutboxRelayRoleDefaultPolicyD93D9D55'
+  const REMOVE_POLICY = `delete ${POLICY}; for (const one of Object.values(Resources)) delete one.DependsOn`
+
+  it.each([
+    [`fn.DependsOn = ['Alarms04B5A0BF']`, ['Alarms04B5A0BF']],
+    [`fn.DependsOn = 'Alarms04B5A0BF'`, ['Alarms04B5A0BF']],
+    ['delete fn.DependsOn', []],
+  ])('with %s, each function joins the VPC once its policy allows that', async (change, kept) => {
+    const { generate, consumers } = await openProject()
+    const files = await consumers(['mail', 'mail-function'])
+    const { template } = await generate(`${eachFunction(change)}; ${IN_VPC}`, files, '--verify')
+    expect(functionsIn(template)).toHaveLength(5)
+    for (const [, { Properties, DependsOn = [] }] of functionsIn(template)) {
+      expect(Properties['VpcConfig']).toEqual({ SubnetIds: ['subnet-1'], SecurityGroupIds: ['sg-1'] })
+      expect(DependsOn.slice(0, -1)).toEqual(kept)
+      const policy = template.Resources[DependsOn.at(-1) ?? '']?.Properties
+      expect(policy?.['Roles']).toEqual([{ Ref: Object(Properties['Role'])['Fn::GetAtt'][0] }])
+      expect(JSON.stringify(policy).match(/ec2:CreateNetworkInterface/g)).toHaveLength(1)
+    }
+  })
+
+  it('a function with a role of your own joins the VPC, with a warning about its permissions', async () => {
+    const ownRole = `relay.Role = 'arn:aws:iam::111111111111:role/own'; ${REMOVE_POLICY}`
+    const { template, err } = await (await openProject()).generate(`${ownRole}; ${IN_VPC}`)
+    expect(template.Resources['OutboxRelay5EB66629']?.Properties).toHaveProperty('VpcConfig')
+    expect(err).toMatch(/^warning: OutboxRelay5EB66629 has lost its generated policy.*ec2:CreateNetworkInterface.*\n$/)
+  })
+
+  it('a copy of a generated function joins the VPC, and a function of your own does not', async () => {
+    const own = `Resources.Own = { Type: 'AWS::Lambda::Function', Properties: { Role: relay.Role } }`
+    const copy = 'Resources.Copy = structuredClone(Resources.ConsumerFunction40CB859D)'
+    const { template } = await (await openProject()).generate(`${own}; ${copy}; ${IN_VPC}`)
+    const outside = functionsIn(template).filter(([, { Properties }]) => !Properties['VpcConfig'])
+    expect(outside.map(([id]) => id)).toEqual(['Own'])
+  })
+
+  it('a throwaway stage still has no metrics, and no protected replica', async () => {
+    const replica = `table.Replicas.push({ ...table.Replicas[0], Region: 'eu-west-1' })`
+    const edit = `${eachFunction('delete fn.DependsOn')}; ${replica}; edits.throwawayStage(template)`
+    const { text } = await (await openProject()).generate(edit, '--verify')
+    expect(text.match(/"POWERTOOLS_METRICS_DISABLED":"true"/g)).toHaveLength(4)
+    expect(text).not.toContain('"DeletionProtectionEnabled":true')
+  })
+
+  it.each([
+    ['OutboxRelayRole97A1E0CF', `${ROLE}.Policies = [{ PolicyName: 'relay', PolicyDocument }]`],
+    ['Inline', `Resources.Inline = { Type: 'AWS::IAM::RolePolicy', Properties: { PolicyDocument } }`],
+  ])('a policy that has moved into %s gets the key', async (id, move) => {
+    const edit = `const { PolicyDocument } = ${POLICY}.Properties; ${move}; ${REMOVE_POLICY}; ${WITH_KEY}`
+    const { template } = await (await openProject()).generate(edit)
+    expect(JSON.stringify(template.Resources[id])).toContain(KEY)
+  })
+
+  it.each([WITH_KEY, 'edits.throwawayStage(template)'])('%s does not skip a table of another type', async (edit) => {
+    const retype = `Resources.OutboxConsumerLedger5EE5C903.Type = 'AWS::DynamoDB::Table'`
+    const { code, err } = await (await openProject()).run(`${retype}; ${edit}`)
+    expect(code).toBe(2)
+    expect(err).toContain('OutboxConsumerLedger5EE5C903 is no longer of type')
+  })
+})
+
+it('with one call for each key, the policies allow all keys, and the resources have the last one', async () => {
+  const old = KEY.replace('1234abcd', '0000abcd')
+  const { template } = await (await openProject()).generate(`${WITH_KEY.replace(KEY, old)}; ${WITH_KEY}`)
+  const using = (key: string) => Object.values(template.Resources).filter((one) => JSON.stringify(one).includes(key))
+  const policies = using(KEY).filter(({ Type }) => Type.startsWith('AWS::IAM::'))
+  expect(policies).toHaveLength(5)
+  expect(using(old)).toEqual(policies)
+  for (const policy of policies) expect(JSON.stringify(policy)).toContain(JSON.stringify([old, KEY]))
+})
+
 it('a throwaway stage retains nothing, and has no monitoring', async () => {
   const { text } = await (await openProject()).generate('edits.throwawayStage(template)', '--verify')
   expect(text).not.toMatch(/"Retain|AWS::CloudWatch|"DeletionProtectionEnabled":true/)
