@@ -71,6 +71,8 @@ export function templateCommand(io: Io): Command {
         ...(existsSync(path) ? describeLosses(path, JSON.parse(template), routes) : []),
         ...patternsInRoutes(written.routes).map(describePattern),
         ...describe(consumers, routes, template),
+        // A nested template is always deployed from S3.
+        ...(parent === undefined ? describeSize(template) : []),
         ...(parent?.uploads ? describeMissingCode(JSON.parse(template)) : []),
         ...(parent?.warning === undefined ? [] : [parent.warning]),
       ]
@@ -194,11 +196,12 @@ function describe(
   const policies = Object.keys(Outputs).filter((key) => /^OperatorPolicy\d*$/.test(key))
   if (policies.length > 1)
     warnings.push(`One IAM policy is too small for all consumers. Operators need ${policies.join(', ')}.`)
-  if (Buffer.byteLength(template) > MAX_BODY_BYTES)
-    warnings.push(
-      'CloudFormation takes a template of this size only from S3. Deploy it with --s3-bucket, or by its URL.',
-    )
   return warnings
+}
+
+function describeSize(template: string): readonly string[] {
+  if (Buffer.byteLength(template) <= MAX_BODY_BYTES) return []
+  return ['CloudFormation takes a template of this size only from S3. Deploy it with --s3-bucket, or by its URL.']
 }
 
 /** Zips one file. The fixed mtime makes the archive reproducible, and Lambda requires the file to be world-readable. */

@@ -20,7 +20,7 @@ type Parent = {
 }
 
 /**
- * Finds a SAM template that nests the file `path`, and either asks for the upload or seems to need it.
+ * Finds a template that nests the file `path`. Prefers one that asks SAM for the upload, and then one that seems to need it.
  * Looks in the current folder, in the file's folder, and in the one above that. Skips what it cannot read.
  */
 export async function findParent(path: string): Promise<Parent | undefined> {
@@ -30,7 +30,7 @@ export async function findParent(path: string): Promise<Parent | undefined> {
     for (const file of names.filter((name) => TEMPLATE_FILE.test(name)).map((name) => join(folder, name))) {
       const parent = await readParent(file, path).catch(() => undefined)
       if (parent?.uploads) return parent
-      withoutCode ??= parent
+      if (withoutCode?.warning === undefined) withoutCode = parent ?? withoutCode
     }
   }
   return withoutCode
@@ -46,7 +46,7 @@ async function readParent(file: string, path: string): Promise<Parent | undefine
   const nested = mentions.find(({ key }) => key !== 'aws:asset:path')
   if (nested === undefined) return undefined
   if (mentions.some(({ key }) => key === 'aws:asset:path')) return { file, uploads: true }
-  if (/\bCodeBucket\b/.test(text)) return undefined
+  if (/\bCodeBucket\b/.test(text)) return { file, uploads: false }
   const metadata = JSON.stringify({ 'aws:asset:path': nested.value, 'aws:asset:property': nested.key })
   const warning = `${file} passes no CodeBucket. Unless a script or macro supplies it, SAM must upload the outbox's code. For that, give the nested stack this Metadata, and run this command again: ${metadata}`
   return { file, uploads: false, warning }

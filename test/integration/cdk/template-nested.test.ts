@@ -138,3 +138,22 @@ it('files that cannot be read do not hide the parent template', async () => {
   await mkdir('b.json')
   expect((await write({ 'template.yaml': asset() })).err).toContain('template.yaml nests this template')
 })
+
+it.each<[string, Record<string, string>, boolean]>([
+  ['nothing nests it', {}, true],
+  ['its parent asks for the upload', { 'template.yaml': asset() }, false],
+  ['its parent passes a bucket', { 'template.json': json({ CodeBucket: 'my-code' }) }, false],
+  ['its parent passes no bucket', { 'template.yaml': yaml(LOCAL) }, false],
+])('a large template needs --s3-bucket only on its own: %s', async (_, parent, warns) => {
+  const code = upTo(6).map((n) => `export const c${n} = { name: 'c${n}', handlers: [{ name: 'all', types: ['a'] }] }`)
+  const { err } = await write({ ...parent, 'c.mjs': code.join('\n') }, 'infra/', ['c.mjs', '--own-functions'])
+  expect(err.includes('--s3-bucket')).toBe(warns)
+})
+
+it.each([
+  ['a.json', 'b.yaml'],
+  ['b.json', 'a.yaml'],
+])('%s, which passes a bucket, does not hide the warning about %s', async (withBucket, without) => {
+  const { err } = await write({ [withBucket]: json({ CodeBucket: 'my-code' }), [without]: yaml(LOCAL) })
+  expect(err).toContain(`${without} passes no CodeBucket`)
+})
