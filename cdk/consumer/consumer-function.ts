@@ -49,11 +49,17 @@ export function timeoutOf(handler: IFunction): Duration | undefined {
  * determined. Call it at synthesis, because a CDK aspect may still set the timeout before then.
  */
 export function lacksTimeout(handler: IFunction): boolean {
+  const resource = functionResourceOf(handler)
+  return resource !== undefined && resource.timeout === undefined
+}
+
+/** Returns the function's CloudFormation resource, or undefined if the function is imported. */
+export function functionResourceOf(handler: IFunction): CfnFunction | undefined {
   // Unwrap the underlying function: a version or alias stores it in `lambda`, and a `SingletonFunction` in
   // `lambdaFunction`.
   const own: IFunction = Reflect.get(handler, 'lambda') ?? Reflect.get(handler, 'lambdaFunction') ?? handler
   const resource = own.node.defaultChild as CfnFunction | undefined
-  return resource?.cfnResourceType === 'AWS::Lambda::Function' && resource.timeout === undefined
+  return resource?.cfnResourceType === 'AWS::Lambda::Function' ? resource : undefined
 }
 
 /**

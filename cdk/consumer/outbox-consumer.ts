@@ -1,4 +1,4 @@
-import { Annotations, type Duration, Lazy, RemovalPolicy, Stack } from 'aws-cdk-lib'
+import { Annotations, type Duration, Lazy, RemovalPolicy, Stack, Token } from 'aws-cdk-lib'
 import type { Metric, MetricOptions } from 'aws-cdk-lib/aws-cloudwatch'
 import type { ITable } from 'aws-cdk-lib/aws-dynamodb'
 import type { Grant, IGrantable } from 'aws-cdk-lib/aws-iam'
@@ -42,6 +42,7 @@ import {
 } from './consumer-function.ts'
 import { createQueues, LONGEST_RETENTION } from './consumer-queue.ts'
 import { readDeclaration } from './declared-consumer.ts'
+import { reportInvocations } from './invocations.ts'
 import { checkMove, listedName } from './namesakes.ts'
 import { reportConsumerGaps } from './report-gaps.ts'
 import { warnOfRejectedRules } from './rule-targets.ts'
@@ -110,11 +111,13 @@ export type OutboxConsumerProps = {
    * With a lower value, those messages are redelivered sooner, but they also reach the `maxReceiveCount` of 1,000
    * sooner: after about three days if you set 5 minutes. SQS then moves healthy events to the dead-letter queue, out of
    * order. `doctor` warns about less than 5 minutes, or less than six times the function's timeout.
-   * @default - six times the function's timeout, and at least 30 minutes
+   * @default - six times the function's timeout, and at least 30 minutes. It is 90 minutes for an imported function, a
+   * version or an alias, and if the timeout is a token
    */
   readonly visibilityTimeout?: Duration
   /**
-   * How many batches this consumer handles at the same time, 2–1000.
+   * How many batches this consumer handles at the same time: 2–1000, or a token. If the function has a reserved
+   * concurrency, set this no higher, or Lambda can throttle a burst.
    * @default - no limit except the account's concurrency
    */
   readonly maxConcurrency?: number
@@ -122,7 +125,7 @@ export type OutboxConsumerProps = {
   readonly batchSize?: number
   /**
    * A customer-managed KMS key for the queue, the dead-letter queue and the ledger table. The stack must have an
-   * explicit Region.
+   * explicit Region. If you change the key, keep the old one allowed, as for the outbox's `encryptionKey`.
    * @default - in `addConsumer`, the outbox's key if it has one. Otherwise the default encryption of SQS and DynamoDB
    */
   readonly encryptionKey?: IKey
@@ -258,6 +261,7 @@ export class OutboxConsumer extends Construct {
       reportConsumerGaps(this, all)
       checkMove(this, all)
       warnOfRejectedRules(this, queue)
+      reportInvocations(this, handler, this.mapping)
       return [...checkManagedInstances(this, handler)]
     }
     this.node.addValidation({ validate })
@@ -396,7 +400,7 @@ function check(scope: OutboxConsumer, props: OutboxConsumerProps): void {
       retentionSeconds: (retentionPeriod ?? LONGEST_RETENTION).toSeconds(),
       deadLetterRetentionSeconds: LONGEST_RETENTION.toSeconds(),
       ledgerDays: ledgerRetention?.toDays({ integral: false }) ?? 30,
-      maxConcurrency: props.maxConcurrency,
+      maxConcurrency: Token.isUnresolved(props.maxConcurrency) ? undefined : props.maxConcurrency,
       batchSize: props.batchSize ?? 10,
       otherConsumer: registerConsumer(scope, handler),
       elsewhere: Object.entries(tables).flatMap(([name, table]) =>

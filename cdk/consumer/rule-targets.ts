@@ -3,7 +3,7 @@ import { Annotations, CfnResource, Stack } from 'aws-cdk-lib'
 import type { IQueue } from 'aws-cdk-lib/aws-sqs'
 import type { Construct } from 'constructs'
 import { propertyOf } from '../../src/base/errors.ts'
-import { renderResource } from '../rendered-resource.ts'
+import { renderResource, settingOf } from '../rendered-resource.ts'
 
 /**
  * Warns of each EventBridge rule or schedule whose messages the consumer's queue will reject. They send no deduplication
@@ -41,8 +41,4 @@ function targetsOf(resource: CfnResource): readonly unknown[] {
 function needsDeduplicationId(queue: CfnResource): boolean {
   const flag = (name: string): string => String(settingOf(queue, name) ?? false)
   return flag('FifoQueue') === 'true' && flag('ContentBasedDeduplication') === 'false'
-}
-
-function settingOf(resource: CfnResource, name: string): unknown {
-  return propertyOf(propertyOf(renderResource(resource), 'Properties'), name)
 }

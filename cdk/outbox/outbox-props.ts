@@ -29,6 +29,9 @@ export type TransactionalOutboxProps = FunctionOptions & {
   /**
    * A customer-managed KMS key for the table, the relay's queues and the logs. Consumers that you add with
    * `addConsumer` inherit it. The stack must have an explicit Region.
+   *
+   * If you change the key, grant the old one to your functions and operators yourself. They need it for 14 days,
+   * because queued messages keep their key, and for as long as a restored table uses it.
    * @default - the default encryption of DynamoDB and CloudWatch Logs
    */
   readonly encryptionKey?: IKey
@@ -47,6 +50,7 @@ export type TransactionalOutboxProps = FunctionOptions & {
   /**
    * How long an event stays in the outbox table after it was sent, 1 to 365 days. During this time, an event with the
    * same idempotency key is not written again. The key of an event with a group is always kept for 30 days.
+   * Above 30 days, raise each consumer's `ledgerRetention` too, or a replay repeats the follow-up events of older events.
    * @default - 7 days
    */
   readonly keepRelayed?: Duration

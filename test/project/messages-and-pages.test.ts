@@ -33,6 +33,7 @@ const REFERENCED: readonly string[] = [
   `${RUNBOOK}#a-redrive-waits-behind-a-later-event`,
   `${RUNBOOK}#later-events`,
   `${RUNBOOK}#verifierlate`,
+  'docs/reference/deployment.md#invoke-an-alias',
   'docs/reference/deployment.md#renames-and-moves',
   'docs/reference/deployment.md#split-a-handlers-events-by-time',
   'docs/reference/errors.md',

@@ -1,5 +1,7 @@
+import { describeShortReservation } from '../../deployment/reservation.ts'
 import { shellQuote } from '../format.ts'
-import { type Deployment, type Finding, shellFix, uncheckedFinding } from './deployment.ts'
+import { isEnabled } from './check-mappings.ts'
+import { type ConsumerFacts, type Deployment, type Finding, shellFix, uncheckedFinding } from './deployment.ts'
 
 type FunctionToCheck = {
   readonly title: string
@@ -53,6 +55,42 @@ export function checkConcurrency(deployment: Deployment): readonly Finding[] {
     ]
   })
   return [...stopped, ...unread(reservations)]
+}
+
+/**
+ * Notes a consumer whose mappings can start more invocations than its function reserves. With few groups that never
+ * happens, and a maximum turns off Lambda's cheaper idle polling, so there is no automatic fix.
+ */
+export function checkReservation({ name, handlerName }: ConsumerFacts, deployment: Deployment): readonly Finding[] {
+  const reserved = deployment.reservations?.find((one) => one.name === handlerName)?.reserved
+  if (handlerName === undefined || reserved === undefined) return []
+  // All versions and aliases share the reservation, and a queue's mappings can include those of other functions.
+  const mappings = deployment.consumers.flatMap((consumer) =>
+    consumer.mappings.filter(
+      ({ functionName = consumer.handlerName ?? '' }) => functionOf(functionName) === functionOf(handlerName),
+    ),
+  )
+  const readers = mappings.filter((one) => isEnabled(one) && one.sourceArn.includes(':sqs:'))
+  const maxima = new Map(readers.map(({ id, maxConcurrency }) => [id, maxConcurrency]))
+  const short = describeShortReservation(reserved, [...maxima.values()])
+  if (short === undefined) return []
+  return [
+    {
+      severity: 'warning',
+      advice: true,
+      note: true,
+      resource: `consumer ${name} (${handlerName})`,
+      wrong: short.wrong,
+      effect: short.effect,
+      property: 'maxConcurrency of the consumer, and reservedConcurrentExecutions of the function',
+      command: short.advice,
+    },
+  ]
+}
+
+/** Returns the bare name of a function, given its name or ARN. */
+function functionOf(name: string): string {
+  return withoutQualifier(name).replace(/^.*:/, '')
 }
 
 /** One note for each kind of error. A role from an earlier release lacks the permission, and must still pass. */

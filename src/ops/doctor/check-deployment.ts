@@ -1,6 +1,6 @@
 import { VARIABLES } from '../../deployment/settings.ts'
 import { checkAlarms } from './check-alarms.ts'
-import { checkConcurrency } from './check-concurrency.ts'
+import { checkConcurrency, checkReservation } from './check-concurrency.ts'
 import { checkConsumerFunction } from './check-consumer-function.ts'
 import { checkHints } from './check-hints.ts'
 import { checkQueueMappings, checkRelayMapping } from './check-mappings.ts'
@@ -36,6 +36,7 @@ export function checkDeployment(deployment: Deployment): readonly Finding[] {
       ...whereDeployed(consumer, checkProcess(consumer)),
       ...checkQueues(consumer),
       ...whereDeployed(consumer, [...checkQueueMappings(consumer), ...checkConsumerFunction(consumer)]),
+      ...whereDeployed(consumer, checkReservation(consumer, deployment)),
       ...checkLedgerTable(consumer.ledgerName, consumer.ledger),
     ]),
     ...checkVerifier(deployment),

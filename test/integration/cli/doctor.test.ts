@@ -215,6 +215,18 @@ it('`doctor --strict` reports a stopped consumer with an empty queue, but passes
   expect(out).not.toContain('No problems')
 })
 
+it('`doctor --strict` notes a reservation without a maximum, passes, and changes nothing with --fix', async () => {
+  const { lambda } = await deploy(1)
+  serveAlarms()
+  lambda.reserved = { 'function-0': 5 }
+  const { code, out } = await doctor('--strict')
+  expect(code).toBe(EXIT.ok)
+  expect(out.replaceAll(/\s+/g, ' ')).toContain(
+    '(function-0) has a reserved concurrency of 5, but its mapping has no maximum concurrency (note)',
+  )
+  expect(JSON.parse((await doctor('--fix', '--yes', '--json')).out).fixes).toEqual([])
+})
+
 it('`doctor` finds a stopped verifier through the alarm that the constructs deploy', async () => {
   const template = synthesise((stack) => {
     new TransactionalOutbox(stack, 'Outbox', { verify: true }).addConsumer('Shop', { handler: someFunction(stack) })

@@ -623,3 +623,54 @@ it('`doctor` reports disabled metrics once, instead of reporting each missing al
   expect(problems({ sweeper })).toMatchObject([{ advice: true, wrong: 'has its metrics turned off' }])
   expect(problems({}).filter(({ advice }) => !advice)).toHaveLength(4)
 })
+
+describe("a consumer's reserved concurrency", () => {
+  const reader = (more: Partial<MappingFacts>) => mapping({ sourceArn: arnOf('shop.fifo'), filters: [], ...more })
+  const jobs = (more: Partial<MappingFacts>) => reader({ id: 'uuid-3', sourceArn: arnOf('jobs'), ...more })
+  const notesOf = (reserved: number, ...changes: readonly Partial<ConsumerFacts>[]) => {
+    const consumers = changes.map((change) => ({ ...shop, ...change }))
+    const reservations = consumers.map(({ handlerName = '' }) => ({ name: handlerName, reserved }))
+    return checkDeployment({ ...sound, consumers, reservations }).filter(({ wrong }) => /maximum conc/.test(wrong))
+  }
+
+  it.each<[string, number, readonly MappingFacts[], RegExp]>([
+    ['a missing maximum', 999, [reader({})], /has no maximum concurrency: .*at most 999/],
+    ['a higher maximum', 5, [reader({ maxConcurrency: 6 })], /concurrency of 6: .*at most 5/],
+    ['the sum of two', 5, [reader({ maxConcurrency: 3 }), jobs({ maxConcurrency: 3 })], /of 6: .*sum of at most 5/],
+    ['any maximum, if it is 1', 1, [reader({ maxConcurrency: 2 })], /: reserve 2, .*concurrency of 2,.*one group/],
+  ])('gets a note without a fix if it is below %s', (_, reserved, mappings, text) => {
+    const notes = notesOf(reserved, { mappings })
+    expect(notes.map(({ wrong, command }) => `${wrong}: ${command}`)).toEqual([expect.stringMatching(text)])
+    expect(notes.map(({ note, fix }) => ({ note, fix }))).toEqual([{ note: true, fix: undefined }])
+  })
+
+  it.each<[string, number, readonly MappingFacts[]]>([
+    ['is 0', 0, [reader({})]],
+    ['is 1,000', 1000, [reader({})]],
+    ['equals the maximum', 2, [reader({ maxConcurrency: 2 })]],
+    ['covers the enabled mappings', 5, [reader({ maxConcurrency: 5 }), jobs({ state: 'Disabled' })]],
+    ['covers all but a stream, which has no maximum', 5, [reader({ maxConcurrency: 5 }), jobs({ sourceArn: STREAM })]],
+    ["covers all but another function's mapping", 5, [reader({ maxConcurrency: 5 }), jobs({ functionName: 'other' })]],
+  ])('gets no such note if it %s', (_, reserved, mappings) => {
+    expect(notesOf(reserved, { mappings })).toEqual([])
+  })
+
+  it('is shared by the aliases of a function, whether a name or an ARN identifies them', () => {
+    const live = reader({ functionName: 'mail:live', maxConcurrency: 3 })
+    const notes = notesOf(
+      5,
+      { handlerName: 'arn:aws:lambda:eu-west-1:1:function:mail:live', mappings: [live] },
+      {
+        handlerName: 'mail:beta',
+        ownFunction: true,
+        mappings: [jobs({ functionName: 'mail:beta', maxConcurrency: 3 })],
+      },
+    )
+    expect(notes.map(({ ownFunction }) => ownFunction)).toEqual([undefined, true])
+  })
+
+  it('counts a mapping once if two consumers list it', () => {
+    const mappings = [reader({ maxConcurrency: 5 })]
+    expect(notesOf(5, { mappings }, { name: 'second', mappings })).toEqual([])
+  })
+})
