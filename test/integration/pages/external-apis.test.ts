@@ -1,6 +1,7 @@
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { redrive } from '../../../src/ops/index.ts'
+import { upTo } from '../../support/up-to.ts'
 import { ANN, DAY, HOUR, MINUTE, openWiredShop } from '../../support/wired-shop.ts'
 import { writePage } from './open-page.ts'
 import { failProvider, UNCERTAIN } from './provider-outage.ts'
@@ -29,6 +30,17 @@ describe.each(UNCERTAIN)('the payment sample, if each call ends in a %s,', (faul
     expect(dead.length).toEqual(1)
     expect((calls.at(-1)?.at ?? 0) / MINUTE).toBeCloseTo(70, -1)
   })
+})
+
+it('behind a backlog of 90 minutes, the 20 attempts of the payment sample take about 30 hours', async () => {
+  const { chargeCard } = await import(join(await writePage(PAGE), 'charge-card.ts'))
+  // A slower limit needs fewer events for the same backlog.
+  const shop = openWiredShop({ handlers: [{ ...chargeCard, rateLimit: { runs: 1, perSeconds: 540 } }] })
+  const calls = failProvider(shop, 502, 2 * DAY)
+  await shop.order(upTo(10))
+  await shop.run(2 * DAY)
+  expect(calls).toHaveLength(10 * 20)
+  expect((calls.at(-1)?.at ?? 0) / HOUR).toBeCloseTo(30, -1)
 })
 
 async function openWith(file: string, provider: (url: string, init: RequestInit) => Promise<Response>) {

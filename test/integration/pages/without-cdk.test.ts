@@ -4,7 +4,8 @@ import { transformSync } from 'esbuild'
 import { beforeAll, expect, it, vi } from 'vitest'
 import { withoutFunction } from '../../../src/cli/template/own-functions.ts'
 import { ensureTemplates } from '../../support/cdk.ts'
-import { readBlocks } from '../../support/pages.ts'
+import { readBlocks, readSection } from '../../support/pages.ts'
+import { openProject } from '../cdk/edit-kit.ts'
 import { environmentOf, relayMay } from '../cdk/kit.ts'
 import { openPage, repeat, writePage } from './open-page.ts'
 import { synthesizeApp } from './synthesize-app.ts'
@@ -68,4 +69,13 @@ it.each([
   expect(text).toMatch(/OUTBOX_CONSUMER\b.*ShippingSettings.*\n +OUTBOX_BATCH_ITEM_FAILURES\W+true\W/)
   expect(text).toContain(setting)
   if (file.endsWith('.ts')) expect(transformSync(text, { loader: 'ts' }).warnings).toEqual([])
+})
+
+it('the equivalents of CDK props name resources of the template', async () => {
+  const ids = (await readSection(`${PAGE}#equivalents-of-cdk-props`)).match(/\b\w+[0-9A-F]{8}\b/g) ?? []
+  const { generate, consumers } = await openProject()
+  const { template } = await generate(undefined, await consumers(['shipping']), '--verify')
+  expect(Object.keys(template.Resources)).toEqual(expect.arrayContaining(ids))
+  const alarm = template.Resources[ids.find((id) => id.includes('OldestMessage')) ?? '']
+  expect(alarm?.Properties['Threshold']).toBe(20 * 60)
 })
