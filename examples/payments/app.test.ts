@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
-import { after, afterEach, beforeEach, describe, test } from 'node:test'
+import { after, afterEach, beforeEach, describe, type TestContext, test } from 'node:test'
 import { discard, pause, redrive, replay, resume } from 'dynamodb-outbox/ops'
 import { startLocalAws } from 'dynamodb-outbox/testing'
 import { json } from './http.ts'
 import { FakeProviders, type Fault, failure } from './local/fake-providers.ts'
 import { signWebhook } from './local/fake-stripe.ts'
 import { apiRequest, type Call, DIRECTORY } from './local/sample-data.ts'
+import type { Order } from './tables.ts'
 
 const SECRET = 'fake-secret'
 const CREATE = 'POST /v1/payment_intents'
@@ -75,7 +76,7 @@ async function call(route: string, options: Call) {
 }
 const show = (orderId: string) => call('GET /orders/{orderId}', { orderId })
 const cancel = (orderId: string) => call('POST /orders/{orderId}/cancel', { orderId })
-const payAgain = (orderId: string) => call('POST /orders/{orderId}/pay', { orderId, body: { card: 'pm_visa' } })
+const payAgain = (orderId: string, card = 'pm_visa') => call('POST /orders/{orderId}/pay', { orderId, body: { card } })
 
 async function place(card = 'pm_visa'): Promise<string> {
   const { orderId } = await call('POST /orders', { body: { sku: 'tea', card } })
@@ -89,10 +90,23 @@ async function pauseHandler(name: string): Promise<() => Promise<unknown>> {
   return () => resume(aws.system(), { name })
 }
 
-async function replayAll(selected?: { id: string }[]): Promise<void> {
+async function replayAll(selected?: { id: string }[], { withEvents = false } = {}): Promise<void> {
   const handlers = payments.handlers.map(({ name }) => `payments/${name}`)
   const ids = (selected ?? (await events())).map(({ id }) => ({ id }))
-  await replay(aws.system(), { events: ids, handlers, again: true, by: 'test' })
+  await replay(aws.system(), { events: ids, handlers, again: true, withEvents, by: 'test' })
+}
+
+/** Replays the events of one type for one handler, without `withEvents`. */
+async function replayType(type: string, handler: string): Promise<void> {
+  const ids = (await events()).filter((event) => event.type === type).map(({ id }) => ({ id }))
+  const { replayed } = await replay(aws.system(), {
+    events: ids,
+    handlers: [`payments/${handler}`],
+    again: true,
+    by: 'test',
+  })
+  assert.ok(replayed > 0, 'Nothing was replayed')
+  await runDue()
 }
 
 /** Waits for all retries. Then checks all money, mails and dead letters of this test. Whatever you leave out must be 0. */
@@ -244,10 +258,146 @@ test('a replay of all events after 26 hours changes nothing', async () => {
   await skipHours(26)
   const intents = fake.stripe.intents.length
   const { Items } = await db.scan({ TableName: 'orders' })
-  await replayAll()
-  await expectTotals({ charged: 2000, refunded: 1000, paidOut: 900, receipts: 2, declines: 3 })
-  assert.equal(fake.stripe.intents.length, intents)
-  assert.deepEqual((await db.scan({ TableName: 'orders' })).Items, Items)
+  const { length } = await events()
+  for (const withEvents of [false, true]) {
+    await replayAll(undefined, { withEvents })
+    await expectTotals({ charged: 2000, refunded: 1000, paidOut: 900, receipts: 2, declines: 3 })
+    assert.equal(fake.stripe.intents.length, intents)
+    assert.deepEqual((await db.scan({ TableName: 'orders' })).Items, Items)
+    assert.equal((await events()).length, length)
+  }
+})
+
+/** Plays a bug: a handler that reads such an order finds nothing to do, and returns. */
+function overlookOrders(t: TestContext, isOverlooked: (order: Order) => boolean): void {
+  const get = db.get.bind(db)
+  t.mock.method(db, 'get', async (input: Parameters<typeof get>[0]) => {
+    const { Item } = await get(input)
+    const isHit = input.TableName === 'orders' && isOverlooked(Item as Order)
+    return { Item: isHit ? { ...Item, canceled: true, unsettled: undefined } : Item }
+  })
+}
+
+const CREATION = { handler: 'create-payment', type: 'payment.requested', isDue: (order: Order) => !order.paymentId }
+const CHARGE = { handler: 'charge-card', type: 'payment.created', isDue: (order: Order) => !!order.paymentId }
+const SETTLING = { handler: 'settle-order', type: 'settlement.requested', isDue: (order: Order) => !!order.unsettled }
+
+for (const { handler, type, isDue, card, before, expected } of [
+  { ...CREATION, card: 'pm_visa', before: {}, expected: PAID },
+  { ...CREATION, card: 'pm_unknown', before: {}, expected: { declines: 1 } },
+  { ...CHARGE, card: 'pm_visa', before: {}, expected: PAID },
+  { ...CHARGE, card: 'pm_declined', before: {}, expected: { declines: 1 } },
+  { ...SETTLING, card: 'pm_visa', before: PAID, expected: PAID_OUT },
+]) {
+  describe(`a replay of ${handler} for ${card}, without a flag,`, () => {
+    const start = async () => {
+      const orderId = await place(card)
+      if (handler === SETTLING.handler) await runJob()
+      await skipHours(26)
+      return orderId
+    }
+
+    test('repeats nothing after a sound run', async () => {
+      const orderId = await start()
+      const state = async () => [await readOrder(orderId), (await events()).length, fake.stripe.intents.length]
+      const sound = await state()
+      await replayType(type, handler)
+      await expectTotals(expected)
+      assert.deepEqual(await state(), sound)
+    })
+
+    test('leads to the next step after a run that committed nothing', async (t) => {
+      overlookOrders(t, isDue)
+      await start()
+      await expectTotals(before)
+      t.mock.restoreAll()
+      await replayType(type, handler)
+      await expectTotals(expected)
+    })
+  })
+}
+
+describe('a replay', () => {
+  test('repeats nothing after four tries, each of which has its own mail', async () => {
+    const orderId = await place('pm_declined')
+    for (const card of ['pm_unknown', 'pm_declined', 'pm_visa']) {
+      await payAgain(orderId, card)
+      await runDue()
+    }
+    await skipHours(26)
+    await expectTotals({ ...PAID, declines: 3 })
+    const intents = fake.stripe.intents.length
+    await replayAll()
+    await expectTotals({ ...PAID, declines: 3 })
+    assert.equal(fake.stripe.intents.length, intents)
+  })
+
+  for (const { handler, type, isDue } of [CREATION, CHARGE])
+    test(`of both tries finishes the second, if ${handler} has committed nothing for it`, async (t) => {
+      const orderId = await place('pm_declined')
+      overlookOrders(t, (order) => order.tryNumber === 2 && isDue(order))
+      await payAgain(orderId)
+      await expectTotals({ declines: 1 })
+      t.mock.restoreAll()
+      await replayType(type, handler)
+      await expectTotals({ ...PAID, declines: 1 })
+    })
+
+  test('of the daily job settles newer orders only with its events', async () => {
+    await runJob()
+    await runDue()
+    const job = await events()
+    await place()
+    await replayAll(job)
+    await expectTotals(PAID)
+    await replayAll(job, { withEvents: true })
+    await expectTotals(PAID_OUT)
+  })
+})
+
+describe('after the table of orders is restored,', () => {
+  const restore = async (orderId: string, changes: Partial<Order>) => {
+    const fields = Object.entries({ ...(await readOrder(orderId)), ...changes })
+    await db.put({ TableName: 'orders', Item: Object.fromEntries(fields.filter(([, value]) => value !== undefined)) })
+  }
+
+  test('the keys prevent a second receipt and a second request for the payout', async () => {
+    const orderId = await place()
+    await runJob()
+    await skipHours(26)
+    await restore(orderId, { outcome: undefined, settled: undefined })
+    for (const { type, handler } of [CHARGE, SETTLING]) await replayType(type, handler)
+    await expectTotals(PAID_OUT)
+    assert.equal((await readOrder(orderId)).settled, true)
+    assert.equal(await countEvents('payout.requested'), 1)
+  })
+
+  test('a try that fails in the other handler this time is neither a conflict nor a second mail', async () => {
+    const orderId = await place('pm_declined')
+    await skipHours(26)
+    await restore(orderId, { paymentId: undefined, outcome: undefined })
+    fake.stripe.cards.set('pm_declined', null)
+    await replayType(CREATION.type, CREATION.handler)
+    await expectTotals({ declines: 1 })
+    assert.equal((await show(orderId)).status, 'failed')
+  })
+
+  test('a replay charges an order again that has lost its `paymentId`, as README warns', async () => {
+    const orderId = await place()
+    await restore(orderId, { paymentId: undefined, outcome: undefined, unsettled: undefined })
+    for (const { type, handler } of [CREATION, CHARGE]) await replayType(type, handler)
+    await expectTotals({ ...PAID, charged: 2000 })
+  })
+
+  test('an order that has lost a try stays pending at its next, as README warns', async () => {
+    const orderId = await place('pm_declined')
+    await payAgain(orderId, 'pm_declined')
+    await runDue()
+    await restore(orderId, { tryNumber: 1 })
+    await payAgain(orderId)
+    await expectTotals({ declines: 2 })
+    assert.equal((await show(orderId)).status, 'pending')
+  })
 })
 
 describe('a charge', () => {
@@ -281,7 +431,7 @@ describe('a charge', () => {
       await skipHours(2)
       fake.downRoute = undefined
       await replayAll(firstTry)
-      await runDue()
+      await expectTotals({ declines: 1, deadLetters: 1 })
       await redriveAll()
       await expectTotals({ ...PAID, declines: 1 })
     })
@@ -569,6 +719,28 @@ describe('a receipt', () => {
     assert.deepEqual(fake.mails, [{ to: 'customer@example.org', subject, text: 'You paid $10.00. Thank you!' }])
   })
 
+  for (const card of ['pm_declined', 'pm_unknown'])
+    test(`waits while the mail about ${card} is retried`, async () => {
+      fake.downRoute = MAIL
+      const orderId = await place(card)
+      await skipHours(1)
+      fake.downRoute = undefined
+      await payAgain(orderId)
+      await expectTotals({ ...PAID, declines: 1 })
+      assert.match(fake.mails.at(-1)?.subject ?? '', /^Receipt/)
+    })
+
+  test('does not wait behind a dead letter, so a redrive sends the decline after it', async () => {
+    fake.downRoute = MAIL
+    const orderId = await place('pm_declined')
+    await skipHours(23)
+    fake.downRoute = undefined
+    await payAgain(orderId)
+    await expectTotals({ ...PAID, deadLetters: 1 })
+    await redriveAll()
+    await expectTotals({ ...PAID, declines: 1 })
+  })
+
   test("is aborted at the handler's timeout", async (t) => {
     const fetch = t.mock.method(globalThis, 'fetch')
     succeedBut(MAIL, new Promise(() => {}))
@@ -628,6 +800,33 @@ describe('webhooks', () => {
     await runDue()
     await deliver(hookOf('refund.failed'))
     await expectTotals({ ...PAID, deadLetters: 1 })
+  })
+
+  test('report a failed refund once if they are replayed with their events', async () => {
+    await cancel(await place())
+    await runDue()
+    await deliver(hookOf('refund.created'))
+    await runDue()
+    for (const refund of fake.stripe.refunds) refund.status = 'failed'
+    const hooks = (await events()).filter(({ source }) => source === 'stripe')
+    for (const withEvents of [false, true, true]) {
+      await replayAll(hooks, { withEvents })
+      await expectTotals({ ...PAID, deadLetters: withEvents ? 1 : 0 })
+    }
+  })
+
+  test('that are thin are rejected, and the log blames the secret only for a wrong signature', async (t) => {
+    const warn = t.mock.method(console, 'warn', () => {})
+    const thin = { id: 'evt_1', object: 'v2.core.event', type: 'v1.refund.failed', related_object: { id: 're_1' } }
+    for (const [request, advice] of [
+      [signWebhook(thin, SECRET), /must send snapshot events/],
+      [signWebhook(thin, 'wrong'), /signing secret/],
+      [{ headers: {} }, /signing secret/],
+    ] as const) {
+      assert.equal((await webhook.handler(request)).statusCode, 400)
+      assert.match(String(warn.mock.calls.at(-1)?.arguments[0]), advice)
+    }
+    assert.deepEqual(await events(), [])
   })
 
   test('for one refund share a group, so that their fetches do not race', async () => {
@@ -802,6 +1001,31 @@ describe('the daily job', () => {
     complete()
     await redriveAfter26Hours()
     await expectTotals(PAID_OUT)
+  })
+
+  test('pays not even an old order under automatic payouts, and after the fix only once the key has expired', async () => {
+    fake.stripe.payoutSchedule = 'automatic'
+    await place()
+    await skipHours(4 * 24)
+    await runJob()
+    await expectTotals({ ...PAID, deadLetters: 1 })
+    fake.stripe.payoutSchedule = 'manual'
+    await redriveAll()
+    await expectTotals({ ...PAID, deadLetters: 1 })
+    await redriveAfter26Hours()
+    await expectTotals(PAID_OUT)
+  })
+
+  test('pays from the reserve until the charges are available', async () => {
+    fake.stripe.reserve = 900
+    await place()
+    await place()
+    await runJob()
+    const both = { charged: 2000, receipts: 2 }
+    await expectTotals({ ...both, paidOut: 900, deadLetters: 1 })
+    await skipHours(2 * 24)
+    await redriveAfter26Hours()
+    await expectTotals({ ...both, paidOut: 1800 })
   })
 
   test('pays a corrected account once the key has expired', async () => {

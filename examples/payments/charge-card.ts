@@ -1,6 +1,6 @@
 import { on, retryLater } from 'dynamodb-outbox/consumer'
 import Stripe from 'stripe'
-import { PaymentCreated, PaymentFailed, PaymentSucceeded } from './events.ts'
+import { outcomeEvent, PaymentCreated, PaymentFailed, PaymentSucceeded } from './events.ts'
 import { createStripe, isSavedCard, STRIPE_RETRIES } from './stripe-client.ts'
 import { changeOrder, readOrder } from './tables.ts'
 
@@ -13,8 +13,8 @@ export const chargeCard = on(
   'charge-card',
   async ({ data }, ctx) => {
     const order = await readOrder(data.orderId)
-    const { orderId, paymentId, email, cents } = order
-    // A replay commits no follow-up events, so a replayed old try must not do the work of the current one.
+    const { orderId, paymentId } = order
+    // A replayed old try must not charge the card of the current one, whose own event you may have discarded.
     if (order.tryNumber !== data.tryNumber) return
     if (order.canceled || order.outcome || !paymentId) return
 
@@ -26,12 +26,12 @@ export const chargeCard = on(
       intent = isSaved ? await confirm(stripe, paymentId) : await stripe.paymentIntents.cancel(paymentId)
     }
 
-    const event = { source: 'payments', data: { orderId, email, cents } }
     if (intent.status === 'succeeded') {
       const paid = changeOrder(order, { outcome: 'paid', unsettled: orderId })
-      await ctx.commit([paid], { events: [PaymentSucceeded.create(event)] })
+      await ctx.commit([paid], { events: [outcomeEvent(PaymentSucceeded, order)] })
     } else if (intent.status === 'requires_payment_method' || intent.status === 'canceled') {
-      await ctx.commit([changeOrder(order, { outcome: 'failed' })], { events: [PaymentFailed.create(event)] })
+      const failed = changeOrder(order, { outcome: 'failed' })
+      await ctx.commit([failed], { events: [outcomeEvent(PaymentFailed, order)] })
     } else if (intent.status === 'processing') {
       // Waiting is safe here, because each run reads the status first.
       throw retryLater({ seconds: 600, reason: 'The bank has not answered yet' })
@@ -39,7 +39,8 @@ export const chargeCard = on(
       throw new Error(`The payment's status is ${intent.status}`)
     }
   },
-  { ...STRIPE_RETRIES, emits: [PaymentSucceeded, PaymentFailed] },
+  // The outcome is written only once, so a replay that writes it must also publish its event.
+  { ...STRIPE_RETRIES, emits: [PaymentSucceeded, PaymentFailed], eventsAgain: true },
 )
 
 async function confirm(stripe: Stripe, paymentId: string): Promise<Stripe.PaymentIntent> {

@@ -1,5 +1,5 @@
 import { on } from 'dynamodb-outbox/consumer'
-import { PaymentCreated, PaymentFailed, PaymentRequested } from './events.ts'
+import { outcomeEvent, PaymentCreated, PaymentFailed, PaymentRequested } from './events.ts'
 import { createStripe, isSavedCard, STRIPE_RETRIES } from './stripe-client.ts'
 import { changeOrder, readOrder } from './tables.ts'
 
@@ -9,14 +9,14 @@ export const createPayment = on(
   'create-payment',
   async ({ data }, ctx) => {
     const order = await readOrder(data.orderId)
-    // A replay commits no follow-up events, so a replayed old try must not do the work of the current one.
+    // A replayed old try must not do the work of the current one. Its follow-up event would name the wrong try.
     if (order.tryNumber !== data.tryNumber) return
     if (order.canceled || order.outcome || order.paymentId) return
-    const { orderId, email, cents } = order
+    const { orderId, tryNumber, cents } = order
 
     const stripe = await createStripe()
     if (!(await isSavedCard(stripe, order))) {
-      const events = [PaymentFailed.create({ source: 'payments', data: { orderId, email, cents } })]
+      const events = [outcomeEvent(PaymentFailed, order)]
       await ctx.commit([changeOrder(order, { outcome: 'failed' })], { events })
       return
     }
@@ -29,8 +29,10 @@ export const createPayment = on(
       allowed_payment_method_types: ['card'],
       metadata: { orderId },
     })
-    const events = [PaymentCreated.create({ source: 'payments', data })]
+    const key = `${PaymentCreated.type}/${orderId}/${tryNumber}`
+    const events = [PaymentCreated.create({ source: 'payments', key, data: { orderId, tryNumber } })]
     await ctx.commit([changeOrder(order, { paymentId })], { events })
   },
-  { ...STRIPE_RETRIES, emits: [PaymentCreated, PaymentFailed] },
+  // Each write can succeed only once, so a replay that makes it must also publish its event.
+  { ...STRIPE_RETRIES, emits: [PaymentCreated, PaymentFailed], eventsAgain: true },
 )

@@ -13,6 +13,23 @@ export const PaymentCreated = defineEvent({ type: 'payment.created', schema: pay
 export const PaymentSucceeded = defineEvent({ type: 'payment.succeeded', schema: outcome })
 export const PaymentFailed = defineEvent({ type: 'payment.failed', schema: outcome })
 
+type Try = z.infer<typeof outcome> & { tryNumber: number }
+
+/**
+ * Returns the event that reports the outcome of one try. Its key must always come with the same type, group and data, or
+ * the commit throws `EVENT_CONFLICT`. So the key contains the type, and the data has only fields that never change.
+ */
+export function outcomeEvent(definition: typeof PaymentSucceeded | typeof PaymentFailed, order: Try) {
+  const { orderId, tryNumber, email, cents } = order
+  return definition.create({
+    source: 'payments',
+    key: `${definition.type}/${orderId}/${tryNumber}`,
+    // While the mail about a decline is retried, the receipt of the next try waits behind it.
+    group: orderId,
+    data: { orderId, email, cents },
+  })
+}
+
 export const OrderCanceled = defineEvent({ type: 'order.canceled', schema: order })
 export const RefundChanged = defineEvent({ type: 'refund.changed', schema: refund })
 export const RefundFailed = defineEvent({ type: 'refund.failed', schema: refund.extend(order.shape) })

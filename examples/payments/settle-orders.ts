@@ -33,8 +33,9 @@ export const settleOrder = on(
     if (!order.unsettled) return
     const cents = Math.floor((order.cents * SELLER_PERCENT) / 100)
     const data = { payoutId: `order/${orderId}`, sellerId: order.sellerId, cents }
-    const events = [PayoutRequested.create({ source: 'payments', data })]
+    const events = [PayoutRequested.create({ source: 'payments', key: `${PayoutRequested.type}/${orderId}`, data })]
     await ctx.commit([changeOrder(order, { settled: true, unsettled: undefined })], { events })
   },
-  { emits: [PayoutRequested] },
+  // An order is marked only once, so a replay that marks it must also request its payout.
+  { emits: [PayoutRequested], eventsAgain: true },
 )

@@ -12,9 +12,13 @@ export async function handler(request: HttpRequest): Promise<Reply> {
   let hook: Stripe.Event
   try {
     hook = Stripe.webhooks.constructEvent(rawBody(request), request.headers['stripe-signature'] ?? '', signingSecret)
-  } catch {
+  } catch (error) {
     // Do not log the error, because it contains the body.
-    console.warn("Rejected a webhook. If Stripe sent it, check the endpoint's signing secret.")
+    console.warn(
+      error instanceof Stripe.errors.StripeSignatureVerificationError
+        ? "Rejected a webhook. If Stripe sent it, check the endpoint's signing secret."
+        : 'Rejected a webhook with a valid signature. The endpoint must send snapshot events, and not thin events.',
+    )
     return json(400, { error: 'Invalid signature or body' })
   }
   if (hook.type === 'refund.created' || hook.type === 'refund.updated' || hook.type === 'refund.failed') {

@@ -6,12 +6,16 @@ type Intent = {
   id: string
   status: string
   amount: number
+  /** Epoch seconds. */
+  created: number
   customer: string
   payment_method: string | null
   metadata: Params
 }
 type Refund = { id: string; status: string; amount: number; payment_intent: string; metadata: Params }
 type Transfer = { id: string; amount: number; destination: string; transfer_group: string | undefined }
+
+const PENDING_SECONDS = 3 * 86_400
 
 const newId = (prefix: string): string => `${prefix}_${randomUUID().replaceAll('-', '')}`
 const sum = (items: { amount: number }[]): number => items.reduce((total, { amount }) => total + amount, 0)
@@ -24,11 +28,12 @@ const invalid = (message: string, code?: string, status = 400): Answer => ({
 const MISSING = invalid('No such object', 'resource_missing', 404)
 const WRONG_STATE = invalid('The status of the PaymentIntent does not allow this', 'payment_intent_unexpected_state')
 const BAD_AMOUNT = invalid('The fake needs a positive whole amount in usd')
+const LOW_BALANCE = invalid('The available balance is too low for this transfer', 'balance_insufficient')
 const UNUSABLE_CARD = invalid('The customer has no such card')
 
 /**
  * The part of Stripe that this app uses. It declines `pm_declined`, wants authentication for `pm_3ds`, and leaves a payment
- * with `pm_slow` processing.
+ * with `pm_slow` processing. A charge can be transferred only after three days.
  */
 export class FakeStripe {
   /** The customer of each card. A removed card has `null`. */
@@ -39,6 +44,9 @@ export class FakeStripe {
   readonly intents: Intent[] = []
   readonly refunds: Refund[] = []
   readonly transfers: Transfer[] = []
+  /** The account starts as README asks you to set it up. The reserve is in cents. */
+  payoutSchedule: 'manual' | 'automatic' = 'manual'
+  reserve = 100_000
 
   /** All money that has moved, in cents. */
   totals(): { charged: number; refunded: number; paidOut: number } {
@@ -47,6 +55,15 @@ export class FakeStripe {
       refunded: sum(this.refunds.filter(isEffective)),
       paidOut: sum(this.transfers),
     }
+  }
+
+  /** The cents that a transfer can use. Automatic payouts take all of them to the platform's bank first. */
+  #available(): number {
+    if (this.payoutSchedule === 'automatic') return 0
+    const { refunded, paidOut } = this.totals()
+    const latest = Date.now() / 1000 - PENDING_SECONDS
+    const charges = this.intents.filter(({ status, created }) => status === 'succeeded' && created <= latest)
+    return this.reserve + sum(charges) - refunded - paidOut
   }
 
   handle(route: string, id: string, params: Params): Answer {
@@ -89,6 +106,7 @@ export class FakeStripe {
       id: newId('pi'),
       status: 'requires_confirmation',
       amount: Number(amount),
+      created: Math.floor(Date.now() / 1000),
       customer,
       payment_method,
       metadata: { orderId: params['metadata[orderId]'] },
@@ -127,6 +145,7 @@ export class FakeStripe {
   #transfer({ amount, currency, destination = '', transfer_group }: Params): Answer {
     if (!isDollarAmount(amount, currency)) return BAD_AMOUNT
     if (!this.accounts.has(destination)) return invalid('No such destination')
+    if (Number(amount) > this.#available()) return LOW_BALANCE
     const transfer = { id: newId('tr'), amount: Number(amount), destination, transfer_group }
     this.transfers.push(transfer)
     return ok(transfer)
