@@ -4,7 +4,7 @@ import { isText } from '../base/options.ts'
 import { parseTime } from '../base/time.ts'
 import { readBase64Data } from './base64-data.ts'
 import { type Event, type EventAttributes, formatSequence, uniqueId } from './event.ts'
-import { withLife } from './legacy-id.ts'
+import { moveLifeHeader } from './legacy-id.ts'
 import { type JsonResult, type LargeNumberPolicy, readJson } from './read-json.ts'
 import { OWN_EXTENSIONS, STANDARD_ATTRIBUTES, TIMER_EXTENSION } from './validate.ts'
 
@@ -104,7 +104,7 @@ export function decodeEvent(parsed: unknown, largeNumbers?: LargeNumberPolicy): 
     data: data.value,
     headers: Object.fromEntries(headers.map(([name, value]) => [name, String(value)])),
   }
-  return { ok: true, event: withLife(event) }
+  return { ok: true, event: moveLifeHeader(event) }
 }
 
 /**

@@ -18,7 +18,7 @@ export function hashedId(source: string, key: string): string {
  * For a legacy event with a hashed id, moves the header `life` (its creation time) to the numeric property `life`.
  * Returns any other event unchanged.
  */
-export function withLife(event: Event): Event {
+export function moveLifeHeader(event: Event): Event {
   if (event.headers['life'] === undefined) return event
   const { life = '', ...headers } = event.headers
   const isHashed = /^\d{1,15}$/.test(life) && event.id === hashedId(event.source, event.key ?? '')

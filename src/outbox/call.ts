@@ -147,7 +147,7 @@ type Drafts = {
    * Maps each input event, in order, to its index in `drafts`. `isDuplicate` is true if the event duplicates an earlier
    * event of the same call.
    */
-  readonly draftOf: readonly { readonly draft: number; readonly isDuplicate: boolean }[]
+  readonly draftOf: readonly { readonly draftIndex: number; readonly isDuplicate: boolean }[]
 }
 
 type DraftContext = {
@@ -166,7 +166,7 @@ const MAX_AHEAD_MS = 366 * 86_400_000
  */
 export async function draftEvents(events: readonly NewEvent[], context: DraftContext): Promise<Drafts | undefined> {
   const drafts: Draft[] = []
-  const draftOf: { draft: number; isDuplicate: boolean }[] = []
+  const draftOf: { draftIndex: number; isDuplicate: boolean }[] = []
   const byKey = new Map<string, number>()
   const taken = [...events].map((event, n) => draftEvent(event, `events[${n}]`, context))
   for (const { draft, check } of taken) {
@@ -175,7 +175,7 @@ export async function draftEvents(events: readonly NewEvent[], context: DraftCon
     const originalIndex = key === undefined ? undefined : byKey.get(key)
     if (originalIndex !== undefined && draft.hash !== drafts[originalIndex]?.hash) return undefined
     if (key !== undefined && originalIndex === undefined) byKey.set(key, drafts.length)
-    draftOf.push({ draft: originalIndex ?? drafts.length, isDuplicate: originalIndex !== undefined })
+    draftOf.push({ draftIndex: originalIndex ?? drafts.length, isDuplicate: originalIndex !== undefined })
     if (originalIndex === undefined) drafts.push(draft)
   }
   return { drafts, draftOf }

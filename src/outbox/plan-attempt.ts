@@ -80,7 +80,7 @@ type Plan = Pick<WriteAttempt, 'token' | 'findings' | 'timers'> & {
  */
 export function planAttempt(call: Call, { token, findings, numberings, timers }: Plan): WriteAttempt {
   const positions = assignPositions(call.drafts, numberings, findings.stored)
-  const superseded = timers.filter((timer) => isSuperseded(call, timer)).map(({ event }) => event)
+  const superseded = timers.filter((timer) => isSuperseded(call, timer)).map(({ draftIndex }) => draftIndex)
   const written = positions.map((_, n) => n).filter((n) => !findings.stored.has(n) && !superseded.includes(n))
   const actions: RowAction[] = []
   for (const n of written) actions.push(...eventActions(call, findings, n, positions[n]))
@@ -91,7 +91,8 @@ export function planAttempt(call: Call, { token, findings, numberings, timers }:
   // already canceled event. That timer keeps its current event.
   const isDelivered = (n: number): boolean => written.includes(n) && !isCanceledBefore(call, findings, n)
   for (const timer of timers)
-    if (timer.event === undefined || isDelivered(timer.event)) actions.push(...timerActions(call, timer, actions))
+    if (timer.draftIndex === undefined || isDelivered(timer.draftIndex))
+      actions.push(...timerActions(call, timer, actions))
   const { guards = [], guardsFor } = call.request
   if (guardsFor === undefined) return { token, findings, positions, actions, timers, guards }
   const names = written.map((n) => namesOf(call.drafts[n] as Draft, positions[n]))
@@ -111,8 +112,8 @@ function namesOf(
  * Whether an event was canceled before it was written, which can happen if the cancellation overtakes the write. Such
  * an early cancellation applies only to events with `deliverAt`.
  */
-export function isCanceledBefore({ drafts }: Call, { canceled }: ExistingRows, event: number): boolean {
-  return canceled.has(event) && drafts[event]?.event.deliverAt !== undefined
+export function isCanceledBefore({ drafts }: Call, { canceled }: ExistingRows, draftIndex: number): boolean {
+  return canceled.has(draftIndex) && drafts[draftIndex]?.event.deliverAt !== undefined
 }
 
 /**
@@ -122,11 +123,11 @@ export function isCanceledBefore({ drafts }: Call, { canceled }: ExistingRows, e
 function eventActions(
   call: Call,
   findings: ExistingRows,
-  event: number,
+  draftIndex: number,
   position: GroupPosition | undefined,
 ): RowAction[] {
-  const replacesCancel = findings.canceled.has(event)
-  const draft = call.drafts[event] as Draft
+  const replacesCancel = findings.canceled.has(draftIndex)
+  const draft = call.drafts[draftIndex] as Draft
   const { path, event: content } = draft
   const row = buildRow(call, draft, position)
   /**
@@ -143,9 +144,9 @@ function eventActions(
       ConditionExpression: replacesCancel && holds === 'key' ? 'attribute_not_exists(id)' : 'attribute_not_exists(pk)',
       ...RETURN_STORED,
     } as const
-    return { event, path, holds, key: { pk: item.pk, sk: item.sk }, write: { Put } }
+    return { draftIndex, path, holds, key: { pk: item.pk, sk: item.sk }, write: { Put } }
   }
-  if (isCanceledBefore(call, findings, event)) return [put(asCanceled(row), 'key')]
+  if (isCanceledBefore(call, findings, draftIndex)) return [put(asCanceled(row), 'key')]
   // This event's key was canceled before the event was written, and the cancellation left a row that this Put
   // overwrites. DynamoDB Streams records that as a MODIFY, but only an INSERT invokes the relay. So only the sweeper
   // will send this row. Set `due` so that it does so without its usual delay.

@@ -9,8 +9,8 @@ import { isSuperseded } from './timers.ts'
 
 /** Builds the caller's result for a transaction that was committed. */
 export function committedResult(call: Call, attempt: WriteAttempt): { readonly status: 'committed' } & CommitResult {
-  const events = call.draftOf.map(({ draft, isDuplicate }) => {
-    const event = eventResult(call, attempt, draft)
+  const events = call.draftOf.map(({ draftIndex, isDuplicate }) => {
+    const event = eventResult(call, attempt, draftIndex)
     return isDuplicate ? { ...event, inserted: false } : event
   })
   return { status: 'committed', events, ...cancelResults(call, attempt, 'canceled') }
@@ -22,7 +22,11 @@ export function committedResult(call: Call, attempt: WriteAttempt): { readonly s
  */
 export function duplicateResult(call: Call, attempt: WriteAttempt): { readonly status: 'duplicate' } & CommitResult {
   const events = call.draftOf.map(
-    ({ draft }): EnqueuedEvent => ({ inserted: false, state: 'skipped', ...attempt.findings.stored.get(draft) }),
+    ({ draftIndex }): EnqueuedEvent => ({
+      inserted: false,
+      state: 'skipped',
+      ...attempt.findings.stored.get(draftIndex),
+    }),
   )
   return { status: 'duplicate', events, ...cancelResults(call, attempt, 'skipped') }
 }
@@ -30,7 +34,7 @@ export function duplicateResult(call: Call, attempt: WriteAttempt): { readonly s
 function eventResult(call: Call, { positions, findings, timers }: WriteAttempt, n: number): EnqueuedEvent {
   const stored = findings.stored.get(n)
   if (stored !== undefined) return { ...stored, inserted: false }
-  const timer = timers.find(({ event }) => event === n)
+  const timer = timers.find(({ draftIndex }) => draftIndex === n)
   if (timer !== undefined && isSuperseded(call, timer)) return { inserted: false, state: 'superseded' }
   const { id, deliverAt } = call.drafts[n] as Draft
   if (isCanceledBefore(call, findings, n)) return { id, inserted: true, state: 'canceled' }

@@ -10,7 +10,7 @@ export type RowAction = {
    */
   readonly path?: string
   /** The index in `call.drafts` of the event that this action writes. */
-  readonly event?: number
+  readonly draftIndex?: number
   /**
    * The role of the action's row:
    *

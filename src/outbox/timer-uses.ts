@@ -5,10 +5,10 @@ import { timerRowKey } from '../table/timer-row.ts'
 import { splitAdvice } from './check-transaction.ts'
 
 /**
- * A named timer that a call sets or clears. `event` is the index in `drafts` of the event to schedule, and is missing
+ * A named timer that a call sets or clears. `draftIndex` is the index in `drafts` of the event to schedule, and is missing
  * if the timer is cleared. `path` locates the timer in the caller's input, such as `events[1]`.
  */
-export type TimerUse = TimerKey & { readonly path: string; readonly event?: number }
+export type TimerUse = TimerKey & { readonly path: string; readonly draftIndex?: number }
 
 /**
  * The maximum number of named timers in one call. Each timer needs at least two of a transaction's 100 actions. The
@@ -30,16 +30,16 @@ export function timersOf(
   const add = (use: TimerUse): void => {
     const { pk } = timerRowKey(use)
     const before = uses.get(pk)
-    if (before?.event !== undefined)
+    if (before?.draftIndex !== undefined)
       throw invalidEvent(
         `${use.path}.timer`,
         `is also the timer of ${before.path}. Name each timer once: setting it cancels its waiting event`,
       )
     uses.set(pk, before ?? use)
   }
-  for (const [event, draft] of drafts.entries()) {
+  for (const [draftIndex, draft] of drafts.entries()) {
     const { source, timer } = draft.event
-    if (timer !== undefined) add({ source, timer, path: draft.path, event })
+    if (timer !== undefined) add({ source, timer, path: draft.path, draftIndex })
   }
   for (const [n, cancel] of cancels.entries()) if ('timer' in cancel) add({ ...cancel, path: `cancels[${n}]` })
   if (uses.size > MAX_TIMERS)

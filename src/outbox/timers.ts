@@ -61,8 +61,8 @@ export function isSuperseded(call: Call, timer: StoredTimer): boolean {
 }
 
 /** Whether a handler sets the timer that fired the event it is handling. */
-export function isOwnTimer({ request: { handled } }: Call, { source, timer, event }: TimerUse): boolean {
-  return event !== undefined && handled?.source === source && handled.timer === timer
+export function isOwnTimer({ request: { handled } }: Call, { source, timer, draftIndex }: TimerUse): boolean {
+  return draftIndex !== undefined && handled?.source === source && handled.timer === timer
 }
 
 /**
@@ -97,8 +97,8 @@ export function timerActions(call: Call, timer: StoredTimer, others: readonly Ro
 }
 
 function nextPointer({ id, created, drafts }: Call, timer: StoredTimer): TimerRow {
-  const { event, pointer, state } = timer
-  const draft = event === undefined ? undefined : drafts[event]
+  const { draftIndex, pointer, state } = timer
+  const draft = draftIndex === undefined ? undefined : drafts[draftIndex]
   const now = Math.ceil(created / 1000)
   // If the timer has already fired, its handler may run much later, and must then see this change. So give the timer's
   // pointer row a longer TTL.

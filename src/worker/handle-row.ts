@@ -28,7 +28,7 @@ import { type RowResult, SLICE_MS } from './visit.ts'
  */
 const LEDGER_MS = 30_000
 
-export type Worker = WorkerTable & {
+export type WorkerDependencies = WorkerTable & {
   readonly registry: VersionedRegistry
   /** Aborts when the worker is shutting down, so that no more handlers may start. */
   readonly stop: AbortSignal
@@ -56,7 +56,7 @@ type OpenEvent = {
 type Outcomes = Map<string, TaskOutcome>
 
 /** Returns the function that runs the handlers of one row, and schedules the row if they have not finished. */
-export function createRowHandler(worker: Worker): (row: PendingRow) => Promise<RowResult> {
+export function createRowHandler(worker: WorkerDependencies): (row: PendingRow) => Promise<RowResult> {
   const { clock, logger, stop } = worker
   const lock = createLock()
   return async (row) => {
@@ -118,7 +118,7 @@ export function createRowHandler(worker: Worker): (row: PendingRow) => Promise<R
  * the handlers that need not or cannot run now.
  */
 async function lookUp(
-  worker: Worker,
+  worker: WorkerDependencies,
   { id, event, life, jobs }: OpenEvent,
 ): Promise<{ readonly ends: Outcomes; readonly mustRunAlone: boolean } | LedgerUnavailable> {
   const { ledger, clock } = worker
@@ -147,14 +147,14 @@ async function lookUp(
 }
 
 /** Whether the handler is known not to be paused. */
-async function mayStart({ ledger: { pauses }, clock }: Worker, { name }: Job): Promise<boolean> {
+async function mayStart({ ledger: { pauses }, clock }: WorkerDependencies, { name }: Job): Promise<boolean> {
   await withinTime(clock, LEDGER_MS, pauses.refresh([name]), () => {})
   return pauses.until(name) === 0 && pauses.failure(name) === undefined
 }
 
 /** Runs a task alone, and keeps its row reserved while it waits for this worker's other handlers. */
 function runReserved(
-  { clock, schedule, stop }: Worker,
+  { clock, schedule, stop }: WorkerDependencies,
   lock: Lock,
   row: PendingRow,
   task: () => Promise<void>,
@@ -185,7 +185,7 @@ const WAITS: RowResult = { status: 'waits', isStall: false }
 
 /** Runs one handler. If it takes longer than `leaseSeconds`, the attempt fails and the worker stops waiting for it. */
 async function runJob(
-  worker: Worker,
+  worker: WorkerDependencies,
   { row, id, event, life }: OpenEvent,
   job: Job,
   alone: boolean,
@@ -211,7 +211,7 @@ async function runJob(
  * Wraps a job so that it fails with a timeout when its lease expires. Unlike on Lambda, no function timeout would stop
  * a hanging handler.
  */
-function withinLease({ clock, leaseMs }: Worker, job: Job): Job {
+function withinLease({ clock, leaseMs }: WorkerDependencies, job: Job): Job {
   if (job.kind !== 'run') return job
   const end = clock.now() + leaseMs
   // Time spent waiting for the rate limit counts against the lease.
@@ -227,7 +227,12 @@ function withinLease({ clock, leaseMs }: Worker, job: Job): Job {
 }
 
 /** Decides what becomes of the row, and makes the writes that must come before it is marked. */
-async function settle(worker: Worker, open: OpenEvent, ends: Outcomes, isOwner: boolean): Promise<RowResult> {
+async function settle(
+  worker: WorkerDependencies,
+  open: OpenEvent,
+  ends: Outcomes,
+  isOwner: boolean,
+): Promise<RowResult> {
   const { row, jobs } = open
   const outcomes = jobs.map(({ name }) => ends.get(name))
   const finished = jobs.map(({ name }) => name).filter((name) => isFinished(ends.get(name)))
@@ -240,7 +245,10 @@ async function settle(worker: Worker, open: OpenEvent, ends: Outcomes, isOwner: 
   return decision.status === 'accepted' ? accept(worker, open) : refuse(worker, open, ends, isOwner)
 }
 
-async function accept({ clock, ledger, registry }: Worker, { row, id, life }: OpenEvent): Promise<RowResult> {
+async function accept(
+  { clock, ledger, registry }: WorkerDependencies,
+  { row, id, life }: OpenEvent,
+): Promise<RowResult> {
   // This event may have been redriven after it became a dead letter because no handler took its type. The ledger lists
   // such a dead letter under the handler name `<consumer>/-`. The event is now handled, so mark that ledger row as
   // resolved. Ignore errors, because the row expires anyway.
@@ -250,7 +258,12 @@ async function accept({ clock, ledger, registry }: Worker, { row, id, life }: Op
   return { status: 'accepted' }
 }
 
-async function refuse(worker: Worker, { row, id }: OpenEvent, ends: Outcomes, isOwner: boolean): Promise<RowResult> {
+async function refuse(
+  worker: WorkerDependencies,
+  { row, id }: OpenEvent,
+  ends: Outcomes,
+  isOwner: boolean,
+): Promise<RowResult> {
   const { clock, ledger, logger, telemetry } = worker
   const refusals: RowResult[] = []
   for (const [name, end] of ends) {
@@ -283,11 +296,15 @@ export function deadLetterResult(
   return { status: 'refused', reason, logged: `${handler} gave up` }
 }
 
-function stall(worker: Worker, row: PendingRow, { isOwner }: { readonly isOwner: boolean }): Promise<RowResult> {
+function stall(
+  worker: WorkerDependencies,
+  row: PendingRow,
+  { isOwner }: { readonly isOwner: boolean },
+): Promise<RowResult> {
   return leavePending(worker, row, decideStall({ row, isOwner, now: worker.clock.now() }))
 }
 
-async function leavePending({ schedule }: Worker, row: PendingRow, wait: Wait): Promise<RowResult> {
+async function leavePending({ schedule }: WorkerDependencies, row: PendingRow, wait: Wait): Promise<RowResult> {
   const isStored = await schedule.wait(row, wait)
   return { status: 'waits', isStall: wait.isStall || !isStored }
 }

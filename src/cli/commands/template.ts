@@ -61,7 +61,7 @@ export function templateCommand(io: Io): Command {
       const written = routesFiles === undefined ? NO_ROUTES : readRoutes(routesFiles, io)
       const consumers = nameConsumers(await readAll(sources, io), keep)
       checkAgainstConsumers(written, consumers)
-      const routes = routesOf(consumers, written)
+      const routes = templateRoutes(consumers, written)
       const { stack: generated, archives } = await render(consumers, written, { verify, ownFunctions })
       const stack = edit === undefined ? generated : await runEdit(edit, generated, io)
       const parent = await findParent(path)
@@ -172,7 +172,7 @@ async function render(
 }
 
 /** Without files and `--routes`, the template has one route for all events. */
-function routesOf(consumers: readonly TemplateConsumer[], written: CheckedRoutes): readonly RouteFilter[] {
+function templateRoutes(consumers: readonly TemplateConsumer[], written: CheckedRoutes): readonly RouteFilter[] {
   const routes = [...consumers.flatMap(({ outline }) => deriveRoutes(outline, outline.name)), ...written.routes]
   return routes.length === 0 ? [{}] : routes
 }

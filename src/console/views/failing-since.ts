@@ -11,7 +11,7 @@ import { ifAllowed } from '../../ops/unchecked.ts'
  *
  * Reads at most two rows per failing handler from each ledger table.
  */
-export async function sinceFirstFailure(
+export async function correctFailingSince(
   system: CheckedSystem,
   handlers: readonly HandlerStatus[],
 ): Promise<readonly HandlerStatus[]> {

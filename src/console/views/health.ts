@@ -5,7 +5,7 @@ import { readInternalStatus, toPublicStatus } from '../../ops/status/status.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { deliveriesText } from '../../ops/verify/format-findings.ts'
 import type { ApiResponses, DevTools } from './api.ts'
-import { sinceFirstFailure } from './failing-since.ts'
+import { correctFailingSince } from './failing-since.ts'
 import { findRootCauses, type RootCause } from './root-causes.ts'
 import type { VerifyRun } from './verify-runs.ts'
 
@@ -27,7 +27,7 @@ export async function readHealth(
   const text = `the last check on this page has found ${deliveriesText(unaccounted)} unaccounted`
   const lost: readonly Concern[] = unaccounted > 0 ? [{ kind: 'unaccounted', text, command: 'verify' }] : []
   const status = { ...read, concerns: [...lost, ...read.concerns] }
-  const handlers = await sinceFirstFailure(system, read.handlers)
+  const handlers = await correctFailingSince(system, read.handlers)
   // Some of the informational messages (`notes`) suggest a CLI command. Append flags such as `--system` and `--region`
   // to those commands here. The browser appends them to all other commands, but it cannot find a command inside a
   // message's plain text.

@@ -11,7 +11,7 @@ import { progressAmong } from '../wiring/handler-progress.ts'
 import { handlerKey, handlersOfType, type KnownHandler, longestRetention } from '../wiring/known-handlers.ts'
 import type { Recipient, Recipients } from '../wiring/recipients.ts'
 import type { Uncertainty } from '../wiring/uncertainty.ts'
-import { routesOf } from '../wiring/unrouted.ts'
+import { matchingRoutes } from '../wiring/unrouted.ts'
 import { ignores } from '../wiring/version-history.ts'
 
 type Handler = Pick<LedgerEntry, 'name' | 'ledger'>
@@ -130,7 +130,7 @@ function waitsForRelay({ row }: StoredEvent): boolean {
  */
 function addressees(recipients: Recipients, event: StoredEvent): readonly Recipient[] {
   const { sent, summary } = event.row ?? {}
-  const routes = summary && waitsForRelay(event) ? routesOf(summary, recipients.routes ?? []) : []
+  const routes = summary && waitsForRelay(event) ? matchingRoutes(summary, recipients.routes ?? []) : []
   const hashes = sent?.to ?? routes.flatMap(({ to }) => to.map((one) => destinationHash(one, summary?.region)))
   return hashes.flatMap((hash) => recipients.of(hash, summary?.region))
 }

@@ -7,7 +7,7 @@ import type { MapFacts, MappedConsumer } from './read-map.ts'
  * handlers, as in a deployment or under the `dev` command.
  */
 export function deriveMap(consumers: readonly MappedConsumer[]): MapFacts {
-  const derived = consumers.map((consumer) => ({ consumer, routes: routesOf(consumer) }))
+  const derived = consumers.map((consumer) => ({ consumer, routes: deriveConsumerRoutes(consumer) }))
   return {
     routes: derived.flatMap(({ routes }) => routes),
     consumers: derived.map(({ consumer, routes }) => ({ ...consumer, ways: routes.filter(({ to }) => to.length > 0) })),
@@ -17,7 +17,7 @@ export function deriveMap(consumers: readonly MappedConsumer[]): MapFacts {
   }
 }
 
-function routesOf({
+function deriveConsumerRoutes({
   name,
   kind,
   handlers,

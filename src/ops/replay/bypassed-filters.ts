@@ -1,6 +1,6 @@
 import { valuesOf } from '../one-or-many.ts'
 import { typesOfHandler } from '../wiring/handler-names.ts'
-import { isQueueOf, routesOf } from '../wiring/unrouted.ts'
+import { isQueueOf, matchingRoutes } from '../wiring/unrouted.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import type { Relays } from './read-relays.ts'
 import type { ReplayOptions } from './replay-options.ts'
@@ -16,7 +16,7 @@ export function filterWarnings(consumer: WiredConsumer, { all }: Relays, options
   const handledTypes = (options.handlers ?? []).flatMap((name) => typesOfHandler(consumer, name) ?? routedTypes)
   const types = [options.type ?? handledTypes].flat()
   const isIndirect = (source: string, type: string): boolean => {
-    const destinations = routesOf({ source, type }, routes).flatMap(({ to }) => to)
+    const destinations = matchingRoutes({ source, type }, routes).flatMap(({ to }) => to)
     const isDirect = destinations.some((destination) => isQueueOf(consumer, destination))
     return !isDirect && destinations.some(({ queueUrl, forwardsTo }) => (queueUrl ?? forwardsTo) === undefined)
   }

@@ -21,7 +21,7 @@ import { type OutstandingHandlers, progressAmong } from '../wiring/handler-progr
 import { type Recipients, readRecipients } from '../wiring/recipients.ts'
 import { notAcceptedBy } from '../wiring/rejections.ts'
 import { addUncertaintyTo } from '../wiring/uncertainty.ts'
-import { lacksRoute, noRouteText, routesOf } from '../wiring/unrouted.ts'
+import { lacksRoute, matchingRoutes, noRouteText } from '../wiring/unrouted.ts'
 import { type EventNote, eventNotes, type FindFunction, noteText } from './event-notes.ts'
 import { NO_LEDGER } from './list-retries.ts'
 import { type EffectTotals, readTotals } from './totals.ts'
@@ -221,7 +221,7 @@ export function whyNotSent({ row, ledgerEntries }: FoundEvent, { routes, all }: 
   // An event that a worker polled from the outbox table has an empty destination list too. So confirm that a route or
   // consumer really ignores this event type.
   const isIgnored =
-    routesOf(row.summary, routes ?? []).some(({ to }) => to.length === 0) ||
+    matchingRoutes(row.summary, routes ?? []).some(({ to }) => to.length === 0) ||
     all.some(({ manifests }) => manifests.some(({ ignore }) => ignore.includes(type)))
   return isIgnored ? 'ignored' : undefined
 }

@@ -4,7 +4,7 @@ import { countSince, meanGap, type Series } from '../../ledger/format/series.ts'
 import { deferralOf, isClaimed, lastDue } from '../../ledger/format/state.ts'
 import { intervalOf } from '../../ledger/rate-limits/dynamo-limits.ts'
 import { failureKind } from '../failure-kind.ts'
-import { hasFailed, type OpenEvent, OVERDUE_ATTEMPTS, OVERDUE_MS, wasPostponed } from './open-events.ts'
+import { FAILING_TOO_LONG_MS, hasFailed, type OpenEvent, OVERDUE_ATTEMPTS, wasPostponed } from './open-events.ts'
 
 /*
  * Detects that most calls of a rate-limited handler are failing. The usual check for repeated failures is too slow
@@ -97,7 +97,7 @@ function mostAttemptsFail(handler: LimitedHandler, now: number): boolean {
     .map(failedAt)
     .sort((a, b) => b - a)
   return newestFirst.some(
-    (at, n) => n + 1 >= MIN_FAILED_ATTEMPTS && n + 1 > (Math.max(OVERDUE_MS, now - at) * perMs) / 2,
+    (at, n) => n + 1 >= MIN_FAILED_ATTEMPTS && n + 1 > (Math.max(FAILING_TOO_LONG_MS, now - at) * perMs) / 2,
   )
 }
 
@@ -106,9 +106,9 @@ function mostCallsAreDeferred(handler: LimitedHandler, now: number): boolean {
   if (!events.some(({ row }) => deferralOf(row) !== undefined)) return false
   const failed = events.filter(({ error, row }) => error !== undefined || deferralOf(row) !== undefined).map(callsOf)
   const perMs = callsPerMs(handler, now)
-  const windowMs = Math.max(OVERDUE_MS, MIN_CALLS / perMs)
+  const windowMs = Math.max(FAILING_TOO_LONG_MS, MIN_CALLS / perMs)
   const recent = failed.reduce((sum, calls) => sum + countSince(calls, now - windowMs), 0)
-  return failed.some(({ since }) => now - since > OVERDUE_MS) && recent > (windowMs * perMs) / 2
+  return failed.some(({ since }) => now - since > FAILING_TOO_LONG_MS) && recent > (windowMs * perMs) / 2
 }
 
 function hasFailureStreak(handler: LimitedHandler, now: number): boolean {
@@ -118,9 +118,9 @@ function hasFailureStreak(handler: LimitedHandler, now: number): boolean {
     // A successful call does not clear the stored streak of failures, so the streak may be outdated. Trust it only if
     // its last failure is recent. If the rate limit keeps the handler's next call far away, a failure up to `OUTAGE_MS`
     // ago still counts as recent.
-    const quietMs = Math.max(OVERDUE_MS, 3 * meanGap(streak))
+    const quietMs = Math.max(FAILING_TOO_LONG_MS, 3 * meanGap(streak))
     const isCurrent = now - streak.at <= quietMs || (nextCallAt - now > quietMs && now - streak.at <= OUTAGE_MS)
-    return isCurrent && streak.at - streak.since > OVERDUE_MS
+    return isCurrent && streak.at - streak.since > FAILING_TOO_LONG_MS
   })
 }
 
@@ -130,7 +130,7 @@ function mostCallsCrash({ waits }: LimitedHandler, now: number): boolean {
   const turns = waits.filter(({ row }) => lastDue(row) < now + OUTAGE_MS).length
   // Count the distinct minutes with crashes, because a single crash interrupts a whole batch and would look like many
   // failures.
-  const minutes = new Set(recent.map((at) => Math.floor(at / OVERDUE_MS)))
+  const minutes = new Set(recent.map((at) => Math.floor(at / FAILING_TOO_LONG_MS)))
   return minutes.size >= MIN_FAILED_ATTEMPTS && recent.length > turns / 2
 }
 
@@ -163,7 +163,7 @@ const callsOf = (event: OpenEvent): Series =>
  */
 function callsPerMs({ limit, line, isSample }: LimitedHandler, now: number): number {
   const ahead = line.flatMap(({ row }) => (lastDue(row) > now ? lastDue(row) - now : [])).sort((a, b) => a - b)
-  const next = ahead.filter((ms, n) => n < MIN_TURNS || ms < OVERDUE_MS)
-  const turnsPerMs = next.length / Math.max(OVERDUE_MS, next.at(-1) ?? 0)
+  const next = ahead.filter((ms, n) => n < MIN_TURNS || ms < FAILING_TOO_LONG_MS)
+  const turnsPerMs = next.length / Math.max(FAILING_TOO_LONG_MS, next.at(-1) ?? 0)
   return isSample && turnsPerMs > 0 ? turnsPerMs : Math.max(turnsPerMs, 1 / intervalOf(limit))
 }

@@ -43,7 +43,7 @@ export type OpenEvent = {
 }
 
 /** An event needs attention once it has been failing for this long, or has used up this many attempts. */
-export const OVERDUE_MS = 60_000
+export const FAILING_TOO_LONG_MS = 60_000
 export const OVERDUE_ATTEMPTS = 3
 
 /**
@@ -136,7 +136,7 @@ function purposeOfRead(
 ): 'plan' | 'error' | undefined {
   if (known !== undefined)
     return known.limit !== undefined && (row.runs > 0 || hasFailed(row, now)) ? 'error' : undefined
-  const mayHaveWaited = hasWaited(row) || (row.attempts < OVERDUE_ATTEMPTS && now - since > OVERDUE_MS)
+  const mayHaveWaited = hasWaited(row) || (row.attempts < OVERDUE_ATTEMPTS && now - since > FAILING_TOO_LONG_MS)
   return mayHaveWaited ? 'plan' : undefined
 }
 

@@ -4,7 +4,7 @@ import type { RowSummary } from '../row-summary.ts'
 import { type IndexedRow, readSummaries } from '../store/dynamo-outbox-rows.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ifAllowed } from '../unchecked.ts'
-import { lacksRoute, routesOf } from '../wiring/unrouted.ts'
+import { lacksRoute, matchingRoutes } from '../wiring/unrouted.ts'
 
 /** The pending events of one source and type. */
 export type PendingKind = {
@@ -37,7 +37,7 @@ export async function readUnrouted(
   kinds: readonly PendingKind[],
   routes: readonly RouteOutline[] | undefined,
 ): Promise<readonly RowSummary[]> {
-  const unrouted = kinds.filter((kind) => routes !== undefined && routesOf(kind, routes).length === 0)
+  const unrouted = kinds.filter((kind) => routes !== undefined && matchingRoutes(kind, routes).length === 0)
   if (unrouted.length === 0) return []
   // Read the full rows, because the GSI may be stale and does not show whether `forget` has erased an event.
   const keys = unrouted.slice(0, MAX_READ).map(({ example }) => example)

@@ -7,7 +7,14 @@ import { type Retry, retryOf } from '../show/list-retries.ts'
 import type { IndexedRow } from '../store/dynamo-outbox-rows.ts'
 import type { SkippedChecks } from '../unchecked.ts'
 import { type FailedWaits, judgeFailedWaits } from './failed-waits.ts'
-import { isPlanned, type OpenEvent, OVERDUE_ATTEMPTS, OVERDUE_MS, readOpenEvents, wasPostponed } from './open-events.ts'
+import {
+  FAILING_TOO_LONG_MS,
+  isPlanned,
+  type OpenEvent,
+  OVERDUE_ATTEMPTS,
+  readOpenEvents,
+  wasPostponed,
+} from './open-events.ts'
 
 /**
  * A handler's normal backlog: the events that wait for a rate limit, or for their next page of work. Includes events
@@ -104,12 +111,12 @@ const LONGEST_POLL_MS = 600_000
 function isOverdue({ entry, row, isPolled }: OpenEvent, now: number): boolean {
   if (row.attempts >= OVERDUE_ATTEMPTS) return true
   if (isPolled) return now - row.changed > LONGEST_POLL_MS
-  if (row.turn === undefined && row.paged === undefined) return now - entry.since > OVERDUE_MS
+  if (row.turn === undefined && row.paged === undefined) return now - entry.since > FAILING_TOO_LONG_MS
   // With a rate limit or pages of work, a healthy event can be old, so its age says nothing. Instead, report it if it
   // has run several times without committing a page, or if its first failure is more than a minute old.
   const runsSinceLastPage = row.runs - (row.paged?.runs ?? 0)
   const failedAt = row.errors?.[0]?.at ?? row.changed
-  return runsSinceLastPage >= OVERDUE_ATTEMPTS || now - failedAt > OVERDUE_MS
+  return runsSinceLastPage >= OVERDUE_ATTEMPTS || now - failedAt > FAILING_TOO_LONG_MS
 }
 
 /**

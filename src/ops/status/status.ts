@@ -39,7 +39,7 @@ const PAGES_PER_SHARD = 5
  * A row counts as overdue this long after its `due` time. The sweeper runs every minute, so it should have sent the row
  * by then.
  */
-const OVERDUE_MS = 90_000
+const PENDING_OVERDUE_MS = 90_000
 const CONCURRENT_SHARDS = 16
 
 /**
@@ -177,7 +177,7 @@ async function countWorkers(
     const hooks: RowHooks = { mayWait, onRow: (row) => mayWait(row) || rows.push(row) }
     const { overdueMs: waitedMs, ...counted } = await countShards(system, workerShards(source), hooks)
     const overdueMs = system.clock.now() - earliestStart(rows)
-    if (overdueMs > OVERDUE_MS) return { source, ...counted, overdueMs }
+    if (overdueMs > PENDING_OVERDUE_MS) return { source, ...counted, overdueMs }
     if (waitedMs !== undefined) waitingGroups.push({ source, waitedMs })
     return { source, ...counted }
   }
@@ -254,7 +254,7 @@ async function readShards(
   }
   await forEachConcurrently(shards, CONCURRENT_SHARDS, countShard)
   const overdueMs = system.clock.now() - due
-  return { count, capped, first, ...(overdueMs > OVERDUE_MS && { overdueMs }) }
+  return { count, capped, first, ...(overdueMs > PENDING_OVERDUE_MS && { overdueMs }) }
 }
 
 function createdAt({ created, due }: IndexedRow): number {

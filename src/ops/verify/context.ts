@@ -1,13 +1,13 @@
 import type { EventNames } from '../../ledger/format/ledger-row.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { SkippedChecks } from '../unchecked.ts'
-import { type AgeThreshold, OVERDUE_MS } from '../wiring/classify-delivery.ts'
+import { type AgeThreshold, LOST_AFTER_MS } from '../wiring/classify-delivery.ts'
 import { deniedAmong, deniedText, type Recipient, readRecipients } from '../wiring/recipients.ts'
 import type { RelayedEvent, Scope } from './deliveries.ts'
 import type { UnaccountedEvent } from './findings.ts'
 import { type ConsistentRecord, createQueueCheck, type IsBehind } from './look-up.ts'
 
-export const AFTER_SECONDS = { min: 0, max: 14 * 86_400, default: OVERDUE_MS / 1000, unit: 'seconds' }
+export const AFTER_SECONDS = { min: 0, max: 14 * 86_400, default: LOST_AFTER_MS / 1000, unit: 'seconds' }
 
 export type CheckOptions = {
   /**

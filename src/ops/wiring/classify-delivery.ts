@@ -63,7 +63,7 @@ export type QueuePosition = {
 }
 
 /** By default, an unfinished event is reported as lost only after this long: six hours. */
-export const OVERDUE_MS = 21_600_000
+export const LOST_AFTER_MS = 6 * 3_600_000
 
 /** The facts about a sent event that are needed to decide whether it is lost. Times are in epoch milliseconds. */
 export type SentEvent = EventRouting & {
@@ -295,7 +295,7 @@ function waitsForPause(
   if (!pauses.some(({ end }) => now < end + afterMs)) return false
   const due = Math.max(since, ...open.map((record) => expectedAt(record) ?? 0))
   const spans = pauses.flatMap((pause) => pause.spans)
-  return timeOutside(spans, due, now) < Math.max(OVERDUE_MS, afterMs)
+  return timeOutside(spans, due, now) < Math.max(LOST_AFTER_MS, afterMs)
 }
 
 /**

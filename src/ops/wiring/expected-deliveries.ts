@@ -8,7 +8,7 @@ import type { ConsumerHistory } from './classify-delivery.ts'
 import { type Recipient, type Recipients, whyUnknown } from './recipients.ts'
 import type { EventRouting } from './shared-ledger.ts'
 import type { OnUncertainty } from './uncertainty.ts'
-import { routesOf } from './unrouted.ts'
+import { matchingRoutes } from './unrouted.ts'
 import { subscribedHandlers } from './version-history.ts'
 
 /* Finds the consumers and workers that have received an event, or will receive it. It sends no request. */
@@ -105,7 +105,7 @@ function routedConsumers(row: RowSummary, facts: EventFacts): readonly Recipient
     facts.onUncertainty({ kind: 'routes-not-stored' })
     return all.filter((one) => mayTake(one, facts))
   }
-  const destinations = routesOf(row, routes).flatMap(({ to }) => to)
+  const destinations = matchingRoutes(row, routes).flatMap(({ to }) => to)
   return destinations.flatMap((one) => consumersAt(destinationHash(one, row.region), facts))
 }
 

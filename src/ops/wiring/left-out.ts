@@ -3,7 +3,7 @@ import type { RouteOutline } from '../../table/stored-routes.ts'
 import { shellQuote } from '../format.ts'
 import type { StoredEvent } from '../store/read-event.ts'
 import type { Recipient, Recipients } from './recipients.ts'
-import { isQueueOf, routesOf } from './unrouted.ts'
+import { isQueueOf, matchingRoutes } from './unrouted.ts'
 import { subscribedHandlers } from './version-history.ts'
 
 type Destination = RouteOutline['to'][number]
@@ -23,7 +23,7 @@ export function leftOutNotes(event: StoredEvent, recipients: Recipients, listed:
   if (isSent && (row.history.at(-1)?.action === 'discard' || (sent?.to.length === 0 && listed.length > 0))) return []
   if (state === 'canceled' || state === 'worker') return []
   const hashOf = (one: Destination): string => destinationHash(one, region)
-  const hashes = isSent ? sent?.to : routes && routesOf(row, routes).flatMap(({ to }) => to.map(hashOf))
+  const hashes = isSent ? sent?.to : routes && matchingRoutes(row, routes).flatMap(({ to }) => to.map(hashOf))
   if (hashes === undefined) return []
   const reached = (routes ?? []).flatMap(({ to }) => to).filter((one) => hashes.includes(hashOf(one)))
   // Without the routes, any destination that is not a consumer's queue may be a bus or a topic.
@@ -70,7 +70,8 @@ function routesText(
   const ways = direct.length > 0 ? direct : ofType.filter(({ to }) => to.some(mayForward))
   if (ways.length === 0) return `No route takes ${shellQuote(type)} to the queue of ${consumer.name}.`
   const which = direct.length > 0 ? `to ${consumer.name}` : 'to buses and topics'
-  if (routesOf({ source, type }, ways).length > 0) return `The routes ${which} take this source now, but did not then.`
+  if (matchingRoutes({ source, type }, ways).length > 0)
+    return `The routes ${which} take this source now, but did not then.`
   const sources = [...new Set(ways.flatMap((route) => route.source ?? []))].map(shellQuote)
   return `The routes ${which} take ${shellQuote(type)} only from ${sources.length === 1 ? 'the source' : 'the sources'} ${sources.join(', ')}, and not from ${shellQuote(source)}.`
 }

@@ -2,7 +2,7 @@ import { MALFORMED, NO_ROUTE } from '../../base/stored-texts.ts'
 import type { RouteOutline } from '../../table/stored-routes.ts'
 import type { RowSummary } from '../row-summary.ts'
 import { undefinedIfEmpty } from '../unchecked.ts'
-import { routesOf } from './unrouted.ts'
+import { matchingRoutes } from './unrouted.ts'
 
 /** Whether the row is a dead letter because a destination has rejected its event. */
 export function isRejected({ state, origin, failure }: RowSummary): boolean {
@@ -16,6 +16,6 @@ export function isRejected({ state, origin, failure }: RowSummary): boolean {
  */
 export function notAcceptedBy(row: RowSummary, routes: readonly RouteOutline[] = []): readonly string[] | undefined {
   if (!isRejected(row)) return undefined
-  const names = new Set(routesOf(row, routes).flatMap(({ to }) => to.map(({ name }) => name)))
+  const names = new Set(matchingRoutes(row, routes).flatMap(({ to }) => to.map(({ name }) => name)))
   return undefinedIfEmpty([...names].filter((name) => !row.accepted.includes(name)))
 }

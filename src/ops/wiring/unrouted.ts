@@ -64,7 +64,7 @@ export function unroutedNotes(wiring: Wiring): readonly string[] {
 }
 
 /** Returns the routes that match this row's source and type. */
-export function routesOf(
+export function matchingRoutes(
   { source = '', type = '' }: Pick<RowSummary, 'source' | 'type'>,
   routes: readonly RouteOutline[],
 ): readonly RouteOutline[] {
@@ -77,7 +77,7 @@ export function lacksRoute(row: RowSummary, routes: readonly RouteOutline[] | un
   // A row that was erased with `forget` needs no route, because the relay skips it.
   if (forgotten !== undefined) return false
   if (state !== 'pending' || source === undefined || type === undefined) return false
-  return routes !== undefined && routesOf(row, routes).length === 0
+  return routes !== undefined && matchingRoutes(row, routes).length === 0
 }
 
 /** Formats the warning for a pending row that matches no route. See {@link lacksRoute}. */

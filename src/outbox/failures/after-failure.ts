@@ -111,7 +111,7 @@ async function resolveUnknownOutcome(session: Session, failed: FailedSend): Prom
     // If another call's event occupies one of our keys, our transaction was not committed. Look only at event rows for
     // this. A named timer's row or a canceled row proves nothing, because another call may have overwritten it after
     // our commit.
-    const lasting = rows.filter(({ event, holds }) => event !== undefined || holds === 'number')
+    const lasting = rows.filter(({ draftIndex, holds }) => draftIndex !== undefined || holds === 'number')
     if (decideCancellation({ ...cancellation, rows: lasting }).kind === 'change')
       return { status: 'busy', reason: classifyError(cause, 0).name, cause }
   } catch {
@@ -121,8 +121,8 @@ async function resolveUnknownOutcome(session: Session, failed: FailedSend): Prom
 }
 
 /** Whether the row is the placeholder of an early cancellation, and the attempt expects it. A late copy still fits. */
-function overwritesPlaceholder({ findings }: WriteAttempt, { event, found }: ClassifiedAction): boolean {
-  return found === 'canceled' && event !== undefined && findings.canceled.has(event)
+function overwritesPlaceholder({ findings }: WriteAttempt, { draftIndex, found }: ClassifiedAction): boolean {
+  return found === 'canceled' && draftIndex !== undefined && findings.canceled.has(draftIndex)
 }
 
 export function unknownOutcome(failed: FailedSend): CommitOutcome {
@@ -245,8 +245,8 @@ function outcomeOf(decision: Decision, { call, attempt, replaced }: FailedSend, 
 }
 
 /** Whether an event is not stored under the sequence number that the attempt gave it. */
-function lacksNumberedEvent({ holds, event, found }: ClassifiedAction): boolean {
-  return holds === 'number' && event !== undefined && (found === 'as-expected' || found === 'other')
+function lacksNumberedEvent({ holds, draftIndex, found }: ClassifiedAction): boolean {
+  return holds === 'number' && draftIndex !== undefined && (found === 'as-expected' || found === 'other')
 }
 
 /**
@@ -258,8 +258,8 @@ function addFindings(before: ExistingRows, rows: readonly ClassifiedAction[]): E
   const canceled = new Set(before.canceled)
   const cancels = new Map(before.cancels)
   for (const row of rows) {
-    if (row.event !== undefined && row.stored !== undefined) stored.set(row.event, row.stored)
-    if (row.event !== undefined && row.found === 'canceled') canceled.add(row.event)
+    if (row.draftIndex !== undefined && row.stored !== undefined) stored.set(row.draftIndex, row.stored)
+    if (row.draftIndex !== undefined && row.found === 'canceled') canceled.add(row.draftIndex)
     if (row.cancel !== undefined) cancels.set(row.key.pk, row.cancel)
   }
   return { stored, canceled, cancels }

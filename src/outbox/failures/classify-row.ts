@@ -42,9 +42,9 @@ export function classifyRow(call: Call, action: RowAction, item: Item | undefine
   }
 }
 
-function classifyEventRow({ drafts }: Call, { holds, event }: RowAction, row: Item): RowClassification {
+function classifyEventRow({ drafts }: Call, { holds, draftIndex }: RowAction, row: Item): RowClassification {
   const { id, hash, canceled } = row
-  const draft = event === undefined ? undefined : drafts[event]
+  const draft = draftIndex === undefined ? undefined : drafts[draftIndex]
   if (draft !== undefined && id === draft.id) return { found: 'own' }
   if (holds === 'key' && canceled !== undefined && id === undefined) return { found: 'canceled' }
   const repeated = id === undefined && draft && repeatedEvent(row['body'], draft)

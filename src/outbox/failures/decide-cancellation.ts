@@ -23,7 +23,7 @@ export type Cancellation = {
   /**
    * The actions on the outbox table, each with its cancellation reason code and, if known, what is stored at its key.
    */
-  readonly rows: readonly (Pick<RowAction, 'holds' | 'event' | 'path'> & {
+  readonly rows: readonly (Pick<RowAction, 'holds' | 'draftIndex' | 'path'> & {
     readonly code: string
     readonly found?: RowAtKey
   })[]
@@ -114,7 +114,7 @@ export function decideCancellation({ writes, guards, rows, onExisting, maybeAppl
   if (write >= 0) return look ?? { kind: 'condition-failed', index: write }
   // Check whether a sequence number that the caller chose is already taken. Skip events that are duplicates, because
   // their number is taken by their own original.
-  const isStored = ({ event }: Cancellation['rows'][number]) => equal.some((key) => key.event === event)
+  const isStored = ({ draftIndex }: Cancellation['rows'][number]) => equal.some((key) => key.draftIndex === draftIndex)
   const taken = rows.find((row) => row.holds === 'own' && row.found === 'other' && !isStored(row))
   if (taken !== undefined) return look ?? conflict(`The sequence of ${taken.path} is taken. Use the next one`)
   // An earlier request of this call may have been committed. A named timer's row from another call does not disprove

@@ -82,7 +82,7 @@ const SENDING_MS = 58_000 - ACTIVE_MS
  * A timer is reported as overdue only if it is more than this many milliseconds late. Until then, the delayed SQS
  * message that makes the relay fire it may be about to arrive.
  */
-const OVERDUE_MS = 10_000
+const TIMER_OVERDUE_MS = 10_000
 
 /** The report of one sweep. The count of pending rows stops at 500 for each partition of the GSI `pending`. */
 export type SweepReport = {
@@ -125,7 +125,7 @@ export async function sweep(run: RelayRun, region: string, heartbeats: Heartbeat
   if (first.unread === 0) run.telemetry.count('pendingRows', gauges.pending)
   const drained = await drain(run, first, sendingEnd)
   const timers = await sweptTimers
-  const overdueTimerMs = timers.overdueMs > OVERDUE_MS ? timers.overdueMs : undefined
+  const overdueTimerMs = timers.overdueMs > TIMER_OVERDUE_MS ? timers.overdueMs : undefined
   if (overdueTimerMs !== undefined) run.telemetry.count('overdueTimerMs', overdueTimerMs)
   // Include overdue timers in this metric, so that a single alarm covers all events that should have been sent by now.
   if (first.unread === 0) run.telemetry.count('oldestPendingMs', Math.max(gauges.oldestPendingMs, overdueTimerMs ?? 0))

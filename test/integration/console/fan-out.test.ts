@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { retriesIn } from '../../../src/console/page/status.ts'
 import { readEffectTotals, readEventDetails } from '../../../src/console/views/event-details.ts'
-import { sinceFirstFailure } from '../../../src/console/views/failing-since.ts'
+import { correctFailingSince } from '../../../src/console/views/failing-since.ts'
 import { isPaging } from '../../../src/console/views/fold.ts'
 import { readHealth } from '../../../src/console/views/health.ts'
 import { on } from '../../../src/consumer/index.ts'
@@ -126,5 +126,5 @@ test('the console still lists retries when BatchGetItem on the ledger is denied'
   expect((await listRetries(system)).items).toHaveLength(3)
   const { handlers } = await healthOf(shop)
   expect(handlers).toHaveLength(1)
-  expect(await sinceFirstFailure(checkSystem('console', system), handlers)).toEqual(handlers)
+  expect(await correctFailingSince(checkSystem('console', system), handlers)).toEqual(handlers)
 })
