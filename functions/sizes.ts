@@ -1,11 +1,11 @@
 /** The sizes of the bundles in the last release, in bytes. */
 const RELEASED = {
-  relay: 517_741,
-  sweeper: 513_921,
-  'all-destinations': 588_876,
-  verifier: 581_775,
-  relayAboveClients: 50_383,
-  consumerAboveClients: 208_249,
+  relay: 517_962,
+  sweeper: 514_123,
+  'all-destinations': 589_099,
+  verifier: 581_938,
+  relayAboveClients: 50_425,
+  consumerAboveClients: 209_283,
 }
 
 /** Formats a bundle's size and its change, such as `155.1 kB (+1.2 kB since the last release)`. */

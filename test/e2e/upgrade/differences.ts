@@ -12,6 +12,7 @@ export const DIFFERENCES: Record<Release, string[]> = {
   '5cf58866': [],
   '77254eac': [],
   '3286c19d': [],
+  '104a9d31': [],
   '4c754112': [],
   fdd27bdf: [],
   '4fcef0a': [],
