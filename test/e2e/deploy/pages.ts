@@ -83,8 +83,11 @@ async function typeLine(line: string, folder: string): Promise<void> {
   await type(looks ? `${line} || [ $? = 1 ]` : older, folder, env)
 }
 
-/** What else CI runs. `npm run test:recipes` types the commands of CONTRIBUTING.md, and `test:install` those of its page. */
+/** What else CI runs. `npm run test:install` types the commands of its page. */
 const OTHERS = ['.ci/run', '.github/workflows/aws.yml', 'docs/start/install.md']
+
+/** `npm run test:recipes` follows the first page, and `npm run drills` pastes every block of the second. */
+const FOLLOWED_ELSEWHERE = ['CONTRIBUTING.md', 'docs/operate/bad-release.md']
 
 /** Only the part `tools` types these. */
 const OF_TOOLS = ['docs/guides/without-cdk.md#sam', 'docs/guides/without-cdk.md#terraform']
@@ -104,7 +107,7 @@ const ONLY_READS = /^aws [\w-]+ ((describe|filter|get|list|lookup)-[\w-]+|query|
 export async function commandsBeside(commands: readonly string[]): Promise<readonly string[]> {
   const known = new Set(commands)
   const others = (await Promise.all(OTHERS.map((file) => readFile(join(ROOT, file), 'utf8')))).join()
-  const pages = [...(await readPages()).keys()].filter((page) => page !== 'CONTRIBUTING.md')
+  const pages = [...(await readPages()).keys()].filter((page) => !FOLLOWED_ELSEWHERE.includes(page))
   const lines = (await Promise.all(pages.map(readCommands))).flat().filter((line) => !ONLY_READS.test(line))
   return lines.filter((line) => !known.has(line) && !line.split(' && ').every((part) => others.includes(part)))
 }

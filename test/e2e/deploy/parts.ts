@@ -27,7 +27,7 @@ export const PARTS = {
   },
   move: { about: 'a handler moves to another consumer under traffic', creates: [stacks('OutboxMove')] },
   stacks: {
-    about: 'consumers in other stacks, and the role of an operator',
+    about: 'consumers in other stacks, and the roles of an operator and a reader',
     creates: [stacks('BlueShop', 'BlueShipping'), stacks('GreenShipping', 'GreenShop')],
   },
   retries: {

@@ -3,6 +3,7 @@ import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createOutbox } from '../../../src/index.ts'
 import type { EventView, Finding, OutboxStatus, RedriveSummary } from '../../../src/ops/index.ts'
+import type { SearchedEvent } from '../../../src/ops/replay/search-events.ts'
 import { checkCycles } from '../../support/cycles.ts'
 import { assumeRole } from './login.ts'
 import { outboxAs } from './outbox-command.ts'
@@ -19,7 +20,7 @@ export async function deployTwoStacksTwice(parent: string): Promise<void> {
   checkCycles(join(parent, 'two-stacks.out'))
   const values = JSON.parse(await readFile(outputs, 'utf8')) as Record<
     string,
-    { readonly OutboxTable?: string; readonly Operator?: string; readonly Verifier?: string }
+    Partial<Record<'OutboxTable' | 'Operator' | 'ReaderArn' | 'Verifier', string>>
   >
   for (const name of ['Blue', 'Green']) {
     const tableName = values[`${name}Shop`]?.OutboxTable ?? ''
@@ -48,8 +49,45 @@ export async function deployTwoStacksTwice(parent: string): Promise<void> {
       )
     })
   }
+  const reader = await assumeRole(values['GreenShipping']?.ReaderArn ?? '')
+  await searchAndDiscard(values['GreenShop']?.OutboxTable ?? '', reader, operators.GreenShop)
   await invokeVerifier(values['GreenShop']?.Verifier ?? '', parent, operators.GreenShop)
   await type(`npx cdk destroy ${APP} ${out} --all --force`)
+}
+
+/** A read-only role finds two dead letters and a scheduled event. The operator's role discards them as a list. */
+async function searchAndDiscard(
+  tableName: string,
+  reader: NodeJS.ProcessEnv,
+  operator: NodeJS.ProcessEnv,
+): Promise<void> {
+  const event = { source: 'script', type: 'order.placed', data: 'unwanted' }
+  const events = [event, event, { ...event, deliverAt: Date.now() + 86_400_000 }]
+  await createOutbox({ documentClient: dynamo, tableName }).transact({ events })
+  const search = async (states: readonly string[]): Promise<readonly string[]> => {
+    const flags = ['--source', 'script', '--from', '1h', '--data', '--system', 'GreenShop']
+    type Found = { readonly events: readonly SearchedEvent[]; readonly unchecked?: readonly string[] }
+    const { code, json } = await outboxAs<Found>(reader, 'search', ...flags)
+    assert.deepEqual([code, json.unchecked], [0, undefined])
+    assert.deepEqual(json.events.flatMap(({ handlers }) => handlers.map(({ state }) => state)).sort(), states)
+    assert(json.events.every(({ body }) => body?.includes('unwanted')))
+    return json.events.map(({ id }) => id)
+  }
+  const open = ['dead', 'dead', 'not started']
+  await eventually('two dead letters, and the stored routes', async () => void (await search(open)))
+  const discard = [
+    'discard',
+    ...(await search(open)),
+    '--related',
+    '--reason',
+    'test',
+    '--yes',
+    '--system',
+    'GreenShop',
+  ]
+  const { code, json } = await outboxAs<{ readonly stopped: boolean }>(operator, ...discard)
+  assert.deepEqual([code, json.stopped], [0, true], JSON.stringify(json))
+  await search(['discarded', 'discarded', 'discarded'])
 }
 
 /** It has its own role, and the consumer's stack has let that role read the ledger. */

@@ -11,7 +11,7 @@ import { linkedSections, readCommands, withYes } from '../../support/pages.ts'
 import { type Service, startSystem } from '../../support/system.ts'
 import { comparePermissions, REQUEST } from './operator-role.ts'
 
-const COMMAND = [
+export const COMMAND = [
   process.execPath,
   '--import',
   join(import.meta.dirname, 'preload.mjs'),

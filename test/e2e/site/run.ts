@@ -27,6 +27,7 @@ const SEARCHES = {
   'skip retries for a permanent error': 'docs/guides/handle-events.html#skip-retries',
   'How do I get a graceful shutdown?': 'docs/guides/workers.html',
   'cron jobs': 'docs/guides/recipes.html#run-a-cron-job',
+  'bad release': 'docs/operate/bad-release.html',
   webhook: 'docs/guides/recipes.html#receive-a-webhook',
   // Words that the stemmer would merge with others.
   'custom serializer': 'docs/reference/event-rules.html#payload-serialization',

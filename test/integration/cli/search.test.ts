@@ -3,7 +3,7 @@ import { afterAll, expect, it, onTestFinished, vi } from 'vitest'
 import { createLedger, on } from '../../../src/consumer/index.ts'
 import { createOutbox, createTables } from '../../../src/index.ts'
 import { pauseKey } from '../../../src/ledger/format/items.ts'
-import type { SearchedEvent } from '../../../src/ops/replay/search-events.ts'
+import { type SearchedEvent, searchEvents } from '../../../src/ops/replay/search-events.ts'
 import { heartbeatUpdate } from '../../../src/table/heartbeat.ts'
 import { runWorker } from '../../../src/worker/worker.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
@@ -154,6 +154,15 @@ it('exits with 1 if the list is cut, and with 0 if it just fits', async () => {
   const { words, code } = await shop.type('search', '--limit', '29')
   expect(code).toBe(EXIT.incomplete)
   expect(words).toMatch(/and 9 more \(--json lists all\) 29 events: 29 pending.*The list is cut/)
+})
+
+it('counts every row that it reads as progress, also one that does not match', async () => {
+  const shop = await openShop()
+  await shop.outboxAt(Date.now()).transact({ events: Array(30).fill(ORDER) })
+  const counts: number[] = []
+  await searchEvents(shop.system, { type: 'none', data: false, limit: 1, onProgress: (rows) => counts.push(rows) })
+  expect(new Set(counts).size).toBeGreaterThan(1)
+  expect(counts.at(-1)).toBe(30)
 })
 
 it('exits with 0 if an event has gone to a destination that it cannot follow', async () => {

@@ -1,0 +1,408 @@
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, it } from 'vitest'
+import { type Event, on, permanentError, retryLater } from '../../../src/consumer/index.ts'
+import { createOutbox } from '../../../src/index.ts'
+import type { SearchedEvent } from '../../../src/ops/replay/search-events.ts'
+import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
+import { readSection } from '../../support/pages.ts'
+import { MINUTE, type Service } from '../../support/system.ts'
+import { openDrill } from './drill.ts'
+import { openShell } from './paste.ts'
+
+const HOUR = 60 * MINUTE
+const page = await readSection('docs/operate/bad-release.md')
+const printed = Array.from(page.matchAll(/^```sh\n(.*?)^```$/gms), ([, block = '']) => block)
+/** The page's shell blocks, in order. */
+const BLOCKS = [
+  ...['pause', 'search', 'select unwanted', 'discard unwanted', 'discard duplicates', 'select skipped', 'replay'],
+  ...['select timers', 'discard timers', 'resume', 'check'],
+] as const
+
+it('the drills know every block of the page', () => {
+  expect(printed).toHaveLength(BLOCKS.length)
+})
+
+type Order = { readonly orderId: string; readonly currency?: string; readonly cents?: number }
+const orderOf = ({ data }: Event): Order => data as Order
+
+/** Begins two hours before the bad release. The page's times are replaced with those of the drill. */
+async function openIncident(services: Record<string, Service>) {
+  const drill = await openDrill(services)
+  await drill.storeRoutes()
+  await drill.type('search')
+  const { folder, paste } = await openShell(drill)
+  const from = Math.ceil(drill.clock.now() / 1000) * 1000 + 2 * HOUR
+  const to = from + 6 * HOUR
+  const iso = (at: number) => new Date(at).toISOString().replace('.000', '')
+  const times = { '2027-01-15T08:00:00Z': iso(from), '2027-01-15T14:00:00Z': iso(to) }
+  const { dynamo: client, outboxTable: tableName } = drill.system
+  const type = (name: (typeof BLOCKS)[number], names: Record<string, string> = {}) =>
+    paste(
+      Object.entries({ ...times, ...names }).reduce(
+        (block, [text, own]) => block.replaceAll(text, own),
+        printed[BLOCKS.indexOf(name)] ?? 'exit 9',
+      ),
+    )
+  const follow: typeof type = async (name, names) => {
+    const typed = await type(name, names)
+    expect(typed.code, typed.words).toBe(0)
+    expect(typed.words).not.toMatch(/error|xargs:/)
+    return typed
+  }
+  const read = (file: string) => readFileSync(join(folder, file), 'utf8')
+  return {
+    ...drill,
+    from,
+    to,
+    outbox: createOutbox({ client, tableName, clock: drill.clock }),
+    type,
+    follow,
+    has: (file: string) => existsSync(join(folder, file)),
+    ids: () => read('ids.txt').split('\n').slice(0, -1),
+    events: (): SearchedEvent[] => JSON.parse(read('events.json')).events,
+    confirm: (name: (typeof BLOCKS)[number]) => follow(name, { ' < ids.txt': ' --yes < ids.txt' }),
+    skipTo: (at: number) => drill.skip(at - drill.clock.now()),
+    paid: (orderId: string, more: Partial<Order> & { group?: string } = {}) => {
+      const { group = drill.clock.id(), ...data } = more
+      // Events of one millisecond have no order.
+      drill.skip(2)
+      return drill.write({ type: 'order.paid', group, data: { orderId, ...data } })
+    },
+    /** Pauses or resumes each of these handlers. */
+    each: async (name: 'pause' | 'resume', ...handlers: string[]) => {
+      for (const handler of handlers) await follow(name, { 'shop/send-invoice': handler })
+      drill.skip(MINUTE)
+    },
+    fireTimers: async () => {
+      const logger = { info: () => {}, warn: () => {}, error: () => {} }
+      const sweep = createSweeper({ client, tableName, routes: drill.routes(), clock: drill.clock, logger })
+      await sweep({}, { getRemainingTimeInMillis: () => 60_000 })
+      await drill.run()
+    },
+  }
+}
+
+/** Writes two mails for each of three pages. While `stalls` says so, it waits before the next page. */
+const fanOut = (stalls: (event: Event, page: number) => boolean) =>
+  on('order.paid', 'notify', async (event, ctx) => {
+    const n: number = ctx.cursor ?? 0
+    if (n > 0 && stalls(event, n)) throw retryLater({ seconds: 600 })
+    const data = (to: string) => ({ orderId: `${orderOf(event).orderId} ${n}${to}` })
+    const events = ['a', 'b'].map((to) => ({ source: 'shop', type: 'mail.requested', data: data(to) }))
+    await ctx.commit([], { events, next: n < 2 && n + 1 })
+  })
+const mailsOf = (order: string) => ['0a', '0b', '1a', '1b', '2a', '2b'].map((mail) => `${order} ${mail}`)
+
+it('stops unwanted events in two consumers, a held group and a begun fan-out, and loses no wanted one', async () => {
+  const [invoices, mails]: [string[], string[]] = [[], []]
+  let isBad = true
+  const invoice = (event: Event): void => {
+    if (isBad && orderOf(event).orderId === 'dead') throw permanentError('no such currency')
+    invoices.push(orderOf(event).orderId)
+  }
+  const send = on('mail.requested', 'send', (event) => void mails.push(orderOf(event).orderId))
+  const incident = await openIncident({
+    shop: { handlers: [on('order.paid', 'send-invoice', invoice, { onDeadLetter: 'hold' })] },
+    mail: { handlers: [fanOut(() => isBad), send] },
+  })
+  const CHF = { currency: 'CHF' }
+  await incident.each('pause', 'mail/send')
+  incident.skipTo(incident.from - MINUTE)
+  await incident.paid('before', CHF)
+  incident.skipTo(incident.from + MINUTE)
+  const unwanted = [await incident.paid('dead', { ...CHF, group: 'ann' })]
+  await incident.paid('parked and wanted', { group: 'ann' })
+  unwanted.push(await incident.paid('parked', { ...CHF, group: 'ann' }))
+  await incident.run()
+  await incident.each('pause', 'shop/send-invoice', 'mail/notify')
+  unwanted.push(await incident.paid('queued', CHF))
+  await incident.paid('queued and wanted', { currency: 'EUR' })
+  const canceled = { source: 'shop', key: 'canceled' }
+  await incident.write({ ...canceled, type: 'order.paid', data: CHF, deliverAt: incident.to })
+  await incident.outbox.transact({ events: [], cancels: [canceled] })
+  await incident.run()
+  incident.skipTo(incident.to + MINUTE)
+  await incident.paid('after', CHF)
+  isBad = false
+
+  await incident.follow('search')
+  const progress = incident.events().map(({ handlers }) => handlers.map(({ state, pages }) => pages ?? state).join())
+  expect(progress.slice(1, 4)).toEqual(['1,dead', 'not started,parked', 'not started,parked'])
+  await incident.follow('select unwanted')
+  expect(incident.ids()).toEqual(unwanted)
+  expect((await incident.follow('discard unwanted')).words).toMatch(/mail\.requested.*Add --yes/)
+  await incident.confirm('discard unwanted')
+  await incident.each('resume', 'shop/send-invoice', 'mail/notify', 'mail/send')
+  await incident.run(HOUR)
+
+  const wanted = ['after', 'before', 'parked and wanted', 'queued and wanted']
+  expect(invoices.sort()).toEqual(wanted)
+  expect(mails.sort()).toEqual(wanted.flatMap(mailsOf))
+  const { words } = await incident.type('check')
+  expect(words).toContain('mail/notify: 3 discarded, 4 handled shop/send-invoice: 3 discarded, 4 handled')
+  expect(words).toContain(`outbox table ${incident.system.outboxTable}`)
+  expect(words).not.toMatch(/paused|dead letter/)
+})
+
+it('runs one copy of each duplicate in each handler, also if a later copy has run or begun', async () => {
+  const [invoices, booked]: [Event[], string[]] = [[], []]
+  /** What the handler `send-invoice` does with an event, until the fix. */
+  const faults = new Map<string, () => Error>()
+  const declined = new Set<string>()
+  const invoice = (event: Event): void => {
+    const fault = faults.get(event.id)
+    if (fault) throw fault()
+    invoices.push(event)
+  }
+  const options = { onDeadLetter: 'hold', maxAttempts: 50, when: ({ id }: Event) => !declined.has(id) } as const
+  const book = on('order.paid', 'book', (event) => void booked.push(orderOf(event).orderId))
+  const incident = await openIncident({
+    shop: { handlers: [on('order.paid', 'send-invoice', invoice, options)] },
+    books: { handlers: [book] },
+  })
+  const write = async (orderId: string, group?: string, fault?: () => Error) => {
+    const id = await incident.paid(orderId, group === undefined ? {} : { group })
+    if (fault) faults.set(id, fault)
+    return id
+  }
+  const kept = [await write('original has run')]
+  await incident.run()
+  await incident.each('pause', 'books/book')
+  incident.skipTo(incident.from)
+  kept.push(await write('holds its group', 'ann', () => permanentError('refused')))
+  await write('holds its group', 'ann')
+  for (const order of ['copy has run', 'copy is retrying', 'copy is polling']) await write(order, 'ann')
+  kept.push(await write('copy was filtered out', 'ann'), await write('is parked', 'ann'))
+  await write('is parked', 'ann')
+  kept.push(await write('copy has run'))
+  kept.push(await write('copy is retrying', undefined, () => new Error('down')))
+  kept.push(await write('copy is polling', undefined, () => retryLater({ seconds: 600 })))
+  declined.add(await write('copy was filtered out'))
+  await incident.run()
+  await incident.each('pause', 'shop/send-invoice')
+  await write('original has run')
+  kept.push(await write('is queued'), await write('has no copy'))
+  await write('is queued')
+  await write('is queued')
+  await incident.run()
+  faults.clear()
+
+  await incident.follow('search')
+  const mistyped = await incident.type('discard duplicates', { '.orderId': '.orderID', ' < ids': ' --yes < ids' })
+  expect(mistyped.words).toContain('an event lacks this field')
+  expect(incident.ids()).toEqual([])
+  await incident.confirm('discard duplicates')
+  // After an interruption, the reader may search again.
+  await incident.follow('search')
+  await incident.confirm('discard duplicates')
+  await incident.each('resume', 'shop/send-invoice', 'books/book')
+  await incident.follow('resume', { 'resume shop/send-invoice': 'redrive --all' })
+  await incident.run(HOUR)
+
+  expect(invoices.map(({ id }) => id).sort()).toEqual(kept.sort())
+  expect(booked.sort()).toEqual(invoices.map((event) => orderOf(event).orderId).sort())
+})
+
+it('lets the furthest of two begun copies of a fan-out finish, and sends each mail once', async () => {
+  const mails: string[] = []
+  let isBad = true
+  let furthest = ''
+  const stalls = ({ id }: Event, page: number) => isBad && (id !== furthest || page > 1)
+  const send = on('mail.requested', 'send', (event) => void mails.push(orderOf(event).orderId))
+  const incident = await openIncident({ mail: { handlers: [fanOut(stalls), send] } })
+  await incident.each('pause', 'mail/send')
+  await incident.paid('blocks', { group: 'ann' })
+  await incident.paid('spring', { group: 'ann' })
+  await incident.paid('spring')
+  furthest = await incident.paid('spring')
+  await incident.run()
+  await incident.each('pause', 'mail/notify')
+  isBad = false
+
+  for (const type of ['order.paid', 'mail.requested']) {
+    await incident.follow('search', { 'order.paid': type })
+    await incident.confirm('discard duplicates')
+  }
+  await incident.each('resume', 'mail/notify', 'mail/send')
+  await incident.run(HOUR)
+  expect(mails.sort()).toEqual(['blocks', 'spring'].flatMap(mailsOf))
+})
+
+it('replays what a handler has skipped, also from a backlog, but nothing that it did before, after or in pages', async () => {
+  const [runs, sent]: [string[], string[]] = [[], []]
+  let isBad = false
+  const invoice = on(
+    'order.paid',
+    'send-invoice',
+    async (event, ctx) => {
+      const { orderId, cents } = orderOf(event)
+      if (isBad && orderId.startsWith('swallowed')) return
+      runs.push(orderId)
+      const events = cents === 0 ? [] : [{ source: 'shop', type: 'invoice.due', data: { orderId } }]
+      await ctx.commit([], { events, ...(orderId === 'paged' && { next: !ctx.cursor && 1 }) })
+    },
+    { when: (event) => !(isBad && orderOf(event).orderId === 'declined') },
+  )
+  const send = on('invoice.due', 'send', (event) => void sent.push(orderOf(event).orderId))
+  const incident = await openIncident({
+    shop: { handlers: [invoice] },
+    mail: { handlers: [send, on('order.paid', 'count', () => {})] },
+  })
+  incident.skipTo(incident.from - 5 * MINUTE)
+  await incident.paid('free before', { cents: 0 })
+  await incident.run()
+  const skipped = [await incident.paid('swallowed from the backlog')]
+  incident.skipTo(incident.from + MINUTE)
+  isBad = true
+  skipped.push(await incident.paid('swallowed'), await incident.paid('declined'))
+  for (const order of ['worked', 'paged']) await incident.paid(order)
+  await incident.run(10 * MINUTE)
+  incident.skipTo(incident.to + MINUTE)
+  isBad = false
+  await incident.paid('free after', { cents: 0 })
+  await incident.run()
+
+  await incident.follow('search')
+  await incident.follow('select skipped')
+  expect(incident.ids()).toEqual(skipped)
+  expect((await incident.follow('replay')).words).toContain('Add --yes')
+  await incident.confirm('replay')
+  await incident.run(HOUR)
+  await incident.confirm('replay')
+  await incident.run(HOUR)
+  const invoiced = ['declined', 'paged', 'paged', 'swallowed', 'swallowed from the backlog', 'worked']
+  expect(sent.sort()).toEqual(invoiced)
+  expect(runs.sort()).toEqual([...invoiced, 'free after', 'free before'].sort())
+})
+
+it('corrects wrong data once for each subscriber, and a replay of the wrong event alone brings it back', async () => {
+  const amounts = { shop: new Map<string, unknown>(), books: new Map<string, unknown>() }
+  let corrections = 0
+  const store = (where: keyof typeof amounts, name: string) =>
+    on(['order.paid', 'order.corrected'], name, (event) => {
+      if (event.type === 'order.corrected') corrections += 1
+      amounts[where].set(orderOf(event).orderId, orderOf(event).cents)
+    })
+  const incident = await openIncident({
+    shop: { handlers: [store('shop', 'send-invoice')] },
+    books: { handlers: [store('books', 'book')] },
+  })
+  const own = new Map(Object.entries({ right: 500, wrong: 700 }))
+  await incident.each('pause', 'shop/send-invoice')
+  await incident.paid('right', { cents: 500 })
+  await incident.paid('wrong', { cents: 7 })
+  await incident.run()
+
+  await incident.follow('search')
+  const wrong = incident
+    .events()
+    .map((event) => ({ ...event, order: JSON.parse(event.body ?? '').data as Order }))
+    .filter(({ order }) => order.cents !== own.get(order.orderId))
+  await incident.each('resume', 'shop/send-invoice')
+  await incident.run(10 * MINUTE)
+  for (const { id, source = '', group, order } of [...wrong, ...wrong]) {
+    const data = { ...order, cents: own.get(order.orderId) }
+    await incident.write({ source, group, type: 'order.corrected', key: `corrected/${id}`, data })
+  }
+  await incident.run()
+  expect({ ...amounts, corrections }).toEqual({ shop: own, books: own, corrections: 2 })
+
+  const replay = (what: string) => incident.follow('resume', { 'resume shop/send-invoice': `replay ${what}` })
+  await replay(`${wrong[0]?.id} --handler books/book`)
+  await incident.run()
+  expect(amounts.books.get('wrong')).toBe(7)
+  await replay('--source shop --handler books/book')
+  await incident.run()
+  expect(amounts.books).toEqual(own)
+})
+
+it('moves timers, although one fires during the pause, and each handler runs only the new ones', async () => {
+  const runs: string[] = []
+  const handler = (name: string) =>
+    on('order.unpaid', name, (event) => void runs.push(`${name} ${event.timer ?? event.key}`))
+  const incident = await openIncident({
+    shop: { handlers: [handler('cancel')] },
+    mail: { handlers: [handler('remind')] },
+  })
+  const { from, to } = incident
+  const unpaid = (orderId: string, deliverAt: number) => ({
+    source: 'shop',
+    type: 'order.unpaid',
+    data: { orderId },
+    deliverAt,
+  })
+  const schedule = (key: string, at: number) => incident.write({ ...unpaid(key, at), key })
+  await schedule('before', to + 3 * HOUR)
+  incident.skipTo(from)
+  await schedule('too early', from + HOUR)
+  await schedule('fires in the pause', to + HOUR)
+  await schedule('still scheduled', to + 3 * HOUR)
+  await schedule('has passed', to + 3 * HOUR)
+  await incident.write({ ...unpaid('named', to + HOUR), timer: 'named' })
+  await incident.write({ ...unpaid('named', to + HOUR), timer: 'named' })
+  incident.skipTo(to)
+  await incident.fireTimers()
+  await schedule('after', to + 3 * HOUR)
+  await incident.each('pause', 'shop/cancel', 'mail/remind')
+  incident.skipTo(to + 2 * HOUR)
+  await incident.fireTimers()
+
+  await incident.follow('select timers')
+  const selected = incident.events().filter(({ id }) => incident.ids().includes(id))
+  expect(selected.map(({ key, timer, state }) => `${key ?? timer}: ${state}`).sort()).toEqual([
+    'fires in the pause: relayed',
+    'has passed: scheduled',
+    'named: relayed',
+    'still scheduled: scheduled',
+  ])
+  await incident.follow('discard timers')
+  await incident.confirm('discard timers')
+  for (const { key, timer = key ?? '' } of selected.filter(({ key }) => key !== 'has passed'))
+    await incident.outbox.transact({
+      events: [{ ...unpaid(timer, to + 4 * HOUR), timer: timer === key ? `new ${timer}` : timer }],
+      cancels: key === undefined ? [] : [{ source: 'shop', key }],
+    })
+  await incident.each('resume', 'shop/cancel', 'mail/remind')
+  await incident.run(30 * MINUTE)
+  const byBoth = (...names: string[]) => ['cancel', 'remind'].flatMap((one) => names.map((name) => `${one} ${name}`))
+  expect(runs.splice(0).sort()).toEqual(byBoth('too early'))
+  // These are the three new timers, the two from outside the period, and the one that was only discarded.
+  expect((await incident.type('check')).words).toMatch(/scheduled 6 /)
+  incident.skipTo(to + 5 * HOUR)
+  await incident.fireTimers()
+  expect(runs.sort()).toEqual(byBoth('after', 'before', 'named', 'new fires in the pause', 'new still scheduled'))
+})
+
+it.each([
+  ['is cut', '--limit 2 --scan', 'The list is cut'],
+  ['fails', '--from soon --scan', 'error: '],
+])('repairs nothing after a search that %s', async (_, flags, says) => {
+  const runs: string[] = []
+  const invoice = on('order.paid', 'send-invoice', (event) => void runs.push(orderOf(event).orderId))
+  const incident = await openIncident({ shop: { handlers: [invoice] } })
+  incident.skipTo(incident.from)
+  await incident.paid('same', { currency: 'CHF' })
+  await incident.run()
+  for (let n = 0; n < 3; n++) await incident.paid('same', { currency: 'CHF' })
+  await incident.relayPending()
+  await incident.follow('search')
+  await incident.follow('select unwanted')
+  expect(incident.ids()).toHaveLength(4)
+
+  expect((await incident.type('search', { '--scan': flags })).words).toContain(says)
+  expect(incident.has('events.json')).toBe(false)
+  const confirmed = { ' < ids.txt': ' --yes < ids.txt' }
+  await incident.type('discard duplicates', confirmed)
+  for (const [select, repair] of [
+    ['select unwanted', 'discard unwanted'],
+    ['select skipped', 'replay'],
+  ] as const) {
+    expect((await incident.type(select)).code).not.toBe(0)
+    expect((await incident.type(repair, confirmed)).code).not.toBe(0)
+  }
+  await incident.type('select timers', { 'order.unpaid': 'order.paid', '--scan': flags })
+  expect(incident.ids()).toEqual([])
+  await incident.run(HOUR)
+  expect(runs).toHaveLength(4)
+})
