@@ -47,7 +47,7 @@ async function openIncident(services: Record<string, Service>) {
   const follow: typeof type = async (name, names) => {
     const typed = await type(name, names)
     expect(typed.code, typed.words).toBe(0)
-    expect(typed.words).not.toMatch(/error|xargs:/)
+    expect(typed.words).not.toMatch(/error: |jq: |xargs: /)
     return typed
   }
   const read = (file: string) => readFileSync(join(folder, file), 'utf8')
