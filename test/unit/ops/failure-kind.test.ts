@@ -84,7 +84,7 @@ it.each<[string, (cause: string, id: string) => Error]>([
   ['a message in JSON', (code, id) => json({ message: `${id} has failed`, code })],
   ['the name of a property', (code, id) => json({ [id]: { code } })],
   ['the cause', (cause, id) => wrapped('no payout', `[${id}] ${cause}`)],
-  ['a shortened error', (cause, id) => wrapped(`${'1'.repeat(190)} ${id} ${QUERY}`, cause)],
+  ['a shortened error', (cause, id) => wrapped(`${'1'.repeat(180)} ${id} ${QUERY}`, cause)],
 ])('ids with and without a digit are one kind of failure in %s', async (_, errorOf) => {
   const { direct } = await openDead(CARD, (cause, name) => errorOf(cause, REQUEST_IDS[name] ?? ''))
   const { groups } = await listDeadLetters(direct)
