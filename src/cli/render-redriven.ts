@@ -1,6 +1,6 @@
 import { omitUndefined } from '../base/options.ts'
 import type { RedriveOutcome, RedriveSummary } from '../ops/dead-letters/redrive.ts'
-import { GOT_SERVER_ERROR } from '../ops/dead-letters/uncertain-calls.ts'
+import { GOT_SERVER_ERROR, GOT_UNREADABLE_RESPONSE } from '../ops/dead-letters/uncertain-calls.ts'
 import { countsText, groupText, lettersText, pluralize, shellQuote } from '../ops/format.ts'
 import type { DeadItem, HandlerCounts } from '../ops/stored-messages/dead-item.ts'
 import { addOne } from '../ops/tally.ts'
@@ -55,7 +55,7 @@ export function describeOutcomes(outcomes: readonly RedriveOutcome[], done: stri
 /** After an outage, nearly every event has a server error, so that note must not hide the rarer ones. */
 function rankOf({ note }: RedriveOutcome): number {
   if (note === undefined) return 2
-  return note.includes(GOT_SERVER_ERROR) ? 1 : 0
+  return note.includes(GOT_SERVER_ERROR) || note.includes(GOT_UNREADABLE_RESPONSE) ? 1 : 0
 }
 
 /** Only a dry run shows the last failure. Below "redriven", it would read as a new one. */

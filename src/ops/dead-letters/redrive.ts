@@ -81,8 +81,9 @@ export type RedriveOutcome = DeadItem & {
   /** `done`: redriven or discarded. `planned`: selected in a dry run. `kept`: selected, but could not be processed. */
   readonly outcome: 'done' | 'kept' | 'planned'
   /**
-   * The reason, if `outcome` is `kept`. In a redrive, it is also set if an attempt timed out, crashed or got HTTP 500 or
-   * 502, so that its external call may have succeeded. An event without a note is not proven safe.
+   * The reason, if `outcome` is `kept`. In a redrive, it is also set if an attempt timed out, lost its connection,
+   * crashed, or got HTTP 500, 502 or an unreadable response, so that its external call may have succeeded. An event
+   * without a note is not proven safe.
    */
   readonly note?: string
   /**

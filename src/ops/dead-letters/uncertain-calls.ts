@@ -19,7 +19,7 @@ import { countFailedRuns, describeOldRuns, type FirstRun, findOldRuns } from './
  */
 
 export const GOT_SERVER_ERROR = 'got HTTP 500 or 502'
-const GOT_UNREADABLE_RESPONSE = 'got an unreadable response'
+export const GOT_UNREADABLE_RESPONSE = 'got an unreadable response'
 
 type ServerFault = typeof GOT_SERVER_ERROR | typeof GOT_UNREADABLE_RESPONSE
 

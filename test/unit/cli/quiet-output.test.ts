@@ -138,17 +138,20 @@ it('a dry run prints a failure that all events share once, and each key', () => 
   expect(print('503', '504')).toEqual(['503', 'k0', '504', 'k1'])
 })
 
-it('does not let many server errors push a kept or timed-out event off the list', () => {
-  const event = (id: string, note?: string, outcome = 'done') => ({ id, handler: 'a/b', reason: '', outcome, note })
-  const outcomes = [
-    event('unmarked'),
-    ...Array.from({ length: 60 }, (_, n) => event(`e${n}`, 'An attempt got HTTP 500 or 502')),
-    event('slow', 'An attempt timed out'),
-    event('stuck', 'it could not be sent', 'kept'),
-  ]
-  const text = render(describeOutcomes(outcomes as never, 'redriven'), LAYOUT)
-  expect(text.match(/unmarked|e0|slow|stuck/g)).toEqual(['slow', 'stuck', 'e0'])
-})
+it.each(['HTTP 500 or 502', 'an unreadable response'])(
+  'lists kept and timed-out events before many with %s',
+  (fault) => {
+    const event = (id: string, note?: string, outcome = 'done') => ({ id, handler: 'a/b', reason: '', outcome, note })
+    const outcomes = [
+      event('unmarked'),
+      ...Array.from({ length: 60 }, (_, n) => event(`e${n}`, `An attempt got ${fault}`)),
+      event('slow', 'An attempt timed out'),
+      event('stuck', 'it could not be sent', 'kept'),
+    ]
+    const text = render(describeOutcomes(outcomes as never, 'redriven'), LAYOUT)
+    expect(text.match(/unmarked|e0|slow|stuck/g)).toEqual(['slow', 'stuck', 'e0'])
+  },
+)
 
 it('leaves out the old failure of an event that was redriven, but keeps its warning and its next page', () => {
   const print = (more: object) => {
