@@ -4,7 +4,7 @@ import { OutboxError } from '../../base/errors.ts'
 import { keepAlive } from '../../base/keep-alive.ts'
 import { isObject } from '../../base/members.ts'
 import { checkOptions, invalidSetting, isText, omitUndefined } from '../../base/options.ts'
-import { consoleLogger, type Logger } from '../../base/telemetry.ts'
+import { type Logger, safeInstruments } from '../../base/telemetry.ts'
 import { withVariable } from '../../deployment/first-use.ts'
 import { VARIABLES } from '../../deployment/settings.ts'
 import type { Cancel, NewEvent } from '../../event/event.ts'
@@ -208,7 +208,7 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
   const transact: Outbox['transact'] = async (transaction, ...[second]: unknown[]) => {
     checkOptions('transact', transaction, TRANSACTION)
     // `calls.map(outbox.transact)` passes an index, which is harmless.
-    if (isObject(second)) (logger ?? consoleLogger).warn(SECOND_ARGUMENT, {})
+    if (isObject(second)) safeInstruments({ logger }).logger.warn(SECOND_ARGUMENT, {})
     const { writes = [], events = [], onExisting = 'cancel', ...rest } = transaction
     const outcome = await watchedCommit({ writes, events, onExisting, ...rest })
     if (outcome.status !== 'committed' && outcome.status !== 'duplicate') throw outcomeError(outcome)

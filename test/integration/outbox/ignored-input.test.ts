@@ -1,14 +1,15 @@
 import { expect, it, vi } from 'vitest'
+import type { Logger } from '../../../src/base/telemetry.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { DAY, openWiredShop } from '../../support/wired-shop.ts'
 
 const EVENT = { source: 'shop', type: 'order.placed', data: 'secret' }
 
-function setup() {
+function setup(logger?: Logger) {
   const shop = openWiredShop()
   const warn = vi.fn()
   const { dynamo: client, outboxTable: tableName, clock } = shop.direct
-  const outbox = createOutbox({ client, tableName, clock, logger: { info: warn, warn, error: warn } })
+  const outbox = createOutbox({ client, tableName, clock, logger: logger ?? { info: warn, warn, error: warn } })
   return { shop, outbox, warn }
 }
 
@@ -23,6 +24,15 @@ it.each([
   expect(result.events).toHaveLength(1)
   expect(shop.outboxRows.items()).toHaveLength(1)
   expect(warn.mock.calls).toEqual([[expect.stringContaining('transact takes one argument'), {}]])
+})
+
+it.each([
+  ['throws', { warn: () => JSON.parse('not JSON') }],
+  ['lacks `warn`', { info: () => {} }],
+])('`transact` with a second argument still writes if its logger %s', async (_, logger) => {
+  const { shop, outbox } = setup(logger as never)
+  await Reflect.apply(outbox.transact, outbox, [{ events: [EVENT] }, {}])
+  expect(shop.outboxRows.items()).toHaveLength(1)
 })
 
 it('`transact` is silent as the callback of `map`', async () => {
