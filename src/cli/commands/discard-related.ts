@@ -1,12 +1,12 @@
 import { isOutboxError } from '../../base/errors.ts'
-import { isText, omitUndefined } from '../../base/options.ts'
+import { omitUndefined } from '../../base/options.ts'
 import { type EventList, stopListed } from '../../ops/dead-letters/discard-listed.ts'
 import {
   type DiscardRelatedSummary,
   type StopFanOutResult,
   stopFanOut,
 } from '../../ops/dead-letters/discard-related.ts'
-import type { EventRef } from '../../ops/find/find-event.ts'
+import { type EventRef, isTooLong } from '../../ops/find/find-event.ts'
 import { splitIds } from '../../ops/find/pasted-id.ts'
 import { isInLedger, oneId, resolveIdsToChange } from '../../ops/find/resolve-ids.ts'
 import type { SearchOptions } from '../../ops/find/search.ts'
@@ -83,7 +83,8 @@ async function readArguments(
   search: SearchOptions,
 ): Promise<EventRef | EventList> {
   const [first = '', second = ''] = args
-  if (args.length === 2 && args.every(isText))
+  if (args.length === 2 && args.includes('')) throw usageError('An id, source or key cannot be empty.')
+  if (args.length === 2 && !isTooLong(first, second))
     return { ids: args, pair: { source: first, key: withoutLineEnd(second) } }
   if (args.length > 1) return { ids: args }
   if (splitIds(first).length > 1 && !(await isInLedger(checkSystem('discard', system), first))) return { ids: args }

@@ -1,6 +1,6 @@
 import { OutboxError } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
-import { checkRef, type EventRef, findEvent, isStored, mayHaveOtherId } from '../find/find-event.ts'
+import { type EventRef, findEvent, isStored, mayHaveOtherId } from '../find/find-event.ts'
 import { type FoundEvents, findEvents } from '../find/find-events.ts'
 import { spellingsOf } from '../find/pasted-id.ts'
 import { NOT_IN_SOURCE, pluralize } from '../format.ts'
@@ -25,7 +25,6 @@ export async function stopListed(
   resumption: Resumption,
 ): Promise<StopFanOutResult> {
   const { system, act, search } = checkStop(outbox, options)
-  if (pair !== undefined) checkRef('discardRelated', pair)
   const named = pair && (await findEvent(system, pair, search))
   options.signal?.throwIfAborted()
   if (named !== undefined && isStored(named)) {

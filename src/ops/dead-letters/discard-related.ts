@@ -2,7 +2,7 @@ import { KEYS_PER_READ } from '../../aws/batch-read.ts'
 import { chunksOf } from '../../base/chunks.ts'
 import { OutboxError } from '../../base/errors.ts'
 import { checkOptions, invalidSetting, isText, omitUndefined } from '../../base/options.ts'
-import { isDeclined, isGivenUp, placeInHold, stateOf } from '../../ledger/format/state.ts'
+import { isGivenUp, placeInHold, stateOf, wasHandled } from '../../ledger/format/state.ts'
 import { stopLedgerEntries } from '../../ledger/operations/change-ledger-entry.ts'
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { checkBooleans } from '../check-booleans.ts'
@@ -169,7 +169,7 @@ export function checkStop(
 }
 
 const NOT_FOUND =
-  'Event not found. It was never written, or it has expired, or only a scan finds it: use its source and key, as in `discard <source> <key> --related`.'
+  'Event not found. It was never written, or it has expired, or only a scan finds it: add --scan, or use its source and key, as in `discard <source> <key> --related`.'
 
 /**
  * Whether this ledger row must be discarded last, after all follow-up events have been visited. That applies to rows
@@ -185,8 +185,6 @@ const entryKey = (entry: LedgerEntry): string => `${handlerKey(entry)} ${entry.i
 
 const stateName = ({ row, parts }: LedgerEntry): string =>
   row === undefined ? (parts > 0 ? 'unknown' : 'not started') : stateNameOfRow(row)
-
-const hasRun = ({ row }: LedgerEntry): boolean => stateOf(row) === 'handled' && !isDeclined(row)
 
 /**
  * Stops distinct events and their follow-up events in one walk, with all dead letters last. Stopping one event after
@@ -293,7 +291,8 @@ export async function stopEvents(
     const causes: LedgerEntry[] = []
     for (const some of chunksOf(named, KEYS_PER_READ)) {
       const events = await Promise.all(some.map(read))
-      for (const { id, ledgerEntries } of events) if (ledgerEntries.filter(isSelected).some(hasRun)) handled.add(id)
+      for (const { id, ledgerEntries } of events)
+        if (ledgerEntries.some((one) => isSelected(one) && wasHandled(one.row))) handled.add(id)
       causes.push(...(await visit(events)))
       if (signal?.aborted) break
     }

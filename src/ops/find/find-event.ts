@@ -60,12 +60,16 @@ export function checkRef(owner: string, ref: EventRef): void {
   const isPlace = isText(group) && Number.isSafeInteger(sequence) && sequence >= 0
   if (!isText(id) && !(isText(source) && (isText(key) || isPlace)))
     throw invalidSetting(owner, 'must be an event id, a source and a key, or a source, a group and a sequence')
-  if (Buffer.byteLength(`${source}${key ?? group}`) > MAX_NAME_BYTES)
+  if (isTooLong(source, key ?? group))
     throw invalidSetting(owner, 'must name an event with a shorter source, key or group')
 }
 
-/** The size limit for a source plus a key or group. Together they must fit into a DynamoDB partition key. */
 const MAX_NAME_BYTES = 1536
+
+/** Whether no event can have this source and key or group. Together they must fit into a DynamoDB partition key. */
+export function isTooLong(source: string, name: string): boolean {
+  return Buffer.byteLength(`${source}${name}`) > MAX_NAME_BYTES
+}
 
 /**
  * Returns the event id that the ledger and DLQs use for an outbox row's event. If another program wrote the row, the

@@ -147,6 +147,7 @@ describe('`discard --related` with a list', () => {
         code: EXIT.refused,
         words: expect.stringMatching(/Nothing was discarded.* 2 ids .*Add --scan/),
       })
+    expect(await shop.stop(ids[0])).toMatchObject({ code: EXIT.refused, words: expect.stringContaining('add --scan') })
     expect(await shop.scan(shop.ledger.tableName)).toEqual(before)
     expect(await shop.stop(dead, later)).toMatchObject({ code: EXIT.ok, json: { rows: 3 } })
     expect(await shop.stop(dead, later, ...ids, '--scan')).toMatchObject({ code: EXIT.ok, json: { rows: 4 } })
@@ -190,8 +191,24 @@ describe('`discard --related` with two arguments', () => {
     expect(await shop.stop(`${a}\r`, `${b}\r`)).toMatchObject({ code: EXIT.ok, json: { rows: 4 } })
     expect(await shop.stop(UNKNOWN, c)).toMatchObject({ code: EXIT.incomplete, json: { missing: [UNKNOWN] } })
     expect(await shop.stop(d, d)).toMatchObject({ code: EXIT.ok, json: { id: d, rows: 2 } })
-    expect(await shop.stop('', e)).toMatchObject({ code: EXIT.ok, json: { id: e, rows: 2 } })
+    expect(await shop.stop('\r', e)).toMatchObject({ code: EXIT.ok, json: { id: e, rows: 2 } })
     expect(await shop.ran()).toEqual([])
+  })
+
+  it('takes the lines of two files, which are too long for a source and a key', async () => {
+    const shop = await openShop()
+    const [a, b] = await shop.queued('a', 'b')
+    const lines = (id: string) => `${id}\n`.repeat(50)
+    expect(await shop.stop(lines(a), lines(b))).toMatchObject({ code: EXIT.ok, json: { rows: 4 } })
+  })
+
+  it('refuses an empty source or key, as from an unset variable', async () => {
+    const shop = await openShop()
+    const [cause] = await shop.queued('a')
+    const refusal = { code: EXIT.refused, words: expect.stringContaining('cannot be empty') }
+    expect(await shop.stop('', cause)).toMatchObject(refusal)
+    expect(await shop.stop(cause, '')).toMatchObject(refusal)
+    expect(await shop.ran()).toEqual(['pay a', 'send a'])
   })
 
   it('does not take the key of a mistyped source for an id', async () => {
@@ -201,7 +218,6 @@ describe('`discard --related` with two arguments', () => {
     for (const pair of [
       ['shpo', cause],
       ['shop', 'typo'],
-      ['shop', ''],
       [UNKNOWN, UNKNOWN_TOO],
     ])
       expect(await shop.stop(...pair), pair.join()).toMatchObject(refusal)

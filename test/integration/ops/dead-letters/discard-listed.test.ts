@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import { stopListed } from '../../../../src/ops/dead-letters/discard-listed.ts'
-import type { DiscardRelatedOptions, OutboxSystem } from '../../../../src/ops/index.ts'
+import { type DiscardRelatedOptions, type OutboxSystem, replay } from '../../../../src/ops/index.ts'
 import { createResumption } from '../../../../src/ops/stored-messages/resumption.ts'
 import { openFanOut } from '../../../support/fan-out.ts'
 import { asks, atEachRequest, followedBy, readsIndex, refused, unanswered } from '../../../support/wire.ts'
-import { HOUR, openWiredShop, WHY } from '../../../support/wired-shop.ts'
+import { HOUR, MINUTE, openWiredShop, WHY } from '../../../support/wired-shop.ts'
 import { openWiredWorkers } from '../../../support/wired-workers.ts'
 
 const stop = (system: OutboxSystem, ids: readonly string[], options: Partial<DiscardRelatedOptions> = {}) =>
@@ -107,6 +107,18 @@ it.for([true, false])('counts a follow-up event once if the list names it too (d
     summary: { stopped: true, effects: 2, rows: 3, handled: [id] },
     followUps: { 'mail.due': 2 },
   })
+})
+
+it('names an event as handled even if its replay has failed since', async () => {
+  const shop = openWiredShop()
+  shop.failOnly('pay never')
+  const ids = await shop.order(['once', 'never'])
+  shop.failOnly('pay once', 'pay never')
+  shop.skip(MINUTE)
+  await replay(shop.system, { source: 'shop', handlers: ['c/pay'], onEstimate: () => true, ...WHY })
+  await shop.run(MINUTE)
+  expect(await shop.listed()).toContain('once dead')
+  expect((await stop(shop.system, ids, { dryRun: true })).summary.handled).toEqual([ids[0]])
 })
 
 it('discards a dead letter that exists only in the DLQ', async () => {
