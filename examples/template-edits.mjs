@@ -47,8 +47,12 @@ export function encryptionKey(template, keyArn) {
   for (const [id, { Type, Properties }] of Object.entries(template.Resources)) {
     // Operators get the key with their first policy. The further ones have no room for it.
     if (!/^AWS::IAM::((Managed|Role)?Policy|Role)$/.test(Type) || /^OperatorPolicy\d+Part$/.test(id)) continue
-    for (const policy of Properties.Policies ?? [Properties])
-      if (/"(dynamodb|sqs):/.test(JSON.stringify(policy))) allow(policy, KEY_ACTIONS, keyArn)
+    for (const policy of [Properties.Policies ?? Properties].flat()) {
+      if (!/"(dynamodb|sqs):/.test(JSON.stringify(policy))) continue
+      if (Array.isArray(policy.PolicyDocument?.Statement)) allow(policy, KEY_ACTIONS, keyArn)
+      else
+        warn(`A policy of ${id} has no plain list of statements. If it needs the key, allow ${KEY_ACTIONS.join(', ')}.`)
+    }
   }
 }
 
@@ -62,7 +66,7 @@ export function vpc(template, { subnetIds, securityGroupIds } = {}) {
   for (const { id, fn, policyId } of generatedFunctions(template)) {
     fn.Properties.VpcConfig = structuredClone({ SubnetIds: subnetIds, SecurityGroupIds: securityGroupIds })
     if (policyId === undefined) {
-      console.error(`warning: ${id} has lost its generated policy. Allow its role ${NETWORK_ACTIONS.join(', ')}.`)
+      warn(`${id} has lost its generated policy. Allow its role ${NETWORK_ACTIONS.join(', ')}.`)
       continue
     }
     // Lambda creates the network interfaces later, so there is no narrower resource.
@@ -99,7 +103,7 @@ export function keepRelayed({ Resources }, { days } = {}) {
  */
 export function throwawayStage(template) {
   for (const table of tablesOf(template))
-    for (const replica of table.Replicas) replica.DeletionProtectionEnabled = false
+    for (const replica of table.Replicas) if (!isReference(replica)) replica.DeletionProtectionEnabled = false
   for (const [id, resource] of Object.entries(template.Resources)) {
     if (resource.DeletionPolicy) Object.assign(resource, { DeletionPolicy: 'Delete', UpdateReplacePolicy: 'Delete' })
     if (resource.Type?.startsWith('AWS::CloudWatch::')) delete template.Resources[id]
@@ -150,11 +154,11 @@ function all({ Resources }, type) {
     .map((resource) => (resource.Properties ??= {}))
 }
 
-/** Returns the properties of the tables. Throws if an earlier edit has given a generated table another type. */
+/** Returns the properties of the tables. Warns if an earlier edit has given a generated table another type. */
 function tablesOf(template) {
   for (const [id, { Type }] of Object.entries(template.Resources))
     if (GENERATED_TABLE.test(id) && Type !== TABLE)
-      throw new Error(`${id} is no longer of type ${TABLE}. Call this edit before you change the type`)
+      warn(`${id} is no longer of type ${TABLE}, so set its encryption and deletion protection yourself.`)
   return all(template, TABLE)
 }
 
@@ -163,14 +167,14 @@ function tablesOf(template) {
  * logical ids, because an edit can replace any property. A renamed or copied function is found by its `DependsOn`.
  */
 function generatedFunctions({ Resources }) {
-  const policies = Object.keys(Resources).filter((id) => /RoleDefaultPolicy[0-9A-F]{8}$/.test(id))
+  const policies = Object.keys(Resources).filter((id) => id.includes('RoleDefaultPolicy'))
   return Object.entries(Resources).flatMap(([id, fn]) => {
-    if ([RELAY, SWEEPER, VERIFIER].includes(id) || CONSUMER_FUNCTION.test(id)) {
-      const name = id.replace(/(Function)?[0-9A-F]{8}$/, '')
-      return [{ id, fn, policyId: policies.find((one) => one.startsWith(`${name}RoleDefaultPolicy`)) }]
-    }
-    const policyId = policies.find((one) => [fn.DependsOn].flat().includes(one))
-    return fn.Type === 'AWS::Lambda::Function' && policyId ? [{ id, fn, policyId }] : []
+    const dependency = policies.find((one) => [fn.DependsOn].flat().includes(one))
+    const hasKnownId = [RELAY, SWEEPER, VERIFIER].includes(id) || CONSUMER_FUNCTION.test(id)
+    if (!hasKnownId && !(fn.Type === 'AWS::Lambda::Function' && dependency)) return []
+    const isItsRole = (role) => isDeepStrictEqual(fn.Properties.Role, { 'Fn::GetAtt': [role?.Ref, 'Arn'] })
+    const attached = policies.find((one) => [Resources[one].Properties.Roles].flat().some(isItsRole))
+    return [{ id, fn, policyId: attached ?? dependency }]
   })
 }
 
@@ -180,6 +184,10 @@ function allow({ PolicyDocument: { Statement } }, actions, Resource) {
   const earlier = Statement.find((one) => isDeepStrictEqual({ ...one, Resource }, statement))
   if (earlier === undefined) Statement.push(statement)
   else earlier.Resource = [...new Set([earlier.Resource, Resource].flat())]
+}
+
+function warn(text) {
+  console.error(`warning: ${text}`)
 }
 
 function isReference(value) {

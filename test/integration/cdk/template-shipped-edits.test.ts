@@ -162,11 +162,51 @@ describe('after an edit of your own', () => {
     expect(JSON.stringify(template.Resources[id])).toContain(KEY)
   })
 
-  it.each([WITH_KEY, 'edits.throwawayStage(template)'])('%s does not skip a table of another type', async (edit) => {
+  it.each([WITH_KEY, 'edits.throwawayStage(template)'])('%s warns of a table of another type', async (edit) => {
     const retype = `Resources.OutboxConsumerLedger5EE5C903.Type = 'AWS::DynamoDB::Table'`
-    const { code, err } = await (await openProject()).run(`${retype}; ${edit}`)
-    expect(code).toBe(2)
-    expect(err).toContain('OutboxConsumerLedger5EE5C903 is no longer of type')
+    const { err } = await (await openProject()).generate(`${retype}; ${edit}`)
+    expect(err).toMatch(/^warning: OutboxConsumerLedger5EE5C903 is no longer of type.*\n$/)
+  })
+
+  it('a copy with a policy under a name of your own joins the VPC', async () => {
+    const copy = `Resources.CopyRoleDefaultPolicy = structuredClone(Resources.ConsumerRoleDefaultPolicy2C8B36A4)
+      Resources.CopyRoleDefaultPolicy.Properties.Roles = ['own']
+      Resources.Copy = { ...structuredClone(Resources.ConsumerFunction40CB859D), DependsOn: 'CopyRoleDefaultPolicy' }
+      Resources.Copy.Properties.Role = 'arn:aws:iam::111111111111:role/own'`
+    const { Resources } = (await (await openProject()).generate(`${copy}; ${IN_VPC}`)).template
+    expect(Resources['Copy']?.Properties).toHaveProperty('VpcConfig')
+    expect(JSON.stringify(Resources['CopyRoleDefaultPolicy'])).toContain('ec2:CreateNetworkInterface')
+  })
+
+  it("a function that shares another's role gets the permissions for the VPC in that role", async () => {
+    const share = `Resources.OutboxSweeperD9EF836C.Properties.Role = relay.Role`
+    const { Resources } = (await (await openProject()).generate(`${share}; ${IN_VPC}`)).template
+    expect(Resources['OutboxSweeperD9EF836C']?.DependsOn).toContain('OutboxRelayRoleDefaultPolicyD93D9D55')
+  })
+
+  const STATEMENT = `{ Effect: 'Allow', Action: 'sqs:SendMessage', Resource: '*' }`
+  const INLINE = `{ PolicyName: 'own', PolicyDocument: { Statement: [${STATEMENT}] } }`
+  const ifOn = (value: string): string => `{ 'Fn::If': ['IsOn', ${value}, { Ref: 'AWS::NoValue' }] }`
+  const CONDITION = `template.Conditions = { ...template.Conditions, IsOn: { 'Fn::Equals': ['a', 'a'] } }`
+
+  it.each([
+    ['a condition around the list', ifOn(`[${INLINE}]`)],
+    ['a condition around one policy', `[${ifOn(INLINE)}]`],
+    ['a statement outside a list', `[{ PolicyName: 'own', PolicyDocument: { Statement: ${STATEMENT} } }]`],
+  ])('the key warns of inline policies with %s, and leaves them alone', async (_, policies) => {
+    const edit = `${CONDITION}; ${ROLE}.Policies = ${policies}; ${WITH_KEY}`
+    const { template, err } = await (await openProject()).generate(edit)
+    expect(JSON.stringify(template.Resources['OutboxRelayRole97A1E0CF'])).not.toContain(KEY)
+    expect(err).toMatch(/^warning: .*OutboxRelayRole97A1E0CF.*kms:Decrypt.*\n$/)
+  })
+
+  it('a throwaway stage leaves a conditional replica valid', async () => {
+    const replica = `table.Replicas.push(${ifOn(`{ Region: 'eu-west-1' }`)})`
+    const { template } = await (await openProject()).generate(
+      `${CONDITION}; ${replica}; edits.throwawayStage(template)`,
+    )
+    const [, added] = Object(template.Resources['OutboxTableF17138FA']?.Properties['Replicas'])
+    expect(Object.keys(added)).toEqual(['Fn::If'])
   })
 })
 
