@@ -822,6 +822,7 @@ describe('webhooks', () => {
       [signWebhook(thin, SECRET), /must send snapshot events/],
       [signWebhook(thin, 'wrong'), /signing secret/],
       [{ headers: {} }, /signing secret/],
+      [{ headers: { 'stripe-signature': 't=1,v1=' }, body: '{}' }, /signing secret/],
     ] as const) {
       assert.equal((await webhook.handler(request)).statusCode, 400)
       assert.match(String(warn.mock.calls.at(-1)?.arguments[0]), advice)

@@ -15,9 +15,9 @@ export async function handler(request: HttpRequest): Promise<Reply> {
   } catch (error) {
     // Do not log the error, because it contains the body.
     console.warn(
-      error instanceof Stripe.errors.StripeSignatureVerificationError
-        ? "Rejected a webhook. If Stripe sent it, check the endpoint's signing secret."
-        : 'Rejected a webhook with a valid signature. The endpoint must send snapshot events, and not thin events.',
+      /thin event/.test(String(error))
+        ? 'Rejected a thin event. The endpoint must send snapshot events.'
+        : "Rejected a webhook. If Stripe sent it, check the endpoint's signing secret.",
     )
     return json(400, { error: 'Invalid signature or body' })
   }
