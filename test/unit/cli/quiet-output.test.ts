@@ -96,9 +96,9 @@ const SHOWN_IN = {
   '--with-consumer': 'verify redrive discard pause resume replay forget doctor',
   '--relay': 'map doctor console',
   '--sweeper': 'doctor console',
-  '--worker-source': 'status show list verify redrive discard forget doctor console',
+  '--worker-source': 'status show list search verify redrive discard forget doctor console',
 }
-const ALL = 'status dead-letters show list map verify redrive discard pause resume replay forget doctor console'
+const ALL = 'status dead-letters show list search map verify redrive discard pause resume replay forget doctor console'
 
 it.each(Object.entries(SHOWN_IN))(
   '`--help` lists `%s` only for the commands that use the flag',
