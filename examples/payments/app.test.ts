@@ -398,6 +398,13 @@ describe('after the table of orders is restored,', () => {
     await expectTotals({ declines: 2 })
     assert.equal((await show(orderId)).status, 'pending')
   })
+
+  test('a declined try that succeeds this time gets its receipt, and not a conflict', async () => {
+    const orderId = await place('pm_declined')
+    await restore(orderId, { card: 'pm_visa', paymentId: undefined, outcome: undefined })
+    for (const { type, handler } of [CREATION, CHARGE]) await replayType(type, handler)
+    await expectTotals({ ...PAID, declines: 1 })
+  })
 })
 
 describe('a charge', () => {

@@ -62,6 +62,7 @@ it.each<[string, Build, RegExp]>([
   ['a reservation of 1', (stack) => consume(reserving(stack, 1), 2), /reserve 2, .* concurrency of 2,.*one group/],
   ['an alias', (stack) => consume(reserving(stack, 5).addAlias('live')), /of 5/],
   ['a version', (stack) => consume(reserving(stack, 5).currentVersion), /of 5/],
+  ['latestVersion', (stack) => consume(reserving(stack, 5).latestVersion), /of 5/],
   [
     'a second mapping',
     (stack) => consume(alsoReads(reserving(stack, 5), { maxConcurrency: 3 }), 3),
@@ -141,6 +142,13 @@ it.each<[string, (mapping: CfnEventSourceMapping) => void]>([
   ['sets the maximum', (mapping) => mapping.addPropertyOverride('ScalingConfig.MaximumConcurrency', 5)],
   ['disables it', (mapping) => mapping.addPropertyOverride('Enabled', false)],
   ['may disable it', (mapping) => mapping.addPropertyOverride('Enabled', new CfnParameter(mapping.stack, 'On').value)],
+  [
+    'may leave it out',
+    (mapping) => {
+      const expression = Fn.conditionEquals(mapping.stack.region, 'eu-west-2')
+      mapping.cfnOptions.condition = new CfnCondition(mapping.stack, 'IsActive', { expression })
+    },
+  ],
   [
     'may set the maximum',
     (mapping) => {

@@ -162,10 +162,25 @@ describe('after an edit of your own', () => {
     expect(JSON.stringify(template.Resources[id])).toContain(KEY)
   })
 
-  it.each([WITH_KEY, 'edits.throwawayStage(template)'])('%s warns of a table of another type', async (edit) => {
-    const retype = `Resources.OutboxConsumerLedger5EE5C903.Type = 'AWS::DynamoDB::Table'`
-    const { err } = await (await openProject()).generate(`${retype}; ${edit}`)
-    expect(err).toMatch(/^warning: OutboxConsumerLedger5EE5C903 is no longer of type.*\n$/)
+  it.each([
+    [WITH_KEY, 'OutboxTableF17138FA'],
+    ['edits.throwawayStage(template)', 'OutboxConsumerLedger5EE5C903'],
+  ])('%s warns if %s has another type', async (edit, id) => {
+    const { err } = await (await openProject()).generate(`Resources.${id}.Type = 'AWS::DynamoDB::Table'; ${edit}`)
+    expect(err).toMatch(new RegExp(`^warning: ${id} is no longer of type.*\\n$`))
+  })
+
+  it('a new key does not join a statement that denies the old one', async () => {
+    const old = KEY.replace('1234abcd', '0000abcd')
+    const deny = `${POLICY}.Properties.PolicyDocument.Statement.at(-1).Effect = 'Deny'`
+    const { template } = await (await openProject()).generate(`${WITH_KEY.replace(KEY, old)}; ${deny}; ${WITH_KEY}`)
+    const { Statement } = Object(
+      template.Resources['OutboxRelayRoleDefaultPolicyD93D9D55']?.Properties['PolicyDocument'],
+    )
+    expect(Statement.slice(-2)).toMatchObject([
+      { Effect: 'Deny', Resource: old },
+      { Effect: 'Allow', Resource: KEY },
+    ])
   })
 
   it('a copy with a policy under a name of your own joins the VPC', async () => {

@@ -80,6 +80,7 @@ it.each<[string, (cause: string, id: string) => Error]>([
   ['brackets', (cause, id) => new Error(`[${id}] ${cause}`)],
   ['a path', (cause, id) => new Error(`GET /requests/${id}/log: ${cause}`)],
   ['the last word of a sentence', (cause, id) => new Error(`${cause} in ${id}.`)],
+  ['two places', (cause, id) => new Error(`[${id}] ${cause} in ${id}`)],
   ['a longer prefix', (cause, id) => new Error(`${cause} in cs_test_${id}`)],
   ['a message in JSON', (code, id) => json({ message: `${id} has failed`, code })],
   ['the name of a property', (code, id) => json({ [id]: { code } })],

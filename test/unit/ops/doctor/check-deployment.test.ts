@@ -635,6 +635,7 @@ describe("a consumer's reserved concurrency", () => {
 
   it.each<[string, number, readonly MappingFacts[], RegExp]>([
     ['a missing maximum', 999, [reader({})], /has no maximum concurrency: .*at most 999/],
+    ['a maximum of 3, if it is 2', 2, [reader({ maxConcurrency: 3 })], /: give the mapping .* at most 2,/],
     ['a higher maximum', 5, [reader({ maxConcurrency: 6 })], /concurrency of 6: .*at most 5/],
     ['the sum of two', 5, [reader({ maxConcurrency: 3 }), jobs({ maxConcurrency: 3 })], /of 6: .*sum of at most 5/],
     ['any maximum, if it is 1', 1, [reader({ maxConcurrency: 2 })], /: reserve 2, .*concurrency of 2,.*one group/],
@@ -667,6 +668,11 @@ describe("a consumer's reserved concurrency", () => {
       },
     )
     expect(notes.map(({ ownFunction }) => ownFunction)).toEqual([undefined, true])
+  })
+
+  it("does not count the mapping of another consumer's function", () => {
+    const other = { name: 'second', handlerName: 'other', mappings: [jobs({ maxConcurrency: 5 })] }
+    expect(notesOf(5, { mappings: [reader({ maxConcurrency: 5 })] }, other)).toEqual([])
   })
 
   it('counts a mapping once if two consumers list it', () => {
