@@ -83,6 +83,15 @@ describe('`discard --related` with a list', () => {
     expect(await shop.stop(...list)).toMatchObject({ code: EXIT.ok, json: { stopped: true, rows: 0 } })
   })
 
+  it('does not split the id of another program that has two lines', async () => {
+    const shop = await openShop()
+    const event = { specversion: '1.0', id: 'one\ntwo', source: 'other', type: 'order.placed', data: 'bad' }
+    shop.queue.accept({ MessageBody: JSON.stringify(event), MessageGroupId: 'g', MessageDeduplicationId: 'd' })
+    await shop.run()
+    const id = 'other/one\ntwo'
+    expect(await shop.stop(id)).toMatchObject({ code: EXIT.ok, json: { id } })
+  })
+
   it('takes the lines of a file as one argument', async () => {
     const shop = await openShop()
     const ids = await shop.queued('a', 'b', 'c')
@@ -107,6 +116,14 @@ describe('`discard --related` with a list', () => {
     })
     expect(await shop.ran()).toEqual([...before, 'pay kept', 'send kept'].sort())
     expect(shop.deadLetters.depth().visible).toBe(0)
+  })
+
+  it('keeps other problems beside a missing id, and names no single event', async () => {
+    const shop = await openShop()
+    const [id] = await shop.queued('a')
+    const { json } = await shop.stop(id, UNKNOWN, '--handler', 'shop/typo')
+    expect(json.problems).toEqual([expect.stringContaining('No handler'), expect.stringContaining('not found')])
+    expect(json.id).toBeUndefined()
   })
 
   it('exits with 1 if all ids are missing', async () => {
@@ -162,6 +179,7 @@ describe('`discard --related` with a list', () => {
       const Item = { ...Object.fromEntries(Object.entries(texts).map(([name, S]) => [name, { S }])), ...numbers }
       await engine.client.send(new PutItemCommand({ TableName: shop.system.outboxTable, Item }))
     }
+    expect((await shop.cli('--related', '--json', 'shop/one', 'one', 'two')).json.rows).toBe(4)
     expect(await shop.stop('shop/one\r', 'two')).toMatchObject({ code: EXIT.ok, json: { rows: 4 } })
     expect(await shop.ran()).toEqual([])
   })

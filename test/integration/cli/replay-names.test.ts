@@ -258,6 +258,13 @@ describe('`replay` says once that it skips follow-up events and cancels', () => 
       expect((await type(...args, ...PAY)).said, `${args}`).not.toMatch(SKIPS)
   })
 
+  it('and does not repeat the advice for named events', async () => {
+    const { type } = await openShop(['1'])
+    const named = ['shop', '1', '--handler', 'shop/mail']
+    expect((await type(...named)).said.match(/--with-events/g)).toHaveLength(1)
+    expect((await type(...named, '--json')).said).not.toContain('by name')
+  })
+
   it('and advises naming the events of a source that lack a follow-up', async () => {
     const { type } = await openShop(['1'])
     const advice = /no follow-up .* a sound run can have that mark too\. .* by name and with --with-events/

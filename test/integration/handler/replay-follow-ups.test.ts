@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { isOutboxError } from '../../../src/base/errors.ts'
-import { on } from '../../../src/consumer/index.ts'
+import { createLedger, on, processOnce } from '../../../src/consumer/index.ts'
 import { redrive, replay } from '../../../src/ops/index.ts'
 import { upTo } from '../../support/up-to.ts'
 import { ANN, DAY, fail, MINUTE, openWiredShop, type Run, type WiredShop } from '../../support/wired-shop.ts'
@@ -115,6 +115,35 @@ describe('a handler with `eventsAgain`', () => {
   })
 })
 
+it.each([
+  [{ eventsAgain: false }, { withEvents: true }],
+  [{ eventsAgain: true }, {}],
+])('a replay that was parked in a held group writes its events, with %j and %j', async (options, flags) => {
+  const shop = openShop({ handler: { ...options, onDeadLetter: 'hold' } })
+  await shop.order([1, 2], 'g')
+  shop.handle = fail
+  await replayAll(shop, flags)
+  expect(await shop.listed()).toEqual(['1 dead', '2 parked'])
+  shop.handle = markPaid({ events: [RECEIPT] })
+  await redrive(shop.system, { select: { all: true }, ...ANN })
+  await shop.run(MINUTE)
+  expect(rowsOf(shop, 'receipt.due')).toHaveLength(2)
+})
+
+it.each([
+  [true, 2],
+  [false, 1],
+])('`processOnce` with `eventsAgain: %s` has written %i events after a second round', async (eventsAgain, written) => {
+  const shop = openShop()
+  const { clock, outbox } = shop
+  const ledger = createLedger({ client: shop.direct.dynamo, tableName: shop.ledgerTable, clock })
+  const logger = { info: () => {}, warn: () => {}, error: () => {} }
+  const options = { consumer: 'c', handler: 'pay', eventId: 'a', eventsAgain, clock, outbox, logger }
+  for (const round of [0, clock.now()])
+    await processOnce(ledger, { ...options, round }, (ctx) => ctx.commit([], { events: [RECEIPT] }))
+  expect(rowsOf(shop, 'receipt.due')).toHaveLength(written)
+})
+
 describe('a replay that skips events warns for each commit', () => {
   it('that has saved items without an event that may be new, and logs neither keys nor data', async () => {
     const shop = openShop()
@@ -153,6 +182,14 @@ describe('a replay that skips events warns for each commit', () => {
     await replayAll(shop)
     expect(shop.done).toEqual(['pay 1', 'pay 1'])
     expect(mayBeNew(shop)).toMatchObject([{ types: ['x'.repeat(128)] }])
+  })
+
+  it('and names at most ten types', async () => {
+    const shop = openShop()
+    await shop.order([1])
+    shop.handle = markPaid({ events: upTo(11).map((n) => ({ ...RECEIPT, type: `type.${n}` })) })
+    await replayAll(shop)
+    expect(mayBeNew(shop)).toMatchObject([{ events: 11, types: upTo(10).map((n) => `type.${n}`) }])
   })
 
   it('but gives no warning to a script that stops at the first one', async () => {

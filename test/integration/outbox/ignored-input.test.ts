@@ -54,3 +54,9 @@ it.each([true, false])('a call that cancels a key and writes it is told to use a
   })
   expect(shop.outboxRows.items()).toEqual([])
 })
+
+it('two writes to one item are told to be combined, even beside a cancel', async () => {
+  const write = { Delete: { TableName: 'orders', Key: { id: { S: '1' } } } }
+  const call = setup().outbox.transact({ writes: [write, write], cancels: [{ source: 'shop', key: 'other' }] })
+  await expect(call).rejects.toThrow('Combine them')
+})

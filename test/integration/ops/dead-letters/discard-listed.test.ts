@@ -1,9 +1,11 @@
+import { PutItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
+import { hashedId } from '../../../../src/event/legacy-id.ts'
 import { stopListed } from '../../../../src/ops/dead-letters/discard-listed.ts'
 import { type DiscardRelatedOptions, type OutboxSystem, replay } from '../../../../src/ops/index.ts'
 import { createResumption } from '../../../../src/ops/stored-messages/resumption.ts'
 import { openFanOut } from '../../../support/fan-out.ts'
-import { asks, atEachRequest, followedBy, readsIndex, refused, unanswered } from '../../../support/wire.ts'
+import { asks, atEachRequest, followedBy, precededBy, readsIndex, refused, unanswered } from '../../../support/wire.ts'
 import { HOUR, MINUTE, openWiredShop, WHY } from '../../../support/wired-shop.ts'
 import { openWiredWorkers } from '../../../support/wired-workers.ts'
 
@@ -130,6 +132,82 @@ it('discards a dead letter that exists only in the DLQ', async () => {
   }
   expect((await stop(shop.system, ids)).summary.missing).toBeUndefined()
   expect(await shop.listed()).toEqual([])
+})
+
+describe('finding the events of a list', () => {
+  /** The consumer knows its handler, and three events wait in the outbox. */
+  async function openPending() {
+    const shop = openWiredShop()
+    shop.fix()
+    await shop.order(['first'])
+    const ids = [
+      await shop.write({ key: 'a' }),
+      await shop.write({ key: 'b' }),
+      await shop.write({ key: 'c' }),
+    ] as const
+    /** Gives the row of an event another id, and adds fields to its body. */
+    const rewrite = async (key: string, id: string, fields = {}): Promise<void> => {
+      const row = shop.outboxRows.items().find(({ pk }) => pk?.S === `K#shop/${key}`)
+      const body = { S: JSON.stringify({ ...JSON.parse(row?.['body']?.S ?? ''), id, ...fields }) }
+      const Item = { ...row, id: { S: id }, body }
+      await shop.direct.dynamo.send(new PutItemCommand({ TableName: shop.direct.outboxTable, Item }))
+    }
+    return { shop, ids, rewrite }
+  }
+
+  it('refuses an id that two rows have, before any write', async () => {
+    const { shop, ids, rewrite } = await openPending()
+    await rewrite('b', ids[0])
+    const before = shop.rows.items()
+    await expect(stop(shop.system, ids)).rejects.toThrow(`2 events have the id ${ids[0]}`)
+    expect(shop.rows.items()).toEqual(before)
+  })
+
+  it('spares an event that has taken the key of a listed one since the scan', async () => {
+    const { shop, ids, rewrite } = await openPending()
+    const reuse = precededBy(() => rewrite('a', shop.clock.id()))
+    shop.operator.once(asks('GetItem', 'K#shop/a'), reuse)
+    expect((await stop(shop.system, ids)).summary.missing).toEqual([ids[0]])
+    await shop.run(HOUR)
+    expect(shop.done).toEqual(['pay first', 'pay a'])
+  })
+
+  it('does not take an earlier event with the same hashed id for the listed one', async () => {
+    const { shop, ids, rewrite } = await openPending()
+    const id = hashedId('shop', 'a')
+    await rewrite('a', id, { life: String(shop.clock.now()) })
+    await shop.run()
+    shop.skip(HOUR)
+    await rewrite('a', id, { life: String(shop.clock.now()) })
+    const { summary } = await stop(shop.system, [id, ids[1], ids[2]], { dryRun: true })
+    expect(summary.counts).toEqual({ 'c/pay': { 'not started': 1 } })
+  })
+
+  it('reaches a second consumer if the ledger row of the first does not name its event', async () => {
+    const shop = openWiredShop({ consumers: ['c', 'd'] })
+    shop.fix()
+    await shop.order(['first'])
+    const id = await shop.write({ key: 'a' })
+    await shop.relayPending()
+    const before = await stop(shop.system, [id], { handler: 'c/pay' })
+    expect(before.summary.rows).toBe(1)
+    const { pk, sk } = shop.rows.items().find((row) => row['pk']?.S?.includes(id)) ?? {}
+    const forget = { UpdateExpression: 'REMOVE #event', ExpressionAttributeNames: { '#event': 'event' } }
+    const Key = { pk, sk } as never
+    await shop.direct.dynamo.send(new UpdateItemCommand({ TableName: shop.ledgerTable, Key, ...forget }))
+    expect((await stop(shop.system, [id])).summary.counts).toEqual({ 'd/pay': { 'not started': 1 } })
+  })
+
+  it('reports no id as missing after Ctrl-C', async () => {
+    const { shop, ids } = await openPending()
+    const interrupt = new AbortController()
+    shop.operator.once(
+      asks('ReceiveMessage'),
+      followedBy(() => interrupt.abort()),
+    )
+    const stopping = stop(shop.system, [...ids, shop.clock.id()], { signal: interrupt.signal })
+    await expect(stopping).rejects.toMatchObject({ name: 'AbortError' })
+  })
 })
 
 describe('a list of events for workers', () => {
