@@ -108,8 +108,11 @@ export function throwawayStage(template) {
     if (resource.DeletionPolicy) Object.assign(resource, { DeletionPolicy: 'Delete', UpdateReplacePolicy: 'Delete' })
     if (resource.Type?.startsWith('AWS::CloudWatch::')) delete template.Resources[id]
   }
-  for (const { fn } of generatedFunctions(template))
-    fn.Properties.Environment.Variables.POWERTOOLS_METRICS_DISABLED = 'true'
+  for (const { id, fn } of generatedFunctions(template)) {
+    const variables = fn.Properties.Environment?.Variables
+    if (variables && !isReference(variables)) variables.POWERTOOLS_METRICS_DISABLED = 'true'
+    else warn(`${id} has no plain list of variables, so set POWERTOOLS_METRICS_DISABLED yourself.`)
+  }
 }
 
 /**
@@ -172,6 +175,7 @@ function generatedFunctions({ Resources }) {
     const dependency = policies.find((one) => [fn.DependsOn].flat().includes(one))
     const hasKnownId = [RELAY, SWEEPER, VERIFIER].includes(id) || CONSUMER_FUNCTION.test(id)
     if (!hasKnownId && !(fn.Type === 'AWS::Lambda::Function' && dependency)) return []
+    if (!fn.Type?.endsWith('::Function')) return [] // an earlier edit has replaced it
     const isItsRole = (role) => isDeepStrictEqual(fn.Properties.Role, { 'Fn::GetAtt': [role?.Ref, 'Arn'] })
     const attached = policies.find((one) => [Resources[one].Properties.Roles].flat().some(isItsRole))
     return [{ id, fn, policyId: attached ?? dependency }]

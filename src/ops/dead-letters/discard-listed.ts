@@ -64,7 +64,8 @@ export async function stopListed(
  * Whether two arguments are ids, although they could be a mistyped source and its key. A key is often the id of another
  * event, such as its cause, and that event must not be discarded instead.
  */
-function areIds([first = '']: readonly string[], { events, missing, needsScan }: FoundEvents): boolean {
+function areIds([first = '']: readonly string[], { events, missing, needsScan, sources }: FoundEvents): boolean {
+  if (sources.has(first) && missing.includes(first)) return false
   const spellings = spellingsOf(first)
   if (spellings.some((id) => !mayHaveOtherId({ id }))) return events.length > 0 || needsScan
   return !missing.some((id) => spellings.includes(id)) && events.length > 0

@@ -16,6 +16,8 @@ export type FoundEvents = {
   readonly missing: readonly string[]
   /** True if the missing ids may be in the outbox table, because its scan was declined. */
   readonly needsScan: boolean
+  /** The ids that the scan has seen as the source of an event. */
+  readonly sources: ReadonlySet<string>
 }
 
 /** One id of the list, with the ways to read it, and its event once that is found. */
@@ -57,7 +59,7 @@ export async function findEvents(
   await readEach(lookups, (id) => readEventById(system, id))
 
   const withoutRow = lookups.filter(({ event }) => event?.row === undefined)
-  const { keys, needsScan } = await searchRowKeys(system, idsOf(withoutRow), search)
+  const { keys, needsScan, sources } = await searchRowKeys(system, idsOf(withoutRow), search)
   await readEach(withoutRow, async (id, known) => {
     const key = keys.get(id)
     const row = key && (await readRow(system, key))
@@ -73,7 +75,7 @@ export async function findEvents(
 
   const events = new Map(lookups.flatMap(({ event }) => (event === undefined ? [] : [[event.id, event] as const])))
   const missing = [...new Set(unknown().flatMap(({ ids }) => ids.slice(-1)))]
-  return { events: [...events.values()], missing, needsScan: needsScan && missing.length > 0 }
+  return { events: [...events.values()], missing, needsScan: needsScan && missing.length > 0, sources }
 }
 
 const idsOf = (lookups: readonly Lookup[]): ReadonlySet<string> => new Set(lookups.flatMap(({ ids }) => ids))
@@ -92,12 +94,15 @@ async function searchRowKeys(
   system: CheckedSystem,
   ids: ReadonlySet<string>,
   search: Search,
-): Promise<{ readonly keys: ReadonlyMap<string, RowKey>; readonly needsScan: boolean }> {
-  if (ids.size === 0 || system.outboxTable === undefined) return { keys: new Map(), needsScan: false }
+): Promise<Pick<FoundEvents, 'needsScan' | 'sources'> & { readonly keys: ReadonlyMap<string, RowKey> }> {
+  const sources = new Set<string>()
+  if (ids.size === 0 || system.outboxTable === undefined) return { keys: new Map(), needsScan: false, sources }
   const matches: (readonly [id: string, key: RowKey])[] = []
   const add = (id: string, { pk, sk }: RowKey): void => void (ids.has(id) && matches.push([id, { pk, sk }]))
   const noteKey = (row: FoundRow): false => {
     for (const id of idsOfRow(row)) add(id, row.summary)
+    const { source = '' } = row.summary
+    if (ids.has(source)) sources.add(source)
     return false
   }
   const needsScan = (await searchOutbox(system, noteKey, search)) === undefined
@@ -108,5 +113,5 @@ async function searchRowKeys(
     const rows = same.map(([, { pk, sk }]) => ({ id: `${pk} ${sk}` }))
     onlyId(rows, `have the id ${shellQuote(id)}`, 'Use source and key')
   }
-  return { keys: new Map(matches), needsScan }
+  return { keys: new Map(matches), needsScan, sources }
 }

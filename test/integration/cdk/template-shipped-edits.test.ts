@@ -215,6 +215,20 @@ describe('after an edit of your own', () => {
     expect(err).toMatch(/^warning: .*OutboxRelayRole97A1E0CF.*kms:Decrypt.*\n$/)
   })
 
+  it.each([IN_VPC, 'edits.throwawayStage(template)'])('%s skips a function that was replaced', async (edit) => {
+    const replace = `Resources.ConsumerFunction40CB859D = { Type: 'AWS::CloudFormation::WaitConditionHandle' }`
+    const project = await openProject()
+    const alone = await project.run(replace)
+    expect(await project.run(`${replace}; ${edit}`)).toMatchObject({ code: alone.code })
+    expect(alone.code).toBe(0)
+  })
+
+  it('a throwaway stage warns of a conditional environment', async () => {
+    const edit = `${CONDITION}; relay.Environment = ${ifOn('relay.Environment')}; edits.throwawayStage(template)`
+    const { err } = await (await openProject()).generate(edit)
+    expect(err).toMatch(/^warning: OutboxRelay.* set POWERTOOLS_METRICS_DISABLED yourself/)
+  })
+
   it('a throwaway stage leaves a conditional replica valid', async () => {
     const replica = `table.Replicas.push(${ifOn(`{ Region: 'eu-west-1' }`)})`
     const { template } = await (await openProject()).generate(

@@ -229,6 +229,14 @@ describe('`discard --related` with two arguments', () => {
     expect(await shop.ran()).toEqual(['pay a', 'send a'])
   })
 
+  it('does not take the missing key of a source that is a UUID for an id', async () => {
+    const shop = await openShop()
+    await shop.write({ source: UNKNOWN, key: 'other' })
+    const [cause] = await shop.queued('a')
+    expect(await shop.stop(UNKNOWN, cause)).toMatchObject({ code: EXIT.refused })
+    expect(await shop.ran()).toEqual(expect.arrayContaining(['pay a', 'send a']))
+  })
+
   it('does not take the key of a mistyped source for an id', async () => {
     const shop = await openShop()
     const [cause] = await shop.queued('a')
