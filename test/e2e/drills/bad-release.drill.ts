@@ -1,10 +1,12 @@
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { expect, it } from 'vitest'
 import { type Event, on, permanentError, retryLater } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import type { SearchedEvent } from '../../../src/ops/replay/search-events.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
+import { deadShard, itemKey } from '../../../src/table/row.ts'
 import { readSection } from '../../support/pages.ts'
 import { MINUTE, type Service } from '../../support/system.ts'
 import { openDrill } from './drill.ts'
@@ -61,6 +63,7 @@ async function openIncident(services: Record<string, Service>) {
     has: (file: string) => existsSync(join(folder, file)),
     ids: () => read('ids.txt').split('\n').slice(0, -1),
     events: (): SearchedEvent[] => JSON.parse(read('events.json')).events,
+    save: (events: readonly object[]) => writeFileSync(join(folder, 'events.json'), JSON.stringify({ events })),
     confirm: (name: (typeof BLOCKS)[number]) => follow(name, { ' < ids.txt': ' --yes < ids.txt' }),
     skipTo: (at: number) => drill.skip(at - drill.clock.now()),
     paid: (orderId: string, more: Partial<Order> & { group?: string } = {}) => {
@@ -227,6 +230,116 @@ it('lets the furthest of two begun copies of a fan-out finish, and sends each ma
   await incident.each('resume', 'mail/notify', 'mail/send')
   await incident.run(HOUR)
   expect(mails.sort()).toEqual(['blocks', 'spring'].flatMap(mailsOf))
+})
+
+it('loses no follow-up event of a copy that another handler has run', async () => {
+  const booked: string[] = []
+  const refused = new Set<string>()
+  const writer = (name: string, type: string) =>
+    on('order.paid', name, (event, ctx) => {
+      if (refused.has(`${name} ${event.id}`)) throw permanentError('refused')
+      return ctx.commit([], { events: [{ source: 'shop', type, data: event.data }] })
+    })
+  const types = ['invoice.due', 'order.paid', 'parcel.due']
+  const book = on(types, 'book', (event) => void booked.push(`${orderOf(event).orderId} ${event.type}`))
+  const incident = await openIncident({
+    shop: { handlers: [writer('send-invoice', 'invoice.due'), writer('ship', 'parcel.due')] },
+    books: { handlers: [book] },
+  })
+  await incident.each('pause', 'books/book')
+  const first = await incident.paid('later')
+  await incident.paid('later')
+  refused.add(`send-invoice ${first}`).add(`ship ${first}`)
+  refused.add(`send-invoice ${await incident.paid('split')}`).add(`ship ${await incident.paid('split')}`)
+  await incident.run()
+
+  await incident.follow('search', { '--type order.paid': '' })
+  const mixed = await incident.type('discard duplicates', { ' < ids': ' --yes < ids' })
+  expect(mixed.words).toContain('search for one type at a time')
+  expect(mixed.words).not.toContain('discarded')
+  await incident.follow('search')
+  const { words } = await incident.confirm('discard duplicates')
+  expect(words).toContain('Follow-up events were discarded too: 1 invoice.due.')
+  await incident.follow('search', { 'order.paid': 'invoice.due' })
+  const lost = incident.events().filter(({ handlers }) => handlers.some(({ state }) => state === 'discarded'))
+  expect(lost).toHaveLength(1)
+  const replay = `replay ${lost[0]?.id} --handler books/book --with-discarded`
+  await incident.follow('resume', { 'resume shop/send-invoice': replay })
+  await incident.each('resume', 'books/book')
+  await incident.run(HOUR)
+  expect(booked.sort()).toEqual(['later', 'split'].flatMap((order) => types.map((type) => `${order} ${type}`)))
+})
+
+it('keeps the right one of two copies in each state, and never takes a timer or another source for a copy', async () => {
+  const incident = await openIncident({ shop: { handlers: [on('order.paid', 'send-invoice', () => {})] } })
+  const inState = (state: string, more = {}) => ({ handlers: [{ name: 'shop/send-invoice', state, ...more }] })
+  const [queued, turn] = [inState('not started'), { at: 1 }]
+  const cases: [older: object, newer: object, discarded: 'older' | 'newer' | 'neither'][] = [
+    [queued, queued, 'newer'],
+    [inState('skipped'), queued, 'older'],
+    [inState('discarded'), queued, 'older'],
+    [inState('handled', { declined: true }), queued, 'neither'],
+    [inState('parked'), inState('retrying'), 'older'],
+    [inState('waiting', { turn }), inState('retrying'), 'older'],
+    [queued, inState('waiting', { turn, pages: 1 }), 'older'],
+    [inState('retrying'), inState('waiting', { turn, pages: 1 }), 'older'],
+    [inState('retrying'), inState('handled'), 'older'],
+    [inState('handled'), inState('handled'), 'neither'],
+    [{ handlers: [] }, inState('retrying'), 'older'],
+    [{ handlers: [], state: 'discarded' }, queued, 'older'],
+    [queued, { handlers: [{ name: 'a/fan-out', state: 'waiting', pages: 1 }, ...queued.handlers] }, 'older'],
+    [queued, { ...queued, timer: 'unpaid' }, 'neither'],
+    [queued, { ...queued, source: 'other' }, 'neither'],
+    [queued, { ...queued, body: undefined }, 'neither'],
+  ]
+  const events = cases.flatMap(([older, newer], orderId) => {
+    const common = { source: 'shop', type: 'order.paid', body: JSON.stringify({ data: { orderId } }) }
+    return Object.entries({ older, newer }).map(([age, own]) => ({ id: `${orderId}-${age}`, ...common, ...own }))
+  })
+  incident.save(events)
+  await incident.follow('discard duplicates', { xargs: ': xargs' })
+  expect(incident.ids()).toEqual(cases.flatMap(([, , age], n) => (age === 'neither' ? [] : `${n}-${age}`)))
+})
+
+it('selects a timer unless it has handlers, and all of them have run it', async () => {
+  const incident = await openIncident({ shop: { handlers: [on('order.unpaid', 'cancel', () => {})] } })
+  const states = { unknown: [], some: ['handled', 'not started'], all: ['handled', 'handled'] }
+  incident.save(
+    Object.entries(states).map(([id, own]) => ({ id, body: '{}', handlers: own.map((state) => ({ state })) })),
+  )
+  await incident.follow('select timers', { npx: '# npx' })
+  expect(incident.ids()).toEqual(['unknown', 'some'])
+})
+
+it('does not keep a copy that was discarded in the outbox table, and never sent', async () => {
+  const runs: string[] = []
+  const incident = await openIncident({
+    shop: { handlers: [on('order.paid', 'send-invoice', ({ id }) => void runs.push(id))] },
+  })
+  const other = await incident.paid('other')
+  await incident.run()
+  const { dynamo, outboxTable: TableName } = incident.system
+  const row = { pk: 'K#shop/first', sk: '-' }
+  const first = await incident.write({ type: 'order.paid', key: 'first', data: { orderId: 'twice' } })
+  await dynamo.send(
+    new UpdateItemCommand({
+      TableName,
+      Key: itemKey(row),
+      UpdateExpression: 'SET #shard = :dead',
+      ConditionExpression: 'attribute_exists(pk)',
+      ExpressionAttributeNames: { '#shard': 'shard' },
+      ExpressionAttributeValues: { ':dead': { S: deadShard(row) } },
+    }),
+  )
+  await incident.follow('resume', { 'resume shop/send-invoice': `discard ${first} --reason refused` })
+  const second = await incident.paid('twice')
+  await incident.paid('twice')
+
+  await incident.follow('search')
+  expect(incident.events().map(({ state }) => state)).toEqual(['relayed', 'discarded', 'pending', 'pending'])
+  await incident.confirm('discard duplicates')
+  await incident.run(HOUR)
+  expect(runs).toEqual([other, second])
 })
 
 it('replays what a handler has skipped, also from a backlog, but nothing that it did before, after or in pages', async () => {
