@@ -1,9 +1,16 @@
-import { DescribeTableCommand, DynamoDBClient, PutItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import {
+  DescribeTableCommand,
+  DynamoDBClient,
+  PutItemCommand,
+  QueryCommand,
+  UpdateItemCommand,
+} from '@aws-sdk/client-dynamodb'
 import { afterAll, expect, it, onTestFinished, vi } from 'vitest'
 import { createLedger, on } from '../../../src/consumer/index.ts'
 import { createOutbox, createTables } from '../../../src/index.ts'
 import { pauseKey } from '../../../src/ledger/format/items.ts'
 import { type SearchedEvent, searchEvents } from '../../../src/ops/replay/search-events.ts'
+import { NO_LEDGER } from '../../../src/ops/show/list-retries.ts'
 import { heartbeatUpdate } from '../../../src/table/heartbeat.ts'
 import { runWorker } from '../../../src/worker/worker.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
@@ -294,6 +301,54 @@ it('cuts a list with payloads at 200 MB, but not the same list without them', as
   expect(cut).toMatchObject({ code: EXIT.incomplete, more: true, said: expect.stringContaining('reached 200 MB') })
   expect(cut.out.length / 1024 ** 2).toSatisfy((megabytes: number) => megabytes > 100 && megabytes < 201)
   expect(await shop.search()).toMatchObject({ code: EXIT.ok, events: { length: 540 } })
+})
+
+it('lists an event with a key and a group once, and gives only a scheduled event a due time', async () => {
+  const shop = await openShop()
+  const id = await shop.write({ key: 'both', group: 'ann' })
+  const { events } = await shop.search()
+  expect(events).toMatchObject([{ id, key: 'both', group: 'ann', state: 'pending' }])
+  expect(events[0]).not.toHaveProperty('due')
+})
+
+it('does not warn about a period that is exactly as long as events are kept', async () => {
+  const shop = await openShop()
+  const from = shop.system.clock.now() - 7 * DAY - 1000
+  expect(await searchEvents(shop.system, { from, data: false, limit: 1 })).not.toHaveProperty('unchecked')
+})
+
+it('says if it knows no ledger, and rejects a system without an outbox table', async () => {
+  const shop = await openShop()
+  const { out } = await runCommand(['search', '--json', ...shop.where.slice(0, 2)])
+  expect(JSON.parse(out).unchecked).toEqual([NO_LEDGER])
+  const refusal = { code: EXIT.refused, out: '', err: expect.stringContaining('search reads the outbox table') }
+  expect(await runCommand(['search', ...shop.where.slice(2)])).toMatchObject(refusal)
+})
+
+it('does not claim that a value matches nothing if the list is cut', async () => {
+  const shop = await openShop()
+  await shop.outboxAt(Date.now()).transact({ events: [ORDER, ORDER] })
+  const { code, said } = await shop.search('--limit', '1', '--source', 'shop', '--source', 'other')
+  expect(code).toBe(EXIT.incomplete)
+  expect(said).not.toContain('Nothing matches')
+})
+
+it('reads no more events after the read of one has failed', async () => {
+  const shop = await openShop()
+  const outbox = shop.outboxAt(Date.now())
+  for (let n = 0; n < 8; n++) await outbox.transact({ events: Array(100).fill(ORDER) })
+  const { client } = engine
+  const { send } = client
+  let queries = 0
+  const spy = vi.spyOn(client, 'send').mockImplementation((...args: Parameters<typeof send>) => {
+    const isOfEvent =
+      args[0] instanceof QueryCommand && /[0-9a-f-]{36}/.test(JSON.stringify(args[0].input.ExpressionAttributeValues))
+    if (isOfEvent && ++queries === 1) return Promise.reject(new Error('throttled'))
+    return Reflect.apply(send, client, args)
+  })
+  onTestFinished(() => spy.mockRestore())
+  await expect(searchEvents(shop.system, { data: false, limit: 1000 })).rejects.toThrow('throttled')
+  expect(queries).toBeLessThan(400)
 })
 
 it('needs --scan for a table over 16 MB, and says what the scan costs', async () => {
