@@ -20,7 +20,10 @@ export function formatDuration(ms: number): string {
 
 /** Formats epoch milliseconds as a UTC time, for example `2026-11-30 20:15:00Z`. */
 export function formatTime(ms: number): string {
-  return new Date(ms)
+  const date = new Date(ms)
+  // Another program may have stored a number that no date can hold, such as a time in nanoseconds.
+  if (Number.isNaN(date.getTime())) return String(ms)
+  return date
     .toISOString()
     .replace(/\.\d+Z$/, 'Z')
     .replace('T', ' ')

@@ -262,6 +262,18 @@ it('prints no control character of a name or payload', async () => {
   expect(found.out + (await shop.type('search', '--data')).out).not.toMatch(/[^\P{Cc}\n]|\u202e/u)
 })
 
+it('lists a row of another program with a time in nanoseconds, and keeps its key on one line', async () => {
+  const shop = await openShop()
+  const created = { N: '1798812485931000000' }
+  const Item = { pk: { S: 'K#other/a\nb\u001b[2J' }, sk: { S: '-' }, created, body: { S: '{}' } }
+  await engine.client.send(new PutItemCommand({ TableName: shop.tableName, Item }))
+  const { code, out, words } = await shop.type('search')
+  expect(code, words).toBe(EXIT.ok)
+  expect(words).toContain(`created ${created.N}`)
+  expect(out).toMatch(/a\S+b\S+2J/)
+  expect(out).not.toMatch(/[^\P{Cc}\n]/u)
+})
+
 it('shows the handlers of workers, and says if their ledger was not named', async () => {
   const shop = await openShop()
   const { client } = engine
