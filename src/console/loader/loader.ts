@@ -85,16 +85,19 @@ const NOT_BUILT = /Cannot find (module|package) '[^']*[\\/]node_modules[\\/]/
 const NOT_FOUND = /Cannot find (module|package)/
 /** What esbuild and Node say about a top-level `await` in CommonJS, or in a file that CommonJS requires. */
 const TOP_LEVEL_AWAIT = /top-level await|await is only valid in async functions and the top level/i
+/** What Node says about `import` or `export` in CommonJS. It stops there, before it reaches a top-level `await`. */
+const MODULE_SYNTAX = /Cannot use import statement outside a module|Unexpected token 'export'/
+const USE_ESM =
+  'Rename that file, and the files that import it, to .mts (.mjs for JavaScript), or set "type": "module" in your package.json.'
 
 /**
  * Returns advice for a user's file that failed to load with this error message. If the cause is not certain, the advice
  * starts with the caller's `guesses`.
  */
 export function loadAdvice(file: string, error: string, guesses: readonly string[] = []): readonly string[] {
-  if (TOP_LEVEL_AWAIT.test(error))
-    return [
-      'Only an ES module can use `await` outside an async function. Rename that file, and the files that import it, to .mts (.mjs for JavaScript), or set "type": "module" in your package.json.',
-    ]
+  if (TOP_LEVEL_AWAIT.test(error)) return [`Only an ES module can use \`await\` outside an async function. ${USE_ESM}`]
+  if (MODULE_SYNTAX.test(error))
+    return [`Node has loaded an ES module as CommonJS. ${USE_ESM}`, ...typeScriptAdvice(file, error)]
   if (ONLY_ESM.test(error))
     return [
       'A CommonJS file cannot load an ESM-only package, such as middy 7. Keep the consumer in a plain .ts file, and move only the wrapper that imports this package to an .mts file (.mjs for JavaScript).',

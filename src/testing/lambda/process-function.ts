@@ -122,8 +122,12 @@ export function createProcessFunction(options: ProcessFunctionOptions, dev?: Dev
     const isDiscarded = ({ child, hasFailed }: Sandbox): boolean =>
       child.killed || (hasFailed && failedStarts < MAX_STARTS)
 
-    const take = async (): Promise<Sandbox> => {
+    /** A failed start can hold something that the next one needs, such as a port. */
+    const endDiscarded = (): void => {
       for (const one of alive) if (isDiscarded(one) && one.taken === 0) one.child.kill('SIGKILL')
+    }
+
+    const take = async (): Promise<Sandbox> => {
       const hasRoom = (one: Sandbox): boolean => !isDiscarded(one) && one.taken < (dev?.perProcess ?? 1)
       const sandbox = [...alive].find(hasRoom) ?? start()
       sandbox.taken += 1
@@ -141,6 +145,7 @@ export function createProcessFunction(options: ProcessFunctionOptions, dev?: Dev
         invocation.ended.removeEventListener('abort', kill)
         sandbox.waiting.delete(invocation.requestId)
         sandbox.taken -= 1
+        endDiscarded()
       }
     }
 

@@ -24,6 +24,13 @@ const failTimes = (times: number): string => `
   const starts = new URL('starts', import.meta.url)
   fs.appendFileSync(starts, '.')
   if (fs.readFileSync(starts).length <= ${times}) throw new Error('no secret yet')`
+/** Start-up code that listens on the same port at each start. */
+const LISTEN = `
+  const port = new URL('port', import.meta.url)
+  const server = (await import('node:net')).createServer()
+  server.listen(fs.existsSync(port) ? Number(fs.readFileSync(port)) : 0, '127.0.0.1')
+  await (await import('node:events')).once(server, 'listening')
+  fs.writeFileSync(port, String(server.address().port))`
 const SEND = `for (const message of ['ready', null, { ready: true }, { error: 'x' }, { file: 1 }]) process.send(message)`
 const READ_ARN = "context.invokedFunctionArn.split(':')"
 const READ_RECORD = 'event.Records[0].messageId'
@@ -55,7 +62,7 @@ async function runDev(file: string): Promise<(text: string) => Promise<string>> 
 describe('`dev`', () => {
   it('runs a wrapper that reads the context, in a file that calls process.send', async () => {
     const { path } = open({ 'main.mjs': consumer({ start: SEND, wrapper: `${READ_ARN}; ${SEND}` }) })
-    expect(await (await runDev(path('main.mjs')))(DONE)).not.toContain('Error')
+    expect(await (await runDev(path('main.mjs')))(DONE)).not.toMatch(/Error|empty batch/)
   })
 
   it('explains the empty batch to a wrapper that reads the first record', async () => {
@@ -73,6 +80,7 @@ describe('`dev`', () => {
   it.each([
     ['start-up code that throws once, with tsx', true, { start: failTimes(1) }],
     ['start-up code that throws twice, without tsx', false, { start: failTimes(2) }],
+    ['start-up code that opens a port, and then throws once', false, { start: LISTEN + failTimes(1) }],
     ['a wrapper that throws once', false, { wrapper: failTimes(1) }],
   ])('recovers from %s', async (_, hasTsx, code) => {
     const { path } = open({ 'main.mjs': consumer(code) }, { hasTsx })
@@ -124,9 +132,13 @@ describe('`map`', () => {
 })
 
 describe('a top-level await in CommonJS', () => {
+  const COMMONJS = { 'package.json': { type: 'commonjs' } }
+
   it.each<[string, boolean, string, Files]>([
     ['map', true, 'main.ts', { 'main.ts': 'await 1; export {}' }],
     ['map', true, 'main.mts', { 'main.mts': "import './secret.ts'", 'secret.ts': 'await 1; export {}' }],
+    ['map', false, 'main.js', { ...COMMONJS, 'main.js': "import 'node:fs'; await 1" }],
+    ['map', false, 'main.ts', { ...COMMONJS, 'main.ts': 'export const secret = await 1' }],
     ['template', false, 'main.cjs', { 'main.cjs': 'await 1' }],
     ['template', false, 'main.cjs', { 'main.cjs': "require('./secret.mjs')", 'secret.mjs': 'await 1' }],
     ['template --edit', true, 'edit.ts', { 'edit.ts': 'await 1; export default () => {}' }],
@@ -143,6 +155,13 @@ it('`template --edit` ignores what the edit passes to process.send', async () =>
   const { path } = open({ 'edit.mjs': `export default () => { ${SEND}; process.exit(3) }` })
   const { err } = await runCommand(['template', '--edit', path('edit.mjs'), '--out', path('out')])
   expect(err.replaceAll(/\s+/g, ' ')).toContain('exit code 3 before the edit had finished')
+})
+
+it('a CommonJS file with `import` gets the advice to install tsx only if it is TypeScript', () => {
+  const { path } = open({ 'main.ts': '', 'main.js': '' }, { hasTsx: false })
+  const advice = (file: string): string => loadAdvice(path(file), 'Cannot use import statement outside a module').join()
+  expect(advice('main.ts')).toContain('tsx')
+  expect(advice('main.js')).not.toContain('tsx')
 })
 
 it('an old Node.js is blamed only for an import that was not found', () => {

@@ -141,6 +141,28 @@ describe('advanceTime', () => {
     expect(message).not.toContain('does not end')
   })
 
+  it('says that events were still finishing if a handler has just returned in an unfinished batch', async () => {
+    let elapsed = 0
+    const [first, second] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+    const slow = vi.fn(async () => {
+      await first.promise
+      elapsed = 400
+    })
+    const aws = await start(
+      on('due', 'slow', slow),
+      on('due', 'slower', () => second.promise),
+    )
+    // A wait with no time left ends only when the time has moved.
+    vi.spyOn(performance, 'now').mockImplementation(() => (elapsed += 0.001))
+    await write(aws, event)
+    await waitFor(() => slow.mock.calls.length > 0)
+    const advancing = aws.advanceTime(DAY, { timeoutMs: 300 }).catch(String)
+    first.resolve()
+    const message = await advancing
+    second.resolve()
+    expect(message).toContain('Events were still finishing')
+  })
+
   it('blames a handler that does not end if the other events have finished long ago', async () => {
     let elapsed = 0
     const end = Promise.withResolvers<void>()

@@ -5,7 +5,13 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { createConsumer, on } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { scaledClock } from '../../../src/testing/clocks.ts'
-import { type LambdaContext, processFunction, type SqsEvent, startLocalAws } from '../../../src/testing/index.ts'
+import {
+  type LambdaContext,
+  processFunction,
+  type SqsEvent,
+  startLocalAws,
+  waitFor,
+} from '../../../src/testing/index.ts'
 import { createFunction, inProcess, type Runner } from '../../../src/testing/lambda/function.ts'
 import { silent } from '../../support/pipeline.ts'
 import { openWorkspace } from '../../support/workspace.ts'
@@ -24,12 +30,21 @@ function openModule(code: string) {
   const { folder } = openWorkspace({
     'main.mjs': `import fs from 'node:fs'
       const file = new URL('starts', import.meta.url)
-      fs.appendFileSync(file, '.')
-      const starts = fs.readFileSync(file).length
+      fs.appendFileSync(file, process.pid + ' ')
+      const starts = fs.readFileSync(file, 'utf8').trim().split(' ').length
       ${code}`,
   })
   const processes = processFunction({ module: join(folder, 'main.mjs'), onOutput: () => {} })
-  return { processes, starts: () => readFileSync(join(folder, 'starts')).length }
+  const pids = (): number[] => readFileSync(join(folder, 'starts'), 'utf8').trim().split(' ').map(Number)
+  return { processes, starts: () => pids().length, alive: () => pids().filter(isAlive).length }
+}
+
+function isAlive(pid: number): boolean {
+  try {
+    return process.kill(pid, 0)
+  } catch {
+    return false
+  }
 }
 
 async function startKit() {
@@ -106,28 +121,40 @@ describe('the empty batch of deliverTo', () => {
     expect(said()).toEqual([])
   })
 
-  it('is sent again if start-up code throws', async () => {
+  it.each([
+    ['throws', "throw new Error('no secret yet')"],
+    ['exits', 'process.exit(1)'],
+  ])('is sent again if start-up code %s', async (_, failure) => {
     const { aws, publish } = await startKit()
     const { processes } = openModule(`
       import { createConsumer, on } from '${new URL('../../../src/consumer/index.ts', import.meta.url)}'
-      if (starts === 1) throw new Error('no secret yet')
+      if (starts === 1) ${failure}
       export const handler = createConsumer({ name: 'shipping', handlers: [on('placed', 'ship', () => {})] })`)
     await aws.deliverTo(processes)
     await publish('viewed')
     expect(aws.unhandled()).toMatchObject([{ type: 'viewed' }])
   })
+
+  it('starts a module that never loads three times, without a warning, and leaves no process', async () => {
+    const { aws } = await startKit()
+    const { processes, starts, alive } = openModule("throw new Error('no secret yet')")
+    await aws.deliverTo(processes)
+    expect({ starts: starts(), alive: alive() }).toEqual({ starts: 3, alive: 0 })
+    expect(console.warn).not.toHaveBeenCalled()
+  })
 })
 
 describe('processFunction', () => {
   function start(code: string, env = {}) {
-    const { processes, starts } = openModule(code)
-    const target = functionOf(processes.createRunner(scale, env))
+    const { processes, starts, alive } = openModule(code)
+    const runner = processes.createRunner<object>(scale, env)
+    const target = functionOf(runner)
     const invokeInTurn = async (times: number): Promise<string[]> => {
       const statuses: string[] = []
       while (statuses.length < times) statuses.push((await target.invoke({})).status)
       return statuses
     }
-    return { target, starts, invokeInTurn }
+    return { runner, target, starts, alive, invokeInTurn }
   }
   const failIf = (condition: string): string =>
     `if (${condition}) throw new Error('no secret yet'); export const handler = () => {}`
@@ -136,6 +163,20 @@ describe('processFunction', () => {
     const { starts, invokeInTurn } = start(failIf('starts <= 2'))
     expect(await invokeInTurn(4)).toEqual(['error', 'error', 'ok', 'ok'])
     expect(starts()).toBe(3)
+  })
+
+  it('ends the process of a failed start without waiting for the next invocation', async () => {
+    const { alive, invokeInTurn } = start(failIf('true'))
+    expect(await invokeInTurn(1)).toEqual(['error'])
+    await waitFor(() => alive() === 0)
+  })
+
+  it('reports the error of a failed start, even if another invocation ends first', async () => {
+    const { runner, invokeInTurn } = start(failIf('true'))
+    const run = await runner.prepare()
+    await invokeInTurn(1)
+    const waiting = functionOf({ ...runner, prepare: async () => run })
+    expect(await waiting.invoke({})).toMatchObject({ status: 'error', error: { message: 'no secret yet' } })
   })
 
   it('keeps the process after three failed starts in a row', async () => {
