@@ -104,7 +104,7 @@ export const NEEDS_REASON = 'discard needs --reason. Say why you discard these e
 function followUpWarning({ followUps }: StopFanOutResult, isDone: boolean): Block {
   return (
     Object.keys(followUps).length > 0 &&
-    `! Follow-up events ${isDone ? 'were' : 'would be'} discarded too: ${countsText(followUps)}. If one has a key or a timer name, an event that you keep may depend on it.`
+    `! Follow-up events ${isDone ? 'were' : 'would be'} discarded too: ${countsText(followUps)}. An event that you keep may depend on one, for example if that has a key or a timer name.`
   )
 }
 

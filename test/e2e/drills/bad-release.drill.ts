@@ -17,8 +17,8 @@ const page = await readSection('docs/operate/bad-release.md')
 const printed = Array.from(page.matchAll(/^```sh\n(.*?)^```$/gms), ([, block = '']) => block)
 /** The page's shell blocks, in order. */
 const BLOCKS = [
-  ...['pause', 'search', 'select unwanted', 'discard unwanted', 'discard duplicates', 'select skipped', 'replay'],
-  ...['select timers', 'discard timers', 'resume', 'check'],
+  ...['pause', 'search', 'select unwanted', 'discard unwanted', 'discard duplicates', 'restore follow-ups'],
+  ...['select skipped', 'replay', 'select timers', 'discard timers', 'resume', 'check'],
 ] as const
 
 it('the drills know every block of the page', () => {
@@ -247,6 +247,7 @@ it('loses no follow-up event of a copy that another handler has run', async () =
     books: { handlers: [book] },
   })
   await incident.each('pause', 'books/book')
+  incident.skipTo(incident.to)
   const first = await incident.paid('later')
   await incident.paid('later')
   refused.add(`send-invoice ${first}`).add(`ship ${first}`)
@@ -261,13 +262,42 @@ it('loses no follow-up event of a copy that another handler has run', async () =
   const { words } = await incident.confirm('discard duplicates')
   expect(words).toContain('Follow-up events were discarded too: 1 invoice.due.')
   await incident.follow('search', { 'order.paid': 'invoice.due' })
-  const lost = incident.events().filter(({ handlers }) => handlers.some(({ state }) => state === 'discarded'))
-  expect(lost).toHaveLength(1)
-  const replay = `replay ${lost[0]?.id} --handler books/book --with-discarded`
-  await incident.follow('resume', { 'resume shop/send-invoice': replay })
+  await incident.confirm('restore follow-ups')
   await incident.each('resume', 'books/book')
   await incident.run(HOUR)
   expect(booked.sort()).toEqual(['later', 'split'].flatMap((order) => types.map((type) => `${order} ${type}`)))
+})
+
+it('restores the follow-up event of a copy, for a handler that has already run the original', async () => {
+  const fed: string[] = []
+  const refused = new Set<string>()
+  const charge = on('order.paid', 'send-invoice', (event, ctx) => {
+    if (refused.has(event.id)) throw permanentError('refused')
+    return ctx.commit([], { events: [{ source: 'shop', type: 'invoice.due', data: event.data }] })
+  })
+  const feed = on(['order.paid', 'invoice.due'], 'feed', (one) => void fed.push(`${orderOf(one).orderId} ${one.type}`))
+  const incident = await openIncident({ shop: { handlers: [charge] }, books: { handlers: [feed] } })
+  refused.add(await incident.paid('was dead'))
+  await incident.paid('ran twice')
+  await incident.run()
+  await incident.each('pause', 'books/feed')
+  const unwanted = await incident.paid('discarded last week')
+  await incident.run()
+  await incident.follow('resume', { 'resume shop/send-invoice': `discard ${unwanted} --related --reason test` })
+  incident.skipTo(incident.to)
+  for (const order of ['was dead', 'ran twice']) await incident.paid(order)
+  await incident.run()
+
+  await incident.follow('search')
+  expect((await incident.confirm('discard duplicates')).words).toContain('discarded too: 2 invoice.due.')
+  // The second turn stands for a reader who was interrupted.
+  for (const step of ['discard duplicates', 'restore follow-ups', 'restore follow-ups'] as const) {
+    await incident.follow('search', { 'order.paid': 'invoice.due' })
+    await incident.confirm(step)
+  }
+  await incident.each('resume', 'books/feed')
+  await incident.run(HOUR)
+  expect(fed.sort()).toEqual(['ran twice', 'was dead'].flatMap((one) => [`${one} invoice.due`, `${one} order.paid`]))
 })
 
 it('keeps the right one of two copies in each state, and never takes a timer or another source for a copy', async () => {
