@@ -300,6 +300,32 @@ it('restores the follow-up event of a copy, for a handler that has already run t
   expect(fed.sort()).toEqual(['ran twice', 'was dead'].flatMap((one) => [`${one} invoice.due`, `${one} order.paid`]))
 })
 
+it('keeps one follow-up event for each item of an order, with the fields of that type', async () => {
+  const packed: string[] = []
+  const split = on('order.paid', 'send-invoice', (event, ctx) => {
+    const events = ['hat', 'tea'].map((item) => ({
+      source: 'shop',
+      type: 'item.due',
+      data: { ...orderOf(event), item },
+    }))
+    return ctx.commit([], { events })
+  })
+  const pack = on('item.due', 'pack', ({ data }) => void packed.push(Object(data).item))
+  const incident = await openIncident({ shop: { handlers: [split] }, store: { handlers: [pack] } })
+  await incident.each('pause', 'store/pack')
+  for (const order of ['twice', 'twice']) await incident.paid(order)
+  await incident.run()
+
+  await incident.follow('search', { 'order.paid': 'item.due' })
+  await incident.follow('discard duplicates', { xargs: ': xargs' })
+  expect(incident.ids(), 'the field of the order keeps only one of four events').toHaveLength(3)
+  const fields = { 'field(.orderId)': 'field(.orderId), field(.item)' }
+  await incident.follow('discard duplicates', { ...fields, ' < ids.txt': ' --yes < ids.txt' })
+  await incident.each('resume', 'store/pack')
+  await incident.run(HOUR)
+  expect(packed.sort()).toEqual(['hat', 'tea'])
+})
+
 it('keeps the right one of two copies in each state, and never takes a timer or another source for a copy', async () => {
   const incident = await openIncident({ shop: { handlers: [on('order.paid', 'send-invoice', () => {})] } })
   const inState = (state: string, more = {}) => ({ handlers: [{ name: 'shop/send-invoice', state, ...more }] })
