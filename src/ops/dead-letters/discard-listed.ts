@@ -65,8 +65,9 @@ export async function stopListed(
  * event, such as its cause, and that event must not be discarded instead.
  */
 function areIds([first = '']: readonly string[], { events, missing, needsScan, sources }: FoundEvents): boolean {
-  if (sources.has(first) && missing.includes(first)) return false
   const spellings = spellingsOf(first)
+  const isMissing = missing.some((id) => spellings.includes(id))
+  if (isMissing && spellings.some((id) => sources.has(id))) return false
   if (spellings.some((id) => !mayHaveOtherId({ id }))) return events.length > 0 || needsScan
-  return !missing.some((id) => spellings.includes(id)) && events.length > 0
+  return !isMissing && events.length > 0
 }

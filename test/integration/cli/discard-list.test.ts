@@ -229,13 +229,16 @@ describe('`discard --related` with two arguments', () => {
     expect(await shop.ran()).toEqual(['pay a', 'send a'])
   })
 
-  it('does not take the missing key of a source that is a UUID for an id', async () => {
-    const shop = await openShop()
-    await shop.write({ source: UNKNOWN, key: 'other' })
-    const [cause] = await shop.queued('a')
-    expect(await shop.stop(UNKNOWN, cause)).toMatchObject({ code: EXIT.refused })
-    expect(await shop.ran()).toEqual(expect.arrayContaining(['pay a', 'send a']))
-  })
+  it.each([UNKNOWN, 'ABCDEF00-0000-4000-8000-000000000000'])(
+    'does not take the missing key of the source %s for an id',
+    async (source) => {
+      const shop = await openShop()
+      await shop.write({ source, key: 'other' })
+      const [cause] = await shop.queued('a')
+      expect(await shop.stop(source, cause)).toMatchObject({ code: EXIT.refused })
+      expect(await shop.ran()).toEqual(expect.arrayContaining(['pay a', 'send a']))
+    },
+  )
 
   it('does not take the key of a mistyped source for an id', async () => {
     const shop = await openShop()
