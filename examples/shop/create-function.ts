@@ -1,5 +1,5 @@
 import { resolve } from 'node:path'
-import { Duration, RemovalPolicy } from 'aws-cdk-lib'
+import { Duration, RemovalPolicy, Validations } from 'aws-cdk-lib'
 import { Role, ServicePrincipal } from 'aws-cdk-lib/aws-iam'
 import { Architecture, Runtime } from 'aws-cdk-lib/aws-lambda'
 import { type BundlingOptions, LogLevel, NodejsFunction, OutputFormat } from 'aws-cdk-lib/aws-lambda-nodejs'
@@ -32,7 +32,7 @@ export function createFunction(
   })
   const role = new Role(scope, `${id}Role`, { assumedBy: new ServicePrincipal('lambda.amazonaws.com'), description })
   logGroup.grantWrite(role)
-  return new NodejsFunction(scope, id, {
+  const created = new NodejsFunction(scope, id, {
     description,
     entry: resolve(import.meta.dirname, 'functions', file),
     runtime: Runtime.NODEJS_24_X,
@@ -44,4 +44,7 @@ export function createFunction(
     logGroup,
     bundling: BUNDLING,
   })
+  // cdk-nag accepts only the newest runtime that the installed CDK knows.
+  Validations.of(created).acknowledge({ id: 'AwsSolutions-L1', reason: 'The shop is tested on Node 24.' })
+  return created
 }

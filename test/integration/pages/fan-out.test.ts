@@ -1,5 +1,13 @@
-import { expect, it } from 'vitest'
+import { randomBytes } from 'node:crypto'
+import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { describe, expect, it } from 'vitest'
+import { createConsumer, createLedger, on, permanentError } from '../../../src/consumer/index.ts'
+import { createOutbox } from '../../../src/index.ts'
+import { discard, listDeadLetters, redrive, replay } from '../../../src/ops/index.ts'
+import { nativeClient } from '../../../src/outbox/dynamo-session.ts'
 import { upTo } from '../../support/up-to.ts'
+import { asks, createWire } from '../../support/wire.ts'
+import { ANN, DAY, MINUTE, WHY } from '../../support/wired-shop.ts'
 import { openPage } from './open-page.ts'
 
 it('the fan-out sample emits one event per recipient', async () => {
@@ -7,4 +15,142 @@ it('the fan-out sample emits one event per recipient', async () => {
   for (const n of upTo(100)) await put('recipients', { campaign: 'spring', id: `r${n}`, email: `${n}@example.org` })
   const { events } = await aws.runHandler((await open('fan-out.ts')).fanOut, { key: 'spring', data: {} })
   expect(events.map(({ key }) => key).sort()).toEqual(Array.from(upTo(100), (n) => `spring/r${n}`).sort())
+})
+
+const HANDLERS = ['fan-out', 'send', 'watch', 'check'].map((name) => `mail/${name}`)
+
+async function openCampaign(recipients: number, { padding = 0, alwaysRetry = false } = {}) {
+  const page = await openPage('docs/guides/fan-out.md', { recipients: ['campaign', 'id'] }, { alwaysRetry })
+  const { aws, open, put, read } = page
+  for (const n of upTo(recipients))
+    await put('recipients', { campaign: 'spring', id: `r${n}`, note: randomBytes(padding).toString('base64') })
+  const [{ fanOut }, { fanIn }] = [await open('fan-out.ts'), await open('fan-in.ts')]
+  const unmarked = async () => (await read('recipients')).filter(({ outcome }) => !outcome).length
+  /** For each `campaign.finished`, how many recipients had no outcome when it arrived. */
+  const finished = new Map<string, number>()
+  const finish = on('campaign.finished', 'finish', async ({ id }) => void finished.set(id, await unmarked()))
+  const refused = new Set<unknown>()
+  const wire = createWire()
+
+  const startProcess = () => {
+    const death = Promise.withResolvers<never>()
+    death.promise.catch(() => {})
+    let isAlive = true
+    const documentClient = nativeClient(wire.tap(aws.dynamo, () => isAlive))
+    const consumer = createConsumer({
+      name: 'mail',
+      handlers: [fanOut, ...fanIn, finish],
+      ledger: createLedger({ documentClient }),
+      outbox: createOutbox({ documentClient }),
+      around: ({ key }, _, next) => (refused.has(key) ? permanentError('the address is invalid') : next()),
+    })
+    const kill = (): void => {
+      isAlive = false
+      death.reject(new Error('the process has died'))
+    }
+    return { consumer, kill, death: death.promise }
+  }
+  let process = startProcess()
+  await aws.deliverTo((event, context) => Promise.race([process.consumer(event, context), process.death]))
+  const pass = (ms: number) => aws.advanceTime(ms, { timeoutMs: 4 * MINUTE })
+  return {
+    ...page,
+    wire,
+    refused,
+    pass,
+    finished: () => [...finished.values()],
+    start: () =>
+      createOutbox().transact({ events: [{ source: 'mail', type: 'campaign.started', key: 'spring', data: {} }] }),
+    dead: async () => (await listDeadLetters(aws.system())).items,
+    crash: (): Promise<never> => {
+      process.kill()
+      process = startProcess()
+      return new Promise(() => {})
+    },
+  }
+}
+
+describe('the fan-in finishes once, after the last mail', () => {
+  it.each([0, 3])('with %i recipients, if each handler runs twice', async (recipients) => {
+    const { start, pass, finished } = await openCampaign(recipients, { alwaysRetry: true })
+    await start()
+    await pass(10 * MINUTE)
+    expect(finished()).toEqual([0])
+  })
+
+  it('if the recipients fill several pages of a query', async () => {
+    const { start, pass, finished, refused, dead, aws } = await openCampaign(9, { padding: 150_000 })
+    refused.add('spring/r9')
+    await start()
+    await pass(3 * MINUTE)
+    expect([finished(), (await dead()).length]).toEqual([[], 1])
+    const checks = (await aws.events()).filter(({ type }) => type === 'campaign.check')
+    expect(checks.at(-1)?.data).toMatchObject({ from: { campaign: 'spring' } })
+    refused.clear()
+    await redrive(aws.system(), { select: { all: true }, ...ANN })
+    await pass(3 * MINUTE)
+    expect(finished()).toEqual([0])
+  })
+
+  // With two recipients, there are five commits: `fan-out`, `watch`, twice `send`, and `check`.
+  describe.each(['before', 'after'])('if the process crashes %s', (when) => {
+    it.each(upTo(5))('commit %i', async (n) => {
+      const { start, pass, finished, wire, crash } = await openCampaign(2)
+      let commits = 0
+      wire.always(asks('TransactWriteItems'), async (send) => {
+        if (++commits !== n) return send()
+        if (when === 'after') await send()
+        return crash()
+      })
+      await start()
+      await pass(15 * MINUTE)
+      expect(commits).toBeGreaterThanOrEqual(5)
+      expect(finished()).toEqual([0])
+    })
+  })
+
+  it.each([false, true])('after a replay of each handler. withEvents: %s', async (withEvents) => {
+    const { aws, start, pass, finished, refused } = await openCampaign(2)
+    const replayEach = async () => {
+      for (const name of HANDLERS) {
+        const options = { source: 'mail', handlers: [name], withEvents, again: true, onEstimate: () => true, ...ANN }
+        expect((await replay(aws.system(), options)).replayed).toBeGreaterThan(0)
+        await pass(2 * MINUTE)
+      }
+    }
+    refused.add('spring/r2')
+    await start()
+    await pass(3 * MINUTE)
+    await replayEach()
+    expect(finished()).toEqual([])
+    refused.clear()
+    await redrive(aws.system(), { select: { all: true }, ...ANN })
+    await pass(3 * MINUTE)
+    await replayEach()
+    expect(finished()).toEqual([0])
+  })
+
+  it('after a discarded mail has got an outcome, and its exhausted check is redriven', async () => {
+    const { aws, start, pass, finished, refused, dead } = await openCampaign(2)
+    refused.add('spring/r2')
+    await start()
+    await pass(3 * MINUTE)
+    await discard(aws.system(), { select: { all: true }, ...WHY })
+    // The checks of a day are cut short.
+    const timer = { source: 'mail', type: 'campaign.check', timer: 'check/spring', deliverAt: Date.now() + MINUTE }
+    await createOutbox().transact({ events: [{ ...timer, data: { campaign: 'spring', checksLeft: 2 } }] })
+    await pass(DAY)
+    const onlyCheck = [{ handler: 'mail/check', reason: expect.stringContaining('spring/r2 has no outcome') }]
+    expect(await dead()).toMatchObject(onlyCheck)
+    await redrive(aws.system(), { select: { all: true }, ...ANN })
+    await pass(3 * MINUTE)
+    expect([finished(), await dead()]).toMatchObject([[], onlyCheck])
+
+    const Key = { campaign: { S: 'spring' }, id: { S: 'r2' } }
+    const mark = { UpdateExpression: 'SET outcome = :it', ExpressionAttributeValues: { ':it': { S: 'skipped' } } }
+    await aws.dynamo.send(new UpdateItemCommand({ TableName: 'recipients', Key, ...mark }))
+    await redrive(aws.system(), { select: { all: true }, ...ANN })
+    await pass(3 * MINUTE)
+    expect([finished(), await dead()]).toEqual([[0], []])
+  })
 })

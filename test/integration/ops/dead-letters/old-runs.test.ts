@@ -37,7 +37,8 @@ async function replayAll(shop: WiredShop, more = {}) {
 
 it.each([
   [new Error('answered 502'), 1000],
-  [new Error('Invalid JSON received from the Stripe API'), 0],
+  [new Error('Invalid JSON received from the Stripe API'), 1000],
+  [new Error('The provider has sent nonsense'), 0],
   [new TypeError('x is not a function'), 0],
 ])('1,000 old dead letters with "%s" give one warning, and %i notes', async (error, marked) => {
   const shop = openWiredShop()
