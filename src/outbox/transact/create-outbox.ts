@@ -12,6 +12,7 @@ import { createPuller, type Puller, type PullOptions } from '../../old-formats/p
 import type { DeliveryKind } from '../call.ts'
 import { callOrderOf } from '../call-order.ts'
 import type { CommitOutcome, CommitRequest, CommitResult, Committer, OnExisting } from '../commit.ts'
+import { logDroppedDeliveries } from '../dropped-deliveries.ts'
 import { chooseClient, createSession } from '../dynamo-session.ts'
 import type {
   AttributeWrite,
@@ -205,14 +206,17 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
   const session = createSession(chosen)
   const commit = (request: CommitRequest) => keepAlive(commitTransaction({ session, clock, outbox }, request))
   const watchedCommit = withLocalWatch(tableName, commit)
+  const log = safeInstruments({ logger }).logger
   const transact: Outbox['transact'] = async (transaction, ...[second]: unknown[]) => {
     checkOptions('transact', transaction, TRANSACTION)
     // `calls.map(outbox.transact)` passes an index, which is harmless.
-    if (isObject(second)) safeInstruments({ logger }).logger.warn(SECOND_ARGUMENT, {})
+    if (isObject(second)) log.warn(SECOND_ARGUMENT, {})
     const { writes = [], events = [], onExisting = 'cancel', ...rest } = transaction
     const outcome = await watchedCommit({ writes, events, onExisting, ...rest })
     if (outcome.status !== 'committed' && outcome.status !== 'duplicate') throw outcomeError(outcome)
     const { status, ...result } = outcome
+    // Without this option, an existing key makes the whole call a duplicate, so no item is saved without its event.
+    if (onExisting === 'commit') logDroppedDeliveries(log, 'transact', events, result)
     return { duplicate: status === 'duplicate', ...result }
   }
   return {

@@ -1,4 +1,4 @@
-import { expect, it, vi } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import type { Logger } from '../../../src/base/telemetry.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { DAY, openWiredShop } from '../../support/wired-shop.ts'
@@ -59,4 +59,51 @@ it('two writes to one item are told to be combined, even beside a cancel', async
   const write = { Delete: { TableName: 'orders', Key: { id: { S: '1' } } } }
   const call = setup().outbox.transact({ writes: [write, write], cancels: [{ source: 'shop', key: 'other' }] })
   await expect(call).rejects.toThrow('Combine them')
+})
+
+describe("with `onExisting: 'commit'`, an event whose key belongs to a scheduled event", () => {
+  const keyed = { ...EVENT, key: 'secret' }
+  const other = { ...EVENT, type: 'order.paid' }
+
+  async function schedule(logger?: Logger) {
+    const opened = setup(logger)
+    const deliverAt = opened.shop.clock.now() + DAY
+    await opened.outbox.transact({ events: [{ ...keyed, deliverAt }] })
+    return { ...opened, deliverAt }
+  }
+
+  it.each([
+    ['canceled', 0, 'transact dropped an event'],
+    ['waiting', 0, 'transact did not send an event now'],
+    ['waiting', 2 * DAY, 'transact dropped a deliverAt'],
+  ])('gets a warning if that event is %s, with a delay of %i ms', async (state, delay, text) => {
+    const { shop, outbox, warn } = await schedule()
+    if (state === 'canceled') await outbox.transact({ cancels: [keyed] })
+    const again = delay ? { ...keyed, deliverAt: shop.clock.now() + delay } : keyed
+    const result = await outbox.transact({ events: [other, again], onExisting: 'commit' })
+    expect(result).toMatchObject({ duplicate: false, events: [{ inserted: true }, { inserted: false, state }] })
+    expect(warn.mock.calls).toEqual([[expect.stringContaining(text), { path: 'events[1]', state }]])
+    expect(JSON.stringify(warn.mock.calls)).not.toContain('secret')
+  })
+
+  it('gets that warning from `collect` too', async () => {
+    const { outbox, warn } = await schedule()
+    await outbox.collect((tx) => void tx.enqueue(keyed), { onExisting: 'commit' })
+    expect(warn).toHaveBeenCalledExactlyOnceWith(
+      expect.stringContaining('did not send an event now'),
+      expect.anything(),
+    )
+  })
+
+  it('gets none in a retry, or without the option, where the whole call is a duplicate', async () => {
+    const { outbox, warn, deliverAt } = await schedule()
+    await outbox.transact({ events: [{ ...keyed, deliverAt }], onExisting: 'commit' })
+    expect(await outbox.transact({ events: [keyed] })).toMatchObject({ duplicate: true })
+    expect(warn).not.toHaveBeenCalled()
+  })
+
+  it('does not fail the committed call if the logger throws', async () => {
+    const { outbox } = await schedule({ warn: () => JSON.parse('not JSON') } as never)
+    expect(await outbox.transact({ events: [other, keyed], onExisting: 'commit' })).toMatchObject({ duplicate: false })
+  })
 })
