@@ -4,7 +4,6 @@ import { alsoAsList } from '../../base/hidden-members.ts'
 import { checkOptions } from '../../base/options.ts'
 import { wasHandled } from '../../ledger/format/state.ts'
 import type { CommitOutcome, CommitResult } from '../../outbox/commit.ts'
-import { logDroppedDeliveries } from '../../outbox/dropped-deliveries.ts'
 import type { ClientWrite } from '../../outbox/item-forms.ts'
 import type { Commit } from '../define/handler.ts'
 import { checkNext } from '../pages/cursor.ts'
@@ -12,6 +11,7 @@ import type { Attempt, AttemptDependencies } from '../task/task.ts'
 import type { TimeLimit } from '../timeout/time-limit.ts'
 import { commitError, recoveredResult, type UnansweredCommit, writtenBy } from './commit-outcome.ts'
 import { type CommitOptions, planRequest } from './commit-request.ts'
+import { logDroppedDeliveries } from './dropped-deliveries.ts'
 import { warnOfPastTimes } from './past-times.ts'
 import { logSkipped, skippedResult } from './skipped-events.ts'
 
@@ -127,7 +127,7 @@ export function createCommitContext(
     }
     const { status: _, ...result } =
       'events' in outcome ? outcome : { status: 'committed', ...recoveredResult(unanswered, outcome) }
-    logDroppedDeliveries(logger, 'ctx.commit', events, result)
+    logDroppedDeliveries(logger, events, result)
     return result
   }
 

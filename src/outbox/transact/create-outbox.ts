@@ -12,7 +12,6 @@ import { createPuller, type Puller, type PullOptions } from '../../old-formats/p
 import type { DeliveryKind } from '../call.ts'
 import { callOrderOf } from '../call-order.ts'
 import type { CommitOutcome, CommitRequest, CommitResult, Committer, OnExisting } from '../commit.ts'
-import { logDroppedDeliveries } from '../dropped-deliveries.ts'
 import { chooseClient, createSession } from '../dynamo-session.ts'
 import type {
   AttributeWrite,
@@ -162,6 +161,8 @@ const TRANSACTION = {
 
 const SECOND_ARGUMENT =
   'transact takes one argument, and ignores the second, including any events or cancels in it. Call transact({ writes, events, cancels })'
+const CANCELED =
+  'transact dropped an event, because a scheduled event with its key was canceled before. It is never sent, so give it another `key`'
 
 const TABLE = { option: 'tableName', example: 'outbox-table', synchronous: ['pull'] }
 
@@ -215,8 +216,8 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
     const outcome = await watchedCommit({ writes, events, onExisting, ...rest })
     if (outcome.status !== 'committed' && outcome.status !== 'duplicate') throw outcomeError(outcome)
     const { status, ...result } = outcome
-    // Without this option, an existing key makes the whole call a duplicate, so no item is saved without its event.
-    if (onExisting === 'commit') logDroppedDeliveries(log, 'transact', events, result)
+    for (const [n, { inserted, state }] of result.events.entries())
+      if (status === 'committed' && !inserted && state === 'canceled') log.warn(CANCELED, { path: `events[${n}]` })
     return { duplicate: status === 'duplicate', ...result }
   }
   return {

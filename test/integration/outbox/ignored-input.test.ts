@@ -1,3 +1,4 @@
+import { TransactWriteItemsCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it, vi } from 'vitest'
 import type { Logger } from '../../../src/base/telemetry.ts'
 import { createOutbox } from '../../../src/index.ts'
@@ -61,49 +62,69 @@ it('two writes to one item are told to be combined, even beside a cancel', async
   await expect(call).rejects.toThrow('Combine them')
 })
 
-describe("with `onExisting: 'commit'`, an event whose key belongs to a scheduled event", () => {
+describe('an event whose key belongs to a canceled event', () => {
   const keyed = { ...EVENT, key: 'secret' }
   const other = { ...EVENT, type: 'order.paid' }
 
-  async function schedule(logger?: Logger) {
+  async function cancel(logger?: Logger) {
     const opened = setup(logger)
-    const deliverAt = opened.shop.clock.now() + DAY
-    await opened.outbox.transact({ events: [{ ...keyed, deliverAt }] })
-    return { ...opened, deliverAt }
+    await opened.outbox.transact({ events: [{ ...keyed, deliverAt: opened.shop.clock.now() + DAY }] })
+    await opened.outbox.transact({ cancels: [keyed] })
+    return opened
   }
 
-  it.each([
-    ['canceled', 0, 'transact dropped an event'],
-    ['waiting', 0, 'transact did not send an event now'],
-    ['waiting', 2 * DAY, 'transact dropped a deliverAt'],
-  ])('gets a warning if that event is %s, with a delay of %i ms', async (state, delay, text) => {
-    const { shop, outbox, warn } = await schedule()
-    if (state === 'canceled') await outbox.transact({ cancels: [keyed] })
-    const again = delay ? { ...keyed, deliverAt: shop.clock.now() + delay } : keyed
+  it.each([true, false])('gets a warning if the rest of the call is committed. Scheduled: %s', async (isScheduled) => {
+    const { shop, outbox, warn } = await cancel()
+    const again = isScheduled ? { ...keyed, deliverAt: shop.clock.now() + 2 * DAY } : keyed
     const result = await outbox.transact({ events: [other, again], onExisting: 'commit' })
-    expect(result).toMatchObject({ duplicate: false, events: [{ inserted: true }, { inserted: false, state }] })
-    expect(warn.mock.calls).toEqual([[expect.stringContaining(text), { path: 'events[1]', state }]])
+    expect(result).toMatchObject({ duplicate: false, events: [{ inserted: true }, { state: 'canceled' }] })
+    expect(warn.mock.calls).toEqual([[expect.stringContaining('transact dropped an event'), { path: 'events[1]' }]])
     expect(JSON.stringify(warn.mock.calls)).not.toContain('secret')
   })
 
   it('gets that warning from `collect` too', async () => {
-    const { outbox, warn } = await schedule()
-    await outbox.collect((tx) => void tx.enqueue(keyed), { onExisting: 'commit' })
-    expect(warn).toHaveBeenCalledExactlyOnceWith(
-      expect.stringContaining('did not send an event now'),
-      expect.anything(),
-    )
+    const { outbox, warn } = await cancel()
+    await outbox.collect((tx) => tx.enqueue(keyed, other), { onExisting: 'commit' })
+    expect(warn).toHaveBeenCalledExactlyOnceWith(expect.stringContaining('dropped an event'), { path: 'events[0]' })
   })
 
-  it('gets none in a retry, or without the option, where the whole call is a duplicate', async () => {
-    const { outbox, warn, deliverAt } = await schedule()
-    await outbox.transact({ events: [{ ...keyed, deliverAt }], onExisting: 'commit' })
+  it('gets none if the whole call is a duplicate', async () => {
+    const { outbox, warn } = await cancel()
     expect(await outbox.transact({ events: [keyed] })).toMatchObject({ duplicate: true })
     expect(warn).not.toHaveBeenCalled()
   })
 
+  it('gets none if the cancel has overtaken the event that it was meant for', async () => {
+    const { shop, outbox, warn } = setup()
+    await outbox.transact({ cancels: [keyed] })
+    const result = await outbox.transact({ events: [{ ...keyed, deliverAt: shop.clock.now() + DAY }] })
+    expect(result).toMatchObject({ duplicate: false, events: [{ state: 'canceled' }] })
+    expect(warn).not.toHaveBeenCalled()
+  })
+
   it('does not fail the committed call if the logger throws', async () => {
-    const { outbox } = await schedule({ warn: () => JSON.parse('not JSON') } as never)
+    const { outbox } = await cancel({ warn: () => JSON.parse('not JSON') } as never)
     expect(await outbox.transact({ events: [other, keyed], onExisting: 'commit' })).toMatchObject({ duplicate: false })
   })
+})
+
+it.each([-DAY, DAY])("a retry with `onExisting: 'commit'` is silent, with a delay of %i ms", async (delay) => {
+  const { shop, outbox, warn } = setup()
+  const events = [{ ...EVENT, key: 'secret', deliverAt: shop.clock.now() + delay }, EVENT]
+  await outbox.transact({ events, onExisting: 'commit' })
+  expect(await outbox.transact({ events, onExisting: 'commit' })).toMatchObject({
+    duplicate: false,
+    events: [{ inserted: false }, { inserted: true }],
+  })
+  expect(warn).not.toHaveBeenCalled()
+})
+
+it('`transact` does not read its events again after it has committed', async () => {
+  const { shop, outbox } = setup()
+  const { proxy, revoke } = Proxy.revocable({ ...EVENT }, {})
+  const send = async (input) => {
+    await shop.direct.dynamo.send(new TransactWriteItemsCommand(input))
+    revoke()
+  }
+  expect(await outbox.transact({ events: [proxy], onExisting: 'commit', send })).toMatchObject({ duplicate: false })
 })
