@@ -326,6 +326,39 @@ it('keeps one follow-up event for each item of an order, with the fields of that
   expect(packed.sort()).toEqual(['hat', 'tea'])
 })
 
+it.each(['scheduled', 'relayed'])(
+  "stops a duplicate's timer that is %s, after the original's has fired",
+  async (state) => {
+    const fired: string[] = []
+    const start = on('order.paid', 'send-invoice', (event, ctx) => {
+      const deliverAt = incident.clock.now() + HOUR
+      const timer = { source: 'shop', type: 'order.late', timer: 'late/twice', data: orderOf(event), deliverAt }
+      return ctx.commit([], { events: [timer] })
+    })
+    const remind = on('order.late', 'remind', ({ id }) => void fired.push(id))
+    const incident = await openIncident({ shop: { handlers: [start] }, mail: { handlers: [remind] } })
+    await incident.each('pause', 'mail/remind')
+    for (const fires of [true, state === 'relayed']) {
+      await incident.paid('twice')
+      await incident.run()
+      if (fires) incident.skip(2 * HOUR)
+      await incident.fireTimers()
+    }
+
+    await incident.follow('search', { 'order.paid': 'order.late' })
+    expect(incident.events().map((event) => event.state)).toEqual(['relayed', state])
+    const [original, duplicate = ''] = incident.events().map(({ id }) => id)
+    await incident.confirm('discard duplicates')
+    expect(incident.ids()).toEqual([])
+    await incident.follow('discard unwanted', { ' < ids.txt': ` --yes <<END\n${duplicate}\nEND` })
+    await incident.each('resume', 'mail/remind')
+    incident.skip(2 * HOUR)
+    await incident.fireTimers()
+    await incident.run(HOUR)
+    expect(fired).toEqual([original])
+  },
+)
+
 it('keeps the right one of two copies in each state, and never takes a timer or another source for a copy', async () => {
   const incident = await openIncident({ shop: { handlers: [on('order.paid', 'send-invoice', () => {})] } })
   const inState = (state: string, more = {}) => ({ handlers: [{ name: 'shop/send-invoice', state, ...more }] })
