@@ -235,10 +235,18 @@ describe('`discard --related` with two arguments', () => {
       const shop = await openShop()
       await shop.write({ source, key: 'other' })
       const [cause] = await shop.queued('a')
-      expect(await shop.stop(source, cause)).toMatchObject({ code: EXIT.refused })
+      for (const pasted of [source, `"${source}"`])
+        expect(await shop.stop(pasted, cause), pasted).toMatchObject({ code: EXIT.refused })
       expect(await shop.ran()).toEqual(expect.arrayContaining(['pay a', 'send a']))
     },
   )
+
+  it('takes two ids as ids, even if the first is also a source', async () => {
+    const shop = await openShop()
+    const [a, b] = await shop.queued('a', 'b')
+    await shop.write({ source: a, key: 'other' })
+    expect(await shop.stop(a, b)).toMatchObject({ code: EXIT.ok, json: { rows: 4 } })
+  })
 
   it('does not take the key of a mistyped source for an id', async () => {
     const shop = await openShop()

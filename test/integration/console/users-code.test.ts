@@ -84,7 +84,9 @@ describe('`dev`', () => {
     ['a wrapper that throws once', false, { wrapper: failTimes(1) }],
   ])('recovers from %s', async (_, hasTsx, code) => {
     const { path } = open({ 'main.mjs': consumer(code) }, { hasTsx })
-    expect(await (await runDev(path('main.mjs')))(DONE)).not.toContain('tsconfig')
+    const printed = await (await runDev(path('main.mjs')))(DONE)
+    expect(printed).toContain('is started again after an error')
+    expect(printed).not.toContain('tsconfig')
   })
 
   it('stops after three failed starts, and tries again when the file is saved', async () => {
@@ -114,6 +116,17 @@ describe('`map`', () => {
     ['throws at its first start', { start: failTimes(1) }],
   ])('reads a file that %s', async (_, code) => {
     expect(await runCommand(['map', open({ 'main.mjs': consumer(code) }).path('main.mjs')])).toMatchObject(MAPPED)
+  })
+
+  it('starts a file three times without tsx', async () => {
+    const { path } = open({ 'main.mjs': consumer({ start: failTimes(2) }) }, { hasTsx: false })
+    expect(await runCommand(['map', path('main.mjs')])).toMatchObject(MAPPED)
+  })
+
+  it('says that a wrapper may have skipped the empty batch', async () => {
+    const { path } = open({ 'main.mjs': consumer({ wrapper: 'if (event.Records.length === 0) return' }) })
+    const { out, err } = await runCommand(['map', path('main.mjs')])
+    expect((out + err).replaceAll(/\s+/g, ' ')).toContain('does not pass an empty batch on')
   })
 
   it('works with the variable that `node --watch` sets', async () => {

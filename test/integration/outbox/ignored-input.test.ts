@@ -1,4 +1,4 @@
-import { TransactWriteItemsCommand } from '@aws-sdk/client-dynamodb'
+import { TransactWriteItemsCommand, type TransactWriteItemsInput } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it, vi } from 'vitest'
 import type { Logger } from '../../../src/base/telemetry.ts'
 import { createOutbox } from '../../../src/index.ts'
@@ -122,8 +122,8 @@ it.each([-DAY, DAY])("a retry with `onExisting: 'commit'` is silent, with a dela
 it('`transact` does not read its events again after it has committed', async () => {
   const { shop, outbox } = setup()
   const { proxy, revoke } = Proxy.revocable({ ...EVENT }, {})
-  const send = async (input) => {
-    await shop.direct.dynamo.send(new TransactWriteItemsCommand(input))
+  const send = async (input: object) => {
+    await shop.direct.dynamo.send(new TransactWriteItemsCommand(input as TransactWriteItemsInput))
     revoke()
   }
   expect(await outbox.transact({ events: [proxy], onExisting: 'commit', send })).toMatchObject({ duplicate: false })
