@@ -162,7 +162,7 @@ const TRANSACTION = {
 const SECOND_ARGUMENT =
   'transact takes one argument, and ignores the second, including any events or cancels in it. Call transact({ writes, events, cancels })'
 const CANCELED =
-  'transact dropped an event, because a scheduled event with its key was canceled before. It is never sent, so give it another `key`'
+  'transact dropped an event, because a scheduled event with its key was canceled before. It is never sent. Unless this call is a retry, give it another `key`'
 
 const TABLE = { option: 'tableName', example: 'outbox-table', synchronous: ['pull'] }
 

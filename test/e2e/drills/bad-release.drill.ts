@@ -60,6 +60,7 @@ async function openIncident(services: Record<string, Service>) {
     outbox: createOutbox({ client, tableName, clock: drill.clock }),
     type,
     follow,
+    paste,
     has: (file: string) => existsSync(join(folder, file)),
     ids: () => read('ids.txt').split('\n').slice(0, -1),
     events: (): SearchedEvent[] => JSON.parse(read('events.json')).events,
@@ -350,7 +351,10 @@ it.each(['scheduled', 'relayed'])(
     const [original, duplicate = ''] = incident.events().map(({ id }) => id)
     await incident.confirm('discard duplicates')
     expect(incident.ids()).toEqual([])
-    await incident.follow('discard unwanted', { ' < ids.txt': ` --yes <<END\n${duplicate}\nEND` })
+    const command = page.match(/`(discard <id> .*?)`/)?.[1] ?? ''
+    expect(await incident.paste(`npx dynamodb-outbox ${command.replace('<id>', duplicate)} --yes`)).toMatchObject({
+      code: 0,
+    })
     await incident.each('resume', 'mail/remind')
     incident.skip(2 * HOUR)
     await incident.fireTimers()
