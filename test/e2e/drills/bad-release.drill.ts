@@ -328,55 +328,59 @@ it('keeps one follow-up event for each item of an order, with the fields of that
 })
 
 it.each([
-  ['scheduled', false],
-  ['scheduled', true],
-  ['relayed', false],
-  ['relayed', true],
-])("stops a duplicate's timer that is %s, after the original's has fired. It recurs: %s", async (state, recurs) => {
-  const fired: string[] = []
-  const name = { source: 'shop', timer: 'late/twice' }
-  const timer = () => ({
-    ...name,
-    type: 'order.late',
-    data: { orderId: 'twice' },
-    deliverAt: incident.clock.now() + HOUR,
-  })
-  const start = on('order.paid', 'send-invoice', (_, ctx) => ctx.commit([], { events: [timer()] }))
-  const remind = on('order.late', 'remind', ({ id }, ctx) => {
-    fired.push(id)
-    return ctx.commit([], { events: recurs ? [timer()] : [] })
-  })
-  const incident = await openIncident({ shop: { handlers: [start] }, mail: { handlers: [remind] } })
-  await incident.each('pause', 'mail/remind')
-  for (const fires of [true, state === 'relayed']) {
-    await incident.paid('twice')
-    await incident.run()
-    if (fires) incident.skip(2 * HOUR)
-    await incident.fireTimers()
-  }
+  ['scheduled', false, false],
+  ['scheduled', true, false],
+  ['scheduled', true, true],
+  ['relayed', false, false],
+  ['relayed', false, true],
+])(
+  "stops a duplicate's timer that is %s, after the original's has fired. Canceled: %s. Recurs: %s",
+  async (state, cancels, recurs) => {
+    const fired: string[] = []
+    const name = { source: 'shop', timer: 'late/twice' }
+    const timer = () => ({
+      ...name,
+      type: 'order.late',
+      data: { orderId: 'twice' },
+      deliverAt: incident.clock.now() + HOUR,
+    })
+    const start = on('order.paid', 'send-invoice', (_, ctx) => ctx.commit([], { events: [timer()] }))
+    const remind = on('order.late', 'remind', ({ id }, ctx) => {
+      fired.push(id)
+      return ctx.commit([], { events: recurs ? [timer()] : [] })
+    })
+    const incident = await openIncident({ shop: { handlers: [start] }, mail: { handlers: [remind] } })
+    await incident.each('pause', 'mail/remind')
+    for (const fires of [true, state === 'relayed']) {
+      await incident.paid('twice')
+      await incident.run()
+      if (fires) incident.skip(2 * HOUR)
+      await incident.fireTimers()
+    }
 
-  await incident.follow('search', { 'order.paid': 'order.late' })
-  expect(incident.events().map((event) => event.state)).toEqual(['relayed', state])
-  const [original, duplicate = ''] = incident.events().map(({ id }) => id)
-  await incident.confirm('discard duplicates')
-  expect(incident.ids()).toEqual([])
-  const command = page.match(/`(discard <id> .*?)`/)?.[1] ?? ''
-  expect(await incident.paste(`npx dynamodb-outbox ${command.replace('<id>', duplicate)} --yes`)).toMatchObject({
-    code: 0,
-  })
-  if (state === 'scheduled')
-    expect(await incident.outbox.transact({ cancels: [name] })).toMatchObject({ cancels: [{ status: 'canceled' }] })
-  const again = recurs ? (await incident.outbox.transact({ events: [timer()] })).events : []
-  await incident.each('resume', 'mail/remind')
-  await incident.run(10 * MINUTE)
-  expect(fired).toEqual([original])
-  for (let period = 0; period < 2; period++) {
-    incident.skip(2 * HOUR)
-    await incident.fireTimers()
-  }
-  expect(fired).toEqual([original, ...again.flatMap(({ id }) => [id, expect.any(String)])])
-  expect(fired).not.toContain(duplicate)
-})
+    await incident.follow('search', { 'order.paid': 'order.late' })
+    expect(incident.events().map((event) => event.state)).toEqual(['relayed', state])
+    const [original, duplicate = ''] = incident.events().map(({ id }) => id)
+    await incident.confirm('discard duplicates')
+    expect(incident.ids()).toEqual([])
+    const command = page.match(/`(discard <id> .*?)`/)?.[1] ?? ''
+    expect(await incident.paste(`npx dynamodb-outbox ${command.replace('<id>', duplicate)} --yes`)).toMatchObject({
+      code: 0,
+    })
+    if (cancels)
+      expect(await incident.outbox.transact({ cancels: [name] })).toMatchObject({ cancels: [{ status: 'canceled' }] })
+    const again = recurs ? (await incident.outbox.transact({ events: [timer()] })).events : []
+    await incident.each('resume', 'mail/remind')
+    await incident.run(10 * MINUTE)
+    expect(fired).toEqual([original])
+    for (let period = 0; period < 2; period++) {
+      incident.skip(2 * HOUR)
+      await incident.fireTimers()
+    }
+    expect(fired).toEqual([original, ...again.flatMap(({ id }) => [id, expect.any(String)])])
+    expect(fired).not.toContain(duplicate)
+  },
+)
 
 it('keeps the right one of two copies in each state, and never takes a timer or another source for a copy', async () => {
   const incident = await openIncident({ shop: { handlers: [on('order.paid', 'send-invoice', () => {})] } })
