@@ -20,24 +20,24 @@ it('the README sample saves and ships an order once, even if the call is repeate
   expect(log.mock.calls).toEqual([['Shipped', { id: '17' }]])
 })
 
-it('the sample saves a payment only after the provider accepts the charge', async () => {
-  const { aws, open, read } = await openPage(PAGE, { payments: ['id'] })
-  const { chargeCard } = await open('charge.ts')
+it('the sample records a receipt only after the provider accepts it', async () => {
+  const { aws, open, read } = await openPage(PAGE, { receipts: ['id'] })
+  const { sendReceipt } = await open('receipt.ts')
   const answered = (status: number) => {
     vi.stubGlobal('fetch', async () => new Response('', { status }))
-    return aws.runHandler(chargeCard, { data: { id: '17' } })
+    return aws.runHandler(sendReceipt, { data: { id: '17' } })
   }
   await expect(answered(503)).rejects.toThrow('answered 503')
   await expect(answered(500)).rejects.toThrow('answered 500')
-  expect(await read('payments')).toEqual([])
+  expect(await read('receipts')).toEqual([])
   await answered(200)
-  expect(await read('payments')).toEqual([{ id: '17' }])
-  await expect(aws.runHandler(chargeCard, { data: {} })).rejects.toThrow('schema')
+  expect(await read('receipts')).toEqual([{ id: '17' }])
+  await expect(aws.runHandler(sendReceipt, { data: {} })).rejects.toThrow('schema')
 })
 
-it('the sample retries a charge for about 70 minutes', async () => {
-  const { chargeCard } = await (await openPage(PAGE)).open('charge.ts')
-  const shop = openWiredShop({ handlers: [chargeCard] })
+it('the sample retries a receipt for about 70 minutes', async () => {
+  const { sendReceipt } = await (await openPage(PAGE)).open('receipt.ts')
+  const shop = openWiredShop({ handlers: [sendReceipt] })
   const calls = failProvider(shop, 502, DAY)
   await shop.write({ data: { id: '17' } })
   await shop.run(DAY)
