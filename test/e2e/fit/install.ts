@@ -91,6 +91,13 @@ async function choosePackages(clone: string): Promise<Record<Trial['from'], stri
   return { tarball, 'git URL': url }
 }
 
+/** The page has two commands that install the package with pnpm. The one that allows its build is for a git URL. */
+function appliesTo(from: Trial['from'], line: string): boolean {
+  if (!line.startsWith('pnpm add') || !line.includes('OUTBOX_PACKAGE')) return true
+
+  return from === (line.includes('--allow-build') ? 'git URL' : 'tarball')
+}
+
 async function tryOut(trial: Trial, OUTBOX_PACKAGE: string): Promise<void> {
   const started = performance.now()
   const { system, manager, from, steps } = trial
@@ -99,7 +106,7 @@ async function tryOut(trial: Trial, OUTBOX_PACKAGE: string): Promise<void> {
   const allowGit =
     from === 'git URL' && system === 'new' ? await readCommands(`${PAGE}#choose-a-tarball-or-a-git-url`) : []
   for (const line of [...allowGit, ...(await readCommands(steps))])
-    if (!isChoice(line)) await type(line, project, { ...process.env, OUTBOX_PACKAGE })
+    if (!isChoice(line) && appliesTo(from, line)) await type(line, project, { ...process.env, OUTBOX_PACKAGE })
   if (system === 'old') await replaceOldNode(project, manager)
 
   const manifest = await readFile(join(project, 'node_modules/dynamodb-outbox/package.json'), 'utf8')
