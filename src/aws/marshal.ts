@@ -150,8 +150,11 @@ function marshalObject(value: object, options: MarshallOptions): AttributeValue 
   if (types.isMap(value) || kind === undefined || kind === 'Object' || convertClassInstanceToMap)
     return { M: marshalMembers(value, options, removeUndefinedValues) }
   if (kind === 'Date') throw unsupported('a Date. Use text or a number, such as date.toISOString().')
+  // `convertClassInstanceToMap` would store such a value, for example a Temporal.Instant or a URL, as an empty map.
+  if (Object.keys(value).length === 0)
+    throw unsupported(`a ${kind}. Convert it to text, or copy its values by name into a plain object.`)
   throw unsupported(
-    `a ${kind}. Use a plain object, or set the option convertClassInstanceToMap in the marshallOptions of a documentClient. Pass that client to createOutbox, and for ctx.commit also to createLedger. That option stores a Date as an empty map, so convert dates first.`,
+    `a ${kind}. Use a plain object, or set the option convertClassInstanceToMap in the marshallOptions of a documentClient. Pass that client to createOutbox, and for ctx.commit also to createLedger. That option stores a Date as an empty map, like any value without own properties, so convert those to text first.`,
   )
 }
 

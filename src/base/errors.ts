@@ -20,14 +20,16 @@ export const RETRYABLE = {
   INVALID_SETTING: false,
   /**
    * The transaction exceeds a limit of DynamoDB: 100 actions, 4 MB, 400 KB for one item, one action for each item. Nothing was
-   * written. Make it smaller.
+   * written. Make it smaller. If you split a `transact`, its parts are not atomic together. Each needs an event with its
+   * own `key`, and the same items in a retry.
    */
   INVALID_TRANSACTION: false,
   /**
    * The events conflict with stored events, so nothing was written. If an event's `key` is stored with different
    * content, use another key only for a new request. A retry whose data has changed, for example after a deployment,
-   * was already committed, and another key would apply it twice. If an event's `sequence` number is taken, use another
-   * number. If only some events of the call are duplicates, set `onExisting` to `'commit'` to write the others.
+   * was already committed, and another key would apply it twice. If an event's `sequence` number is taken, read your
+   * data first, because this may be a retry. If only some events of the call are duplicates, use one `transact` for each
+   * independent item, and keep the keys. `onExisting: 'commit'` would apply all your writes again.
    */
   EVENT_CONFLICT: false,
   /**
@@ -39,8 +41,8 @@ export const RETRYABLE = {
   TRANSACTION_BUSY: true,
   /**
    * DynamoDB did not respond, so it is unknown whether the transaction was committed. If an event of the call has a
-   * `key`, you can safely retry: nothing is written twice. Otherwise read your data first, to see whether it was
-   * written.
+   * `key`, and you do not pass `onExisting: 'commit'`, you can safely retry: nothing is written twice. Otherwise read
+   * your data first, to see whether it was written.
    */
   OUTCOME_UNKNOWN: true,
   /**

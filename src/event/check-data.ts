@@ -36,7 +36,7 @@ export function copyData(event: NewEvent, data: unknown): Pick<NewEvent, 'data'>
 }
 
 const IGNORED =
-  'data has members that its schema does not name, and they are stored and sent; leave them out, or use a strict schema to refuse them, or a loose one to allow them'
+  'data has members that its schema does not name, and they are stored and sent; leave them out, or use a loose schema to allow them'
 const LOST =
   'data has an instance of a class whose private fields and getters are not stored; give the class a toJSON method'
 

@@ -4,7 +4,7 @@ import { hash } from '../base/built-ins.ts'
 export type NewEvent<Data = unknown, Type extends string = string> = {
   /**
    * The application, tenant or module that the event comes from, such as `shop` or a URL. 1–256 ASCII letters,
-   * digits, spaces and punctuation marks.
+   * digits, spaces and punctuation marks. Keep it stable, because keys, groups and timers belong to their source.
    */
   readonly source: string
   /** What happened, such as `order.placed`. 1–128 characters. Single spaces between words are allowed. */

@@ -111,7 +111,7 @@ function write(given: unknown, position: Position): string | undefined {
       throw refused(
         path,
         `a ${typeof value}`,
-        typeof value === 'bigint' ? 'text or a number' : 'a JSON value, or leave it out',
+        typeof value === 'bigint' ? 'text, such as String(value)' : 'a JSON value, or leave it out',
       )
   }
 }

@@ -83,7 +83,7 @@ export async function openCall(
   checkDelivery(drafts, delivery)
   const region = hasEvents ? (outbox?.region ?? (await session.region().catch(() => ''))) : ''
   if (hasEvents && !isText(region))
-    throw invalidSetting('region', 'is missing. Set AWS_REGION, or set it on the client or in createOutbox')
+    throw invalidSetting('region', 'is missing. Set AWS_REGION, or set it on the client')
   return {
     drafts,
     draftOf,
@@ -223,7 +223,7 @@ function checkNumbering(drafts: readonly Draft[]): void {
   if (drafts.some((draft) => draft.event.sequence === 'auto' && given.has(groupOf(draft))))
     throw invalidEvent(
       'events',
-      'must not mix "auto" and given numbers in one group. Give all numbers of the group, or none',
+      'must not mix "auto" and given numbers in one group. Number them all like the earlier events of the group',
     )
 }
 

@@ -75,8 +75,8 @@ export function checkActionCount(counts: Readonly<Record<keyof TransactionParts,
  */
 export function splitAdvice(isOfHandler: boolean): string {
   return isOfHandler
-    ? 'Commit one page at a time: pass `next` to ctx.commit, and the handler runs again with it as ctx.cursor'
-    : 'Split the work into several transactions'
+    ? 'Commit one page at a time: pass `next` to ctx.commit, and the handler runs again with it as ctx.cursor. Each page repeats external calls with a new idempotency key, so make a one-time call only if ctx.cursor is undefined'
+    : 'Split the work into several transactions, which are not atomic together. Each needs an event with its own key, and the same items in a retry'
 }
 
 function checkSizes({ writes, guards, rows }: TransactionParts): void {
@@ -110,7 +110,7 @@ function knownSize(write: AttributeWrite): number {
 
 const COMBINE = 'DynamoDB allows one action for each item. Combine them'
 const USE_TIMER =
-  'An event cannot be moved by canceling its key and writing it again. Give it a `timer` name instead of a `key`, and set that timer again. The code that cancels the event must then know this name'
+  'An event cannot be moved by canceling its key and writing it again. Keep the cancel, and give the event a `timer` name and a new `key` for each move, such as a request id. Code that cancels the event must then cancel both the old key and the timer'
 
 /** Throws if two actions target the same item, which DynamoDB does not allow in a transaction. */
 function checkTargets({ writes, guards, rows }: TransactionParts): void {

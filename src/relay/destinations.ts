@@ -236,7 +236,10 @@ export function compileRoutes(routes: readonly Route[]): Routing {
         )
       checkDestinationName(`${path}.to.name`, publisher.name)
       if ((publishers.get(publisher.name) ?? publisher) !== publisher)
-        throw invalidSetting(`${path}.to.name`, 'is also the name of another destination; give each its own name')
+        throw invalidSetting(
+          `${path}.to.name`,
+          'is also the name of another destination; rename the one that is not deployed yet',
+        )
       publishers.set(publisher.name, publisher)
     }
     return {

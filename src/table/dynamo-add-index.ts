@@ -30,7 +30,7 @@ export async function ensureIndex(
     if (isRightIndex(describeIndex(found, table), index)) return found.IndexStatus === 'ACTIVE'
     throw invalidSetting(
       'table',
-      `${TableName} has an index ${index.name} with other keys or attributes. It was not changed. Delete that index, then try again`,
+      `${TableName} has an index ${index.name} with other keys or attributes. It was not changed. Delete that index only if no code of yours reads it, then try again`,
     )
   }
   // On a provisioned table, the index needs its own capacity, so copy the table's. An on-demand table reports a

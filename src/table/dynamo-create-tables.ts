@@ -78,7 +78,7 @@ async function createTable(task: TableTask): Promise<void> {
     throw invalidSetting(
       'table',
       existed
-        ? `${name} exists, but does not have ${difference}. It was not changed. Delete it, or use another name`
+        ? `${name} exists, but does not have ${difference}. It was not changed. If it only lacks a stream or an index, add that: see docs/reference/own-resources.md. Otherwise use another name, which leaves its rows behind`
         : `${name} was created without ${difference}, so this DynamoDB emulator does not support that. dynalite, for example, has neither streams nor transactions. Use dynoxide, which the test kit and \`dev\` start if you set neither dynamoEndpoint nor DYNAMODB_ENDPOINT`,
     )
   }
@@ -107,7 +107,7 @@ async function enableExpiry(task: TableTask): Promise<void> {
       if (actual === attribute) return true
       throw invalidSetting(
         'table',
-        `${TableName} exists, but its TTL attribute is not ${attribute}. It was not changed. Delete it, or use another name`,
+        `${TableName} exists, but its TTL attribute is not ${attribute}. It was not changed. Use another name, which leaves its rows behind`,
       )
     }
     const TimeToLiveSpecification = { Enabled: true, AttributeName: attribute }

@@ -15,7 +15,7 @@ export type CommitOptions = NonNullable<Parameters<Commit>[1]>
 const NEEDS_ARRAY =
   'must be an array of actions, passed directly as the first argument. Unlike transact, ctx.commit takes no object with `writes`: call ctx.commit([{ Put: … }], { events })'
 const NEEDS_OUTBOX =
-  'commit needs an outbox for events and cancels. Give the handler `emits`, and pass `consumer` to addConsumer. With your own `ledger`, a worker or processOnce, set `outbox: createOutbox()`.'
+  "commit needs an outbox for events and cancels. Give the handler `emits`, and pass `consumer` to addConsumer. With your own `ledger`, a worker or processOnce, set `outbox: createOutbox()`. If a worker is to handle the new events, use `createOutbox({ delivery: 'worker' })`."
 
 /**
  * Builds the transaction for one `ctx.commit`: the handler's items, its follow-up events, and the update of the event's

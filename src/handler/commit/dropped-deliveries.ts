@@ -3,12 +3,12 @@ import { parseTime } from '../../base/time.ts'
 import type { NewEvent } from '../../event/event.ts'
 import type { CommitResult, EnqueuedEvent } from '../../outbox/commit.ts'
 
-const DROPPED =
-  'ctx.commit dropped a deliverAt, because the key of its event was used or canceled before. To move or repeat an event, give it a `timer` instead of a `key`'
+const USE_TIMER =
+  'give it a `timer` and a `deliverAt` instead of a `key`, and cancel the old key in the same commit. Code that cancels the event must then cancel both the old key and the timer'
+const DROPPED = `ctx.commit dropped a deliverAt, because the key of its event was used or canceled before. To move or repeat an event, ${USE_TIMER}`
 const CANCELED =
   'ctx.commit dropped an event, because a scheduled event with its key was canceled before. It is never sent. Unless it repeats the canceled event, give it another `key`'
-const STILL_WAITING =
-  'ctx.commit did not send an event now, because an event with its key is scheduled for later. To move an event, give it a `timer` instead of a `key`'
+const STILL_WAITING = `ctx.commit did not send an event now, because an event with its key is scheduled for later. To move an event, ${USE_TIMER}`
 const SUPERSEDED = 'ctx.commit did not set the timer again, because it was moved or cleared after it fired'
 
 /**

@@ -5,7 +5,7 @@ import type { HandlerLogger } from './handler-logger.ts'
 import { isRetryLater, retryLater } from './retry-later.ts'
 
 const LOOKS_FAILED =
-  'the result looks like a failure, but the event counts as handled; throw to retry, or return nothing'
+  'the result looks like a failure, but the event counts as handled; throw to retry, and return nothing only if it is not a failure'
 const NEVER_RUNS =
   'the result is an Observable or an Effect that nothing runs, but the event counts as handled; return lastValueFrom(observable) or Effect.runPromise(effect)'
 

@@ -16,7 +16,8 @@ export type RateLimit<Limited extends Event = Event> = {
   readonly perSeconds: number
   /**
    * Handlers that use the same name here share one limit, even across consumers, provided that they use the same ledger
-   * table. 1–64 letters, digits, `.`, `_` and `-`. Default: the handler has its own limit.
+   * table. They also share its backlog, so bulk work can delay an urgent handler. 1–64 letters,
+   * digits, `.`, `_` and `-`. Default: the handler has its own limit.
    */
   readonly name?: string
   /**

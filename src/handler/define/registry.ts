@@ -36,7 +36,10 @@ export function checkRegistry(
     for (const type of handler.types) {
       const nameAndType = `${handler.name} ${type}`
       if (seen.has(nameAndType))
-        throw invalidSetting(`handlers[${n}]`, 'has the same name and type as an earlier one; rename it')
+        throw invalidSetting(
+          `handlers[${n}]`,
+          'has the same name and type as an earlier one; remove it if it is the same handler, or else rename the one that is not deployed yet',
+        )
       seen.add(nameAndType)
     }
   }

@@ -56,6 +56,11 @@ export type Decision =
 const FAILED = 'ConditionalCheckFailed'
 const INVALID: ReadonlySet<string> = new Set(['ValidationError', 'ItemCollectionSizeLimitExceeded'])
 
+const PARTLY_STORED =
+  'Some of the events are stored already, so an earlier call may have applied your writes. If the items are independent, use one `transact` for each, with its own write and the same key as now. Otherwise, read your data first'
+const READ_FIRST =
+  'This may be a retry, so read your data first. Use the next number only if your change is not there yet'
+
 /**
  * Decides what to do after DynamoDB has canceled a transaction. The first matching rule applies. `again` means
  * to resend the same actions, and `change` means to rebuild the transaction first:
@@ -106,17 +111,14 @@ export function decideCancellation({ writes, guards, rows, onExisting, maybeAppl
   const busy = codes.find((code) => code !== 'None' && code !== FAILED)
   if (busy !== undefined) return { kind: 'again', code: busy }
   if (rows.some(({ code, found }) => code === FAILED && found === undefined)) return { kind: 'look' }
-  if (mayCancel)
-    return (
-      look ?? conflict("Some of the events are stored already. To write only the others, set `onExisting: 'commit'`")
-    )
+  if (mayCancel) return look ?? conflict(PARTLY_STORED)
   const write = writes.indexOf(FAILED)
   if (write >= 0) return look ?? { kind: 'condition-failed', index: write }
   // Check whether a sequence number that the caller chose is already taken. Skip events that are duplicates, because
   // their number is taken by their own original.
   const isStored = ({ draftIndex }: Cancellation['rows'][number]) => equal.some((key) => key.draftIndex === draftIndex)
   const taken = rows.find((row) => row.holds === 'own' && row.found === 'other' && !isStored(row))
-  if (taken !== undefined) return look ?? conflict(`The sequence of ${taken.path} is taken. Use the next one`)
+  if (taken !== undefined) return look ?? conflict(`The sequence of ${taken.path} is taken. ${READ_FIRST}`)
   // An earlier request of this call may have been committed. A named timer's row from another call does not disprove
   // that, because it may have been written after our commit. So before retrying, read the transaction's other outbox
   // rows, to see whether we wrote them.

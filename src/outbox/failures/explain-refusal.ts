@@ -37,7 +37,7 @@ export async function explainRefusal(
     if (isElsewhere) return `${problem} ${OTHER_DATABASE}`
     const local = mayProbe && missing.includes(outboxTable) ? await findLocalOutbox(session) : undefined
     if (local === undefined || local === outboxTable) return `${problem} ${adviseOnMissing(missing)}`
-    return `${problem} Locally, the outbox table is ${local}, and the relay reads no other. Leave out \`tableName\` in createOutbox. It then uses OUTBOX_TABLE, which \`dev\` and the test kit's \`aws.env\` set, so do not overwrite that variable.`
+    return `${problem} Locally, the outbox table is ${local}, and the relay reads no other. In createOutbox, set \`tableName: process.env.OUTBOX_TABLE ?? <name>\`. \`dev\` and the test kit's \`aws.env\` set that variable, so do not overwrite it.`
   }
   const table = describe(tables)
   if (name === 'CredentialsProviderError')

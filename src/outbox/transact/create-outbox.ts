@@ -32,8 +32,8 @@ export type OutboxOptions = ClientChoice & {
    */
   readonly tableName?: string
   /**
-   * The Region that is stored with each event. Only the relay of this Region sends it. Default: the client's
-   * Region.
+   * The Region that is stored with each event. Only the relay of this Region sends it. It does not set the Region
+   * that the client connects to. Default: the client's Region.
    */
   readonly region?: string
   /**
@@ -59,7 +59,8 @@ export type OutboxOptions = ClientChoice & {
 export type TransactOptions = {
   /**
    * What to do if an event with the same key and content is stored already. `'cancel'`: write nothing, so the key
-   * makes the whole call idempotent. `'commit'`: write everything else. Default: `'cancel'`.
+   * makes the whole call idempotent. `'commit'`: write everything else, so a retry applies all your writes again.
+   * Default: `'cancel'`.
    */
   readonly onExisting?: OnExisting
   /**
@@ -172,6 +173,7 @@ const TABLE = { option: 'tableName', example: 'outbox-table', synchronous: ['pul
  * missing.
  *
  * Create it once, outside your function. Unless you pass a client, each outbox keeps its own connections open.
+ * Pass a `DynamoDBDocumentClient` as `documentClient`. With `client`, your writes must contain AttributeValues.
  *
  * @example
  * import { createOutbox } from 'dynamodb-outbox'
@@ -214,7 +216,7 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
     if (isObject(second)) log.warn(SECOND_ARGUMENT, {})
     const { writes = [], events = [], onExisting = 'cancel', ...rest } = transaction
     const outcome = await watchedCommit({ writes, events, onExisting, ...rest })
-    if (outcome.status !== 'committed' && outcome.status !== 'duplicate') throw outcomeError(outcome)
+    if (outcome.status !== 'committed' && outcome.status !== 'duplicate') throw outcomeError(outcome, onExisting)
     const { status, ...result } = outcome
     for (const [n, { inserted, state }] of result.events.entries())
       if (status === 'committed' && !inserted && state === 'canceled') log.warn(CANCELED, { path: `events[${n}]` })
@@ -262,8 +264,14 @@ export function createCommitter(options: CommitterOptions): Committer {
 
 type Failure = Exclude<CommitOutcome, { status: 'committed' | 'duplicate' }>
 
+/** What to do after `OUTCOME_UNKNOWN`. */
+const RETRY_ADVICE: Readonly<Record<OnExisting, string>> = {
+  cancel: 'If an event of the call has a key, call again: nothing is written twice. Otherwise, read your data first.',
+  commit: "Read your data first. With `onExisting: 'commit'`, another call applies all your writes again.",
+}
+
 /** The error that `transact` and `collect` throw for an outcome that is not a success. */
-function outcomeError(outcome: Failure): OutboxError {
+function outcomeError(outcome: Failure, onExisting: OnExisting): OutboxError {
   switch (outcome.status) {
     case 'conflict':
       return new OutboxError('EVENT_CONFLICT', `Nothing was written. ${outcome.reason}.`)
@@ -286,7 +294,7 @@ function outcomeError(outcome: Failure): OutboxError {
     case 'unavailable':
       return failed('UNAVAILABLE', `Nothing was written. ${outcome.advice}`, outcome)
     case 'unknown': {
-      const message = `${outcome.advice} It is not known whether the transaction was written. If an event of the call has a key, call again: nothing is written twice. Otherwise, read your data first.`
+      const message = `${outcome.advice} It is not known whether the transaction was written. ${RETRY_ADVICE[onExisting]}`
       return new OutboxError('OUTCOME_UNKNOWN', message, { cause: outcome.cause })
     }
   }

@@ -167,7 +167,7 @@ function register(path: string, destination: NamedDestination, known: NamedDesti
     if (isDeepStrictEqual(meaningOf(namesake), meaningOf(destination))) return namesake
     throw invalidSetting(
       path,
-      `has other settings than the first destination named "${destination.name}". Give both the same settings, or different names`,
+      `has other settings than the first destination named "${destination.name}". Give both the same settings, or rename the one that is not deployed yet`,
     )
   }
   const parameter = parameterOf(destination)

@@ -151,6 +151,9 @@ const OPTIONS = {
  * the end, or use `await using` (Node 24). You can start several at the same time. Throws `ENGINE_MISSING` if no
  * DynamoDB engine is installed.
  *
+ * Start it once for each test file, not in `beforeEach`. A client that your module has created keeps the first port, so
+ * it would fail from the second test on.
+ *
  * @example
  * import { createOutbox } from 'dynamodb-outbox'
  * import { on } from 'dynamodb-outbox/consumer'

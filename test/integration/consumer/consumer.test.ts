@@ -72,7 +72,9 @@ describe('createConsumer', () => {
     expect(create({ name: 'my shop' })).toThrow(setting(/name/))
     expect(create({ handlers: [] })).toThrow(setting(/handlers/))
     expect(create({ handlers: [...options.handlers, ...options.handlers] })).toThrow(
-      setting(/handlers\[1\] has the same name and type as an earlier one; rename it/),
+      setting(
+        /handlers\[1\] has the same name and type as an earlier one; remove it if it is the same handler, or else rename the one that is not deployed yet/,
+      ),
     )
     expect(create({ leaseSeconds: 3601 })).toThrow(setting(/leaseSeconds .* 1 to 3600/))
     expect(create({ outbox: { ...options.ledger.committer, kind: 'client' } })).toThrow(

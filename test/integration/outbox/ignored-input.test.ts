@@ -50,7 +50,7 @@ it.each([true, false])('a call that cancels a key and writes it is told to use a
   await expect(outbox.transact({ cancels: [event], events: [moved] })).rejects.toMatchObject({
     code: 'INVALID_TRANSACTION',
     message: expect.stringMatching(
-      /^Not sent: events\[0\] and cancels\[0\] .* a `timer` name .* must then know this name\.$/,
+      /^Not sent: events\[0\] and cancels\[0\] .* a `timer` name .* cancel both the old key and the timer\.$/,
     ),
   })
   expect(shop.outboxRows.items()).toEqual([])

@@ -2,6 +2,9 @@ import {
   CreateTableCommand,
   DescribeTableCommand,
   DescribeTimeToLiveCommand,
+  PutItemCommand,
+  ScanCommand,
+  UpdateTableCommand,
   UpdateTimeToLiveCommand,
 } from '@aws-sdk/client-dynamodb'
 import { afterAll, beforeAll, expect, it } from 'vitest'
@@ -72,4 +75,20 @@ it('createTables rejects an existing outbox table that has no stream', async () 
   const refusal = { code: 'INVALID_SETTING', message: expect.stringContaining('a stream of NEW_IMAGE') }
   await expect(createTables({ client: dynamo.client, outboxTable })).rejects.toMatchObject(refusal)
   expect(await expiryOf(outboxTable)).toBeUndefined()
+})
+
+it('createTables accepts a table with its rows once you add the stream that its error asks for', async () => {
+  const { options } = given()
+  const TableName = options.outboxTable
+  const Item = { pk: { S: 'event' }, sk: { S: '1' } }
+  const { StreamSpecification, ...withoutStream } = createTableInput(TableName, OUTBOX_TABLE)
+  await dynamo.client.send(new CreateTableCommand(withoutStream))
+  await expect(createTables(options)).rejects.toThrow('If it only lacks a stream or an index, add that')
+  await dynamo.client.send(new PutItemCommand({ TableName, Item }))
+
+  await dynamo.client.send(new UpdateTableCommand({ TableName, StreamSpecification }))
+  await createTables(options)
+  await createTables(options)
+
+  expect((await dynamo.client.send(new ScanCommand({ TableName }))).Items).toEqual([Item])
 })

@@ -372,7 +372,9 @@ it.each(['dev', 'the kit', 'a kit without its variables'])(
       { cancels: [{ source: 'shop', timer: 't' }] },
     ]) {
       const error = await outbox.transact(call).catch(String)
-      expect(error).toMatch(new RegExp(`library-outbox.* is ${aws.outboxTable},.* Leave out .tableName`))
+      expect(error).toMatch(
+        new RegExp(`library-outbox.* is ${aws.outboxTable},.* set .tableName: process.env.OUTBOX_TABLE`),
+      )
       expect(error).not.toMatch(/--table|Create the table/)
     }
   },

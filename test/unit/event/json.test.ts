@@ -50,7 +50,7 @@ describe('serializing a payload to JSON', () => {
   })
 
   it.each([
-    ['a BigInt', { items: [0, { total: 1n }] }, 'data.items[1].total', 'a bigint', 'text or a number'],
+    ['a BigInt', { items: [0, { total: 1n }] }, 'data.items[1].total', 'a bigint', 'text, such as String(value)'],
     ['NaN', { a: { b: Number.NaN } }, 'data.a.b', 'NaN', 'a finite number, null or text'],
     ['Infinity', [[Number.NEGATIVE_INFINITY]], 'data[0][0]', '-Infinity', 'a finite number, null or text'],
     ['a Map', { m: new Map() }, 'data.m', 'a Map', 'an object: Object.fromEntries(map)'],

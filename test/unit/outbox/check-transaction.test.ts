@@ -53,7 +53,7 @@ describe("the client-side check of DynamoDB's transaction limits", () => {
     const rows = ['a', 'b'].map((pk, n) => rowOf({ pk: { S: pk }, sk: { S: '-' } }, n))
     expect(refusal({ writes: writes(98), rows })).toBe('taken')
     expect(refusal({ writes: writes(99), rows })).toBe(
-      'Not sent: 99 writes + 2 for events and cancels (2 for an event with key and group) = 101 actions. A transaction can have at most 100. Split the work into several transactions.',
+      'Not sent: 99 writes + 2 for events and cancels (2 for an event with key and group) = 101 actions. A transaction can have at most 100. Split the work into several transactions, which are not atomic together. Each needs an event with its own key, and the same items in a retry.',
     )
     expect(refusal({ writes: writes(98), guards: [update({ pk: { S: 'g' } }, 'ledger')], rows })).toContain(
       '98 writes + 1 of the ledger + 2 for events and cancels (2 for an event with key and group) = 101 actions',
@@ -94,7 +94,7 @@ describe("the client-side check of DynamoDB's transaction limits", () => {
     const rest = MAX_TRANSACTION_BYTES - 10 * MAX_ITEM_BYTES
     expect(refusal({ writes: [...ten, put(itemOf(rest, 10))] })).toBe('taken')
     expect(refusal({ writes: [...ten, put(itemOf(rest + 1, 10))] })).toBe(
-      'Not sent: the items have 4194305 bytes together. A transaction can have at most 4194304. Split the work into several transactions.',
+      'Not sent: the items have 4194305 bytes together. A transaction can have at most 4194304. Split the work into several transactions, which are not atomic together. Each needs an event with its own key, and the same items in a retry.',
     )
   })
 })

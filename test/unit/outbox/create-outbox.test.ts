@@ -299,7 +299,8 @@ describe('events in a transaction', () => {
     ])
       await expect(open().outbox.transact({ events: mixed })).rejects.toMatchObject({
         code: 'INVALID_EVENT',
-        message: 'events must not mix "auto" and given numbers in one group. Give all numbers of the group, or none.',
+        message:
+          'events must not mix "auto" and given numbers in one group. Number them all like the earlier events of the group.',
       })
     expect(await open().stored(given, { ...given, sequence: 2 }, other, { ...auto, source: 'store' })).toHaveLength(4)
   })

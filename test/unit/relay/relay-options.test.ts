@@ -61,7 +61,7 @@ describe('relay options', () => {
     [
       'two destinations have the same name',
       { routes: [{ to: queue }, { to: { ...queue } }] },
-      'routes[1].to.name is also the name of another destination; give each its own name.',
+      'routes[1].to.name is also the name of another destination; rename the one that is not deployed yet.',
     ],
     [
       "a destination's `publish` is not a function",
