@@ -3,6 +3,7 @@ import type { Alarm, CfnAlarm } from 'aws-cdk-lib/aws-cloudwatch'
 import { PolicyStatement, ServicePrincipal } from 'aws-cdk-lib/aws-iam'
 import type { CfnTopicPolicy, ITopic } from 'aws-cdk-lib/aws-sns'
 import type { Construct, IConstruct } from 'constructs'
+import { settingOf } from '../rendered-resource.ts'
 
 const CLOUDWATCH = 'cloudwatch.amazonaws.com'
 
@@ -81,4 +82,26 @@ export function warnIfSilent(scope: Construct, alarms: readonly Alarm[]): void {
       return []
     },
   })
+}
+
+/**
+ * Informs if there are alarms within the outbox, and none has an action. A stage that nobody watches is sound, so this
+ * is not a warning, which would fail `cdk synth --strict`. Call it at synthesis, because an aspect may add the actions.
+ */
+export function reportMissingActions(outbox: Construct): void {
+  const alarms = outbox.node
+    .findAll()
+    .filter((one) => CfnResource.isCfnResource(one))
+    .filter(({ cfnResourceType }) => cfnResourceType === 'AWS::CloudWatch::Alarm')
+  if (alarms.length === 0 || alarms.some(hasAction)) return
+
+  Annotations.of(outbox).addInfo(
+    'No alarm of this outbox has an action. To be notified when events are late or become dead letters, set `alarms: { topic }`, and subscribe to that SNS topic.',
+  )
+}
+
+/** True also if a parameter or a condition decides. */
+function hasAction(alarm: CfnResource): boolean {
+  const actions = settingOf(alarm, 'AlarmActions') ?? []
+  return !Array.isArray(actions) || actions.length > 0
 }

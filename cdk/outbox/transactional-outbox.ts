@@ -21,6 +21,7 @@ import { bindRoute, type OutboxRoute } from '../destinations/routes.ts'
 import { SqsDestination } from '../destinations/sqs-destination.ts'
 import { ACTIONS, grantActions, grantOnTable } from '../grants.ts'
 import { warnOfTypos } from '../mistyped-props.ts'
+import { reportMissingActions } from '../monitoring/alarm-topic.ts'
 import { createAlarms } from '../monitoring/alarms.ts'
 import type { ConsumerAlarmOptions } from '../monitoring/consumer-alarms.ts'
 import { outboxAlarms } from '../monitoring/outbox-alarms.ts'
@@ -302,6 +303,7 @@ export class TransactionalOutbox extends OutboxBase {
     const consumers = this.consumers()
     for (const consumer of consumers) warnOfUnrouted(consumer, routesTo(consumer, this, routes))
     reportRouteGaps(this.table, routes, consumersInApp(this), (consumer) => routesTo(consumer, this, routes))
+    reportMissingActions(this)
     return [
       ...brokenRules({ routes }, ROUTES_RULES),
       ...findSameNames(consumers),

@@ -1,10 +1,16 @@
-import { Stack } from 'aws-cdk-lib'
+import { Aspects, Fn, Stack } from 'aws-cdk-lib'
 import { Annotations, Match, Template } from 'aws-cdk-lib/assertions'
+import { CfnAlarm } from 'aws-cdk-lib/aws-cloudwatch'
 import { ServicePrincipal } from 'aws-cdk-lib/aws-iam'
 import { Alias, Key } from 'aws-cdk-lib/aws-kms'
 import { type ITopic, Topic, TopicPolicy, type TopicProps } from 'aws-cdk-lib/aws-sns'
 import { expect, it } from 'vitest'
-import { OutboxConsumer, SqsDestination, TransactionalOutbox } from '../../../cdk/index.ts'
+import {
+  OutboxConsumer,
+  SqsDestination,
+  TransactionalOutbox,
+  type TransactionalOutboxProps,
+} from '../../../cdk/index.ts'
 import { createApp, resourcesOf, someFunction, statementsIn } from '../../support/cdk.ts'
 
 const CLOUDWATCH = { Service: 'cloudwatch.amazonaws.com' }
@@ -70,4 +76,42 @@ it("a cross-stack consumer's alarms notify the outbox's SNS topic, unless that c
     expect(warnings(stack, 'notify no one')).toEqual([])
   }
   expect(warnings(routed, 'notify no one')).toHaveLength(1)
+})
+
+const PAGER = 'arn:aws:sns:eu-central-1:111111111111:pager'
+
+function stackWith(outboxes: Record<string, TransactionalOutboxProps>): Stack {
+  const stack = new Stack(createApp(), 'Shop')
+  for (const [id, props] of Object.entries(outboxes))
+    new TransactionalOutbox(stack, id, props).addConsumer('Orders', { handler: someFunction(stack, `${id}Function`) })
+  return stack
+}
+
+const withoutActions = (stack: Stack): string[] =>
+  Annotations.fromStack(stack)
+    .findInfo('*', Match.stringLikeRegexp('No alarm of this outbox has an action'))
+    .map(({ id }) => id)
+
+it('informs once for each outbox whose alarms have no action, and passes `cdk synth --strict`', () => {
+  const stack = stackWith({ First: {}, Second: {}, Unwatched: { alarms: false } })
+
+  expect(withoutActions(stack).sort()).toEqual(['/Shop/First', '/Shop/Second'])
+  expect(warnings(stack, '.')).toEqual([])
+  expect(JSON.stringify(Template.fromStack(stack).toJSON())).not.toContain('No alarm of this outbox')
+})
+
+it.each<[string, (alarm: CfnAlarm) => unknown]>([
+  ['a property', (alarm) => Object.assign(alarm, { alarmActions: [PAGER] })],
+  ['an override', (alarm) => alarm.addPropertyOverride('AlarmActions', [PAGER])],
+  ['a token', (alarm) => Object.assign(alarm, { alarmActions: Fn.split(',', Fn.importValue('pagers')) })],
+])('says nothing if an aspect gives one alarm an action with %s', (_, addAction) => {
+  const stack = stackWith({ Outbox: {} })
+
+  Aspects.of(stack).add({
+    visit: (node) => {
+      if (node instanceof CfnAlarm && node.node.path.includes('OldestPending')) addAction(node)
+    },
+  })
+
+  expect(withoutActions(stack)).toEqual([])
 })
