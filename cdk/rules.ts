@@ -32,7 +32,7 @@ const KEY_NEEDS_REGION: Rule<{
 }> = {
   broken: ({ tableGiven, keyGiven, region }) => keyGiven && !tableGiven && region === undefined,
   message: () =>
-    'encryptionKey needs a stack with a known Region. Set `env: { region }` on the stack. For an environment-agnostic stack, create the tables yourself with `dynamodb.Table` and your key. Pass them as `table` to the outbox, and as `ledgerTable` to each consumer.',
+    'encryptionKey needs a stack with a known Region. Set `env: { region }` on the stack. Only if the stack is not deployed yet, you can instead create the tables yourself with `dynamodb.Table` and your key. Pass them as `table` to the outbox, and as `ledgerTable` to each consumer. In a deployed stack, that would swap its tables for empty ones.',
 }
 
 /** The input of the outbox's validation rules: its props, reduced to plain values. */
@@ -64,12 +64,11 @@ export const OUTBOX_RULES: readonly Rule<OutboxFacts>[] = [
   {
     broken: ({ tableGiven, streamKnown }) => tableGiven && !streamKnown,
     message: () =>
-      'The stream of the existing table is not known. Import the table with `TableV2.fromTableAttributes({ tableArn, tableStreamArn })`.',
+      'The stream of the existing table is not known. If it has none, give it one with `NEW_AND_OLD_IMAGES`. If you import the table, use `TableV2.fromTableAttributes({ tableArn, tableStreamArn })`.',
   },
   {
     broken: ({ tableGiven, tableSettings }) => tableGiven && tableSettings.length > 0,
-    message: ({ tableSettings }) =>
-      `${tableSettings.join(' and ')} cannot change an existing table. Set it where you create the table.`,
+    message: ({ tableSettings }) => describeMisplaced(tableSettings, 'table'),
   },
   {
     broken: ({ keepRelayedSeconds }) => !within(keepRelayedSeconds, 86_400, 31_536_000),
@@ -172,8 +171,7 @@ export const CONSUMER_RULES: readonly Rule<ConsumerFacts>[] = [
   },
   {
     broken: ({ queueGiven, queueSettings }) => queueGiven && queueSettings.length > 0,
-    message: ({ queueSettings }) =>
-      `${queueSettings.join(' and ')} cannot change an existing queue. Set it where you create the queue.`,
+    message: ({ queueSettings }) => describeMisplaced(queueSettings, 'queue'),
   },
   {
     broken: ({ fifo, deadLetterFifo }) => deadLetterFifo !== undefined && deadLetterFifo !== fifo,
@@ -206,7 +204,7 @@ export const CONSUMER_RULES: readonly Rule<ConsumerFacts>[] = [
   {
     broken: ({ maxConcurrency = 2 }) => !within(maxConcurrency, 2, 1000) || !Number.isInteger(maxConcurrency),
     message: ({ maxConcurrency }) =>
-      `maxConcurrency must be 2 to 1000, but is ${maxConcurrency}. To handle one event at a time, put all events into one group.`,
+      `maxConcurrency must be 2 to 1000, but is ${maxConcurrency}. To handle one event at a time, put all events into one group on a FIFO queue.`,
   },
   {
     broken: ({ batchSize }) => !within(batchSize, 1, 10) || !Number.isInteger(batchSize),
@@ -223,6 +221,18 @@ export const CONSUMER_RULES: readonly Rule<ConsumerFacts>[] = [
       `${elsewhere.join(' and ')} must be in the account and Region of the consumer, because its handlers write them in one transaction.`,
   },
 ]
+
+/** CloudFormation replaces a table or queue if one of these changes. */
+const REPLACING_PROPS: readonly string[] = ['fifo', 'queueName', 'tableName']
+
+function describeMisplaced(props: readonly string[], resource: 'table' | 'queue'): string {
+  const adviceFor = (prop: string): string =>
+    REPLACING_PROPS.includes(prop)
+      ? `Leave ${prop} out, because changing it replaces a deployed ${resource}.`
+      : `Set ${prop} where you create the ${resource}.`
+
+  return `${props.join(' and ')} cannot change an existing ${resource}. ${props.map(adviceFor).join(' ')}`
+}
 
 function within(value: number | undefined, min: number, max: number): boolean {
   return value === undefined || (value >= min && value <= max)

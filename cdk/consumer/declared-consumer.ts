@@ -54,7 +54,7 @@ export function readDeclaration(scope: Construct, props: DeclaredProps): Consume
   if (holding !== undefined && !(queue?.fifo ?? fifo))
     throw invalidSetting(
       `${path}: the handler ${consumer.name}/${holding.name}`,
-      "has onDeadLetter: 'hold', which needs a FIFO queue. Each of its events would become a dead letter. Use a FIFO queue, or remove that option",
+      `has onDeadLetter: 'hold', which needs a FIFO queue. Each of its events would become a dead letter. Remove that option. Changing \`fifo\` replaces a deployed queue, so to switch, follow "Replace a consumer or its queue" in docs/reference/deployment.md`,
     )
   warnOfPatterns(scope, patternsInHandlers(consumer))
   const timeoutSeconds = timeoutOf(props.handler)?.toSeconds() ?? Number.POSITIVE_INFINITY

@@ -10,7 +10,7 @@ import { functionResourceOf } from './consumer-function.ts'
 const ALIAS = 'AWS::Lambda::Alias'
 
 const BYPASSES_ALIAS =
-  'The function has an alias, but the mapping invokes $LATEST. So events reach new code at once, without the canary, rollback or provisioned concurrency of the alias. To use them, pass the alias as `handler`. See "Invoke an alias" in docs/reference/deployment.md.'
+  'The function has an alias, but the mapping invokes $LATEST. So events reach new code at once, without the canary, rollback or provisioned concurrency of the alias. If aliases or versions provision all of the reserved concurrency, no event is handled. To use the alias, pass it as `handler`. See "Invoke an alias" in docs/reference/deployment.md.'
 
 /**
  * Informs if Lambda can throttle the consumer's function at its reserved concurrency, or if the mapping bypasses an

@@ -102,12 +102,12 @@ export function findSameNames(consumers: readonly Consumer[]): string[] {
     const [, second] = same
     if (second === undefined || same.every((one) => withNamesakes(one, same).length === same.length)) return []
     const problem = `${same.map(({ node }) => node.path).join(' and ')} have the same name, "${name}"`
-    const cure = 'Give each consumer its own name. To move handlers between them, give both'
+    const cure = `the new consumer the deployed one's \`ledgerTable\`, as in "Move a handler to another consumer" in docs/guides/changes.md. If they are unrelated, rename the one that is not deployed yet.`
     if (same.every(({ outline }) => outline !== undefined))
       return [
-        `${problem}, but different ledgers. A handler in both would run each event twice. ${cure} one \`ledgerTable\`.`,
+        `${problem}, but different ledgers. A handler in both would run each event twice. To move handlers, give ${cure}`,
       ]
-    const message = `${problem}. The commands could not tell them apart. ${cure} the prop \`consumer\` and one \`ledgerTable\`.`
+    const message = `${problem}. The commands could not tell them apart. To move handlers, give both the prop \`consumer\`, and ${cure}`
     if (same.some(({ outline }) => outline !== undefined)) return [message]
     if (same.some(({ consumerName }) => consumerName !== undefined)) warn(second, 'same-name', message)
     return []

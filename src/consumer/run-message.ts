@@ -63,7 +63,7 @@ async function startJob(dependencies: ConsumerDependencies, received: MessageCon
   if (!hasTimeFor(received, job)) return yieldToOthers(dependencies, received)
   if (!job.holds) return runJob(dependencies, received, job)
   if (!isFifo(message.queueArn)) {
-    const reason = "onDeadLetter: 'hold' needs a FIFO queue; use one, or remove the option"
+    const reason = `onDeadLetter: 'hold' needs a FIFO queue; remove the option, or follow "Replace a consumer or its queue" in docs/reference/deployment.md`
     dependencies.logger.error(reason, { eventId: message.id, handler: job.name })
     return runJob(dependencies, received, deadLetterJob(job.name, reason))
   }

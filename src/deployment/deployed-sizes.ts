@@ -47,9 +47,13 @@ const PARAMETERS = {
   outbox: {
     functions: 2,
     advice:
-      'It lists the queues of the outbox. Give several handlers one consumer, send the events to one event bus and filter them with its rules, or create a second outbox.',
+      'It lists the queues of the outbox. Add new handlers to an existing consumer, send their events to one event bus and filter them with its rules, or create a second outbox.',
   },
-  consumer: { functions: 1, advice: 'It lists the handlers of the consumer. Move some of them to a second consumer.' },
+  consumer: {
+    functions: 1,
+    advice:
+      'It lists the handlers of the consumer. Put new handlers into a second consumer. For deployed ones, follow "Move a handler to another consumer" in docs/guides/changes.md.',
+  },
 }
 
 /**

@@ -205,12 +205,13 @@ function splitLimits(consumers: readonly KnownConsumer[], tool: AppFacts['tool']
     const { size } = new Set(users.map(({ ledger }) => ledger))
     const [first] = users
     if (first === undefined || size < 2) return []
+    const divide = `Give each consumer ${users.length === 2 ? 'half' : `1/${users.length} of`} the limit, with a \`rateLimit.name\` of its own`
     const share =
       tool === 'template'
-        ? `A template cannot share a ledger. Put these handlers into one consumer, or give each consumer ${size === 2 ? 'half' : `1/${size} of`} the limit under a name of its own`
-        : `To share a ledger, pass the \`ledgerTable\` that addConsumer returns for ${first.name} to the addConsumer of ${listed(users.filter(({ ledger }) => ledger !== first.ledger).map(({ name }) => name))}`
+        ? 'A template cannot share a ledger'
+        : "Only a consumer that is not deployed yet can take another's `ledgerTable` instead, because a deployed one would lose its history"
     const unless = tool === 'dev' || tool === 'kit' ? ', unless their consumers share a ledger' : ''
-    const text = `${listed(users.flatMap(handlersOf).sort())} have the rate limit ${quote(limit)}, but each ledger counts for itself. Deployed, they start ${size === 2 ? 'twice' : `${size} times`} as often as it allows${unless}. ${share}.`
+    const text = `${listed(users.flatMap(handlersOf).sort())} have the rate limit ${quote(limit)}, but each ledger counts for itself. Deployed, they start ${size === 2 ? 'twice' : `${size} times`} as often as it allows${unless}. ${divide}. ${share}.`
     return [{ id: 'split-limit', level: 'info', consumer: first, text }]
   })
 }

@@ -30,7 +30,7 @@ export function describeShortReservation(
 function adviceFor(reserved: number, mappings: number): string {
   const least = mappings * LOWEST_MAXIMUM
   if (reserved < least)
-    return `reserve ${least}, and give ${mappings === 1 ? 'the' : 'each'} mapping a maximum concurrency of ${LOWEST_MAXIMUM}, the lowest that AWS allows. To handle one event at a time, put all events into one group`
+    return `reserve ${least}, and give ${mappings === 1 ? 'the' : 'each'} mapping a maximum concurrency of ${LOWEST_MAXIMUM}, the lowest that AWS allows. To handle one event at a time, put all events into one group on a FIFO queue`
   return mappings === 1
     ? `give the mapping a maximum concurrency of at most ${reserved}, or raise or remove the reservation`
     : `give each mapping a maximum concurrency, with a sum of at most ${reserved}, or raise or remove the reservation`

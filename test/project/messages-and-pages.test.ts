@@ -17,6 +17,8 @@ const source = globSync('{src,functions,cdk}/**/*.{ts,tsx}', { cwd: ROOT })
 const REFERENCED: readonly string[] = [
   'docs/deploy.md',
   'docs/guides/changes.md#move-a-handler-to-another-consumer',
+  'docs/guides/changes.md#remove-a-handler',
+  'docs/guides/changes.md#rename-a-handler',
   'docs/guides/changes.md#roll-back',
   'docs/guides/deploy.md#upgrades',
   'docs/guides/destinations.md#a-queue-or-topic-in-another-stack',
@@ -28,6 +30,7 @@ const REFERENCED: readonly string[] = [
   'docs/upgrading.md',
   'docs/operate/lost-events.md#after-a-rename',
   'docs/operate/lost-events.md#events-that-verify-cannot-follow',
+  'docs/operate/restore.md',
   'docs/operate/upgrading.md',
   `${RUNBOOK}#a-call-may-have-succeeded`,
   `${RUNBOOK}#a-redrive-waits-behind-a-later-event`,
@@ -35,6 +38,7 @@ const REFERENCED: readonly string[] = [
   `${RUNBOOK}#verifierlate`,
   'docs/reference/deployment.md#invoke-an-alias',
   'docs/reference/deployment.md#renames-and-moves',
+  'docs/reference/deployment.md#replace-a-consumer-or-its-queue',
   'docs/reference/deployment.md#split-a-handlers-events-by-time',
   'docs/reference/errors.md',
   'docs/reference/metrics.md',
@@ -95,7 +99,6 @@ const RENAMED: readonly string[] = [
     'from-your-own-outbox-table',
     'producers-in-other-languages',
   ].map((anchor) => `docs/start/adopting.md#${anchor}`),
-  'docs/reference/deployment.md#replace-a-consumer-or-its-queue',
 ]
 
 it('docs links printed by current and past releases still resolve', () => {

@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { HANDLER_NAME_PATTERN, omitUndefined } from '../../base/options.ts'
 import { fullCommand } from '../../ops/command-line.ts'
+import { NEW_IDEMPOTENCY_KEY } from '../../ops/dead-letters/check-new-name.ts'
 import { actOnSelection, type RedriveOutcome } from '../../ops/dead-letters/redrive.ts'
 import { resolveCausesToRedrive, resolveIdsToChange } from '../../ops/find/resolve-ids.ts'
 import { shellQuote } from '../../ops/format.ts'
@@ -12,7 +13,7 @@ import type { FoundSystem } from '../find-system.ts'
 import { perSecondOf } from '../flags.ts'
 import { withResumption } from '../held-groups.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
-import type { Report } from '../report.ts'
+import { printToStderr, type Report } from '../report.ts'
 import {
   addFilter,
   causeOption,
@@ -97,6 +98,7 @@ async function redrive(context: Context): Promise<Report> {
   const perSecond = perSecondOf(options.perSecond)
   const selected = await select(context, filter, resolveCausesToRedrive)
   if (options.yes) printTarget(context.io, context.target)
+  if (options.as !== undefined) printToStderr(context.io, `! ${NEW_IDEMPOTENCY_KEY}`)
   const acted = await act(context, REDRIVE, selected, perSecond)
   return acted === undefined ? { ok: false } : redriveReport(context, acted)
 }

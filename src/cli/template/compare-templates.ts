@@ -14,6 +14,8 @@ const WITH_FUNCTIONS =
   'The new template deploys a function for each consumer, and lacks the outputs for your own. To keep them, add --own-functions.'
 const WITHOUT_FUNCTIONS =
   'The new template deletes the functions of your consumers. Their events wait in the queues until you have deployed your own.'
+/** The previous file may be a mistake that was never deployed, and that this run corrects. */
+const IF_DEPLOYED = 'If the previous template is the deployed one'
 const KEEP_CHANGES =
   'If you still need that, add it with --edit or --routes before you deploy. See "Customize the template" in docs/guides/without-cdk.md.'
 
@@ -69,8 +71,8 @@ function describeLostDestinations(
   const advice =
     after.size === 0
       ? 'Did you leave out --routes?'
-      : 'If you have renamed a destination, restore its name: under a new one, it can get pending events twice.'
-  return [`The new template lacks ${names.join(', ')}. If you deploy it, no more events are sent there. ${advice}`]
+      : 'If you have renamed a deployed destination, restore its name: under a new one, it can get pending events twice.'
+  return [`The new template lacks ${names.join(', ')}. ${IF_DEPLOYED}, this one stops sending events there. ${advice}`]
 }
 
 /** Warns about queues and tables that keep their logical id, but would no longer have the current data. */
@@ -84,9 +86,7 @@ function describeReplacedStores(before: Resources, after: Resources): readonly s
       ]
     return ['TableName', 'QueueName', 'FifoQueue']
       .filter((name) => !isDeepStrictEqual(before[id]?.Properties?.[name], Properties?.[name]))
-      .map(
-        (name) => `The ${name} of ${id} has changed. If it is deployed, CloudFormation replaces it with an empty one.`,
-      )
+      .map((name) => `The ${name} of ${id} has changed. ${IF_DEPLOYED}, CloudFormation replaces it with an empty one.`)
   })
 }
 
@@ -100,7 +100,9 @@ function describeLostStores(before: Resources, after: Resources): readonly strin
   if (lost.length === 0) return []
   const wasBuilt = lost.some((id) => id.startsWith('OutboxConsumerQueue'))
   const advice = wasBuilt
-    ? 'To keep these resources, run this again with --keep and the name of their consumer.'
-    : 'Did you leave out a file?'
-  return [`The new template lacks ${lost.join(', ')}. If you deploy it, nothing reads them any more. ${advice}`]
+    ? 'In that case, run this again with --keep and the name of their consumer.'
+    : 'Did you leave out a file, or change the name of a deployed consumer?'
+  return [
+    `The new template lacks ${lost.join(', ')}. ${IF_DEPLOYED}, nothing reads them once you deploy this one. ${advice}`,
+  ]
 }

@@ -2,7 +2,7 @@ const EXPORTS = 'createConsumer|on|permanentError|retryLater|createOutbox|define
 const HINTS: readonly (readonly [error: RegExp, hint: string])[] = [
   [
     /ResourceNotFoundException/,
-    'A table is missing. Start this command with --table name=key for each table of your handlers. Do not create an outbox or ledger table: leave out their `tableName`. If your client has its own `endpoint`, it uses another database: remove that option, or set DYNAMODB_ENDPOINT to it.',
+    'A table is missing. Start this command with --table name=key for each table of your handlers. Do not create an outbox or ledger table: set `tableName` to `process.env.OUTBOX_TABLE ?? <name>` for the outbox, and to `process.env.LEDGER_TABLE ?? <name>` for the ledger. If your client has its own `endpoint`, it uses another database: remove that option, or set DYNAMODB_ENDPOINT to it.',
   ],
   [/QueueDoesNotExist/, 'A queue is missing. Start this command with --queue name for each queue of your app.'],
   [

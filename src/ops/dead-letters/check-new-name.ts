@@ -9,6 +9,9 @@ import { areDeclared, checkReceiver, handlersOf, suggestHandler } from '../wirin
 import { receiverOf, runsHandler } from '../wiring/namesakes.ts'
 import { readDeployedConsumers } from '../wiring/wiring.ts'
 
+export const NEW_IDEMPOTENCY_KEY =
+  'The new name has a new idempotency key, so a call that succeeded under the old name, such as a payment, takes effect again. Check with your provider first. Redrive only the events whose call did not succeed, and finish the others by hand.'
+
 const SAME_QUEUE =
   'A redrive cannot move events to another consumer or a worker, unless the consumers share their name and their ledger. See "Move a handler to another consumer" in docs/guides/changes.md.'
 
@@ -58,6 +61,6 @@ export function checkStillDeclared(
   if (isTaken(type)) return undefined
   const flags = `--handler ${shellQuote(name)} --as CONSUMER/HANDLER`
   return isTaken()
-    ? `The deployed ${handler} does not take ${shellQuote(type ?? '')}, so it cannot handle these events. If another handler has taken its place, redrive them with ${flags}.`
-    : `The deployment has no handler ${handler}. Each of its events waits 10 minutes, holds up its group, and becomes a dead letter again. If you have renamed it, redrive with ${flags}.`
+    ? `The deployed ${handler} does not take ${shellQuote(type ?? '')}, so it cannot handle these events. If another handler has taken its place, redrive them with ${flags}. ${NEW_IDEMPOTENCY_KEY}`
+    : `The deployment has no handler ${handler}. Each of its events waits 10 minutes, holds up its group, and becomes a dead letter again. If you have renamed it, redrive with ${flags}. ${NEW_IDEMPOTENCY_KEY}`
 }

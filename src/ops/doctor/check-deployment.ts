@@ -147,7 +147,7 @@ function otherName(resource: string, name: string, variable: string): Finding {
     property: 'environment of the function',
     ...shellFix(
       `aws lambda get-function-configuration --function-name ${name} --query Environment`,
-      `${DEPLOY_AGAIN}. To see the current value`,
+      `${DEPLOY_AGAIN}. If the variable was changed by hand, change it back yourself. To see the current value`,
     ),
   }
 }

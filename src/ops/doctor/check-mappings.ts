@@ -103,10 +103,10 @@ function checkNoFilter(resource: string, { id, filters }: MappingFacts, isError 
       resource,
       wrong: 'has a filter',
       effect: 'Lambda deletes each message that does not match it. No handler gets these events.',
-      property: 'filters of the EventSourceMapping: leave them out',
+      property: 'filters of the EventSourceMapping: leave them out, after the first step of the fix',
       ...shellFix(
         `aws lambda update-event-source-mapping --uuid ${id} --filter-criteria '{}'`,
-        'remove the filter where you deploy the function, or',
+        'first deploy `ignore` or `when` for the events that it drops, or they run or become dead letters. Then remove the filter where you deploy the function, or',
       ),
     },
   ]

@@ -15,14 +15,14 @@ type TitledTable = { readonly name: string; readonly title: string; readonly fac
 
 export function checkOutboxTable(name: string, facts: TableFacts | undefined): readonly Finding[] {
   const table = { name, title: `outbox table ${name}`, facts }
-  if (facts === undefined) return [missingFinding(table.title, 'No event can be saved.', 'TransactionalOutbox.table')]
+  if (facts === undefined) return [missingTable(table, 'No event can be saved.', 'TransactionalOutbox.table')]
   return [
-    ...checkShape(table, facts, OUTBOX_TABLE),
+    ...checkShape(table, facts, OUTBOX_TABLE, 'table'),
     ...checkStream(table, facts),
     ...checkIndex(table, facts, OUTBOX_TABLE, {
       severity: 'error',
       effect: 'The sweeper finds no events. Those that the relay misses are not delivered.',
-      property: 'leave out `table`, and the construct creates one with its index',
+      property: 'TransactionalOutbox adds it. To a `table` of your own, add OUTBOX_TABLE.index',
       ...shellFix(addIndexCommand(name)),
     }),
     ...(facts.hasReplicas && facts.streamView === 'NEW_IMAGE' ? [noOldImages(table)] : []),
@@ -32,10 +32,9 @@ export function checkOutboxTable(name: string, facts: TableFacts | undefined): r
 
 export function checkLedgerTable(name: string, facts: TableFacts | undefined): readonly Finding[] {
   const table = { name, title: `ledger table ${name}`, facts }
-  if (facts === undefined)
-    return [missingFinding(table.title, 'The consumer handles no event.', 'OutboxConsumer.ledgerTable')]
+  if (facts === undefined) return [missingTable(table, 'The consumer handles no event.', 'OutboxConsumer.ledgerTable')]
   return [
-    ...checkShape(table, facts, LEDGER_TABLE),
+    ...checkShape(table, facts, LEDGER_TABLE, 'ledgerTable'),
     // `doctor --fix` does not create a missing GSI. If a CloudFormation stack owns the table, its next deployment would
     // try to create the same GSI, and fail.
     ...checkIndex(table, facts, LEDGER_TABLE, {
@@ -51,7 +50,18 @@ export function checkLedgerTable(name: string, facts: TableFacts | undefined): r
   ]
 }
 
-function checkShape({ title, name }: TitledTable, facts: TableFacts, definition: TableDefinition): readonly Finding[] {
+function missingTable({ title }: TitledTable, effect: string, property: string): Finding {
+  const command =
+    'check its name and Region. If it was deleted, a deployment does not bring it back: see docs/operate/restore.md'
+  return { ...missingFinding(title, effect, property), command }
+}
+
+function checkShape(
+  { title, name }: TitledTable,
+  facts: TableFacts,
+  definition: TableDefinition,
+  prop: 'table' | 'ledgerTable',
+): readonly Finding[] {
   const { timeToLiveAttribute } = definition
   const keys = wantedKeys(definition)
   const findings: Finding[] = []
@@ -61,7 +71,7 @@ function checkShape({ title, name }: TitledTable, facts: TableFacts, definition:
       resource: title,
       wrong: `has the keys ${facts.keys.join(', ')} instead of ${keys.join(', ')}`,
       effect: 'Every read and write fails.',
-      property: 'leave out `table`, and the construct creates one',
+      property: `leave out \`${prop}\`, and the construct creates an empty table. The items of this one stay behind`,
       command: 'the keys of a table cannot be changed: create a new table with the command `install`',
     })
   if (facts.timeToLive !== timeToLiveAttribute)
@@ -69,7 +79,7 @@ function checkShape({ title, name }: TitledTable, facts: TableFacts, definition:
       severity: 'warning',
       resource: title,
       wrong: `has ${facts.timeToLive === undefined ? 'no time to live' : `its time to live on \`${facts.timeToLive}\``}`,
-      effect: `Old rows are never deleted, so you pay for more and more storage. It must be on \`${timeToLiveAttribute}\`.`,
+      effect: `Old rows are never deleted, so you pay for more and more storage. It must be on \`${timeToLiveAttribute}\`. ${describeTimeToLiveRisk(facts.timeToLive, timeToLiveAttribute)}`,
       property: 'timeToLiveAttribute of the table',
       ...shellFix(
         `aws dynamodb update-time-to-live --table-name ${name} --time-to-live-specification Enabled=true,AttributeName=${timeToLiveAttribute}`,
@@ -81,6 +91,11 @@ function checkShape({ title, name }: TitledTable, facts: TableFacts, definition:
         : {}),
     })
   return findings
+}
+
+function describeTimeToLiveRisk(current: string | undefined, wanted: string): string {
+  const stops = current === undefined ? '' : `, and no longer expires any by \`${current}\``
+  return `If the table also has items of your app, check them before you fix this: DynamoDB then deletes those whose \`${wanted}\` has passed${stops}.`
 }
 
 function checkStream({ title, name }: TitledTable, { streamArn, streamView }: TableFacts): readonly Finding[] {
@@ -120,7 +135,13 @@ function checkIndex(
   if (found.status !== 'CREATING') return []
   const { shell: _, ...waiting } = without
   return [
-    { ...waiting, resource, wrong: `is still building its index \`${index.name}\``, command: 'wait until it is ready' },
+    {
+      ...waiting,
+      resource,
+      wrong: `is still building its index \`${index.name}\``,
+      property: 'nothing to change',
+      command: 'wait until it is ready',
+    },
   ]
 }
 

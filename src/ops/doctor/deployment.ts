@@ -222,7 +222,8 @@ export function fixTextOf({ command, shell = '' }: Pick<Finding, 'command' | 'sh
 
 /** Builds the error that `doctor` reports for a resource that does not exist. */
 export function missingFinding(resource: string, effect: string, property: string): Finding {
-  return { severity: 'error', resource, wrong: 'does not exist', effect, property, command: DEPLOY_AGAIN }
+  const command = `if it was deleted by hand, recreate it with the same name and settings, because CloudFormation does not. Otherwise ${DEPLOY_AGAIN}`
+  return { severity: 'error', resource, wrong: 'does not exist', effect, property, command }
 }
 
 /** Builds the warning that `doctor` reports for a resource that it could not read. */

@@ -19,7 +19,7 @@ import { isDenied, type SkippedChecks } from '../unchecked.ts'
 import { consumerOf, matchConsumer } from '../wiring/consumer-of.ts'
 import { noRouteText } from '../wiring/unrouted.ts'
 import type { PlannedWaits } from './planned.ts'
-import { judgePlanned, REPAIR } from './planned-notes.ts'
+import { IF_RENAMED, judgePlanned, REPAIR } from './planned-notes.ts'
 import type { RowCount, StatusFacts } from './status-facts.ts'
 import { messagesIn } from './status-facts.ts'
 import { verifierConcerns } from './verified.ts'
@@ -217,7 +217,7 @@ function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts,
         command,
       }
     if (late === 0 || pauses.some((pause) => selectsHandler(pause.name, name))) continue
-    const text = `${name} has not tried ${pluralize(late, 'event')} on time: its function is behind, is throttled or does not start, or the messages are gone, for example after a purge or a rollback (then use ${REPAIR}). If you have renamed or removed the handler for good, \`discard\` its events with --retrying`
+    const text = `${name} has not tried ${pluralize(late, 'event')} on time: its function is behind, is throttled or does not start, or the messages are gone, for example after a purge or a rollback (then use ${REPAIR}). ${IF_RENAMED}`
     yield { kind: 'late', text, since: nextAt, command: 'doctor' }
   }
   const failed = handlers.filter(({ dead }) => dead > 0)

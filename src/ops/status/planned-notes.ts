@@ -20,6 +20,8 @@ import type { StatusFacts } from './status-facts.ts'
  * default.
  */
 export const REPAIR = '`verify` with --after-seconds 0 --repair'
+export const IF_RENAMED =
+  'If you have renamed or removed the handler for good, instead follow "Rename a handler" or "Remove a handler" in docs/guides/changes.md, from the step after the deployment'
 
 export function judgePlanned({ at, pauses, planned = [], limits = [] }: StatusFacts): {
   readonly concerns: readonly InternalConcern[]
@@ -119,7 +121,7 @@ function aboutLate({ name, limit, late, capped, nextAt, failed }: PlannedWaits, 
     limit === undefined
       ? `has not gone on with the pages of ${events}`
       : `has not run ${events} at their turn under the rate limit ${limit.name}`
-  const text = `${name} ${what}, for ${formatDuration(now - nextAt)}: its function is behind, is throttled or does not start, or the messages are gone, as after a purge (then use ${REPAIR})`
+  const text = `${name} ${what}, for ${formatDuration(now - nextAt)}: its function is behind, is throttled or does not start, or the messages are gone, as after a purge (then use ${REPAIR}). ${IF_RENAMED}`
   const failure = failed === undefined ? '' : `. Earlier calls have failed: ${failed.failure}`
   return { kind: 'late', text: text + failure, since: nextAt, command: 'doctor' }
 }

@@ -132,7 +132,7 @@ it('synthesis reports consumers that use the same rate limit name with different
   add('C', { consumer: declare('c', LIMITED), ledgerTable: Table.fromTableArn(stack, 'ByArn', ledgerTable.tableArn) })
   add('Unnamed', { consumer: declare('unnamed', { rateLimit: { runs: 1, perSeconds: 1 } }) })
   new OutboxConsumer(stack, 'D', { handler: timed('D'), consumer: declare('d', LIMITED) })
-  expect(said()).toEqual([expect.stringMatching(/twice as often .* returns for a to the addConsumer of d\.$/)])
+  expect(said()).toEqual([expect.stringMatching(/twice as often .* Give each consumer 1\/4 of the limit/)])
 })
 
 it('synthesis reports handlers that use the same rate limit name with different rates', () => {

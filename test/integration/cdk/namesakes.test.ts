@@ -64,7 +64,9 @@ it.each<[string, string | undefined, string | undefined]>([
   const { app, add, imported } = openStack()
   for (const [n, name] of tables.entries())
     add(`C${n}`, { consumer: shop, ...(name && { ledgerTable: imported(name) }) })
-  expect(() => app.synth()).toThrow(/have the same name, "shop", but different ledgers.* one `ledgerTable`/)
+  expect(() => app.synth()).toThrow(
+    /have the same name, "shop", but different ledgers.* the deployed one's `ledgerTable`/,
+  )
 })
 
 it('rejects one name on one ledger unless both consumers are declared', () => {

@@ -141,8 +141,10 @@ it("`template --keep` preserves an existing consumer's CloudFormation resources 
   expect(kept.err).not.toContain('lacks')
   expect(Object.keys(kept.resources)).toEqual(expect.arrayContaining(Object.keys(before)))
   expect(deployedRoutes(kept.resources)).toContainEqual({ type: ['order.paid'], to: ['Consumer'] })
-  expect((await write(files, target)).err).toMatch(/lacks .*OutboxConsumerLedger.* --keep/)
-  expect((await write(files.slice(1), target)).err).toMatch(/lacks .*OutboxPaymentQueue.* leave out a file/)
+  expect((await write(files, target)).err).toMatch(/lacks .*OutboxConsumerLedger.* is the deployed one.* --keep/)
+  expect((await write(files.slice(1), target)).err).toMatch(
+    /lacks .*OutboxPaymentQueue.* leave out a file, or change the name/,
+  )
 })
 
 const sortKeys = (_: string, value: unknown): unknown =>

@@ -75,7 +75,7 @@ describe('the validation rules of the CDK constructs', () => {
     [
       'an imported table whose stream is unknown',
       { tableGiven: true },
-      /Import the table with `TableV2.fromTableAttributes/,
+      /If you import the table, use `TableV2.fromTableAttributes/,
     ],
     [
       'a KMS key in a stack without a Region',

@@ -278,6 +278,22 @@ describe('the `doctor` command', () => {
     expect(kept).toEqual({ text: expect.stringMatching(/has no time to live/), fix: ttl })
   })
 
+  const ledgerWith = (more: Partial<TableFacts>) =>
+    withShop({ ledger: { ...table('ledger'), ...shop.ledger, ...more } })
+
+  it.each<[string, Partial<Deployment>, 'effect' | 'property' | 'command', RegExp]>([
+    ['a deleted outbox table', { outboxTable: undefined }, 'command', /restore\.md$/],
+    ['a deleted ledger', withShop({ ledger: undefined }), 'command', /restore\.md$/],
+    ['a deleted queue', withShop({ queue: undefined }), 'command', /recreate it with the same name/],
+    ['a missing index', withTable({ indexes: [] }), 'property', /add OUTBOX_TABLE\.index$/],
+    ['an unfinished index', withTable({ indexes: [{ ...INDEX, status: 'CREATING' }] }), 'property', /^nothing/],
+    ['a ledger with other keys', ledgerWith({ keys: ['id'] }), 'property', /`ledgerTable`.* stay behind/],
+    ['a ledger without TTL', ledgerWith({ timeToLive: undefined }), 'effect', /items of your app.* has passed\.$/],
+    ['a ledger with another TTL', ledgerWith({ timeToLive: 'ttl' }), 'effect', /no longer expires any by `ttl`/],
+  ])('says how to keep your data when you fix %s', (_, drift, field, advice) => {
+    expect(checkDeployment({ ...sound, ...drift })[0]?.[field]).toMatch(advice)
+  })
+
   it('accepts settings that exceed the requirements', () => {
     const filter = relayFilter('us-east-1') as { dynamodb: { NewImage: { region: { S: string[] } } } }
     filter.dynamodb.NewImage.region.S.push('eu-west-1')
@@ -510,7 +526,7 @@ describe('for customized deployments, `doctor`', () => {
     ],
     [
       'has no Lambda function',
-      /^deploy the function again with your own tool/,
+      /^if it was deleted by hand, recreate it .* Otherwise deploy the function again with your own tool/,
       withShop({ ownFunction: true, handler: undefined }),
     ],
   ])("points to the user's own IaC tool if a self-deployed consumer %s", (_, command, drift) => {
