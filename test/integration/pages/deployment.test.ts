@@ -1,6 +1,7 @@
 import { join } from 'node:path'
 import { Duration, Stack } from 'aws-cdk-lib'
 import { Annotations, Match, Template } from 'aws-cdk-lib/assertions'
+import { Key } from 'aws-cdk-lib/aws-kms'
 import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import { expect, it } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
@@ -43,4 +44,23 @@ it("without the sample's lines, an alias gets a warning and a visibility timeout
   outbox.addConsumer('Shipping', { handler: live })
   expect(visibilityIn(Template.fromStack(stack))).toBe(90 * 60)
   Annotations.fromStack(stack).hasWarning('/Stack/Outbox/Shipping', Match.stringLikeRegexp('consumer-environment'))
+})
+
+it.each([
+  { verify: false, functions: 2 },
+  { verify: true, functions: 3 },
+])('the Checkov sample gives all $functions functions the key and the skips', async ({ verify, functions }) => {
+  const { configureForCheckov } = await import(join(await writePage(PAGE), 'configure-for-checkov.ts'))
+  const stack = new Stack(createApp(), 'Stack', { env: { account: '111111111111', region: 'eu-central-1' } })
+  const encryptionKey = new Key(stack, 'Key')
+  const outbox = new TransactionalOutbox(stack, 'Outbox', { verify, encryptionKey })
+  outbox.addConsumer('Shipping', { handler: someFunction(stack) })
+
+  configureForCheckov(outbox, encryptionKey)
+
+  const configured = Template.fromStack(stack).findResources('AWS::Lambda::Function', {
+    Properties: { KmsKeyArn: stack.resolve(encryptionKey.keyArn) },
+    Metadata: { checkov: { skip: [115, 116, 117].map((n) => ({ id: `CKV_AWS_${n}` })) } },
+  })
+  expect(Object.keys(configured)).toHaveLength(functions)
 })

@@ -242,6 +242,33 @@ it.each([
   expect(kindsOf(late).filter((kind) => kind !== 'prepare-parcel')).toEqual([])
 })
 
+it("a handler on a standard queue gets `onDeadLetter: 'hold'` after its consumer is replaced", async () => {
+  const shop = openShop(1, () => ({ consumers: { shipping: { fifo: false } } }))
+  const page = await shop.read('reference/deployment.md#replace-a-consumer-or-its-queue')
+  const handlers = [shop.app.prepareParcel('prepare-parcel', { onDeadLetter: 'hold' })]
+  await shop.start()
+
+  const { addConsumer, drain, switchOver } = await openMove(shop, () => true, 'shipping')
+  await addConsumer({ fifo: true })
+  await drain()
+  await switchOver()
+  page.says('add that option only after the old consumer is removed')
+  await shop.deploy({ consumers: { Mail: { handlers } } }, BRIEFLY)
+
+  shop.app.refused.add('prepare-parcel first')
+  await placeInGroup(shop, 'first', 'second')
+  await shop.pass(5 * MINUTE)
+  shop.app.refused.delete('prepare-parcel first')
+  const { handlers: states }: OutboxStatus = await shop.json('status')
+  expect(states.find(({ name }) => name === 'shipping/prepare-parcel')).toMatchObject({ dead: 1, parked: 1 })
+  await shop.type('redrive --handler shipping/prepare-parcel --yes')
+
+  const { late = [], ...rest } = await shop.redriveAndFinish()
+  expect(rest).toEqual({})
+  // Events from the standard queue may be late.
+  expect(late).not.toContain('prepare-parcel first')
+})
+
 it('during a move, the chart of `map` has the handler in both consumers', async () => {
   const shop = openShop(1)
   const { addConsumer } = await openMove(shop, ({ name }) => name === 'confirm')

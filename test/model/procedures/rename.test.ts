@@ -112,6 +112,33 @@ it('without the first two steps, a held group is overtaken, and a retry of anoth
   expect(twice).toEqual(['charge retrying', 'prepare-parcel retrying'])
 })
 
+it.each([
+  ['a retry', {}, 'has not tried'],
+  ['a rate limit', { rateLimit: { runs: 1, perSeconds: 300 } }, 'at their turn'],
+])('if events waited for %s during a rename, the advice of `status` loses none', async (_, options, symptom) => {
+  const versionWith = (app: Shop['app'], name: string) => ({
+    consumers: { shop: { handlers: [app.charge(), app.confirm(name, options), app.remind()] } },
+  })
+  const shop = openShop(1, (app) => versionWith(app, 'confirm'))
+  shop.traffic.isOn = false
+  shop.app.refused.add('confirm refused')
+  shop.app.failing.add('confirm waiting')
+  for (const name of ['refused', 'waiting']) {
+    await shop.place(name, name)
+    await shop.pass(MINUTE / 2)
+  }
+
+  await shop.deploy(versionWith(shop.app, 'send-confirmation'), { overlapMs: 0 })
+  shop.fix()
+  await shop.pass(300 * MINUTE)
+  expect((await shop.type('status', 1)).words).toMatch(new RegExp(`${symptom}.* follow "Rename a handler"`))
+
+  const page = await shop.read(SECTION)
+  await page.next('redrive --handler shop/confirm --as')
+  await page.next('discard')
+  expect(await shop.finish()).toEqual({})
+})
+
 it("in a worker, a later redrive of another handler's dead letter runs the renamed one again", async () => {
   expect(await renameInWorker(1, 'late redrive')).toEqual({ twice: ['confirm refused'] })
 })

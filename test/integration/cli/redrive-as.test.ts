@@ -1,0 +1,41 @@
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { permanentError } from '../../../src/base/errors.ts'
+import { on } from '../../../src/handler/define/handler.ts'
+import { EXIT, runCommand } from '../../support/command-line.ts'
+import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
+import { startSystemWithCli } from '../../support/system-with-cli.ts'
+
+let engine: TestDynamo
+beforeAll(async () => {
+  engine = await startDynamo()
+})
+afterAll(() => engine.stop())
+
+it('`redrive --as` warns of the new idempotency key, and its advice charges each card once', async () => {
+  const charges = new Map<string, string>()
+  const pay = on('order.placed', 'pay', ({ id, group }, { idempotencyKey }) => {
+    if (group === 'charged') charges.set(idempotencyKey, id)
+    throw permanentError('no response')
+  })
+  const charge = on('order.placed', 'charge', ({ id }, { idempotencyKey }) => {
+    charges.set(idempotencyKey, id)
+  })
+  const world = await startSystemWithCli(engine.client, { shop: { handlers: [pay] } })
+  const redrive = (...flags: string[]) => runCommand(['redrive', '--handler', 'shop/pay', ...flags, ...world.where])
+  const charged = await world.write({ type: 'order.placed', key: '1', group: 'charged' })
+  const unpaid = await world.write({ type: 'order.placed', key: '2', group: 'unpaid' })
+  await world.run()
+  expect((await redrive()).err).not.toContain('idempotency key')
+
+  world.deploy({ handlers: [charge] })
+  const dryRun = await redrive('--as', 'shop/charge')
+  expect(dryRun).toMatchObject({ code: EXIT.ok, err: expect.stringContaining('a new idempotency key') })
+
+  const sent = await redrive('--as', 'shop/charge', unpaid, '--yes', '--json')
+  expect(sent).toMatchObject({ code: EXIT.ok, err: expect.stringContaining('a new idempotency key') })
+  expect(sent.out).not.toContain('idempotency key')
+
+  await redrive('--as', 'shop/charge', unpaid, '--yes')
+  await world.run()
+  expect([...charges.values()]).toEqual([charged, unpaid])
+})
