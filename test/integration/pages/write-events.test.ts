@@ -2,7 +2,7 @@ import { DeleteItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { createConsumer, on } from '../../../src/consumer/index.ts'
-import { defineEvent } from '../../../src/index.ts'
+import { defineEvent, type NewEvent } from '../../../src/index.ts'
 import { openPage, repeat } from './open-page.ts'
 
 /** Loads the page's code samples, and starts a consumer that records each event in `delivered`. */
@@ -54,6 +54,44 @@ it('the error for a retry with changed data warns against another key', async ()
   const { placeOrder } = await (await openNoting({ orders: ['orderId'] })).open('orders.ts')
   await placeOrder('17', 42)
   await expect(placeOrder('17', 43)).rejects.toThrow('another key would apply it twice')
+})
+
+describe('what a duplicate does', () => {
+  type Call = 'transact' | 'onExisting' | 'ctx.commit'
+  const deposited = (key?: string, cents = 100): NewEvent => ({ source: 'bank', type: 'deposited', key, data: cents })
+  const add = { UpdateExpression: 'ADD cents :cents', ExpressionAttributeValues: { ':cents': 100 } }
+  const writes = [{ Update: { TableName: 'accounts', Key: { id: 'ann' }, ...add } }]
+
+  it.each<[Call, string, NewEvent[], string, number, number]>([
+    ['transact', 'an event without a key', [deposited('a'), deposited()], 'returned', 100, 1],
+    ['transact', 'a new key', [deposited('a'), deposited('b')], 'EVENT_CONFLICT', 100, 1],
+    ['transact', 'other data', [deposited('a', 5)], 'EVENT_CONFLICT', 100, 1],
+    ['onExisting', 'an event without a key', [deposited('a'), deposited()], 'returned', 200, 2],
+    ['onExisting', 'a new key', [deposited('a'), deposited('b')], 'returned', 200, 2],
+    ['onExisting', 'other data', [deposited('a', 5)], 'EVENT_CONFLICT', 100, 1],
+    ['ctx.commit', 'an event without a key', [deposited('a'), deposited()], 'returned', 200, 2],
+    ['ctx.commit', 'a new key', [deposited('a'), deposited('b')], 'returned', 200, 2],
+    ['ctx.commit', 'other data', [deposited('a', 5)], 'EVENT_CONFLICT', 100, 1],
+  ])('%s follows the table for a stored key with %s', async (call, _, events, outcome, cents, published) => {
+    const { aws, open, read } = await openPage('docs/guides/write-events.md', { accounts: ['id'] })
+    const { outbox } = await open('orders.ts')
+    await outbox.transact({ writes, events: [deposited('a')] })
+
+    const handler = on('paid', 'deposit', (_, ctx) => ctx.commit(writes, { events }), { emits: ['deposited'] })
+    const calls: Record<Call, () => Promise<unknown>> = {
+      transact: () => outbox.transact({ writes, events }),
+      onExisting: () => outbox.transact({ writes, events, onExisting: 'commit' }),
+      'ctx.commit': () => aws.runHandler(handler, { data: {} }),
+    }
+    const result = await calls[call]().then(
+      () => 'returned',
+      ({ code }) => code,
+    )
+
+    expect(result).toBe(outcome)
+    expect(await read('accounts')).toEqual([{ id: 'ann', cents }])
+    expect(await aws.events()).toHaveLength(published)
+  })
 })
 
 describe('a booking with a request id and a condition', () => {
