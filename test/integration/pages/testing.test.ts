@@ -6,7 +6,8 @@ const PAGE = 'docs/guides/testing.md'
 
 // `npm run test:fit` compiles 'test/shop.test.ts', and runs it with Jest.
 // Each file gets its own copy of the app, as it does under a test runner.
-for (const file of ['shop.test.mts', 'time.test.mts', 'dead-letter.test.mts']) await describeTestsOf(PAGE, [file])
+for (const file of ['first.test.mts', 'shop.test.mts', 'time.test.mts', 'dead-letter.test.mts'])
+  await describeTestsOf(PAGE, [file])
 
 describe('the fake provider', () => {
   async function chargesOf(request: (ctx: HandlerContext) => RequestInit): Promise<unknown[]> {
