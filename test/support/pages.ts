@@ -69,6 +69,16 @@ export async function readBlocks(page: string, time: Time = 'after'): Promise<re
   })
 }
 
+/** Pages whose samples belong to the project that another page has set up. */
+export const CONTINUES: Readonly<Record<string, string>> = { 'docs/guides/deploy.md': 'docs/start/get-started.md' }
+
+/** The blocks of a page, after those of the page that it continues. A later file replaces one of the same name. */
+export async function readProject(page: string): Promise<readonly Block[]> {
+  const first = CONTINUES[page]
+  const earlier = first === undefined ? [] : await readBlocks(first)
+  return [...earlier, ...(await readBlocks(page))]
+}
+
 /** The commands of a page or of one section, in order. */
 export async function readCommands(page: string): Promise<readonly string[]> {
   const blocks = (await readSection(page)).matchAll(/^```sh\n(.*?)^```$/gms)

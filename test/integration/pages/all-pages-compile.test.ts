@@ -3,7 +3,7 @@ import { globSync } from 'node:fs'
 import { glob, mkdir, mkdtemp, readFile, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { beforeAll, expect, inject, it } from 'vitest'
-import { ENTRIES, readBlocks, readPages } from '../../support/pages.ts'
+import { CONTINUES, ENTRIES, readBlocks, readPages, readProject } from '../../support/pages.ts'
 
 const ROOT = join(import.meta.dirname, '../../..')
 
@@ -24,7 +24,7 @@ let errors: readonly string[]
 /** Compiles all pages in a single `tsc` run. Each page gets its own folder and `package.json`. */
 beforeAll(async () => {
   folder = await mkdtemp(join(inject('testFiles'), 'docs-'))
-  for (const [page, text] of PAGES) for (const type of typesOf(text)) await writeProject(page, text, type)
+  for (const [page, text] of PAGES) for (const type of typesOf(page)) await writeProject(page, text, type)
   await writeExamples()
   await writeFile(join(folder, 'tsconfig.json'), JSON.stringify(compilerConfig()))
   const output = await compile()
@@ -62,8 +62,8 @@ it.each([...PAGES])("every sample file in %s is used by that page's test", async
 })
 
 /** `npm init` and `cdk init` create CommonJS projects. Unless a page starts with the former, it must suit ESM too. */
-function typesOf(text: string): readonly string[] {
-  return text.includes('npm init') ? ['commonjs'] : ['commonjs', 'module']
+function typesOf(page: string): readonly string[] {
+  return PAGES.get(CONTINUES[page] ?? page)?.includes('npm init') ? ['commonjs'] : ['commonjs', 'module']
 }
 
 /**
@@ -76,7 +76,7 @@ async function writeProject(page: string, text: string, type: string): Promise<v
     await writeFile(file, code)
   }
   await write('package.json', JSON.stringify({ type }))
-  for (const block of await readBlocks(page)) if (block.kind === 'file') await write(block.name, block.text)
+  for (const block of await readProject(page)) if (block.kind === 'file') await write(block.name, block.text)
   if (!RECIPE.test(text)) return
   for (const block of await readBlocks(page, 'before'))
     if (block.kind === 'file') await write(`before/${block.name}`, block.text)

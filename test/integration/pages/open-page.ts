@@ -6,7 +6,7 @@ import { marshall, unmarshall } from '@aws-sdk/util-dynamodb'
 import { afterAll, beforeAll, describe, expect, inject, onTestFinished, vi } from 'vitest'
 import { type LocalAwsOptions, startLocalAws } from '../../../src/testing/kit/local-aws.ts'
 import { gapsIn } from '../../support/gaps.ts'
-import { ENTRIES, readBlocks } from '../../support/pages.ts'
+import { ENTRIES, readProject } from '../../support/pages.ts'
 
 const ROOT = join(import.meta.dirname, '../../..')
 
@@ -16,7 +16,7 @@ const ROOT = join(import.meta.dirname, '../../..')
  */
 export async function writePage(page: string): Promise<string> {
   const folder = await mkdtemp(join(inject('testFiles'), 'page-'))
-  for (const block of await readBlocks(page)) {
+  for (const block of await readProject(page)) {
     if (block.kind !== 'file') continue
     const code = block.text
       .replace(/'(dynamodb-outbox[\w/-]*)'/g, (_, name) => `'${ENTRIES[name]}'`)
