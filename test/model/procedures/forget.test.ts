@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
 import { contains } from '../../support/wired-shop.ts'
+import { idOf } from './harness/incidents.ts'
 import { eventOf, MINUTE, openShop, SEEDS, type Shop } from './harness/shop.ts'
 import { openOldApp } from './old-app.ts'
 
@@ -25,6 +26,25 @@ it.each(SEEDS)("a customer's data is erased, and all other events are handled (s
   expect(tablesWith(shop, 'secret')).toEqual([])
   await shop.place('customer-9')
   expect(await shop.redriveAndFinish()).toEqual({ never: ['confirm secret18'] })
+})
+
+it('an earlier event of a timer remains, until it is found with `search` and forgotten by its id', async () => {
+  const shop = openShop(1)
+  const page = await shop.read(PAGE)
+  await shop.start()
+  for (const name of ['secret-earlier', 'secret-latest']) {
+    const timer = eventOf('order.reminder', { name, n: 0 }, { timer: 'reminder', deliverAt: shop.now() + MINUTE })
+    await shop.perform(() => shop.publish(timer))
+    await shop.pass(5 * MINUTE, 0)
+  }
+
+  await page.type(`forget ${idOf(shop, 'secret-latest')} --scan --yes`)
+  expect(tablesWith(shop, 'secret')).toEqual(['outbox'])
+
+  const earlier = idOf(shop, 'secret-earlier')
+  expect((await page.type('search --source shop --type order.reminder --data --json')).out).toContain(earlier)
+  await page.type(`forget ${earlier} --scan --yes`)
+  expect(tablesWith(shop, 'secret')).toEqual([])
 })
 
 it("--undelivered stops an event in a consumer's queue, but not in another program's", async () => {
