@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest'
 import { createConsumer, type Handler, on } from '../../../src/consumer/index.ts'
-import { redrive } from '../../../src/ops/index.ts'
+import { pause, redrive, resume } from '../../../src/ops/index.ts'
 import { ANN, DAY, HOUR, MINUTE } from '../../support/wired-shop.ts'
 import { openPage, repeat } from './open-page.ts'
 
@@ -68,6 +68,34 @@ it('a timer that has already fired cancels no order that was paid, extended or d
   expect((await read('orders')).filter(({ canceled }) => canceled)).toMatchObject([{ orderId: 'unpaid' }])
   for (const call of [setDeadline, payOrder])
     await expect(call('unpaid', inMinutes(30))).rejects.toMatchObject(REJECTED)
+})
+
+it('a cancel is too late once the timer has fired, although its handler has not run yet', async () => {
+  const { aws, open, read } = await openPage(PAGE, { payments: ['name'] })
+  const { outbox } = await open('deadlines.ts')
+  const received: unknown[] = []
+  const handlers = [on('order.unpaid', 'receive', ({ timer }) => void received.push(timer))]
+  await aws.deliverTo(createConsumer({ name: 'shop', handlers }))
+  const pay = (name: string) =>
+    outbox.transact({
+      writes: [{ Put: { TableName: 'payments', Item: { name } } }],
+      cancels: [{ source: 'shop', timer: name }],
+    })
+
+  const deadline = { source: 'shop', type: 'order.unpaid', data: {}, deliverAt: inMinutes(30) }
+  await outbox.transact({ events: ['ana', 'ben'].map((timer) => ({ ...deadline, timer })) })
+  await pause(aws.system(), { name: 'shop/receive', ...ANN })
+  await aws.advanceTime(29 * MINUTE)
+  expect(await pay('ana')).toMatchObject({ cancels: [{ status: 'canceled' }] })
+
+  await aws.advanceTime(2 * MINUTE)
+  expect(await pay('ben')).toMatchObject({ cancels: [{ status: 'too-late' }] })
+  expect(await read('payments')).toHaveLength(2)
+  expect(received).toEqual([])
+
+  await resume(aws.system(), { name: 'shop/receive' })
+  await aws.advanceTime(10 * MINUTE)
+  expect(received).toEqual(['ben'])
 })
 
 it('the error for a timer with a group names the recipe', async () => {
