@@ -24,6 +24,40 @@ function startTracing(): InMemorySpanExporter {
   return exporter
 }
 
+it('a successful run logs exactly the line that the page prints', async () => {
+  const { aws, open, text } = await openPage(PAGE)
+  await aws.deliverTo((await open('ship-order.ts')).handler)
+  const info = vi.spyOn(console, 'info').mockReturnValue()
+
+  const { events } = await createOutbox().transact({ events: [{ source: 'shop', type: 'order.placed', data: {} }] })
+  await aws.idle()
+
+  const [printed = ''] = /^\{"level".*/m.exec(text) ?? []
+  const { eventId } = JSON.parse(printed)
+  expect(info.mock.calls).toEqual([[printed.replace(eventId, events[0]?.id ?? '')]])
+  expect(text).toContain(`| filter eventId = "${eventId}"`)
+})
+
+it("a failure is logged with the event's id, and with each field that the page's query names", async () => {
+  const { aws, text } = await openPage(PAGE)
+  const ship = on('order.placed', 'ship', () => Promise.reject(new RangeError('no carrier')), { maxAttempts: 1 })
+  await aws.deliverTo(createConsumer({ name: 'shipping', handlers: [ship] }))
+  const lines: object[] = []
+  for (const level of ['warn', 'error'] as const)
+    vi.spyOn(console, level).mockImplementation((line) => void lines.push(JSON.parse(line)))
+
+  const { events } = await createOutbox().transact({ events: [{ source: 'shop', type: 'order.placed', data: {} }] })
+  await expect.poll(() => lines).toHaveLength(2)
+
+  const eventId = events[0]?.id
+  expect(lines).toMatchObject([
+    { message: 'handler failed', eventId, error: 'RangeError', frames: expect.any(Array) },
+    { message: 'event became a dead letter', eventId },
+  ])
+  const [, fields = ''] = /^fields @timestamp, (.+)/m.exec(text) ?? []
+  expect(Object.keys(lines[0] ?? {})).toEqual(expect.arrayContaining(fields.split(', ')))
+})
+
 it("each handler attempt gets a span in the producer's trace", async () => {
   const exporter = startTracing()
   const { around, traceparent } = await import(join(await writePage(PAGE), 'tracing.ts'))
