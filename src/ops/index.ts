@@ -29,7 +29,6 @@ export type { HandlerState } from '../ledger/store/ledger-entries.ts'
 export type { Heartbeat } from '../table/heartbeat.ts'
 export {
   type DiscardRelatedOptions,
-  type DiscardRelatedSummary,
   discardRelated,
 } from './dead-letters/discard-related.ts'
 export {
@@ -43,6 +42,7 @@ export {
   type RedriveSummary,
   redrive,
 } from './dead-letters/redrive.ts'
+export type { DiscardRelatedSummary } from './dead-letters/stop-summary.ts'
 export { checkDeployment } from './doctor/check-deployment.ts'
 export type {
   AlarmFacts,

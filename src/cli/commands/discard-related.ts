@@ -1,11 +1,8 @@
 import { isOutboxError } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
 import { type EventList, stopListed } from '../../ops/dead-letters/discard-listed.ts'
-import {
-  type DiscardRelatedSummary,
-  type StopFanOutResult,
-  stopFanOut,
-} from '../../ops/dead-letters/discard-related.ts'
+import { stopFanOut } from '../../ops/dead-letters/discard-related.ts'
+import type { DiscardRelatedSummary, StopFanOutResult } from '../../ops/dead-letters/stop-summary.ts'
 import { type EventRef, isTooLong } from '../../ops/find/find-event.ts'
 import { splitIds } from '../../ops/find/pasted-id.ts'
 import { isInLedger, oneId, resolveIdsToChange } from '../../ops/find/resolve-ids.ts'

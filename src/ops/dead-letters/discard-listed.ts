@@ -7,7 +7,9 @@ import { NOT_IN_SOURCE, pluralize } from '../format.ts'
 import type { Resumption } from '../stored-messages/resumption.ts'
 import type { OutboxSystem } from '../system.ts'
 import { undefinedIfEmpty } from '../unchecked.ts'
-import { checkStop, type DiscardRelatedOptions, type StopFanOutResult, stopEvents } from './discard-related.ts'
+import { checkStop, type DiscardRelatedOptions } from './discard-related.ts'
+import { stopEvents } from './stop-events.ts'
+import type { StopFanOutResult } from './stop-summary.ts'
 
 /** The arguments of the command. Two of them can also be a source and a key, and `pair` is that reading. */
 export type EventList = { readonly ids: readonly string[]; readonly pair?: EventRef | undefined }
@@ -25,10 +27,11 @@ export async function stopListed(
   resumption: Resumption,
 ): Promise<StopFanOutResult> {
   const { system, act, search } = checkStop(outbox, options)
+  const request = { ...options, system, act, resumption }
   const named = pair && (await findEvent(system, pair, search))
   options.signal?.throwIfAborted()
   if (named !== undefined && isStored(named)) {
-    const result = await stopEvents(system, [named], act, options, resumption)
+    const result = await stopEvents([named], request)
     return { ...result, summary: { id: named.id, ...result.summary } }
   }
 
@@ -44,7 +47,7 @@ export async function stopListed(
       `Nothing was discarded, because only a scan of the outbox table can find ${pluralize(missing.length, 'id')} of the list. Add --scan.`,
     )
 
-  const result = await stopEvents(system, events, act, options, resumption)
+  const result = await stopEvents(events, request)
   const { problems = [], ...rest } = result.summary
   const notFound = `${pluralize(missing.length, 'id was', 'ids were')} not found. A list needs whole ids, of events that have not expired.`
   const summary = {
