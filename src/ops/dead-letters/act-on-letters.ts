@@ -25,7 +25,7 @@ import {
 import type { createWaitCheck, WaitingEvent } from '../stored-messages/waiting-ahead.ts'
 import type { SkippedChecks } from '../unchecked.ts'
 import { checkStillDeclared } from './check-new-name.ts'
-import { createSelector, type SelectorOptions } from './choose-letters.ts'
+import { createSelector, type Selector, type SelectorOptions } from './choose-letters.ts'
 import { createDiscard } from './discard-letters.ts'
 import { createRedriveTracker } from './redrive-tracker.ts'
 import type { CallCheck } from './uncertain-calls.ts'
@@ -71,6 +71,16 @@ export type RunTotals = {
 const CONCURRENCY = 10
 const LEFT: LetterResult = { outcome: 'left' }
 const SPARED: LetterResult = { outcome: 'spared' }
+const PLANNED: LetterResult = { outcome: 'planned' }
+const NOT_DELETED: LetterResult = { outcome: 'kept', note: 'it could not be deleted from the dead-letter queue' }
+const FOREIGN_QUEUE: LetterResult = {
+  outcome: 'kept',
+  note: 'it came from a queue that is not part of this system: name its consumer too',
+}
+const MAY_BE_HANDLED: LetterResult = {
+  outcome: 'kept',
+  note: 'it may have been handled: check your data, then redrive or discard it by its id',
+}
 
 /**
  * Redrives or discards the selected dead letters, in order within each group.
@@ -82,159 +92,268 @@ const SPARED: LetterResult = { outcome: 'spared' }
  * Dead letters for which SQS returns no copy are processed last.
  */
 export async function actOnLetters(pass: ActionRun, act: HistoryEntry): Promise<RunTotals> {
-  const { system, select, dryRun, signal, report } = pass
-  const stored = await readStoredLetters(system, { ...pass, ids: select.ids })
+  const { system, dryRun, signal } = pass
+  const stored = await readStoredLetters(system, { ...pass, ids: pass.select.ids })
   const onlyQueued = await findOnlyQueued(pass, stored)
-  const canStore = !dryRun && !stored.isExact && pass.unchecked.size === 0
-  const judge = createSelector(pass, stored)
-  const errors: unknown[] = []
-  const resolve =
-    pass.action === 'redrive'
-      ? createRedrive(system, act, pass.as, pass.warnings)
-      : createDiscard(pass, act, judge, (error) => errors.push(error))
-  const { chosen = [], spared = [], other = [] } = Object.groupBy(stored.letters, judge)
-  for (const { item } of spared) report([item], SPARED)
-  for (const { item } of other) report([item], LEFT)
-  const line = createPendingLetters(chosen)
-  const listed = new Set(stored.letters.map(({ tag }) => tag))
-  const resolved = new Map<string, DeadLetter>()
-  const checkOrder = createOrderCheck(
-    system,
-    stored.letters.map(({ item }) => item),
-    pass.as,
-  )
-  const returns = createRedriveTracker(pass.as)
-  let undeleted = 0
-  let cleared = 0
 
-  const warningsOf = async ({ letter }: LetterTarget): Promise<Partial<LetterResult>> =>
+  const run = chooseLetters(pass, stored)
+  const action = pass.action === 'redrive' ? redriveAction(run, act) : discardAction(run, act)
+  const copies = createCopyVisitor(run, action)
+  const giveUp = async (error: unknown): Promise<never> => {
+    // The first error is the one to report.
+    await action.afterError?.().catch(() => {})
+    throw error
+  }
+
+  // No letter of an exact selection holds a group, so an error here leaves nothing to resume.
+  if (stored.isExact) await actOn(run, action, run.pending.takeAll())
+  if (stored.isExact && dryRun) return { hidden: 0, leftover: 0 }
+  const rest = await eachCopy(system, stored.letters, { ...pass, ...stored }, copies.visit).catch(giveUp)
+  await actOn(run, action, run.pending.takeAll()).catch(giveUp)
+  if (dryRun) return { ...rest, onlyQueued }
+
+  await action.afterAll?.()
+  let leftover = rest.leftover + copies.totals.undeleted
+  for (const { leave } of rest.queues) leftover += await leave([...run.resolved.values()])
+  if (!signal?.aborted) await deleteStaleLetters(stored.finished)
+
+  return {
+    hidden: rest.hidden,
+    leftover,
+    ...omitUndefined({ cleared: copies.totals.cleared || undefined }),
+    onlyQueued,
+  }
+}
+
+/** A run, with the stored dead letters that it has chosen. */
+type LetterRun = ActionRun & {
+  readonly stored: StoredLetters
+  readonly judge: Selector
+  readonly chosen: readonly DeadLetter[]
+  readonly pending: PendingLetters
+  /** The dead letters that this run has redriven or discarded, by tag. */
+  readonly resolved: Map<string, DeadLetter>
+}
+
+/** What differs between a redrive and a discard. */
+type Action = {
+  /** Resolves up to ten dead letters, or predicts their outcomes in a dry run. It can throw after some results. */
+  readonly resolve: (
+    page: readonly LetterTarget[],
+    onResult: (target: LetterTarget, result: LetterResult) => void,
+  ) => Promise<void>
+  /** Whether this DLQ message is an event that this run has just sent, and that has failed again. */
+  readonly diedAgain: (copy: DlqCopy) => boolean
+  readonly afterCopies?: (copies: readonly DlqCopy[]) => Promise<void>
+  readonly afterAll?: () => Promise<void>
+  readonly afterError?: () => Promise<void>
+}
+
+/** Applies the selection to the stored dead letters, and reports those that it leaves out. */
+function chooseLetters(pass: ActionRun, stored: StoredLetters): LetterRun {
+  const judge = createSelector(pass, stored)
+  const { chosen = [], spared = [], other = [] } = Object.groupBy(stored.letters, judge)
+
+  for (const { item } of spared) pass.report([item], SPARED)
+  for (const { item } of other) pass.report([item], LEFT)
+
+  return { ...pass, stored, judge, chosen, pending: createPendingLetters(chosen), resolved: new Map() }
+}
+
+function redriveAction(run: LetterRun, act: HistoryEntry): Action {
+  const { system, select, stored, as, dryRun, warnings } = run
+  const redrive = createRedrive(system, act, as, warnings)
+  const foresee = createForecast()
+  const items = stored.letters.map(({ item }) => item)
+  const checkOrder = createOrderCheck(system, items, as)
+  if (dryRun) for (const entry of stored.named) warnOfAttributes(run, entry)
+
+  const refusal = ({ item, consumer }: DeadLetter): Resolution | undefined => {
+    if (consumer === undefined) return FOREIGN_QUEUE
+    return item.state === 'unknown' && select.ids === undefined ? MAY_BE_HANDLED : undefined
+  }
+
+  const checkPlace = async ({ letter }: LetterTarget): Promise<Partial<LetterResult>> =>
     omitUndefined({
       overtaken: await checkOrder(letter.item, letter),
-      queuedBehind: await pass.checkWaits(letter.item, letter),
+      queuedBehind: await run.checkWaits(letter.item, letter),
     })
-  const stuck = new Set<string>()
-  /**
-   * Predicts the outcome in a dry run. If an event cannot be redriven (`note` says why), the later events of its group
-   * are not redriven either, to preserve their order.
-   */
-  const foresee = ({ name, groupHash }: DeadLetter, note: string | undefined): Resolution => {
-    const group = `${name} ${groupHash}`
-    if (note === undefined) return stuck.has(group) ? REFUSED : { outcome: 'planned' }
-    stuck.add(group)
-    return { outcome: 'kept', note }
-  }
-  const foreseesAttributes = dryRun && pass.action === 'redrive'
-  const warnOfAttributes = (found: LedgerEntry | undefined): void => {
-    if (found === undefined || judge(storedLetter(system, found)) !== 'chosen') return
-    for (const warning of foreseeAttributeWarnings(found)) pass.warnings.add(warning)
-  }
-  const chosenOf = ({ items, letter }: DlqCopy): readonly DeadItem[] =>
-    items.filter((item) => judge({ ...letter, item }) === 'chosen')
 
-  /**
-   * Redrives or discards `targets`. The result for a dead letter that is stored in the ledger is reported at once. The
-   * result for a message that exists only in the DLQ is returned, because the caller must first try to delete that
-   * message.
-   */
-  const actOn = async (targets: readonly LetterTarget[]): Promise<ReadonlyMap<DlqCopy, LetterResult>> => {
-    const ofCopies = new Map<DlqCopy, LetterResult>()
-    for (const page of chunksOf(targets, Math.min(CONCURRENCY, pass.perSecond ?? CONCURRENCY))) {
-      await pass.pace(page.length)
-      if (signal?.aborted) break
-      const warnings = pass.action === 'redrive' ? await Promise.all(page.map(warningsOf)) : []
-      const ahead = await readCommittedPages(pass.action === 'redrive' ? page : [], pass.as)
-      const free = page.filter(({ letter }) => refusal(pass, letter) === undefined)
-      for (const { letter } of pass.action === 'redrive' ? free : []) {
-        const warning = checkStillDeclared(system, letter, pass.as)
-        if (warning !== undefined) pass.warnings.add(warning)
+  return {
+    resolve: async (page, onResult) => {
+      const places = await Promise.all(page.map(checkPlace))
+      const ahead = await readCommittedPages(page, as)
+      const free = page.filter(({ letter }) => refusal(letter) === undefined)
+      for (const { letter } of free) {
+        const warning = checkStillDeclared(system, letter, as)
+        if (warning !== undefined) warnings.add(warning)
       }
-      const doubts = (await pass.calls?.ofLetters(free)) ?? []
-      if (pass.action === 'discard' && !dryRun) pass.resumption.add(free.map(({ letter }) => letter))
-      const resolutions = dryRun ? [] : await resolve(free)
+      const doubts = (await run.calls?.ofLetters(free)) ?? []
+
+      const resolutions = dryRun ? [] : await redrive(free)
+
       for (const [n, target] of page.entries()) {
-        const { letter, copy } = target
         const { pages, note } = ahead.get(target) ?? {}
-        const resolution = refusal(pass, letter) ?? resolutions[free.indexOf(target)] ?? foresee(letter, note)
+        const resolution = refusal(target.letter) ?? resolutions[free.indexOf(target)] ?? foresee(target.letter, note)
         const doubt = omitUndefined({ note: doubts[free.indexOf(target)] })
-        const result: LetterResult = { ...doubt, ...resolution, ...warnings[n], ...omitUndefined({ pages }) }
-        if (result.outcome === 'done') resolved.set(letter.tag, letter)
+        onResult(target, { ...doubt, ...resolution, ...places[n], ...omitUndefined({ pages }) })
+      }
+    },
+
+    // A redriven dead letter comes back with a higher round. An event that was redriven while waiting or retrying comes
+    // back in a different state.
+    diedAgain: ({ letter }) => {
+      const sent = run.resolved.get(letter.tag)
+      return sent !== undefined && (sent.round < letter.round || sent.item.state !== letter.item.state)
+    },
+
+    afterCopies: async (copies) => {
+      if (!dryRun) return
+      for (const { kind, message, letter } of copies)
+        if (kind === 'stored' && isFull(message) && run.judge(letter) === 'chosen')
+          warnOfAttributes(run, await readLedgerEntry(letter.ledger, letter).catch(() => undefined))
+    },
+  }
+}
+
+function discardAction(run: LetterRun, act: HistoryEntry): Action {
+  const { system, select, dryRun, signal, resumption, warnings, resolved } = run
+  const errors: unknown[] = []
+  const discard = createDiscard(run, act, run.judge, (error) => errors.push(error))
+  const isNamed = (select.ids ?? select.handler) !== undefined
+  const refusal = ({ consumer }: DeadLetter): Resolution | undefined =>
+    consumer === undefined && !isNamed ? FOREIGN_QUEUE : undefined
+  const unresolved = (): readonly DeadLetter[] => run.chosen.filter(({ tag }) => !resolved.has(tag))
+
+  return {
+    resolve: async (page, onResult) => {
+      const free = page.filter(({ letter }) => refusal(letter) === undefined)
+      if (!dryRun) resumption.add(free.map(({ letter }) => letter))
+      const resolutions = dryRun ? [] : await discard(free)
+
+      for (const target of page) {
+        const resolution = refusal(target.letter) ?? resolutions[free.indexOf(target)] ?? PLANNED
         // A failed write may still have taken effect, so it has no outcome.
-        if (result.outcome === 'left' && errors.length > 0) continue
-        if (copy === undefined) report([letter.item], result)
-        else ofCopies.set(copy, result)
+        if (resolution.outcome !== 'left' || errors.length === 0) onResult(target, resolution)
       }
       if (errors.length > 0) throw errors[0]
-    }
-    return ofCopies
-  }
+    },
 
-  /**
-   * Whether this DLQ message is an event that this command has just redriven, and that has failed again. A redriven
-   * dead letter comes back with a higher round. An event that was redriven while waiting or retrying comes back in a
-   * different state.
-   */
-  const diedAgain = ({ letter }: DlqCopy): boolean => {
-    const sent = pass.action === 'redrive' ? resolved.get(letter.tag) : undefined
-    return sent !== undefined && (sent.round < letter.round || sent.item.state !== letter.item.state)
+    diedAgain: () => false,
+
+    // Resume the groups last. Otherwise their next events could fail in time for this command to discard them too.
+    afterAll: () => wakeSelected(run, run.stored, [...resolved.values()], signal?.aborted ? unresolved() : []),
+
+    // Resume the groups whose dead letters are already gone.
+    afterError: () =>
+      resumeHolds(system, { resumption, warnings, left: resumption.remaining(), unremoved: unresolved() }),
   }
+}
+
+/**
+ * Redrives or discards `targets`. The result for a dead letter that is stored in the ledger is reported at once. The
+ * result for a message that exists only in the DLQ is returned, because the caller must first try to delete that
+ * message.
+ */
+async function actOn(
+  { perSecond = CONCURRENCY, pace, signal, resolved, report }: LetterRun,
+  action: Action,
+  targets: readonly LetterTarget[],
+): Promise<ReadonlyMap<DlqCopy, LetterResult>> {
+  const ofCopies = new Map<DlqCopy, LetterResult>()
+  for (const page of chunksOf(targets, Math.min(CONCURRENCY, perSecond))) {
+    await pace(page.length)
+    if (signal?.aborted) break
+
+    await action.resolve(page, ({ letter, copy }, result) => {
+      if (result.outcome === 'done') resolved.set(letter.tag, letter)
+      if (copy === undefined) report([letter.item], result)
+      else ofCopies.set(copy, result)
+    })
+  }
+  return ofCopies
+}
+
+type CopyVisitor = {
+  /** Resolves the dead letters of one batch of DLQ messages, and then deletes those messages. */
+  readonly visit: (copies: readonly DlqCopy[], remove: RemoveCopies) => Promise<void>
+  /** `cleared`: deleted copies of letters that were resolved earlier. `undeleted`: copies that SQS did not delete. */
+  readonly totals: { readonly cleared: number; readonly undeleted: number }
+}
+
+function createCopyVisitor(run: LetterRun, action: Action): CopyVisitor {
+  const { stored, judge, resolved, dryRun, report } = run
+  const { diedAgain } = action
+  const canStore = !dryRun && !stored.isExact && run.unchecked.size === 0
+  const listed = new Set(stored.letters.map(({ tag }) => tag))
+  const returns = createRedriveTracker(run.as)
+  const totals = { cleared: 0, undeleted: 0 }
+
+  const chosenOf = ({ items, letter }: DlqCopy): readonly DeadItem[] =>
+    items.filter((item) => judge({ ...letter, item }) === 'chosen')
+  const isOver = (copy: DlqCopy): boolean =>
+    copy.kind === 'resolved' || (resolved.has(copy.letter.tag) && !diedAgain(copy))
 
   const targetsOf = (copy: DlqCopy, hasReturned: boolean): readonly LetterTarget[] => {
     const { kind, letter, items, message } = copy
     if (kind === 'resolved') return []
+
     const item = chosenOf(copy)[0]
     const isNew = !listed.has(letter.tag)
     listed.add(letter.tag)
     if (isNew ? hasReturned || item === undefined : diedAgain(copy))
       report(items, isNew && judge(letter) === 'spared' ? SPARED : LEFT)
     if (item === undefined || (isNew && hasReturned)) return []
+
     if (!hasReturned) returns.add(message)
     const own = isNew ? [{ letter: { ...letter, name: item.handler }, ...(kind === 'only' && { copy }) }] : []
-    return [...line.takeUpTo(letter), ...own]
+    return [...run.pending.takeUpTo(letter), ...own]
   }
 
-  const visit = async (copies: readonly DlqCopy[], remove: RemoveCopies): Promise<void> => {
+  const visit: CopyVisitor['visit'] = async (copies, remove) => {
     const returned = copies.filter((copy) => returns.has(copy.message) || diedAgain(copy))
-    const results = await actOn(copies.flatMap((copy) => targetsOf(copy, returned.includes(copy))))
-    const isOver = (copy: DlqCopy): boolean =>
-      copy.kind === 'resolved' || (resolved.has(copy.letter.tag) && !diedAgain(copy))
+    const targets = copies.flatMap((copy) => targetsOf(copy, returned.includes(copy)))
+    const results = await actOn(run, action, targets)
+
     const { over = [], open = [] } = Object.groupBy(copies, (copy) => (isOver(copy) && !dryRun ? 'over' : 'open'))
     const gone = await remove(over)
-    cleared += gone.filter(({ kind }) => kind === 'resolved').length
-    undeleted += over.filter((copy) => copy.kind === 'stored' && !gone.includes(copy)).length
+    totals.cleared += gone.filter(({ kind }) => kind === 'resolved').length
+    totals.undeleted += over.filter((copy) => copy.kind === 'stored' && !gone.includes(copy)).length
+
     for (const [copy, result] of results)
       report(chosenOf(copy), result.outcome === 'done' && !gone.includes(copy) ? NOT_DELETED : result)
-    for (const { kind, message, letter } of foreseesAttributes ? copies : [])
-      if (kind === 'stored' && isFull(message) && judge(letter) === 'chosen')
-        warnOfAttributes(await readLedgerEntry(letter.ledger, letter).catch(() => undefined))
+    await action.afterCopies?.(copies)
     if (canStore) await Promise.all(open.filter((copy) => !results.has(copy)).map(storeCopy))
   }
 
-  const unresolved = (): readonly DeadLetter[] => chosen.filter(({ tag }) => !resolved.has(tag))
-  /** Resumes the groups whose dead letters are already gone. The first error is the one to report. */
-  const giveUp = async (error: unknown): Promise<never> => {
-    const { resumption, warnings } = pass
-    await resumeHolds(system, { resumption, warnings, left: resumption.remaining(), unremoved: unresolved() }).catch(
-      () => {},
-    )
-    throw error
-  }
+  return { visit, totals }
+}
 
-  if (foreseesAttributes) stored.named.forEach(warnOfAttributes)
-  if (stored.isExact) await actOn(line.takeAll())
-  if (stored.isExact && dryRun) return { hidden: 0, leftover: 0 }
-  const rest = await eachCopy(system, stored.letters, { ...pass, ...stored }, visit).catch(giveUp)
-  await actOn(line.takeAll()).catch(giveUp)
-  if (dryRun) return { ...rest, onlyQueued }
-  // Resume the groups last. Otherwise their next events could fail in time for this command to discard them too.
-  if (pass.action === 'discard')
-    await wakeSelected(pass, stored, [...resolved.values()], signal?.aborted ? unresolved() : [])
-  for (const { leave } of rest.queues) undeleted += await leave([...resolved.values()])
-  await forEachConcurrently(signal?.aborted ? [] : stored.finished, CONCURRENCY, async (letter) => {
+/**
+ * Predicts the outcomes of a redrive, for a dry run. If an event cannot be redriven (`note` says why), the later events
+ * of its group are not redriven either, to preserve their order.
+ */
+function createForecast(): (letter: DeadLetter, note: string | undefined) => Resolution {
+  const stuck = new Set<string>()
+  return ({ name, groupHash }, note) => {
+    const group = `${name} ${groupHash}`
+    if (note === undefined) return stuck.has(group) ? REFUSED : PLANNED
+
+    stuck.add(group)
+    return { outcome: 'kept', note }
+  }
+}
+
+function warnOfAttributes({ system, judge, warnings }: LetterRun, found: LedgerEntry | undefined): void {
+  if (found === undefined || judge(storedLetter(system, found)) !== 'chosen') return
+  for (const warning of foreseeAttributeWarnings(found)) warnings.add(warning)
+}
+
+async function deleteStaleLetters(finished: readonly DeadLetter[]): Promise<void> {
+  await forEachConcurrently(finished, CONCURRENCY, async (letter) => {
     const found = await readLedgerEntry(letter.ledger, letter)
     if (found !== undefined) await deleteStaleLetter(found)
   })
-  const counts = omitUndefined({ cleared: cleared || undefined })
-  return { hidden: rest.hidden, leftover: rest.leftover + undeleted, ...counts, onlyQueued }
 }
 
 /**
@@ -255,8 +374,6 @@ async function findOnlyQueued(
   )
 }
 
-const NOT_DELETED: LetterResult = { outcome: 'kept', note: 'it could not be deleted from the dead-letter queue' }
-
 /**
  * Resumes the groups whose later events were waiting behind the dead letters that were just discarded. An earlier
  * `discard` may have been interrupted before this step, so selected groups that it left waiting are resumed too.
@@ -274,14 +391,6 @@ function wakeSelected(
     ...waking,
     named: named.filter((one) => isSelected(scope, storedLetter(system, one).item)),
   })
-}
-
-function refusal({ action, select }: ActionRun, { item, consumer }: DeadLetter): Resolution | undefined {
-  if (consumer === undefined && (action === 'redrive' || (select.ids ?? select.handler) === undefined))
-    return { outcome: 'kept', note: 'it came from a queue that is not part of this system: name its consumer too' }
-  if (action === 'redrive' && item.state === 'unknown' && select.ids === undefined)
-    return { outcome: 'kept', note: 'it may have been handled: check your data, then redrive or discard it by its id' }
-  return undefined
 }
 
 type PendingLetters = {
