@@ -44,7 +44,10 @@ export async function identifyDeadRow(
   const dead = ledgerEntries.filter((one) => isGivenUp(one.row)).map(({ name }) => name)
   if (dead.length === 0 && !named.includes(stated))
     unchecked.add('which handlers gave up the dead rows of workers: add --ledger-table, or use --handler worker')
-  return { item: { ...item, handlers: [...new Set([stated, ...dead])] }, isShared: dead.length !== 1 }
+
+  // The row still names a handler for which the event was discarded since. The only dead one is then another handler.
+  const isShared = dead.length !== 1 || dead.some((name) => !named.includes(name))
+  return { item: { ...item, handlers: [...new Set([stated, ...dead])] }, isShared }
 }
 
 async function readEventId(system: CheckedSystem, row: RowSummary): Promise<string> {
