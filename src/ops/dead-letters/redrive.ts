@@ -66,6 +66,8 @@ type RenameOptions = {
    * against the consumer's `handlers` in the deployment's configuration, and the call fails if it is not there. If the
    * configuration lists no handlers, an unknown name only causes a warning. You cannot name a handler of
    * another consumer, unless that has the same name and ledger.
+   *
+   * The new name has a new `ctx.idempotencyKey`, so a call that succeeded under the old name is repeated.
    */
   readonly as?: string
 }
