@@ -2,6 +2,7 @@ import { isOutboxError } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
 import { type EventList, stopListed } from '../../ops/dead-letters/discard-listed.ts'
 import { stopFanOut } from '../../ops/dead-letters/discard-related.ts'
+import type { StopScope } from '../../ops/dead-letters/stop-pass.ts'
 import type { DiscardRelatedSummary, StopFanOutResult } from '../../ops/dead-letters/stop-summary.ts'
 import { type EventRef, isTooLong } from '../../ops/find/find-event.ts'
 import { splitIds } from '../../ops/find/pasted-id.ts'
@@ -12,6 +13,7 @@ import { valuesOf } from '../../ops/one-or-many.ts'
 import { FILTER_NAMES, type Filter } from '../../ops/selection.ts'
 import { checkSystem, type OutboxSystem } from '../../ops/system.ts'
 import { createTally, type Tally } from '../../ops/tally.ts'
+import { undefinedIfEmpty } from '../../ops/unchecked.ts'
 import { type ConfirmFlags, operatorName } from '../command.ts'
 import { searchOptions } from '../event-name.ts'
 import { explainError } from '../explain-error.ts'
@@ -25,9 +27,10 @@ import { describeTarget, printTarget, withTarget } from '../target.ts'
 type Options = Filter &
   ConfirmFlags & { readonly all?: true; readonly cause?: string; readonly scan?: boolean; readonly json?: boolean }
 
-/** Runs `discard <id>... --related`, which discards the unfinished work of events and of all their follow-up events. */
-export async function discardRelatedReport(
+/** Runs `discard <id>...` with `--related` or `--unfinished`, which discard events in every unfinished state. */
+export async function stopReport(
   { system, target, systemFlags }: Pick<FoundSystem, 'system' | 'target' | 'systemFlags'>,
+  scope: StopScope,
   args: readonly string[],
   options: Options,
   io: Io,
@@ -36,39 +39,52 @@ export async function discardRelatedReport(
   const other = [...FILTER_NAMES, 'cause' as const, 'all' as const].find(
     (flag) => flag !== 'handler' && options[flag] !== undefined,
   )
-  if (other !== undefined) throw usageError(`--related cannot be combined with --${other}. Only --handler narrows it.`)
+  if (other !== undefined) throw usageError(`--${scope} cannot be combined with --${other}. Only --handler narrows it.`)
   if (args.flatMap(splitIds).length === 0)
-    throw usageError('--related needs at least one event id, or a source and a key. Nothing was discarded.')
+    throw usageError(`--${scope} needs at least one event id, or a source and a key. Nothing was discarded.`)
   if (reason === undefined) throw usageError(NEEDS_REASON)
   const search = searchOptions(io, options)
   const named = await readArguments(system, args, search)
   if (yes) printTarget(io, target)
   const progress = showProgress(io, 'ids' in named ? 'events read' : 'effects read')
+  const [handler] = valuesOf(options.handler)
   const request = {
     ...search,
     by: operatorName(options.by, io),
     reason,
     dryRun: !yes,
     onProgress: progress.seen,
-    ...omitUndefined({ handler: valuesOf(options.handler)[0] }),
+    ...omitUndefined({ handler }),
   }
   const stopped = await withResumption(io, { systemFlags, takesParked: true }, (resumption) => {
     const stopping: Promise<StopFanOutResult> =
-      'ids' in named ? stopListed(system, named, request, resumption) : stopFanOut(system, named, request, resumption)
+      'ids' in named
+        ? stopListed(system, named, request, resumption, scope)
+        : stopFanOut(system, named, request, resumption, scope)
     return stopping.finally(progress.end)
   }).catch((error: unknown) => {
+    if (isOutboxError(error, 'INVALID_SETTING') && args.some((text) => text.includes(',')))
+      throw usageError(`${error.message} ${ONE_ID_EACH}`)
     // Rethrowing makes the CLI exit with code 2, which means "nothing was changed". That is correct for a dry run or
     // invalid input. After any other error with --yes, some events may already be discarded, so print the error here
     // and exit with 1.
     if (!yes || io.signal.aborted || isOutboxError(error, 'INVALID_SETTING')) throw error
-    io.err(`error: ${explainError(error)} The fan-out might still be running. Run the same command again.\n`)
+    const risk = scope === 'related' ? 'The fan-out might still be running.' : 'Some of the events might still run.'
+    io.err(`error: ${explainError(error)} ${risk} Run the same command again.\n`)
   })
   if (stopped === undefined) return { ok: false }
+
   const { summary, work } = stopped
+  const json =
+    scope === 'related' ? summary : { ...summary, ...omitUndefined({ handled: undefinedIfEmpty(stopped.handled) }) }
   return {
-    json: withTarget(summary, target, tallyOf(summary)),
-    text: [describeTarget(target, yes ? createTally() : tallyOf(work)), describeStop(stopped, yes)],
-    hints: options.json && followUpWarning(stopped, yes),
+    json: withTarget(json, target, tallyOf(summary)),
+    text: [describeTarget(target, yes ? createTally() : tallyOf(work)), describeStop(stopped, scope, yes)],
+    hints: [
+      options.json && followUpWarning(stopped, yes),
+      summary.missing?.some((id) => id.includes(',')) && ONE_ID_EACH,
+      handler?.includes(',') && 'A handler has no comma in its name. For several, run the command once for each.',
+    ],
     ok: summary.stopped,
   }
 }
@@ -95,6 +111,8 @@ function tallyOf({ counts }: Pick<DiscardRelatedSummary, 'counts'>): Tally {
   return tally
 }
 
+const ONE_ID_EACH = 'Give each id as one argument or line, without quotes, commas or other columns.'
+
 export const NEEDS_REASON = 'discard needs --reason. Say why you discard these events. The reason is recorded.'
 
 /** A follow-up event with a key or a timer name is stored once, even if wanted events have asked for it too. */
@@ -109,14 +127,15 @@ function idLines(ids: readonly string[] = []): Block {
   return truncatedList(ids, (first) => first.map((id) => verbatim(`  ${shellQuote(id)}`)))
 }
 
-function describeStop(result: StopFanOutResult, isDone: boolean): Block {
-  const { summary, work, events } = result
-  const { handled, missing } = summary
+function describeStop(result: StopFanOutResult, scope: StopScope, isDone: boolean): Block {
+  const { summary, work, events, handled } = result
+  const { missing } = summary
   const { effects, precautions = 0, running, spared = {}, woken, leftover, withoutHandler, problems = [] } = summary
   const rows = summary.rows - precautions
   const would = isDone ? '' : 'would be '
   const sentences = [
-    `The ${events === 1 ? 'event has' : `${pluralize(events, 'event')} have`} ${pluralize(effects, 'effect')}${isDone ? '' : ' so far'}.`,
+    scope === 'related' &&
+      `The ${events === 1 ? 'event has' : `${pluralize(events, 'event')} have`} ${pluralize(effects, 'effect')}${isDone ? '' : ' so far'}.`,
     rows === 0 && precautions > 0
       ? 'No unfinished work was found to discard.'
       : `${pluralize(rows, 'row')} ${would}discarded, one for each event and handler.`,
@@ -126,9 +145,10 @@ function describeStop(result: StopFanOutResult, isDone: boolean): Block {
   return [
     rows > 0 && `Types: ${countsText(work.types)}.`,
     events > 0 && sentences.filter(Boolean).join(' '),
+    scope === 'unfinished' && rows > 0 && 'Follow-up events are left alone.',
     followUpWarning(result, isDone),
-    handled && [
-      `! ${pluralize(handled.length, 'event was', 'events were')} already handled by at least one handler. Discarding does not undo that work:`,
+    handled.length > 0 && [
+      `! ${pluralize(handled.length, 'event was', 'events were')} already handled by at least one handler. Discarding does not undo that work, or stop a replay of it that is already queued:`,
       idLines(handled),
     ],
     isDone &&

@@ -24,7 +24,7 @@ import {
   readCause,
 } from '../selections.ts'
 import { printTarget } from '../target.ts'
-import { discardRelatedReport, NEEDS_REASON } from './discard-related.ts'
+import { NEEDS_REASON, stopReport } from './discard-related.ts'
 import {
   type ActionResult,
   discardReport,
@@ -39,6 +39,7 @@ type Options = Filter &
     readonly all?: true
     readonly cause?: string
     readonly related?: boolean
+    readonly unfinished?: boolean
     readonly as?: string
     readonly perSecond?: string
     readonly retrying?: boolean
@@ -79,6 +80,10 @@ export function redriveCommand(io: Io): Command {
 export function discardCommand(io: Io): Command {
   const command = addSelection(systemCommand<Options>(DISCARD, io, discard), 'one-by-one', FILTER_NAMES)
     .option('--related', 'discard these events and all their effects, including queued and scheduled ones')
+    .option(
+      '--unfinished',
+      'discard these events in any unfinished state, even queued, running or between pages, but not their effects',
+    )
     .option('--retrying', 'also discard events that are running, retrying, waiting or redriven')
     .option('--parked', 'also discard events that are parked in a held group')
   return addConfirmOptions(command)
@@ -105,7 +110,11 @@ async function redrive(context: Context): Promise<Report> {
 
 async function discard(context: Context): Promise<Report> {
   const { options, args, io } = context
-  if (options.related) return discardRelatedReport(context, args, options, io)
+  if (options.related && options.unfinished)
+    throw usageError('--unfinished cannot be combined with --related, which also discards the follow-up events.')
+  if (options.related) return stopReport(context, 'related', args, options, io)
+  if (options.unfinished) return stopReport(context, 'unfinished', args, options, io)
+
   const filter = filterOf(options)
   checkSelection(context, filter)
   if (options.reason === undefined) throw usageError(NEEDS_REASON)

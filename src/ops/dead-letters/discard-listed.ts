@@ -2,13 +2,14 @@ import { OutboxError } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
 import { type EventRef, findEvent, isStored, mayHaveOtherId } from '../find/find-event.ts'
 import { type FoundEvents, findEvents } from '../find/find-events.ts'
-import { spellingsOf } from '../find/pasted-id.ts'
+import { spellingsOf, splitIds } from '../find/pasted-id.ts'
 import { NOT_IN_SOURCE, pluralize } from '../format.ts'
 import type { Resumption } from '../stored-messages/resumption.ts'
 import type { OutboxSystem } from '../system.ts'
 import { undefinedIfEmpty } from '../unchecked.ts'
 import { checkStop, type DiscardRelatedOptions } from './discard-related.ts'
 import { stopEvents } from './stop-events.ts'
+import type { StopScope } from './stop-pass.ts'
 import type { StopFanOutResult } from './stop-summary.ts'
 
 /** The arguments of the command. Two of them can also be a source and a key, and `pair` is that reading. */
@@ -16,7 +17,8 @@ export type EventList = { readonly ids: readonly string[]; readonly pair?: Event
 
 /**
  * Like `stopFanOut`, for a list of whole ids. It finds all events before the first write, and stops them in one walk.
- * If some ids lead to no event, it stops the others, and `stopped` is false.
+ * If some ids lead to no event, it stops the others, and `stopped` is false. If the list begins with a source, it stops
+ * nothing, because the keys that follow can be the ids of other events.
  *
  * Throws `INVALID_SETTING` before any write if a scan is needed and declined, or if a source and key name no event.
  */
@@ -25,9 +27,10 @@ export async function stopListed(
   { ids, pair }: EventList,
   options: DiscardRelatedOptions,
   resumption: Resumption,
+  scope: StopScope = 'related',
 ): Promise<StopFanOutResult> {
   const { system, act, search } = checkStop(outbox, options)
-  const request = { ...options, system, act, resumption }
+  const request = { ...options, system, act, resumption, scope }
   const named = pair && (await findEvent(system, pair, search))
   options.signal?.throwIfAborted()
   if (named !== undefined && isStored(named)) {
@@ -47,7 +50,8 @@ export async function stopListed(
       `Nothing was discarded, because only a scan of the outbox table can find ${pluralize(missing.length, 'id')} of the list. Add --scan.`,
     )
 
-  const result = await stopEvents(events, request)
+  const hasKeys = beginsWithSource(ids, found)
+  const result = await stopEvents(hasKeys ? [] : events, request)
   const { problems = [], ...rest } = result.summary
   const notFound = `${pluralize(missing.length, 'id was', 'ids were')} not found. A list needs whole ids, of events that have not expired.`
   const summary = {
@@ -55,12 +59,23 @@ export async function stopListed(
     ...rest,
     stopped: rest.stopped && missing.length === 0,
     ...omitUndefined({
-      problems: undefinedIfEmpty(missing.length === 0 ? problems : [...problems, notFound]),
+      problems: undefinedIfEmpty(
+        missing.length === 0 ? problems : [...problems, hasKeys ? SOURCE_WITH_KEYS : notFound],
+      ),
       handled: undefinedIfEmpty(result.handled),
       missing: undefinedIfEmpty(missing),
     }),
   }
   return { ...result, summary }
+}
+
+const SOURCE_WITH_KEYS =
+  'Nothing was discarded, because the list begins with a source. Give only ids, or a source and one key at a time.'
+
+function beginsWithSource(ids: readonly string[], { missing, sources }: FoundEvents): boolean {
+  const [first = ''] = ids.flatMap(splitIds)
+  const spellings = spellingsOf(first)
+  return spellings.some((id) => missing.includes(id)) && spellings.some((id) => sources.has(id))
 }
 
 /**

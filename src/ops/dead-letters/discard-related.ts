@@ -9,6 +9,7 @@ import { type HistoryEntry, historyEntry } from '../row-summary.ts'
 import { createResumption, type Resumption } from '../stored-messages/resumption.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
 import { stopEvents } from './stop-events.ts'
+import type { StopScope } from './stop-pass.ts'
 import type { DiscardRelatedSummary, StopFanOutResult } from './stop-summary.ts'
 
 export type DiscardRelatedOptions = SearchOptions & {
@@ -58,14 +59,15 @@ export async function stopFanOut(
   ref: EventRef,
   options: DiscardRelatedOptions,
   resumption: Resumption = createResumption(),
+  scope: StopScope = 'related',
 ): Promise<StopFanOutResult & { readonly summary: DiscardRelatedSummary }> {
   const { system, act, search } = checkStop(outbox, options)
   checkRef('discardRelated', ref)
   const event = await findEvent(system, await readPastedRef(system, ref, options), search)
   options.signal?.throwIfAborted()
   if (event === undefined || !isStored(event))
-    throw new OutboxError('INVALID_SETTING', 'id' in ref ? NOT_FOUND : `Event not found. ${NOT_IN_SOURCE}`)
-  const result = await stopEvents([event], { ...options, system, act, resumption })
+    throw new OutboxError('INVALID_SETTING', 'id' in ref ? notFound(scope) : `Event not found. ${NOT_IN_SOURCE}`)
+  const result = await stopEvents([event], { ...options, system, act, resumption, scope })
   return { ...result, summary: { id: event.id, ...result.summary } }
 }
 
@@ -85,5 +87,5 @@ export function checkStop(
   return { system, act, search: { ...options, unchecked: new Set() } }
 }
 
-const NOT_FOUND =
-  'Event not found. It was never written, or it has expired, or only a scan finds it: add --scan, or use its source and key, as in `discard <source> <key> --related`.'
+const notFound = (scope: StopScope): string =>
+  `Event not found. It was never written, or it has expired, or only a scan finds it: add --scan, or use its source and key, as in \`discard <source> <key> --${scope}\`.`

@@ -11,8 +11,8 @@ import type { StopFanOutResult } from './stop-summary.ts'
 const MAX_PASSES = 5
 
 /**
- * Stops distinct events and their follow-up events in one walk, with all dead letters last. Stopping one event after
- * another would resume a held group while other events of the list are still parked in it.
+ * Stops distinct events and the follow-up events in scope in one walk, with all dead letters last. Stopping one event
+ * after another would resume a held group while other events of the list are still parked in it.
  */
 export async function stopEvents(named: readonly FoundEvent[], request: StopRequest): Promise<StopFanOutResult> {
   const { dryRun, signal } = request
@@ -87,7 +87,7 @@ function listProblems(run: StopRun, last: StopPass): readonly string[] {
   const { handler = '', dryRun, signal, isMatched } = run
   const canRun = (states: object): boolean => Object.keys(states).some((state) => state !== 'dead')
   const writing = Object.entries(last.spared.counts()).filter(
-    ([name, states]) => isMatched && run.writers.has(name) && canRun(states),
+    ([name, states]) => run.scope === 'related' && isMatched && run.writers.has(name) && canRun(states),
   )
 
   return [

@@ -22,8 +22,12 @@ import { createTurnResetter, type TurnResetter } from './reset-turns.ts'
 import { createStopPlanner, type StopPlan } from './rows-to-close.ts'
 import { createStopCounter, type StopCounter } from './stop-summary.ts'
 
+/** Named after its flag of `discard`. `related` also stops the follow-up events, and `unfinished` leaves them alone. */
+export type StopScope = 'related' | 'unfinished'
+
 export type StopRequest = ProgressOptions & {
   readonly system: CheckedSystem
+  readonly scope: StopScope
   readonly by: string
   readonly reason: string
   readonly act: HistoryEntry
@@ -95,7 +99,7 @@ export async function beginStop(named: readonly FoundEvent[], request: StopReque
 }
 
 /**
- * Walks once through the named events and all their follow-up events. Each event is discarded before its follow-up
+ * Walks once through the named events and the follow-up events in scope. Each event is discarded before its follow-up
  * events are read, so that its handlers cannot write new ones unnoticed.
  */
 export async function runPass(
@@ -113,6 +117,7 @@ export async function runPass(
     causes.push(...(await stopBatch(run, pass, events)))
     if (signal?.aborted) break
   }
+  if (run.scope === 'unfinished') return pass
 
   const onProgress = (effects: number): void => {
     run.effects = Math.max(run.effects, effects)
@@ -168,6 +173,9 @@ async function stopBatch(
 /** Returns a row for each handler that can still run the event, and records why there may be others. */
 function findUnfinished(run: StopRun, event: StoredEvent): StopPlan['rows'] {
   const { rows, uncertainties, lacksHandler } = run.planStop(event)
+  // Unknown handlers do not matter if only one is to be stopped, and that one is known.
+  const isOnlyTarget = ({ name }: LedgerEntry): boolean => name === run.handler
+  if (run.scope === 'unfinished' && [...rows, ...event.ledgerEntries].some(isOnlyTarget)) return rows
 
   for (const uncertainty of uncertainties) run.unchecked.add(uncertaintyText(uncertainty))
   run.hasHiddenHandlers ||= uncertainties.some(hidesHandlers)

@@ -289,6 +289,84 @@ it('`discard --related` keeps its JSON for one event, and warns of a timer that 
   expect((await shop.stop(UNKNOWN)).code).toBe(EXIT.refused)
 })
 
+describe.for(['--related', '--unfinished'])('`discard %s`', (flag) => {
+  it('names a handled event even if it is the only one, and does not stop its queued replay', async () => {
+    const shop = await openShop()
+    const [id] = await shop.queued('a')
+    await shop.run()
+    shop.skip(MINUTE)
+    await runCommand(['replay', id, '--handler', 'shop/pay', '--yes', ...shop.where])
+
+    const { code, words } = await shop.cli(flag, id, '--yes')
+    expect(code).toBe(EXIT.ok)
+    expect(words).toMatch(new RegExp(`1 event was already handled.* or stop a replay of it .*: ${id}`))
+    expect((await shop.cli(flag, id, '--json')).json.handled).toEqual(flag === '--related' ? undefined : [id])
+    expect(await shop.ran()).toEqual(['pay a', 'pay a', 'send a'])
+  })
+
+  it('discards nothing for a source and several keys, which are the ids of other events', async () => {
+    const shop = await openShop()
+    const keys = await shop.queued('a', 'b')
+    for (const key of keys) await shop.write({ source: 'billing', key })
+    const before = await shop.scan(shop.ledger.tableName)
+
+    const problems = [expect.stringContaining('the list begins with a source')]
+    for (const list of [['billing', ...keys], [['"billing"', ...keys].join('\r\n')]])
+      expect(await shop.cli(flag, ...list, '--json', '--yes')).toMatchObject({
+        code: EXIT.incomplete,
+        json: { stopped: false, rows: 0, missing: ['billing'], problems },
+      })
+    expect(await shop.scan(shop.ledger.tableName)).toEqual(before)
+  })
+
+  it('explains commas between ids or handlers', async () => {
+    const shop = await openShop()
+    const [a, b, c] = await shop.queued('a', 'b', 'c')
+
+    const words = expect.stringContaining('without quotes, commas or other columns')
+    expect(await shop.cli(flag, `${a},${b}`)).toMatchObject({ code: EXIT.refused, words })
+    expect(await shop.cli(flag, c, `${a},${b}`, '--json')).toMatchObject({ code: EXIT.incomplete, words })
+    expect(await shop.cli(flag, a, '--handler', 'shop/pay,mail/send')).toMatchObject({
+      code: EXIT.incomplete,
+      words: expect.stringContaining('A handler has no comma in its name'),
+    })
+  })
+})
+
+describe('`discard --unfinished`', () => {
+  it('needs ids, and takes no filter but `--handler`', async () => {
+    const shop = await openShop()
+    const [id] = await shop.queued('a')
+    const filters = ['--type', '--source', '--group', '--failure', '--cause'].map((flag) => [id, flag, 'x'])
+
+    for (const args of [[], [''], ['--handler', 'shop/pay'], ['--all'], [id, '--related'], [UNKNOWN], ...filters])
+      expect(await shop.cli('--unfinished', '--yes', ...args), args.join()).toMatchObject({
+        code: EXIT.refused,
+        words: expect.stringContaining('--unfinished'),
+      })
+    expect(await shop.ran()).toEqual(['pay a', 'send a'])
+  })
+
+  it('does not warn that another handler still has an event, and writes follow-up events', async () => {
+    const shop = await openShop()
+    await runCommand(['pause', 'mail/send', '--yes', ...shop.where])
+    shop.skip(MINUTE)
+    const begun = await shop.write({ key: 'begun', data: 'timer' })
+    await shop.run()
+    const args = [begun, ...(await shop.queued('a')), '--handler', 'mail/send']
+    expect((await shop.cli('--related', ...args)).words).toContain('shop/pay was not selected')
+
+    const { code, words } = await shop.cli('--unfinished', ...args, '--yes')
+    expect(code).toBe(EXIT.ok)
+    expect(words).toContain('2 rows discarded')
+    expect(words).not.toMatch(/!|effect/)
+
+    await runCommand(['resume', 'mail/send', '--yes', ...shop.where])
+    await shop.run(10 * MINUTE)
+    expect(await shop.ran()).toEqual(['pay a', 'pay begun'])
+  })
+})
+
 it('`discard` without `--related` says why an id is not a dead letter', async () => {
   const shop = await openShop()
   const [id] = await shop.queued('a')

@@ -85,7 +85,7 @@ it.each([
   [
     'finished',
     0,
-    /Region: \S+ The event has 2 effects\. No unfinished work .* 6 rows closed only as a precaution[^.]*\. $/,
+    /Region: \S+ The event has 2 effects\. No unfinished work .* 6 rows closed only as a precaution[^.]*\. ! 1 event was already handled[^:]*: \S+ $/,
   ],
   ['unfinished', 1, /Region: \S+ Types: 1 mail\..* 1 row discarded.* 6 more rows closed only as a precaution/],
 ])('`discard --related` does not present precautions as stopped work if the fan-out is %s', async (_, open, says) => {

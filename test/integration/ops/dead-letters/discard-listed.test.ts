@@ -2,7 +2,7 @@ import { PutItemCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { describe, expect, it } from 'vitest'
 import { hashedId } from '../../../../src/event/legacy-id.ts'
 import { stopListed } from '../../../../src/ops/dead-letters/discard-listed.ts'
-import { type DiscardRelatedOptions, type OutboxSystem, replay } from '../../../../src/ops/index.ts'
+import { type DiscardRelatedOptions, discard, type OutboxSystem, redrive, replay } from '../../../../src/ops/index.ts'
 import { createResumption } from '../../../../src/ops/stored-messages/resumption.ts'
 import { openFanOut } from '../../../support/fan-out.ts'
 import { asks, atEachRequest, followedBy, precededBy, readsIndex, refused, unanswered } from '../../../support/wire.ts'
@@ -11,6 +11,9 @@ import { openWiredWorkers } from '../../../support/wired-workers.ts'
 
 const stop = (system: OutboxSystem, ids: readonly string[], options: Partial<DiscardRelatedOptions> = {}) =>
   stopListed(system, { ids }, { ...WHY, onEstimate: () => true, ...options }, createResumption())
+
+const stopUnfinished: typeof stop = (system, ids, options) =>
+  stopListed(system, { ids }, { ...WHY, onEstimate: () => true, ...options }, createResumption(), 'unfinished')
 
 /** Two groups are held by a dead letter, with wanted and unwanted events behind it. The handler is fixed by now. */
 async function openHeld() {
@@ -79,6 +82,69 @@ describe('a list of events in held groups', () => {
       )
     },
   )
+})
+
+it.for([true, false])('a plain discard by ids that fails halfway leaves no group held (hold: %s)', async (holds) => {
+  const shop = openWiredShop(holds ? { handler: { onDeadLetter: 'hold' } } : {})
+  const [gone] = await shop.order(['gone'], 'g')
+  const [stays] = await shop.order(['stays'], 'h')
+  shop.fix()
+  await shop.order(['next'], 'g')
+  const isWrite = (action: string): boolean => /^(UpdateItem|TransactWrite)/.test(action)
+  shop.operator.always((one) => isWrite(one.action) && asks(one.action, stays)(one), refused('AccessDeniedException'))
+
+  const discarding = discard(shop.system, { ...WHY, select: { ids: [gone, stays] } })
+  await expect(discarding).rejects.toMatchObject({ name: 'AccessDeniedException' })
+
+  await shop.run(HOUR)
+  expect(shop.done).toEqual(['pay next'])
+  expect(await shop.listed()).toEqual(['stays dead'])
+})
+
+describe('a list without its follow-up events', () => {
+  it('is stopped if it is dead, parked or queued, and its groups continue', async () => {
+    const { shop, ids } = await openHeld()
+    const queued = await shop.write({ key: 'queued' })
+    await shop.relayPending()
+
+    const { summary } = await stopUnfinished(shop.system, [...ids, queued])
+    expect(summary).toMatchObject({ stopped: true, counts: { 'c/pay': { dead: 2, parked: 4, 'not started': 1 } } })
+
+    await shop.run(HOUR)
+    expect(shop.done.sort()).toEqual(['pay kept-g', 'pay kept-h'])
+  })
+
+  it('is stopped while a page runs, and keeps the dead and the queued events of earlier pages', async () => {
+    const shop = openWiredShop()
+    let stopped: Awaited<ReturnType<typeof stop>> | undefined
+    shop.handle = async ({ event, ctx }) => {
+      if (event.key === 'page-0') throw new Error('refused')
+      if (event.key !== 'root') return
+
+      const page: number = ctx.cursor ?? 0
+      if (page === 1) await shop.run()
+      if (page === 2) stopped = await stopUnfinished(shop.system, [event.id])
+      const events = [{ source: 'shop', type: 'order.placed', key: `page-${page}`, data: {} }]
+      await ctx.commit([], { events, next: page < 3 && page + 1 })
+    }
+
+    await shop.order(['root'])
+    await shop.run(HOUR)
+
+    expect(stopped?.summary).toMatchObject({ stopped: true, effects: 0, rows: 1, running: 1 })
+    expect(shop.runs.filter((run) => run !== 'pay root')).toEqual(['pay page-0', 'pay page-1'])
+    expect(await shop.listed()).toEqual(['page-0 dead'])
+  })
+
+  it('is stopped in one handler, although the event also goes to unknown ones', async () => {
+    const shop = openWiredShop({ consumers: ['c', 'unknown'] })
+    const ids = await shop.order(['a'])
+    const system = { ...shop.system, consumers: shop.system.consumers.slice(0, 1) }
+
+    expect((await stopUnfinished(system, ids, { dryRun: true })).summary.stopped).toBe(false)
+    expect((await stopUnfinished(system, ids, { handler: 'c/typo' })).summary.stopped).toBe(false)
+    expect((await stopUnfinished(system, ids, { handler: 'c/pay' })).summary).toMatchObject({ stopped: true, rows: 1 })
+  })
 })
 
 it('finds 250 queued events with one scan, and stops them after an interruption', async () => {
@@ -236,6 +302,21 @@ describe('a list of events for workers', () => {
     expect(summary).toMatchObject({ stopped: true, handled: [ids[0]] })
     expect(isDead('dead')).toBe(false)
     expect(await run()).toEqual(['mail kept', 'pay kept'])
+  })
+
+  it.for([
+    ['pay', 'mail', 'unfinished', stopUnfinished],
+    ['mail', 'pay', 'unfinished', stopUnfinished],
+    ['mail', 'pay', 'related', stop],
+  ] as const)('is discarded for %s, and stays a dead letter of %s (%s)', async ([discarded, kept, , stopSome]) => {
+    const { system, ids, run, answered, isDead } = await openWorkers()
+
+    const { summary } = await answered(stopSome(system, ids.slice(1, 2), { handler: `shop/${discarded}` }))
+    expect(summary).toMatchObject({ stopped: true, rows: 1 })
+    expect(isDead('dead')).toBe(true)
+
+    await answered(redrive(system, { ...WHY, select: { all: true } }))
+    expect((await run()).filter((one) => one.endsWith('dead'))).toEqual([`${kept} dead`])
   })
 
   it('is stopped in one handler', async () => {
