@@ -196,6 +196,8 @@ describe('restoring a ledger', () => {
     readonly change?: (isDone: (effect: string, order: Order) => boolean) => readonly Handler[]
     /** Runs before the dead-letter queue is purged. */
     readonly rescue?: () => Promise<unknown>
+    /** Step 8 discards with `--unfinished` instead of `--related`. */
+    readonly keepsFollowUps?: boolean
     /** The step or flag that is left out. */
     readonly mistake?: 'queue' | 'dead-letter queue' | '--handler'
   }
@@ -249,7 +251,8 @@ describe('restoring a ledger', () => {
     page.says('(lost-events.md#after-a-queue-was-purged)')
     await repair.next('verify --after-seconds 0 --repair --yes', 1)
     const only = mistake === '--handler' ? '' : '--handler shop/confirm'
-    await page.type(`discard shop unwanted --related ${only} --reason test --yes`)
+    const unwanted = steps.keepsFollowUps ? `${idOf(shop, 'unwanted')} --unfinished` : 'shop unwanted --related'
+    await page.type(`discard ${unwanted} ${only} --reason test --yes`)
     await repeat()
     traffic.isOn = true
     await shop.deploy({ consumers: { shop: { isEnabled: true } } }, { orders: 4 })
@@ -278,6 +281,10 @@ describe('restoring a ledger', () => {
       twice: charged.map((name) => `prepare-parcel ${name}`).sort(),
       late: expect.arrayContaining(['charge redone', 'confirm redone']),
     })
+  })
+
+  it('`discard --unfinished` repeats the discard of an event that has no ledger row yet', async () => {
+    expect((await restore(openWithKeys(SEED), { keepsFollowUps: true })).audit).toEqual({})
   })
 
   it('`discard --related` without `--handler` loses the effect of another handler', async () => {
