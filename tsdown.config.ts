@@ -1,7 +1,6 @@
 import { join } from 'node:path'
 import { defineConfig } from 'tsdown'
 import { lateCdkImports } from './.ci/build/late-cdk-imports.ts'
-import { withoutDocComments } from './.ci/build/without-doc-comments.ts'
 
 const BUILT_INS = join(import.meta.dirname, 'src/base/built-ins.ts')
 
@@ -27,7 +26,9 @@ export default defineConfig([
     platform: 'node',
     // With tsconfig.json, the compiler would write declarations for all tests too.
     dts: { tsconfig: 'tsconfig.build.json' },
-    plugins: [lateCdkImports, withoutDocComments],
+    plugins: [lateCdkImports],
+    // Editors show the comments of the type declarations, which stay.
+    outputOptions: { comments: { jsdoc: false } },
     // On an older Node.js, these say which version is needed, instead of "is not a function".
     inputOptions: {
       transform: {

@@ -5,6 +5,9 @@ updates:
     directories: [/, /.ci/site]
     schedule:
       interval: weekly
+    # Leaves time for a compromised version to be withdrawn. Security updates do not wait.
+    cooldown:
+      default-days: 7
     # Keeps the wide ranges of the peer dependencies.
     versioning-strategy: increase-if-necessary
     groups:
@@ -14,6 +17,8 @@ updates:
     directory: /
     schedule:
       interval: monthly
+    cooldown:
+      default-days: 7
     groups:
       actions:
         patterns: ["*"]

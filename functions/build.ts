@@ -2,13 +2,15 @@ import { mkdir, rename, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { type Bundle, bundleFunction } from './bundle.ts'
+import { renderLockFile } from './bundled-packages.ts'
 import { describeSize, kilobytes } from './sizes.ts'
 
 /**
  * `node functions/build.ts [--out dist/functions] [--quiet]`
  *
- * Bundles each Lambda function, including the AWS SDK, into a self-contained `<out>/<name>/index.mjs`. Prints the
- * bundle sizes, except with `--quiet`, which is used when the package is installed from a git URL.
+ * Bundles each Lambda function, including the AWS SDK, into a self-contained `<out>/<name>/index.mjs`, and lists
+ * its packages beside it. Prints the bundle sizes, except with `--quiet`, which is used when the package is installed
+ * from a git URL.
  */
 
 const ROOT = join(import.meta.dirname, '..')
@@ -18,12 +20,15 @@ const FUNCTIONS = ['relay', 'sweeper', 'all-destinations', 'verifier'] as const
 export async function buildFunctions(values: { readonly out?: string; readonly quiet?: boolean }): Promise<string[]> {
   const out = values.out === undefined ? join(ROOT, 'dist/functions') : resolve(values.out)
   const say = values.quiet === true ? () => {} : (line: string) => void process.stdout.write(`${line}\n`)
+
   const bundles = await Promise.all(FUNCTIONS.map((name) => bundleFunction(name)))
   for (const [index, name] of FUNCTIONS.entries()) {
-    const { code, gzip } = bundles[index] as Bundle
-    await emit(join(out, name), code)
+    const { code, gzip, files } = bundles[index] as Bundle
+    await emit(join(out, name), 'package-lock.json', await renderLockFile(files))
+    await emit(join(out, name), 'index.mjs', code)
     say(`${name}/index.mjs: ${describeSize(name, code.length)}, gzip ${kilobytes(gzip)}`)
   }
+
   if (values.quiet !== true) say(await describeOwnSize(bundles[0] as Bundle))
   return bundles.flatMap(({ files }) => files)
 }
@@ -33,12 +38,12 @@ async function describeOwnSize(relay: Bundle): Promise<string> {
   return `relay, gzip, above its AWS clients: ${describeSize('relayAboveClients', relay.gzip - clients.gzip)}`
 }
 
-/** Writes the bundle atomically by renaming a temporary file, because a concurrent `cdk synth` may be reading it. */
-async function emit(folder: string, code: Uint8Array): Promise<void> {
+/** Writes a file atomically by renaming a temporary one, because a concurrent `cdk synth` may be reading it. */
+async function emit(folder: string, name: string, content: Uint8Array | string): Promise<void> {
   await mkdir(folder, { recursive: true })
   const unfinished = join(folder, `${process.pid}.tmp`)
-  await writeFile(unfinished, code)
-  await rename(unfinished, join(folder, 'index.mjs'))
+  await writeFile(unfinished, content)
+  await rename(unfinished, join(folder, name))
 }
 
 if (import.meta.main)

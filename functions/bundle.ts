@@ -1,5 +1,5 @@
 import { gzipSync } from 'node:zlib'
-import { build, type Plugin } from 'esbuild'
+import { type BuildOptions, build, type Plugin } from 'esbuild'
 
 /** The input for esbuild: either entry files, or source code as a string. */
 export type Source =
@@ -22,7 +22,7 @@ export type Bundle = {
  * module at startup and evaluate all its exports. For `node:http`, that would also load Node's WebSocket client, which
  * is not needed.
  */
-const REQUIRE_BUILTINS: Plugin = {
+export const REQUIRE_BUILTINS: Plugin = {
   name: 'require-builtins',
   setup: (plugin) => {
     plugin.onResolve({ filter: /^node:/ }, ({ path }) => ({ path, namespace: 'builtin' }))
@@ -32,24 +32,27 @@ const REQUIRE_BUILTINS: Plugin = {
   },
 }
 
+/** Keeps names and breaks lines, so that the stack trace of a crash is readable without a source map. */
+const READABLE: BuildOptions = { minify: false, minifySyntax: true, minifyWhitespace: true, lineLimit: 120 }
+
 /**
  * Builds a bundle with the settings of the published package. `what` is the name of a Lambda function in this folder,
  * or a `Source` such as `Bundle.clients`.
  */
 export function bundleFunction(what: string | Source): Promise<Bundle> {
   const source = typeof what === 'string' ? { entryPoints: [`${import.meta.dirname}/${what}.ts`] } : what
-  return bundle(source, [REQUIRE_BUILTINS])
+  return bundle(source, { ...READABLE, plugins: [REQUIRE_BUILTINS] })
 }
 
-/** Bundles a program as a minified ES module for Node 24 on Lambda. */
-export async function bundle(source: Source, plugins: Plugin[] = []): Promise<Bundle> {
+/** Bundles a program as an ES module for Node 24 on Lambda, by default minified. */
+export async function bundle(source: Source, options: BuildOptions = {}): Promise<Bundle> {
   const { outputFiles, metafile } = await build({
     ...source,
-    plugins,
+    minify: true,
+    ...options,
     bundle: true,
     write: false,
     metafile: true,
-    minify: true,
     format: 'esm',
     platform: 'node',
     target: 'node24',

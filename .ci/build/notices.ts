@@ -1,18 +1,15 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { groupByPackage } from '../../functions/bundled-packages.ts'
 
 type Notice = { readonly title: string; readonly license: string; readonly text: string }
 
-/** The folder of the package that a file belongs to. */
-const PACKAGE = /^.*node_modules\/(?:@[^/]+\/)?[^/]+/
 const LEGAL_FILE = /^(licen[cs]e|notice|copying)/i
 const RULE = '-'.repeat(80)
 
 /** Returns the licenses and notices of all packages that these files belong to. Throws if a package has no license. */
 export async function renderNotices(files: readonly string[]): Promise<string> {
-  const byFolder = Map.groupBy(files.toSorted(), (file) => PACKAGE.exec(file.replaceAll('\\', '/'))?.[0] ?? '')
-  byFolder.delete('')
-  const notices = await Promise.all(Array.from(byFolder, ([folder, used]) => readNotice(folder, used)))
+  const notices = await Promise.all(Array.from(groupByPackage(files), ([folder, used]) => readNotice(folder, used)))
   const sections = Array.from(
     Map.groupBy(notices, ({ text }) => text),
     ([text, packages]) => {

@@ -57,6 +57,8 @@ jobs:
         with:
           persist-credentials: false
       - run: npm ci
+      # Otherwise `postpack` removes these from the tarball, after npm has computed the checksum that it prints.
+      - run: npm pkg delete scripts devDependencies allowScripts
       - run: npm pack
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:

@@ -3,7 +3,6 @@ import { existsSync } from 'node:fs'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import type { Command } from 'commander'
-import { zipSync } from 'fflate'
 import { formatTemplate, MAX_BODY_BYTES } from '../../../cdk/template/format-template.ts'
 import { deriveRoutes, describeShortTimeout, type RouteFilter } from '../../deployment/declaration.ts'
 import { findGaps } from '../../deployment/gaps.ts'
@@ -23,6 +22,7 @@ import { readConsumers } from '../template/read-consumers.ts'
 import { checkAgainstConsumers, readRoutes } from '../template/read-routes.ts'
 import { archiveOf, repeatConsumer } from '../template/repeat-consumer.ts'
 import { runEdit } from '../template/run-edit.ts'
+import { zip, zipFunction } from '../template/zip.ts'
 
 type Options = {
   readonly out: string
@@ -158,7 +158,7 @@ async function render(
     await readFile(join(folder, verify ? 'template-verify.json' : 'template.json'), 'utf8'),
   )
   const built = ownFunctions ? withoutFunction(whole) : whole
-  const codeOf = async (name: string) => zip('index.mjs', await readFile(join(folder, name, 'index.mjs')))
+  const codeOf = (name: string) => zipFunction(join(folder, name))
   const withAllPublishers = written.routes.length === 0 ? undefined : await codeOf('all-destinations')
   const code = {
     'relay.zip': withAllPublishers ?? (await codeOf('relay')),
@@ -167,7 +167,7 @@ async function render(
   }
   if (consumers.length + written.routes.length === 0) return { stack: built, archives: code }
   const { template, routesFile } = repeatConsumer(built, consumers, written)
-  const layer = routesFile && { [archiveOf(routesFile)]: zip(routesFile.name, Buffer.from(routesFile.text)) }
+  const layer = routesFile && { [archiveOf(routesFile)]: zip({ [routesFile.name]: Buffer.from(routesFile.text) }) }
   return { stack: template, archives: { ...code, ...layer } }
 }
 
@@ -202,11 +202,6 @@ function describe(
 function describeSize(template: string): readonly string[] {
   if (Buffer.byteLength(template) <= MAX_BODY_BYTES) return []
   return ['CloudFormation takes a template of this size only from S3. Deploy it with --s3-bucket, or by its URL.']
-}
-
-/** Zips one file. The fixed mtime makes the archive reproducible, and Lambda requires the file to be world-readable. */
-function zip(name: string, content: Uint8Array): Uint8Array {
-  return zipSync({ [name]: [content, { os: 3, attrs: 0o100644 << 16, mtime: new Date(1980, 0, 2) }] })
 }
 
 /**

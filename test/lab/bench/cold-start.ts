@@ -4,7 +4,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { bundleFunction } from '../../../functions/bundle.ts'
+import { bundle, bundleFunction, REQUIRE_BUILTINS } from '../../../functions/bundle.ts'
 import { consumerEnvironment, relayEnvironment, VARIABLES } from '../../../src/deployment/settings.ts'
 import { CONSUMER, PEER_CONSUMER, PEER_PRODUCER, PEER_RELAY, PRODUCER, RUNTIME } from './cold-programs.ts'
 import { pendingRow, REGION, SOURCE, streamBatch } from './events.ts'
@@ -17,8 +17,9 @@ const run = promisify(execFile)
 const ROOT = `${import.meta.dirname}/../../..`
 const ROUNDS = 81
 
-/** All sides are built like the shipped relay, because the build alone changes a cold start by a sixth. */
-const ofUser = (contents: string) => bundleFunction({ stdin: { contents, resolveDir: ROOT } })
+const sourceOf = (contents: string) => ({ stdin: { contents, resolveDir: ROOT } })
+/** Both sides of a pair are built alike, because the build alone changes a cold start by a sixth. */
+const ofUser = (contents: string) => bundle(sourceOf(contents), { plugins: [REQUIRE_BUILTINS] })
 const row = () => pendingRow({ source: SOURCE, key: 'order-1' })
 
 /**
@@ -57,7 +58,7 @@ const PAIRS = [
     key: 'coldRelayVsPeer',
     name: 'relay',
     atMost: 1.55,
-    sides: () => [bundleFunction('relay'), ofUser(PEER_RELAY)],
+    sides: () => [bundleFunction('relay'), bundleFunction(sourceOf(PEER_RELAY))],
     event: () => ({ Records: streamBatch([row()]) }),
     done: 'SendMessageBatch',
     traffic: [
