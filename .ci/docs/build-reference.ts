@@ -11,6 +11,7 @@ import { openProject } from './open-project.ts'
 import { placeSubjects, type Section, urlOf } from './place-subjects.ts'
 import { type Deprecated, readDeprecated } from './read-deprecated.ts'
 import { type Member, readTypes } from './read-types.ts'
+import { writeCommands } from './write-commands.ts'
 import { createWriter } from './write-sections.ts'
 
 const ROOT = join(import.meta.dirname, '../..')
@@ -33,14 +34,19 @@ export function buildReference(): ReadonlyMap<string, string> {
     ['deprecated.md', ['# Deprecated names', ...writeDeprecated(deprecated, sections)]],
     ...ENTRY_PAGES.flatMap((page) => writeEntryPage(page, sections, writeSection)),
   ]
-  // The index is written by hand, up to the mark.
-  const [index] = readFileSync(join(ROOT, FOLDER, 'README.md'), 'utf8').split(MARK)
   return new Map([
-    [`${FOLDER}/README.md`, `${index}${writeParts([MARK, writeShared()])}\n`],
+    writeBelowMark('README.md', [writeShared()]),
+    writeBelowMark('commands.md', writeCommands()),
     ...pages.map(
       ([file, [title = '', ...parts]]) => [`${FOLDER}/${file}`, `${writeParts([title, MARK, ...parts])}\n`] as const,
     ),
   ])
+}
+
+/** Returns the path and text of a page that is written by hand up to the mark. */
+function writeBelowMark(file: string, parts: Parts): readonly [string, string] {
+  const [byHand] = readFileSync(join(ROOT, FOLDER, file), 'utf8').split(MARK)
+  return [`${FOLDER}/${file}`, `${byHand}${writeParts([MARK, ...parts])}\n`]
 }
 
 function readSources() {

@@ -57,7 +57,30 @@ export async function runCli(argv: readonly string[], given: Omit<Io, 'finish'>,
     .enablePositionalOptions(argv[0] !== 'help')
     .addHelpText('after', EXIT_CODES)
     .showSuggestionAfterError()
-  const commands = [
+  for (const command of createCommands(io)) program.addCommand(withVersionFlag(command, program))
+  for (const one of [program, ...program.commands]) {
+    one
+      .exitOverride()
+      .configureHelp(HELP)
+      .configureOutput({
+        writeOut: io.out,
+        writeErr: io.err,
+        getOutHelpWidth: () => io.columns,
+        getErrHelpWidth: () => io.columns,
+      })
+  }
+  try {
+    await program.parseAsync([...argv], { from: 'user' })
+    return code
+  } catch (error) {
+    // Commander has already printed the error. It also throws after `--help` and `--version`, with exit code 0.
+    return error instanceof CommanderError && error.exitCode === 0 ? EXIT.ok : EXIT.refused
+  }
+}
+
+/** All commands, in the order of `--help` and of the CLI reference. */
+export function createCommands(io: Io): readonly Command[] {
+  return [
     statusCommand(io),
     deadLettersCommand(io),
     showCommand(io),
@@ -78,25 +101,6 @@ export async function runCli(argv: readonly string[], given: Omit<Io, 'finish'>,
     installCommand(io),
     demoCommand(io),
   ]
-  for (const command of commands) program.addCommand(withVersionFlag(command, program))
-  for (const one of [program, ...program.commands]) {
-    one
-      .exitOverride()
-      .configureHelp(HELP)
-      .configureOutput({
-        writeOut: io.out,
-        writeErr: io.err,
-        getOutHelpWidth: () => io.columns,
-        getErrHelpWidth: () => io.columns,
-      })
-  }
-  try {
-    await program.parseAsync([...argv], { from: 'user' })
-    return code
-  } catch (error) {
-    // Commander has already printed the error. It also throws after `--help` and `--version`, with exit code 0.
-    return error instanceof CommanderError && error.exitCode === 0 ? EXIT.ok : EXIT.refused
-  }
 }
 
 /**

@@ -5,18 +5,20 @@ import { buildReference } from '../../.ci/docs/build-reference.ts'
 import { ENTRY_PAGES, importName } from '../../.ci/docs/entry-pages.ts'
 import { ACTIONS } from '../../cdk/grants.ts'
 import { METRICS } from '../../src/base/telemetry.ts'
+import { runCommand } from '../support/command-line.ts'
 import { readPages } from '../support/pages.ts'
 
 const ROOT = join(import.meta.dirname, '../..')
 const DEPRECATED = 'docs/reference/deprecated.md'
+const COMMANDS = 'docs/reference/commands.md'
 
 let built: ReadonlyMap<string, string>
-/** The text of all generated reference pages, except the page of deprecated names. */
+/** The text of all generated reference pages, except those of deprecated names and of the CLI. */
 let renewed: string
 let sources = ''
 beforeAll(async () => {
   built = buildReference()
-  renewed = [...built].flatMap(([path, text]) => (path === DEPRECATED ? [] : text)).join('\n')
+  renewed = [...built].flatMap(([path, text]) => ([DEPRECATED, COMMANDS].includes(path) ? [] : text)).join('\n')
   for await (const file of glob('{src,functions,cdk}/**/*.ts', { cwd: ROOT, exclude: ['src/console'] }))
     sources += await readFile(join(ROOT, file), 'utf8')
 })
@@ -33,6 +35,20 @@ const MAIN_TYPES = [
 it('the generated API reference is up to date', async () => {
   const pages = await readPages()
   for (const [path, text] of built) expect(pages.get(path), `Run \`npm run docs\` for ${path}`).toBe(text)
+})
+
+it('the CLI reference has every flag and example that a command prints for --help', async () => {
+  const names = found((await runCommand(['--help'])).out, /^ {2}(?!help)([a-z][a-z-]+) /gm)
+  expect(names).toContain('redrive')
+  const sections = built.get(COMMANDS)?.split('### dynamodb-outbox ') ?? []
+
+  for (const name of names) {
+    const section = sections.find((text) => text.startsWith(`${name}\n`))
+    const { out } = await runCommand([name, '--help'])
+
+    for (const flag of found(out, /^ {2}(--[\w-]+)/gm)) expect(section).toMatch(new RegExp(`\`${flag}[ \`]`))
+    expect(found(section ?? '', /^npx (.+)/gm)).toEqual(found(out, /\$ (.+)/g))
+  }
 })
 
 it('every option, and every property of the main types, has a doc comment', () => {
