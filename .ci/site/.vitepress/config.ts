@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { defineConfig, type MarkdownRenderer, type Plugin } from 'vitepress'
 import { copyPages, ROOT } from '../copy-pages.ts'
+import { writeLlmsTxt } from '../llms-txt.ts'
 import { INDEXING } from '../search/terms.ts'
 import { readSidebar } from '../sidebar.ts'
 import { labelTables } from '../tables.ts'
@@ -62,6 +63,7 @@ export default defineConfig({
   },
   // Mermaid is large, and only pages with a diagram load it.
   vite: { build: { chunkSizeWarningLimit: 3000 }, plugins: [ownRanking] },
+  buildEnd: writeLlmsTxt,
   themeConfig: {
     nav: [
       { text: 'Get started', link: '/docs/start/get-started' },

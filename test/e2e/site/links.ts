@@ -21,3 +21,16 @@ export function findBrokenLinks(folder: string, base: string): readonly string[]
       .map(([, , link]) => `${page}: ${link}`),
   )
 }
+
+/** The links of `llms.txt` and of the pages' Markdown that lead to no file of the site. */
+export function findBrokenMarkdownLinks(folder: string, base: string): readonly string[] {
+  function works({ origin, pathname }: URL): boolean {
+    if (origin !== ORIGIN) return true
+    return pathname.startsWith(base) && existsSync(join(folder, decodeURI(pathname.slice(base.length))))
+  }
+
+  return globSync(['llms.txt', '**/*.md'], { cwd: folder }).flatMap((page) => {
+    const links = readFileSync(join(folder, page), 'utf8').match(/(?<=\]\()\.*\/[^)\s]+/g) ?? []
+    return links.filter((link) => !works(new URL(link, ORIGIN + base + page))).map((link) => `${page}: ${link}`)
+  })
+}

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { globSync, readFileSync } from 'node:fs'
+import { existsSync, globSync, readFileSync } from 'node:fs'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { serve } from '@hono/node-server'
@@ -8,7 +8,7 @@ import { serveStatic } from '@hono/node-server/serve-static'
 import { Hono } from 'hono'
 import { chromium, type Page } from 'playwright-core'
 import { findCutOff } from './layout.ts'
-import { findBrokenLinks } from './links.ts'
+import { findBrokenLinks, findBrokenMarkdownLinks } from './links.ts'
 
 /** `npm run test:site`: the built site, served below a path as on GitHub Pages. `SCREENSHOTS` names a folder for pictures. */
 
@@ -79,6 +79,12 @@ const withDiagrams = pages.filter((file) => readFileSync(join(SITE, file), 'utf8
 assert(withDiagrams.includes('docs/concepts.html'))
 assert.deepEqual(findBrokenLinks(SITE, BASE), [])
 assert.notDeepEqual(findBrokenLinks(SITE, '/another/'), [], 'The check notices a broken link')
+
+const withoutMarkdown = pages.filter((file) => !existsSync(join(SITE, file.replace(/html$/, 'md'))))
+assert.deepEqual(withoutMarkdown, ['404.html'])
+assert(readFileSync(join(SITE, 'llms.txt'), 'utf8').includes(`\n- [Concepts](${BASE}docs/concepts.md)\n`))
+assert.deepEqual(findBrokenMarkdownLinks(SITE, BASE), [])
+assert.notDeepEqual(findBrokenMarkdownLinks(SITE, '/another/'), [], 'The check notices a broken link')
 
 const files = serveStatic({ root: SITE, rewriteRequestPath: (path) => path.slice(BASE.length - 1) })
 const server = serve({ fetch: new Hono().use(`${BASE}*`, files).fetch, hostname: '127.0.0.1', port: 0 }).unref()
