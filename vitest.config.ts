@@ -10,6 +10,13 @@ const QUICK = [
   'test/**/*.quick.test.ts',
 ]
 
+/** What `npm run coverage` measures: the code that runs in producers, relay, consumers and workers. */
+const IN_PRODUCTION = [
+  'src/{base,aws,event,table,old-formats,outbox,dispatch,relay,ledger,handler,consumer,worker}/**/*.ts',
+  'functions/**/*.ts',
+]
+const BUILD_SCRIPTS = ['functions/{build,bundle,bundled-packages,sizes}.ts']
+
 /** By mode. Neither runs all files, so neither can check that each reported case has a test. */
 const REPORTERS: Record<string, string[]> = { quick: ['./test/support/tooling/quiet-reporter.ts'], rest: ['default'] }
 
@@ -35,6 +42,7 @@ export default defineConfig(({ mode }) => {
       silent: 'passed-only',
       setupFiles: ['./test/support/tooling/shortcuts.ts', ...SETTINGS.setupFiles],
       reporters: REPORTERS[mode] ?? ['default', './test/support/tooling/cases-reporter.ts'],
+      coverage: { include: IN_PRODUCTION, exclude: BUILD_SCRIPTS, reporter: ['text-summary', 'html'] },
       globalSetup: './test/support/tooling/test-files.ts',
       include: mode === 'quick' ? QUICK : ['test/**/*.test.ts'],
       exclude: ['test/e2e/**', 'test/project/**', ...(mode === 'rest' ? QUICK : [])],
