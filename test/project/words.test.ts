@@ -44,14 +44,10 @@ it('docs and messages do not use the event state names of older releases, such a
   ).toEqual([])
 })
 
-it('only the upgrade guide mentions commit hashes', async () => {
+it('no page or message mentions a commit hash', async () => {
   // Matches a short commit hash: seven hex characters, including a letter and a digit. Event ids do not match, because
   // their first segment has eight.
   const commit = /(?<![\w#-])(?=[0-9a-f]*\d)(?=\d*[a-f])[0-9a-f]{7}(?![\w-])/
   const naming = (await shownLines()).filter((line) => commit.test(line))
-  const [allowed, others] = [true, false].map((is) =>
-    naming.filter((line) => line.startsWith('docs/operate/upgrading.md') === is),
-  )
-  expect(allowed).not.toEqual([])
-  expect(others, 'Name the version instead').toEqual([])
+  expect(naming, 'Name the version instead').toEqual([])
 })
