@@ -111,7 +111,7 @@ it('every docs page mentioned in the source code exists', async () => {
 })
 
 it('docs/architecture.md lists exactly the folders that exist in the repository', async () => {
-  const [, tables = ''] = (await read('docs/architecture.md')).split(/## (?:Where to change what|Main ideas)/)
+  const [, tables = ''] = (await read('docs/architecture.md')).split('## Where to change what')
   const listed = [...tables.matchAll(/^\| `([\w/-]+)` \|.*/gm)].flatMap(([row, folder]) => [
     folder,
     ...Array.from(row.matchAll(/`([\w/-]+)\/`/g), ([, subfolder]) => `${folder}/${subfolder}`),
