@@ -23,6 +23,8 @@ type ReportInput = {
   readonly afterSeconds: number
   /** The flags that select what `verify` checks. Suggested commands repeat them, so that they cover the same events. */
   readonly flags: Flags
+  /** A sentence that says how far back the check sees. */
+  readonly horizon?: string | undefined
   /** Names the system that an action changes. */
   readonly target?: Block
 }
@@ -56,17 +58,18 @@ const verifyLine = ({ flags }: ReportInput, more: Flags = {}): string =>
 
 const DOUBT = 'An unaccounted event may only be late: `status` shows whether its queue has a backlog.'
 
-function describeVerdict(result: VerifyResult, { action }: ReportInput): Block {
+function describeVerdict(result: VerifyResult, { action, horizon }: ReportInput): Block {
   const { unaccounted, noted, planned, repaired = 0 } = result
   const counts = planned ?? { ...result, repaired }
+  const withHorizon = (line: string): string => (horizon === undefined ? line : `${line} ${horizon}`)
+  const lookedUp = withHorizon(headline(result))
+  const verdict = `${judgeFindings(result).text}.`
+
   if (noted?.count) return `${deliveriesText(noted.count)} accepted. An event that is still in its queue runs as usual.`
   if (action === 'repair' && (unaccounted > 0 || (counts.resent ?? counts.notResent) !== undefined))
-    return [planned && headline(result), repairTexts(counts, planned === undefined)]
-  if (unaccounted === 0) return [`${judgeFindings(result).text}.`, countLookedUp(result) > 0 && headline(result)]
-  return [
-    headline(result),
-    action === 'accept' && `${deliveriesText(unaccounted)} would be accepted, and never sent again.`,
-  ]
+    return [planned && lookedUp, repairTexts(counts, planned === undefined)]
+  if (unaccounted === 0) return countLookedUp(result) > 0 ? [verdict, lookedUp] : withHorizon(verdict)
+  return [lookedUp, action === 'accept' && `${deliveriesText(unaccounted)} would be accepted, and never sent again.`]
 }
 
 function describeEvents(events: readonly UnaccountedEvent[], all: number): Block {

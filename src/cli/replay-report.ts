@@ -14,11 +14,17 @@ type Run = {
   /** The warnings that were printed before the first event was sent. */
   readonly said: ReadonlySet<string>
   readonly hints: readonly string[]
+  /** The notices about what the replay leaves out, unless they were already printed. */
+  readonly notices: Block
+  readonly hasMissing: boolean
   readonly target: Block
 }
 
 /** The final report of `replay`. */
-export function describeReplay(summary: ReplaySummary, { request, plan, said, hints, target }: Run): Block {
+export function describeReplay(
+  summary: ReplaySummary,
+  { request, plan, said, hints, notices, hasMissing, target }: Run,
+): Block {
   const { replayed, notTaken = 0, repeated, events = [], mayRepeatEvents } = summary
   const { dryRun, missing, again = false } = request
   const isNamed = request.events !== undefined
@@ -31,6 +37,7 @@ export function describeReplay(summary: ReplaySummary, { request, plan, said, hi
       target,
     ],
     dangers: [
+      notices,
       ...unsaid.filter(isWithEventsAdvice),
       dryRun && skipWarning(request, summary, plan !== undefined),
       plan !== undefined && !missing && `! Events that a handler has finished may commit again. ${COUNTS_TWICE}`,
@@ -38,7 +45,7 @@ export function describeReplay(summary: ReplaySummary, { request, plan, said, hi
         !missing &&
         request.withEvents &&
         `! They may have follow-up events already. ${WRITTEN_AGAIN}`,
-      dryRun && repeated && repeatWarning(repeated),
+      dryRun && repeated && repeatWarning(repeated, hasMissing),
       mayRepeatEvents &&
         `! Ledger rows may have expired for ${pluralize(mayRepeatEvents, 'event')}. For these, the handlers write their follow-up events again.${isNamed ? '' : ' To leave these events out, set a later --from.'}`,
       ...unsaid,
@@ -71,12 +78,12 @@ const AFTER_PLAN: Block = [
   verbatim('  --yes    to read the table and send the events'),
 ]
 
-const COUNTS_TWICE =
-  'A handler that is not idempotent, such as one that charges a card, applies its change twice. To send only what is not finished, use --missing.'
+const COUNTS_TWICE = 'A handler that is not idempotent, such as one that charges a card, applies its change twice.'
 
 /** The ledger does not tell whether a finished handler has committed, or has only returned. */
-export function repeatWarning(repeated: number): string {
-  return `! ${pluralize(repeated, 'finished event')} may commit again. ${COUNTS_TWICE}`
+export function repeatWarning(repeated: number, hasMissing: boolean): string {
+  const advice = hasMissing ? ' To send only what is not finished, use --missing.' : ''
+  return `! ${pluralize(repeated, 'finished event')} may commit again. ${COUNTS_TWICE}${advice}`
 }
 
 const SKIPS =
@@ -94,9 +101,12 @@ export function skipWarning(
   if (withEvents || missing || !(isEstimate || repeated)) return undefined
   if (warnings.some(isWithEventsAdvice)) return SKIPS
   if (named === undefined && events.some(({ noFollowUp }) => noFollowUp))
-    return `${SKIPS} Check the events marked "no follow-up", although a sound run can have that mark too. Replay those that lack a follow-up first, by name and with --with-events.`
+    return `${SKIPS} Check the events marked "no follow-up", although a correct run can have that mark too. Replay those that lack a follow-up first, by name and with --with-events.`
   return `${SKIPS} If the first run left them out, replay with --with-events.`
 }
+
+/** `--missing` also resends an event whose replay has begun, although the handler had finished it before. */
+export const MISSING_SKIPS = `${SKIPS} Some of these events were finished before an earlier replay. If that one had --with-events, this one needs it too.`
 
 const DOLLARS_PER_MILLION_READ_UNITS = 0.125
 

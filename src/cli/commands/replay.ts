@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import { omitUndefined } from '../../base/options.ts'
 import { isSmallTable } from '../../ops/find/search.ts'
-import { type ReplayOptions, replay } from '../../ops/replay/replay.ts'
+import { observeReplay, type ReplayOptions } from '../../ops/replay/replay.ts'
 import { checkReplay } from '../../ops/replay/replay-options.ts'
 import type { ScanEstimate } from '../../ops/store/scan.ts'
 import { checkSystem } from '../../ops/system.ts'
@@ -11,6 +11,7 @@ import { collect, perSecondOf } from '../flags.ts'
 import { type Io, showProgress } from '../io.ts'
 import { consentToScan } from '../render.ts'
 import { readReplayNames } from '../replay-names.ts'
+import { watchReplay } from '../replay-notices.ts'
 import { describeReplay, exactTimes, repeatWarning, skipWarning } from '../replay-report.ts'
 import { printToStderr } from '../report.ts'
 import { unmatchedHints } from '../selections.ts'
@@ -96,18 +97,22 @@ export function replayCommand(io: Io): Command {
         onCounted: (repeated) =>
           printToStderr(
             io,
-            repeated > 0 && [skipWarning(request, { repeated, warnings: [...said] }), repeatWarning(repeated)],
+            repeated > 0 && [
+              skipWarning(request, { repeated, warnings: [...said] }),
+              repeatWarning(repeated, notices.hasMissing()),
+            ],
           ),
         onSent: ({ handler, state }) => tally.add(handler, state === 'none' ? 'new' : state),
       }
       checkReplay(checkSystem('replay', system), request)
       if (yes) printTarget(io, target)
-      const summary = await replay(system, request).finally(progress.end)
+      const notices = watchReplay(io, checkSystem('replay', system), request, scan)
+      const summary = await observeReplay(system, request, notices.observer).finally(progress.end)
       const plan = scan || yes ? undefined : estimate
       const { whole, ended, tooOld, leftBecause, life, before, events } = summary
       const isLeft = leftBecause?.refused || events?.some(({ outcome }) => outcome === 'left')
       const isDone = whole && ended === undefined && !tooOld && !isLeft
-      const hints = unmatchedHints(summary.unmatched ?? {}, 'repeat')
+      const hints = notices.isPeriodEmpty ? [] : unmatchedHints(summary.unmatched ?? {}, 'repeat')
       return {
         json: { ...withTarget(summary, target, tally), life, before, events, estimate: plan },
         text: describeReplay(summary, {
@@ -115,9 +120,15 @@ export function replayCommand(io: Io): Command {
           plan,
           said,
           hints: options.json ? [] : hints,
+          notices: notices.unsaid,
+          hasMissing: notices.hasMissing(),
           target: describeTarget(target, yes ? createTally() : tally),
         }),
-        hints: options.json && [hints, !yes && skipWarning(request, { ...summary, warnings: [] }, plan !== undefined)],
+        hints: options.json && [
+          notices.unsaid,
+          hints,
+          !yes && skipWarning(request, { ...summary, warnings: [] }, plan !== undefined),
+        ],
         ok: isDone || plan !== undefined,
       }
     },

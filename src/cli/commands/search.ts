@@ -12,6 +12,7 @@ import { systemCommand } from '../command.ts'
 import { collect, wholeNumber } from '../flags.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
 import { consentToScan } from '../render.ts'
+import { describeSearchGaps, emptyPeriodNotice } from '../render-gaps.ts'
 import { eventTable } from '../render-group.ts'
 import { type Block, indented, notChecked, truncatedList, verbatim } from '../report.ts'
 import { unmatchedHints } from '../selections.ts'
@@ -54,10 +55,11 @@ export function searchCommand(io: Io): Command {
       onProgress: progress.seen,
     }).finally(progress.end)
     const { events, cutBy, lacksLedger, unchecked } = result
+    const emptyPeriod = events.length === 0 ? emptyPeriodNotice(request, system.clock.now()) : undefined
     return {
       json: { events, more: cutBy !== undefined, unchecked },
-      text: describeEvents(events),
-      hints: describeGaps(result),
+      text: emptyPeriod ? 'Found no events.' : describeEvents(events),
+      hints: describeGaps(result, emptyPeriod),
       ok: cutBy === undefined && !lacksLedger,
     }
   })
@@ -102,18 +104,30 @@ function describeEvents(events: readonly SearchedEvent[]): Block {
     first.map(({ id, body }) => body !== undefined && verbatim(`${shellQuote(id)} ${body}`)),
   ]
   return [
-    truncatedList(events, showFirst, SHOWN_EVENTS),
+    truncatedList(inGroupOrder(events), showFirst, SHOWN_EVENTS),
     `${pluralize(events.length, 'event')}: ${countsText(Object.fromEntries(states))}.`,
     indented(Object.entries(tally.counts()).map(([name, counts]) => `${name}: ${countsText(counts)}`)),
   ]
 }
 
-function describeGaps(result: SearchResult): Block {
-  const { events, cutBy, lacksLedger, unmatched = {} } = result
+/**
+ * Fills the places of each group's events by sequence. Their times do not tell their order: one transaction gives them
+ * the same time, and the clocks of producers differ.
+ */
+function inGroupOrder(events: readonly SearchedEvent[]): readonly SearchedEvent[] {
+  const groupOf = ({ source, group }: SearchedEvent): string => JSON.stringify([source, group])
+  const lastFirst = events.toSorted((one, other) => (one.sequence ?? 0) - (other.sequence ?? 0)).reverse()
+  const groups = Map.groupBy(lastFirst, groupOf)
+
+  return events.map((event) => (event.group === undefined ? event : (groups.get(groupOf(event))?.pop() ?? event)))
+}
+
+function describeGaps(result: SearchResult, emptyPeriod: string | undefined): Block {
+  const { events, cutBy, lacksLedger, gaps, unmatched = {} } = result
   const isCut = `! The list is cut after ${pluralize(events.length, 'event')}, which are an arbitrary part and not the oldest.`
   return [
     notChecked(result),
-    unmatchedHints(unmatched, 'repeat'),
+    emptyPeriod ?? [unmatchedHints(unmatched, 'repeat'), gaps && describeSearchGaps(gaps)],
     lacksLedger && '! A ledger could not be read, so finished events can look unhandled. Fix that, and search again.',
     cutBy === 'limit' && `${isCut} Raise --limit, or narrow the search.`,
     cutBy === 'size' && `${isCut} It has reached ${MAX_MEGABYTES} MB. Narrow the search with --type, --from and --to.`,

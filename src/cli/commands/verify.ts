@@ -1,6 +1,8 @@
 import type { Command } from 'commander'
 import { omitUndefined } from '../../base/options.ts'
-import { checkSystem } from '../../ops/system.ts'
+import { formatDuration } from '../../ops/format.ts'
+import { readKeepSeconds } from '../../ops/replay/stale-start.ts'
+import { type CheckedSystem, checkSystem } from '../../ops/system.ts'
 import { createTally } from '../../ops/tally.ts'
 import { AFTER_SECONDS } from '../../ops/verify/context.ts'
 import { checkVerify, type VerifyOptions, verify } from '../../ops/verify/verify.ts'
@@ -62,7 +64,9 @@ export function verifyCommand(io: Io): Command {
     const flags = { 'after-seconds': request.afterSeconds, except: request.except }
     // The counts are from before the action, and cover only the listed events.
     const hasCounts = !yes && result.events.length === result.unaccounted
+    const horizon = io.signal.aborted ? undefined : await readHorizonText(checkSystem('verify', system))
     const input = {
+      horizon,
       action,
       afterSeconds,
       flags,
@@ -71,6 +75,7 @@ export function verifyCommand(io: Io): Command {
     return {
       json: action === undefined ? result : withTarget(result, target, tally),
       text: describeVerified(result, input),
+      hints: options.json && horizon,
       remarks: io.signal.aborted && !result.ok && STOPPED,
       ok: result.ok,
     }
@@ -88,6 +93,12 @@ export function verifyCommand(io: Io): Command {
     .option('--except <consumer>', 'do not check this consumer; can be repeated', collect)
     .option('--per-second <events>', 'with --repair: send at most this many events per second; default: 100')
   return addConfirmOptions(command)
+}
+
+/** Says how far back `verify` sees, unless `keepRelayed` cannot be read. */
+async function readHorizonText(system: CheckedSystem): Promise<string | undefined> {
+  const seconds = await readKeepSeconds(system).catch(() => undefined)
+  return seconds === undefined ? undefined : `The outbox goes back ${formatDuration(seconds * 1000)}.`
 }
 
 function actionOf({ repair, accept, yes, reason }: Options): 'repair' | 'accept' | undefined {

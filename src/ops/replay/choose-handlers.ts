@@ -1,4 +1,12 @@
-import { cursorOf, type LedgerState, stateOf, wasHandled } from '../../ledger/format/state.ts'
+import {
+  cursorOf,
+  isDone,
+  isGivenUp,
+  type LedgerState,
+  placeInHold,
+  stateOf,
+  wasHandled,
+} from '../../ledger/format/state.ts'
 import type { DeliveredRow } from '../store/row-event.ts'
 import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../system.ts'
 import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
@@ -17,6 +25,8 @@ export type HandlerChoice = {
     readonly name: string
     readonly state: LedgerState | 'unknown'
     readonly hasFinished?: boolean
+    /** True if the event is unfinished, and does not need a redrive. */
+    readonly isMissing?: boolean
     readonly followUps?: FollowUpState
     /** True if a paginated handler will resume from its saved cursor, instead of starting at its first page. */
     readonly hasCursor?: boolean
@@ -40,6 +50,7 @@ export const subscriberOf = ({ name, own, row }: HandlerRow): HandlerChoice['sub
   name,
   state: stateOf(row),
   hasFinished: wasHandled(row),
+  isMissing: !isDone(own) && !isGivenUp(row) && placeInHold(row) === undefined,
   followUps: followUpStateOf(own),
   hasCursor: cursorOf(row) !== undefined,
 })

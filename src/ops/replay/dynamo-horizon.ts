@@ -1,5 +1,6 @@
 import { DescribeTableCommand } from '@aws-sdk/client-dynamodb'
 import { KEEP_RELAYED_SECONDS } from '../../table/row.ts'
+import { formatDuration, formatTime } from '../format.ts'
 import type { CheckedSystem } from '../system.ts'
 import { ifAllowed } from '../unchecked.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
@@ -11,7 +12,14 @@ import { readKeepSeconds } from './stale-start.ts'
  * TTL may have deleted outbox rows older than `at` (epoch milliseconds). `hidesEvents` is true if the replay could miss
  * events because of that.
  */
-export type TtlHorizon = { readonly at: number; readonly hidesEvents: boolean }
+export type TtlHorizon = { readonly at: number; readonly keepMs: number; readonly hidesEvents: boolean }
+
+/** The CLI has computed `--from 7d` a moment ago, and that should not count as longer than 7 days. */
+export const HORIZON_SLACK_MS = 60_000
+
+export function expiredEventsText({ at, keepMs }: Pick<TtlHorizon, 'at' | 'keepMs'>): string {
+  return `events that were sent before ${formatTime(at)}: the outbox table keeps them for only ${formatDuration(keepMs)} (keepRelayed). Look in your own tables or logs`
+}
 
 /**
  * Finds the time before which TTL may have deleted outbox rows. `hidesEvents` is true if the replay starts before that
@@ -20,15 +28,16 @@ export type TtlHorizon = { readonly at: number; readonly hidesEvents: boolean }
 export async function readHorizon(
   system: CheckedSystem,
   consumer: WiredConsumer,
-  { from = 0 }: ReplayOptions,
+  { from = 0 }: Pick<ReplayOptions, 'from'>,
 ): Promise<TtlHorizon> {
   const { dynamo, outboxTable: TableName, clock } = system
   const keepSeconds = (await ifAllowed(readKeepSeconds(system), 'keep', new Set())) ?? KEEP_RELAYED_SECONDS
-  const at = clock.now() - keepSeconds * 1000
-  if (from >= at) return { at, hidesEvents: false }
-  if (knownSince(consumer) < at) return { at, hidesEvents: true }
+  const keepMs = keepSeconds * 1000
+  const at = clock.now() - keepMs
+  if (from >= at) return { at, keepMs, hidesEvents: false }
+  if (knownSince(consumer) < at) return { at, keepMs, hidesEvents: true }
   // The consumer's first recorded run is recent, which suggests that there are no expired events for it. But it may
   // have been deployed earlier and failed to start. So also check when the outbox table was created.
   const described = await ifAllowed(dynamo.send(new DescribeTableCommand({ TableName })), 'its age', new Set())
-  return { at, hidesEvents: described === undefined || Number(described.Table?.CreationDateTime) < at }
+  return { at, keepMs, hidesEvents: described === undefined || Number(described.Table?.CreationDateTime) < at }
 }

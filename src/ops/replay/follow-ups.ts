@@ -11,12 +11,13 @@ import type { HandlerRow } from './read-handlers.ts'
  */
 
 /** Whether a handler has written follow-up events for an event. */
-export type FollowUpState = 'not-run' | 'none' | 'written'
+export type FollowUpState = 'not-run' | 'none' | 'written' | 'unknown'
 
 export function followUpStateOf(row: LedgerRow | undefined): FollowUpState {
   if (!wasHandled(row) || isDeclined(row)) return 'not-run'
+  if (row?.wrote?.length) return 'written'
   // The follow-up events of a paged handler are not in its ledger row.
-  return row?.paged === undefined && (row?.wrote ?? []).length === 0 ? 'none' : 'written'
+  return row?.paged === undefined ? 'none' : 'unknown'
 }
 
 export function declaresEmits(consumer: WiredConsumer, handler: string): boolean {
@@ -34,7 +35,7 @@ export function withEventsAdvice(
   consumer: WiredConsumer,
   planned: readonly (HandlerRow & { readonly id: string })[],
 ): readonly string[] {
-  const writers = planned.filter(({ own }) => followUpStateOf(own) === 'written')
+  const writers = planned.filter(({ own }) => ['written', 'unknown'].includes(followUpStateOf(own)))
   return [...Map.groupBy(planned, ({ name }) => name)].flatMap(([handler, events]) => {
     const silent = events.filter(({ own }) => followUpStateOf(own) === 'none')
     if (silent.length === 0 || !declaresEmits(consumer, handler)) return []
@@ -51,7 +52,7 @@ export function isWithEventsAdvice(warning: string): boolean {
 export const WRITTEN_AGAIN =
   'With --with-events, those without a key are written again, and can take effect twice. Those with a key are never corrected: other data throws EVENT_CONFLICT, after the handler has repeated its calls. Unless the handler skips finished work, name only the events that have none.'
 
-/** `unknown` counts the events whose ledger rows have expired, or could not be read. */
+/** `unknown` counts the events that ran in pages, or whose ledger rows have expired or could not be read. */
 export function writtenAgainWarning({ known, unknown }: Record<'known' | 'unknown', number>): string | undefined {
   if (known + unknown === 0) return undefined
   const events =

@@ -1,7 +1,6 @@
 import { forEachConcurrently } from '../../base/pool.ts'
 import { sha256 } from '../../event/event.ts'
 import { keyText, type RowKey, rowNames } from '../../table/row.ts'
-import { asFlags } from '../command-line.ts'
 import { formatTime, groupText, shellQuote } from '../format.ts'
 import type { DeadItem } from '../stored-messages/dead-item.ts'
 import { createOrderCheck } from '../stored-messages/overtaken.ts'
@@ -12,6 +11,7 @@ import type { ChosenDelivery } from './choose-named.ts'
 import type { ListedReplay } from './dynamo-replay-record.ts'
 import { exampleEventsText } from './follow-ups.ts'
 import type { ReplayOptions } from './replay-options.ts'
+import { replaysTo } from './unfinished.ts'
 import { CONCURRENT_GROUPS } from './walk-table.ts'
 
 /** An event that a handler will get, without its data. */
@@ -91,11 +91,9 @@ async function orderWarnings(
 }
 
 /** A record without a command does not tell its handlers. That of `replay --missing` has a space in its name. */
-function unfinishedWarning(
-  { name, round, by, ended, named, command }: ListedReplay,
-  handler: string,
-): string | undefined {
+function unfinishedWarning(replay: ListedReplay, handler: string): string | undefined {
+  const { name, round, by, ended, named, command } = replay
   if (ended !== undefined || named !== undefined || name.includes(' ')) return undefined
-  if (command !== undefined && !`${command} `.includes(`${asFlags({ handler })} `)) return undefined
+  if (command !== undefined && !replaysTo(replay, handler)) return undefined
   return `The replay that ${shellQuote(by)} began at ${formatTime(round)} is not finished, and ${command === undefined ? 'may include' : 'includes'} ${handler}. When it is resumed, these events can run twice or out of order. Finish it first: \`status\` shows how.`
 }

@@ -61,7 +61,7 @@ export function createQueueSender(
     if (outcome.status === 'accepted' || outcome.status === 'refused') return outcome.status === 'accepted'
     throw new OutboxError(
       'UNAVAILABLE',
-      `The queue ${queueUrl} did not accept an event (${outcome.reason}). Run the same replay again: it continues from there.`,
+      `The queue ${queueUrl} did not accept an event (${outcome.reason}). Run the same replay again, with the same absolute times: it continues from there.`,
     )
   }
 }

@@ -8,6 +8,7 @@ import { estimateScan, type ScanEstimate } from '../store/scan.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
 import { type SkippedChecks, undefinedIfEmpty } from '../unchecked.ts'
 import { checkReceiver } from '../wiring/handler-names.ts'
+import type { WiredConsumer } from '../wiring/wiring.ts'
 import { filterWarnings } from './bypassed-filters.ts'
 import { checkNoHeldGroups } from './check-held-groups.ts'
 import { chooseUndiscarded } from './choose-handlers.ts'
@@ -54,7 +55,22 @@ export async function replay(
   system: OutboxSystem,
   options: ReplayOptions,
 ): Promise<ReplaySummary & { readonly before: number }> {
-  const summary = await runReplay(system, options)
+  return observeReplay(system, options, {})
+}
+
+/** How the CLI learns what its notices need. They stay out of the result, because a program may stop at any warning. */
+export type ReplayObserver = Pick<SendContext, 'onPass'> & {
+  /** Called before the replay of a source reads its first event, also for an estimate. */
+  readonly onStart?: (consumer: WiredConsumer) => Promise<void>
+}
+
+/** Runs {@link replay} with an observer. */
+export async function observeReplay(
+  system: OutboxSystem,
+  options: ReplayOptions,
+  observer: ReplayObserver,
+): Promise<ReplaySummary & { readonly before: number }> {
+  const summary = await runReplay(system, options, observer)
   const deprecated = { life: summary.round, before: 0 }
   if (options.events !== undefined) return withNonEnumerable(summary, deprecated)
   // A program that logs the counts of a dry run must not log a thousand keys with them.
@@ -62,7 +78,11 @@ export async function replay(
   return withNonEnumerable(counts, { ...deprecated, ...omitUndefined({ events }) })
 }
 
-async function runReplay(system: OutboxSystem, options: ReplayOptions): Promise<ReplaySummary> {
+async function runReplay(
+  system: OutboxSystem,
+  options: ReplayOptions,
+  { onStart, onPass }: ReplayObserver,
+): Promise<ReplaySummary> {
   const checked = checkSystem('replay', system)
   checkReplay(checked, options)
   const { handlers = [], handle, missing, onWarning } = options
@@ -75,15 +95,16 @@ async function runReplay(system: OutboxSystem, options: ReplayOptions): Promise<
   if (consumer && relays) warnings.push(...filterWarnings(consumer, relays, options))
   for (const warning of warnings) onWarning?.(warning)
   if (options.events !== undefined) {
-    const named = await replayNamed(checked, options, { consumer, relays, unchecked })
+    const named = await replayNamed(checked, options, { consumer, relays, unchecked, onPass })
     return { ...named, ...omitUndefined({ warnings: undefinedIfEmpty([...warnings, ...(named.warnings ?? [])]) }) }
   }
+  if (consumer) await onStart?.(consumer)
   if (!(await mayRead(checked, options)))
     return { replayed: 0, left: 0, whole: false, ...omitUndefined({ warnings: undefinedIfEmpty(warnings) }) }
   if (consumer && !missing) await checkNoHeldGroups(checked, consumer, options)
   const repair = consumer && missing ? await chooseMissing(checked, consumer, options, unchecked) : undefined
   const choose = repair?.choose ?? (consumer && chooseUndiscarded(checked, consumer, options, unchecked))
-  const sending = { consumer, relays, choose, unchecked }
+  const sending = { consumer, relays, choose, unchecked, onPass }
   const summary = await (options.dryRun ? sendAll : sendRecorded)(checked, options, sending)
   const doubts = repair?.doubts()
   warnings.push(...(summary.warnings ?? []), ...(doubts?.warnings ?? []))

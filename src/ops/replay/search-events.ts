@@ -5,7 +5,7 @@ import { type EventNames, eventNamesOf, type LedgerRow } from '../../ledger/form
 import type { LedgerEntry } from '../../ledger/store/ledger-entries.ts'
 import { KEEP_RELAYED_SECONDS, rowNames } from '../../table/row.ts'
 import { eventIdOf, type FoundEvent } from '../find/find-event.ts'
-import { formatDuration, formatTime, pluralize, shellQuote } from '../format.ts'
+import { pluralize, shellQuote } from '../format.ts'
 import { shownRow } from '../planned-waits.ts'
 import type { ProgressOptions } from '../progress.ts'
 import { NO_LEDGER } from '../show/list-retries.ts'
@@ -20,6 +20,8 @@ import { ifAllowed, type SkippedChecks, undefinedIfEmpty, type WithSkippedChecks
 import { type FindProgress, type HandlerProgress, progressAmong } from '../wiring/handler-progress.ts'
 import { deniedAmong, deniedText, type Recipients, readRecipients } from '../wiring/recipients.ts'
 import { addUncertaintyTo } from '../wiring/uncertainty.ts'
+import { expiredEventsText, HORIZON_SLACK_MS } from './dynamo-horizon.ts'
+import { type FilterGaps, watchFilterGaps } from './filter-gaps.ts'
 import { createdOf, fitsFilter, type RowFilter } from './select-row.ts'
 import { readKeepSeconds } from './stale-start.ts'
 import { type Unmatched, watchMatches } from './unmatched.ts'
@@ -47,6 +49,8 @@ export type SearchResult = WithSkippedChecks & {
   /** True if IAM denied reading a ledger. Its handlers are missing, so finished events can look unhandled. */
   readonly lacksLedger: boolean
   readonly unmatched?: Unmatched
+  /** Absent if the list is cut. */
+  readonly gaps?: FilterGaps
 }
 
 type SearchRequest = RowFilter & ProgressOptions & { readonly data: boolean; readonly limit: number }
@@ -81,12 +85,14 @@ export async function searchEvents(system: CheckedSystem, request: SearchRequest
     undecoded: [],
   }
   const matches = watchMatches(request)
+  const filterGaps = watchFilterGaps(request)
   const pool = createPool(CONCURRENCY)
   const stop = new AbortController()
   const stopped = AbortSignal.any([stop.signal, ...(signal ? [signal] : [])])
   let bytes = 0
 
   const readEvents = async (item: Item): Promise<readonly SearchedEvent[]> => {
+    filterGaps.notice(item)
     const [row] = isEvent(item) && fitsFilter(item, request) ? foundRow(item) : []
     if (row === undefined || stopped.aborted) return []
     matches.notice(item)
@@ -124,7 +130,10 @@ export async function searchEvents(system: CheckedSystem, request: SearchRequest
     events: rows.toSorted((one, other) => one.created - other.created || (one.id < other.id ? -1 : 1)),
     lacksLedger: reading.deniedLedgers.size > 0,
     ...omitUndefined({ cutBy, unchecked: undefinedIfEmpty(unchecked) }),
-    ...omitUndefined({ unmatched: cutBy ? undefined : matches.unmatched() }),
+    ...omitUndefined({
+      unmatched: cutBy ? undefined : matches.unmatched(),
+      gaps: cutBy ? undefined : filterGaps.gaps(),
+    }),
   }
 }
 
@@ -137,12 +146,8 @@ async function noteExpiredEvents(system: CheckedSystem, filter: RowFilter, unche
   const earliest = filter.from ?? filter.to
   if (earliest === undefined) return
   const keepMs = 1000 * ((await ifAllowed(readKeepSeconds(system), 'keep', new Set())) ?? KEEP_RELAYED_SECONDS)
-  const horizon = system.clock.now() - keepMs
-  // The CLI has computed `--from 7d` a moment ago, and that should not count as longer than 7 days.
-  if (earliest < horizon - 60_000)
-    unchecked.add(
-      `events that were sent before ${formatTime(horizon)}: the outbox table keeps them for only ${formatDuration(keepMs)} (keepRelayed). Look in your own tables or logs`,
-    )
+  const at = system.clock.now() - keepMs
+  if (earliest < at - HORIZON_SLACK_MS) unchecked.add(expiredEventsText({ at, keepMs }))
 }
 
 type Reading = {

@@ -8,6 +8,7 @@ import type { WiredConsumer } from '../wiring/wiring.ts'
 import type { ChooseHandlers, HandlerChoice } from './choose-handlers.ts'
 import { runsElsewhere } from './choose-namesake.ts'
 import { noteProgress, type ReplayRecord } from './dynamo-replay-record.ts'
+import { type FilterGaps, watchFilterGaps } from './filter-gaps.ts'
 import { declaresEmits, writtenAgainWarning } from './follow-ups.ts'
 import { type MayHaveExpired, readLedgerRetention } from './ledger-retention.ts'
 import { createListing } from './listing.ts'
@@ -20,6 +21,16 @@ import { createCallbackSender, createQueueSender } from './replay-target.ts'
 import { watchMatches } from './unmatched.ts'
 import { type Position, type Walk, walkTable } from './walk-table.ts'
 
+/** What one pass over the events has seen, for the notices of the CLI. It is not part of the library's result. */
+export type PassFacts = {
+  /** Whether a handler gets an event that it has finished before. Unlike `repeated`, this also covers `missing`. */
+  readonly hasFinished: boolean
+  /** Whether a handler gets an event that `missing` would send too. */
+  readonly hasMissing: boolean
+  /** Undefined unless the pass has read a source from start to end. */
+  readonly gaps: FilterGaps | undefined
+}
+
 export type SendContext = {
   /** The consumer to replay into. Undefined if the events go to the `handle` callback. */
   readonly consumer: WiredConsumer | undefined
@@ -30,6 +41,7 @@ export type SendContext = {
   /** The stored record of this replay, with its id (`round`) and checkpoint. Absent in a dry run. */
   readonly record?: ReplayRecord
   readonly start?: Position | undefined
+  readonly onPass?: ((facts: PassFacts) => void) | undefined
   /** Visits the rows. Default: those that the filters select. */
   readonly walk?: (system: CheckedSystem, options: ReplayOptions, walk: Walk) => Promise<boolean>
 }
@@ -40,7 +52,7 @@ export async function sendAll(
   options: ReplayOptions,
   sending: SendContext,
 ): Promise<ReplaySummary> {
-  const { consumer, relays, choose, unchecked, record, start, walk = walkTable } = sending
+  const { consumer, relays, choose, unchecked, record, start, onPass, walk = walkTable } = sending
   const { perSecond = PER_SECOND.default, missing, withEvents, onSent } = options
   const stop = new AbortController()
   const signal = AbortSignal.any([stop.signal, options.signal ?? stop.signal])
@@ -59,6 +71,7 @@ export async function sendAll(
   const retention = watchRetention(isNamed)
   let sentElsewhere = 0
   const writtenAgain = { known: 0, unknown: 0 }
+  const seen = { hasFinished: false, hasMissing: false }
 
   /**
    * Whether the handler may subscribe to this event type. If it does not, the consumer drops the replayed event. If the
@@ -70,6 +83,8 @@ export async function sendAll(
     if (options.type !== undefined) return !runsElsewhere(consumer, name, type)
     return typesOfHandler(consumer, name)?.includes(type) ?? true
   }
+  const isTaken = (type: string): boolean => options.handlers?.some((name) => mayTake(name, type)) ?? true
+  const filterGaps = onPass && !isNamed && start === undefined ? watchFilterGaps(options, isTaken) : undefined
   const leave = (reason: LeftOut): void => {
     counts.left += 1
     leftBecause[reason] = (leftBecause[reason] ?? 0) + 1
@@ -106,9 +121,12 @@ export async function sendAll(
       }
       if (consumer && relays && running.length > 0 && wasSentElsewhere(row, relays, consumer)) sentElsewhere += 1
       if (!missing && (isUnknown || running.some(({ hasFinished }) => hasFinished))) counts.repeated += 1
+      seen.hasFinished ||= running.some(({ hasFinished }) => hasFinished)
+      seen.hasMissing ||= !isUnknown && running.some(({ isMissing }) => isMissing)
       if (running.some(({ hasCursor }) => hasCursor)) counts.resumed += 1
       if (withEvents && running.some(({ followUps }) => followUps === 'written')) writtenAgain.known += 1
-      else if (withEvents && isUnknown) writtenAgain.unknown += 1
+      else if (withEvents && (isUnknown || running.some(({ followUps }) => followUps === 'unknown')))
+        writtenAgain.unknown += 1
       if (isOld && !withEvents && running.length > 0) counts.mayRepeatEvents += 1
       for (const { name, state } of running) onSent?.({ id, handler: name, state })
     }
@@ -142,9 +160,12 @@ export async function sendAll(
       listing.notDelivered(image, reason)
     },
     notice: matches.notice,
+    onRead: filterGaps?.notice,
     start,
     ...(record && { save: (position) => noteProgress(system, record, position) }),
   })
+  onPass?.({ ...seen, gaps: whole ? filterGaps?.gaps() : undefined })
+
   const { replayed, left, tooOld, mayRepeatEvents, notTaken, repeated, resumed } = counts
   const warnings = [
     writtenAgainWarning(writtenAgain),

@@ -1,18 +1,21 @@
 import { omitUndefined } from '../../base/options.ts'
-import { commandLine } from '../command-line.ts'
+import { asFlags, commandLine } from '../command-line.ts'
 import { formatDuration, formatTime, shellQuote } from '../format.ts'
 import type { Notice } from '../notice.ts'
 import { PER_SECOND } from '../pace.ts'
 import type { CheckedSystem } from '../system.ts'
 import { type ListedReplay, listReplays } from './dynamo-replay-record.ts'
 import { argumentsOf, readEventList } from './event-list.ts'
-import type { ReplayOptions } from './replay-options.ts'
+import { checkpointKey, type ReplayOptions } from './replay-options.ts'
 
 /**
  * The maximum length of the CLI command that is stored for resuming a replay. The command shares one DynamoDB item with
  * the replay's checkpoint, and this limit keeps that item well below the maximum size.
  */
 const MAX_CHARACTERS = 2000
+/** The id of the run, which ends the record's name if a source is replayed with `missing`. */
+const MISSING_RUN = / .*/
+const DAY_MS = 86_400_000
 
 /**
  * Builds the CLI command that resumes a replay, without the program name. Returns an empty string if the replay uses a
@@ -37,12 +40,37 @@ export async function readUnfinished(system: CheckedSystem): Promise<readonly Un
   const all = (await listReplays(system)).toSorted((one, other) => other.round - one.round)
   // Every run of `replay --missing` creates a new record and starts over, so only the latest run with the same options
   // matters.
-  const bySelection = Map.groupBy(all, ({ name }) => name.replace(/ .*/, ' missing'))
+  const bySelection = Map.groupBy(all, ({ name }) => name.replace(MISSING_RUN, ' missing'))
   return [...bySelection.values()].flatMap(([last]) => {
     if (last === undefined || last.ended !== undefined) return []
     const { name: _, named: __, ...replay } = last
     return [replay]
   })
+}
+
+/**
+ * Finds the unfinished replay that these options continue, and the newest other one of the last day that has one of
+ * their handlers. A replay with `missing` always starts over, so it neither continues one nor is continued.
+ */
+export async function readRelatedReplays(
+  system: CheckedSystem,
+  options: ReplayOptions,
+): Promise<Readonly<Record<'continued' | 'other', ListedReplay | undefined>>> {
+  const open = (await listReplays(system)).filter(({ name, ended }) => ended === undefined && !MISSING_RUN.test(name))
+  const continued = options.missing ? undefined : open.find(({ name }) => name === checkpointKey(options))
+
+  const since = system.clock.now() - DAY_MS
+  const [other] = open
+    .filter((one) => one !== continued && (one.changed ?? one.round) > since)
+    .filter((one) => options.handlers?.some((handler) => replaysTo(one, handler)))
+    .toSorted((a, b) => b.round - a.round)
+
+  return { continued, other }
+}
+
+/** Whether a replay's record names this handler. The record of a source has its handlers only in its command. */
+export function replaysTo({ named, command = '' }: ListedReplay, handler: string): boolean {
+  return named?.handlers.includes(handler) ?? `${command} `.includes(`${asFlags({ handler })} `)
 }
 
 export function unfinishedNote({ round, by, changed, command }: UnfinishedReplay, now: number): Notice {

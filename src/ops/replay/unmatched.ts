@@ -10,14 +10,21 @@ export type Unmatched = { readonly [Field in (typeof FIELDS)[number]]?: readonly
 
 type Matches = { readonly notice: (image: RowImage) => void; readonly unmatched: () => Unmatched | undefined }
 
+export function looksLikeList(names: readonly string[]): boolean {
+  return names.length > 1 || names.some((name) => name.includes(','))
+}
+
 /**
  * Tracks filter values that match no event. This reveals mistakes that the event count would not: a typo in one entry
  * of a list, or several names passed as one comma-separated string.
  */
-export function watchMatches(options: Pick<ReplayOptions, (typeof FIELDS)[number]>): Matches {
+export function watchMatches(
+  options: Pick<ReplayOptions, (typeof FIELDS)[number]>,
+  isWatched: (names: readonly string[]) => boolean = looksLikeList,
+): Matches {
   let unseen = FIELDS.flatMap((field) => {
     const names = valuesOf(options[field])
-    return names.filter((name) => names.length > 1 || name.includes(',')).map((name) => ({ field, name }))
+    return isWatched(names) ? names.map((name) => ({ field, name })) : []
   })
   return {
     notice: (image) => {

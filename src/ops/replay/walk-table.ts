@@ -34,6 +34,8 @@ export type Walk = {
   readonly leave?: (reason: SkipReason, image: RowImage) => void
   /** Called for every row that matches the replay's filters, whatever its state. */
   readonly notice?: (image: RowImage) => void
+  /** Called once for every row that is read, even if it does not match the filters. */
+  readonly onRead?: ((image: RowImage) => void) | undefined
   readonly save?: (position: Position) => Promise<void>
 }
 
@@ -77,7 +79,7 @@ const MAX_OPEN_BYTES = 100_000
 export async function walkTable(system: CheckedSystem, options: ReplayOptions, walk: Walk): Promise<boolean> {
   const { dynamo: client, outboxTable: tableName = '', clock } = system
   const { group, dryRun = false, missing = false, to, signal, onProgress } = options
-  const { stop, visit, leave, notice, save } = walk
+  const { stop, visit, leave, notice, onRead, save } = walk
   const first = groupsOf(options).map(
     (one): NextRowKey => ({ pk: groupKey(one), sk: formatSequence(0), leading: true }),
   )
@@ -125,6 +127,8 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
    */
   async function* rowsOf(key: RowKey, scanned?: Rows): AsyncGenerator<readonly [RowImage, number]> {
     for (let rows = scanned ?? (await readFrom(key)); !isStopped(); ) {
+      // Without `group`, the scan reports these rows.
+      if (group !== undefined) for (const image of rows.images) onRead?.(image)
       const selected = rows.images.filter((image) => fitsReplay(image, options))
       for (const image of selected) yield [image, rows.readAt]
       const last = rows.images.at(-1)
@@ -182,6 +186,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
     for await (const items of scanItems(system, { index: 0, total: 1, after })) {
       const readAt = clock.now()
       const last = keyOf(items.at(-1))
+      for (const item of items) onRead?.(item)
       const selected = items.filter((item) => !hasBegun(keyIn(item)) && fitsReplay(item, options))
       const groups = Map.groupBy(selected, (item) => orderingKeyOf(keyIn(item)))
       await forEachConcurrently(groups.values(), CONCURRENT_GROUPS, (images) => {

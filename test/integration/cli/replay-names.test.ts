@@ -267,7 +267,7 @@ describe('`replay` says once that it skips follow-up events and cancels', () => 
 
   it('and advises naming the events of a source that lack a follow-up', async () => {
     const { type } = await openShop(['1'])
-    const advice = /no follow-up .* a sound run can have that mark too\. .* by name and with --with-events/
+    const advice = /no follow-up .* a correct run can have that mark too\. .* by name and with --with-events/
     expect((await type(...SOURCE, '--scan', '--handler', 'shop/mail')).said).toMatch(advice)
     expect((await type(...SOURCE, '--scan', ...PAY)).said).not.toContain('that mark')
   })

@@ -560,7 +560,7 @@ describe('a named replay warns', () => {
     await shop.order([1])
     await shop.run(MINUTE)
     expect(await warningsOf(shop, [1])).toBe('')
-    expect(await warningsOf(shop, [1], { withEvents: true })).toMatch(/^1 event has follow-up events already/)
+    expect(await warningsOf(shop, [1], { withEvents: true })).toMatch(/^1 event may have follow-up events already/)
   })
 
   it('of an unfinished whole replay of its handler', async () => {

@@ -1,0 +1,93 @@
+import { formatTime, shellQuote } from '../ops/format.ts'
+import { expiredEventsText, HORIZON_SLACK_MS, readHorizon } from '../ops/replay/dynamo-horizon.ts'
+import type { ListedReplay } from '../ops/replay/dynamo-replay-record.ts'
+import type { ReplayObserver, ReplayOptions } from '../ops/replay/replay.ts'
+import type { PassFacts } from '../ops/replay/send-all.ts'
+import { readRelatedReplays } from '../ops/replay/unfinished.ts'
+import type { CheckedSystem } from '../ops/system.ts'
+import type { WiredConsumer } from '../ops/wiring/wiring.ts'
+import type { Io } from './io.ts'
+import { describeReplayGaps, emptyPeriodNotice } from './render-gaps.ts'
+import { MISSING_SKIPS } from './replay-report.ts'
+import { type Block, printToStderr } from './report.ts'
+
+type ReplayNotices = {
+  readonly observer: ReplayObserver
+  /** The notices of a dry run, for its final report. */
+  readonly unsaid: readonly Block[]
+  readonly isPeriodEmpty: boolean
+  readonly hasMissing: () => boolean
+}
+
+/**
+ * Collects the notices about what a replay leaves out. With `--yes`, each is printed as soon as it is known, so that the
+ * operator can still press Ctrl-C. If a read for a notice fails, the replay continues without that notice.
+ */
+export function watchReplay(io: Io, system: CheckedSystem, request: ReplayOptions, scan: boolean): ReplayNotices {
+  const { dryRun, group, missing, withEvents } = request
+  const isEstimate = dryRun && !scan && group === undefined
+  const emptyPeriod = emptyPeriodNotice(request, system.clock.now())
+  const unsaid: Block[] = []
+  let firstPass: PassFacts | undefined
+
+  const say = (notice: Block): void => {
+    if (dryRun) unsaid.push(notice)
+    else printToStderr(io, notice)
+  }
+
+  const onStart = async (consumer: WiredConsumer): Promise<void> => {
+    if (emptyPeriod) return say(emptyPeriod)
+
+    printToStderr(io, await readContinuationNotices(system, request))
+    // Once `--missing` reads events, its result has the horizon under "Not checked".
+    if (isEstimate || !missing) say(await readHorizonNotice(system, consumer, request))
+  }
+
+  const onPass = (facts: PassFacts): void => {
+    if (firstPass) return
+    firstPass = facts
+
+    if (facts.gaps && !emptyPeriod) say(describeReplayGaps(facts.gaps, request))
+    if (facts.hasFinished && missing && !withEvents) say(MISSING_SKIPS)
+  }
+
+  return {
+    observer: { onStart, onPass },
+    unsaid,
+    isPeriodEmpty: emptyPeriod !== undefined,
+    hasMissing: () => firstPass?.hasMissing === true,
+  }
+}
+
+/** Says whether this replay continues an unfinished one. */
+async function readContinuationNotices(system: CheckedSystem, request: ReplayOptions): Promise<Block> {
+  const { continued, other } = (await readRelatedReplays(system, request).catch(() => undefined)) ?? {}
+  const repeats = request.missing ? '' : ' Events that both select can run twice.'
+
+  return [
+    continued &&
+      `! This continues ${nameOf(continued)}. A dry run counts all events, but --yes sends only the rest, even with --again. To start over and run all of them again, ${howToStartOver(request)}.`,
+    // The other replay may have been stopped because it was too wide, so do not advise finishing it.
+    other && `! This does not continue ${nameOf(other)}, which has other options or times.${repeats}`,
+  ]
+}
+
+function nameOf({ by, round }: ListedReplay): string {
+  return `the unfinished replay that ${shellQuote(by)} began at ${formatTime(round)}`
+}
+
+/** Any other period makes it a new replay. */
+function howToStartOver({ from = 0 }: ReplayOptions): string {
+  if (from < 1000) return 'use a --from before the oldest event, such as --from 2000-01-01'
+  return `begin one second earlier, with --from ${new Date(from - 1000).toJSON()}`
+}
+
+/** Says if the period begins before the oldest events that the outbox table keeps. */
+async function readHorizonNotice(
+  system: CheckedSystem,
+  consumer: WiredConsumer,
+  { from = 0 }: ReplayOptions,
+): Promise<Block> {
+  const horizon = await readHorizon(system, consumer, { from: from + HORIZON_SLACK_MS }).catch(() => undefined)
+  return horizon?.hidesEvents && `! This replay can miss ${expiredEventsText(horizon)}.`
+}
