@@ -19,12 +19,23 @@ it('the fan-out sample emits one event per recipient', async () => {
 
 const HANDLERS = ['fan-out', 'send', 'watch', 'check'].map((name) => `mail/${name}`)
 
-async function openCampaign(recipients: number, { padding = 0, alwaysRetry = false } = {}) {
-  const page = await openPage('docs/guides/fan-out.md', { recipients: ['campaign', 'id'] }, { alwaysRetry })
+async function openCampaign(recipients: number, { padding = 0, alwaysRetry = false, createsItems = false } = {}) {
+  const page = await openPage(
+    'docs/guides/fan-out.md',
+    { recipients: ['campaign', 'id'], customers: ['id'] },
+    { alwaysRetry },
+  )
   const { aws, open, put, read } = page
   for (const n of upTo(recipients))
-    await put('recipients', { campaign: 'spring', id: `r${n}`, note: randomBytes(padding).toString('base64') })
-  const [{ fanOut }, { fanIn }] = [await open('fan-out.ts'), await open('fan-in.ts')]
+    await put(createsItems ? 'customers' : 'recipients', {
+      campaign: 'spring',
+      id: `r${n}`,
+      note: randomBytes(padding).toString('base64'),
+    })
+  const { fanOut } = await open(createsItems ? 'create-recipients.ts' : 'fan-out.ts')
+  const fanIn = (await open('fan-in.ts')).fanIn.filter(
+    ({ name }: { name: string }) => !createsItems || name !== 'watch',
+  )
   const unmarked = async () => (await read('recipients')).filter(({ outcome }) => !outcome).length
   /** For each `campaign.finished`, how many recipients had no outcome when it arrived. */
   const finished = new Map<string, number>()
@@ -42,7 +53,10 @@ async function openCampaign(recipients: number, { padding = 0, alwaysRetry = fal
       handlers: [fanOut, ...fanIn, finish],
       ledger: createLedger({ documentClient }),
       outbox: createOutbox({ documentClient }),
-      around: ({ key }, _, next) => (refused.has(key) ? permanentError('the address is invalid') : next()),
+      around: ({ key }, { cursor }, next) => {
+        if (cursor && refused.has('later pages')) return permanentError('the page has failed')
+        return refused.has(key) ? permanentError('the address is invalid') : next()
+      },
     })
     const kill = (): void => {
       isAlive = false
@@ -92,6 +106,27 @@ describe('the fan-in finishes once, after the last mail', () => {
     expect(finished()).toEqual([0])
   })
 
+  it.each([0, 3])('if the fan-out creates %i items, and each handler runs twice', async (recipients) => {
+    const { start, pass, finished } = await openCampaign(recipients, { createsItems: true, alwaysRetry: true })
+    await start()
+    await pass(10 * MINUTE)
+    expect(finished()).toEqual([0])
+  })
+
+  it('if the fan-out creates the items, and stalls after 45 of 50', async () => {
+    const { aws, start, pass, finished, refused, read } = await openCampaign(50, { createsItems: true })
+    const sent = async () => (await read('recipients')).filter(({ outcome }) => outcome).length
+    refused.add('later pages')
+    await start()
+    await pass(3 * MINUTE)
+    expect([await sent(), finished()]).toEqual([45, []])
+
+    refused.clear()
+    await redrive(aws.system(), { select: { all: true }, ...ANN })
+    await pass(3 * MINUTE)
+    expect([await sent(), finished()]).toEqual([50, [0]])
+  })
+
   // With two recipients, there are five commits: `fan-out`, `watch`, twice `send`, and `check`.
   describe.each(['before', 'after'])('if the process crashes %s', (when) => {
     it.each(upTo(5))('commit %i', async (n) => {
@@ -130,7 +165,7 @@ describe('the fan-in finishes once, after the last mail', () => {
     expect(finished()).toEqual([0])
   })
 
-  it('after a discarded mail has got an outcome, and its exhausted check is redriven', async () => {
+  it('if its exhausted check is redriven before a discarded mail has got an outcome', async () => {
     const { aws, start, pass, finished, refused, dead } = await openCampaign(2)
     refused.add('spring/r2')
     await start()
@@ -144,12 +179,14 @@ describe('the fan-in finishes once, after the last mail', () => {
     expect(await dead()).toMatchObject(onlyCheck)
     await redrive(aws.system(), { select: { all: true }, ...ANN })
     await pass(3 * MINUTE)
-    expect([finished(), await dead()]).toMatchObject([[], onlyCheck])
+    expect([finished(), await dead()]).toEqual([[], []])
+    const checks = (await aws.events()).filter(({ type }) => type === 'campaign.check')
+    for (const checksLeft of [1439, 1438])
+      expect(checks.slice(-5).map(({ data }) => data)).toContainEqual({ campaign: 'spring', checksLeft })
 
     const Key = { campaign: { S: 'spring' }, id: { S: 'r2' } }
     const mark = { UpdateExpression: 'SET outcome = :it', ExpressionAttributeValues: { ':it': { S: 'skipped' } } }
     await aws.dynamo.send(new UpdateItemCommand({ TableName: 'recipients', Key, ...mark }))
-    await redrive(aws.system(), { select: { all: true }, ...ANN })
     await pass(3 * MINUTE)
     expect([finished(), await dead()]).toEqual([[0], []])
   })
