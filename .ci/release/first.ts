@@ -29,7 +29,6 @@ copyVersion()
 rewrite(['README.md', 'docs/**/*.md', 'examples/README.md', 'examples/*/README.md'], (text) =>
   text
     .replace(/^<!-- until published -->\n.*?^<!-- end -->\n\n/gms, '')
-    .replace(/--allow-build="dynamodb-outbox@\$OUTBOX_PACKAGE" /g, '')
     .replace(/"\$\{OUTBOX_PACKAGE:\?\}"/g, 'dynamodb-outbox'),
 )
 
