@@ -1,4 +1,4 @@
-import { randomBytes } from 'node:crypto'
+import { randomBytes, randomUUID } from 'node:crypto'
 import { describe, expect, it, vi } from 'vitest'
 import { type HandleFunction, on, permanentError, retryLater } from '../../../src/consumer/index.ts'
 import { NEVER_EXPIRES } from '../../../src/ledger/format/ledger-row.ts'
@@ -60,6 +60,27 @@ describeOnBoth('a group blocked by `onDeadLetter: hold`', 'ledgerTable', (open) 
     await deliver(5)
     expect(prices).toEqual(upTo(5))
     expect(await states()).toEqual([])
+  })
+
+  it('an event waits and then runs, although another source has used its UUID', async () => {
+    const { kit, before, deliver, fix } = setup(await open())
+    const id = randomUUID()
+    const deliverFrom = async (source: string) => {
+      const MessageBody = JSON.stringify({ specversion: '1.0', id, source, type: 'order.placed', data: {} })
+      kit.sqs.queue.accept({ MessageBody, MessageGroupId: 'tea', MessageDeduplicationId: source })
+      await kit.drain()
+    }
+    const sources = () => before.mock.calls.map(([event]) => event.source)
+
+    await deliverFrom('first')
+    await deliver(2)
+    await deliverFrom('second')
+    expect(sources()).toEqual(['first', 'test'])
+    expect(kit.left()).toBe(0)
+
+    await fix()
+    expect(sources()).toEqual(['first', 'test', 'test', 'second'])
+    expect(await kit.list('dead')).toEqual([])
   })
 
   it('new and replayed events wait, and run in arrival order after the redrive', async () => {

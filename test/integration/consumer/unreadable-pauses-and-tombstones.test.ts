@@ -186,6 +186,43 @@ it.each([
   },
 )
 
+describe('when IAM denies storing a dead letter in the ledger,', () => {
+  const STORE = asks('TransactWriteItems')
+
+  it('an erased event is not copied to the DLQ, and ends once the write is allowed', async () => {
+    const shop = openWiredShop()
+    await shop.write({ key: 'k' })
+    await shop.relayPending()
+    await forget(shop.direct, { source: 'shop', key: 'k' }, ANN)
+    const allow = shop.consumer.always(STORE, DENIED)
+
+    await shop.run(MINUTE)
+    expect(shop.deadLetters.depth().visible).toBe(0)
+    expect(shop.queue.depth().invisible).toBe(1)
+
+    allow()
+    await shop.run(HOUR)
+    expect(shop.runs).toEqual(['pay k'])
+    expect(shop.search('secret')).toEqual([])
+  })
+
+  it.each([
+    ['stays in the queue if the check for erased events fails', refused(), 0],
+    ['goes to the DLQ if the check for erased events is denied too', DENIED, 1],
+  ])('the event %s', async (_, fault, copies) => {
+    const shop = openWiredShop()
+    shop.consumer.always(STORE, (...request) => {
+      shop.consumer.once(TOMBSTONE, fault)
+      return DENIED(...request)
+    })
+
+    await shop.order(['k'])
+
+    expect(shop.deadLetters.depth().visible).toBe(copies)
+    expect(shop.queue.depth().invisible).toBe(1 - copies)
+  })
+})
+
 it('the consumer reads the pause state only for handlers that the current batch needs', async () => {
   const ran: string[] = []
   const handlers = KEYS.map((n) => on(`type${n}`, `h${n}`, ({ type }) => void ran.push(type)))

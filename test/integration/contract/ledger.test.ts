@@ -93,6 +93,20 @@ describeOnBoth('the ledger', 'ledgerTable', (open) => {
       expect(await read(key)).toMatchObject({ waits: true })
     })
 
+    it("looks at a retried event's own row if another source has used its id", async () => {
+      const { ledger, request, clock } = await setup()
+      const from = (source: string) => request({ about: { event: { source, type: 't' } } })
+      await ledger.complete(claimOf(await ledger.claim(from('shop'))))
+      claimOf(await ledger.claim(from('other')))
+
+      await clock.sleep(LEASE_MS + 1)
+
+      expect(await ledger.look([from('shop'), from('other')])).toMatchObject([
+        { status: 'done' },
+        { status: 'suspect' },
+      ])
+    })
+
     it("sets a row's TTL in epoch seconds, counted from when the event was claimed", proves('ttl-unit'), async () => {
       const { claimed, clock, key, read } = await setup()
       const expires = Math.floor(clock.now() / 1000) + KEEP_SECONDS

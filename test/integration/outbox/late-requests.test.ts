@@ -77,6 +77,20 @@ describeOnBoth('a cancellation whose first request arrives late or twice', 'outb
     expect(await applied()).toEqual('1')
   })
 
+  it.for(['read', 3] as const)('is applied once if another call cancels the event first: %s', async (moment) => {
+    const { cancel, other, schedule, arrive, applied } = await setup()
+
+    const result = await cancel(async (request) => {
+      if (request !== moment) return
+      await schedule()
+      await other.transact({ cancels: [ref] })
+    })
+
+    expect(result).toMatchObject({ cancels: [{ status: 'canceled' }] })
+    await expect(arrive()).rejects.toMatchObject({ name: 'TransactionCanceledException' })
+    expect(await applied()).toBe('1')
+  })
+
   it('has an unknown outcome if it cannot find out who has canceled the event first', async () => {
     const { cancel, other, schedule, arrive, applied } = await setup()
     const canceling = cancel(async (request) => {

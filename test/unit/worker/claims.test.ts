@@ -70,6 +70,19 @@ describe('a custom polling loop with createClaimer', () => {
     expect(seen.sort()).toEqual([other?.event.key, 'c'])
   })
 
+  it('claims an event again after it has let its own claim expire', async () => {
+    const kit = openWiredWorkers()
+    await kit.write({ key: 'k' })
+    const claimer = claimerOf(kit)
+    expect(await kit.answered(claimer.claim())).toHaveLength(1)
+
+    await kit.clock.advance(LEASE_MS + 1000)
+    const [again] = await kit.answered(claimer.claim())
+
+    expect(again?.event.key).toBe('k')
+    expect(await kit.answered(again?.acknowledge() ?? Promise.resolve(false))).toBe(true)
+  })
+
   it('eventually retries an event from a crashed process, even under continuous load', async () => {
     const kit = openWiredWorkers()
     await kit.write({ key: 'suspect' })

@@ -145,6 +145,21 @@ describe('createSqsPublisher', () => {
     expect(JSON.stringify(inputs)).not.toContain('MessageDeduplicationId')
   })
 
+  it('hashes a source that is not a valid MessageGroupId, so that it stays one tenant of a standard queue', async () => {
+    const { publisher, inputs } = publisherWith(
+      (entries) => ({ Successful: sent(entries) as never }),
+      'https://sqs/1/orders',
+    )
+    const sources = ['Billing Service', 'Billing Service', 'Order Service', 's'.repeat(129)]
+
+    await publisher.publish(sources.map((source, n) => ({ ...message(n), groupId: `d${n}`, source })))
+
+    const groups = inputs[0]?.Entries.map(({ MessageGroupId }) => MessageGroupId) ?? []
+    expect(groups).toEqual(sources.map(() => expect.stringMatching(/^h-[!-~]{1,126}$/)))
+    expect(groups[0]).toBe(groups[1])
+    expect(new Set(groups).size).toBe(3)
+  })
+
   it('sends replay metadata in a single message attribute', proves('few-attributes'), async () => {
     const { publisher, inputs } = publisherWith((entries) => ({ Successful: sent(entries) as never }))
     const rerun = '{"round":2,"handlers":["stats/count"]}'

@@ -43,6 +43,17 @@ describe('with a very large outbox table, the sweeper', () => {
     expect(world.store.rowsRead.get('readGroup')).toBeLessThanOrEqual(LONG + sweeps * 100)
   })
 
+  it('fires 4,500 timers that are due together, although each shard has more than one page of them', async () => {
+    const world = createRelayWorld()
+    const due = world.clock.now() - MINUTE
+    for (const n of range(1, 4500)) world.store.put(unorderedRow(`k${n}`, { due, shard: `t#${n % 8}` }))
+
+    await world.sweep()
+
+    expect(world.queue.accepted.length).toBe(4500)
+    expect(new Set(world.store.all().map(stateOf))).toEqual(new Set(['relayed']))
+  })
+
   it("does not let one group's long backlog starve other events", async () => {
     const world = createRelayWorld()
     for (const n of range(1, 2000)) world.store.put(orderedRow('long', n, { created: dayAgo }))
