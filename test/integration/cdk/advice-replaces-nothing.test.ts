@@ -1,6 +1,6 @@
 import { Duration, Stack } from 'aws-cdk-lib'
 import { Template } from 'aws-cdk-lib/assertions'
-import { AttributeType, StreamViewType, Table, type TableProps } from 'aws-cdk-lib/aws-dynamodb'
+import { AttributeType, type ITable, StreamViewType, Table, type TableProps } from 'aws-cdk-lib/aws-dynamodb'
 import { Key } from 'aws-cdk-lib/aws-kms'
 import { type ITopic, Topic } from 'aws-cdk-lib/aws-sns'
 import { Queue, type QueueProps } from 'aws-cdk-lib/aws-sqs'
@@ -40,7 +40,7 @@ const ownQueues = (stack: Stack, props: QueueProps = {}): ConsumerProps => ({
 })
 
 const ownTable = (stack: Stack, props: Partial<TableProps> = {}): TransactionalOutboxProps => ({
-  table: new Table(stack, 'Table', { partitionKey: { name: 'pk', type: AttributeType.STRING }, ...props }),
+  table: new Table(stack, 'Table', { partitionKey: { name: 'pk', type: AttributeType.STRING }, ...props }) as ITable,
 })
 
 const sharingLedger =

@@ -85,7 +85,7 @@ describe('the validation rules of the CDK constructs', () => {
     [
       'both an existing table and props for a new table',
       { tableGiven: true, streamKnown: true, tableSettings: ['tableName'] },
-      /Set it where/,
+      /Leave tableName out/,
     ],
     ['a `keepRelayed` period of less than a day', { keepRelayedSeconds: 60 }, /1 to 365 days, but is 60 seconds/],
     ['a `keepRelayed` period of more than a year', { keepRelayedSeconds: 2 * 31_536_000 }, /1 to 365 days/],
