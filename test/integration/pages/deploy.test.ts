@@ -5,6 +5,7 @@ import { expectShop, synthesizeApp } from './synthesize-app.ts'
 
 const PAGE = 'docs/guides/deploy.md'
 const STORES = ['AWS::DynamoDB::Table', 'AWS::DynamoDB::GlobalTable', 'AWS::SQS::Queue']
+const UPDATED_IN_PLACE = ['DeletionProtectionEnabled', 'PointInTimeRecoverySpecification']
 
 async function synthesizeShop(page: string): Promise<Template> {
   const cwd = process.cwd()
@@ -13,13 +14,11 @@ async function synthesizeShop(page: string): Promise<Template> {
   return templateOf('Shop')
 }
 
-/** The properties of each table and queue by logical id, without deletion protection, which is updated in place. */
+/** The properties of each table and queue by logical id, without those that are updated in place. */
 function storesOf(template: Template): Record<string, unknown> {
   const stores = STORES.flatMap((type) => Object.entries(template.findResources(type)))
   const properties = Object.fromEntries(stores.map(([id, { Type, Properties }]) => [id, { Type, Properties }]))
-  return JSON.parse(JSON.stringify(properties), (name, value) =>
-    name === 'DeletionProtectionEnabled' ? undefined : value,
-  )
+  return JSON.parse(JSON.stringify(properties), (name, value) => (UPDATED_IN_PLACE.includes(name) ? undefined : value))
 }
 
 it("the production stack replaces no table or queue of the tutorial's", async () => {
@@ -37,6 +36,10 @@ it('the production stack retains its data, verifies it, and alerts an on-call te
   const { Resources } = template.toJSON()
   const withData = Object.keys(storesOf(template)).filter((id) => !id.startsWith('OutboxRelay'))
   expect(withData.map((id) => Resources[id].DeletionPolicy)).toEqual(Array(8).fill(expect.stringMatching(/^Retain/)))
+  template.hasResourceProperties('AWS::DynamoDB::Table', {
+    TableName: 'shop',
+    PointInTimeRecoverySpecification: { PointInTimeRecoveryEnabled: true },
+  })
   expect(resourcesOf(template, 'AWS::Lambda::Function')).toHaveProperty('OutboxVerifier')
 
   const alarms = Object.values(resourcesOf(template, 'AWS::CloudWatch::Alarm'))
