@@ -146,11 +146,13 @@ async function guarded(io: Io, work: () => Promise<ExitCode>): Promise<ExitCode>
   }
 }
 
-export const STOPPED = 'Stopped before the command had finished. What was done stays done, and you can run it again.'
+const UNFINISHED = 'Stopped before the command had finished. What was done stays done'
+/** Only for a command that is safe to repeat as it was typed. A replay with a relative time is not. */
+export const STOPPED = `${UNFINISHED}, and you can run it again.`
 
 /** Says why a command has not finished. After a signal, the error is usually a request that the CLI has cut off. */
 export function describeEarlyEnd({ signal }: Io, error: unknown): string {
-  return signal.aborted ? STOPPED : `error: ${explainError(error)}`
+  return signal.aborted ? `${UNFINISHED}.` : `error: ${explainError(error)}`
 }
 
 /**

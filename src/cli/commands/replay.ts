@@ -64,7 +64,8 @@ export function replayCommand(io: Io): Command {
       const names = await readReplayNames(checkSystem('replay', system), args, options)
       const selection = { ...selectionOf(io, options), ...names }
       const isNamed = names.events !== undefined
-      if (yes && exactTimes(selection) !== '') io.err(`If it is interrupted, continue${exactTimes(selection)}.\n`)
+      const times = yes ? exactTimes(selection) : ''
+      if (times !== '') io.err(`If it is interrupted, continue${times}.\n`)
       const consent = consentToScan(io)
       let estimate: ScanEstimate | undefined
       const progress = showProgress(io, 'rows read')
@@ -107,7 +108,12 @@ export function replayCommand(io: Io): Command {
       checkReplay(checkSystem('replay', system), request)
       if (yes) printTarget(io, target)
       const notices = watchReplay(io, checkSystem('replay', system), request, scan)
-      const summary = await observeReplay(system, request, notices.observer).finally(progress.end)
+      const summary = await observeReplay(system, request, notices.observer)
+        .finally(progress.end)
+        .catch((error: unknown) => {
+          if (times !== '') io.err(`If you run it again, do so${times}. A relative time would send events twice.\n`)
+          throw error
+        })
       const plan = scan || yes ? undefined : estimate
       const { whole, ended, tooOld, leftBecause, life, before, events } = summary
       const isLeft = leftBecause?.refused || events?.some(({ outcome }) => outcome === 'left')
