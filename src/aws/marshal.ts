@@ -151,11 +151,18 @@ function marshalObject(value: object, options: MarshallOptions): AttributeValue 
     return { M: marshalMembers(value, options, removeUndefinedValues) }
   if (kind === 'Date') throw unsupported('a Date. Use text or a number, such as date.toISOString().')
   // `convertClassInstanceToMap` would store such a value, for example a Temporal.Instant or a URL, as an empty map.
-  if (Object.keys(value).length === 0)
-    throw unsupported(`a ${kind}. Convert it to text, or copy its values by name into a plain object.`)
+  if (Object.keys(value).length === 0) throw unsupported(`a ${kind}. ${adviseOnOpaque(value)}`)
   throw unsupported(
     `a ${kind}. Use a plain object, or set the option convertClassInstanceToMap in the marshallOptions of a documentClient. Pass that client to createOutbox, and for ctx.commit also to createLedger. That option stores a Date as an empty map, like any value without own properties, so convert those to text first.`,
   )
+}
+
+/** Offers text only if the class has its own `toString`. Otherwise `String(value)` would store "[object Object]". */
+function adviseOnOpaque(value: object): string {
+  if (types.isPromise(value)) return 'Await it first.'
+  return value.toString === Object.prototype.toString
+    ? 'Copy its values by name into a plain object.'
+    : 'Convert it to text, or copy its values by name into a plain object.'
 }
 
 /** Marshals a Set. Its values must all have the same type: string, number or binary. */

@@ -46,7 +46,9 @@ export function nameConsumers(declared: readonly DeclaredConsumer[], keep: strin
         `Two consumers are named ${same[0]?.outline.name}, but a template cannot share a ledger between them. If they are unrelated, rename the one that is not deployed yet. To move a handler, see "Split a handler's events by time" in docs/reference/deployment.md.`,
       )
     const both = same.map(({ outline }) => outline.name).join(' and ')
-    throw usageError(`The consumers ${both} would share their resources. Their names must differ in a letter or digit.`)
+    throw usageError(
+      `The consumers ${both} would share their resources. Their names must differ in a letter or digit. Rename the one that is not deployed yet.`,
+    )
   }
   return consumers
 }

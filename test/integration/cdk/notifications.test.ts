@@ -115,3 +115,21 @@ it.each<[string, (alarm: CfnAlarm) => unknown]>([
 
   expect(withoutActions(stack)).toEqual([])
 })
+
+it('informs only at the outbox if a consumer is in another stack, and one topic then serves both', () => {
+  const createStacks = (hasTopic: boolean): Stack[] => {
+    const app = createApp()
+    const shop = new Stack(app, 'Shop')
+    const mail = new Stack(app, 'Mail')
+    const alarms = hasTopic ? { topic: new Topic(shop, 'Pager') as ITopic } : {}
+    new TransactionalOutbox(shop, 'Outbox', { alarms }).addConsumer('Mail', { handler: someFunction(mail) })
+    return [shop, mail]
+  }
+
+  expect(createStacks(false).flatMap(withoutActions)).toEqual(['/Shop/Outbox'])
+
+  for (const stack of createStacks(true)) {
+    expect([...withoutActions(stack), ...warnings(stack, '.')]).toEqual([])
+    Template.fromStack(stack).allResourcesProperties('AWS::CloudWatch::Alarm', { AlarmActions: [Match.anyValue()] })
+  }
+})

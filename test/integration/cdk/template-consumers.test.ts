@@ -306,7 +306,7 @@ it.each<[string, string, string | Buffer | undefined, string, ...string[]]>([
     'two consumer names differ only in punctuation',
     'similar names',
     `export const a = ${options('a-b')}, b = ${options('a.b')}`,
-    'must differ in a letter or digit',
+    'must differ in a letter or digit. Rename the one that is not deployed yet',
   ],
   [
     '--keep names an unknown consumer',

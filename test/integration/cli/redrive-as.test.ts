@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
@@ -35,7 +35,29 @@ it('`redrive --as` warns of the new idempotency key, and its advice charges each
   expect(sent).toMatchObject({ code: EXIT.ok, err: expect.stringContaining('a new idempotency key') })
   expect(sent.out).not.toContain('idempotency key')
 
-  await redrive('--as', 'shop/charge', unpaid, '--yes')
+  const retried = await redrive('--as', 'shop/charge', unpaid, '--yes')
+  expect(retried.err).toContain('a new idempotency key')
+
   await world.run()
   expect([...charges.values()]).toEqual([charged, unpaid])
+})
+
+it('a dead letter stays with its handler if you rename the namesake that is not deployed yet', async () => {
+  const pay = vi.fn().mockRejectedValueOnce(permanentError('declined'))
+  const refund = vi.fn()
+  const deployed = on('order.placed', 'pay', pay)
+  const world = await startSystemWithCli(engine.client, { shop: { handlers: [deployed] } })
+  const redrive = () => runCommand(['redrive', '--handler', 'shop/pay', '--yes', ...world.where])
+  const addHandler = (name: string) => world.deploy({ handlers: [on('order.placed', name, refund), deployed] })
+  await world.write({ type: 'order.placed', key: '1' })
+  await world.run()
+  expect(() => addHandler('pay')).toThrow('rename the one that is not deployed yet')
+
+  addHandler('refund')
+  await redrive()
+  await redrive()
+  await world.run()
+
+  expect(pay).toHaveBeenCalledTimes(2)
+  expect(refund).not.toHaveBeenCalled()
 })

@@ -136,6 +136,23 @@ describe('a producer that follows the advice', () => {
     expect(await aws.events()).toMatchObject([{ data: '1234567890123456789' }])
   })
 
+  it('writes to the local outbox, and to its own where OUTBOX_TABLE is not set', async () => {
+    const { aws, credit, balances, consume, received } = await openBank()
+    const pay = (tableName: string, key: string) =>
+      createOutbox({ tableName }).transact({ writes: [credit(key)], events: [event({ key, data: key })] })
+    const payAsAdvised = (name: string, key: string) => pay(process.env['OUTBOX_TABLE'] ?? name, key)
+    await consume()
+    await expect(pay('deployed', 'a')).rejects.toThrow('set `tableName: process.env.OUTBOX_TABLE ?? <name>`')
+
+    for (const key of ['a', 'a']) await payAsAdvised('deployed', key)
+    vi.stubEnv('OUTBOX_TABLE', undefined)
+    for (const key of ['a', 'b']) await payAsAdvised(aws.outboxTable, key)
+    await aws.idle()
+
+    expect(await balances()).toEqual({ a: 100, b: 100 })
+    expect(received.toSorted()).toEqual(['a', 'b'])
+  })
+
   it('moves and cancels deadlines that were scheduled under a key', async () => {
     const { aws, outbox, credit, balances, consume, received } = await openBank()
     const start = Date.now()
@@ -187,6 +204,30 @@ describe('a handler that follows the advice', () => {
     await aws.advanceTime(3 * HOUR)
 
     expect(new Set(received)).toEqual(new Set(['new']))
+  })
+
+  it('repeats its own event with a timer, although the old key was already delivered', async () => {
+    const { aws, outbox, credit, balances, logger } = await openBank()
+    const start = Date.now()
+    const due = (hours: number) => event({ data: hours, deliverAt: start + hours * HOUR })
+    const handle = vi.fn<HandleFunction>((_, ctx) => ctx.commit([], { events: [{ ...due(2), data: 1, key: 'a' }] }))
+    await aws.deliverTo({ name: 'bank', handlers: [on('credited', 'repeat', handle, { emits: ['credited'] })], logger })
+    await outbox.transact({
+      events: [
+        { ...due(1), key: 'a' },
+        { ...due(3), key: 'b' },
+      ],
+    })
+    await aws.advanceTime(2 * HOUR)
+    expect(logger.warn).toHaveBeenCalledWith(expect.stringContaining('To move or repeat an event'), expect.anything())
+
+    const cancels = [{ source: 'bank', key: 'b' }]
+    handle.mockImplementation(({ data }, ctx) =>
+      ctx.commit([credit(`hour-${data}`)], { events: [{ ...due(Number(data) + 1), timer: 'b' }], cancels }),
+    )
+    await aws.advanceTime(3.5 * HOUR)
+
+    expect(await balances()).toEqual({ 'hour-3': 100, 'hour-4': 100, 'hour-5': 100 })
   })
 
   it('charges under one idempotency key, although it commits in pages', async () => {

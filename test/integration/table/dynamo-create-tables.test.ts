@@ -92,3 +92,21 @@ it('createTables accepts a table with its rows once you add the stream that its 
 
   expect((await dynamo.client.send(new ScanCommand({ TableName }))).Items).toEqual([Item])
 })
+
+it('createTables accepts a table with its rows once you add the index that its error asks for', async () => {
+  const { options } = given()
+  const TableName = options.outboxTable
+  const { GlobalSecondaryIndexes = [], AttributeDefinitions = [], ...rest } = createTableInput(TableName, OUTBOX_TABLE)
+  const Item = { pk: { S: 'event' }, sk: { S: '1' } }
+  const keys = AttributeDefinitions.filter(({ AttributeName = '' }) => AttributeName in Item)
+  await dynamo.client.send(new CreateTableCommand({ ...rest, AttributeDefinitions: keys }))
+  await expect(createTables(options)).rejects.toThrow(/does not have the index .* add that/)
+  await dynamo.client.send(new PutItemCommand({ TableName, Item }))
+
+  const GlobalSecondaryIndexUpdates = GlobalSecondaryIndexes.map((Create) => ({ Create }))
+  await dynamo.client.send(new UpdateTableCommand({ TableName, AttributeDefinitions, GlobalSecondaryIndexUpdates }))
+  await createTables(options)
+  await createTables(options)
+
+  expect((await dynamo.client.send(new ScanCommand({ TableName }))).Items).toEqual([Item])
+})

@@ -66,3 +66,22 @@ it('the error that advises convertClassInstanceToMap says what that option does 
     order: { M: { placedAt: { M: {} } } },
   })
 })
+
+it('does not advise text for a value whose text would lose its content', async () => {
+  class Money {
+    readonly #cents = 100
+    get cents(): number {
+      return this.#cents
+    }
+  }
+  const price = new Money()
+  const name = Promise.resolve('Ada')
+
+  expect(() => marshalItem({ price }, {})).toThrow('a Money. Copy its values by name into a plain object.')
+  expect(() => marshalItem({ name }, {})).toThrow('a Promise. Await it first.')
+
+  expect(marshalItem({ price: { cents: price.cents }, name: await name }, {})).toEqual({
+    price: { M: { cents: { N: '100' } } },
+    name: { S: 'Ada' },
+  })
+})
