@@ -1,7 +1,9 @@
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
-import { expect, it } from 'vitest'
+import { beforeAll, expect, it } from 'vitest'
 import { type Event, on, permanentError, retryLater } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import type { SearchedEvent } from '../../../src/ops/replay/search-events.ts'
@@ -17,13 +19,25 @@ const page = await readSection('docs/operate/bad-release.md')
 const printed = Array.from(page.matchAll(/^```sh\n(.*?)^```$/gms), ([, block = '']) => block)
 /** The page's shell blocks, in order. */
 const BLOCKS = [
-  ...['pause', 'search', 'select unwanted', 'discard unwanted', 'discard duplicates', 'restore follow-ups'],
+  ...['pause', 'search', 'select unwanted', 'discard unwanted', 'list duplicates', 'discard duplicates'],
   ...['select skipped', 'replay', 'select timers', 'discard timers', 'resume', 'check'],
 ] as const
 
 it('the drills know every block of the page', () => {
   expect(printed).toHaveLength(BLOCKS.length)
 })
+
+/** Holds the unpacked tarball, from which the page runs its script. */
+let unpacked: string
+beforeAll(() => {
+  unpacked = mkdtempSync(join(tmpdir(), 'outbox-packed-'))
+  const script = 'npm pack --ignore-scripts --loglevel=error --pack-destination "$0" && cd "$0" && tar -xzf ./*.tgz'
+  execFileSync('sh', ['-c', script, unpacked])
+  return () => rmSync(unpacked, { recursive: true })
+}, 300_000)
+
+/** `paid` gives each event a group of its own, unless a drill names one. */
+const ANY_GROUP = '--ignore partitionkey'
 
 type Order = { readonly orderId: string; readonly currency?: string; readonly cents?: number }
 const orderOf = ({ data }: Event): Order => data as Order
@@ -34,6 +48,9 @@ async function openIncident(services: Record<string, Service>) {
   await drill.storeRoutes()
   await drill.type('search')
   const { folder, paste } = await openShell(drill)
+  mkdirSync(join(folder, 'node_modules'))
+  symlinkSync(join(unpacked, 'package'), join(folder, 'node_modules/dynamodb-outbox'))
+  const opened = drill.clock.now()
   const from = Math.ceil(drill.clock.now() / 1000) * 1000 + 2 * HOUR
   const to = from + 6 * HOUR
   const iso = (at: number) => new Date(at).toISOString().replace('.000', '')
@@ -53,6 +70,13 @@ async function openIncident(services: Record<string, Service>) {
     return typed
   }
   const read = (file: string) => readFileSync(join(folder, file), 'utf8')
+  /** The copies were written at any time of the drill so far. */
+  const listCopies = (flags = '') =>
+    type('list duplicates', {
+      '2027-01-15T08:00:00Z': iso(opened),
+      '2027-01-15T14:00:00Z': `${iso(drill.clock.now() + MINUTE)} ${flags}`,
+    })
+  const discardCopies = () => follow('discard duplicates', { '--scan': '--scan --yes' })
   return {
     ...drill,
     from,
@@ -64,7 +88,18 @@ async function openIncident(services: Record<string, Service>) {
     has: (file: string) => existsSync(join(folder, file)),
     ids: () => read('ids.txt').split('\n').slice(0, -1),
     events: (): SearchedEvent[] => JSON.parse(read('events.json')).events,
-    save: (events: readonly object[]) => writeFileSync(join(folder, 'events.json'), JSON.stringify({ events })),
+    save: (events: readonly object[]) =>
+      writeFileSync(join(folder, 'events.json'), JSON.stringify({ events, more: false })),
+    copies: () => read('copies.txt').split('\n').slice(0, -1),
+    listCopies,
+    discardCopies,
+    /** Follows steps 1 and 2 of "Events are duplicates", for `order.paid` and these types of follow-up events. */
+    repairDuplicates: async (flags: string, ...followUps: string[]) => {
+      await follow('search', { 'order.paid': ['order.paid', ...followUps].join(' --type ') })
+      const listed = await listCopies(flags)
+      expect(listed.code, listed.words).toBe(0)
+      return discardCopies()
+    },
     confirm: (name: (typeof BLOCKS)[number]) => follow(name, { ' < ids.txt': ' --yes < ids.txt' }),
     skipTo: (at: number) => drill.skip(at - drill.clock.now()),
     paid: (orderId: string, more: Partial<Order> & { group?: string } = {}) => {
@@ -193,13 +228,14 @@ it('runs one copy of each duplicate in each handler, also if a later copy has ru
   faults.clear()
 
   await incident.follow('search')
-  const mistyped = await incident.type('discard duplicates', { '.orderId': '.orderID', ' < ids': ' --yes < ids' })
-  expect(mistyped.words).toContain('an event lacks this field')
-  expect(incident.ids()).toEqual([])
-  await incident.confirm('discard duplicates')
+  expect((await incident.listCopies('--ignore data.orderID')).words).toContain('No event has "data.orderID"')
+  expect(incident.copies()).toEqual([])
+  await incident.follow('list duplicates', { ' > ': ` ${ANY_GROUP} > ` })
+  expect((await incident.follow('discard duplicates')).words).toContain('Add --yes')
+  expect((await incident.discardCopies()).words).not.toContain('!')
   // After an interruption, the reader may search again.
-  await incident.follow('search')
-  await incident.confirm('discard duplicates')
+  await incident.repairDuplicates(ANY_GROUP)
+  expect(incident.copies()).toEqual([])
   await incident.each('resume', 'shop/send-invoice', 'books/book')
   await incident.follow('resume', { 'resume shop/send-invoice': 'redrive --all' })
   await incident.run(HOUR)
@@ -224,10 +260,8 @@ it('lets the furthest of two begun copies of a fan-out finish, and sends each ma
   await incident.each('pause', 'mail/notify')
   isBad = false
 
-  for (const type of ['order.paid', 'mail.requested']) {
-    await incident.follow('search', { 'order.paid': type })
-    await incident.confirm('discard duplicates')
-  }
+  await incident.repairDuplicates(ANY_GROUP)
+  await incident.repairDuplicates(ANY_GROUP, 'mail.requested')
   await incident.each('resume', 'mail/notify', 'mail/send')
   await incident.run(HOUR)
   expect(mails.sort()).toEqual(['blocks', 'spring'].flatMap(mailsOf))
@@ -255,21 +289,15 @@ it('loses no follow-up event of a copy that another handler has run', async () =
   refused.add(`send-invoice ${await incident.paid('split')}`).add(`ship ${await incident.paid('split')}`)
   await incident.run()
 
-  await incident.follow('search', { '--type order.paid': '' })
-  const mixed = await incident.type('discard duplicates', { ' < ids': ' --yes < ids' })
-  expect(mixed.words).toContain('search for one type at a time')
-  expect(mixed.words).not.toContain('discarded')
-  await incident.follow('search')
-  const { words } = await incident.confirm('discard duplicates')
-  expect(words).toContain('Follow-up events were discarded too: 1 invoice.due.')
-  await incident.follow('search', { 'order.paid': 'invoice.due' })
-  await incident.confirm('restore follow-ups')
+  expect((await incident.repairDuplicates(ANY_GROUP)).words).not.toContain('!')
+  await incident.repairDuplicates(ANY_GROUP, 'invoice.due', 'parcel.due')
+  expect(incident.copies()).toEqual([])
   await incident.each('resume', 'books/book')
   await incident.run(HOUR)
   expect(booked.sort()).toEqual(['later', 'split'].flatMap((order) => types.map((type) => `${order} ${type}`)))
 })
 
-it('restores the follow-up event of a copy, for a handler that has already run the original', async () => {
+it('keeps the follow-up event of a copy, for a handler that has already run the original', async () => {
   const fed: string[] = []
   const refused = new Set<string>()
   const charge = on('order.paid', 'send-invoice', (event, ctx) => {
@@ -289,19 +317,17 @@ it('restores the follow-up event of a copy, for a handler that has already run t
   for (const order of ['was dead', 'ran twice']) await incident.paid(order)
   await incident.run()
 
-  await incident.follow('search')
-  expect((await incident.confirm('discard duplicates')).words).toContain('discarded too: 2 invoice.due.')
+  expect((await incident.repairDuplicates(ANY_GROUP)).words).toContain('1 event was already handled')
+  expect(incident.copies().filter((line) => line.endsWith(' handled'))).toHaveLength(1)
+  await incident.repairDuplicates(ANY_GROUP, 'invoice.due')
   // The second turn stands for a reader who was interrupted.
-  for (const step of ['discard duplicates', 'restore follow-ups', 'restore follow-ups'] as const) {
-    await incident.follow('search', { 'order.paid': 'invoice.due' })
-    await incident.confirm(step)
-  }
+  await incident.discardCopies()
   await incident.each('resume', 'books/feed')
   await incident.run(HOUR)
   expect(fed.sort()).toEqual(['ran twice', 'was dead'].flatMap((one) => [`${one} invoice.due`, `${one} order.paid`]))
 })
 
-it('keeps one follow-up event for each item of an order, with the fields of that type', async () => {
+it('keeps one follow-up event for each item of an order', async () => {
   const packed: string[] = []
   const split = on('order.paid', 'send-invoice', (event, ctx) => {
     const events = ['hat', 'tea'].map((item) => ({
@@ -317,14 +343,54 @@ it('keeps one follow-up event for each item of an order, with the fields of that
   for (const order of ['twice', 'twice']) await incident.paid(order)
   await incident.run()
 
-  await incident.follow('search', { 'order.paid': 'item.due' })
-  await incident.follow('discard duplicates', { xargs: ': xargs' })
-  expect(incident.ids(), 'the field of the order keeps only one of four events').toHaveLength(3)
-  const fields = { 'field(.orderId)': 'field(.orderId), field(.item)' }
-  await incident.follow('discard duplicates', { ...fields, ' < ids.txt': ' --yes < ids.txt' })
+  await incident.repairDuplicates(ANY_GROUP, 'item.due')
   await incident.each('resume', 'store/pack')
   await incident.run(HOUR)
   expect(packed.sort()).toEqual(['hat', 'tea'])
+})
+
+it('keeps one copy of a backfill that ran twice, for a consumer that never got the original', async () => {
+  const runs: string[] = []
+  const handler = (name: string) => on('order.paid', name, ({ id }) => void runs.push(`${name} ${id}`))
+  const incident = await openIncident({
+    books: { handlers: [handler('book')] },
+    shop: { handlers: [handler('send-invoice')] },
+  })
+  incident.deployRoutes({ handlers: [on('other', 'book', () => {})] })
+  const original = await incident.paid('old')
+  await incident.run()
+
+  incident.deployRoutes({})
+  // This exits with 1, because the handler has never run. The pause still applies.
+  await incident.type('pause', { 'shop/send-invoice': 'books/book' })
+  await incident.each('pause', 'shop/send-invoice')
+  const backfilled = await incident.paid('old')
+  await incident.paid('old')
+  await incident.run()
+
+  await incident.repairDuplicates(ANY_GROUP)
+  await incident.each('resume', 'books/book', 'shop/send-invoice')
+  await incident.run(HOUR)
+  expect(runs).toEqual([`send-invoice ${original}`, `book ${backfilled}`])
+})
+
+it('keeps the queued correction of a dead letter with bad data', async () => {
+  const charged: unknown[] = []
+  const charge = on('order.paid', 'send-invoice', (event) => {
+    if (typeof orderOf(event).cents !== 'number') throw permanentError('not a number')
+    charged.push(event.data)
+  })
+  const incident = await openIncident({ shop: { handlers: [charge] } })
+  await incident.write({ type: 'order.paid', data: { orderId: 1, cents: '5' } })
+  await incident.run()
+
+  const corrected = { orderId: 1, cents: 5 }
+  for (const data of [corrected, corrected]) await incident.write({ type: 'order.paid', data })
+  await incident.relayPending()
+
+  await incident.repairDuplicates('')
+  await incident.run(HOUR)
+  expect(charged).toEqual([corrected])
 })
 
 it.each([
@@ -361,8 +427,8 @@ it.each([
     await incident.follow('search', { 'order.paid': 'order.late' })
     expect(incident.events().map((event) => event.state)).toEqual(['relayed', state])
     const [original, duplicate = ''] = incident.events().map(({ id }) => id)
-    await incident.confirm('discard duplicates')
-    expect(incident.ids()).toEqual([])
+    await incident.follow('list duplicates')
+    expect(incident.copies()).toEqual([])
     const command = page.match(/`(discard <id> .*?)`/)?.[1] ?? ''
     expect(await incident.paste(`npx dynamodb-outbox ${command.replace('<id>', duplicate)} --yes`)).toMatchObject({
       code: 0,
@@ -384,33 +450,39 @@ it.each([
 
 it('keeps the right one of two copies in each state, and never takes a timer or another source for a copy', async () => {
   const incident = await openIncident({ shop: { handlers: [on('order.paid', 'send-invoice', () => {})] } })
-  const inState = (state: string, more = {}) => ({ handlers: [{ name: 'shop/send-invoice', state, ...more }] })
-  const [queued, turn] = [inState('not started'), { at: 1 }]
-  const cases: [older: object, newer: object, discarded: 'older' | 'newer' | 'neither'][] = [
+  const inState = (state: string, more = {}) => ({
+    handlers: [{ name: 'shop/send-invoice', state, changed: 1, ...more }],
+  })
+  const [queued, turn] = [inState('not started', { changed: undefined }), { at: 1 }]
+  const cases: [older: object, newer: object, listed: 'older' | 'newer' | 'neither'][] = [
     [queued, queued, 'newer'],
-    [inState('skipped'), queued, 'older'],
-    [inState('discarded'), queued, 'older'],
+    [inState('skipped'), queued, 'neither'],
+    [inState('discarded'), queued, 'neither'],
     [inState('handled', { declined: true }), queued, 'neither'],
     [inState('parked'), inState('retrying'), 'older'],
     [inState('waiting', { turn }), inState('retrying'), 'older'],
     [queued, inState('waiting', { turn, pages: 1 }), 'older'],
     [inState('retrying'), inState('waiting', { turn, pages: 1 }), 'older'],
     [inState('retrying'), inState('handled'), 'older'],
-    [inState('handled'), inState('handled'), 'neither'],
-    [{ handlers: [] }, inState('retrying'), 'older'],
-    [{ handlers: [], state: 'discarded' }, queued, 'older'],
-    [queued, { handlers: [{ name: 'a/fan-out', state: 'waiting', pages: 1 }, ...queued.handlers] }, 'older'],
+    [inState('handled'), inState('handled'), 'newer'],
+    [{ handlers: [] }, inState('retrying'), 'neither'],
+    [{ handlers: [], state: 'discarded' }, queued, 'neither'],
+    [queued, { handlers: [{ name: 'a/fan-out', state: 'waiting', pages: 1 }, ...queued.handlers] }, 'newer'],
     [queued, { ...queued, timer: 'unpaid' }, 'neither'],
     [queued, { ...queued, source: 'other' }, 'neither'],
     [queued, { ...queued, body: undefined }, 'neither'],
   ]
   const events = cases.flatMap(([older, newer], orderId) => {
-    const common = { source: 'shop', type: 'order.paid', body: JSON.stringify({ data: { orderId } }) }
-    return Object.entries({ older, newer }).map(([age, own]) => ({ id: `${orderId}-${age}`, ...common, ...own }))
+    return Object.entries({ older, newer }).map(([age, own]) => {
+      const names = { source: Object(own).source ?? 'shop', type: 'order.paid' }
+      const body = JSON.stringify({ ...names, data: { orderId } })
+      return { id: `${orderId}-${age}`, ...names, created: incident.from, body, ...own }
+    })
   })
   incident.save(events)
-  await incident.follow('discard duplicates', { xargs: ': xargs' })
-  expect(incident.ids()).toEqual(cases.flatMap(([, , age], n) => (age === 'neither' ? [] : `${n}-${age}`)))
+  await incident.follow('list duplicates')
+  const ids = incident.copies().map((line) => line.split(' ')[1])
+  expect(ids).toEqual(cases.flatMap(([, , age], n) => (age === 'neither' ? [] : `${n}-${age}`)))
 })
 
 it('selects a timer unless it has handlers, and all of them have run it', async () => {
@@ -447,9 +519,8 @@ it('does not keep a copy that was discarded in the outbox table, and never sent'
   const second = await incident.paid('twice')
   await incident.paid('twice')
 
-  await incident.follow('search')
+  await incident.repairDuplicates(`${ANY_GROUP} --ignore subject`)
   expect(incident.events().map(({ state }) => state)).toEqual(['relayed', 'discarded', 'pending', 'pending'])
-  await incident.confirm('discard duplicates')
   await incident.run(HOUR)
   expect(runs).toEqual([other, second])
 })
@@ -490,7 +561,7 @@ it('replays what a handler has skipped, also from a backlog, but nothing that it
 
   await incident.follow('search')
   await incident.follow('select skipped')
-  expect(incident.ids()).toEqual(skipped)
+  expect(incident.ids().sort()).toEqual(skipped.sort())
   expect((await incident.follow('replay')).words).toContain('Add --yes')
   await incident.confirm('replay')
   await incident.run(HOUR)
@@ -499,6 +570,28 @@ it('replays what a handler has skipped, also from a backlog, but nothing that it
   const invoiced = ['declined', 'paged', 'paged', 'swallowed', 'swallowed from the backlog', 'worked']
   expect(sent.sort()).toEqual(invoiced)
   expect(runs.sort()).toEqual([...invoiced, 'free after', 'free before'].sort())
+})
+
+it('replays the skipped events of one transaction in order, although `xargs` splits them', async () => {
+  const runs: unknown[] = []
+  let isBad = true
+  const invoice = on('order.paid', 'send-invoice', ({ data }) => void (isBad || runs.push(data)))
+  const incident = await openIncident({ shop: { handlers: [invoice] } })
+  incident.skipTo(incident.from + MINUTE)
+  const steps = [1, 2, 3, 4, 5, 6]
+  const { events } = await incident.outbox.transact({
+    events: steps.map((data) => ({ source: 'shop', type: 'order.paid', group: 'ann', data })),
+  })
+  await incident.run(MINUTE)
+  isBad = false
+
+  await incident.follow('search')
+  await incident.follow('select skipped')
+  expect(incident.ids()).toEqual(events.map(({ id }) => id))
+
+  await incident.follow('replay', { '-n 1000': '-n 4', ' < ids.txt': ' --yes < ids.txt' })
+  await incident.run(HOUR)
+  expect(runs).toEqual(steps)
 })
 
 it('corrects wrong data once for each subscriber, and a replay of the wrong event alone brings it back', async () => {
@@ -599,6 +692,42 @@ it('moves timers, although one fires during the pause, and each handler runs onl
   expect(runs.sort()).toEqual(byBoth('after', 'before', 'named', 'new fires in the pause', 'new still scheduled'))
 })
 
+it('restores the keyed follow-up event of a wrong timer that one handler had run', async () => {
+  const sent: unknown[] = []
+  const email = { source: 'shop', type: 'mail.requested' }
+  const events = [
+    { ...email, key: 'canceled/1', data: 'with a key' },
+    { ...email, data: 'without a key' },
+  ]
+  const send = on('mail.requested', 'send', ({ data }) => void sent.push(data))
+  const incident = await openIncident({
+    shop: { handlers: [on('order.unpaid', 'cancel', (_, ctx) => ctx.commit([], { events }))] },
+    mail: { handlers: [on('order.unpaid', 'remind', () => {}), send] },
+  })
+  const fire = async (deliverAt: number): Promise<void> => {
+    await incident.write({ type: 'order.unpaid', timer: 'unpaid/1', deliverAt })
+    incident.skipTo(deliverAt + MINUTE)
+    await incident.fireTimers()
+  }
+  await incident.each('pause', 'mail')
+  incident.skipTo(incident.from)
+  await fire(incident.from + HOUR)
+
+  await incident.follow('select timers')
+  expect((await incident.confirm('discard timers')).words).toContain('discarded too: 2 mail.requested')
+  await incident.each('resume', 'mail')
+  await fire(incident.to)
+  expect(sent).toEqual(['without a key'])
+
+  await incident.follow('search', { 'order.paid': 'mail.requested' })
+  const keyed = incident.events().filter(({ key }) => key !== undefined)
+  expect(keyed).toMatchObject([{ handlers: [{ name: 'mail/send', state: 'discarded' }] }])
+  const command = page.match(/`(replay <id> .*?)`/)?.[1]?.replace('<id>', keyed[0]?.id ?? '')
+  expect(await incident.paste(`npx dynamodb-outbox ${command} --yes`)).toMatchObject({ code: 0 })
+  await incident.run(HOUR)
+  expect(sent).toEqual(['without a key', 'with a key'])
+})
+
 it.each([
   ['is cut', '--limit 2 --scan', 'The list is cut'],
   ['fails', '--from soon --scan', 'error: '],
@@ -614,11 +743,14 @@ it.each([
   await incident.follow('search')
   await incident.follow('select unwanted')
   expect(incident.ids()).toHaveLength(4)
+  await incident.listCopies(ANY_GROUP)
+  expect(incident.copies()).toHaveLength(3)
 
   expect((await incident.type('search', { '--scan': flags })).words).toContain(says)
   expect(incident.has('events.json')).toBe(false)
   const confirmed = { ' < ids.txt': ' --yes < ids.txt' }
-  await incident.type('discard duplicates', confirmed)
+  expect((await incident.listCopies(ANY_GROUP)).code).toBe(2)
+  await incident.discardCopies()
   for (const [select, repair] of [
     ['select unwanted', 'discard unwanted'],
     ['select skipped', 'replay'],

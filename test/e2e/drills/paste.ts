@@ -21,7 +21,7 @@ export async function openShell({ env, clock, system }: Awaited<ReturnType<typeo
     (one) => `${one.name}=${one.ledgerTable},${one.queueUrl},${one.deadLetterQueueUrl}`,
   )
   const where = `--outbox-table ${system.outboxTable} --consumer ${specs.join(' ')}`
-  const npx = `#!/bin/sh\n[ "$1" = dynamodb-outbox ] && shift && exec ${COMMAND.map(shellQuote).join(' ')} "$@" ${where}\n`
+  const npx = `#!/bin/sh\n[ "$1" = --loglevel=warn ] && shift\n[ "$1" = dynamodb-outbox ] && shift && exec ${COMMAND.map(shellQuote).join(' ')} "$@" ${where}\n`
   await writeFile(join(folder, 'npx'), npx, { mode: 0o755 })
 
   /** Fails if the shell lacks a program, or `grantOperate` does not allow a request. `words` is all that was printed. */

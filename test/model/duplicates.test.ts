@@ -1,0 +1,125 @@
+import { expect, it } from 'vitest'
+import { seededRandom } from '../../src/cli/demo/chance.ts'
+import { on, permanentError, retryLater } from '../../src/consumer/index.ts'
+import { stopListed } from '../../src/ops/dead-letters/discard-listed.ts'
+import { redrive } from '../../src/ops/index.ts'
+import { searchEvents } from '../../src/ops/replay/search-events.ts'
+import { createResumption } from '../../src/ops/stored-messages/resumption.ts'
+import { checkSystem } from '../../src/ops/system.ts'
+import { addOne } from '../../src/ops/tally.ts'
+import { listDuplicates } from '../support/list-duplicates.ts'
+import { HOUR, openWiredShop, WHY, type WiredShop } from '../support/wired-shop.ts'
+import { seeds } from './runs.ts'
+
+/* Repairs random histories as "Events are duplicates" in docs/operate/bad-release.md says. */
+
+type Role = { readonly name: string; readonly takes: string[]; readonly writes?: string; readonly pages?: number }
+
+const TYPES = ['order', 'invoice', 'item', 'label']
+const ORDERS = ['a', 'b', 'c', 'd']
+const CONSUMERS: Record<string, readonly Role[]> = {
+  shop: [
+    { name: 'bill', takes: ['order'], writes: 'invoice' },
+    { name: 'pack', takes: ['item'], writes: 'label' },
+    { name: 'print', takes: ['label', 'invoice'] },
+  ],
+  store: [
+    { name: 'split', takes: ['order'], writes: 'item', pages: 3 },
+    { name: 'book', takes: TYPES },
+  ],
+}
+
+/** Names one page of one handler. Its follow-up event has this name as its data, so all wanted events differ. */
+const workOf = (data: unknown, handler: string, page: number): string => `${data} > ${handler} ${page}`
+
+/** All the work that one wanted event leads to. */
+function wantedWork(type: string, data: string): readonly string[] {
+  const roles = Object.values(CONSUMERS)
+    .flat()
+    .filter(({ takes }) => takes.includes(type))
+  return roles.flatMap(({ name, writes = 'nothing', pages = 1 }) => {
+    const own = Array.from({ length: pages }, (_, page) => workOf(data, name, page))
+    return [...own, ...own.flatMap((work) => wantedWork(writes, work))]
+  })
+}
+
+/** Writes one to three copies of each order, while handlers fail, wait and fall behind at random. */
+async function playIncident(seed: number) {
+  const random = seededRandom(seed)
+  const below = (limit: number): number => Math.floor(random() * limit)
+  const commits = new Map<string, number>()
+  const fifo = below(4) > 0
+  let faults: Error[] = []
+
+  const handlerOf = ({ name, takes, writes, pages = 1 }: Role) =>
+    on(
+      takes,
+      name,
+      async ({ data }, ctx) => {
+        const fault = faults[below(9)]
+        if (fault) throw fault
+
+        const page: number = ctx.cursor ?? 0
+        const work = workOf(data, name, page)
+        const events = writes === undefined ? [] : [{ source: 'shop', type: writes, data: work }]
+        await ctx.commit([], { events, ...(pages > 1 && { next: page + 1 < pages && page + 1 }) })
+        addOne(commits, work)
+      },
+      fifo && below(2) === 0 ? { onDeadLetter: 'hold' } : {},
+    )
+  const each = Object.fromEntries(
+    Object.entries(CONSUMERS).map(([name, roles]) => [name, { handlers: roles.map(handlerOf) }]),
+  )
+  const shop = openWiredShop({ consumers: Object.keys(CONSUMERS), each, fifo, seed })
+
+  // The first order has a finished original, and the consumers have stored their handlers.
+  await shop.write({ type: 'order', data: ORDERS[0], group: 'g0' })
+  await shop.run(HOUR)
+
+  const from = shop.clock.now()
+  const unwritten = ORDERS.flatMap((order) => Array.from({ length: 1 + below(3) }, () => order))
+  faults = [permanentError('refused'), new Error('down'), retryLater({ seconds: 600 })]
+  while (unwritten.length > 0) {
+    const [data] = unwritten.splice(below(unwritten.length), 1)
+    await shop.write({ type: 'order', data, group: `g${below(6)}` })
+    for (let turns = below(4); turns > 0; turns -= 1) {
+      await shop.relayPending()
+      await shop.deliver(1 + below(4))
+    }
+    shop.skip(1 + below(3000))
+  }
+  faults = []
+
+  return { shop, commits, from }
+}
+
+async function discardCopies(shop: WiredShop, from: number, types: readonly string[]): Promise<void> {
+  const found = await searchEvents(checkSystem('search', shop.direct), { data: true, limit: 1000 })
+  const events = found.events.filter(({ type = '' }) => types.includes(type))
+  const { code, lines, err } = listDuplicates({ events }, { from, to: shop.clock.now() }, '--ignore', 'partitionkey')
+  expect(code, err).toBe(0)
+
+  const copies = lines.map((line) => line.split(' '))
+  for (const [handler, own] of Map.groupBy(copies, ([name = '']) => name)) {
+    const ids = own.map(([, id = '']) => id)
+    const options = { ...WHY, handler, onEstimate: () => true }
+    const { summary } = await stopListed(shop.direct, { ids }, options, createResumption(), 'unfinished')
+    expect(summary.problems).toBeUndefined()
+  }
+}
+
+it.for(seeds(30))('the repair of duplicates loses no work, and repeats none (seed %i)', async (seed) => {
+  const { shop, commits, from } = await playIncident(seed)
+  const wanted = ORDERS.flatMap((order) => wantedWork('order', order))
+  // Work that was done twice before the repair stays so.
+  const expected = new Map(wanted.map((work) => [work, commits.get(work) ?? 1]))
+
+  await discardCopies(shop, from, ['order'])
+  await discardCopies(shop, from, TYPES)
+  await shop.run(HOUR)
+  await redrive(shop.direct, { ...WHY, select: { all: true } })
+  await shop.run(HOUR)
+
+  expect(commits).toEqual(expected)
+  expect(await shop.listed()).toEqual([])
+})
