@@ -24,10 +24,13 @@ const nothing = async (): Promise<void> => {}
 type Hooks = Partial<Record<'before' | 'meanwhile' | 'repeat', () => Promise<unknown>>>
 
 describe('restoring the outbox table', () => {
-  /** Plays the first four steps, with a backup that is 17 minutes old. Returns the timers that are lost. */
+  /** `deployed` runs when the stack uses the restored table, but before anything is started again. */
+  type OutboxHooks = Hooks & { readonly deployed?: () => Promise<unknown> }
+
+  /** Plays the first six steps, with a backup that is 17 minutes old. Returns the timers that are lost. */
   async function restore(
     shop: Shop,
-    { before = nothing, meanwhile = nothing, repeat = nothing }: Hooks = {},
+    { before = nothing, meanwhile = nothing, repeat = nothing, deployed = nothing }: OutboxHooks = {},
     stopsSweeper = true,
   ) {
     const page = await shop.read('operate/restore.md#restore-the-outbox-table')
@@ -52,6 +55,7 @@ describe('restoring the outbox table', () => {
     shop.table('restored', 'outbox', backup)
     await repeat()
     await shop.deploy({ outboxTable: 'restored' })
+    await deployed()
     const unfired = shop
       .table('outbox')
       .items()
@@ -128,6 +132,33 @@ describe('restoring the outbox table', () => {
     page.says('If a moved timer has fired since, cancel it instead')
     await shop.redriveAndFinish()
     expect(shop.record.effects.filter(({ text }) => text === 'remind moved')).toHaveLength(effects)
+  })
+
+  it.each([
+    ['sends no erased data, if `forget` is repeated before the restart', true],
+    ['otherwise sends it, although no handler runs a forgotten or discarded event', false],
+  ])('%s', async (_, repeats) => {
+    const shop = openShop(SEED)
+    const page = await shop.read('operate/restore.md#restore-the-outbox-table')
+    const timer = (name: string) => eventOf('order.reminder', { name, n: 0 }, { deliverAt: shop.now() + 10 * MINUTE })
+    const forget = () => page.type(`forget ${idOf(shop, 'forgotten')} --undelivered --yes`)
+
+    page.says('Repeat each `forget` since the restore point, before you start anything')
+    await restore(shop, {
+      before: () => shop.perform(() => shop.publish(timer('forgotten'), timer('discarded'))),
+      meanwhile: async () => {
+        await forget()
+        await shop.type(`discard ${idOf(shop, 'discarded')} --unfinished --reason test --yes`)
+      },
+      deployed: repeats ? forget : nothing,
+    })
+    await shop.redriveAndFinish()
+
+    const rows = shop.table('restored').items()
+    const row = rows.find(({ id }) => id?.S === idOf(shop, 'forgotten'))
+    expect(row).toHaveProperty(repeats ? 'forgotten' : 'sent')
+    expect(row).not.toHaveProperty(repeats ? 'sent' : 'forgotten')
+    expect(shop.record.effects.filter(({ text }) => /forgotten|discarded/.test(text))).toEqual([])
   })
 
   /** Moves 60 timers, so that one is due every five seconds from step 1 on. Returns how often each has fired. */
