@@ -20,10 +20,10 @@ const FLAGS: Record<string, unknown> = JSON.parse(
  * in one step.
  */
 export function ensureBundles(): void {
-  if (
-    ['relay', 'sweeper', 'all-destinations', 'verifier'].every((name) => existsSync(`dist/functions/${name}/index.mjs`))
-  )
-    return
+  const isBuilt = (name: string): boolean =>
+    ['index.mjs', 'package-lock.json'].every((file) => existsSync(`dist/functions/${name}/${file}`))
+  if (['relay', 'sweeper', 'all-destinations', 'verifier'].every(isBuilt)) return
+
   const { status, stderr } = spawnSync(process.execPath, ['functions/build.ts', '--quiet'], { encoding: 'utf8' })
   if (status !== 0) throw new Error(`functions/build.ts failed: ${stderr}`)
 }
