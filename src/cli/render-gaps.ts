@@ -23,18 +23,20 @@ export function describeSearchGaps({ absent, writtenBefore }: FilterGaps): Block
 
 export function describeReplayGaps(
   { absent, writtenBefore, sentAfter }: FilterGaps,
-  { group, missing }: ReplayOptions,
+  { group, missing, withEvents, withDiscarded }: ReplayOptions,
 ): Block {
   // Only the selected groups were read, so their names may be the mistake.
   const absentInGroups = Object.keys(absent).length > 0 && `! Nothing matches${asFlags({ ...absent, group })}.`
+  const flags = asFlags({ missing, 'with-events': withEvents, 'with-discarded': withDiscarded })
+  const byId = flags === '' ? 'by id' : `by id, with${flags}`
 
   return [
     group === undefined ? unmatchedHints(absent, 'repeat') : absentInGroups,
     writtenBefore &&
-      `${leftOutText(writtenBefore)} Use \`search ${fromOldest(writtenBefore)}\`, and replay the affected events by id${missing ? ', with --missing' : ''}. An earlier --from can repeat correct work.`,
+      `${leftOutText(writtenBefore)} Use \`search ${fromOldest(writtenBefore)}\`, and replay the affected events ${byId}. An earlier --from can repeat correct work.`,
     sentAfter &&
       !missing &&
-      `! Included: ${pluralize(sentAfter.count, 'event')} written in the period but sent after it, whose work may be correct. ${oldestText(sentAfter)} To leave such events out, use \`search\`, and replay only the affected events by id.`,
+      `! Included: ${pluralize(sentAfter.count, 'event')} written in the period but sent after it, whose work may be correct. ${oldestText(sentAfter)} To leave such events out, use \`search\`, and replay only the affected events ${byId}.`,
   ]
 }
 

@@ -1,8 +1,8 @@
 import { formatTime, shellQuote } from '../ops/format.ts'
 import { expiredEventsText, HORIZON_SLACK_MS, readHorizon } from '../ops/replay/dynamo-horizon.ts'
 import type { ListedReplay } from '../ops/replay/dynamo-replay-record.ts'
-import type { ReplayObserver, ReplayOptions } from '../ops/replay/replay.ts'
-import type { PassFacts } from '../ops/replay/send-all.ts'
+import type { ReplayOptions } from '../ops/replay/replay.ts'
+import type { ReplayObserver } from '../ops/replay/send-all.ts'
 import { readRelatedReplays } from '../ops/replay/unfinished.ts'
 import type { CheckedSystem } from '../ops/system.ts'
 import type { WiredConsumer } from '../ops/wiring/wiring.ts'
@@ -28,7 +28,7 @@ export function watchReplay(io: Io, system: CheckedSystem, request: ReplayOption
   const isEstimate = dryRun && !scan && group === undefined
   const emptyPeriod = emptyPeriodNotice(request, system.clock.now())
   const unsaid: Block[] = []
-  let firstPass: PassFacts | undefined
+  const seen = { finished: false, missing: false, gaps: false }
 
   const say = (notice: Block): void => {
     if (dryRun) unsaid.push(notice)
@@ -43,19 +43,24 @@ export function watchReplay(io: Io, system: CheckedSystem, request: ReplayOption
     if (isEstimate || !missing) say(await readHorizonNotice(system, consumer, request))
   }
 
-  const onPass = (facts: PassFacts): void => {
-    if (firstPass) return
-    firstPass = facts
+  const onChosen: ReplayObserver['onChosen'] = (handlers) => {
+    const isFinished = handlers.some(({ hasFinished }) => hasFinished)
+    if (isFinished && !seen.finished && missing && !withEvents) say(MISSING_SKIPS)
 
-    if (facts.gaps && !emptyPeriod) say(describeReplayGaps(facts.gaps, request))
-    if (facts.hasFinished && missing && !withEvents) say(MISSING_SKIPS)
+    seen.finished ||= isFinished
+    seen.missing ||= handlers.some(({ isMissing }) => isMissing)
+  }
+
+  const onGaps: ReplayObserver['onGaps'] = (gaps) => {
+    if (!seen.gaps && !emptyPeriod) say(describeReplayGaps(gaps, request))
+    seen.gaps = true
   }
 
   return {
-    observer: { onStart, onPass },
+    observer: { onStart, onChosen, onGaps },
     unsaid,
     isPeriodEmpty: emptyPeriod !== undefined,
-    hasMissing: () => firstPass?.hasMissing === true,
+    hasMissing: () => seen.missing,
   }
 }
 

@@ -1,8 +1,7 @@
 import type { Command } from 'commander'
 import { omitUndefined } from '../../base/options.ts'
-import { formatDuration } from '../../ops/format.ts'
-import { readKeepSeconds } from '../../ops/replay/stale-start.ts'
-import { type CheckedSystem, checkSystem } from '../../ops/system.ts'
+import { readHorizonText } from '../../ops/replay/dynamo-horizon.ts'
+import { checkSystem } from '../../ops/system.ts'
 import { createTally } from '../../ops/tally.ts'
 import { AFTER_SECONDS } from '../../ops/verify/context.ts'
 import { checkVerify, type VerifyOptions, verify } from '../../ops/verify/verify.ts'
@@ -93,12 +92,6 @@ export function verifyCommand(io: Io): Command {
     .option('--except <consumer>', 'do not check this consumer; can be repeated', collect)
     .option('--per-second <events>', 'with --repair: send at most this many events per second; default: 100')
   return addConfirmOptions(command)
-}
-
-/** Says how far back `verify` sees, unless `keepRelayed` cannot be read. */
-async function readHorizonText(system: CheckedSystem): Promise<string | undefined> {
-  const seconds = await readKeepSeconds(system).catch(() => undefined)
-  return seconds === undefined ? undefined : `The outbox goes back ${formatDuration(seconds * 1000)}.`
 }
 
 function actionOf({ repair, accept, yes, reason }: Options): 'repair' | 'accept' | undefined {

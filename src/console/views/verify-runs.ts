@@ -1,4 +1,5 @@
 import { checkOptions, checkRange, invalidSetting, omitUndefined } from '../../base/options.ts'
+import { readHorizonText } from '../../ops/replay/dynamo-horizon.ts'
 import type { ScanEstimate } from '../../ops/store/scan.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { AFTER_SECONDS } from '../../ops/verify/context.ts'
@@ -13,6 +14,8 @@ export type VerifyRun = {
   /** When the run ended. Once this is set, so is either `result` or `error`. */
   readonly ended?: number
   readonly result?: VerifyResult
+  /** A sentence that says how far back the check sees. */
+  readonly horizon?: string | undefined
   readonly error?: string
 }
 
@@ -66,7 +69,8 @@ export function createVerifyRuns(
       // Like the command without --after-seconds, the default check compares recent events with their queues.
       const age = act === undefined && afterSeconds === AFTER_SECONDS.default ? {} : { afterSeconds }
       const result = await verify(system, { ...age, signal, onProgress, onEstimate: () => true, ...act })
-      note({ result, ended: system.clock.now() })
+      const horizon = signal.aborted ? undefined : await readHorizonText(system)
+      note({ result, horizon, ended: system.clock.now() })
       return result
     } catch (error) {
       note({ error: explain(error), ended: system.clock.now() })

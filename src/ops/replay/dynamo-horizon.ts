@@ -21,6 +21,12 @@ export function expiredEventsText({ at, keepMs }: Pick<TtlHorizon, 'at' | 'keepM
   return `events that were sent before ${formatTime(at)}: the outbox table keeps them for only ${formatDuration(keepMs)} (keepRelayed). Look in your own tables or logs`
 }
 
+/** Says how far back `verify` sees, unless `keepRelayed` cannot be read. */
+export async function readHorizonText(system: CheckedSystem): Promise<string | undefined> {
+  const seconds = await readKeepSeconds(system).catch(() => undefined)
+  return seconds === undefined ? undefined : `The outbox goes back ${formatDuration(seconds * 1000)}.`
+}
+
 /**
  * Finds the time before which TTL may have deleted outbox rows. `hidesEvents` is true if the replay starts before that
  * time, and the system already existed then.

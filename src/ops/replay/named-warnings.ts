@@ -95,5 +95,5 @@ function unfinishedWarning(replay: ListedReplay, handler: string): string | unde
   const { name, round, by, ended, named, command } = replay
   if (ended !== undefined || named !== undefined || name.includes(' ')) return undefined
   if (command !== undefined && !replaysTo(replay, handler)) return undefined
-  return `The replay that ${shellQuote(by)} began at ${formatTime(round)} is not finished, and ${command === undefined ? 'may include' : 'includes'} ${handler}. When it is resumed, these events can run twice or out of order. Finish it first: \`status\` shows how.`
+  return `The replay that ${shellQuote(by)} began at ${formatTime(round)} is not finished, and ${command === undefined ? 'may include' : 'includes'} ${handler}. When it is resumed, these events can run twice or out of order. If you still need it, finish it first: \`status\` shows how. Do not resume it if it was too wide, or if you have started it over.`
 }

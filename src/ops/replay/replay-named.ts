@@ -21,7 +21,7 @@ import { type SendContext, sendAll } from './send-all.ts'
 import { commandOf } from './unfinished.ts'
 import { walkNamed } from './walk-named.ts'
 
-type Target = Pick<SendContext, 'consumer' | 'relays' | 'unchecked' | 'onPass'>
+type Target = Pick<SendContext, 'consumer' | 'relays' | 'unchecked' | 'observer'>
 
 const ONLY_THE_REST =
   'Repeat only the names that were left out, for the handlers that did not get them. The others were sent, and --again would run them once more.'

@@ -8,7 +8,6 @@ import { estimateScan, type ScanEstimate } from '../store/scan.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
 import { type SkippedChecks, undefinedIfEmpty } from '../unchecked.ts'
 import { checkReceiver } from '../wiring/handler-names.ts'
-import type { WiredConsumer } from '../wiring/wiring.ts'
 import { filterWarnings } from './bypassed-filters.ts'
 import { checkNoHeldGroups } from './check-held-groups.ts'
 import { chooseUndiscarded } from './choose-handlers.ts'
@@ -26,7 +25,7 @@ import {
   type ReplayOptions,
 } from './replay-options.ts'
 import type { ReplaySummary } from './replay-summary.ts'
-import { type SendContext, sendAll } from './send-all.ts'
+import { type ReplayObserver, type SendContext, sendAll } from './send-all.ts'
 import { commandOf } from './unfinished.ts'
 
 export type { ReplayedEvent, ReplayOptions, ReplaySummary }
@@ -55,20 +54,14 @@ export async function replay(
   system: OutboxSystem,
   options: ReplayOptions,
 ): Promise<ReplaySummary & { readonly before: number }> {
-  return observeReplay(system, options, {})
-}
-
-/** How the CLI learns what its notices need. They stay out of the result, because a program may stop at any warning. */
-export type ReplayObserver = Pick<SendContext, 'onPass'> & {
-  /** Called before the replay of a source reads its first event, also for an estimate. */
-  readonly onStart?: (consumer: WiredConsumer) => Promise<void>
+  return observeReplay(system, options)
 }
 
 /** Runs {@link replay} with an observer. */
 export async function observeReplay(
   system: OutboxSystem,
   options: ReplayOptions,
-  observer: ReplayObserver,
+  observer?: ReplayObserver,
 ): Promise<ReplaySummary & { readonly before: number }> {
   const summary = await runReplay(system, options, observer)
   const deprecated = { life: summary.round, before: 0 }
@@ -81,7 +74,7 @@ export async function observeReplay(
 async function runReplay(
   system: OutboxSystem,
   options: ReplayOptions,
-  { onStart, onPass }: ReplayObserver,
+  observer?: ReplayObserver,
 ): Promise<ReplaySummary> {
   const checked = checkSystem('replay', system)
   checkReplay(checked, options)
@@ -95,16 +88,16 @@ async function runReplay(
   if (consumer && relays) warnings.push(...filterWarnings(consumer, relays, options))
   for (const warning of warnings) onWarning?.(warning)
   if (options.events !== undefined) {
-    const named = await replayNamed(checked, options, { consumer, relays, unchecked, onPass })
+    const named = await replayNamed(checked, options, { consumer, relays, unchecked, observer })
     return { ...named, ...omitUndefined({ warnings: undefinedIfEmpty([...warnings, ...(named.warnings ?? [])]) }) }
   }
-  if (consumer) await onStart?.(consumer)
+  if (consumer) await observer?.onStart(consumer)
   if (!(await mayRead(checked, options)))
     return { replayed: 0, left: 0, whole: false, ...omitUndefined({ warnings: undefinedIfEmpty(warnings) }) }
   if (consumer && !missing) await checkNoHeldGroups(checked, consumer, options)
   const repair = consumer && missing ? await chooseMissing(checked, consumer, options, unchecked) : undefined
   const choose = repair?.choose ?? (consumer && chooseUndiscarded(checked, consumer, options, unchecked))
-  const sending = { consumer, relays, choose, unchecked, onPass }
+  const sending = { consumer, relays, choose, unchecked, observer }
   const summary = await (options.dryRun ? sendAll : sendRecorded)(checked, options, sending)
   const doubts = repair?.doubts()
   warnings.push(...(summary.warnings ?? []), ...(doubts?.warnings ?? []))

@@ -21,14 +21,17 @@ import { createCallbackSender, createQueueSender } from './replay-target.ts'
 import { watchMatches } from './unmatched.ts'
 import { type Position, type Walk, walkTable } from './walk-table.ts'
 
-/** What one pass over the events has seen, for the notices of the CLI. It is not part of the library's result. */
-export type PassFacts = {
-  /** Whether a handler gets an event that it has finished before. Unlike `repeated`, this also covers `missing`. */
-  readonly hasFinished: boolean
-  /** Whether a handler gets an event that `missing` would send too. */
-  readonly hasMissing: boolean
-  /** Undefined unless the pass has read a source from start to end. */
-  readonly gaps: FilterGaps | undefined
+/**
+ * How the CLI learns what its notices need. They stay out of the result, because a program may stop at any warning. A
+ * replay that counts before it sends reports both passes.
+ */
+export type ReplayObserver = {
+  /** Called before the replay of a source reads its first event, also for an estimate. */
+  readonly onStart: (consumer: WiredConsumer) => Promise<void>
+  /** Called before an event is sent or counted, with the handlers that will run it, if all their states are known. */
+  readonly onChosen: (handlers: HandlerChoice['subscribers']) => void
+  /** Called after a pass that has read a source from start to end. */
+  readonly onGaps: (gaps: FilterGaps) => void
 }
 
 export type SendContext = {
@@ -41,7 +44,7 @@ export type SendContext = {
   /** The stored record of this replay, with its id (`round`) and checkpoint. Absent in a dry run. */
   readonly record?: ReplayRecord
   readonly start?: Position | undefined
-  readonly onPass?: ((facts: PassFacts) => void) | undefined
+  readonly observer: ReplayObserver | undefined
   /** Visits the rows. Default: those that the filters select. */
   readonly walk?: (system: CheckedSystem, options: ReplayOptions, walk: Walk) => Promise<boolean>
 }
@@ -52,7 +55,7 @@ export async function sendAll(
   options: ReplayOptions,
   sending: SendContext,
 ): Promise<ReplaySummary> {
-  const { consumer, relays, choose, unchecked, record, start, onPass, walk = walkTable } = sending
+  const { consumer, relays, choose, unchecked, record, start, observer, walk = walkTable } = sending
   const { perSecond = PER_SECOND.default, missing, withEvents, onSent } = options
   const stop = new AbortController()
   const signal = AbortSignal.any([stop.signal, options.signal ?? stop.signal])
@@ -71,7 +74,6 @@ export async function sendAll(
   const retention = watchRetention(isNamed)
   let sentElsewhere = 0
   const writtenAgain = { known: 0, unknown: 0 }
-  const seen = { hasFinished: false, hasMissing: false }
 
   /**
    * Whether the handler may subscribe to this event type. If it does not, the consumer drops the replayed event. If the
@@ -84,7 +86,7 @@ export async function sendAll(
     return typesOfHandler(consumer, name)?.includes(type) ?? true
   }
   const isTaken = (type: string): boolean => options.handlers?.some((name) => mayTake(name, type)) ?? true
-  const filterGaps = onPass && !isNamed && start === undefined ? watchFilterGaps(options, isTaken) : undefined
+  const filterGaps = observer && !isNamed && start === undefined ? watchFilterGaps(options, isTaken) : undefined
   const leave = (reason: LeftOut): void => {
     counts.left += 1
     leftBecause[reason] = (leftBecause[reason] ?? 0) + 1
@@ -98,6 +100,12 @@ export async function sendAll(
     return true
   }
   const sendRow = async (row: DeliveredRow, { subscribers }: HandlerChoice): Promise<boolean> => {
+    const { id, type } = identityOf(row)
+    const running = subscribers.filter(({ name }) => mayTake(name, type))
+    const isOld = isForgotten?.(row.first) === true
+    const isUnknown = running.some(({ state }) => state === 'unknown' || (state === 'none' && isOld))
+    if (!isUnknown) observer?.onChosen(running)
+
     await pace()
     if (signal.aborted) return false
     const handlers = subscribers.map(({ name }) => name)
@@ -106,10 +114,6 @@ export async function sendAll(
       listing.notSent(row, handlers, 'refused')
     } else {
       counts.replayed += 1
-      const { id, type } = identityOf(row)
-      const running = subscribers.filter(({ name }) => mayTake(name, type))
-      const isOld = isForgotten?.(row.first) === true
-      const isUnknown = running.some(({ state }) => state === 'unknown' || (state === 'none' && isOld))
       if (running.length === 0 && subscribers.length > 0) counts.notTaken += 1
       else {
         retention.notice(row)
@@ -121,8 +125,6 @@ export async function sendAll(
       }
       if (consumer && relays && running.length > 0 && wasSentElsewhere(row, relays, consumer)) sentElsewhere += 1
       if (!missing && (isUnknown || running.some(({ hasFinished }) => hasFinished))) counts.repeated += 1
-      seen.hasFinished ||= running.some(({ hasFinished }) => hasFinished)
-      seen.hasMissing ||= !isUnknown && running.some(({ isMissing }) => isMissing)
       if (running.some(({ hasCursor }) => hasCursor)) counts.resumed += 1
       if (withEvents && running.some(({ followUps }) => followUps === 'written')) writtenAgain.known += 1
       else if (withEvents && (isUnknown || running.some(({ followUps }) => followUps === 'unknown')))
@@ -164,7 +166,7 @@ export async function sendAll(
     start,
     ...(record && { save: (position) => noteProgress(system, record, position) }),
   })
-  onPass?.({ ...seen, gaps: whole ? filterGaps?.gaps() : undefined })
+  if (whole && filterGaps) observer?.onGaps(filterGaps.gaps())
 
   const { replayed, left, tooOld, mayRepeatEvents, notTaken, repeated, resumed } = counts
   const warnings = [

@@ -4,6 +4,9 @@ import { systemClock } from '../../../src/base/clock.ts'
 import { on, permanentError } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import { type ReplayOptions, replay } from '../../../src/ops/index.ts'
+import { readHorizonText } from '../../../src/ops/replay/dynamo-horizon.ts'
+import { observeReplay } from '../../../src/ops/replay/replay.ts'
+import { checkSystem } from '../../../src/ops/system.ts'
 import { createSweeper } from '../../../src/relay/index.ts'
 import { heartbeatUpdate } from '../../../src/table/heartbeat.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
@@ -127,6 +130,29 @@ describe('an unfinished replay', () => {
     },
   )
 
+  it('blames no name that only its earlier part had', async () => {
+    const shop = await openShop()
+    await shop.order(3)
+    await shop.interrupt(3, { group: 'ann' })
+
+    const { said } = await shop.type(`${REPLAY} --group ann --yes`)
+    expect(said).toContain('! This continues')
+    expect(said).not.toContain('Nothing matches')
+  })
+
+  it('is named for each of its handlers, with its operator as text, unless it had --missing', async () => {
+    const shop = await openShop()
+    await shop.order(1)
+    for (const key of ['a', 'b', 'c']) await shop.write({ key, group: 'ann' })
+    await shop.relayPending()
+    await shop.interrupt(1, { missing: true })
+    expect((await shop.type(REPLAY)).said).not.toContain('unfinished')
+
+    await shop.interrupt(1, { handlers: ['shop/pay-later', 'shop/pay'], by: '$(ann)' })
+    for (const line of [REPLAY, `${REPLAY}-later --json`])
+      expect((await shop.type(line)).err).toContain("not continue the unfinished replay that '$(ann)' began")
+  })
+
   it('is not continued by the same relative time, which its handler is told for a day', async () => {
     const shop = await openShop()
     await shop.order(20)
@@ -207,6 +233,7 @@ describe('events that have expired', () => {
     const { code, said } = await shop.type(`${REPLAY} --yes`)
     expect([code, said]).toEqual([EXIT.ok, expect.stringMatching(/^1 event replayed/)])
     expect(said).not.toMatch(GONE)
+    expect(await readHorizonText(checkSystem('verify', shop.system))).toBeUndefined()
   })
 
   it('limit `verify`, which says how far back it sees', async () => {
@@ -275,6 +302,35 @@ describe('an event that was sent long after it was written', () => {
 
     for (const line of [`${REPLAY} --to 1d --missing`, `${REPLAY} --from 2d --to 1d`, REPLAY, 'search --to 1d'])
       expect((await type(`${line} --scan`)).said).not.toMatch(/included/i)
+  })
+
+  it('is repaired with the flags of the replay that reports it', async () => {
+    const { type } = await openPayday()
+
+    for (const period of ['--from 1d', '--to 1d'])
+      expect((await type(`${REPLAY} ${period} --with-events --scan`)).said).toContain('by id, with --with-events.')
+    expect((await type(`${REPLAY} --from 1d --missing --with-events --scan`)).said).toContain(
+      'by id, with --missing --with-events.',
+    )
+  })
+
+  it('is counted for several sources, types and handlers', async () => {
+    const { type } = await openPayday()
+    const all = `${REPLAY} --handler shop/pay-later --source other --from 1d --scan`
+
+    expect((await type(all)).said).toContain('! Not included: 4 events')
+    expect((await type(`${all} --type order.seen --type order.lost`)).said).toContain('! Not included: 1 event ')
+  })
+
+  it('is counted by its due time if its row does not say when it was sent', async () => {
+    const { type, scan, tableName } = await openPayday()
+    for (const { pk, sk } of await scan(tableName))
+      if (pk && sk)
+        await engine.client.send(
+          new UpdateItemCommand({ TableName: tableName, Key: { pk, sk }, UpdateExpression: 'REMOVE sent' }),
+        )
+
+    expect((await type(`${REPLAY} --from 1d --scan`)).said).toContain('! Not included: 2 events')
   })
 
   it('is counted once in a group, and only after a delay of a minute', async () => {
@@ -367,12 +423,25 @@ describe('--missing', () => {
     await shop.run()
     shop.queue.purge()
 
-    for (const line of [`${REPLAY} --scan`, `${REPLAY} --yes`, 'replay shop 1 --handler shop/pay']) {
+    for (const line of [`${REPLAY} --scan`, `${REPLAY} --yes`, 'replay shop 1 --handler shop/pay --yes']) {
       const { out, err } = await shop.type(`${line} --missing --json`)
-      expect(err).toContain(SKIPS)
+      expect(err.split(SKIPS)).toHaveLength(2)
       expect(out).not.toContain('repeated')
     }
     expect((await shop.type(`${REPLAY} --missing --with-events --scan`)).said).not.toContain(SKIPS)
+  })
+
+  it('tells the CLI of an event before it sends it, so that a warning leaves time for Ctrl-C', async () => {
+    const shop = await openShop()
+    await shop.order(1)
+    await shop.write({ key: 'lost' })
+    await shop.relayPending()
+    const stop = new AbortController()
+    const observer = { onStart: async () => {}, onChosen: () => stop.abort(), onGaps: vi.fn() }
+
+    const result = await observeReplay(shop.system, { ...OPTIONS, missing: true, signal: stop.signal }, observer)
+    expect(result).toMatchObject({ replayed: 0, whole: false })
+    expect(observer.onGaps).not.toHaveBeenCalled()
   })
 
   it('is advised only if it would send an event', async () => {

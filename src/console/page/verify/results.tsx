@@ -32,7 +32,7 @@ export function RunResult({ run, again }: { readonly run: VerifyRun; readonly ag
           {warning}
         </p>
       ))}
-      {result && <Counts result={result} afterSeconds={afterSeconds} />}
+      {result && <Counts result={result} run={run} />}
       {result?.repaired !== undefined && (
         <>
           {repairTexts({ ...result, repaired: result.repaired }, true).map((text) => (
@@ -57,10 +57,11 @@ export function RunResult({ run, again }: { readonly run: VerifyRun; readonly ag
   )
 }
 
-function Counts({ result, afterSeconds }: { readonly result: VerifyResult; readonly afterSeconds: number }) {
+function Counts({ result, run }: { readonly result: VerifyResult; readonly run: VerifyRun }) {
+  const { afterSeconds, horizon = '' } = run
   const { notes = [], unchecked } = result
   const lines = [
-    `${headline(result)} A delivery is one event for one consumer.`,
+    `${headline(result)} A delivery is one event for one consumer. ${horizon}`,
     ...countTexts(result, afterSeconds),
     ...notes,
     ...(result.young ? ['To look up the newest events too, for example after a purge, check events of any age.'] : []),

@@ -573,7 +573,9 @@ describe('a named replay warns', () => {
     await interrupt({ source: undefined as never, events: byKey([1, 2]) })
     expect(await warningsOf(shop, [3])).toBe('')
     await interrupt({})
-    expect((await send(shop, [3])).warnings).toEqual([expect.stringMatching(/not finished, and includes c\/pay\./)])
+    expect((await send(shop, [3])).warnings).toEqual([
+      expect.stringMatching(/not finished, and includes c\/pay\..* Do not resume it if it was too wide/),
+    ])
     await sendAll(shop)
     expect(await warningsOf(shop, [3])).toBe('')
     await shop.run()
