@@ -105,8 +105,7 @@ export async function actOnLetters(pass: ActionRun, act: HistoryEntry): Promise<
     throw error
   }
 
-  // No letter of an exact selection holds a group, so an error here leaves nothing to resume.
-  if (stored.isExact) await actOn(run, action, run.pending.takeAll())
+  if (stored.isExact) await actOn(run, action, run.pending.takeAll()).catch(giveUp)
   if (stored.isExact && dryRun) return { hidden: 0, leftover: 0 }
   const rest = await eachCopy(system, stored.letters, { ...pass, ...stored }, copies.visit).catch(giveUp)
   await actOn(run, action, run.pending.takeAll()).catch(giveUp)
@@ -219,7 +218,15 @@ function redriveAction(run: LetterRun, act: HistoryEntry): Action {
 function discardAction(run: LetterRun, act: HistoryEntry): Action {
   const { system, select, dryRun, signal, resumption, warnings, resolved } = run
   const errors: unknown[] = []
-  const discard = createDiscard(run, act, run.judge, (error) => errors.push(error))
+
+  // A retrying event can fail for the last time during this command, and then holds its group.
+  const newlyHeld: DeadLetter[] = []
+  const onNewHold = (letter: DeadLetter): void => {
+    newlyHeld.push(letter)
+    resumption.add([letter])
+  }
+  const discard = createDiscard(run, act, run.judge, (error) => errors.push(error), onNewHold)
+
   const isNamed = (select.ids ?? select.handler) !== undefined
   const refusal = ({ consumer }: DeadLetter): Resolution | undefined =>
     consumer === undefined && !isNamed ? FOREIGN_QUEUE : undefined
@@ -242,7 +249,8 @@ function discardAction(run: LetterRun, act: HistoryEntry): Action {
     diedAgain: () => false,
 
     // Resume the groups last. Otherwise their next events could fail in time for this command to discard them too.
-    afterAll: () => wakeSelected(run, run.stored, [...resolved.values()], signal?.aborted ? unresolved() : []),
+    afterAll: () =>
+      wakeSelected(run, run.stored, [...resolved.values(), ...newlyHeld], signal?.aborted ? unresolved() : []),
 
     // Resume the groups whose dead letters are already gone.
     afterError: () =>

@@ -22,13 +22,15 @@ const DENIED =
 /**
  * Creates the function that discards dead letters. A ledger row may have changed since it was listed, so right before
  * each write, the function asks `judge` whether the row is still selected. It passes errors to `onError`, so that
- * the other writes of a batch are awaited and reported.
+ * the other writes of a batch are awaited and reported. If a row has joined a hold since it was listed, `onNewHold` gets
+ * it before the write.
  */
 export function createDiscard(
   { system, unchecked }: SelectorOptions & { readonly unchecked: SkippedChecks },
   act: HistoryEntry,
   judge: Selector,
   onError: (error: unknown) => void,
+  onNewHold: (letter: DeadLetter) => void,
 ): ResolveLetters {
   const samples = new Map<string, Promise<ReadonlySet<string>>>()
   const retentions = new Map<string, Promise<number>>()
@@ -98,7 +100,14 @@ export function createDiscard(
     if (copy !== undefined) return discardCopy(letter, copy)
     const found = await readLedgerEntry(letter.ledger, letter)
     rememberBody(letter, found)
-    const takes = (current: LedgerEntry): boolean => judge(storedLetter(system, current)) === 'chosen'
+
+    const takes = (entry: LedgerEntry): boolean => {
+      const current = storedLetter(system, entry)
+      if (judge(current) !== 'chosen') return false
+
+      if (current.hold !== undefined && current.hold !== letter.hold) onNewHold(current)
+      return true
+    }
     return {
       outcome: found !== undefined && (await close(found, takes)) === 'closed' ? 'done' : 'left',
     }

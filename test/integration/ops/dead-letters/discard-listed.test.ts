@@ -101,6 +101,33 @@ it.for([true, false])('a plain discard by ids that fails halfway leaves no group
   expect(await shop.listed()).toEqual(['stays dead'])
 })
 
+it.for([false, true])('a discard resumes a group that became held while it ran (fails halfway: %s)', async (fails) => {
+  const shop = openWiredShop({ handler: { onDeadLetter: 'hold', maxAttempts: 2 } })
+  shop.failOnly('pay gone', 'pay other')
+  const [gone] = await shop.order(['gone', 'next'], 'g')
+  const [other] = await shop.order(['other'], 'h')
+  const writes =
+    (id: string): ReturnType<typeof asks> =>
+    (one) =>
+      asks('UpdateItem', id)(one) || asks('TransactWrite', id)(one)
+
+  let meanwhile: readonly string[] = []
+  const lastAttempt = async (): Promise<void> => {
+    await shop.run(HOUR)
+    meanwhile = await shop.listed()
+  }
+  shop.operator.once(writes(gone), precededBy(lastAttempt))
+  if (fails) shop.operator.always(writes(other), refused('AccessDeniedException'))
+
+  const discarding = discard(shop.system, { ...WHY, retrying: true, select: { ids: [gone, other] } })
+  const result = await discarding.catch((error: unknown) => error)
+  await shop.run(HOUR)
+
+  expect(meanwhile).toEqual(expect.arrayContaining(['gone dead', 'next parked']))
+  expect(shop.done).toEqual(['pay next'])
+  expect(result).toMatchObject(fails ? { name: 'AccessDeniedException' } : { done: 2, woken: 1 })
+})
+
 describe('a list without its follow-up events', () => {
   it('is stopped if it is dead, parked or queued, and its groups continue', async () => {
     const { shop, ids } = await openHeld()
@@ -142,6 +169,7 @@ describe('a list without its follow-up events', () => {
     const system = { ...shop.system, consumers: shop.system.consumers.slice(0, 1) }
 
     expect((await stopUnfinished(system, ids, { dryRun: true })).summary.stopped).toBe(false)
+    expect((await stop(system, ids, { handler: 'c/pay', dryRun: true })).summary.stopped).toBe(false)
     expect((await stopUnfinished(system, ids, { handler: 'c/typo' })).summary.stopped).toBe(false)
     expect((await stopUnfinished(system, ids, { handler: 'c/pay' })).summary).toMatchObject({ stopped: true, rows: 1 })
   })
