@@ -2,13 +2,14 @@ import { expect, it } from 'vitest'
 import { seededRandom } from '../../src/cli/demo/chance.ts'
 import { on, permanentError, retryLater } from '../../src/consumer/index.ts'
 import { stopListed } from '../../src/ops/dead-letters/discard-listed.ts'
-import { redrive } from '../../src/ops/index.ts'
+import { listDeadLetters, type OutboxSystem, redrive } from '../../src/ops/index.ts'
 import { searchEvents } from '../../src/ops/replay/search-events.ts'
 import { createResumption } from '../../src/ops/stored-messages/resumption.ts'
 import { checkSystem } from '../../src/ops/system.ts'
 import { addOne } from '../../src/ops/tally.ts'
 import { listDuplicates } from '../support/list-duplicates.ts'
-import { HOUR, openWiredShop, WHY, type WiredShop } from '../support/wired-shop.ts'
+import { HOUR, openWiredShop, WHY } from '../support/wired-shop.ts'
+import { openWiredWorkers } from '../support/wired-workers.ts'
 import { seeds } from './runs.ts'
 
 /* Repairs random histories as "Events are duplicates" in docs/operate/bad-release.md says. */
@@ -93,17 +94,24 @@ async function playIncident(seed: number) {
   return { shop, commits, from }
 }
 
-async function discardCopies(shop: WiredShop, from: number, types: readonly string[]): Promise<void> {
-  const found = await searchEvents(checkSystem('search', shop.direct), { data: true, limit: 1000 })
+async function discardCopies(
+  outbox: OutboxSystem,
+  from: number,
+  types: readonly string[],
+  ...flags: readonly string[]
+): Promise<void> {
+  const system = checkSystem('search', outbox)
+  const found = await searchEvents(system, { data: true, limit: 1000 })
   const events = found.events.filter(({ type = '' }) => types.includes(type))
-  const { code, lines, err } = listDuplicates({ events }, { from, to: shop.clock.now() }, '--ignore', 'partitionkey')
+  const period = { from, to: system.clock.now() + 1 }
+  const { code, lines, err } = listDuplicates({ events }, period, '--ignore', 'partitionkey', ...flags)
   expect(code, err).toBe(0)
 
   const copies = lines.map((line) => line.split(' '))
   for (const [handler, own] of Map.groupBy(copies, ([name = '']) => name)) {
     const ids = own.map(([, id = '']) => id)
     const options = { ...WHY, handler, onEstimate: () => true }
-    const { summary } = await stopListed(shop.direct, { ids }, options, createResumption(), 'unfinished')
+    const { summary } = await stopListed(outbox, { ids }, options, createResumption(), 'unfinished')
     expect(summary.problems).toBeUndefined()
   }
 }
@@ -114,12 +122,74 @@ it.for(seeds(30))('the repair of duplicates loses no work, and repeats none (see
   // Work that was done twice before the repair stays so.
   const expected = new Map(wanted.map((work) => [work, commits.get(work) ?? 1]))
 
-  await discardCopies(shop, from, ['order'])
-  await discardCopies(shop, from, TYPES)
+  await discardCopies(shop.direct, from, ['order'])
+  await discardCopies(shop.direct, from, TYPES)
   await shop.run(HOUR)
   await redrive(shop.direct, { ...WHY, select: { all: true } })
   await shop.run(HOUR)
 
   expect(commits).toEqual(expected)
   expect(await shop.listed()).toEqual([])
+})
+
+it('the repair stops queued copies with `--gets-all`, if they were not sent straight to a known queue', async () => {
+  const shop = openWiredShop()
+  shop.fix()
+  await shop.write({ data: 'a', group: 'g' })
+  await shop.run()
+
+  for (const data of ['a', 'b', 'b']) await shop.write({ data, group: 'g' })
+  await shop.relayPending()
+  const consumers = shop.direct.consumers.map((one) => ({ ...one, queueUrl: one.queueUrl.replace('c.fifo', 'x.fifo') }))
+
+  await discardCopies({ ...shop.direct, consumers }, 0, ['order.placed'], '--gets-all', 'c/pay')
+  const paid: unknown[] = []
+  shop.handle = ({ event }) => paid.push(event.data)
+  await shop.run(HOUR)
+
+  expect(paid).toEqual(['b'])
+})
+
+it('the repair keeps one of two dead letters that had no handler', async () => {
+  const shop = openWiredShop()
+  for (const group of ['g', 'h']) await shop.write({ type: 'order', data: 'a', group })
+  await shop.run(48 * HOUR)
+  expect(await shop.listed()).toHaveLength(2)
+
+  const paid: unknown[] = []
+  shop.deploy({ handlers: [on('order', 'pay', ({ data }) => void paid.push(data))] })
+  await shop.write({ type: 'order', data: 'b' })
+  await shop.run(HOUR)
+
+  await discardCopies(shop.direct, 0, ['order'])
+  await redrive(shop.direct, { ...WHY, select: { all: true } })
+  await shop.run(HOUR)
+
+  expect(paid).toEqual(['b', 'a'])
+})
+
+it('the repair lets each handler of a worker run one copy, also if it is repeated', async () => {
+  const world = openWiredWorkers()
+  let isBad = true
+  const handlers = ['pay', 'mail'].map((name) =>
+    world.handler(name, () => isBad && Promise.reject(new Error('refused')), { maxAttempts: 1 }),
+  )
+  const run = async (): Promise<readonly string[]> => {
+    const worker = world.start(handlers)
+    await world.drain()
+    await worker.stop()
+    return world.runs.splice(0).sort()
+  }
+
+  await world.write({ data: 'a', group: 'g' }, { data: 'a', group: 'h' })
+  await run()
+  await world.write(...['a', 'b', 'b'].map((data) => ({ data, group: 'g' })))
+  isBad = false
+
+  await world.answered(discardCopies(world.system, 0, ['order.placed']))
+  await world.answered(discardCopies(world.system, 0, ['order.placed']))
+  await world.answered(redrive(world.system, { ...WHY, select: { all: true } }))
+
+  expect(await run()).toEqual(['mail a', 'mail b', 'pay a', 'pay b'])
+  expect((await world.answered(listDeadLetters(world.system))).items).toEqual([])
 })

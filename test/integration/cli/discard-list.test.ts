@@ -334,6 +334,12 @@ describe.for(['--related', '--unfinished'])('`discard %s`', (flag) => {
 })
 
 describe('`discard --unfinished`', () => {
+  it('says in its help that it also takes events that have not failed', async () => {
+    const { out } = await runCommand(['discard', '--help'])
+
+    expect(out.replace(/\s+/g, ' ')).toMatch(/--unfinished [^-]*queued, running or between pages/)
+  })
+
   it('needs ids, and takes no filter but `--handler`', async () => {
     const shop = await openShop()
     const [id] = await shop.queued('a')

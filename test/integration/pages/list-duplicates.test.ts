@@ -69,6 +69,28 @@ it('keeps equal follow-up events of one event, unless the cause is ignored', () 
   expect(list(events, '--ignore', 'cause').lines).toEqual(queued('second'))
 })
 
+it('keeps what equal follow-up events of one event have caused', () => {
+  const orderOfTwoHats = (id: string) => [
+    event(id, 'order', { handlers: [] }),
+    ...[1, 2].map((n) => event(`${id}-item-${n}`, 'hat', { cause: id, handlers: [] })),
+    ...[1, 2].map((n) => event(`${id}-label-${n}`, 'label', { cause: `${id}-item-${n}` })),
+  ]
+
+  expect(list(orderOfTwoHats('a')).lines).toEqual([])
+  expect(list(['a', 'b'].flatMap(orderOfTwoHats)).lines).toEqual(queued('b-label-1', 'b-label-2'))
+})
+
+it('keeps as many equal follow-up events as the furthest copy of their cause has written', () => {
+  const orders = ['a', 'b', 'c'].map((id) => event(id, 'order', { handlers: [] }))
+  const hat = (id: string, more: object = {}) => event(id, 'hat', { cause: id[0], ...more })
+
+  const hats = ['a1', 'b1', 'b2', 'c1', 'c2'].map((id) => hat(id))
+  expect(list([...orders, ...hats]).lines).toEqual(queued('b1', 'c1', 'c2'))
+
+  const repaired = [hat('a1'), hat('b1', inState('discarded')), hat('b2', inState('handled'))]
+  expect(list([...orders, ...repaired]).lines).toEqual([])
+})
+
 it('keeps a copy that has begun, or else the lower sequence of a group', () => {
   const events = [
     event('queued', 1),
@@ -81,11 +103,12 @@ it('keeps a copy that has begun, or else the lower sequence of a group', () => {
   expect(list(events).lines).toEqual([...queued('queued'), 'shop/pay parked parked', ...queued('higher')])
 })
 
-it('lists nothing if the search is incomplete, or the period is invalid', () => {
+it('lists nothing if the search is incomplete, or a flag is invalid', () => {
   const events = [event('a', 1), event('b', 1)]
 
   expect(listDuplicates({ events, more: true }, PERIOD)).toEqual(refusal('not a complete list'))
   expect(list([event('a', 1, { body: undefined })])).toEqual(refusal('Search with --data'))
+  expect(list(events, '--ignore', 'sentAt')).toEqual(refusal('No event has "sentAt"'))
   expect(list(events, '--to', '2027-01-15T08:00:00')).toEqual(refusal('a time with a zone'))
   expect(listDuplicates({ events }, { from: 1, to: 1 })).toEqual(refusal('must be earlier'))
 })
