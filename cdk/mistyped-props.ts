@@ -21,6 +21,7 @@ export function checkProps(scope: IConstruct, owner: string, props: object, allo
 export function warnOfTypos(scope: IConstruct, props: object, allowed: AllowedProps): void {
   const values = new Map(Object.entries(props).filter(([, value]) => value !== undefined))
   const unset = Object.keys(allowed).filter((name) => !values.has(name))
+
   for (const name of values.keys()) {
     const meant = Object.hasOwn(allowed, name) ? undefined : unset.find((other) => isNear(name, other))
     if (meant === undefined) continue
@@ -38,6 +39,7 @@ function isNear(first: string, second: string): boolean {
   const b = second.toLowerCase()
   let same = 0
   while (same < a.length && a[same] === b[same]) same += 1
+
   const x = a.slice(same)
   const y = b.slice(same)
   const isSwap = x[0] === y[1] && x[1] === y[0] && x.slice(2) === y.slice(2)

@@ -14,6 +14,7 @@ export function warnOfOldRuntime(user: object): void {
   if (!Construct.isConstruct(own)) return
   const resource = own.node.defaultChild as CfnFunction | undefined
   if (resource?.cfnResourceType !== 'AWS::Lambda::Function') return
+
   own.node.addValidation({
     validate: () => {
       const { runtime = '' } = resource

@@ -51,6 +51,7 @@ export function withFunctions(
     )
   )
     return grant
+
   return grant
     .combine(grantActions(grantee, ACTIONS.operateFunction, ...functions.map(({ functionArn }) => functionArn)))
     .combine(grantActions(grantee, ACTIONS.logs, ...functions.map(logGroupArn)))
@@ -66,6 +67,7 @@ function logGroupArn(handler: IFunction): string {
   const { lambda = handler } = handler as { readonly lambda?: IFunction }
   const config = (lambda.node.defaultChild as CfnFunction | undefined)?.loggingConfig
   const { logGroup = `/aws/lambda/${lambda.functionName}` } = (config ?? {}) as CfnFunction.LoggingConfigProperty
+
   return Stack.of(lambda).formatArn({
     service: 'logs',
     resource: 'log-group',

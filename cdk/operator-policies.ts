@@ -76,6 +76,7 @@ export function withinPolicyLimits(grantee: IGrantable): IGrantable {
   if (!('attachInlinePolicy' in principal) || Role.isRole(principal)) return grantee
   const known = operators.get(principal)
   if (known !== undefined) return known
+
   // The wrapper inherits from the real principal, because KMS and SQS grants read the principal's stack and account.
   const operator: IPrincipal = Object.create(principal)
   Object.defineProperties(operator, {
@@ -107,6 +108,7 @@ function createFiller(identity: IIdentity): IPrincipal['addToPrincipalPolicy'] {
     const counted = JSON.stringify([actions.filter((action) => action !== UNCOUNTED), conditions]).length
     const cost = (): number =>
       estimatedLength(resolved) + '"",'.length + (policy.statements.has(list) ? 0 : counted + STATEMENT_CHARACTERS)
+
     if (takesPolicies && policy.used.characters + cost() > policy.room) {
       managed += 1
       usage.managed += 1
@@ -114,9 +116,11 @@ function createFiller(identity: IIdentity): IPrincipal['addToPrincipalPolicy'] {
     }
     policy.used.characters += cost()
     if (takesPolicies) warnIfFull(identity, kind, usage)
+
     const earlier = policy.statements.get(list)
     earlier?.statement.addResources(arn)
     if (earlier !== undefined) return earlier.added
+
     // Keep the conditions. For a KMS key that was imported by alias, the resource is `key/*`, and only a condition
     // restricts the grant to that key.
     const statement = new PolicyStatement({ actions, conditions, resources: [arn] })
@@ -135,6 +139,7 @@ function createFiller(identity: IIdentity): IPrincipal['addToPrincipalPolicy'] {
       granted.set(key, added)
       return added
     })
+
     const policyDependable = new DependencyGroup(...results.flatMap((added) => added.policyDependable ?? []))
     return { statementAdded: results.every(({ statementAdded }) => statementAdded), policyDependable }
   }
@@ -147,6 +152,7 @@ function createManagedPolicy(identity: IIdentity, kind: Kind, count: number): Fi
     user: { users: [identity as IUser] },
   }
   const policy = new ManagedPolicy(identity, `OperateOutbox${count}`, attached[kind])
+
   return {
     room: MANAGED_CHARACTERS,
     used: { characters: 0 },
@@ -179,6 +185,7 @@ function usageOf(identity: IIdentity, kind: Kind): Usage {
   const all = usages.get(root) ?? new Map<string, Usage>()
   const name: unknown = Stack.of(identity).resolve(Reflect.get(identity, `${kind}Name`))
   const key = typeof name === 'string' ? `${Stack.of(identity).account} ${kind} ${name}` : identity.node.path
+
   const usage = all.get(key) ?? { inline: { characters: 0 }, managed: 0 }
   usages.set(root, all.set(key, usage))
   return usage

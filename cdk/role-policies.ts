@@ -28,6 +28,7 @@ export function policyLength(scope: IConstruct, statements: readonly PolicyState
   const nameLength = Token.isUnresolved(stack.stackName) ? NESTED_NAME_CHARACTERS : stack.stackName.length
   const arnLength = (id: string): number => GENERATED_ARN_CHARACTERS + nameLength + id.length
   const merges = FeatureFlags.of(scope).isEnabled('@aws-cdk/aws-iam:minimizePolicies')
+
   const lengths = new Map<string, number>()
   for (const statement of statements) {
     const { Resource = [], ...rest } = stack.resolve(statement.toStatementJson())
@@ -37,6 +38,7 @@ export function policyLength(scope: IConstruct, statements: readonly PolicyState
     for (const arn of [Resource].flat())
       lengths.set(key + JSON.stringify(arn), estimatedLength(arn, arnLength) + '"",'.length)
   }
+
   return [...lengths.values()].reduce((sum, length) => sum + length, DOCUMENT_CHARACTERS)
 }
 
@@ -54,12 +56,14 @@ export function policyUse(role: IRole): { readonly inline: number; readonly mana
   const attached = role.node.root.node
     .findAll()
     .filter((one): one is AttachedPolicy => 'document' in one && Reflect.get(one, 'roles')?.includes?.(role))
+
   const isManaged = (policy: AttachedPolicy): boolean => 'managedPolicyArn' in policy
   const own = Object.values<PolicyDocument>(Reflect.get(role, 'inlinePolicies') ?? {})
   const lengths = [
     ...own.map((document) => policyLength(role, statementsOf(document))),
     ...attached.filter((one) => !isManaged(one)).map((one) => policyLength(one, statementsOf(one.document))),
   ]
+
   return {
     inline: lengths.reduce((sum, length) => sum + length, 0),
     managed: new Set([...attached.filter(isManaged), ...(Reflect.get(role, 'managedPolicies') ?? [])]).size,
@@ -77,6 +81,7 @@ export function warnIfRoleIsFull(outbox: IConstruct, role: IRole): string[] {
       'dynamodb-outbox:role-policies',
       `The role ${role.node.path} needs ${what}, or create a second outbox. Otherwise the deployment may fail.`,
     )
+
   if (managed > MAX_MANAGED)
     warn(
       `${managed} managed policies, but IAM allows ${MAX_MANAGED} by default. Raise that quota, put several consumers into one stack`,

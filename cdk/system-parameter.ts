@@ -32,6 +32,7 @@ export function systemName(scope: Construct): string {
     .slice(root.node.scopes.length)
     .map(({ node }) => node.id.replace(/[^\w-]/g, '-'))
     .join('.')
+
   // Use `AWS::StackName`, because the same template can be deployed under several stack names.
   return `${SYSTEMS_PATH}${new ScopedAws(root).stackName}/${path}`
 }

@@ -47,6 +47,7 @@ export function createTable(
     ...omitUndefined({ tableName }),
   })
   if (deletionProtection === undefined) table.node.addValidation({ validate: () => warnIfKeptUnprotected(table) })
+
   // The cast is safe: `TableV2` and `ITable` differ only in how they declare the optional stream ARN.
   return table as ITable
 }

@@ -65,8 +65,10 @@ export async function bundle(source: Source, options: BuildOptions = {}): Promis
     banner: { js: "import{createRequire}from'node:module';const require=createRequire(import.meta.url);" },
     logLevel: 'warning',
   })
+
   const [file] = outputFiles
   if (file === undefined) throw new Error('esbuild made no file')
+
   const used = Object.values(metafile.outputs)
     .flatMap(({ inputs }) => Object.keys(inputs))
     .filter((file) => !file.startsWith('builtin:'))

@@ -32,10 +32,12 @@ export function instrumentConsumer(): Middleware
 export function instrumentConsumer(options: object = {}): Middleware {
   if (Object.keys(options).length > 0)
     throw invalidSetting('instrumentConsumer', 'has no options; pass a logger or telemetry to createConsumer')
+
   const byConsumer = new Map<string, Powertools>()
   const end = (hook: 'after' | 'onError', request: object): void => {
     for (const { middleware } of byConsumer.values()) middleware[hook](request as Request)
   }
+
   return {
     before: (request) => {
       // Attach a callback to the Lambda context. The consumer calls it with the consumer's name and ledger table, which
@@ -45,9 +47,11 @@ export function instrumentConsumer(options: object = {}): Middleware {
         const powertools =
           byConsumer.get(key) ?? createPowertools(name, ledgerTable, new ConsumerLogger({ serviceName: name }))
         byConsumer.set(key, powertools)
+
         powertools.middleware.before(request as Request)
         return { ...powertools, flush: () => end('onError', request) }
       }
+
       Reflect.set(request.context, INSTRUMENTS, instrument)
     },
     after: (request) => end('after', request),

@@ -85,6 +85,7 @@ export function checkManagedInstances(scope: Construct, handler: IFunction): rea
   const { capacityProviderConfig: config } = (lambda.node.defaultChild ?? {}) as ManagedFunction
   const instances = config?.lambdaManagedInstancesCapacityProviderConfig
   if (instances === undefined) return []
+
   Annotations.of(scope).addInfo(`The function runs on Lambda Managed Instances. ${ON_MANAGED_INSTANCES}`)
   if (instances.perExecutionEnvironmentMaxConcurrency === 1) return []
   return ['The function runs several invocations in one process. Set perExecutionEnvironmentMaxConcurrency to 1.']
@@ -113,9 +114,11 @@ export function outboxTableOf(handler: IFunction): string | undefined {
  */
 export function setEnvironment(scope: Construct, handler: IFunction, environment: Record<string, string>): void {
   warnOfOldRuntime(handler)
+
   const earlier = outboxTables.get(handler)
   const table = environment[VARIABLES.outboxTable] ?? earlier
   if (table !== undefined) outboxTables.set(handler, table)
+
   if (isOwn(handler)) {
     // A function has only one `OUTBOX_TABLE` variable. If a second outbox overwrote it, events meant for the first
     // outbox would go to the wrong table.
@@ -124,9 +127,11 @@ export function setEnvironment(scope: Construct, handler: IFunction, environment
         `${scope.node.path}: the function`,
         'already writes to another outbox. Use `grantEnqueue` for the second one, and `createOutbox({ tableName })`',
       )
+
     for (const [name, value] of Object.entries(environment)) handler.addEnvironment(name, value)
     return
   }
+
   Annotations.of(scope).addWarningV2(
     'dynamodb-outbox:consumer-environment',
     `The function is imported, a version or an alias. Set its environment variables yourself: ${Object.keys(environment).join(', ')}. OUTBOX_TABLE is the name of the outbox table. For a consumer, \`environment\` has all values.`,

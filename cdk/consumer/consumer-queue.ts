@@ -40,6 +40,7 @@ export function createQueues(scope: Construct, props: ConsumerQueueProps): { que
   const deadLetterQueue =
     props.deadLetterQueue ??
     new Queue(scope, 'DeadLetterQueue', { ...commonProps(props), retentionPeriod: LONGEST_RETENTION })
+
   const queue = new Queue(scope, 'Queue', {
     ...commonProps(props),
     visibilityTimeout,

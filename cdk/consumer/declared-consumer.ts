@@ -44,22 +44,26 @@ export function readDeclaration(scope: Construct, props: DeclaredProps): Consume
     if ('consumer' in props) warn(scope, 'consumer-undefined', '`consumer` is undefined. Check its import.')
     return undefined
   }
+
   checkDeclaration(`${path}: consumer`, consumer)
   if (consumerName !== undefined && consumerName !== consumer.name)
     throw invalidSetting(
       `${path}: consumerName`,
       `is "${consumerName}", but the consumer is "${consumer.name}". Leave it out`,
     )
+
   const holding = consumer.handlers.find(({ onDeadLetter }) => onDeadLetter === 'hold')
   if (holding !== undefined && !(queue?.fifo ?? fifo))
     throw invalidSetting(
       `${path}: the handler ${consumer.name}/${holding.name}`,
       `has onDeadLetter: 'hold', which needs a FIFO queue. Each of its events would become a dead letter. Remove that option. Changing \`fifo\` replaces a deployed queue, so to switch, follow "Replace a consumer or its queue" in docs/reference/deployment.md`,
     )
+
   warnOfPatterns(scope, patternsInHandlers(consumer))
   const timeoutSeconds = timeoutOf(props.handler)?.toSeconds() ?? Number.POSITIVE_INFINITY
   const tooShort = describeShortTimeout(longestTimeLimit(consumer), timeoutSeconds)
   if (tooShort !== undefined) warn(scope, 'short-timeout', tooShort)
+
   return outlineOf(consumer)
 }
 
@@ -70,6 +74,7 @@ export function readDeclaration(scope: Construct, props: DeclaredProps): Consume
 export function checkTypes(scope: Construct, outline: ConsumerOutline, type: RouteFilter['type']): void {
   const handled = handledTypes(outline)
   if (type === undefined || handled === undefined) return
+
   const listed = [type].flat()
   const missing = handled.filter((one) => !listed.includes(one))
   if (missing.length > 0)
@@ -77,6 +82,7 @@ export function checkTypes(scope: Construct, outline: ConsumerOutline, type: Rou
       `${scope.node.path}: type`,
       `leaves out ${missing.join(', ')}, which ${outline.name} handles. Leave \`type\` out: the types come from \`consumer\``,
     )
+
   const unknown = listed.filter((one) => !handled.includes(one) && !outline.ignore.includes(one))
   if (unknown.length > 0)
     warn(
@@ -107,6 +113,7 @@ export function routesTo(
   // Match no route if the queue is imported and the consumer's stack is unrelated to the outbox's stack. A route with
   // the same queue name or URL may mean the queue of another CDK stage.
   if (!isNear && !Resource.isOwnedResource(queue)) return []
+
   // Compare the queue's name as well as its URL. If the queue's stack depends on the outbox's stack, using
   // `queue.queueUrl` in the route would be a circular reference. The route then has a URL built from the queue's name.
   const name: unknown = isNear && Stack.of(queue).resolve((queue.node.defaultChild as CfnQueue | undefined)?.queueName)

@@ -21,9 +21,11 @@ const BYPASSES_ALIAS =
 export function reportInvocations(consumer: Construct, handler: IFunction, { node }: EventSourceMapping): void {
   const fn = functionResourceOf(handler)
   if (fn === undefined) return
+
   const own = node.defaultChild as CfnResource
   const qualifiers = resourcesFor([fn], [ALIAS, 'AWS::Lambda::Version'])
   const mappings = new Set([own, ...resourcesFor([fn, ...qualifiers], ['AWS::Lambda::EventSourceMapping'])])
+
   const reserved = Number(settingOf(fn, 'ReservedConcurrentExecutions'))
   const short = Number.isNaN(reserved)
     ? undefined
@@ -32,6 +34,7 @@ export function reportInvocations(consumer: Construct, handler: IFunction, { nod
     Annotations.of(consumer).addInfo(
       `The function ${short.wrong}. ${short.effect} To prevent it, ${short.advice}. The prop for the maximum is \`maxConcurrency\`.`,
     )
+
   if (qualifiers.some(({ cfnResourceType }) => cfnResourceType === ALIAS) && invokesLatest(own, handler))
     Annotations.of(consumer).addInfo(BYPASSES_ALIAS)
 }
@@ -59,6 +62,7 @@ function maximumOf(mapping: CfnResource): readonly (number | undefined)[] {
   const isConditional = propertyOf(renderResource(mapping), 'Condition') !== undefined
   const isEnabled = String(settingOf(mapping, 'Enabled') ?? true) === 'true'
   if (isConditional || !isEnabled || settingOf(mapping, 'StartingPosition') !== undefined) return []
+
   const scaling: object = Object(settingOf(mapping, 'ScalingConfig'))
   if (Object.keys(scaling).length === 0) return [undefined]
   const maximum = Number(propertyOf(scaling, 'MaximumConcurrency'))

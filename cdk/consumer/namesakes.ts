@@ -62,6 +62,7 @@ function mayBeOneTable(one: ITable, other: ITable): boolean {
 function areNamesakes(one: Consumer, other: Consumer): boolean {
   if (one.outline === undefined || one.outline.name !== other.outline?.name) return false
   if (one.ledgerTable === other.ledgerTable) return true
+
   // One app can deploy the same consumer in several environments. Those have outboxes or stacks of their own.
   const areRouted = [one, other].every((consumer) => sendersOf(consumer).length > 0)
   const isOneStack = topLevelStack(Stack.of(one)) === topLevelStack(Stack.of(other))
@@ -101,12 +102,14 @@ export function findSameNames(consumers: readonly Consumer[]): string[] {
   return [...byName].flatMap(([name, same]) => {
     const [, second] = same
     if (second === undefined || same.every((one) => withNamesakes(one, same).length === same.length)) return []
+
     const problem = `${same.map(({ node }) => node.path).join(' and ')} have the same name, "${name}"`
     const cure = `the new consumer the deployed one's \`ledgerTable\`, as in "Move a handler to another consumer" in docs/guides/changes.md. If they are unrelated, rename the one that is not deployed yet.`
     if (same.every(({ outline }) => outline !== undefined))
       return [
         `${problem}, but different ledgers. A handler in both would run each event twice. To move handlers, give ${cure}`,
       ]
+
     const message = `${problem}. The commands could not tell them apart. To move handlers, give both the prop \`consumer\`, and ${cure}`
     if (same.some(({ outline }) => outline !== undefined)) return [message]
     if (same.some(({ consumerName }) => consumerName !== undefined)) warn(second, 'same-name', message)
@@ -122,9 +125,11 @@ export function checkMove(consumer: Consumer, all: readonly Consumer[]): void {
   const same = withNamesakes(consumer, all)
   const own = subscriptionsOf(consumer)
   const isDisabled = (consumer.mapping.node.defaultChild as CfnEventSourceMapping).enabled === false
+
   for (const old of same.slice(0, same.indexOf(consumer))) {
     if (!isDisabled && !shareOutbox(old, consumer)) continue
     if (!subscriptionsOf(old).some((one) => own.includes(one))) continue
+
     const differing = Object.entries(SETTINGS).filter(([, isKept]) => !isKept(old, consumer))
     if (differing.length > 0)
       warn(
@@ -132,6 +137,7 @@ export function checkMove(consumer: Consumer, all: readonly Consumer[]): void {
         'move-settings',
         `This consumer shares handlers with ${old.node.path}, but differs in ${differing.map(([name]) => name).join(', ')}. Give it the old one's settings, unless you mean to change them.`,
       )
+
     const table = old.ledgerTable.node.defaultChild
     const isDeleted = CfnResource.isCfnResource(table) && table.cfnOptions.deletionPolicy === CfnDeletionPolicy.DELETE
     if (isDeleted && old.ledgerTable.node.scope === old && subscriptionsOf(old).every((one) => own.includes(one)))

@@ -222,10 +222,12 @@ export class OutboxConsumer extends Construct {
     super(scope, id)
     const { handler, outbox, removalPolicy = RemovalPolicy.RETAIN, deletionProtection, encryptionKey } = props
     check(this, props)
+
     this.handler = handler
     this.outline = readDeclaration(this, props)
     this.ownParts = ownPartsOf(props.consumer ?? {})
     this.consumerName = this.outline?.name ?? props.consumerName
+
     const { queue, deadLetterQueue } = this.queues(props, removalPolicy)
     this.queue = queue
     this.deadLetterQueue = deadLetterQueue
@@ -237,6 +239,7 @@ export class OutboxConsumer extends Construct {
         encryptionKey,
         tableName: undefined,
       })
+
     const ledgerKeepDays = props.ledgerRetention?.toDays()
     const variables = consumerEnvironment({
       ledgerTable: this.ledgerTable.tableName,
@@ -247,9 +250,11 @@ export class OutboxConsumer extends Construct {
     const retention = props.retentionPeriod?.toSeconds().toString()
     this.environment = { ...variables, ...omitUndefined({ [VARIABLES.queueRetentionSeconds]: retention }) }
     setEnvironment(this, handler, this.environment)
+
     this.mapping = this.connect(props)
     warnIfMappingMoves(this.mapping, props.queue === undefined ? queue : this.ledgerTable)
     outbox?.grantEnqueue(handler)
+
     writeSystemParameter(this, {
       kind: 'consumer',
       name: this.outline
@@ -268,6 +273,7 @@ export class OutboxConsumer extends Construct {
         emits: this.outline && declaredEmits(this.outline),
       }),
     })
+
     const validate = (): string[] => {
       const all = consumersInApp(this)
       reportConsumerGaps(this, all)
@@ -277,12 +283,15 @@ export class OutboxConsumer extends Construct {
       return [...checkManagedInstances(this, handler)]
     }
     this.node.addValidation({ validate })
+
     const { alarms = {} } = props
     if (alarms === false) return
+
     // The `NewDeadLetters` alarm fires by mistake if other code calls `TransactGetItems` on the user's own ledger
     // table. We cannot tell whether any code does. So add only an info message, because a warning would fail
     // `cdk synth --strict`.
     if (props.ledgerTable !== undefined) Annotations.of(this).addInfo(SHARED_LEDGER)
+
     // Inherit the outbox's alarm topic only if referencing it cannot create a circular dependency between stacks.
     const inherits = outbox !== undefined && (Stack.of(outbox) === Stack.of(this) || usesStackOf(this, outbox))
     const topic = alarms.topic ?? (inherits ? outbox.alarmTopic : undefined)
@@ -317,6 +326,7 @@ export class OutboxConsumer extends Construct {
       key: ACTIONS.receiveKey,
     }
     const onLedger = { actions: ACTIONS.operateLedger, index: LEDGER_TABLE.index, key: ACTIONS.writeKey }
+
     const grant = grantOnQueue(deadLetterQueue, operator, onDeadLetters)
       .combine(grantActions(operator, ACTIONS.operateQueue, queue.queueArn))
       .combine(grantOnTable(ledgerTable, operator, onLedger))
@@ -357,6 +367,7 @@ export class OutboxConsumer extends Construct {
   private queues(props: OutboxConsumerProps, removalPolicy: RemovalPolicy) {
     const { queue, deadLetterQueue } = props
     if (queue !== undefined && deadLetterQueue !== undefined) return { queue, deadLetterQueue }
+
     return createQueues(this, {
       fifo: props.fifo ?? true,
       queueName: props.queueName,
@@ -377,6 +388,7 @@ export class OutboxConsumer extends Construct {
       metricsConfig: { metrics: [MetricType.EVENT_COUNT] },
       ...omitUndefined({ maxConcurrency }),
     })
+
     // Lambda checks the role's permissions when the mapping is created.
     grantOnQueue(this.queue, handler, { actions: ACTIONS.receive, key: ACTIONS.receiveKey }).applyBefore(mapping)
     grantOnQueue(this.deadLetterQueue, handler, { actions: ACTIONS.send, key: ACTIONS.sendKey })
@@ -394,6 +406,7 @@ const QUEUE_SETTINGS = ['fifo', 'queueName', 'retentionPeriod', 'visibilityTimeo
 function check(scope: OutboxConsumer, props: OutboxConsumerProps): void {
   const { handler, queue, deadLetterQueue, retentionPeriod, visibilityTimeout, ledgerRetention } = props
   checkProps(scope, scope.node.path, props, OPTIONS)
+
   const stack = Stack.of(scope)
   const tables = { outbox: props.outbox?.table, ledgerTable: props.ledgerTable }
   const visibility = visibilityTimeout ?? (queue === undefined ? visibilityFor(handler) : undefined)

@@ -28,9 +28,11 @@ export function placeConsumer(
       `${outbox.node.path}/${id}: handler`,
       'is in another account or Region. Create an OutboxConsumer there, and add a route to its queue',
     )
+
   noteStackDependency(handler, outbox)
   const scope = stack.node.tryFindChild(PARENT) ?? new Construct(stack, PARENT)
   if (queue !== undefined || queueName !== undefined) return { scope }
+
   const root = topLevelStack(stack)
   // Do not change this naming scheme, because CloudFormation would replace deployed queues. The name is truncated to
   // SQS's limit of 80 characters.
@@ -39,6 +41,7 @@ export function placeConsumer(
     const hash = sha256(`${stackPath}/${name}`).slice(0, 8)
     return `${name.replace(/[^\w-]/g, '-').slice(0, 66)}-${hash}${fifo ? '.fifo' : ''}`
   }
+
   const name = nameAt(stack.node.path)
   if (!isNamedAfterPath(root)) {
     const topId = root.node.path === root.node.id ? root.stackName : root.node.id
@@ -48,6 +51,7 @@ export function placeConsumer(
       `The stack ${root.stackName} keeps its name if you move or rename it in the app, but the queue of ${id} does not. Queued events would stay in a queue that nothing reads. Set queueName in addConsumer to the name of the deployed queue. It is '${name}' if the stack was deployed as ${root.node.path}, and '${atTop}' if it was deployed as ${topId}.`,
     )
   }
+
   return { scope, queueName: name }
 }
 

@@ -36,12 +36,14 @@ export function reportConsumerGaps(consumer: Consumer, all: readonly Consumer[])
     deniedBy: isGranted ? undefined : isDenied ? 'emitsEvents' : 'outbox',
     lacksTimeout: lacksTimeout(consumer.handler),
   }
+
   const tables = peers.map((peer) => withNamesakes(peer, all).flatMap(({ ledgerTable }) => namesOfTable(ledgerTable)))
   const consumers = peers.map((peer, n) => ({
     ...toKnownConsumer(peer),
     ledger: String(tables.findIndex((names) => names.some((name) => tables[n]?.includes(name)))),
     ...(peer === consumer && own),
   }))
+
   annotate(consumer, findGaps({ tool: 'cdk', consumers }), consumers[peers.indexOf(consumer)])
 }
 
@@ -63,10 +65,12 @@ export function reportRouteGaps<Routed extends Consumer>(
       routes: routesTo(consumer),
     }),
   )
+
   // An unresolved token could resolve to any event type, so treat a route with such a `type` as matching all events.
   const taking = routes.map((route) =>
     Token.isUnresolved(route.type) || [route.type].flat().some(Token.isUnresolved) ? {} : route,
   )
+
   const gaps = findGaps({ tool: 'cdk', consumers, routes: taking })
   for (const [n, consumer] of all.entries()) annotate(consumer, gaps, consumers[n])
 }

@@ -12,6 +12,7 @@ import { renderResource, settingOf } from '../rendered-resource.ts'
 export function warnOfRejectedRules(consumer: Construct, queue: IQueue): void {
   const resource = queue.node.defaultChild
   if (!CfnResource.isCfnResource(resource)) return
+
   const { stack } = resource
   const isQueue = (target: unknown): boolean =>
     isDeepStrictEqual(propertyOf(target, 'Arn'), stack.resolve(resource.getAtt('Arn')))
@@ -20,6 +21,7 @@ export function warnOfRejectedRules(consumer: Construct, queue: IQueue): void {
     .filter((one) => CfnResource.isCfnResource(one))
     .filter((one) => Stack.of(one) === stack && targetsOf(one).some(isQueue))
   if (rules.length === 0 || !needsDeduplicationId(resource)) return
+
   const text = `This consumer's FIFO queue will reject the messages of ${rules.map(({ node }) => node.path).join(', ')}, because an EventBridge rule or schedule sends no deduplication id. Let it invoke a function that publishes an event, or turn on the queue's content-based deduplication. For a new consumer, you can set \`fifo: false\` instead.`
   // An app whose rules never fire is sound, and a warning would fail its `cdk synth --strict`.
   if (rules.some(isAlwaysEnabled)) Annotations.of(consumer).addWarningV2('dynamodb-outbox:rule-to-fifo-queue', text)

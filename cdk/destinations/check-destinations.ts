@@ -78,6 +78,7 @@ function checkDestination(
   const owner = `Destination ${JSON.stringify(name)}`
   for (const [setting, value] of Object.entries({ kind, name, ...settings }))
     if (!isText(value)) throw invalidSetting(`${owner}: ${setting}`, 'must be a non-empty string')
+
   if (bundle === 'entry' || Token.isUnresolved(kind)) return
   const checks = bundle === 'all-destinations' || IN_DEFAULT_BUNDLE.includes(kind) ? KINDS.get(kind) : undefined
   if (checks === undefined)
@@ -85,6 +86,7 @@ function checkDestination(
       `${owner}: the kind ${JSON.stringify(kind)}`,
       'needs a publisher. Pass one to createFunctions, and that file to the outbox as `entry`',
     )
+
   checkOptions(owner, settings, Object.fromEntries(Object.keys(checks).map((setting) => [setting, true] as const)))
   const [address = ''] = Object.keys(checks)
   if (settings[address] === undefined) throw invalidSetting(`${owner}: ${address}`, 'is missing')
@@ -107,9 +109,11 @@ export function warnOfSharedFifo(outbox: Construct, routes: readonly RouteSettin
         resource: fifoResourceIn(stack, setting, value),
       })),
     )
+
   for (const [resource, sharing] of Map.groupBy(uses, (use) => use.resource)) {
     const names = [...new Set(sharing.map(({ name }) => name))]
     if (resource === undefined || names.length < 2 || sharing.every(({ kind }) => KINDS.has(kind))) continue
+
     Annotations.of(outbox).addWarningV2(
       'dynamodb-outbox:shared-fifo-resource',
       `The destinations ${names.join(', ')} send to one queue or topic that is, or may be, FIFO. The relay cannot see where a custom destination sends, so a group whose events go to several of them can arrive out of order. Use one name, or only SqsDestination and SnsDestination.`,
@@ -123,6 +127,7 @@ export function warnOfSharedFifo(outbox: Construct, routes: readonly RouteSettin
  */
 export function warnOfOverlaps(outbox: Construct, routes: readonly RouteSetting[]): void {
   const stack = Stack.of(outbox)
+
   const resourceOf = (destination: DestinationSetting): unknown => {
     const setting = addressSettingOf(destination)
     const address = destination[setting]
@@ -130,10 +135,12 @@ export function warnOfOverlaps(outbox: Construct, routes: readonly RouteSetting[
     // A name alone is not enough, because two accounts can use the same one.
     return typeof resource === 'string' ? JSON.stringify(stack.resolve(address)) : resource
   }
+
   const destinations = routes.flatMap(({ to }) => to)
   for (const [resource, sharing] of Map.groupBy(destinations, resourceOf)) {
     const names = resource === undefined ? [] : overlappingNames(routes, [...new Set(sharing.map(({ name }) => name))])
     if (names.length === 0) continue
+
     const text = `The destinations ${names.join(', ')} send to one resource, and their routes overlap. Both messages of an event have the same deduplication id, so a FIFO queue, FIFO topic or V2 bus drops the second. Let each event match only one of these names.`
     if (typeof resource !== 'string' || sharing.some((destination) => isKnownToDeduplicate(stack, destination)))
       Annotations.of(outbox).addWarningV2('dynamodb-outbox:overlapping-routes', text)
@@ -160,12 +167,14 @@ function fifoResourceIn(stack: Stack, setting: string, value: unknown): unknown 
   if (!isText(value)) return undefined
   // The name is the same in a queue's URL and in its ARN.
   if (isFifo(value)) return value.split(/[:/]/).at(-1)
+
   const { firstToken: token } = Tokenization.reverseString(value)
   const target = Reference.isReference(token) ? token.target : undefined
   if (target instanceof CfnQueue || target instanceof CfnTopic) {
     const flag = target instanceof CfnQueue ? target.fifoQueue : target.fifoTopic
     return Stack.of(target).resolve(flag) ? target : undefined
   }
+
   const endsWithToken = Token.isUnresolved(value) && value.endsWith(']}')
   return endsWithToken && /queue|topic/i.test(setting) ? JSON.stringify(stack.resolve(value)) : undefined
 }

@@ -35,6 +35,7 @@ export class EventBridgeV2Destination implements OutboxDestination {
 
   constructor(eventBus: EventBusV2 | string, props: DestinationProps = {}) {
     checkOptions('EventBridgeV2Destination', props, OPTIONS)
+
     const isArn = typeof eventBus === 'string'
     this.busArn = isArn ? eventBus : eventBus.attrEventBusArn
     const placeholder = isArn && !eventBus.startsWith('arn:') && isDummyValue(eventBus) ? eventBus : undefined
@@ -42,6 +43,7 @@ export class EventBridgeV2Destination implements OutboxDestination {
       placeholder || Token.isUnresolved(this.busArn)
         ? undefined
         : readBusArn('EventBridgeV2Destination: the bus', this.busArn)
+
     const name = props.name ?? (isArn ? (read?.busName ?? placeholder) : eventBus.node.id)
     if (name === undefined)
       throw invalidSetting('EventBridgeV2Destination: name', 'must be set, because the ARN is known only at deployment')

@@ -34,12 +34,14 @@ type Kind = keyof typeof KINDS
  */
 export function nameToAvoidCycle(kind: Kind, resource: IResource, sender: IFunction): string | undefined {
   if (!Resource.isOwnedResource(resource)) return undefined
+
   const there = Stack.of(resource)
   const here = Stack.of(sender)
   if (!usesStackOf(resource, sender)) {
     if (there !== here) explainLaterCycle(kind, resource, sender)
     return undefined
   }
+
   const name = fixedName(kind, resource)
   if (name !== undefined) return name
   // A nested stack and its parent can reference each other through parameters and outputs.
@@ -91,8 +93,10 @@ export function grantKey(resource: IResource, key: IKey | undefined, sender: IFu
     key.grant(sender, ...ACTIONS.sendKey)
     return
   }
+
   const id = `Key${Names.uniqueId(sender)}`
   if (resource.node.tryFindChild(id) !== undefined) return
+
   const statements = [new PolicyStatement({ actions: [...ACTIONS.sendKey], resources: [key.keyArn] })]
   // Set an explicit policy name. The CDK's default is unique only within one stack, but several stacks attach policies
   // to this role.

@@ -100,6 +100,7 @@ function checkRegion(resource: IResource, sender: IFunction): void {
   const there = ifResolved(resource.env.region)
   const here = ifResolved(sender.env.region)
   if (there === undefined || here === undefined || there === here) return
+
   const error = invalidSetting(
     resource.node.path,
     `is in another Region than the outbox (${here}). Send to an event bus in ${here}, and forward the events with a rule`,

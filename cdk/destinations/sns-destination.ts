@@ -61,6 +61,7 @@ export class SnsDestination extends ResourceDestination<ITopic> {
       throw invalidSetting('SnsDestination: the topic', 'must be a Topic, or be imported with Topic.fromTopicArn')
     checkEventOrData('SnsDestination: body', body)
     if (subject !== undefined) checkField('SnsDestination: subject', subject)
+
     const attributes = encodeAttributeMapping('SnsDestination: attributes', 'SNS', props.attributes)
     this.format = { ...(body === 'data' && { body }), ...omitUndefined({ subject, attributes }) }
   }
@@ -78,6 +79,7 @@ function connectTopic(topic: ITopic, sender: IFunction): string {
     grantPublish(topic, sender)
     return topic.topicArn
   }
+
   const topicArn = Stack.of(topic).formatArn({ service: 'sns', resource: name })
   grantActions(sender, ACTIONS.publish, topicArn)
   grantKey(topic, topic.masterKey, sender)

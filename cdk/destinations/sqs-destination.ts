@@ -63,6 +63,7 @@ function connectQueue(queue: IQueue, sender: IFunction): string {
     grantSend(queue, sender)
     return queue.queueUrl
   }
+
   const stack = Stack.of(sender)
   grantActions(sender, ACTIONS.send, stack.formatArn({ service: 'sqs', resource: name }))
   grantKey(queue, queue.encryptionMasterKey, sender)

@@ -17,6 +17,7 @@ const notifyingApps = new WeakSet<IConstruct>()
 export function allowAlarms(scope: Construct, topic: ITopic): void {
   notifyingApps.add(scope.node.root)
   allowKey(scope, topic)
+
   // SNS's default topic policy lets alarms publish, but an explicit policy replaces that default. So never create a
   // policy here. Add a statement only if the topic already has a policy at synthesis, for example from `enforceSSL`.
   Aspects.of(Stack.of(topic)).add({
@@ -26,6 +27,7 @@ export function allowAlarms(scope: Construct, topic: ITopic): void {
         warn(scope, `The policy ${node.node.path} must allow sns:Publish for ${CLOUDWATCH}.`)
         return
       }
+
       node.policyDocument.addStatements(
         new PolicyStatement({
           principals: [new ServicePrincipal(CLOUDWATCH)],
@@ -46,6 +48,7 @@ function isPolicyOf(topic: ITopic, node: IConstruct): node is CfnTopicPolicy {
 
 function allowKey(scope: Construct, { masterKey: key }: ITopic): void {
   if (key === undefined) return
+
   const { statementAdded } = key.addToResourcePolicy(
     new PolicyStatement({
       principals: [new ServicePrincipal(CLOUDWATCH)],
@@ -55,6 +58,7 @@ function allowKey(scope: Construct, { masterKey: key }: ITopic): void {
     }),
   )
   if (statementAdded) return
+
   warn(
     scope,
     `The key of the topic is imported. Its policy must allow kms:Decrypt and kms:GenerateDataKey* for ${CLOUDWATCH}, which alias/aws/sns never does.`,

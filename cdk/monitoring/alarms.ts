@@ -55,6 +55,7 @@ export function createAlarms(scope: Construct, { effects, causes }: Alarms, opti
   const alarms = (options.causes ? [...effects, ...causes] : effects).map((spec) =>
     createAlarm(parent, { ...spec, next: inSystem(scope, spec.next) }, topic),
   )
+
   if (topic === undefined) warnIfSilent(scope, alarms)
   else allowAlarms(scope, topic)
 }
@@ -85,6 +86,7 @@ function createAlarm(scope: Construct, spec: AlarmSpec, topic: ITopic | undefine
     alarmDescription: `${meaning} Next: ${next}`,
   })
   if (missing === TreatMissingData.BREACHING) warmUp(alarm, datapoints[1])
+
   if (topic === undefined) return alarm
   alarm.addAlarmAction(new SnsAction(topic))
   alarm.addOkAction(new SnsAction(topic))

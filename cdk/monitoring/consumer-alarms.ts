@@ -34,6 +34,7 @@ type WatchedConsumer = {
 /** Alarms on dead letters and on messages that wait too long. */
 export function consumerAlarms(watched: WatchedConsumer, options: ConsumerAlarmOptions) {
   checkProps(watched.handler, 'alarms', options, OPTIONS)
+
   const { handler, queue, deadLetterQueue } = watched
   const oldest = options.oldestMessage ?? Duration.minutes(20)
   const effects: readonly AlarmSpec[] = [
@@ -67,6 +68,7 @@ export function consumerAlarms(watched: WatchedConsumer, options: ConsumerAlarmO
       next: 'dynamodb-outbox status',
     },
   ]
+
   return { effects, causes: consumerCauses(watched) }
 }
 
@@ -84,6 +86,7 @@ const MAX_PERIODS = 1440 / STUCK.periodMinutes
 function stuckAlarm({ handler, queue }: WatchedConsumer, oldest: Duration): AlarmSpec {
   const wanted = oldest.isUnresolved() ? STUCK.periods : Math.ceil(oldest.toSeconds() / PERIOD.toSeconds())
   const periods = Math.min(Math.max(1, wanted), MAX_PERIODS - 1)
+
   return {
     id: 'MessagesStuck',
     metric: new MathExpression({

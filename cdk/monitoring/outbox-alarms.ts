@@ -38,6 +38,7 @@ const ITERATOR_AGE_MS = 864_000
 /** Defines the outbox's alarms: for delayed events, for dead letters, and for a sweeper that is not running. */
 export function outboxAlarms(watched: WatchedOutbox, options: OutboxAlarmOptions) {
   checkProps(watched.outbox, 'alarms', options, OPTIONS)
+
   const { outbox, relay, sweeper, scheduleName } = watched
   const oldest = options.oldestPending ?? Duration.minutes(10)
   const effects: readonly AlarmSpec[] = [
@@ -76,6 +77,7 @@ export function outboxAlarms(watched: WatchedOutbox, options: OutboxAlarmOptions
     },
     ...(watched.verifier ? verifierAlarms(watched, watched.verifier) : []),
   ]
+
   return { effects, causes: outboxCauses(watched) }
 }
 
@@ -135,6 +137,7 @@ function replacedAlarm({ outbox, relay }: WatchedOutbox): AlarmSpec {
 function outboxCauses({ outbox, relay, sweeper, mapping }: WatchedOutbox): readonly AlarmSpec[] {
   const effect = 'The sweeper still delivers, up to 3 minutes late.'
   const watched = { id: 'Relay', name: 'relay', effect }
+
   return [
     errorsAlarm(relay, watched),
     mappingAlarm(mapping, watched),

@@ -46,6 +46,7 @@ export class OutboxDashboard extends Construct {
   constructor(scope: Construct, id: string, props: OutboxDashboardProps) {
     super(scope, id)
     checkOptionsLeniently(this.node.path, props, OPTIONS)
+
     this.queues = new Column(destinationsWidget(props))
     this.consumers = new Column(sweeperWidget(props))
     const rows = new Column(...rowWidgets(props))
@@ -61,6 +62,7 @@ export class OutboxDashboard extends Construct {
   addConsumer(consumer: ShownConsumer): void {
     if (this.shown.has(consumer)) return
     this.shown.add(consumer)
+
     const name = consumer.node.id
     const outcomes = CONSUMER_METRICS.flatMap((key) => consumer.metric(key) ?? [])
     const queues = [
@@ -72,10 +74,12 @@ export class OutboxDashboard extends Construct {
       throttlesWidget(`${name}: ledger throttled`, consumer.ledgerTable.tableName, LEDGER_TABLE.index?.name),
       ...(outcomes.length > 0 ? [graph(outcomesTitle(consumer), outcomes)] : []),
     ]
+
     if (usesStackOf(consumer, this)) {
       new Dashboard(consumer, 'Dashboard', { widgets: [queues, handlers] })
       return
     }
+
     for (const widget of queues) this.queues.addWidget(widget)
     for (const widget of handlers) this.consumers.addWidget(widget)
   }

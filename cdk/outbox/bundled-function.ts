@@ -101,10 +101,12 @@ const NODE_24 = new Runtime('nodejs24.x', RuntimeFamily.NODEJS, { supportsInline
 export function createBundledFunction(scope: Construct, id: string, props: BundledFunctionProps): LambdaFunction {
   const { code, description, timeout, environment, reservedConcurrentExecutions, options } = props
   const { entry, tracing, vpc, vpcSubnets, securityGroups } = options
+
   const logGroup = createLogGroup(scope, `${id}Logs`, props)
   const role = options.role ?? createRole(scope, `${id}Role`, props)
   logGroup.grantWrite(role)
   if (vpc !== undefined) role.addToPrincipalPolicy(networkStatement())
+
   const settings = {
     description,
     runtime: NODE_24,
@@ -116,6 +118,7 @@ export function createBundledFunction(scope: Construct, id: string, props: Bundl
     logGroup,
     ...omitUndefined({ reservedConcurrentExecutions, tracing, vpc, vpcSubnets, securityGroups }),
   }
+
   const created =
     entry === undefined
       ? new LambdaFunction(scope, id, {
@@ -128,6 +131,7 @@ export function createBundledFunction(scope: Construct, id: string, props: Bundl
     plainFunctions.set(created, code)
     prebuiltCode.set(created, codeOf(created))
   }
+
   acknowledgeRule(created, 'AwsSolutions-L1', 'dynamodb-outbox sets the runtime that its code is tested on.')
   return created
 }
@@ -145,6 +149,7 @@ const plainFunctions = new WeakMap<IFunction, BundledFunctionProps['code']>()
 export function useAllDestinations(sender: IFunction): void {
   const exported = plainFunctions.get(sender)
   if (!plainFunctions.delete(sender)) return
+
   const asset = new Asset(sender, 'AllDestinations', { path: bundleFolder('all-destinations'), deployTime: true })
   const resource = sender.node.defaultChild as CfnFunction
   resource.code = { s3Bucket: asset.s3BucketName, s3Key: asset.s3ObjectKey }
@@ -251,6 +256,7 @@ function bundleFolder(name: string): string {
   const roots = [import.meta.dirname, join(process.cwd(), 'dist')].filter((root) => root !== undefined)
   const folder = roots.map((root) => join(root, 'functions', name)).find((path) => existsSync(join(path, 'index.mjs')))
   if (folder !== undefined) return folder
+
   throw invalidSetting(
     `functions/${name}`,
     'is missing. If you bundle your CDK app, do not bundle dynamodb-outbox. In the repository, run `npm run build`',

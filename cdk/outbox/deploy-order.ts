@@ -18,6 +18,7 @@ export function deployAfterRoutes(outbox: Construct, writer: IGrantable, senders
   if (!Construct.isConstruct(own) || !Resource.isOwnedResource(own)) return
   const id = `AfterRoutes${outbox.node.addr}`
   if (own.node.tryFindChild(id) !== undefined) return
+
   // If the grantee is an IAM role, the producers are all functions in its stack that use the role.
   const writers = (): readonly IConstruct[] =>
     Role.isRole(own)
@@ -25,6 +26,7 @@ export function deployAfterRoutes(outbox: Construct, writer: IGrantable, senders
           .node.findAll()
           .filter((one) => (one as IFunction).role === (own as IRole))
       : [own]
+
   // Add the dependency in a synthesis hook on the producer, not on the outbox. The hook then runs before the template
   // of the producer's stack is written, whichever stack is synthesized first.
   attachCustomSynthesis(new Construct(own, id), {
@@ -68,6 +70,7 @@ function waitsFor(resource: CfnResource, other: CfnResource): boolean {
     const beside = others.find(({ stack }) => stack === one.stack)
     if (beside !== undefined) return reaches(one, beside, usedResources(one.stack))
   }
+
   const rootOf = (chain: readonly CfnResource[]): Stack => (chain.at(-1) as CfnResource).stack
   return reaches(rootOf(own), rootOf(others), ({ dependencies }) => dependencies)
 }

@@ -42,6 +42,7 @@ export function createHintQueues(scope: Construct, props: HintQueuesProps): read
 function createHintQueue(scope: Construct, id: string, setting: HintSetting, props: HintQueuesProps): HintQueue {
   const { relay, encryptionKey, reservedConcurrency } = props
   const { fifo } = HINT_QUEUES[setting]
+
   // The `Relay` prefix keeps this construct id from colliding with the ids that users choose for consumers in the same
   // scope.
   const queue = new Queue(scope, `Relay${id}`, {
@@ -54,6 +55,7 @@ function createHintQueue(scope: Construct, id: string, setting: HintSetting, pro
     'AwsSolutions-SQS3',
     'Its messages only name rows. If one is lost, the sweeper finds the rows.',
   )
+
   // Limit each of the relay's two internal queues to a quarter of its reserved concurrency, which leaves half for
   // DynamoDB Streams. Lambda accepts a `maxConcurrency` from 2 to 1,000.
   const maxConcurrency = reservedConcurrency
@@ -67,5 +69,6 @@ function createHintQueue(scope: Construct, id: string, setting: HintSetting, pro
   })
   warnIfMappingMoves(mapping, queue, relay)
   grantOnQueue(queue, relay, { actions: ACTIONS.hints, key: ACTIONS.sendKey }).applyBefore(mapping)
+
   return { variable: VARIABLES[setting], queue, mapping }
 }

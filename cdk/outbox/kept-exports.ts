@@ -29,6 +29,7 @@ const REFERENCES = '@aws-cdk/core:defaultCrossStackReferences'
 export function keepExports(outbox: Construct, { table, topic, key, role }: SharedResources): void {
   const stack = topLevelStack(Stack.of(outbox))
   if (['weak', 'both'].includes(stack.node.tryGetContext(REFERENCES))) return
+
   const isHere = (resource: IResource | undefined): boolean =>
     resource !== undefined && Resource.isOwnedResource(resource) && topLevelStack(Stack.of(resource)) === stack
   const isNeighbor = (other: IConstruct): boolean =>
@@ -36,12 +37,14 @@ export function keepExports(outbox: Construct, { table, topic, key, role }: Shar
     topLevelStack(other) !== stack &&
     other.environment === stack.environment &&
     Stage.of(other) === Stage.of(stack)
+
   const values = [
     ...(isHere(table) ? [table.tableName, table.tableArn] : []),
     ...(topic && isHere(topic) ? [topic.topicArn] : []),
     ...(key && isHere(key) ? [key.keyArn] : []),
     ...(role && isHere(role) ? [role.roleName] : []),
   ]
+
   // `exportValue` needs a plain resource reference. Extract the references from each value, because the ARN of a KMS
   // alias is a string with a reference embedded in it.
   for (const reference of values.flatMap((value) => Tokenization.reverseString(value).tokens)) {

@@ -54,14 +54,17 @@ export class RoutesVariable {
     this.makeRoom()
     if (this.file !== undefined && this.file.text !== this.split().text)
       return ['A route was added during synthesis, after the routes were written to a layer. Add it earlier.']
+
     const bytes = this.bytes()
     if (bytes <= MAX_ENVIRONMENT_BYTES) return []
+
     const message =
       `Relay and sweeper need about ${bytes} bytes of environment variables, but Lambda allows ${MAX_ENVIRONMENT_BYTES}. ` +
       'Only values that are known at deployment count, such as the generated name of a queue. Use fewer destinations or ' +
       'variables, send the events to one event bus and filter them with its rules, or create a second outbox.'
     if (estimatedBytes(Stack.of(this.outbox).resolve(JSON.stringify(this.routes))) > MAX_ENVIRONMENT_BYTES)
       return [message]
+
     // Only warn, because the deployment may still succeed: the routes alone fit, and the other environment variables
     // may be much shorter than estimated.
     Annotations.of(this.outbox).addWarningV2('dynamodb-outbox:environment-size', message)
@@ -70,10 +73,12 @@ export class RoutesVariable {
 
   private makeRoom(): void {
     if (this.file !== undefined || this.bytes() <= MAX_ENVIRONMENT_BYTES) return
+
     this.file = this.split()
     const folder = join(Stage.of(this.outbox)?.outdir ?? 'cdk.out', this.file.name.replace('.json', ''))
     mkdirSync(folder, { recursive: true })
     writeFileSync(join(folder, this.file.name), this.file.text)
+
     // The `Relay` prefix keeps this construct id from colliding with the ids that users choose for consumers in the
     // same scope.
     const layer = new LayerVersion(this.outbox, 'RelayRoutesLayer', {

@@ -27,6 +27,7 @@ export function createSchedule(
     description: roleDescription,
   })
   role.addToPolicy(new PolicyStatement({ actions: ['lambda:InvokeFunction'], resources: [target.functionArn] }))
+
   const schedule = new Schedule(scope, id, {
     description,
     schedule: ScheduleExpression.rate(Duration.minutes(minutes)),
@@ -40,6 +41,7 @@ export function createSchedule(
       }),
     },
   })
+
   // A schedule fires as soon as it is created, so deploy the role's policy and the function's async retry settings
   // first.
   schedule.node.addDependency(role, target)

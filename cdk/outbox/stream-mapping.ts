@@ -53,6 +53,7 @@ export function createStreamMapping(scope: Construct, id: string, props: StreamM
     metricsConfig: { metrics: [MetricType.EVENT_COUNT] },
     ...omitUndefined({ maxBatchingWindow }),
   })
+
   // Lambda checks the role's permissions when the mapping is created.
   grantStream(table, target, streamArn).applyBefore(mapping)
   const streams = `Resource::${flat(Stack.of(scope).resolve(table.tableArn))}/stream/*`
@@ -63,6 +64,7 @@ export function createStreamMapping(scope: Construct, id: string, props: StreamM
 /** Formats a resolved ARN the way it appears in cdk-nag findings, such as `<Table.Arn>` or `arn:<AWS::Partition>:…`. */
 function flat(value: unknown): string {
   if (typeof value === 'string') return value
+
   const intrinsic = (value ?? {}) as {
     readonly Ref?: string
     readonly 'Fn::GetAtt'?: readonly string[]

@@ -93,6 +93,7 @@ export class TransactionalOutbox extends OutboxBase {
     this.props = props
     const { removalPolicy = RemovalPolicy.RETAIN, deletionProtection, encryptionKey, tableName } = props
     checkOutboxProps(this, props)
+
     this.table =
       props.table ??
       createTable(this, 'Table', outboxDefinition(this), {
@@ -101,37 +102,45 @@ export class TransactionalOutbox extends OutboxBase {
         encryptionKey,
         tableName,
       })
+
     const { hints = canUseHints(props), globalTable = props.table !== undefined } = props
     this.relay = this.createFunction('Relay', RELAY.timeoutSeconds, RELAY.memoryMb)
     this.sweeper = this.createFunction('Sweeper', SWEEPER.timeoutSeconds, (hints ? SWEEPER : RELAY).memoryMb)
     this.hintQueues = hints ? this.connectHints() : []
     // Do not retry a failed sweeper invocation, because the next one follows within a minute.
     this.sweeper.configureAsyncInvoke({ retryAttempts: 0, maxEventAge: Duration.minutes(1) })
+
     const { takeOverRegions = [], maxBatchingWindow, alarms = {} } = props
     const { relay, sweeper, table } = this
     const streamArn = table.tableStreamArn ?? ''
     const mapped = { table, streamArn, target: relay, takeOverRegions, wakeUps: hints, globalTable, maxBatchingWindow }
     this.mapping = createStreamMapping(this, 'RelayMapping', mapped)
     warnIfMappingMoves(this.mapping, relay)
+
     const { scheduleName, scheduleArn } = createSchedule(this, 'SweeperSchedule', {
       target: sweeper,
       minutes: 1,
       description: 'Sends the events of an outbox that its relay has missed',
       roleDescription: 'Starts the sweeper of an outbox every minute',
     })
+
     const verifier = props.verify ? createVerifier(this, { ...props, table }, () => this.consumers()) : undefined
     this.verifier = verifier?.handler
+
     if (props.metrics === false) {
       turnOffMetrics(relay, sweeper, this.verifier)
       turnOffEventCounts(this.mapping)
     }
+
     this.scheduleArns = [scheduleArn, ...(verifier ? [verifier.schedule.scheduleArn] : [])]
     this.alarmTopic = alarms === false ? undefined : alarms.topic
     keepExports(this, { table, topic: this.alarmTopic, key: encryptionKey, role: this.verifier?.role })
+
     const watched = { outbox: this, relay, sweeper, mapping: this.mapping, scheduleName, globalTable, verifier }
     if (alarms !== false) createAlarms(this, outboxAlarms(watched, alarms), alarms)
     if (props.dashboard !== false)
       this.dashboard = new OutboxDashboard(this, 'Dashboard', { outbox: this, relay, sweeper, mapping: this.mapping })
+
     const parameter = writeSystemParameter(this, {
       kind: 'outbox',
       outboxTable: table.tableName,
@@ -141,8 +150,10 @@ export class TransactionalOutbox extends OutboxBase {
     })
     // The verifier reads this SSM parameter. So the parameter must exist before the verifier's schedule first fires.
     verifier?.schedule.node.addDependency(parameter)
+
     const crowded = props.role ?? this.verifier?.role
     if (crowded !== undefined) this.node.addValidation({ validate: () => warnIfRoleIsFull(this, crowded) })
+
     registerOutbox(this, (consumer) => routesTo(consumer, this, this.routes))
     for (const route of props.routes ?? []) this.addRoute(route)
     this.node.addValidation({ validate: () => this.brokenRules() })
@@ -179,6 +190,7 @@ export class TransactionalOutbox extends OutboxBase {
   addConsumer(id: string, { source, type, emitsEvents, handler, ...props }: AddConsumerProps): OutboxConsumer {
     const { encryptionKey, removalPolicy, deletionProtection } = this.props
     const { scope, queueName } = placeConsumer(this, id, { handler, ...props })
+
     // Tolerate a malformed `consumer` prop here. The `OutboxConsumer` constructor validates it and throws a helpful
     // error.
     const handlers = Array.isArray(props.consumer?.handlers) ? props.consumer.handlers.filter(Boolean) : []
@@ -191,13 +203,16 @@ export class TransactionalOutbox extends OutboxBase {
       alarms: this.consumerAlarms(props.alarms),
       ...(emits ? { outbox: this } : {}),
     })
+
     if (!emits && emitsEvents !== undefined) markEmitsNoEvents(consumer)
     warnOfTypos(consumer, { source, type, emitsEvents, ...props }, { source: true, type: true, emitsEvents: true })
+
     const { outline } = consumer
     const selection = omitUndefined({ source, type })
     const to = new SqsDestination(consumer.queue, { name: id })
     if (outline !== undefined) checkTypes(consumer, outline, type)
     for (const route of outline ? deriveRoutes(outline, to, selection) : [{ ...selection, to }]) this.addRoute(route)
+
     this.dashboard?.addConsumer(consumer)
     // If the outbox has `metrics: false`, also disable the `EventCount` metrics of the consumer's event source mapping.
     // A consumer with its own `alarms` prop keeps these metrics, because its alarm for a stopped mapping reads them.
@@ -227,6 +242,7 @@ export class TransactionalOutbox extends OutboxBase {
     let grant = super.grantOperate(operator).combine(grantActions(operator, ACTIONS.schedule, ...this.scheduleArns))
     for (const { queue } of this.hintQueues)
       grant = grant.combine(grantActions(operator, ACTIONS.readQueue, queue.queueArn))
+
     return withFunctions(
       grant,
       operator,
@@ -265,6 +281,7 @@ export class TransactionalOutbox extends OutboxBase {
       encryptionKey: props.encryptionKey,
       options: props,
     })
+
     grantOnTable(table, created, { actions: ACTIONS.relay, index: OUTBOX_TABLE.index, key: ACTIONS.writeKey })
     return created
   }
@@ -304,6 +321,7 @@ export class TransactionalOutbox extends OutboxBase {
     for (const consumer of consumers) warnOfUnrouted(consumer, routesTo(consumer, this, routes))
     reportRouteGaps(this.table, routes, consumersInApp(this), (consumer) => routesTo(consumer, this, routes))
     reportMissingActions(this)
+
     return [
       ...brokenRules({ routes }, ROUTES_RULES),
       ...findSameNames(consumers),

@@ -44,6 +44,7 @@ export function createLedgerGrants(
     const earlier = newest.get(stack)
     if (earlier && policyLength(earlier, [...statementsOf(earlier.document), ...added]) <= MANAGED_CHARACTERS)
       return earlier
+
     // Do not make the policy a child construct of the verifier's Lambda function. The verifier's schedule depends on
     // that function and all its children, so it would also wait for the consumer's ledger table to be deployed.
     const [scope, id] = isApart ? [consumer, suffix] : [verifier.node.scope ?? stack, consumer.node.addr.slice(-8)]
@@ -60,6 +61,7 @@ export function createLedgerGrants(
     const policy = new Policy(consumer, `Verifier${suffix}`, { policyName })
     if (isApart) grant(consumer, policy)
     else consumer.grantVerify(policy)
+
     const statements = statementsOf(policy.document)
     const { inline, managed } = policyUse(role)
     const room = INLINE_LIMITS.role - inline - (managed < MAX_MANAGED ? SPARE_CHARACTERS : 0)
@@ -68,6 +70,7 @@ export function createLedgerGrants(
       role.attachInlinePolicy(policy)
       return
     }
+
     consumer.node.tryRemoveChild(policy.node.id)
     if (fitsInline) consumer.grantVerify(verifier)
     else managedPolicy(consumer, isApart, statements).addStatements(...statements)
@@ -77,6 +80,7 @@ export function createLedgerGrants(
     // Skip consumers in another account or Region. The verifier function discovers consumers through the SSM parameters
     // of its own account and Region, so it would never find them.
     const open = consumers.filter((one) => !granted.has(one) && !isCrossEnvironment(one.queue, Stack.of(verifier)))
+
     // IAM limits both the size of a role's inline policies and the number of its managed policies. So give the inline
     // space to consumers in other stacks first: each such stack would need its own managed policy, but the consumers in
     // the verifier's stack can share one.

@@ -48,6 +48,7 @@ export function createVerifier(
   })
   // Do not retry a failed run, because the next scheduled run resumes from the last checkpoint.
   handler.configureAsyncInvoke({ retryAttempts: 0, maxEventAge: Duration.minutes(1) })
+
   grantParameters(outbox, handler)
   grantOnTable(table, handler, { actions: ACTIONS.verify, key: ACTIONS.writeKey })
   Grant.addToPrincipal({
@@ -58,6 +59,7 @@ export function createVerifier(
   })
   const grantLedgers = createLedgerGrants(handler, table)
   Aspects.of(outbox).add({ visit: (node) => void (node === outbox && grantLedgers(consumers())) })
+
   const schedule = createSchedule(outbox, 'VerifierSchedule', {
     target: handler,
     minutes: VERIFIER.everyMinutes,

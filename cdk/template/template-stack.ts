@@ -34,17 +34,21 @@ export class TemplateStack extends Stack {
       description: 'Transactional outbox with one consumer, made by dynamodb-outbox',
       synthesizer: new DefaultStackSynthesizer({ generateBootstrapVersionRule: false }) as IStackSynthesizer,
     })
+
     const topic = new Topic(this, 'Alarms') as ITopic
     const outbox = new TransactionalOutbox(this, 'Outbox', { alarms: { topic }, verify, ...propsIn?.(this) })
     const handler = this.createHandler()
     const consumer = outbox.addConsumer('Consumer', { handler, emitsEvents: true })
+
     const writer = new ManagedPolicy(this, 'WriterPolicy', {
       description: 'Allows functions to write events to the outbox',
     })
     outbox.grantEnqueue(writer)
+
     const operator = new ManagedPolicy(this, 'OperatorPolicy', { description: 'Allows the command dynamodb-outbox' })
     outbox.grantOperate(operator)
     consumer.grantOperate(operator)
+
     const { relay, sweeper, verifier } = outbox
     this.takeCodeFromBucket({ relay, sweeper, ...(verifier && { verifier }), consumer: handler })
 
@@ -64,6 +68,7 @@ export class TemplateStack extends Stack {
     const folder = new CfnParameter(this, 'CodeFolder', {
       description: 'Folder in this bucket. Upload changed code to a new folder',
     })
+
     for (const [name, { node }] of Object.entries(functions)) {
       const s3Key = Fn.join('/', [folder.valueAsString, `${name}.zip`])
       const resource = node.defaultChild as CfnFunction
@@ -78,6 +83,7 @@ export class TemplateStack extends Stack {
     })
     const role = new Role(this, 'ConsumerRole', { assumedBy: new ServicePrincipal('lambda.amazonaws.com') })
     logGroup.grantWrite(role)
+
     return new LambdaFunction(this, 'ConsumerFunction', {
       description: 'Runs your handlers',
       // Placeholder code, which `takeCodeFromBucket` replaces with an S3 location.

@@ -48,12 +48,15 @@ export class ConsumerLogger extends Logger {
   private describe(value: unknown, effects: readonly unknown[]): unknown {
     if (isScalar(value)) return hideIfText(value)
     if (effects.includes(value) || ArrayBuffer.isView(value)) return undefined
+
     const chain = [...effects, value]
     if (Array.isArray(value)) return value.filter(isObject).map((one) => this.describe(one, chain))
+
     const { cause, toJSON } = Object(value)
     // An error's own `toJSON` may hide properties on purpose.
     const shown: unknown = typeof toJSON === 'function' ? toJSON.call(value) : value
     if (!isObject(shown)) return hideIfText(shown)
+
     return {
       ...(isError(value) && this.formatBasics(value)),
       ...harmlessProperties(shown),
@@ -74,6 +77,7 @@ function mayHaveRequest(field: unknown): boolean {
   const throwOnRequest = createReplacer(() => undefined)
   const seen = new Set<unknown>()
   let hasHeaders = false
+
   try {
     JSON.stringify(field, function (name, value: unknown) {
       hasHeaders ||= isHeader(name, value)

@@ -27,8 +27,10 @@ export function createVerifier({
 }: VerifierOptions): (event: unknown, context: Context) => Promise<VerifierReport> {
   const { outboxTable, clock = systemClock } = system
   const { logger, telemetry, middleware } = createPowertools(OUTBOX_SERVICE, outboxTable)
+
   const run = async (_: unknown, context: Context): Promise<VerifierReport> => {
     const until = clock.now() + context.getRemainingTimeInMillis() - RESERVE_SECONDS * 1000
+
     const parameters = await readSystemParameters(ssm)
     const outbox = readDeployedOutboxes(parameters).find((one) => one.outboxTable === outboxTable)
     // Fail if the outbox's SSM parameter is missing. The verifier would otherwise have no consumers to check, and would
@@ -38,6 +40,7 @@ export function createVerifier({
         'INVALID_SETTING',
         `No SSM parameter under ${SYSTEMS_PATH} names table ${outboxTable}. Deploy the stack of the outbox again.`,
       )
+
     const consumers = outbox.consumers.map(pickOpsFields)
     const ledgerTables = consumers.map(({ ledgerTable }) => ledgerTable)
     const dynamo = await pacedReads(system.dynamo, { outboxTable, ledgerTables, clock, until })
@@ -45,6 +48,7 @@ export function createVerifier({
       { ...system, dynamo, consumers },
       { until, queueUrls: queuesOf(parameters, outbox) },
     )
+
     const findings = report.unaccounted + report.unchecked.length
     // If the verifier has not completed a check of all events for two days, stop emitting the metric. The
     // `VerifierLate` alarm fires on the missing data.
@@ -55,5 +59,6 @@ export function createVerifier({
     else logger.info(report.seen === undefined ? 'nothing is unaccounted' : 'the pass goes on in the next run', report)
     return report
   }
+
   return middy(run, { timeoutEarlyInMillis: 0 }).use(middleware)
 }

@@ -42,14 +42,17 @@ const OPTIONAL = new Map([
 export function connectRoutes(routes: readonly RouteSetting[], own: Destinations = {}): readonly Route[] {
   const kinds: Destinations = { ...DESTINATIONS, ...own }
   const known = new Map<string, Publisher>()
+
   const connect = ({ kind, ...setting }: DestinationSetting): Publisher => {
     const create = kinds[kind]
     if (create === undefined) throw unknownKind(kind)
+
     const key = JSON.stringify([kind, setting])
     const publisher = known.get(key) ?? create(setting as never)
     known.set(key, publisher)
     return publisher
   }
+
   return routes.map(({ to, ...filter }) => ({ ...filter, to: to.map(connect) }))
 }
 

@@ -51,6 +51,7 @@ export async function pacedReads(dynamo: DynamoDBClient, options: PaceOptions): 
     if (unitsASecond !== undefined) paces.set(TableName, { unitsASecond, paidAt: 0 })
   }
   if (paces.size === 0) return dynamo
+
   const slowest = Math.min(...[...paces.values()].map(({ unitsASecond }) => unitsASecond))
   const pageRows = Math.ceil(Math.max(ROWS_FOR_UNIT * slowest, outboxRows / MAX_PAGES))
 
@@ -59,13 +60,16 @@ export async function pacedReads(dynamo: DynamoDBClient, options: PaceOptions): 
     if (input.Segment !== undefined) Object.assign(input, { Limit: pageRows })
     const pace = paces.get(input.TableName ?? Object.keys(input.RequestItems ?? {})[0] ?? '')
     if (pace === undefined || input.UpdateExpression !== undefined) return dynamo.send(command, ...rest)
+
     const waitMs = Math.min(pace.paidAt, until) - clock.now()
     if (waitMs > 0) await clock.sleep(waitMs)
+
     Object.assign(input, { ReturnConsumedCapacity: 'TOTAL' })
     const output = await dynamo.send(command, ...rest)
     const used = [(output as { ConsumedCapacity?: ConsumedCapacity | ConsumedCapacity[] }).ConsumedCapacity].flat()
     pace.paidAt = Math.max(pace.paidAt, clock.now()) + (1000 * (used[0]?.CapacityUnits ?? 0)) / pace.unitsASecond
     return output
   }
+
   return Object.create(dynamo, { send: { value: send } })
 }

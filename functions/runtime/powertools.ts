@@ -36,6 +36,7 @@ export function createPowertools(
   // Never log the Lambda event, even if POWERTOOLS_LOGGER_LOG_EVENT is set, because it contains event payloads.
   const logging = injectLambdaContext(logger, { logEvent: false })
   const publishing = logMetrics(metrics)
+
   /**
    * Aggregates metrics during an invocation, so that each is emitted only once. Counters are summed, and gauges keep
    * their maximum.
@@ -50,10 +51,12 @@ export function createPowertools(
       if (value !== 0 || isGauge(metric)) metrics.addMetric(name, unit, value)
     }
     totals.clear()
+
     // Publish only if there are metrics. Otherwise Powertools would log a warning.
     if (metrics.hasStoredMetrics()) publishing[hook]?.(request)
     logging[hook]?.(request)
   }
+
   return {
     logger,
     telemetry: {

@@ -22,6 +22,7 @@ export function relayFromEnvironment(own?: Destinations): {
 } {
   const { routes, ...settings } = readRelaySettings(process.env, (path) => readFileSync(path, 'utf8'))
   const { logger, telemetry, middleware } = createPowertools(OUTBOX_SERVICE, settings.tableName)
+
   return {
     options: {
       ...settings,
