@@ -51,14 +51,17 @@ export async function runBatch(
     ledger.pauses.refresh([...new Set(jobs.map(({ name }) => name))]),
   ])
   if (lost.size > 0) logger.warn(REFUSED_HANDLE, { messages: lost.size })
+
   const held = messages.filter((message) => !lost.has(message))
   const { suspect, checkedForSuspects } = await findSuspect(dependencies, held, invocation)
   if (suspect === undefined)
     return runGroups(dependencies, { messages, lost, invocation, alone: false, checkedForSuspects })
+
   // `suspect` may have crashed an earlier process, so it runs without the rest of the batch. Earlier messages of its
   // FIFO group must still come first, to preserve order. Usually they are already handled.
   const upToSuspect = messages.slice(0, messages.indexOf(suspect) + 1).filter(({ group }) => group === suspect.group)
   const others = messages.filter((message) => !upToSuspect.includes(message))
+
   const now = clock.now()
   const yielding = others
     .filter((message) => !lost.has(message))
@@ -69,6 +72,7 @@ export async function runBatch(
   // Try only once to return the other messages to the queue: passing `now` as the deadline disables retries. If the
   // request fails, SQS still redelivers them when their current visibility timeout ends.
   await returnToQueue(dependencies, yielding, now)
+
   const kept = await runGroups(dependencies, {
     messages: upToSuspect,
     lost,
@@ -88,6 +92,7 @@ async function findSuspect(
   const known = messages.filter(({ receiveCount }) => receiveCount > 1)
   const asked = known.flatMap((message) => planJobs(message, registry).map((job) => ({ message, job })))
   if (asked.length === 0) return { checkedForSuspects: true }
+
   const requestOf = async ({ message, job }: { message: Message; job: Job }): Promise<ClaimRequest> => {
     const own = claimRequest(
       taskOf({ message, invocation, alone: false, groupState: { hasProgressed: false, hasUsedTime: false } }, job),
@@ -99,12 +104,14 @@ async function findSuspect(
     const parked = held?.row
     return parked === undefined ? own : { ...own, id: parked.id, round: parked.round, about: undefined, parked }
   }
+
   const decisions = await Promise.all(asked.map(requestOf)).then((requests) => ledger.look(requests), unavailable)
   if ('status' in decisions) {
     const { status: _, ...failure } = decisions
     logger.warn('ledger unavailable', { ...failure, table: ledger.tableName })
     return { checkedForSuspects: false }
   }
+
   let suspect: Message | undefined
   // Only the first unfinished message of each group can have caused a crash. The next message can look interrupted too,
   // because of its early claim. That message cannot run yet, so retrying it in isolation would only delay the other
@@ -129,6 +136,7 @@ async function runGroups(dependencies: ConsumerDependencies, batch: Batch): Prom
   const kept: Message[] = []
   const groups = [...Map.groupBy(messages, ({ group }) => group).values()]
   const watch = watchGroups(dependencies, invocation, groups.length)
+
   await forEachConcurrently(groups.entries(), MAX_CONCURRENT_GROUPS, async ([place, group]) => {
     const groupState = { hasProgressed: false, hasUsedTime: place >= MAX_CONCURRENT_GROUPS }
     const early = createEarlyClaims(dependencies, group, lost)
@@ -138,6 +146,7 @@ async function runGroups(dependencies: ConsumerDependencies, batch: Batch): Prom
         ? clock.now()
         : await runMessage(dependencies, { ...batch, message, groupState, isFirst: n === 0 }, early)
       if (due === undefined) continue
+
       await early?.withdraw()
       const inTime = dueBeforeExpiry(dependencies, message, due)
       const rest = group.slice(n)
@@ -147,6 +156,7 @@ async function runGroups(dependencies: ConsumerDependencies, batch: Batch): Prom
     }
     watch.endGroup(group, [])
   })
+
   if (invocation.isStopped()) {
     await endProcess(
       dependencies,
@@ -155,6 +165,7 @@ async function runGroups(dependencies: ConsumerDependencies, batch: Batch): Prom
     )
     return kept
   }
+
   const until = Math.min(invocation.deadline, clock.now() + MAX_GIVING_BACK_MS)
   const left = await returnToQueue(dependencies, watch.notGivenBack(), until)
   if (left > 0)
@@ -182,6 +193,7 @@ async function endProcess(
     kept.map(({ message, due }) => ({ message, due: Math.max(due, now + AFTER_EXIT_MS) })),
     now,
   )
+
   logger.error('the process ends, because a handler ignores ctx.signal and cannot be stopped', { hint: NO_SIGNAL_HINT })
   exit?.()
 }

@@ -164,6 +164,7 @@ export function createConsumer(given: ConsumerOptions): Consumer {
   let isConnected = !lacksVariable(parts.ledger, parts.queue, parts.outbox)
   const leaseSeconds = checkRange('leaseSeconds', options.leaseSeconds, { ...RANGES.leaseSeconds, default: 0 })
   logPatterns(safeInstruments(options).logger, patternsInHandlers(options))
+
   const writeManifest = createManifestWriter(options)
   const guardMapping = createMappingGuard()
   const beginResponse = createResponder(options.name)
@@ -175,21 +176,26 @@ export function createConsumer(given: ConsumerOptions): Consumer {
   return async (event, context, ...[fromMiddy]: unknown[]) => {
     const records = checkRecords('SQS', event?.Records)
     if (records.length > 0 && records.every(isFromOtherService)) throw wrongInvoker('SQS')
+
     if (!isConnected) {
       parts = connect(options)
       readVariables(parts.ledger, parts.queue, parts.outbox)
       isConnected = true
     }
+
     const { ledger, clock, queue } = parts
     const instruments = instrumentsOf(context, options, ledger.tableName)
     const report = beginReports(options, context)
+
     const messages = records.map((record) => readMessage(withTextBody(record), options))
     for (const { content, hasNumberAsText } of messages)
       if (hasNumberAsText) warnOfNumberAsString(instruments.logger, options.logger, content)
+
     const [first] = messages
     const queueUrl = (): string | undefined => queue.urlOf?.(first?.queueArn ?? '')
     let writing: Promise<undefined> | undefined =
       first && writeManifest({ ledger, clock, logger: instruments.logger }, queueUrl).then(() => (writing = undefined))
+
     const exit = exitOnLambda(context, instruments.flush)
     // Detect whether an event source mapping sent the batch. A custom poller can run on Lambda too, but the records
     // that it builds lack fields such as `awsRegion`.
@@ -197,24 +203,29 @@ export function createConsumer(given: ConsumerOptions): Consumer {
       Symbol.for(LOCAL_MAPPING_KEY) in Object(context) ||
       (exit !== undefined && Object(records[0]).awsRegion !== undefined)
     const endPolledBatch = isMapped ? undefined : checkPoller(instruments.logger, messages)
+
     const timeLeftMs = timeLeftIn(context)
     const begun = beginInvocation(clock, timeLeftMs ?? UNKNOWN_TIME_MS, leaseSeconds)
     const invocation = withEarlyTimeout(begun, context, fromMiddy, instruments)
+
     // The ledger can be modified at any time, such as by a test's spy. The default outbox would bypass its committer.
     const outbox = usesDefaultClient(ledger) ? parts.outbox : options.outbox
     const dependencies = { ...parts, ...instruments, outbox, report, exit, isMapped, lambdaContext: context }
     const responseFor = beginResponse(dependencies, messages)
     const onTransact = report && ((transacts: readonly string[]) => report({ consumer: options.name, transacts }))
+
     const respond = async (): Promise<BatchResponse> => {
       // On a cold start, briefly wait for the first DynamoDB request (which stores the consumer's handler list), so
       // that the batch can reuse its connection. Opening a second connection would take longer.
       if (isCold && writing !== undefined) await awaitManifest(writing, clock, clock.now() + COLD_WAIT_MS)
       isCold = false
+
       const kept = await watchCallsIn(() => runBatch(dependencies, messages, invocation), onTransact)
       if (writing !== undefined) await awaitManifest(writing, clock, invocation.deadline)
       await guardMapping(queue, instruments.logger, messages, kept)
       return responseFor(kept)
     }
+
     try {
       // The keep-alive timer runs in real time, so the remaining time on a test's clock does not apply to it.
       return await keepAlive(respond(), clock === systemClock ? timeLeftMs : undefined)
@@ -230,12 +241,14 @@ function connect(options: ConsumerOptions) {
   const { clock = systemClock, queue = createSqsQueue(), ledger = createLedger({ clock }), logger } = options
   const tableName = usesDefaultClient(ledger) && expandSettings()[VARIABLES.outboxTable]
   const { outbox = tableName ? createOutbox({ tableName, clock, ...omitUndefined({ logger }) }) : undefined } = options
+
   if (typeof queue?.deadLetter !== 'function') throw invalidSetting('queue', 'must be made by createSqsQueue')
   const { logErrorMessages = isLocal() } = options
   checkReadingOptions(options)
   checkRegistry(options, ledger, outbox)
   const retention = options.retentionSeconds ?? optionalNumber(expandSettings(), VARIABLES.queueRetentionSeconds)
   const retentionSeconds = checkRange('retentionSeconds', retention, RETENTION)
+
   const memory = memoryOf(ledger, clock)
   const registry = { ...options, ...runningVersionOf(options) }
   return { ledger: completeLedger(ledger), memory, queue, clock, registry, outbox, retentionSeconds, logErrorMessages }

@@ -30,11 +30,13 @@ export async function deadLetter(
 ): Promise<TaskOutcome> {
   const { queue, ledger, clock, logger, telemetry } = dependencies
   const { id: eventId, name: handler, attempts } = exhausted
+
   const stored = await ledger.letters.store({ ...claimRequest(task), ...exhausted }, letter).catch(unavailable)
   if (stored.status === 'forgotten') {
     logger.warn('event was given up; it is forgotten, so it does not become a dead letter', { eventId, handler })
     return { status: 'done' }
   }
+
   if (stored.status === 'unavailable' && stored.reason === 'AccessDeniedException' && !task.job.holds) {
     const forgotten = await ledger.letters.isForgotten(eventId).catch(unavailable)
     // IAM denied storing the message in the ledger, so the fallback is to send it only to the DLQ. But an event that an
@@ -46,10 +48,12 @@ export async function deadLetter(
       'the dead letter is only in the dead-letter queue; allow dynamodb:UpdateItem on the ledger to store it'
     logger.warn(warning, { eventId, handler, table: ledger.tableName })
   } else if (stored.status !== 'written') return outcomeOfFailedWrite(dependencies, task, exhausted, stored)
+
   const copy = deadLetterCopy(letter, exhausted)
   const dropped = droppedAttributes(letter, copy.attributes)
   if (dropped.length > 0)
     logger.warn('a redrive has no room for some message attributes', { eventId, handler, attributes: dropped })
+
   const sent = await queue.deadLetter(copy)
   if (sent.status === 'failed') {
     const fields = { eventId, handler, reason: sent.reason }
@@ -66,6 +70,7 @@ export async function deadLetter(
     }
     logger.error('the dead letter is only in the ledger; allow sqs:SendMessage on the dead-letter queue', fields)
   }
+
   telemetry.count('deadLettered')
   logger.error(RESULT_LOGS.dead, { eventId, handler, attempts })
   const marked = await ledger.markDead(exhausted)
@@ -103,8 +108,10 @@ async function continueWithoutDlqCopy(
   const mustEnd = isExpiring(dependencies, letter)
   if (!mustEnd && clock.now() - givenUpAt < (PERMANENT_ERRORS.test(reason) ? COPY_REFUSED_MS : COPY_OUTAGE_MS))
     return false
+
   const failed = await ledger.letters.raiseAlarm(exhausted).catch(unavailable)
   if (!failed) return true
+
   const fields = { eventId: exhausted.id, handler: exhausted.name, reason: failed.reason, table: ledger.tableName }
   logger.warn('the alarm for dead letters could not be raised; allow dynamodb:GetItem on the ledger', fields)
   return mustEnd || clock.now() - letter.sentAt >= ALARMING_AGE_MS
@@ -152,10 +159,12 @@ export function rerunAttributes({ body, attributes }: Pick<Letter, 'body' | 'att
   const attribute = (value: Rerun): Attributes => ({
     [RERUN_ATTRIBUTE]: { dataType: 'String', stringValue: encodeRerun({ ...value, ...omitUndefined({ events }) }) },
   })
+
   const ours = attribute(rerun)
   const { id: _, ...shorter } = rerun
   const foreign = Object.entries(attributes).filter(([attribute]) => attribute !== RERUN_ATTRIBUTE)
   const all = { ...Object.fromEntries(foreign.slice(0, MAX_FOREIGN_ATTRIBUTES)), ...ours }
+
   const room = MAX_BYTES - Buffer.byteLength(body)
   return [all, ours, attribute(shorter)].find((some) => attributeBytes(some) <= room) ?? {}
 }

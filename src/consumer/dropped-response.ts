@@ -48,12 +48,14 @@ export function createResponder(consumer: string): Responder {
         const deletable = idsOf(messages.filter((message) => !kept.includes(message)))
         return watchReads(response, () => report({ consumer, deletable }))
       }
+
       if (wasRead || !isMapped || !isOnLambda()) return response
       if (followsResponse) {
         if (!hasLogged) logger.error(MISTAKE, {})
         hasLogged = true
         if (kept.length > 0) await failBatch(queue, messages, kept)
       }
+
       firstRequestId ??= requestId
       return watchReads(response, () => {
         wasRead = true
@@ -87,6 +89,7 @@ function watchReads(response: BatchResponse, onRead: () => void): BatchResponse 
       batchItemFailures = list
     },
   }
+
   return Object.defineProperty(watched, Symbol.for('nodejs.util.inspect.custom'), {
     value: () => ({ batchItemFailures }),
   })

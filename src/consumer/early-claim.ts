@@ -65,6 +65,7 @@ export function createEarlyClaims(
   const { ledger, clock, registry } = dependencies
   const writes = earlyClaimWritesOf(ledger)
   if (writes === undefined) return undefined
+
   const firstLost = group.findIndex((message) => lost.has(message))
   const steps = group
     .slice(0, firstLost === -1 ? undefined : firstLost)
@@ -93,15 +94,18 @@ export function createEarlyClaims(
       const index = steps.findIndex(({ message, job }) => message === received.message && job.name === name)
       const next = steps[index + 1]
       const begun = clock.now()
+
       const onFinishing = (): void => {
         if (open !== undefined || next === undefined) return
         // If an earlier handler of this message needs a retry, the message stays in the queue and blocks the rest of
         // its FIFO group. An early claim would go unused.
         if ([...outcomes.values()].some(({ status }) => status === 'retry')) return
+
         received.invocation.noteRun(clock.now() - begun)
         if (isProbablyNew(next.message, received.message) && canStart(dependencies, received, next))
           open = send(received, next)
       }
+
       return { onFinishing, takeEarlyClaim: () => take(steps[index]) }
     },
     withdraw: async () => {
@@ -109,6 +113,7 @@ export function createEarlyClaims(
       const [outcome] = await open.responses
       const claim = claimIn(outcome)
       if (claim === undefined) return
+
       const until = Math.min(open.task.time.deadline, clock.now() + WITHDRAW_MS)
       const written = await retryUntilDeadline(dependencies, until, () => writes.withdraw(claim))
       if (written.status === 'unavailable')
@@ -144,6 +149,7 @@ async function confirm({ ledger, clock }: ConsumerDependencies, open: OpenClaim)
   const claim = claimIn(outcome)
   const isTrusted = outcome?.status === 'claimed' && clock.now() - open.sentAt <= TRUSTED_MS
   if (claim === undefined || isTrusted) return outcome && { outcome, tombstone }
+
   const renewed = await ledger.renew(claim, claim.lease)
   if (renewed.status === 'stale') return undefined
   return { outcome: renewed.status === 'written' ? { status: 'claimed', claim } : renewed }

@@ -11,6 +11,7 @@ export function exitOnLambda(context: object | undefined, flush?: () => void): (
   const exit =
     hookIn<() => void>(context, Symbol.for(EXIT_HOOK_KEY)) ?? (isOnLambda() ? () => process.exit(1) : undefined)
   if (exit === undefined) return undefined
+
   return () => {
     try {
       flush?.()

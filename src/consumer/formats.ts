@@ -39,8 +39,10 @@ type Reader = {
 export function unwrapBody(body: string, reader: Reader = {}): UnwrappedBody {
   const json = readJson(body, reader.largeNumbers)
   if (!json.ok) return unwrapText(body, json, reader) ?? { content: json }
+
   const own = unwrapSnsNotification(json.value, reader) ?? unwrapText(body, json, reader)
   if (own?.content.ok) return own
+
   return (
     explainSnsConfirmation(json.value) ??
     own ??
@@ -63,11 +65,14 @@ function unwrapText(text: string, json: JsonResult, reader: Reader, isPlain = fa
 /** Reads a CloudEvent, an EventBridge event, or a CloudEvent inside an EventBridge event. */
 function unwrapEvent(value: unknown, largeNumbers?: LargeNumberPolicy): UnwrappedBody | undefined {
   if (isCloudEvent(value)) return { cloudEvent: value, content: decodeEvent(value, largeNumbers) }
+
   const eventBridge = Object(value)
   const { id, source, 'detail-type': type, detail, time, resources } = eventBridge
   if (!isText(type) || detail === undefined) return undefined
+
   const inner = wholeEvent(detail, resources)
   if (isCloudEvent(inner)) return { eventBridge, cloudEvent: inner, content: decodeEvent(inner, largeNumbers) }
+
   if (!isText(id) || !isText(source)) return undefined
   // EventBridge Scheduler sends an empty `detail` as the string '{}' instead of an object.
   const data = source === 'aws.scheduler' && detail === '{}' ? {} : detail
@@ -98,10 +103,12 @@ function unwrapSnsNotification(value: unknown, reader: Reader): UnwrappedBody | 
   const sns = Object(value)
   const { Type, MessageId: id, TopicArn: source, Message: text, Timestamp: time } = sns
   if (Type !== 'Notification' || !isText(id) || !isText(source) || !isText(text)) return undefined
+
   const json = readJson(text, reader.largeNumbers)
   const inner = unwrapText(text, json, reader, json === NOT_JSON)
   if (inner !== undefined) return { ...inner, sns }
   if (!json.ok && json !== NOT_JSON) return { sns, content: json }
+
   // An SNS message can be any string. If it is not JSON, the string itself becomes the payload. The topic name becomes
   // the event type.
   const data = json.ok ? json.value : withoutByteOrderMark(text)
@@ -154,11 +161,13 @@ function readS3Notification(value: unknown): DecodedBody | undefined {
   const { Records, Event: test, RequestId, Time } = Object(value)
   if (test === 's3:TestEvent' && isText(RequestId))
     return eventOf({ id: RequestId, source, type: test, time: Time, data: value })
+
   if (!Array.isArray(Records) || Records.length !== 1) return undefined
   const [data] = Records
   const { eventSource, eventName: type, eventTime: time, s3 } = Object(data)
   const { key, versionId, sequencer } = Object(s3?.object)
   if (eventSource !== 'aws:s3' || !isText(type) || !isText(key)) return undefined
+
   // S3 notifications have no id and can be duplicated, so derive a stable id. Only writes and deletes have a
   // `sequencer`; other events use their time.
   const id = sha256(JSON.stringify([s3.bucket?.name, key, type, versionId, sequencer ?? time].filter(isText)))

@@ -45,6 +45,7 @@ export async function runJobWithHold(
   const parking = await letters.park(claimRequest(taskOf(received, job)), message, isReplayed(message))
   if (parking.status === 'deferred') return { status: 'retry', due: parking.until, because: 'row' }
   if (parking.status === 'free') return runJob(dependencies, received, job)
+
   let { hold } = parking
   while (hold.head < hold.tail) {
     if (!hasTimeFor(received, job)) return yieldToOthers(dependencies, received)
@@ -72,6 +73,7 @@ async function runHead(
   { id, name, row, letter }: HeldEvent,
 ): Promise<JobOutcome> {
   if (letter === undefined) return DONE
+
   // The group stays blocked while its oldest event is a dead letter. It also stays blocked if that event's ledger row
   // is missing: we cannot tell whether the handler has already run, so an operator must decide.
   if (row === undefined || isDead(row)) {
@@ -80,6 +82,7 @@ async function runHead(
     if (row !== undefined) await keepAlarmOn(dependencies, hold, row, letter)
     return { status: 'dead' }
   }
+
   const message = parkedMessage(dependencies, received.message, row, letter)
   const planned = { ...planJob(message, dependencies.registry, name), holds: true }
   const job = isEarlyDeadLetterJob(own) ? earlyDeadLetterJob(planned, own.reason ?? '') : planned
@@ -98,6 +101,7 @@ function parkedMessage({ registry }: ConsumerDependencies, inFlight: Message, ro
     SentTimestamp: String(letter.sentAt),
     MessageGroupId: letter.groupId,
   }
+
   const message = readMessage(
     { messageId, receiptHandle: '', body, attributes, messageAttributes, eventSourceARN },
     registry,
@@ -116,6 +120,7 @@ async function keepAlarmOn(
   letter: Letter,
 ): Promise<void> {
   if (clock.now() - Math.max(hold.copied, row.changed) < COPY_AGAIN_MS) return
+
   const sent = await queue.deadLetter(deadLetterCopy(letter, { failure: 'no reason stored', ...row }))
   if (sent.status === 'sent') await ledger.letters.markCopied(hold)
   else await ledger.letters.raiseAlarm(row).catch(() => {})

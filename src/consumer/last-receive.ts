@@ -32,6 +32,7 @@ export function receiveLimitReason(
   if (receiveCount < LAST_RECEIVE || outcome?.status !== 'retry') return undefined
   // A handler is still running after its timeout, so the message must stay in the queue to keep its FIFO group locked.
   if (invocation.isStopped()) return undefined
+
   const hasLastRunAhead = outcome.because === 'row' || outcome.because === 'pause'
   const mayWait = !isFirst || hasLastRunAhead || outcome.due - now >= LONG_WAIT_MS
   if (mayWait && receiveCount < MAX_RECEIVES) return undefined

@@ -96,6 +96,7 @@ export function readMessage(record: SqsRecord, reading: Decode | ReadingOptions 
   const queueArn = textOf(record?.eventSourceARN)
   const attributes = usableAttributes(record?.messageAttributes)
   const rerun = decodeRerun(attributes[RERUN_ATTRIBUTE]?.stringValue ?? '')
+
   const numbers = watchNumbers(largeNumbers)
   let decodeAgain: Message['decodeAgain']
   const decodeOwn = (text: string, isPlain: boolean): DecodedBody | undefined => {
@@ -115,6 +116,7 @@ export function readMessage(record: SqsRecord, reading: Decode | ReadingOptions 
       return { ok: false, reason: `decode failed: ${thrownReason(error)}` }
     }
   }
+
   const { content: opened, ...wrappers } =
     rerun === undefined || isValidRerun(rerun)
       ? unwrapBody(body, { decode: decodeOwn, decodeFirst, largeNumbers: numbers.policy })
@@ -123,6 +125,7 @@ export function readMessage(record: SqsRecord, reading: Decode | ReadingOptions 
   const content = opened.ok && opened.event.time === '' ? withTime(opened, firstSent(wrappers, sentAt)) : opened
   const id = content.ok ? ledgerId(content.event, rerun) : messageId
   const groupId = textOf(record?.attributes?.MessageGroupId) || messageId
+
   return {
     id,
     messageId,

@@ -34,6 +34,7 @@ export function instrumentsOf(
   const own = safeInstruments(consumer)
   const instrument = hookIn<Instrument>(context, INSTRUMENTS)
   if (instrument === undefined) return own
+
   const made = instrument(consumer.name, ledgerTable)
   const added = safeInstruments(made)
   const count: Telemetry['count'] = (metric, value) => {
@@ -50,6 +51,7 @@ export function instrumentsOf(
 export function withTextBody(record: SqsRecord): SqsRecord {
   const parsed: unknown = record?.body
   if (typeof parsed === 'string' || parsed === undefined) return record
+
   try {
     const { Type, Message } = Object(parsed)
     const hasParsedMessage = Type === 'Notification' && typeof Message === 'object'
@@ -78,6 +80,7 @@ export function withEarlyTimeout(
 ): Invocation {
   const { signal }: { signal?: unknown } = Object(extra)
   if (!(signal instanceof AbortSignal)) return invocation
+
   const timeOut = (): void => {
     logger.error(
       "middy's early timeout has fired while handlers still run; raise the timeout of the function, and use middy(consumer, { timeoutEarlyInMillis: 0 })",
@@ -88,6 +91,7 @@ export function withEarlyTimeout(
   }
   if (signal.aborted) invocation.abort(signal.reason)
   signal.addEventListener('abort', timeOut)
+
   return {
     ...invocation,
     hasTime: (...asked) => !signal.aborted && invocation.hasTime(...asked),

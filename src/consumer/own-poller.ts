@@ -28,14 +28,17 @@ function mistakesIn({ queueArn, envelope }: Message): readonly string[] {
     mistakes.push(
       `a record lacks ApproximateReceiveCount or SentTimestamp, which retries need; ${ASK_FOR_SYSTEM_ATTRIBUTES}`,
     )
+
   if (!queueArn.endsWith('.fifo') && attributes?.SequenceNumber)
     mistakes.push(
       "a FIFO record does not name its queue, so events can run out of order; the poller must set eventSourceARN to the queue's ARN",
     )
+
   if (!messageAttributes || Object.values(messageAttributes).some((attribute) => !attribute?.dataType))
     mistakes.push(
       `a record has no readable messageAttributes, so redriven and replayed events are skipped; ${ASK_FOR_MESSAGE_ATTRIBUTES}`,
     )
+
   return mistakes
 }
 
@@ -52,6 +55,7 @@ type PollerCheck = (logger: Logger, messages: readonly Message[]) => () => void
 export function createPollerCheck(): PollerCheck {
   const logged = new Set<string>()
   let running = 0
+
   return (logger, messages) => {
     const mistakes = messages.flatMap(mistakesIn)
     if (running > 0) mistakes.push(CONCURRENT_BATCHES)
@@ -59,6 +63,7 @@ export function createPollerCheck(): PollerCheck {
       if (!logged.has(mistake)) logger.warn(mistake, {})
       logged.add(mistake)
     }
+
     running += 1
     return () => {
       running -= 1

@@ -84,19 +84,23 @@ export async function runBeforeRetention(
   const { name } = task.job
   const giveUp = (): Promise<TaskOutcome> =>
     runAttempt(dependencies, { ...task, job: earlyDeadLetterJob(task.job, EXPIRING) })
+
   const begun = clock.now()
   if (isExpiring(dependencies, message) && begun < (skipping.get(registry)?.get(name) ?? 0)) return giveUp()
+
   // Before the handler runs, check whether the message is still within its retention period:
   // - If it is, and it expires during the call, this process has the last copy and must dead-letter it.
   // - If it is not, its timestamp or the retention setting is wrong, because SQS delivers no expired messages. It is
   //   retried as usual.
   const wasKept = timeLeft(dependencies, message) >= 0
   const outcome = await runAttempt(dependencies, task)
+
   const now = clock.now()
   if (outcome.status !== 'retry' || !wasKept || now < endOfWaiting(dependencies, message)) return outcome
   // If the retry is due immediately, the handler has not failed: the invocation just ran out of time. Retry instead of
   // dead-lettering, provided that SQS keeps the message long enough for another run of the same length.
   if (outcome.due <= now && timeLeft(dependencies, message) > now - begun) return outcome
+
   if (now - begun >= HUNG_MS)
     skipping.set(registry, (skipping.get(registry) ?? new Map()).set(name, now + (now - begun) * SKIP_FACTOR))
   return giveUp()

@@ -65,6 +65,7 @@ export async function runJob(
     logger.warn(warning, { eventId: message.id, handler: job.name })
     return { status: 'retry', due: Math.min(clock.now() + waitSeconds(message.receiveCount) * 1000, waitsUntil) }
   }
+
   let ignoring: Promise<unknown> | undefined
   const onIgnored = (running: Promise<unknown>): void => {
     ignoring = running
@@ -72,18 +73,22 @@ export async function runJob(
     // later invocation, concurrently with the group's next event.
     if (dependencies.exit !== undefined) invocation.stop()
   }
+
   const task = { ...taskOf(received, job), ...received.earlyHooks, onIgnored }
   const begun = clock.now()
   const ran = await runBeforeRetention(dependencies, task, message)
+
   // The handler is still running after its timeout. Keep the message in the queue so that its FIFO group stays locked,
   // even if the event is finished or has no attempts left.
   if (ignoring !== undefined && invocation.isStopped())
     return { status: 'retry', due: ran.status === 'retry' ? ran.due : 0 }
   if (ignoring !== undefined) await ignoring
+
   invocation.noteRun(clock.now() - begun)
   groupState.hasProgressed ||= ran.status === 'retry' && ran.because === 'page'
   if (ran.status === 'dead' && !dependencies.isMapped && Object.keys(message.attributes).length === 0)
     logger.warn(SKIPPED_DEAD_LETTER, { eventId: message.id, handler: job.name })
+
   const outcome = ran.status === 'exhausted' ? await deadLetter(dependencies, message, task, ran.exhausted) : ran
   if (outcome.status === 'retry') return outcome
   // Suspects are isolated only at the start of a batch, so the message must be delivered again.
@@ -91,6 +96,7 @@ export async function runJob(
     return checkedForSuspects
       ? yieldToOthers(dependencies, received)
       : { status: 'retry', due: dueAfterOutage(dependencies, message.receiveCount) }
+
   groupState.hasProgressed ||= outcome.status === 'handled' || ran.status === 'exhausted'
   return { status: outcome.status === 'dead' ? 'dead' : 'done' }
 }
@@ -112,6 +118,7 @@ export function taskOf(
     sequenceNumber: isText(sequenceNumber) ? sequenceNumber : undefined,
     redriven: rerun !== undefined,
   }
+
   const onTimeUsed = (): void => {
     groupState.hasUsedTime = true
   }

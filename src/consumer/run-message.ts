@@ -34,6 +34,7 @@ export async function runMessage(
 ): Promise<number | undefined> {
   const { clock, logger, registry } = dependencies
   const { message } = received
+
   try {
     const jobs = planJobs(message, registry)
     const planAgain = (): readonly Job[] => planJobs(readMessage(message.envelope.sqs, registry), registry)
@@ -43,11 +44,13 @@ export async function runMessage(
         const earlyHooks = early?.hooksFor(received, job, outcomes)
         outcomes.set(job.name, await startJob(dependencies, { ...received, earlyHooks }, job))
       }
+
     for (const job of jobs) {
       const reason = receiveLimitReason(received, outcomes.get(job.name), clock.now())
       if (reason !== undefined)
         outcomes.set(job.name, await startJob(dependencies, received, earlyDeadLetterJob(job, reason)))
     }
+
     const dues = [...outcomes.values()].flatMap((outcome) => (outcome.status === 'retry' ? outcome.due : []))
     return dues.length === 0 ? await closeMoved(dependencies, message, jobs) : Math.min(...dues)
   } catch (error) {
@@ -62,14 +65,17 @@ async function startJob(dependencies: ConsumerDependencies, received: MessageCon
   const { message } = received
   if (!hasTimeFor(received, job)) return yieldToOthers(dependencies, received)
   if (!job.holds) return runJob(dependencies, received, job)
+
   if (!isFifo(message.queueArn)) {
     const reason = `onDeadLetter: 'hold' needs a FIFO queue; remove the option, or follow "Replace a consumer or its queue" in docs/reference/deployment.md`
     dependencies.logger.error(reason, { eventId: message.id, handler: job.name })
     return runJob(dependencies, received, deadLetterJob(job.name, reason))
   }
+
   // An ungrouped event uses its own id as `MessageGroupId`, so there are no later events to hold back.
   const hasNoGroup = message.groupId === message.id && message.content.ok && message.content.event.group === undefined
   if (hasNoGroup) return runJob(dependencies, received, { ...job, holds: false })
+
   try {
     return await runJobWithHold(dependencies, received, job)
   } catch (error) {
@@ -90,12 +96,14 @@ async function closeMoved(
   jobs: readonly Job[],
 ): Promise<number | undefined> {
   if (message.rerun?.attempts === undefined) return undefined
+
   const {
     id = message.id,
     handlers: [name = ''],
     round,
   } = message.rerun
   if (id === message.id && jobs.some((job) => job.name === name)) return undefined
+
   const failed = await dependencies.ledger.letters.closeMoved({ id, name }, round).catch(unavailable)
   if (!failed) return undefined
   reportUnavailable(dependencies, failed, { eventId: message.id, handler: name })

@@ -66,10 +66,12 @@ export function watchGroups(
       deleteMessages(queue, finished),
       setVisibility(queue, waiting, clock.now()),
     ])
+
     for (const [n, message] of finished.entries()) if (deleted[n] !== 'failed') done.delete(message)
     for (const [n, message] of waiting.entries()) if (given[n] !== 'failed') kept.delete(message)
     return [...deleted, ...given].filter((outcome) => outcome === 'failed').length
   }
+
   const freeInTime = async (stop: AbortSignal): Promise<void> => {
     for (let failures = 0; done.size + kept.size > 0; ) {
       const pause = Math.min(LONGEST_PAUSE_MS, GATHER_MS * 4 ** failures)
@@ -77,20 +79,24 @@ export function watchGroups(
       // Stop after the invocation's deadline. Lambda may have frozen this process, and SQS may have redelivered the
       // messages to another process since then.
       if (stop.aborted || clock.now() >= deadline) return
+
       const messages = await free()
       failures = messages === 0 ? 0 : failures + 1
       if (failures === 1 && !stop.aborted) logger.warn(NOT_FREED, { messages })
     }
     timer = undefined
   }
+
   return {
     endGroup: (finished, waiting) => {
       running -= 1
       if (isStopped()) untilExit.push(...waiting)
       else for (const message of waiting) kept.add(message)
       if (running === 0) return timer?.abort(SLEEP_CANCELED)
+
       if (isMapped && queue.deleteMessages !== undefined)
         for (const message of finished.filter(locksOthers)) done.add(message)
+
       if (timer !== undefined || done.size + kept.size === 0) return
       timer = new AbortController()
       // Ignore the rejection that aborting the timer causes.

@@ -45,6 +45,7 @@ export function createSqsQueue(options: SqsQueueOptions = {}): ConsumerQueue {
     const missing = { ...DEAD_LETTERS, example: DEAD_LETTERS.example + (isFifo(String(queueUrl)) ? '.fifo' : '') }
     return withVariable(missing, (url) => createSqsQueue({ ...options, deadLetterQueueUrl: url }))
   }
+
   const { client = createSqsClient() } = options
   checkClient('client', client, 'SQS')
   if (queueUrl !== undefined) checkQueuePair({ queueUrl, deadLetterQueueUrl })
@@ -52,12 +53,14 @@ export function createSqsQueue(options: SqsQueueOptions = {}): ConsumerQueue {
   const fifo = isFifo(deadLetterQueueUrl)
 
   const urlOf = (queueArn: string): string => queueUrl ?? queueUrlFromArn(deadLetterQueueUrl, queueArn)
+
   const change = async <Entry>(
     queueArn: string,
     entries: readonly Entry[],
     send: (input: BatchInput<Entry>) => Promise<{ readonly Failed: BatchResultErrorEntry[] | undefined }>,
   ): Promise<readonly VisibilityOutcome[]> => {
     if (entries.length === 0) return []
+
     // Use the index as the entry id, because SQS restricts the format of batch entry ids.
     const Entries = entries.map((entry, n) => ({ Id: String(n), ...entry }))
     try {

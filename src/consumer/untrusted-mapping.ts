@@ -22,6 +22,7 @@ export function createMappingGuard(): Guard {
     if (trustsMapping(process.env)) return
     if (!hasWarned) logger.warn(WARNING, {})
     hasWarned = true
+
     if (kept.length === 0) return
     // If a delete fails, SQS redelivers that message, and the consumer skips it as a duplicate.
     await deleteMessages(

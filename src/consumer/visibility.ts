@@ -66,6 +66,7 @@ export async function returnToQueue(
   for (let tries = 1; left.length > 0; tries++) {
     const outcomes = await setVisibility(queue, left, clock.now())
     left = left.filter((_, n) => outcomes[n] === 'failed')
+
     const pause = jitter(tries, clock.random, { firstMs: 200, capMs: 5000 })
     if (clock.now() + pause >= until) break
     if (left.length > 0) await clock.sleep(pause)

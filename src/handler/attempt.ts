@@ -17,10 +17,13 @@ export async function runAttempt(dependencies: AttemptDependencies, task: Task):
   if (attempt.status !== 'begun') return attempt
   const { job } = attempt
   if (job.kind !== 'run') return giveUp(dependencies, attempt)
+
   const answer = job.when && (await evaluateWhen(dependencies, attempt, job))
   if (answer !== undefined) return endAttempt(dependencies, attempt, answer)
+
   const slot = await waitForSlot(dependencies, attempt, job)
   if (slot.status !== 'free') return slot
+
   // Do not await anything between `mayStart` and `callHandler`. The handler could be paused, or miss its start time
   // under the rate limit, during that wait.
   if (!mayStart(dependencies, attempt, slot)) return releaseBeforeStart(dependencies, attempt)

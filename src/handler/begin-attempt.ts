@@ -45,6 +45,7 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   const pauses = isEarlyDeadLetterJob(task.job) ? undefined : ledger.pauses
   const isPaused = (): boolean => (pauses?.until(name) ?? 0) > 0
   const pauseFailure = (): LedgerUnavailable | undefined => pauses?.failure(name)
+
   // The process caches which handlers are paused. Normally, refresh that cache while claiming the ledger row, to add no
   // latency. But if the cache says that this handler is paused, or its last refresh failed, refresh it first and claim
   // afterward.
@@ -62,6 +63,7 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   const mayHaveLongId = event?.life !== undefined && task.job.kind !== 'own-loop'
   const former = mayHaveLongId ? await readByLongId(ledger, event, request) : undefined
   if (former?.status === 'done' || former?.status === 'unavailable') return notClaimed(dependencies, task, former)
+
   const early = await task.takeEarlyClaim?.()
   const [claimed, read] = await Promise.all([
     early?.outcome ?? claimRow(dependencies, task, request),
@@ -69,6 +71,7 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
     refreshed,
   ])
   if (claimed.status !== 'claimed') return notClaimed(dependencies, task, claimed)
+
   const { claim, takenOver } = claimed
   if (takenOver !== undefined) telemetry.count('takenOver')
   if (takenOver === 'crashed') telemetry.count('crashed')
@@ -77,6 +80,7 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   // an event from another source already uses that id, the ledger has claimed this event under a different id. Then
   // repeat the check with that id.
   const tombstone = claim.id === id ? read : await readTombstoneBeforeRun(dependencies, task, claim.id)
+
   if (clock.now() - askedAt > REFRESH_MS) await pauses?.refresh([name])
   if (isPaused()) {
     await releaseUnusedClaim(dependencies, task, claim, 'the handler is paused')
@@ -84,6 +88,7 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   }
   const unanswered = tombstone.status === 'unavailable' ? tombstone : pauseFailure()
   if (unanswered !== undefined) return releaseAfterFailedRead(dependencies, task, claim, unanswered)
+
   let reason: string | undefined
   if (tombstone.status === 'forgotten') reason = FORGOTTEN
   else if (task.job.kind === 'run') reason = pageLimitReason(claim)
@@ -130,6 +135,7 @@ const AFTER_PAUSE_SECONDS = 180
 function waitForResume(dependencies: AttemptDependencies, task: Task): Retry {
   const { ledger, telemetry, clock } = dependencies
   telemetry.count('deferred')
+
   const left = (ledger.pauses.until(task.job.name) - clock.now()) / 1000
   const number = backoffStep(task)
   const seconds = Math.min(waitSeconds(number), left + AFTER_PAUSE_SECONDS)

@@ -35,11 +35,13 @@ export async function callHandler(
 ): Promise<HandlerEnd> {
   const repeat = isRepeated ? undefined : repeaterOf(dependencies)
   if (repeat !== undefined) return repeat(dependencies, attempt, (...given) => callHandler(...given, job, true))
+
   const { clock, ledger, lambdaContext, report } = dependencies
   const { claim, logger, knownAs, arrival, time } = attempt
   const limit = job.timeoutSeconds === undefined ? undefined : startTimeLimit(clock, job.timeoutSeconds, time)
   const commits = createCommitContext(dependencies, attempt, limit)
   const cursor = cursorOf(claim.row)
+
   const run = async (): Promise<HandlerEnd['thrown']> => {
     try {
       checkDepth(attempt, job)
@@ -61,6 +63,7 @@ export async function callHandler(
       return { error }
     }
   }
+
   let isOutOfTime = false
   const unwatch = time.onDeadline?.(() => {
     isOutOfTime = true
@@ -70,6 +73,7 @@ export async function callHandler(
     // not count as a failed attempt.
     if (claim.status === 'alone') void ledger.noteOutOfTime(claim)
   })
+
   const begun = clock.now()
   const hadNeighbors = trackConcurrentHandlers(dependencies.memory)
   const onRepeatable = report && ((table: string): void => report({ handler: job.name, repeatableIn: table }))
@@ -80,12 +84,14 @@ export async function callHandler(
     attempt.onIgnored?.(running)
     thrown = attempt.onIgnored === undefined ? await running : undefined
   }
+
   const timeout = limit?.reached()
   const wasAlone = !hadNeighbors() || claim.status === 'alone'
   limit?.stop()
   unwatch?.()
   report?.({ id: claim.id, handler: claim.name, ms: clock.now() - begun })
   if (clock.now() > begun) attempt.onTimeUsed?.()
+
   return {
     commit: await commits.end(),
     thrown,

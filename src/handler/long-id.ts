@@ -26,6 +26,7 @@ export async function readByLongId(
     { ...request, id: long, round: request.round - life < MAX_COUNT ? 0 : request.round },
   ])
   if ('status' in decisions) return decisions
+
   const [decision] = decisions
   if (decision?.status === 'done') return { status: 'done' }
   return decision?.status === 'free' && decision.state.runs === 1 ? undefined : { status: 'begun', id: long }

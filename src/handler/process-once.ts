@@ -160,6 +160,7 @@ export async function processOnce<Result>(
   checkOptions('processOnce', options, OPTIONS)
   if (typeof ledger?.claim !== 'function') throw invalidSetting('ledger', 'must be made by createLedger')
   if (typeof fn !== 'function') throw invalidSetting('fn', 'must be a function')
+
   const { consumer, handler, eventId, life = 0, round = life, alone = true, outbox, eventsAgain } = options
   readVariables(ledger, outbox)
   const { clock = systemClock } = options
@@ -168,12 +169,14 @@ export async function processOnce<Result>(
     throw invalidSetting('eventId', `must be text of 1–${MAX_ID_BYTES} bytes`)
   }
   if (!Number.isSafeInteger(round) || round < 0) throw invalidSetting('round', 'must be whole milliseconds since 1970')
+
   const backoff = checkBackoff(options.backoff)
   const maxAttempts = checkRange('maxAttempts', options.maxAttempts, RANGES.maxAttempts)
   const receiveCount = checkRange('receiveCount', options.receiveCount, RECEIVES)
   const leaseMs = checkRange('leaseSeconds', options.leaseSeconds, RANGES.leaseSeconds) * 1000
   const lease = clock.now() + leaseMs
   const deadline = lease - Math.min(1000, leaseMs / 5)
+
   let ran: { result?: Result; error?: unknown } = {}
   const run = async (context: HandlerContext): Promise<void> => {
     // Under the test kit's `alwaysRetry`, only the last run counts.
@@ -185,6 +188,7 @@ export async function processOnce<Result>(
       throw error
     }
   }
+
   const complete = completeLedger(currentLedger(ledger))
   const memory = memoryOf(ledger, clock)
   const dependencies = { ledger: complete, memory, ...safeInstruments(options), clock, outbox }
@@ -196,6 +200,7 @@ export async function processOnce<Result>(
     alone,
   })
   const outcome = await keepAlive(attempt)
+
   switch (outcome.status) {
     case 'handled':
       return { status: 'handled', result: ran.result }

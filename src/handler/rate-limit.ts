@@ -36,8 +36,10 @@ export async function waitForSlot(
   job: HandlerJob,
 ): Promise<Slot | TaskOutcome> {
   if (job.rate === undefined) return UNLIMITED
+
   const rate = await keyedRate(job, job.rate).catch((error) => failedResult(dependencies, error))
   if ('status' in rate) return endAttempt(dependencies, attempt, rate)
+
   try {
     return await takeSlot(dependencies, attempt, rate)
   } catch (error) {
@@ -74,6 +76,7 @@ async function takeSlot(
   // The latest start time to accept. It leaves the handler half of the invocation's remaining time, even if ledger
   // requests are slow.
   const latest = clock.now() + Math.max(sleepMs, (time.deadline - clock.now()) / 2)
+
   // Every event first reserves a delivery time (`turn`) behind all events that already wait under this rate limit. New
   // events therefore cannot overtake a backlog.
   const turn = claim.turn?.at ?? (await ledger.limits.takeTurn(rate))
@@ -82,20 +85,24 @@ async function takeSlot(
   const newcomerMs = isCrowded ? Math.min(BRIEF_SLEEP_MS, sleepMs / 2) : sleepMs / 2
   if (turn > clock.now() + (claim.turn === undefined ? newcomerMs : sleepMs))
     return awaitTurn(dependencies, attempt, rate, { ...claim.turn, at: turn })
+
   for (let slots = 0, slept = 0; slots < MAX_SLOTS && slept <= sleepMs && clock.now() <= latest; slots++) {
     const slot = await ledger.limits.takeSlot(rate, clock.now() + sleepMs - slept)
     if (slot === undefined) warnOfFasterLimit(dependencies, attempt, rate)
     if (slot === undefined || slot > latest) break
+
     const answeredAt = clock.now()
     if (answeredAt < slot) attempt.onTimeUsed?.()
     // Sleep in a loop, because a timer can fire early.
     while (clock.now() < slot) await clock.sleep(Math.ceil(slot - clock.now()))
+
     // A handler may start slightly after its reserved time, by up to 3 % of the rate limit's period. With a long
     // period, that could be after the event's lease has expired, so cap it at the deadline.
     const startBy = Math.min(slot + toleranceOf(rate), time.deadline)
     if (clock.now() <= startBy) return { status: 'free', startBy }
     slept += clock.now() - answeredAt
   }
+
   // No start time was available, so the event moves to the end of the backlog. Its minimum delay grows with the receive
   // count, so that repeated moves do not push the message to the queue's `maxReceiveCount`.
   const least = Math.max(1, yieldSeconds(attempt.arrival.receiveCount ?? 1)) * 1000
@@ -112,6 +119,7 @@ async function takeSlot(
 function warnOfFasterLimit({ ledger }: AttemptDependencies, { logger }: Attempt, rate: KeyedRate): void {
   const faster = ledger.limits.fasterTaker(rate)
   if (faster === undefined) return
+
   const [limit, otherLimit] = [rate, faster].map(({ runs, perSeconds }) => `${runs} in ${perSeconds} s`)
   logger.warn(
     'the handler gets no slot, because another one has a higher rateLimit of the same name; give both the same runs and perSeconds',
@@ -135,10 +143,12 @@ async function awaitTurn(
   const at = Math.ceil(turn.at)
   const stored = { ...rate, at, ...omitUndefined({ missed: turn.missed }) }
   const due = Math.ceil(Math.max(clock.now() + leastMs, at - (time.sleepMs ?? 0) / 2))
+
   const written = await retryUntilDeadline(dependencies, time.deadline, () =>
     ledger.limits.awaitTurn(claim, stored, due),
   )
   if (written.status !== 'written') return outcomeOfFailedWrite(dependencies, attempt, claim, written)
+
   endOutage(dependencies)
   telemetry.count('deferred')
   return scheduleRecheck(dependencies, attempt, due)

@@ -81,6 +81,7 @@ const TABLE_NAME = /^[A-Za-z0-9_.-]{3,255}$/
 export function createLedger(options: LedgerOptions = {}): Ledger & FormerMembers {
   markConsumer()
   checkOptions('createLedger', options, OPTIONS)
+
   const { tableName, client, documentClient } = options
   const open = (name: string): Ledger & FormerMembers => openLedger(name, options)
   const ledger = tableName === undefined ? withVariable(TABLE, open) : open(tableName)
@@ -111,6 +112,7 @@ function openLedger(tableName: string, options: LedgerOptions): Ledger & FormerM
     throw invalidSetting('tableName', 'must be 3–255 letters, digits, "_", "-" and "."')
   const keepDays = options.keepDays ?? optionalNumber(expandSettings(), VARIABLES.ledgerKeepDays)
   const keepSeconds = checkRange('keepDays', keepDays, KEEP_DAYS) * 86_400
+
   const session = createSession(chosen)
   const table = { client: chosen.client, tableName, clock }
   const { awaitTurn, claimNew, withdraw, ...claims } = createClaims({
@@ -118,6 +120,7 @@ function openLedger(tableName: string, options: LedgerOptions): Ledger & FormerM
     clock,
     keepSeconds,
   })
+
   const ledger: Ledger = {
     tableName,
     ...claims,
@@ -156,11 +159,13 @@ export function createDynamoStore(options: LedgerTable): LedgerStore {
     try {
       const Statements = writes.map((write) => toStatement(options.tableName, write))
       const responses = await executeStatements(options.client, Statements)
+
       const refused = writes.filter((_, n) => {
         const { Code, Item } = responses[n]?.Error ?? {}
         return REFUSED.has(Code) && Item === undefined
       })
       const rows = refused.length === 0 ? [] : await readItems(options, refused.map(ledgerRowKey)).catch(unavailable)
+
       return writes.map((write, n): WriteAnswer => {
         if (!refused.includes(write)) return toAnswer(responses[n], Statements[n], undefined)
         if ('status' in rows) return { ...rows, status: 'failed', reason: 'RowNotRead', retryable: false }
@@ -171,6 +176,7 @@ export function createDynamoStore(options: LedgerTable): LedgerStore {
       return writes.map(() => ({ ...unavailable(error), status: 'failed', retryable: false }))
     }
   }
+
   return {
     write: coalesce({ maxJobs: MAX_STATEMENTS, keyOf: keyText, send }),
     read: (keys) => readRows(options, keys),
@@ -188,6 +194,7 @@ function toAnswer(
 ): WriteAnswer {
   if (response === undefined) return { status: 'failed', reason: 'NoAnswer', retryable: true }
   if (response.Error === undefined) return { status: 'applied' }
+
   const { Code: reason = 'Error', Item: shown } = response.Error
   const item = shown === undefined ? read : plainItem(shown)
   if (!REFUSED.has(reason)) {
@@ -195,6 +202,7 @@ function toAnswer(
     const action = reason === 'AccessDenied' ? actionOf(response.Error.Message, statement) : undefined
     return { status: 'failed', reason, retryable: TRANSIENT_CODES.has(reason), ...omitUndefined({ detail, action }) }
   }
+
   if (item === undefined) return { status: 'refused', entry: undefined }
   const entry = parseStoredRow(item)
   return entry === undefined
@@ -232,6 +240,7 @@ function toStatement(tableName: string, { id, name, expect, lacks, set }: Ledger
     const Statement = `INSERT INTO "${tableName}" VALUE {${fields.join(', ')}}`
     return { Statement, Parameters: Object.values(item), ...RETURN_STORED }
   }
+
   const { token, status } = expect
   const change = marshalChange({ set, expect: { token, status, ...(lacks && { [lacks]: undefined }) } })
   return { ...asStatement(tableName, marshalItem(key), change), ...RETURN_STORED }

@@ -50,11 +50,13 @@ function fromLegacyOutcome<Outcome extends ClaimOutcome | LedgerWriteOutcome>(ou
 export function currentLedger(ledger: Ledger): Ledger {
   const former = ledger as Ledger & FormerMembers
   if (typeof former?.bury !== 'function' || typeof ledger.markDead === 'function') return ledger
+
   // At the start of a batch, the consumer calls `look` to find events that a crash interrupted, so that it can retry
   // them in isolation. The old interface has no such method. To emulate it, remember each event that `claim` has
   // reported as interrupted (`suspect`), and report it from `look` on its next delivery to this process.
   const suspects = new Set<string>()
   const keyOf = ({ id, name }: ClaimRequest): string => `${id} ${name}`
+
   return {
     tableName: 'own ledger',
     committer: former.committer,

@@ -254,9 +254,11 @@ export function createClaims(options: ClaimsOptions): Claims {
       const kept = await write({ id, name, expect: seen, set })
       return kept.status === 'written' ? claim({ ...request, id: beside }) : kept
     }
+
     const decision = decideClaim(seen, request, now)
     if (decision.status === 'exhausted' && seen?.status === 'alone') return fence(seen, decision.exhausted, about)
     if (decision.status !== 'free') return decision
+
     const { state, takenOver } = decision
     // Each try has its own token. An earlier try may have been applied, and then taken over. If its token returned to
     // the row, a late copy of that takeover would fit again.
@@ -271,6 +273,7 @@ export function createClaims(options: ClaimsOptions): Claims {
       ...state,
       ...omitUndefined({ about, row, turn: turnUnder(seen, request, now) }),
     }
+
     const outcome = await write(change)
     if (outcome.status === 'written') return { status: 'claimed', claim: claimed, ...omitUndefined({ takenOver }) }
     if (outcome.status === 'stale') return outcome
@@ -328,6 +331,7 @@ export function createClaims(options: ClaimsOptions): Claims {
         const isOurs = entry?.status === status && entry.token === token && entry.due === (due ?? entry.due)
         return isOurs ? { status: 'written' } : { status: 'stale', entry }
       }
+
       const { retryable, ...failure } = answer
       if (!retryable || tries === MAX_TRIES) return { ...failure, status: 'unavailable' }
       await clock.sleep(jitter(tries, clock.random))

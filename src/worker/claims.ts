@@ -109,9 +109,11 @@ export function createClaimer(options: ClaimerOptions): Claimer {
   const maxAttempts = checkRange('maxAttempts', options.maxAttempts, RANGES.maxAttempts)
   const backoff = checkBackoff(options.backoff)
   const job = { kind: 'own-loop', name, maxAttempts, backoff } as const
+
   const table = openTable(options)
   const { clock, ledger, leaseMs, poller, stalls, schedule } = table
   logPatterns(table.logger, patternsInRoutes([options]))
+
   /** Maps the token of each unfinished claim to its lease expiry. */
   const open = new Map<string, number>()
   /** The claim token of an event that is being retried in isolation after a crash. */
@@ -129,6 +131,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
   const claimRow = async (row: PendingRow, search: Search): Promise<RowResult> => {
     const content = table.contentOf(row)
     if (!content.ok) return { status: 'refused', reason: content.reason }
+
     const { event } = content
     const arrival = {
       id: uniqueId(event),
@@ -142,6 +145,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
     if (attempt.status === 'retry') search.isBlocked ||= attempt.because === 'ledger' || attempt.because === 'pause'
     if (attempt.status !== 'begun') return answer(row, attempt)
     if (attempt.job.kind === 'give-up') return answer(row, await giveUp(table, attempt))
+
     const { token, status } = attempt.claim
     open.set(token, time.lease)
     if (status === 'alone') single = token
@@ -182,10 +186,12 @@ export function createClaimer(options: ClaimerOptions): Claimer {
       yield [{ pk, sk, due: 0 }]
       if (!needsMore()) return
     }
+
     const { work, isComplete, failure } = await poller.poll(run, isStuck(stalls.takeCounts()))
     if (failure !== undefined) throw failure.error
     yield* work
     if (isComplete || !needsMore()) return
+
     const tried = new Set(work.map(([key]) => workName(key)))
     for await (const next of poller.scanAll(run)) {
       if (!tried.has(workName(next[0]))) yield next
@@ -202,10 +208,12 @@ export function createClaimer(options: ClaimerOptions): Claimer {
      * `release` in `finally`, must have no effect.
      */
     let ended: TaskOutcome | undefined
+
     const end = async (result: AttemptResult): Promise<TaskOutcome | undefined> => {
       open.delete(claim.token)
       if (clock.now() >= lease) return undefined
       if (ended !== undefined) return ended.status === 'handled' ? ended : undefined
+
       const outcome = await endAttempt(table, attempt, result)
       if (outcome.status !== 'retry' || outcome.because !== 'ledger') ended = outcome
       if (outcome.status === 'handled') schedule.resume(row)
@@ -213,6 +221,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
       else if (isStored(outcome)) await wait(row, outcome.due, { isOwner: true })
       return outcome
     }
+
     return {
       event,
       attempt: claim.attempts + 1,
@@ -232,6 +241,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
         const next = clock.now() + leaseMs
         const isOurs = clock.now() < lease && (await ledger.renew(claim, next)).status === 'written'
         if (!isOurs) return false
+
         lease = next
         open.set(claim.token, next)
         return true
@@ -244,10 +254,12 @@ export function createClaimer(options: ClaimerOptions): Claimer {
       checkOptions('claim', claimOptions, CLAIM_OPTIONS)
       const limit = checkRange('limit', claimOptions.limit, LIMIT)
       readVariables(ledger)
+
       const found: ClaimedRow[] = []
       for (const [token, lease] of open) if (lease <= clock.now()) open.delete(token)
       const isFull = (): boolean =>
         found.length >= limit || (single !== undefined && open.has(single)) || (suspect !== undefined && open.size > 0)
+
       nameCheck ??= table.checkName(name)
       await Promise.all([ledger.pauses.refresh([name]), nameCheck])
       const failure = ledger.pauses.failure(name)
@@ -255,11 +267,13 @@ export function createClaimer(options: ClaimerOptions): Claimer {
         reportUnavailable(table, failure, { handler: name })
         return []
       }
+
       if (suspect !== undefined && clock.now() - suspect.reservedAt >= schedule.renewEveryMs) {
         suspect.reservedAt = clock.now()
         await schedule.renewReservation(suspect.row)
       }
       if (isFull() || ledger.pauses.until(name) > 0) return []
+
       const search = { found, isBlocked: false }
       const handle = (row: PendingRow): Promise<RowResult> => claimRow(row, search)
       // A group can start with many finished events. Skipping them must not use up the leases of the events found so far.
@@ -277,6 +291,7 @@ export function createClaimer(options: ClaimerOptions): Claimer {
         if (found.length === 0 && PERMANENT.test(errorName(error)) && !isClockSkew(error)) throw error
         table.logger.warn('events could not be read', { reason: errorName(error) })
       }
+
       // Without this wait, a loop of empty claims could queue marks faster than a throttled table takes them.
       if (found.length === 0) await run.marker.flush()
       return found.map((one) => hand(run, one))

@@ -51,6 +51,7 @@ export function isFinished(outcome: TaskOutcome | undefined): boolean {
 export function decideRow(facts: RowFacts): { readonly status: 'accepted' | 'refused' } | Wait {
   const { outcomes, isNoted, isOwner, now } = facts
   if (outcomes.every(isFinished)) return { status: 'accepted' }
+
   const retries = outcomes.filter((outcome) => outcome?.status === 'retry')
   const waitsFor = (cause: Retry['because']): boolean => retries.some(({ because }) => because === cause)
   const isIncomplete = !isNoted || outcomes.includes(undefined)
@@ -64,6 +65,7 @@ export function decideRow(facts: RowFacts): { readonly status: 'accepted' | 'ref
   const isHealthy = !isDueNow && retries.every(({ because }) => because === 'turn' || because === 'page')
   if (isOwner && isHealthy && due <= now + SHORT_WAIT_MS)
     return { status: 'waits', due, write: 'at-shutdown', isStall: false }
+
   const isPaused = !isDueNow && !isOwner && retries.every(({ because }) => because === 'pause')
   const wait = decideWait(facts, isPaused ? dueWithFewerWrites(facts, due) : due)
   return { ...wait, isStall: isIncomplete || waitsFor('ledger') }

@@ -20,6 +20,7 @@ const MAX_ROWS = 256
  */
 export async function findEarlier(run: DispatchRun, { pk, sk }: PendingRow): Promise<number | undefined> {
   await run.marker.flush()
+
   let redrive: string | undefined
   let lowest: number | undefined
   for (let to = Number(sk), limit = FIRST_ROWS; to >= 0; limit = Math.min(MAX_ROWS, limit * 4)) {
@@ -33,6 +34,7 @@ export async function findEarlier(run: DispatchRun, { pk, sk }: PendingRow): Pro
       else if (parsed.kind === 'pending') lowest = Number(parsed.key.sk)
       else if (act !== undefined && act === redrive) return lowest
     }
+
     if (!more) break
     to = Number.parseInt(keyOf(images.at(-1))?.sk ?? '', 10) - 1
   }

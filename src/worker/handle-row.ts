@@ -61,6 +61,7 @@ export function createRowHandler(worker: WorkerDependencies): (row: PendingRow) 
   const lock = createLock()
   return async (row) => {
     if (stop.aborted) return WAITS
+
     const content = worker.contentOf(row)
     const event = content.ok ? content.event : undefined
     const id = event === undefined ? row.id : uniqueId(event)
@@ -70,6 +71,7 @@ export function createRowHandler(worker: WorkerDependencies): (row: PendingRow) 
       planJobs({ content, ...(rerun && { rerun }) }, worker.registry)
     const jobs = plan(content).filter(({ name }) => !row.accepted.has(name))
     const open = { row, id, event, life, jobs }
+
     const isNew = Math.abs(clock.now() - (row.created ?? 0)) < HANDLER_MISSING_MS
     if (isNew && jobs.some(({ kind }) => kind === 'no-handler')) {
       logger.warn('no handler takes this type; the event waits 10 minutes for a new version of the worker', {
@@ -77,11 +79,13 @@ export function createRowHandler(worker: WorkerDependencies): (row: PendingRow) 
       })
       return stall(worker, row, { isOwner: false })
     }
+
     const looked = await lookUp(worker, open)
     if ('status' in looked) {
       reportUnavailable(worker, looked, { eventId: id })
       return stall(worker, row, { isOwner: false })
     }
+
     const { ends } = looked
     let alone = looked.mustRunAlone
     let next: readonly Job[] = jobs.filter(({ name }) => !ends.has(name))
@@ -89,6 +93,7 @@ export function createRowHandler(worker: WorkerDependencies): (row: PendingRow) 
     // pause, so no single worker is elected then.
     const reserves = alone && next.every((job) => rateOf(job) === undefined)
     if (reserves && !(await worker.schedule.reserve(row))) return WAITS
+
     let isOwner = reserves
     const runNext = async (): Promise<void> => {
       for (const { name } of next) ends.delete(name)
@@ -101,6 +106,7 @@ export function createRowHandler(worker: WorkerDependencies): (row: PendingRow) 
         isOwner ||= mayHaveClaimed(outcome)
       }
     }
+
     const begun = clock.now()
     while (next.length > 0) {
       if (alone) await (reserves ? runReserved(worker, lock, row, runNext) : lock.exclusive(runNext))
@@ -109,6 +115,7 @@ export function createRowHandler(worker: WorkerDependencies): (row: PendingRow) 
       next = dueBetweenPages(ends, clock.now(), () => plan(worker.contentOf(row)))
       alone = false
     }
+
     return settle(worker, open, ends, isOwner)
   }
 }
@@ -130,6 +137,7 @@ async function lookUp(
   const requests = jobs.map((job) => claimRequest(taskOf(job)))
   const decisions = await withinTime(clock, LEDGER_MS, ledger.look(requests), () => NO_ANSWER)
   if ('status' in decisions) return decisions
+
   const ends: Outcomes = new Map()
   let mustRunAlone = false
   for (const [n, job] of jobs.entries()) {
@@ -138,6 +146,7 @@ async function lookUp(
     // A handler that cannot start is no reason to stop all other work.
     if (decision?.status === 'suspect') mustRunAlone ||= await mayStart(worker, job)
     if (decision?.status !== 'deferred') continue
+
     const { until, turnGivenAt } = decision
     const lost = turnGivenAt && withinTime(clock, LEDGER_MS, isTurnLost(worker, taskOf(job), turnGivenAt), () => false)
     if (!lost || !(await lost))
@@ -167,6 +176,7 @@ function runReserved(
     }
   }
   const renewing = renew().catch(() => {})
+
   return lock.exclusive(async () => {
     waiting.abort(SLEEP_CANCELED)
     await renewing
@@ -197,12 +207,14 @@ async function runJob(
   const isStopped = (): boolean => rateOf(job) !== undefined && worker.stop.aborted
   const time = { lease, deadline, signal, sleepMs, isStopped, isWanted: worker.isWanted, onTurn: worker.onTurn }
   const arrival = { id, event, round: roundFrom(life, row.redrives), redriven: row.redrives > 0 }
+
   const running = runAttempt(worker, { job: withinLease(worker, job), arrival, time, alone })
   const giveUp = (): TaskOutcome => {
     reportUnavailable(worker, NO_ANSWER, { eventId: id })
     return { status: 'retry', due: clock.now() + SHORT_WAIT_MS, because: 'ledger' }
   }
   const outcome = await withinTime(clock, leaseMs + LEDGER_MS, running, giveUp).finally(end)
+
   if (outcome.status !== 'retry' || outcome.because === 'page') return outcome
   return { ...outcome, due: dueWhilePaused(outcome, row, worker.ledger.pauses.until(job.name), clock.now()) }
 }
@@ -213,6 +225,7 @@ async function runJob(
  */
 function withinLease({ clock, leaseMs }: WorkerDependencies, job: Job): Job {
   if (job.kind !== 'run') return job
+
   const end = clock.now() + leaseMs
   // Time spent waiting for the rate limit counts against the lease.
   const run: typeof job.run = (context, isRepeated) =>
@@ -239,6 +252,7 @@ async function settle(
   // Record the finished handlers on a row that stays. Their ledger rows have a TTL, and can expire while the event is
   // still postponed or dead. Without this record, those handlers would then run again.
   const isNoted = finished.length === 0 || finished.length === jobs.length || (await worker.noteFinished(row, finished))
+
   for (const end of outcomes) if (end?.status === 'retry' && end.because === 'turn') worker.onTurn(end.due)
   const decision = decideRow({ row, outcomes, isOwner, isNoted, now: worker.clock.now() })
   if (decision.status === 'waits') return leavePending(worker, row, decision)
@@ -269,11 +283,13 @@ async function refuse(
   for (const [name, end] of ends) {
     if (end.status === 'dead') refusals.push(deadLetterResult(name))
     if (end.status !== 'exhausted') continue
+
     // Mark the event as dead in the ledger first. If the process crashes before the outbox row is marked as dead too,
     // that row is still pending, so a worker picks it up again.
     const marked = await withinTime(clock, LEDGER_MS, ledger.markDead(end.exhausted), () => NO_ANSWER)
     if (marked.status === 'unavailable') reportUnavailable(worker, marked, { eventId: id })
     if (marked.status !== 'written') return stall(worker, row, { isOwner })
+
     telemetry.count('deadLettered')
     logger.error(RESULT_LOGS.dead, { eventId: id, handler: name, attempts: end.exhausted.attempts })
     refusals.unshift(deadLetterResult(name, end.exhausted.failure))

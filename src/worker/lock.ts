@@ -9,6 +9,7 @@ export function createLock(): Lock {
   const running = new Set<Promise<unknown>>()
   let last: Promise<unknown> = Promise.resolve()
   let singles = 0
+
   return {
     shared: async <Result>(task: Task<Result>): Promise<Result> => {
       while (singles > 0) await last

@@ -79,16 +79,19 @@ export function createPoller({ source, clock, stalls, schedule }: PollerOptions)
       run.callStore((store, signal) => store.readIndex({ shard, ...range }, signal))
     const newest = await read({ limit: NEWEST_ENTRIES, until: clock.now(), descending: true })
     entries.push(...firstOfEach(newest.entries))
+
     // An entry counts as seen only once no earlier one can still appear.
     const until = clock.now() - LAG_MS
     for (let pages = 0; readyWork(entries).length <= MAX_WORK; pages += 1) {
       const after = seenUpTo.get(shard)
       if (after !== undefined && (after.due > until || reachesBackTo(after, newest.entries))) return false
       if (pages === PAGES_AHEAD || run.over()) return true
+
       const page = await read({ limit: ENTRIES_PER_QUERY, until, ...(after && { after }) })
       // No poll reads these entries again soon, and their work may be busy, or may not fit into this poll.
       for (const entry of firstOfEach(page.entries)) schedule.keep(entry)
       entries.push(...firstOfEach(page.entries))
+
       const last = page.entries.at(-1)
       if (last !== undefined) seenUpTo.set(shard, last)
       if (!page.more) return false
@@ -112,18 +115,21 @@ export function createPoller({ source, clock, stalls, schedule }: PollerOptions)
       const page = await queryShards(run, cursors)
       // The kept entries go first, because the GSI does not show a `due` that was not written.
       const entries = [...schedule.keptEntries(), ...page.entries]
+
       const readsAhead = page.next.length > 0 && (isMostlyStalled || readyWork(entries).length < MAX_WORK)
       const limit = readsAhead ? REREAD_ENTRIES : ENTRIES_PER_QUERY
       cursors = shards.map((first) => {
         const next = page.next.find(({ shard }) => shard === first.shard)
         return next === undefined ? first : { ...next, limit }
       })
+
       const warn = (error: unknown): boolean => {
         run.logger.warn('events could not be read', { reason: errorName(error) })
         return false
       }
       const long = readsAhead ? page.next : []
       const gaps = await Promise.all(long.map(({ shard }) => readAhead(run, shard, entries).catch(warn)))
+
       const work = isMostlyStalled ? newestFirst(readyWork(entries)) : readyWork(entries)
       return {
         work: work.slice(0, MAX_WORK),

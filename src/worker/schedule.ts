@@ -84,21 +84,25 @@ export function createSchedule({ store, budget, clock, logger, leaseMs }: Schedu
 
   /** A wait of more than two leases cannot be another process's claim, which might end at any moment. */
   const isFirm = (due: number): boolean => due > clock.now() + 2 * leaseMs
+
   const skip = (row: RowKey, due: number): void => {
     const now = clock.now()
     for (const [name, { until, laterRowsUntil }] of skipped) {
       if (Math.max(until, laterRowsUntil) > now && skipped.size < MAX_SKIPPED) break
       skipped.delete(name)
     }
+
     const laterRowsUntil = isOrderedKey(row) && isFirm(due) ? Math.min(due, now + LONGEST_WAIT_MS) : 0
     skipped.delete(workName(row))
     skipped.set(workName(row), { until: Math.min(due, now + SHORT_WAIT_MS), sk: row.sk, laterRowsUntil })
   }
+
   const keep = (one: CachedEntry): void => {
     const name = workName(one.entry)
     const waitsLong = (skipped.get(name)?.laterRowsUntil ?? 0) > clock.now()
     if (!kept.has(name) && kept.size < MAX_KEPT && !waitsLong) kept.set(name, one)
   }
+
   const write = async (row: ScheduledRow, due: number, ifDue?: number): Promise<WriteResult | 'failed'> => {
     try {
       return await budget.call((signal) =>
@@ -148,6 +152,7 @@ export function createSchedule({ store, budget, clock, logger, leaseMs }: Schedu
       const now = clock.now()
       const first = firstRowOf(work)
       if (!isDueAt(first.due, now) && isFirm(first.due)) return true
+
       const { until = 0, sk = '', laterRowsUntil = 0 } = skipped.get(workName(first)) ?? {}
       return until > now || (laterRowsUntil > now && (first.sk > sk || !isDueAt(first.due, now)))
     },

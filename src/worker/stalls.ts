@@ -59,6 +59,7 @@ export function createStallTracker(clock: Clock): StallTracker {
     if (times === 0 && stalls.size >= MAX_STALLS) return
     stalls.set(name, { times: times + 1, until: clock.now() + (times === 0 ? 0 : retryBackoff(times, BACKOFF) * 1000) })
   }
+
   return {
     note: (work, hasProgressed) => {
       if (!hasProgressed) noteStall(entryName(work))
@@ -69,6 +70,7 @@ export function createStallTracker(clock: Clock): StallTracker {
     takeCounts: () => {
       const now = clock.now()
       for (const [name, { until }] of stalls) if (until + REMEMBER_MS <= now) stalls.delete(name)
+
       const taken = counts
       counts = { stalled: 0, newlyStalled: 0, recovered: 0 }
       return taken

@@ -122,12 +122,14 @@ export function openTable(options: TableOptions): WorkerTable {
   const chosen = chooseClient(options)
   const client = chosen.client as DynamoDBClient
   const { ledger = createLedger({ [chosen.kind]: client, clock }) } = options
+
   if (!isText(tableName)) throw invalidSetting('tableName', 'must be the name of the outbox table')
   if (region !== undefined && !isText(region)) throw invalidSetting('region', 'must be the name of a Region')
   if (typeof ledger?.claim !== 'function') throw invalidSetting('ledger', 'must be made by createLedger')
   if (!isName(source, 'source')) throw invalidSetting('source', 'must be the source of the events')
   checkLargeNumbers(largeNumbers)
   const leaseMs = checkRange('leaseSeconds', options.leaseSeconds, { ...RANGES.leaseSeconds, default: 60 }) * 1000
+
   const { logger, telemetry } = safeInstruments(options)
   const store = createDynamoRowStore({ client, tableName, clock })
   const budget = createTimeBudget(clock, Number.POSITIVE_INFINITY)
@@ -167,12 +169,14 @@ export function openTable(options: TableOptions): WorkerTable {
         if (parsed.kind === 'pending') readAt.set(parsed.row, clock.now())
         return parsed
       }
+
       const routing = { destinations: new Map(), namesByFifoResource: [], destinationsOf: () => undefined }
       const marking = { keepSeconds: KEEP_RELAYED_SECONDS, stop }
       return createDispatchRun({ store, budget, clock, logger, telemetry, read, over: isOver, ...routing, ...marking })
     },
     isCurrent: async (row) => {
       if (clock.now() - (readAt.get(row) ?? 0) <= FRESH_MS) return true
+
       const [image] = await budget.call((signal) => store.readRows([row], signal)).catch(() => [])
       if (image === undefined || image['forgotten'] !== undefined) return false
       return image['shard']?.S === row.shard && (numberOf(image['redrives']) ?? 0) === row.redrives

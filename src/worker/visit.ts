@@ -74,6 +74,7 @@ export function createVisits(stalls: StallTracker, schedule: Schedule): BeginVis
     let earlier: number | undefined
     let restartAfter = EVENTS_PER_CALL
     let restartAt: RowKey | undefined
+
     const hasHadSlice = (): boolean => events >= SLICE_EVENTS || (events > 0 && run.clock.now() - begun >= SLICE_MS)
     const handleInSlice = async (row: PendingRow): Promise<RowResult | undefined> => {
       heads.set(pk, Number(row.sk))
@@ -83,13 +84,16 @@ export function createVisits(stalls: StallTracker, schedule: Schedule): BeginVis
         restartAt = row
         return undefined
       }
+
       earlier = row.redrives > 0 ? await findEarlier(run, row) : undefined
       if (earlier !== undefined) return undefined
+
       const result = await handle(row)
       events += 1
       if (result.status !== 'waits') heads.delete(pk)
       return result
     }
+
     const slice = { ...sendingTo(run, handleInSlice), over: () => isOver || run.over() }
     const relayFrom = async (starts: readonly number[]): Promise<void> => {
       await relayGroup(slice, { pk, sequences: starts, reach: 'whole' })
@@ -108,6 +112,7 @@ export function createVisits(stalls: StallTracker, schedule: Schedule): BeginVis
     if (heads.size > MAX_HEADS) heads.clear()
     // Keep the start of a long backlog even if no event gets to run. Searching for it again would read the whole group.
     if (work.length >= LONG_BACKLOG) heads.set(pk, Math.min(...sequences))
+
     await relayFrom(sequences.sort((a, b) => a - b))
     if (earlier !== undefined) await relayFrom([earlier])
     return isOver
@@ -123,6 +128,7 @@ export function createVisits(stalls: StallTracker, schedule: Schedule): BeginVis
       last = await visitor.handle(row)
       return last
     }
+
     const visit = async (): Promise<void> => {
       let isUnfinished = true
       try {
@@ -134,11 +140,13 @@ export function createVisits(stalls: StallTracker, schedule: Schedule): BeginVis
         if (isUnfinished) putBack(reached)
       }
     }
+
     const end = async (): Promise<void> => {
       await run.marker.flush()
       const waitsAsPlanned = last?.status === 'waits' && !last.isStall
       stalls.note(work, marks.hasFinishedRow || (waitsAsPlanned && !marks.hasFailed))
     }
+
     const handled = visit()
     return { handled, ended: handled.then(end, end) }
   }
@@ -171,6 +179,7 @@ function watchMarks(shared: DispatchRun) {
   const flush = async (): Promise<void> => {
     await Promise.all(pending)
   }
+
   const run: DispatchRun = {
     ...shared,
     // One failed mark counts for all rows of the visit, so that no list of rows grows during an outage.

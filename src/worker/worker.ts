@@ -103,6 +103,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
   const { outbox, logErrorMessages = false, signal = new AbortController().signal } = options
   const table = openTable(options)
   const { clock, logger, stalls, schedule } = table
+
   checkRegistry(options, options.ledger ?? table.ledger, outbox)
   readVariables(table.ledger, outbox)
   logPatterns(logger, [...patternsInRoutes([options]), ...patternsInHandlers(options)])
@@ -117,16 +118,19 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
       logger.warn('timeoutSeconds has no effect, because leaseSeconds ends first; raise leaseSeconds', {
         handler: name,
       })
+
   let lastTurn = 0
   const onTurn = (due: number): void => {
     lastTurn = Math.max(lastTurn, due)
   }
   /** Whether events of this worker are still waiting for their rate limit. */
   const hasTurns = (): boolean => clock.now() < lastTurn + TURN_PAUSE_MS
+
   /** The work that is waiting for a slot, running, or waiting for its marks. */
   const busy = new Set<string>()
   let slotsWanted = 0
   const isWanted = (): boolean => slotsWanted > concurrency
+
   // A spread would miss the getters and methods of options that are a class instance.
   const { name, handlers, ignore, around, maxDepth } = options
   const handle = createRowHandler({
@@ -142,6 +146,7 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
   const pool = createPool(concurrency)
 
   const warn = (error: unknown): void => logger.warn('events could not be read', { reason: errorName(error) })
+
   /** Visits work in the concurrency pool. Resolves when the visit starts, not when it ends. */
   const start = async (work: WorkUnit, rows?: Promise<Rows>): Promise<void> => {
     await run.marker.caughtUp()
@@ -156,12 +161,14 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
       slotsWanted -= 1
     })
   }
+
   const startPage = async (page: readonly WorkUnit[]): Promise<void> => {
     const rows = readUngrouped(run, page)
     await rows.catch(warn)
     for (const work of page.filter(([key]) => !isOrderedKey(key))) await start(work, rows)
     for (const work of page.filter(([key]) => isOrderedKey(key))) await start(work)
   }
+
   /**
    * Starts all events that are ready to be handled and not running yet. Returns how many of their groups and
    * ungrouped rows have not stalled before.
@@ -183,15 +190,18 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
     noting ??= writeManifest(table).finally(() => (noting = undefined))
     const { work, isCatchingUp } = await table.poller.poll(run, isStuck(counts) || hasTurns())
     const fresh = await startDue(work)
+
     counts = stalls.takeCounts()
     // New work counts as progress when it starts, and is subtracted again if it stalls.
     const moving = fresh - counts.newlyStalled + counts.recovered
     quiet = moving > 0 || isCatchingUp ? 0 : quiet + 1
     if (moving >= MANY) continue
+
     const longest = hasTurns() ? TURN_PAUSE_MS : idleMs
     const pause = Math.min(longest, FIRST_PAUSE_MS * 2 ** Math.min(Math.max(0, quiet - 1), MAX_DOUBLINGS))
     await clock.sleep(pause, signal).catch(() => {})
   }
+
   await pool.idle()
   await Promise.all([run.marker.flush(), schedule.handOver(), noting, nameCheck])
 }

@@ -75,6 +75,7 @@ class CommitPromise extends Promise<CommitResult> {
     result.catch((error) => {
       answer.failure = { error }
     })
+
     // Prevent an unhandled rejection from crashing the process if the handler does not await `ctx.commit`.
     answer.catch(() => {})
     answer.isAwaited = false
@@ -125,6 +126,7 @@ export function createCommitContext(
       logSkipped(dependencies, attempt, items, options, state.status === 'paged')
       return skippedResult(options)
     }
+
     const { status: _, ...result } =
       'events' in outcome ? outcome : { status: 'committed', ...recoveredResult(unanswered, outcome) }
     logDroppedDeliveries(logger, events, result)
@@ -137,6 +139,7 @@ export function createCommitContext(
     const calledAt = dependencies.clock.now()
     let outcome: CommitOutcome
     let cursor: string | undefined
+
     try {
       checkOptions('commit', options, OPTIONS)
       cursor = checkNext(dependencies, attempt, options.next)
@@ -150,9 +153,11 @@ export function createCommitContext(
       state = { status: 'refused', error }
       throw withStackOf(caller, error)
     }
+
     const { events = [], cancels = [] } = skipsEvents ? {} : options
     report?.({ handler: claim.name, sent: { items, events, cancels } })
     if ('ifApplied' in outcome) unanswered.push({ result: outcome.ifApplied, cursor })
+
     const written = writtenBy(outcome, claim, cursor)
     if (written !== undefined) {
       state = { status: written === 'page' ? 'paged' : 'committed' }
@@ -160,6 +165,7 @@ export function createCommitContext(
       warnOfPastTimes(dependencies, attempt, events, result, calledAt)
       return alsoAsList(result)
     }
+
     const error = commitError(outcome, items)
     // If one of the handler's own condition expressions failed, the state stays `open`. The handler can then catch the
     // error, and commit again or return.
@@ -184,6 +190,7 @@ export function createCommitContext(
       logger.error('the items and events of a ctx.commit were not written', { reason: rule })
       return Promise.reject(new OutboxError('INVALID_USE', `${rule}.`))
     }
+
     state = { status: 'open' }
     const result = run(items, options)
     running = result.then(
@@ -209,6 +216,7 @@ export function createCommitContext(
       await running
       const lost = unnoticed() ?? unfinished.find(({ failure }) => failure)?.failure
       if (state.status !== 'open' || lost === undefined || lost.error === limit?.reached()?.error) return state
+
       const message =
         'ctx.commit failed, and the handler did not await it. Nothing was written. Use `await ctx.commit(…)`.'
       logger.error(message, {})

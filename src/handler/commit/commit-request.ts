@@ -32,10 +32,12 @@ export function planRequest(
   if (outbox === undefined && events.length + cancels.length > 0) {
     throw new OutboxError('INVALID_USE', NEEDS_OUTBOX)
   }
+
   const guards = (written?: CommitEffects): readonly InternalWrite[] => {
     if (cursor === undefined) return [ledger.completion(claim, written?.events, written?.lastDeliverAt)]
     return ledger.nextPage(claim, { cursor, receives }, written)
   }
+
   // Copy the arguments, because the request is sent asynchronously and the handler could mutate them in the meantime.
   const request = {
     writes: snapshot(writes),
@@ -45,6 +47,7 @@ export function planRequest(
     onExisting: 'commit',
   } as const
   if (!Array.isArray(events) || events.length === 0) return request
+
   const handled = { id: claim.id, headers: event?.headers ?? {} }
   return {
     ...request,
@@ -63,6 +66,7 @@ function followUp(handled: Pick<Event, 'id' | 'headers'>, event: NewEvent, logge
   const caused = causedBy(handled, copy, (name) => dropped.push(/^[A-Za-z_-]{1,40}$/.test(name) ? name : '…'))
   if (dropped.length > 0)
     logger.warn('copied headers are left out, because a new event cannot have them', { headers: dropped.slice(0, 10) })
+
   // `snapshotEvent` returns its argument if it cannot copy the event, for example because the event has invalid headers
   // from another producer. `causedBy` has removed such headers, so try to copy it again.
   return copy === event ? snapshotEvent(caused) : caused

@@ -27,6 +27,7 @@ export function warnOfPastTimes(
   // `processOnce` is told no type. It finds a loop one round later, when it gets an event that it has scheduled.
   const ownType = event?.type ?? pastEventTypes.get(id)
   if (pastEventTypes.size > MAX_REMEMBERED) pastEventTypes.clear()
+
   for (const [n, written] of result.events.entries()) {
     const given = events[n]
     const agoMs = calledAt - (parseTime(given?.deliverAt)?.at ?? calledAt)

@@ -37,6 +37,7 @@ export function logSkipped(
   hasNext: boolean,
 ): void {
   if (events.length + cancels.length === 0) return
+
   const { logger, claim } = attempt
   const { wrote = [], paged } = claim.row ?? {}
   const counts = { events: events.length, cancels: cancels.length }
@@ -49,6 +50,7 @@ export function logSkipped(
     logger.warn(MAY_BE_NEW, { ...counts, types: typesOf(unknown) })
     return
   }
+
   logger.info(SKIPPED, counts)
   warnOnce(dependencies, attempt, SKIPS, { ...counts, types: typesOf(events) })
 }

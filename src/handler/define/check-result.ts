@@ -21,6 +21,7 @@ export function checkResult<Result>(result: Result, logger: HandlerLogger | unde
   // Check each element of an array too, because the handler may return the result of `Promise.all`.
   const all: readonly unknown[] = Array.isArray(result) ? result : [result]
   for (const one of all) if (isRetryLater(one) || isOutboxError(one, 'PERMANENT')) throw one
+
   try {
     if (all.some(isLazy)) logger?.warn(NEVER_RUNS)
     else if (all.some((one) => isUnfinished(one) || (!isAnswer && saysFailure(one)))) logger?.warn(LOOKS_FAILED)
@@ -36,6 +37,7 @@ export function checkResult<Result>(result: Result, logger: HandlerLogger | unde
  */
 export function checkWhenResult(answer: unknown): boolean {
   if (typeof answer === 'boolean') return answer
+
   const invalid = (returned: string): OutboxError =>
     new OutboxError('INVALID_USE', `\`when\` must return true or false, and has returned ${returned}.`)
   if (typeof propertyOf(answer, 'then') === 'function') {

@@ -69,6 +69,7 @@ function withDefaults(own: object, defaults: object): object {
     if (whole !== member) added.set(name, whole)
   }
   if (added.size === 0) return own
+
   return new Proxy(Object.create(own), {
     get: (_, name) => {
       const member = added.get(name) ?? Reflect.get(own, name)

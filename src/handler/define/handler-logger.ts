@@ -21,6 +21,7 @@ export function createHandlerLogger(logger: Logger, fields: Readonly<Record<stri
       logger[level](typeof message === 'string' ? message : '', { ...fields, ...readableFields(more) })
     }
   }
+
   return {
     info: (message, more) => write('info', message, more),
     warn: (message, more) => write('warn', message, more),

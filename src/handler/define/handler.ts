@@ -151,11 +151,13 @@ export function on<const What extends Handled>(
   const types = [...new Set(kinds.map(({ type }) => checkName('type', type, 'type')))]
   if (kinds.some(({ schema }) => schema !== undefined && typeof schema?.['~standard']?.validate !== 'function'))
     throw invalidSetting('events', 'must be names of types, or definitions made by defineEvent')
+
   checkShortName('handler name', name)
   if (typeof handle !== 'function') throw invalidSetting('handle', 'must be a function')
   checkOptions(`on("${name}")`, options, OPTIONS)
   const { onDeadLetter = 'continue', timeoutSeconds, rateLimit, when, eventsAgain } = options
   const checked = checkHandlerOptions(name, options)
+
   const { key, ...rate } = rateLimit ?? { runs: 0, perSeconds: 0 }
   const typed = (event: Event, data: unknown) => ({ ...event, data }) as HandledEvent<What>
   const hasSchema = kinds.some(({ schema }) => schema)
@@ -167,6 +169,7 @@ export function on<const What extends Handled>(
       checkResult(await handle(typed(event, data), context), context?.logger)
     },
   }
+
   return {
     types,
     type: types[0],
@@ -195,6 +198,7 @@ function checkHandlerOptions(
     if (rateLimit !== undefined) checkRateLimit(rateLimit)
     checkType('eventsAgain', options.eventsAgain, 'boolean')
     checkType('when', options.when, 'function')
+
     return {
       maxAttempts: checkRange('maxAttempts', maxAttempts, RANGES.maxAttempts),
       backoff: checkBackoff(backoff),
@@ -231,6 +235,7 @@ async function validated(kinds: readonly Kind[], { type, data }: Event): Promise
     if (validation.ok) return validation.value
     paths ??= validation.paths
   }
+
   if (paths === undefined) return data
   throw permanentError(`the data does not fit the schema at ${paths.join(', ')}`)
 }

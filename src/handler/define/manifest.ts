@@ -60,11 +60,13 @@ export function createManifestWriter(declaration: Registry): ManifestWriter {
   const running = runningVersionOf(declaration)
   const limits = limitsOf(declaration)
   let quietUntil = 0
+
   return async ({ ledger, clock, logger }, queueUrl) => {
     try {
       await ledger.noteManifest({ ...running, ...omitUndefined({ queueUrl: queueUrl?.(), limits }) })
     } catch (error) {
       if (clock.now() < quietUntil) return
+
       quietUntil = clock.now() + MANIFEST_EVERY_MS
       const fields = { reason: errorName(error), table: ledger.tableName }
       logger.warn(

@@ -30,6 +30,7 @@ export function checkRegistry(
   if (!Array.isArray(handlers) || handlers.length === 0)
     throw invalidSetting('handlers', 'must be an array with at least one handler')
   if (ignore !== undefined && !Array.isArray(ignore)) throw invalidSetting('ignore', 'must be an array of types')
+
   const seen = new Set<string>()
   for (const [n, handler] of handlers.entries()) {
     if (typeof handler?.run !== 'function') throw invalidSetting(`handlers[${n}]`, 'must be made by on')
@@ -43,10 +44,12 @@ export function checkRegistry(
       seen.add(nameAndType)
     }
   }
+
   checkRange('maxDepth', maxDepth, DEPTH)
   checkHolds(handlers, ledger)
   checkRateLimits(handlers, ledger)
   if (ledger.decline === undefined && handlers.some(({ when }) => when)) throw unsupportedByLedger('`when`')
+
   const { kind } = ledger.committer
   if (outbox !== undefined && outbox.kind !== kind) {
     const rule = `must use the same kind of client as the ledger; it has ${outbox.kind}, and the ledger has ${kind}`
@@ -66,6 +69,7 @@ function checkRateLimits(handlers: readonly Handler[], ledger: Ledger): void {
   for (const [n, { name, rateLimit }] of handlers.entries()) {
     if (rateLimit === undefined) continue
     if (ledger.limits === undefined) throw unsupportedByLedger('a rateLimit')
+
     const shared = rateLimit.name ?? `/${name}`
     const rate = `${rateLimit.runs} in ${rateLimit.perSeconds}`
     if ((rates.get(shared) ?? rate) !== rate)

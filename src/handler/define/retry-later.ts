@@ -53,6 +53,7 @@ const UNIX = { seconds: 1e9, ms: 1e12 }
 export function retryLater(options: RetryLaterOptions = {}): Error {
   checkOptions('retryLater', options, OPTIONS)
   const { seconds = null, all = false, reason = 'the handler asked to retry later' } = options
+
   // Accept NaN and negative values, because throwing here would use up an attempt. Users get NaN from `Number(header)`
   // if `Retry-After` is a date, and a negative delay if that date has passed.
   const isInRange =
@@ -62,6 +63,7 @@ export function retryLater(options: RetryLaterOptions = {}): Error {
     throw invalidSetting('retryLater: seconds', `must be from 0 to ${MAX_SECONDS}, or the text of a Retry-After header`)
   if (typeof all !== 'boolean') throw invalidSetting('retryLater: all', 'must be true or false')
   if (typeof reason !== 'string') throw invalidSetting('retryLater: reason', 'must be text')
+
   return Object.assign(new Error(reason), { name: NAME, seconds, all })
 }
 
@@ -96,6 +98,7 @@ export type OutageBackoff = { readonly pause: number; readonly wait: number }
 export function planWait(thrown: unknown, receiveCount: number, clock: Clock, outage: OutageBackoff): Wait | undefined {
   const [seconds, all, message] = ['seconds', 'all', 'message'].map((one) => propertyOf(thrown, one))
   if (!isRetryLater(thrown) || typeof message !== 'string') return undefined
+
   const now = clock.now()
   const asked = Math.min(MAX_SECONDS, Math.max(1, secondsOf(seconds, now) ?? waitSeconds(receiveCount)))
   // With `all`, the handler is paused for every event. Make that pause last at least a tenth of the current backoff, so
@@ -105,6 +108,7 @@ export function planWait(thrown: unknown, receiveCount: number, clock: Clock, ou
   // Without `seconds`, this event waits as long as the others. If it returned first each time, its own backoff would
   // soon pause them all for five minutes.
   const withOthers = all && secondsOf(seconds, now) === undefined ? outage.wait : 0
+
   return {
     due: dueWithJitter(Math.max(least, withOthers, yieldSeconds(receiveCount)), clock),
     pauseUntil: all ? now + Math.ceil(least * 1000) : undefined,
@@ -120,6 +124,7 @@ function secondsOf(given: unknown, now: number): number | undefined {
     const epochSeconds = given < UNIX.ms ? given : given / 1000
     return epochSeconds - now / 1000
   }
+
   // Accept a list such as "120, 120" and use its first number, because `Headers` joins repeated headers with commas.
   if (/^\s*-?\d+(\.\d+)?\s*(,[\d\s.,]*)?$/.test(given)) return secondsOf(Number.parseFloat(given), now)
   const date = Date.parse(given)

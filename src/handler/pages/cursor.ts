@@ -30,6 +30,7 @@ export function checkNext(dependencies: AttemptDependencies, attempt: Attempt, n
   const text = cursorText(next, claim, (kind, place) =>
     warnOnce(dependencies, attempt, CONVERTED, { class: kind, place }),
   )
+
   // A cursor that equals the first page's cursor suggests an endless loop. Only warn, because a handler that polls may
   // repeat it on purpose.
   if (text !== undefined && repeatsFirstCursor(claim.row, text)) logger.warn(CURSOR_LOOP_WARNING, {})
@@ -48,6 +49,7 @@ type OnConverted = (kind: string, place: string) => void
  */
 export function cursorText(next: unknown, claim: Claim, onConverted?: OnConverted): string | undefined {
   if (next === undefined || next === null || next === false || next === '') return undefined
+
   const text = toJson(next, onConverted)
   const bytes = Buffer.byteLength(text)
   if (bytes > MAX_CURSOR_BYTES)
@@ -65,6 +67,7 @@ function toJson(next: unknown, onConverted: OnConverted | undefined): string {
       if (typeof own === 'bigint') return { [BIGINT]: String(own) }
       // Detect the SDK's `NumberValue` by duck typing, so that any SDK version works.
       if (isObject(own) && typeof Reflect.get(own, 'toAttributeValue') === 'function') return exactNumber(String(own))
+
       // Keep property names out of the logged path, because they may be customer data, such as user names.
       const place = places.has(this) ? `${places.get(this)}[…]` : 'next'
       if (isObject(own) && own !== value) onConverted?.(own.constructor?.name ?? 'Object', place)
@@ -87,6 +90,7 @@ function plainValue(value: unknown): unknown {
     (typeof value === 'number' && !Number.isFinite(value))
   )
     throw new TypeError()
+
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
   // Reject objects that are not plain, such as a Map, a promise or a class instance.
   if (Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype) !== null) throw new TypeError()

@@ -55,13 +55,16 @@ export function decideResult(dependencies: AttemptDependencies, attempt: Attempt
     }
     return commit
   }
+
   // Skip the remaining retries only if the handler has thrown `permanentError`. A commit that was rejected as invalid
   // is an ordinary failure, and is retried.
   const isPermanent = timeout === undefined && isOutboxError(thrown?.error, 'PERMANENT')
   const failed = thrown ?? (commit.status === 'open' ? undefined : commit)
   if (failed === undefined && timeout === undefined && !end.isPaging) return { status: 'succeeded' }
+
   const wait = isPermanent ? undefined : decideWait(dependencies, attempt, end)
   if (wait !== undefined) return wait
+
   if (timeout?.wasBlocked && !end.wasAlone) {
     attempt.logger.warn(BLOCKED, {})
     return { status: 'suspect' }
@@ -198,6 +201,7 @@ type TransientFailure = { readonly reason: string; readonly table?: string; read
  */
 function transientFailureOf(error: unknown): TransientFailure | undefined {
   if (!isOutboxError(error) || !TRANSIENT_CODES.some((code) => isOutboxError(error, code))) return undefined
+
   // User code can throw an error that imitates an `OutboxError`, with customer data in its details. So log only details
   // that look like error names or table names.
   const isName = (value: unknown): value is string => typeof value === 'string' && /^[\w.:/, -]{1,300}$/.test(value)

@@ -67,6 +67,7 @@ export async function endAttempt(
 ): Promise<TaskOutcome> {
   const outcome = await store(dependencies, attempt, result)
   if (outcome.status !== 'retry' || outcome.because !== 'ledger') endOutage(dependencies)
+
   const hasEnded = outcome.status === 'handled' || outcome.status === 'done'
   return hasEnded && hasLetter(attempt.claim.row)
     ? deleteStoredMessage(dependencies, attempt, attempt.claim, outcome)
@@ -78,10 +79,12 @@ async function store(dependencies: AttemptDependencies, attempt: Attempt, result
   if (result.status === 'failed') return storeFailure(dependencies, attempt, result)
   if (result.status === 'waits' || result.status === 'asked') return storeWait(dependencies, attempt, result)
   if (result.status === 'suspect') return storeSuspect(dependencies, attempt)
+
   if (result.status !== 'declined') {
     endFailureStreak(dependencies, attempt)
     endSelfPauses(dependencies, attempt)
   }
+
   if (result.status === 'paged') return retryForNextPage(dependencies)
   if (result.status === 'succeeded' || result.status === 'declined') {
     const end = result.status === 'declined' ? 'decline' : 'complete'
@@ -89,6 +92,7 @@ async function store(dependencies: AttemptDependencies, attempt: Attempt, result
     const written = await retryUntilDeadline(dependencies, attempt.time.deadline, () => ledger[end](attempt.claim))
     if (written.status !== 'written') return outcomeOfFailedWrite(dependencies, attempt, attempt.claim, written)
   }
+
   telemetry.count('handled')
   return { status: 'handled' }
 }
@@ -106,12 +110,15 @@ async function storeFailure(
   const { ledger, clock, telemetry } = dependencies
   const { job, claim, logger, time } = attempt
   logger.warn(RESULT_LOGS.failed, fields)
+
   const attempts = claim.attempts + 1
   const isLast = isPermanent || attempts >= job.maxAttempts
   const part = job.backoff.jitter ? 1 - clock.random() / 2 : 1
   const retryAt = isLast ? undefined : clock.now() + Math.ceil(retryBackoff(attempts, job.backoff) * part * 1000)
+
   const tombstone = await readTombstoneAfterRun(dependencies, attempt)
   if (tombstone.status === 'unavailable') return releaseAfterFailedRead(dependencies, attempt, claim, tombstone)
+
   const failure = failureOf({
     attempts,
     retryAt,
@@ -120,6 +127,7 @@ async function storeFailure(
   })
   const written = await retryUntilDeadline(dependencies, time.deadline, () => ledger.fail(claim, failure))
   if (written.status !== 'written') return outcomeOfFailedWrite(dependencies, attempt, claim, written)
+
   telemetry.count('failed')
   if (job.kind === 'no-handler') telemetry.count(job.metric)
   if (retryAt !== undefined) return { status: 'retry', due: retryAt, because: 'stored' }
@@ -153,6 +161,7 @@ async function storeWait(dependencies: AttemptDependencies, attempt: Attempt, wa
   const call = countFailedCall(dependencies, attempt, { isRequested: wait.status === 'asked', mayBePoll })
   const { reason } =
     wait.status === 'asked' ? redactIfForgotten(wait, await readTombstoneAfterRun(dependencies, attempt)) : wait
+
   const written = await retryUntilDeadline(dependencies, time.deadline, async () => {
     const failed = pauseUntil && (await ledger.pauses.extend(claim.name, pauseUntil, claim.id).catch(unavailable))
     if (failed)
@@ -163,6 +172,7 @@ async function storeWait(dependencies: AttemptDependencies, attempt: Attempt, wa
     return ledger.release(claim, { due, reason, ...call })
   })
   if (written.status !== 'written') return outcomeOfFailedWrite(dependencies, attempt, claim, written)
+
   telemetry.count('deferred')
   return { status: 'retry', due, because: 'stored' }
 }

@@ -19,6 +19,7 @@ export function countFailedCall(
   how: Omit<LimitedCall, 'streak'> = { isRequested: false, mayBePoll: false },
 ): Pick<Failure, 'limitedCall'> {
   if (rateOf(job) === undefined) return {}
+
   const streak = extendSeries(memory.failureStreaks.get(job.name), clock.now())
   memory.failureStreaks.set(job.name, streak)
   return { limitedCall: { streak, ...how } }

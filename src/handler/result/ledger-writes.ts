@@ -27,6 +27,7 @@ export async function retryUntilDeadline<Outcome extends { readonly status: stri
   for (let tries = 1; ; tries++) {
     const outcome = await write()
     if (outcome.status !== 'unavailable') return outcome
+
     const pause = jitter(tries, clock.random, { firstMs: 200, capMs: 5000 })
     if (clock.now() + pause >= deadline) return outcome
     await clock.sleep(pause)
@@ -70,6 +71,7 @@ export async function releaseFailedClaim(
   if (claim === undefined) return
   if (claim.status === 'alone' || task.job.kind === 'own-loop')
     return releaseUnusedClaim(dependencies, task, claim, reason)
+
   const hasTime = dependencies.clock.now() + LONGEST_CALL_MS < task.time.deadline
   if (hasTime && isInDoubt(failure)) await releaseOnce(dependencies, claim, reason)
 }
@@ -124,6 +126,7 @@ export function outcomeOfFailedWrite(
     const retry = retryAfterOutage(dependencies, task, outcome)
     return { ...retry, due: Math.max(retry.due, claim.lease ?? 0) }
   }
+
   const { entry } = outcome
   const committed = committedBy(entry, claim)
   if (committed === 'page') return retryForNextPage(dependencies)
@@ -131,6 +134,7 @@ export function outcomeOfFailedWrite(
     telemetry.count('handled')
     return { status: 'handled' }
   }
+
   telemetry.count('claimLost')
   if (isDone(entry)) return { status: 'done' }
   if (isDead(entry)) return { status: 'dead' }

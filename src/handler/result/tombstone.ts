@@ -54,8 +54,10 @@ export async function readTombstoneAfterRun(
 ): Promise<TombstoneLookup> {
   const { ledger, clock } = dependencies
   if (isEarlyDeadLetterJob(job)) return NONE
+
   const deadline = Math.min(time.deadline, clock.now() + ASK_AGAIN_MS)
   const tombstone = await retryUntilDeadline(dependencies, deadline, () => ask(ledger.letters.isForgotten(arrival.id)))
+
   // If IAM denies this read, we normally assume that the event may be erased, and do not store the failure reason. A
   // user's own batch loop (`createClaimer`) is the exception. Its role needs no read permission, so it would never
   // store a reason. For such a loop, assume that the event is not erased.

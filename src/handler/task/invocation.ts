@@ -56,6 +56,7 @@ export function beginInvocation(clock: Clock, timeLeft: number, leaseSeconds = 0
   const begun = clock.now()
   const whole = Math.max(0, timeLeft)
   const deadline = begun + whole - Math.min(RESERVE_MS, whole / 5)
+
   const abort = new AbortController()
   const listeners = new Set<() => void>()
   let longest = 0
@@ -64,6 +65,7 @@ export function beginInvocation(clock: Clock, timeLeft: number, leaseSeconds = 0
     for (const listener of listeners) listener()
     abort.abort(new Error('The invocation is about to end.'))
   })
+
   return {
     lease: begun + Math.max(whole + LEASE_MARGIN_MS, leaseSeconds * 1000),
     deadline,

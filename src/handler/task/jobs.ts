@@ -104,6 +104,7 @@ function chooseJobs(message: JobInput, registry: Registry): readonly Job[] {
    */
   const noHandler = `${consumer}/-`
   if (!content.ok) return [deadLetterJob(noHandler, content.reason)]
+
   const { event } = content
   const nameOf = ({ name }: Handler): string => `${consumer}/${name}`
   const takers = new Set(handlers.filter(({ types }) => types.includes(event.type)).map(nameOf))
@@ -114,6 +115,7 @@ function chooseJobs(message: JobInput, registry: Registry): readonly Job[] {
   const named = rerun?.handlers ?? [noHandler]
   const names = new Set(named.filter((name) => name !== noHandler))
   if (named.includes(noHandler)) for (const name of takers) names.add(name)
+
   // A replayed message is sent to all of the event's destinations, so it may name handlers of other consumers, or
   // handlers that do not subscribe to this type. Ignore those names. Do not do that for a redrive: it is sent only to
   // this queue, so ignoring its handler would lose the event.
@@ -158,6 +160,7 @@ export function planJob(
   const { name: consumer, handlers, around, maxDepth } = registry
   const taker = handlers.find((one) => `${consumer}/${one.name}` === name && one.types.includes(event.type))
   if (taker === undefined) return withoutHandler(name, 'no handler of this name takes this type', 'unknownHandler')
+
   const { maxAttempts, backoff, onDeadLetter, timeoutSeconds, rateLimit, when } = taker
   const run = async (common: HandlerContext, isRepeated = false): Promise<void> => {
     // Give each handler its own copy of a shared event, so that one handler's mutations do not affect the next.
@@ -168,6 +171,7 @@ export function planJob(
     if (around === undefined) return handle()
     return runWithin(async (next) => checkResult(await around(own, context, next), context.logger), handle)
   }
+
   const limited = rateLimit && {
     rate: rateNamed(name, rateLimit),
     rateKey: () => rateLimit.key?.(event),
@@ -193,6 +197,7 @@ export function planJob(
  */
 function copyEvent(event: Event, decodeAgain: JobInput['decodeAgain']): Event {
   if (decodeAgain === undefined) return cloneInRealm(event)
+
   try {
     // Under Jest, this copy is from another realm and never equal, so `decode` makes the copy.
     const copy = structuredClone(event)
@@ -200,6 +205,7 @@ function copyEvent(event: Event, decodeAgain: JobInput['decodeAgain']): Event {
   } catch {
     // `structuredClone` throws if the event contains a function. Fall back to decoding it again.
   }
+
   const again = decodeAgain()
   return { ...event, headers: { ...event.headers }, data: (again.ok ? again.event : event).data }
 }
@@ -232,11 +238,13 @@ async function runWithin(around: (next: () => Promise<void>) => unknown, handle:
     running.catch(() => {})
     return running
   }
+
   try {
     await around(next)
   } finally {
     await Promise.allSettled([running])
   }
+
   if (running === undefined) throw new Error('around has ended without calling next')
   return running
 }

@@ -9,6 +9,7 @@ export function trackConcurrentHandlers({ handlerCalls }: Memory): () => boolean
   handlerCalls.running += 1
   handlerCalls.started += 1
   const { started } = handlerCalls
+
   return () => {
     handlerCalls.running -= 1
     return hadOthers || handlerCalls.started > started

@@ -12,6 +12,7 @@ export function watchEventLoop(clock: Clock, limitMs: number, stop: AbortSignal)
   const interval = limitMs / INTERVALS
   let isLate = (): boolean => false
   let wasLate = false
+
   const probe = async (): Promise<void> => {
     for (let n = 0; n < INTERVALS && !wasLate; n += 1) {
       const setAt = clock.now()
@@ -23,6 +24,7 @@ export function watchEventLoop(clock: Clock, limitMs: number, stop: AbortSignal)
       wasLate = isLate()
     }
   }
+
   // Ignore the rejection that aborting `stop` causes.
   probe().catch(() => {})
   return () => wasLate || isLate()

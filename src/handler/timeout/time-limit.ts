@@ -46,6 +46,7 @@ export function startTimeLimit(clock: Clock, seconds: number, time: Task['time']
   const begun = clock.now()
   const wholeEnd = begun + seconds * 1000
   const end = Math.min(wholeEnd, time.deadline)
+
   const abort = new AbortController()
   followSignal(time.signal, abort)
   const timer = new AbortController()
@@ -54,6 +55,7 @@ export function startTimeLimit(clock: Clock, seconds: number, time: Task['time']
 
   const expire = (): Timeout => {
     if (timeout !== undefined) return timeout
+
     const isCutShort = end < wholeEnd || (time.signal.aborted && clock.now() < end)
     const message = isCutShort
       ? `the handler's time ended before its timeoutSeconds (${seconds} s)`
@@ -63,6 +65,7 @@ export function startTimeLimit(clock: Clock, seconds: number, time: Task['time']
     abort.abort(error)
     return timeout
   }
+
   // Start the timer before the handler is called, because the handler may block the event loop immediately.
   const expired = clock.sleep(Math.max(0, end - begun), timer.signal).then(expire)
   const ignored: TimeLimit['ignored'] = async (committed) => {
@@ -73,6 +76,7 @@ export function startTimeLimit(clock: Clock, seconds: number, time: Task['time']
     await clock.sleep(GRACE_MS, timer.signal)
     return 'ignored'
   }
+
   return {
     signal: abort.signal,
     end,

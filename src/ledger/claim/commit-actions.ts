@@ -37,6 +37,7 @@ export function pageActions(
 ): readonly InternalWrite[] {
   const row = action(tableName, ledgerRowKey(claim), toNextPage(claim, page, written?.lastDeliverAt, times), claim)
   if (written === undefined) return [row]
+
   const { now, keepSeconds } = times
   const expires = toSeconds(Math.max(now, written.lastDeliverAt ?? 0)) + keepSeconds
   const names = { wrote: JSON.stringify(written.events), changed: now, expires }

@@ -179,6 +179,7 @@ export function decideClaim(row: LedgerRow | undefined, request: ClaimRequest, n
   if (request.holds && row?.position !== request.parked?.position)
     return { status: 'deferred', until: now + CONTENDED_MS }
   if (row === undefined || isExpired(row, now)) return startRound(row, request)
+
   const decision = decideWithinRound(row, request, now)
   const isRoundOver = decision.status === 'done' || decision.status === 'dead' || decision.status === 'exhausted'
   if (isRoundOver && request.round > row.round) return startRound(row, request)
@@ -198,6 +199,7 @@ export function idAfterCollision(
   const event = about?.event
   if (event === undefined || row?.event === undefined || row.event.source === event.source || isExpired(row, now))
     return undefined
+
   const beside = sourceQualifiedId({ id, ...event })
   return beside === id ? undefined : beside
 }
@@ -239,9 +241,11 @@ function afterCrash(row: LedgerRow, request: ClaimRequest, now: number): ClaimDe
  */
 function afterCrashInIsolation(row: LedgerRow, request: ClaimRequest, now: number): ClaimDecision {
   if (mustWait(row, row.lease, now)) return { status: 'deferred', until: row.lease }
+
   const attempts = row.attempts + 1
   if (attempts >= request.maxAttempts)
     return exhausted({ ...row, attempts, failure: row.outOfTime === row.token ? OUT_OF_TIME : CRASHED })
+
   const retryAt = row.lease + retryBackoff(attempts, request.backoff) * 1000
   if (mustWait(row, retryAt, now)) return { status: 'deferred', until: retryAt }
   if (!request.alone) return { status: 'suspect' }

@@ -108,6 +108,7 @@ function versioned(row: LedgerRow | undefined, { version, life = 0 }: ClaimReque
 function claimedAgain(row: LedgerRow, { about, life }: ClaimRequest, now: number): Item {
   const changes = reopened(row, now, life)
   if ((isDone(row) || isExpired(row, now)) && !isText({ ...row, ...changes }.cursor)) return changes
+
   return {
     ...changes,
     ...listed({ ...row, row, ...omitUndefined({ about }) }, 0, now),
@@ -139,6 +140,7 @@ export function toFailed(claim: Claim, failure: Failure, times: WriteTimes): Led
 /** Builds the write that releases a claim and postpones the event, without using up an attempt. */
 export function toWaiting(claim: Claim, wait: Omit<Failure, 'attempts'>, times: WriteTimes): LedgerWrite {
   if (wait.limitedCall === undefined) return toReleased(claim, wait, { waits: true }, times)
+
   const { streak, isRequested, mayBePoll } = wait.limitedCall
   const { round, runs, row } = claim
   const deferral: Deferral = {
@@ -222,6 +224,7 @@ function toReleased(
   // Extend the TTL for a long delay, so that the row does not expire before the retry is due.
   const isLong = due !== NEVER_DUE && due - now > (keepSeconds * 1000) / 2
   const kept = isLong ? { expires: expiry(claim.row, { now: due, keepSeconds }) } : {}
+
   return fencedWrite(
     claim,
     { status: 'failed', due, failure: reason, ...listed(claim, due, now), ...kept, ...more },
@@ -291,6 +294,7 @@ const MAX_WRITTEN = 200
 export function toCommitted({ row }: Claim, { events, lastDeliverAt }: CommitEffects, times: WriteTimes): Item {
   const all = new Map([...(row?.wrote ?? []), ...events].map((event) => [event.id, event]))
   const done = row && { ...row, status: 'done' as const }
+
   return {
     status: 'done',
     changed: times.now,
@@ -311,6 +315,7 @@ export function toNextPage(claim: Claim, page: NextPage, lastDeliverAt: number |
   const before = cursorOf(row) === undefined ? undefined : row?.paged
   const count = (before?.count ?? 0) + 1
   const inRound = (before?.round === round ? before.inRound : 0) + 1
+
   return {
     status: 'failed',
     waits: true,
@@ -449,6 +454,7 @@ function closingRound({ id, row }: RowSnapshot, as: CloseOptions['as'], now: num
   // Without a ledger row, we do not know the `round` of the event's DLQ message. It is either a small count of redrives
   // or a past timestamp, so `now` is certainly higher, and the consumer will drop that message.
   if (row === undefined) return now
+
   // In this package's first release, an event's id is a hash of its key, so a later event can have the same id. That
   // event's `round` is its creation time, which may be before `now`. Storing `now` would make the consumer drop it as a
   // duplicate.
@@ -504,6 +510,7 @@ export function toStopped(found: UnfinishedEntry, act: HistoryEntry, now: number
 export function toRedriven(found: LedgerEntry, act: HistoryEntry, now: number): readonly ItemChange[] {
   const { row } = found
   if (row === undefined) return [{ key: partKey(found, 0), set: { due: now }, expect: { letter: found.parts } }]
+
   // Write `changed` back even though it is the same. In a row from an older release, it is only an estimate and is not
   // stored, and `stateOf` needs it to recognize a redrive.
   const { changed } = row
@@ -551,6 +558,7 @@ export function toRenamed(
     ...omitUndefined({ event: from.event, keep: from.row?.keep }),
     since: now,
   }
+
   return toMessageStored({ id, name, row }, letter, { place: placeUnder(name, from, letter), set, now })
 }
 
@@ -576,8 +584,10 @@ export function toCursorMoved(from: LedgerEntry, to: LedgerEntry, letter: Letter
     token,
     ...omitUndefined({ finished }),
   }
+
   const unforgotten = { key: tombstoneKey(id), set: { expires: toSeconds(now) }, expect: { forgotten: undefined } }
   if (row !== undefined && !isDone(row)) return [changeRow(to, { ...place, keep, expires: NEVER_EXPIRES }), unforgotten]
+
   const set = {
     ...unsetAttributes('closed', 'movedTo', 'waits'),
     // Carry over the old handler's round. For an event from this package's first release, the round starts at the
@@ -621,6 +631,7 @@ export function toForgotten(found: LedgerEntry, act: HistoryEntry): readonly Ite
  */
 function nextMessage(row: HandlerState, now: number): number {
   if (stateOf(row) === 'redriven') return now
+
   // A redriven message can be in the queue although the row's state is not `redriven`, so check the row's history too.
   // Older releases never set that state, and a redrive does not set it on an event that waits behind a dead letter
   // (`parked`).

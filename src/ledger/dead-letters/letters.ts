@@ -132,6 +132,7 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
     const row = parseLedgerRow(item)
     const id = idAfterCollision(row, wanted, clock.now())
     if (id !== undefined) return find({ ...wanted, id }, groupId)
+
     // If the event is already waiting behind a dead letter, keep it in that waiting list, even if this message has a
     // different `MessageGroupId`.
     const hold =
@@ -176,10 +177,12 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
       const found = await find(request, letter.groupId)
       const { row, hold } = found
       if (hold.head === hold.tail && row?.position === undefined) return [{ status: 'free' }]
+
       const step = decideParking(found, request, clock.now())
       if (step === undefined) return [{ status: 'held', hold }]
       if ('until' in step) return [{ status: 'deferred', until: step.until }]
       if (found.forgotten) return [{ status: 'held', hold }, forgetting(found)]
+
       // A redriven dead letter must run before the events that wait behind it. Normally its ledger row says that it is
       // first in the list. If that row has expired, check the list itself.
       const isHead = row === undefined && request.round > 0 && (await head(hold))?.id === found.id
@@ -187,6 +190,7 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
       // claim then fails.
       const set = { ...step.set, token: clock.id() }
       const position = isHead ? hold.head : positionOf(found)
+
       // Suppose that event 2 is waiting behind a dead letter, and an operator replays events 1 and 2. Appending event 1
       // gives the list [2, 1], so the handler would end with outdated data.
       // So event 2 gets a second position: [2, 1, 2]. The handler then sees the newest event last.
@@ -212,6 +216,7 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
         const { row } = found
         if (row?.token !== exhausted.token || row.status !== exhausted.status) return [{ status: 'stale', entry: row }]
         if (found.forgotten) return [{ status: 'forgotten' }, forgetting(found)]
+
         const changes = found.holds ? holding(found, letter, {}, positionOf(found))[1] : storing(found, letter, {})
         return [{ status: 'written', givenUpAt: row.changed }, changes]
       }),
@@ -261,10 +266,12 @@ function decideParking(
 ): { readonly set: Item } | { readonly until: number } | undefined {
   const { row } = found
   if (row === undefined) return { set: toParked(row, request, now) }
+
   const decision = decideClaim(row, { ...request, holds: false }, now)
   // Do not add a duplicate of a finished or dead event to the waiting list. The event's ledger row could expire during
   // the wait. The duplicate would then look new, and the handler would run twice.
   if (decision.status === 'done' || decision.status === 'dead') return undefined
+
   const isNew = isExpired(row, now) || request.round > row.round
   if (!isNew && positionOf(found) !== undefined) return undefined
   if (decision.status === 'deferred' && isClaimed(row)) return { until: decision.until }

@@ -247,6 +247,7 @@ export function eventNamesOf(event: Event): EventNames {
   const short = (name: string): string =>
     Buffer.byteLength(name) > MAX_NAME_BYTES ? sha256(name) : name.toWellFormed()
   const optional = (name: unknown): string | undefined => (isText(name) ? short(name) : undefined)
+
   return {
     source: short(event.source),
     type: short(event.type),
@@ -304,6 +305,7 @@ export function parseStoredRow(row: Readonly<Record<string, unknown>>): LedgerRo
   const numbers = { lease, attempts, runs, due, changed, round, expires }
   if (!isText(id) || !isText(name) || !isText(token) || !STATUSES.has(status)) return undefined
   if (!Object.values(numbers).every(Number.isFinite)) return undefined
+
   const state = { id, name, token, status: status as LedgerRow['status'], ...numbers }
   return { ...state, ...(isText(failure) ? { failure } : {}), ...parseDetails(row) }
 }
@@ -317,6 +319,7 @@ const LONGEST_LEASE_MS = 3_600_000
 function withRound(row: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
   const { life, round = 0, attempts, lease, status } = row as Partial<LedgerRow> & { readonly life?: unknown }
   if (typeof life !== 'number') return row
+
   const runs = toNumber(attempts) + (status === 'failed' || status === 'dead' ? 0 : 1)
   // Estimate when the row was last changed: the end of its lease, minus the longest possible lease. The lease's end
   // alone would not do. It may be in the future, and a `changed` in the future would be mistaken for clock skew.

@@ -77,10 +77,12 @@ export function createManifests(
   packageVersion = PACKAGE_VERSION,
 ): NoteManifest {
   const noted = new Map<string, number>()
+
   return async ({ outline, version, queueUrl = '', limits }) => {
     const name = `${version} ${queueUrl}`
     const now = clock.now()
     if (now < (noted.get(name) ?? 0) + MANIFEST_EVERY_MS) return
+
     const expires = Math.floor(now / 1000) + Math.max(keepSeconds + MANIFEST_EVERY_MS / 1000, MIN_KEEP_SECONDS)
     const set = { outline: JSON.stringify(outline), version, queueUrl, keepSeconds, lastSeen: now, expires }
     // Include the ledger's retention in this item's key, so that a change of `keepDays` creates a new item. The old
@@ -94,6 +96,7 @@ export function createManifests(
       }),
       defaults: marshalItem({ firstSeen: now }),
     }
+
     await client.send(new UpdateItemCommand(asUpdate(tableName, marshalItem(key), change)))
     noted.set(name, now)
   }
@@ -113,6 +116,7 @@ function parseManifest(item: Item): Manifest | undefined {
   const outline = parseOutline(item['outline'])
   if (outline === undefined || !isText(version) || ![keepSeconds, firstSeen, lastSeen].every(Number.isFinite))
     return undefined
+
   const seen = Object.entries(item).filter(([name, at]) => name.startsWith(SEEN_WITH) && Number.isFinite(at))
   // Use the stored rate limits only if the latest write set them (`at` equals `lastSeen`). A process without rate
   // limits updates `lastSeen`, but leaves the old limits in the item.

@@ -83,6 +83,7 @@ export async function discardLedgerEntry(
     const kept = found.row === undefined ? { expires: toSeconds(now) + Math.max(KEEP_SECONDS, keepSeconds) } : {}
     return takes(found) ? toDiscarded(found, act, now, kept) : []
   })
+
   if (stateOf(last?.row) === 'handled') return 'handled'
   return last === undefined || isClosed(last.row) || takes(last) ? 'closed' : 'refused'
 }
@@ -140,6 +141,7 @@ export async function stopLedgerEntries(
     )
     return { last: last ?? one, isClosed: last !== undefined && (isOpen(last) || stateOf(last.row) === 'discarded') }
   }
+
   const stopTogether = async (some: readonly UnfinishedEntry[]): Promise<readonly StopResult[]> => {
     const updates = some.flatMap((one) =>
       toStopped(one, act, one.ledger.clock.now()).map((change) => toUpdate(one.ledger.tableName, change)),
@@ -153,6 +155,7 @@ export async function stopLedgerEntries(
       }))
     return isWritten ? some.map((last) => ({ last, isClosed: true })) : allEnded(some.map(stopOne))
   }
+
   return (await allEnded(chunksOf(rows, ROWS_TOGETHER).map(stopTogether))).flat()
 }
 
@@ -180,6 +183,7 @@ export async function markRedriven(ledgerEntry: LedgerEntry, act: HistoryEntry):
   const last = await changeLedgerEntry(ledgerEntry, (found) =>
     isSameDeath(found) ? toRedriven(found, act, now) : withOperatorAction(found, act),
   )
+
   const undo = async (): Promise<void> => {
     if (last === undefined) return
     const changes = isSameDeath(last) ? toUnsent(last, now) : withoutOperatorAction(last, act)
@@ -201,14 +205,17 @@ export async function moveLedgerEntry(
   { movedTo, keepsLetter }: { readonly movedTo: string | undefined; readonly keepsLetter: boolean },
 ): Promise<void> {
   const { ledger, id } = ledgerEntry
+
   const renaming = async (found: LedgerEntry): Promise<readonly ItemChange[]> => {
     const letter = keepsLetter ? found.letter() : undefined
     if (letter === undefined || movedTo === undefined) return []
+
     const { ledgerEntries, forgotten } = await readEvent(ledger, id)
     const to = ledgerEntries.find(({ name }) => name === movedTo) ?? emptyLedgerEntry(ledger, { id, name: movedTo })
     const isFree = to.parts === 0 && ['none', 'moved'].includes(stateOf(to.row))
     return isFree && !forgotten ? toRenamed(found, to, letter, act) : []
   }
+
   await changeLedgerEntry(ledgerEntry, async (found) => {
     if (isDone(found.row)) return withoutLetter(found)
     const closing = toClosed(found, { as: 'moved', now: ledger.clock.now(), set: omitUndefined({ movedTo }) })
@@ -229,14 +236,17 @@ export async function moveCursor(ledgerEntry: LedgerEntry, movedTo: string): Pro
   const last = await changeLedgerEntry(ledgerEntry, async (found) => {
     const { row } = found
     if (row === undefined || isDone(row) || cursorOf(row) === undefined) return []
+
     const { ledgerEntries, forgotten } = await readEvent(ledger, id)
     const to = ledgerEntries.find(({ name }) => name === movedTo) ?? emptyLedgerEntry(ledger, { id, name: movedTo })
     const pages = cursorOf(to.row) === undefined ? 0 : (to.row?.paged?.count ?? 0)
     const hasEnded = isDone(to.row) && stateOf(to.row) !== 'moved'
     isForgotten = forgotten
     if (forgotten || hasEnded || pages >= (row.paged?.count ?? 0)) return []
+
     return [changeRow(found, { changed: row.changed }), ...toCursorMoved(found, to, found.letter())]
   })
+
   return last !== undefined && !isDone(last.row) && !isForgotten
 }
 

@@ -35,6 +35,7 @@ async function* readPages(ledgerEntry: LedgerEntry): AsyncGenerator<Effect> {
     ConsistentRead: true,
     Limit: PAGES_PER_QUERY,
   })
+
   for await (const items of answers)
     for (const item of items)
       for (const names of parseDetails(item).wrote ?? [])

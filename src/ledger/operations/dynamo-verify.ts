@@ -72,6 +72,7 @@ export async function readEventWithResolutions(
   queues: readonly string[],
 ): Promise<LedgerEvent & Readonly<Record<LossResolution, number | undefined>>> {
   const items = await readPartition(table, id)
+
   const timeOf = (note: LossResolution): number | undefined => {
     const own = items.filter(({ sk }) => queues.some((queue) => sk === `! ${note} ${queue}`))
     return own.length === 0 ? undefined : Math.max(...own.map((item) => Number(Object(item[note]).at) || 0))
@@ -95,9 +96,11 @@ export async function readHoldHead(table: LedgerTable, hold: string): Promise<Ho
   // removes an event by setting the TTL of its position's item to the current time, so that TTL has the answer.
   const [freed] = head === 0 ? [] : await readItems(table, [positionKey(hold, head - 1)])
   let since = Number(freed?.['expires'] ?? 0) * 1000
+
   for (let position = head; position < tail; position++) {
     const [{ id, name } = {}] = await readItems(table, [positionKey(hold, position)])
     if (typeof id !== 'string' || typeof name !== 'string') continue
+
     const [row] = await readRows(table, [{ id, name }])
     // Skip finished events. An event that an operator has discarded stays in the group's waiting list until a consumer
     // removes it.

@@ -88,11 +88,13 @@ const END = '\u007f'
 export async function* listOpen(table: LedgerTable, options: ListOptions): AsyncGenerator<OpenEntry> {
   const { list, handler, after = '0 ', pageSize = 500, signal } = options
   if (!/^\d /.test(after)) throw invalidSetting('after', 'must be the cursor of an earlier page')
+
   const group = options.group && groupHash(options.group)
   const prefix = prefixOf(handler, group)
   const first = Number(after[0])
   for (let shard = first; shard < OPEN_SHARDS; shard++) {
     if (group !== undefined && shard !== shardOf(group)) continue
+
     const start = shard === first && after.slice(2) > prefix ? after.slice(2) : prefix
     const range = { ':shard': shardName(list, shard), ':from': start || ' ', ':to': prefix + END }
     const pages = queryPages(table, {
@@ -101,6 +103,7 @@ export async function* listOpen(table: LedgerTable, options: ListOptions): Async
       ExpressionAttributeValues: marshalItem(range),
       Limit: pageSize,
     })
+
     const isListed = createFilter(group, table.clock.now())
     for await (const page of pages) {
       signal?.throwIfAborted()
@@ -143,6 +146,7 @@ export async function listOpenInGroup(
 ): Promise<readonly OpenEntry[]> {
   const hash = groupHash(group)
   const shard = shardOf(hash)
+
   const handlerBehind = async (place: string): Promise<string | undefined> => {
     const pages = queryPages(table, {
       IndexName: OPEN_INDEX,
@@ -153,6 +157,7 @@ export async function listOpenInGroup(
     for await (const [item] of pages) if (item !== undefined) return String(item['openKey']).split(' ', 1)[0]
     return undefined
   }
+
   const found: OpenEntry[] = []
   for (
     let handler = await handlerBehind(' ');
@@ -205,11 +210,13 @@ async function entriesOf(table: LedgerTable, items: readonly Item[], shard: numb
       items.flatMap((item) => parsePartKey(item) ?? []),
     )
   ).values()
+
   return items.flatMap((item): OpenEntry[] => {
     const part = parsePartKey(item)
     const row = part === undefined ? parseLedgerRow(item) : rows.next().value
     const key = part ?? row
     if (key === undefined) return []
+
     const { event, queue, since = row?.changed ?? 0, letter: parts = 0, openKey = '' } = parseDetails(item)
     const state = row === undefined ? 'unknown' : openState(row)
     const place = { groupHash: groupInSortKey(openKey), cursor: `${shard} ${openKey}~` }

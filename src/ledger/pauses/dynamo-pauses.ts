@@ -139,8 +139,10 @@ export function createPauses(table: LedgerTable): Pauses {
     all.set(scope, found)
     return found
   }
+
   /** The cached pause entries of a handler and of its consumer. */
   const knownOf = (name: string): readonly CachedPause[] => [known(name), known(name.replace(/\/.*/, ''))]
+
   /**
    * Caches when a pause ends, and schedules the next read of the pause item. Normally that read is due after
    * `REFRESH_MS`. If the pause ends sooner, it is due then, to check whether another process has extended the pause.
@@ -160,6 +162,7 @@ export function createPauses(table: LedgerTable): Pauses {
     const items = 'status' in answer ? undefined : answer
     // Treat a read that IAM denies as "not paused". Otherwise a role without that permission could never run a handler.
     const failure = 'status' in answer && !wasDenied(answer) ? answer : undefined
+
     for (const [n, one] of stale.entries()) {
       const { operator, until = 0 } = parsePause(items?.[n] ?? {}, clock.now()) ?? {}
       const isCurrent = items !== undefined && one.extensions === before[n]
@@ -177,6 +180,7 @@ export function createPauses(table: LedgerTable): Pauses {
       const now = clock.now()
       const isFresh = (one: CachedPause): boolean => !one.reading && one.readAgainAt > now
       if (names.every((name) => knownOf(name).every(isFresh))) return
+
       const wanted = [...new Set(names.flatMap(knownOf))]
       const stale = wanted.filter((one) => !one.reading && one.readAgainAt <= now)
       const reading = stale.length === 0 ? undefined : read(stale)
@@ -191,6 +195,7 @@ export function createPauses(table: LedgerTable): Pauses {
       one.extensions += 1
       learn(one, Math.max(one.until, until))
       one.spans = withOwnPause(one.spans, clock.now(), until)
+
       const update = toUpdate(tableName, { key: pauseKey(name), set: { until, eventId, spans: one.spans } })
       try {
         const ConditionExpression = 'attribute_not_exists(#until) OR #until < :until'

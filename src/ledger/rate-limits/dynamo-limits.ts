@@ -147,6 +147,7 @@ export function createLimits(table: LedgerTable): Limits {
   const learn = (schedule: Schedule, { last = 0, began = 0, taker }: Item = {}): void => {
     Object.assign(schedule, { last: Number(last), began: Number(began), taker, seenAt: clock.now() })
   }
+
   /** Refreshes the cached counters from DynamoDB. Concurrent callers share one request. */
   const read = (first: Schedule, ...more: readonly Schedule[]): Promise<void> => {
     const all = [first, ...more]
@@ -169,6 +170,7 @@ export function createLimits(table: LedgerTable): Limits {
     const sentAt = clock.now()
     const set = { ...change.set, ...marshalItem({ expires: toSeconds(sentAt) + KEEP_SECONDS }) }
     const input = asUpdate(tableName, marshalItem(schedule.key), { ...change, set })
+
     try {
       const returning = { ReturnValues: 'ALL_NEW', ...RETURN_STORED } as const
       const { Attributes = {} } = await client.send(new UpdateItemCommand({ ...input, ...returning })).finally(() => {
@@ -196,6 +198,7 @@ export function createLimits(table: LedgerTable): Limits {
   ): Promise<readonly number[]> => {
     const step = Math.ceil(intervalOf(rate) * MICRO)
     const taker = { runs: rate.runs, perSeconds: rate.perSeconds }
+
     for (let tries = 0; tries < MAX_TRIES; tries++) {
       const now = clock.now()
       const earliest = Math.ceil(now + leadTimeOf(roundTrips)) * MICRO
@@ -206,10 +209,12 @@ export function createLimits(table: LedgerTable): Limits {
       // A counter above `wrong` is so far in the future that a process with a skewed clock must have written it. Such a
       // counter is reset.
       const wrong = Math.min(Number.MAX_SAFE_INTEGER, end + MAX_SKEW_MS * MICRO)
+
       const isIdle = schedule.last < oldest || schedule.last > wrong
       const room = Math.floor((end - (isIdle ? earliest : schedule.last + step)) / step) + 1
       const length = Math.min(count, room)
       if (length <= 0) break
+
       const change: UpdateSpec = isIdle
         ? {
             set: marshalItem({ last: earliest + (length - 1) * step, began: now, taker }),
@@ -234,6 +239,7 @@ export function createLimits(table: LedgerTable): Limits {
     const id = `${key.pk} ${rate.runs} ${rate.perSeconds}`
     const found = known.get(id)
     if (found !== undefined) return found
+
     const send = async (all: readonly Reservation[]): Promise<readonly { readonly time: number | undefined }[]> => {
       const times = await reserve(
         schedule,
@@ -244,10 +250,12 @@ export function createLimits(table: LedgerTable): Limits {
     }
     const shared = coalesce({ maxJobs: MAX_RESERVATIONS, keyOf: () => String(takes++), send })
     const schedule = { key, last: 0, began: 0, seenAt: 0, take: async (take: Reservation) => (await shared(take)).time }
+
     if (known.size >= MAX_ITEMS) known.clear()
     known.set(id, schedule)
     return schedule
   }
+
   const itemsOf = (rate: KeyedRate) => {
     const hash = hashOf(rate)
     return { gate: open(slotCounterKey(hash), rate), line: open(turnCounterKey(hash, rate), rate) }
@@ -266,6 +274,7 @@ export function createLimits(table: LedgerTable): Limits {
       const signs = [gate.last / MICRO, line.began].filter((time) => !isFromWrongClock(time, now))
       return now - Math.max(0, ...signs) > IDLE_MS + 2 * intervalOf(rate)
     }
+
     if (looksIdle() && clock.now() - gate.seenAt > FRESH_MS) await read(gate, line)
     return looksIdle()
   }
@@ -282,6 +291,7 @@ export function createLimits(table: LedgerTable): Limits {
         // new one.
         return line.began === began ? turn : take()
       }
+
       await update(line, { set: marshalItem({ last: 0, began: clock.now() }), expect: marshalItem({ began }) })
       return take()
     },

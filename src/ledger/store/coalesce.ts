@@ -36,6 +36,7 @@ export function coalesce<Job, Answer>(options: CoalesceOptions<Job, Answer>): (j
     do {
       // Wait for the other calls of this iteration of the event loop.
       await nextImmediate()
+
       const next = new Map<string, QueuedJob<Job, Answer>>()
       const later: QueuedJob<Job, Answer>[] = []
       for (const call of waiting) {
@@ -44,6 +45,7 @@ export function coalesce<Job, Answer>(options: CoalesceOptions<Job, Answer>): (j
         else next.set(key, call)
       }
       waiting = later
+
       const calls = [...next.values()]
       const requests: Promise<void>[] = []
       while (calls.length > 0) requests.push(request(calls.splice(0, options.maxJobs)))

@@ -49,6 +49,7 @@ export async function readRows(
 async function wholeLetter(table: LedgerTable, key: LedgerKey, first: Item = {}): Promise<Letter | undefined> {
   const { letter: parts } = parseDetails(first)
   if (parts === undefined) return undefined
+
   const rest = await readItems(
     table,
     Array.from({ length: parts - 1 }, (_, n) => partKey(key, n + 1)),
@@ -86,6 +87,7 @@ export type HeldEvent = LedgerKey & { readonly row: LedgerRow | undefined; reado
 export async function readPosition(table: LedgerTable, hold: string, position: number): Promise<HeldEvent | undefined> {
   const [{ id, name } = {}] = await readItems(table, [positionKey(hold, position)])
   if (typeof id !== 'string' || typeof name !== 'string') return undefined
+
   const key = { id, name }
   const [item = {}, first] = await readItems(table, [ledgerRowKey(key), partKey(key, 0)])
   const row = parseLedgerRow(item)
@@ -156,6 +158,7 @@ export async function sampleRetention(client: LedgerTable['client'], tableName: 
   // TTL, such as a dead letter, which never expires. Such a row stores the retention in `keep`.
   const timeOf = ({ keep, expires, changed }: LedgerRow): number =>
     keep === undefined ? expires * 1000 - changed : keep * 1000
+
   for await (const { rows } of scanLedgerRows({ client, tableName }, SAMPLE))
     if (rows.length > 0) return Math.min(...rows.map(timeOf))
   return undefined

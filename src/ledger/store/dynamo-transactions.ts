@@ -84,6 +84,7 @@ export async function transact(
 ): Promise<boolean> {
   const updates = [...changes.map((change) => toUpdate(tableName, change)), ...inOtherTables]
   const TransactItems = updates.map((Update) => ({ Update }))
+
   for (let tries = 1; ; tries++) {
     try {
       await client.send(new TransactWriteItemsCommand({ TransactItems }))

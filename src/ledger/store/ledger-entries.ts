@@ -102,6 +102,7 @@ export function eventFrom(ledger: LedgerTable, id: string, items: readonly Item[
       letter,
     }
   })
+
   // Older releases record a `forget` only in the row's history, and write no separate marker item (tombstone). So check
   // the history too.
   //
@@ -111,6 +112,7 @@ export function eventFrom(ledger: LedgerTable, id: string, items: readonly Item[
     history.filter(({ action, at }) => action === 'forget' && at >= round).map(({ at }) => at),
   )
   const times = [...cleared, ...items.filter(isTombstone).map((item) => Number(item['forgotten']))]
+
   return {
     ledgerEntries,
     forgotten: times.length > 0,

@@ -76,6 +76,7 @@ export function toMessageStored(
     queue: letter.queueArn.split(':').at(-1),
   }
   const first = { ...listed, due: undefined, ...openKeys('dead', letterSortKey(place)) }
+
   return [
     changeRow(found, {
       keep: retentionSecondsOf(row),
