@@ -37,11 +37,13 @@ export async function batchRead(
           `Table ${tableName} did not return ${Keys.length} of ${page.length} rows in ${reads} reads. Check whether it is throttled.`,
         )
       if (reads > 0) await clock.sleep(jitter(reads, clock.random), signal)
+
       const command = new BatchGetItemCommand({ RequestItems: { [tableName]: { Keys, ...settings } } })
       const { Responses, UnprocessedKeys } = await client.send(command, signal && { abortSignal: signal })
       items.push(...(Responses?.[tableName] ?? []))
       Keys = UnprocessedKeys?.[tableName]?.Keys ?? []
     }
   }
+
   return items
 }

@@ -58,6 +58,7 @@ type AddRequest = (request: ClientRequest, ...more: unknown[]) => void
 function withSocketTimeouts<Agent extends HttpAgent>(agent: Agent, requestMs: number): Agent {
   const limit = createTimeLimit(requestMs)
   const add = Reflect.get(agent, 'addRequest') as AddRequest
+
   // Record when each socket became idle, and check that before each request. A timer could not close idle sockets,
   // because timers do not run while Lambda has frozen the process.
   const freedAt = new WeakMap<Socket, number>()
@@ -67,6 +68,7 @@ function withSocketTimeouts<Agent extends HttpAgent>(agent: Agent, requestMs: nu
     for (const sockets of Object.values(agent.freeSockets))
       for (const socket of sockets?.filter((free) => (freedAt.get(free) ?? 0) <= since) ?? []) socket.destroy()
   }
+
   const addRequest: AddRequest = (request, ...more) => {
     closeIdle(systemClock.now() - IDLE_MS)
     const end = limit((error) => request.destroy(error))
@@ -76,5 +78,6 @@ function withSocketTimeouts<Agent extends HttpAgent>(agent: Agent, requestMs: nu
     request.once('error', () => closeIdle(Number.POSITIVE_INFINITY))
     add.call(agent, request, ...more)
   }
+
   return Object.assign(agent, { addRequest })
 }

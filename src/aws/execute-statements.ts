@@ -43,12 +43,14 @@ export async function executeStatements(
     const { Responses } = await client.send(command, options)
     return Statements.map((_, n) => Responses?.[n])
   }
+
   const isLocal = localClients.has(client)
   const responses = await send(isLocal ? statements.map(toLocal) : statements)
   const unparsed = statements.filter(
     (statement, n) => isInvalid(responses[n]) && toLocal(statement).Statement !== statement.Statement,
   )
   if (unparsed.length === 0) return responses
+
   const again = await send(isLocal ? unparsed : unparsed.map(toLocal))
   if (again.some(wasParsed)) localClients[isLocal ? 'delete' : 'add'](client)
   return statements.map((statement, n) =>

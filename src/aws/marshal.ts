@@ -67,6 +67,7 @@ const CONTENT: ReadonlyMap<string, Check> = new Map<string, Check>([
  */
 function isAttributeValue(value: unknown, depth = 0): value is AttributeValue {
   if (!isMap(value) || depth > MAX_DEPTH) return false
+
   let members = 0
   for (const name of Object.keys(value)) {
     if (value[name] === undefined) continue
@@ -141,14 +142,17 @@ function marshalObject(value: object, options: MarshallOptions): AttributeValue 
     return { L: elements.map((element) => marshalNativeValue(element, options)) }
   }
   if (types.isSet(value)) return marshalSet(value, options)
+
   // Recognize the AWS SDK's `NumberValue` by its method, so that this works with any SDK version.
   if ('toAttributeValue' in value) return { N: String(value) }
   if (types.isBoxedPrimitive(value)) return marshalNativeValue(value.valueOf(), options)
   const bytes = bytesOf(value)
   if (bytes !== undefined) return bytes.length === 0 && convertEmptyValues ? { NULL: true } : { B: bytes }
+
   const kind = value.constructor?.name
   if (types.isMap(value) || kind === undefined || kind === 'Object' || convertClassInstanceToMap)
     return { M: marshalMembers(value, options, removeUndefinedValues) }
+
   if (kind === 'Date') throw unsupported('a Date. Use text or a number, such as date.toISOString().')
   // `convertClassInstanceToMap` would store such a value, for example a Temporal.Instant or a URL, as an empty map.
   if (Object.keys(value).length === 0) throw unsupported(`a ${kind}. ${adviseOnOpaque(value)}`)
@@ -169,10 +173,12 @@ function adviseOnOpaque(value: object): string {
 function marshalSet(set: ReadonlySet<unknown>, options: MarshallOptions): AttributeValue {
   const kept = [...set].filter((value) => isKept(value, options.removeUndefinedValues))
   if (kept.length === 0 && options.convertEmptyValues) return { NULL: true }
+
   const values = kept.map((value) => marshalNativeValue(value, { ...options, convertEmptyValues: false }))
   const SS = values.flatMap(({ S }) => S ?? [])
   const NS = values.flatMap(({ N }) => N ?? [])
   const BS = values.flatMap(({ B }) => B ?? [])
+
   if (kept.length > 0 && SS.length === kept.length) return { SS }
   if (kept.length > 0 && NS.length === kept.length) return { NS }
   if (kept.length > 0 && BS.length === kept.length) return { BS }

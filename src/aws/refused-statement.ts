@@ -25,10 +25,12 @@ const HIDDEN = '…'
 export function refusalReason({ Code, Message }: BatchStatementError, statement?: BatchStatementRequest): string {
   const code = errorName({ name: Code })
   if (!Message) return code
+
   const { Statement = '', Parameters = [] } = statement ?? {}
   const values = Parameters.flatMap(textsIn).flatMap((text) => text.match(WORD) ?? [])
   const isValue = (word: string): boolean =>
     values.some((value) => value === word || isPartOf(word, value) || isPartOf(value, word))
+
   const message = Message.replace(QUOTED, (quote) => (Statement.includes(quote.slice(1, -1)) ? quote : HIDDEN))
   return failureReason(`${code}: ${message.replace(WORD, (word) => (isValue(word) ? HIDDEN : word))}`)
 }

@@ -26,6 +26,7 @@ const SETS_ONE = /^AWS_(ACCOUNT_ID_E|AUTH|BEARER|CONFIG|DEFAULTS|DISABLE|RETRY|S
 export function sdkDefaults(): Partial<typeof DEFAULTS> {
   const { env } = process
   if (!env['AWS_LAMBDA_FUNCTION_NAME'] || Object.keys(env).some((name) => SETS_ONE.test(name))) return {}
+
   try {
     return existsSync(`${env['HOME'] || homedir()}/.aws`) ? {} : DEFAULTS
   } catch {

@@ -35,15 +35,18 @@ export function createTimeLimit(limitMs: number): RequestTimer {
       open.delete(request)
       request.expire(Object.assign(new Error(`no answer within ${limitMs} ms`), { name: 'TimeoutError' }))
     }
+
     ended = Number.POSITIVE_INFINITY
     isTicking = open.size > 0
     return isTicking
   }
+
   return (expire) => {
     const request = { ticket: tickets++, expire, waitedMs: 0 }
     open.add(request)
     if (!isTicking) repeatInBackground(TICK_MS, tick)
     isTicking = true
+
     return (): void => {
       if (open.delete(request)) ended = Math.min(ended, request.ticket)
     }
@@ -68,19 +71,23 @@ export function withTimeLimit<Client extends { readonly send: unknown }>(client:
   const limit = limits.get(client) ?? createTimeLimit(CALL_MS)
   limits.set(client, limit)
   const original = client as { readonly send: Send }
+
   const send: Send = async (command, options) => {
     if (options?.abortSignal !== undefined) return original.send(command, options)
+
     const controller = new AbortController()
     const { promise: expired, reject } = Promise.withResolvers<never>()
     const end = limit((error) => {
       reject(error)
       controller.abort(error)
     })
+
     try {
       return await Promise.race([original.send(command, { ...options, abortSignal: controller.signal }), expired])
     } finally {
       end()
     }
   }
+
   return Object.create(client, { send: { value: send } })
 }

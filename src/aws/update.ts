@@ -66,18 +66,21 @@ export function asUpdate<Value>(tableName: string, key: Members<Value>, change: 
   const { set = {}, defaults = {}, add = {}, remove = [], condition } = change
   const names: Record<string, string> = {}
   const values: Record<string, Value> = { ...change.values }
+
   // Every attribute has an alias, because many names are reserved words.
   const alias = (name: string): string => {
     const text = `#${PLAIN_NAME.test(name) ? name : `a${Object.keys(names).length}`}`
     names[text] = name
     return text
   }
+
   const bind = (name: string, value: Value, prefix = ':'): readonly [path: string, placeholder: string] => {
     const path = alias(name)
     values[prefix + path.slice(1)] = value
     return [path, prefix + path.slice(1)]
   }
   const bindAll = (members: Members<Value>) => Object.entries(members).map(([name, value]) => bind(name, value))
+
   const clauses = Object.entries({
     SET: [
       ...bindAll(set).map(([path, value]) => `${path} = ${value}`),
@@ -86,9 +89,11 @@ export function asUpdate<Value>(tableName: string, key: Members<Value>, change: 
     REMOVE: remove.map(alias),
     ADD: bindAll(add).map((pair) => pair.join(' ')),
   }).flatMap(([verb, parts]) => (parts.length === 0 ? [] : `${verb} ${parts.join(', ')}`))
+
   for (const path of condition?.match(/#\w+/g) ?? []) names[path] = path.slice(1)
   const tests = conditionsOf(change, alias, (name, value) => bind(name, value, ':old_').join(' = '))
   if (condition !== undefined) tests.unshift(condition)
+
   return {
     TableName: tableName,
     Key: key,
@@ -118,6 +123,7 @@ export function asStatement(
     if (!value.NULL) Parameters.push(value)
     return `"${name}" = ${value.NULL ? 'NULL' : '?'}`
   }
+
   const assignments = Object.entries(set).map(([name, value]) => equation(name, value))
   const removals = remove.map((name) => ` REMOVE "${name}"`).join('')
   const tests = conditionsOf({ expect: { ...key, ...expect }, mayLack }, (name) => `"${name}"`, equation)

@@ -36,6 +36,7 @@ export const systemClock: Clock = {
 function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     if (signal?.aborted) return reject(signal.reason)
+
     const timer = setTimeout(() => {
       signal?.removeEventListener('abort', abort)
       resolve()
@@ -56,6 +57,7 @@ export function startTimer(clock: Clock, ms: number, fire: () => void): () => vo
     const timer = setTimeout(fire, ms)
     return () => clearTimeout(timer)
   }
+
   const timer = new AbortController()
   clock.sleep(ms, timer.signal).then(fire, () => {})
   return () => timer.abort(SLEEP_CANCELED)

@@ -7,6 +7,7 @@ import { isObject, isPlain } from './members.ts'
 export function cloneInRealm<Value extends object>(value: Value): Value {
   const copy = structuredClone(value)
   if (isPlain(copy)) return copy
+
   const objects = new Set<object>([copy])
   // The loop also visits what it adds.
   for (const object of objects) {

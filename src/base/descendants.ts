@@ -21,9 +21,11 @@ export function findDescendants(child: { readonly pid?: number | undefined }): D
   // The loop also visits what it adds.
   for (const { pid } of family)
     for (const other of all) if (other.parent === pid && other.group === group) family.add(other)
+
   const pids = Array.from(family, ({ pid }) => pid).filter((pid) => pid !== child.pid)
   const running = (): readonly ProcessEntry[] =>
     pids.length === 0 ? [] : listProcesses().filter((one) => pids.includes(one.pid) && one.group === group)
+
   return {
     haveEnded: () => running().length === 0,
     kill: (signal) => {
@@ -41,6 +43,7 @@ export function findDescendants(child: { readonly pid?: number | undefined }): D
 /** Lists the processes of this machine, except those that have ended and wait for their parent (state Z). */
 function listProcesses(): readonly ProcessEntry[] {
   if (process.platform === 'win32') return []
+
   const { stdout } = spawnSync('ps', ['-A', '-o', 'pid,ppid,pgid,stat'], { encoding: 'utf8', timeout: 2000 })
   return Array.from((stdout ?? '').matchAll(/^ *(\d+) +(\d+) +(\d+) +[^Z ]/gm), ([, pid, parent, group]) => ({
     pid: Number(pid),

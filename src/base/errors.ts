@@ -191,6 +191,7 @@ export function storableText(text: string, maxBytes = MAX_REASON_BYTES): string 
     .toWellFormed()
     .replace(/[^ -~\xa0-\uffff]/g, ' ')
     .trim()
+
   let bytes = 0
   let end = 0
   for (const character of clean) {
@@ -254,6 +255,7 @@ function previewValue(value: unknown, depth: number): string {
   if (!isObject(value)) return String(value)
   if (value.toString !== undefined && !/\[object \w+\]/.test(String(value))) return String(value)
   if (depth === 0) return '…'
+
   // Add `status` explicitly. On a fetch `Response` it is not an own property, so `Object.keys` omits it.
   const names = new Set([...('status' in value ? ['status'] : []), ...Object.keys(value).slice(0, MAX_MEMBERS)])
   const members = [...names].map(

@@ -18,7 +18,9 @@ export function checkOptionsLeniently(owner: string, options: object, allowed: R
     checkOptions(owner, options, allowed)
     return
   }
+
   checkOptions(owner, Object.fromEntries(Object.entries(options).filter(([name]) => !unknown.includes(name))), allowed)
+
   const names = unknown.map((name) => JSON.stringify(name)).join(', ')
   const said = unknown.length === 1 ? 'is not an option, and is ignored' : 'are not options, and are ignored'
   const message = `${owner}: ${names} ${said}; allowed are ${Object.keys(allowed).join(', ')}.`

@@ -32,6 +32,7 @@ export function checkOptions(owner: string, options: object, allowed: Readonly<R
     if (Object.hasOwn(allowed, name)) continue
     throw invalidSetting(`${owner}: ${JSON.stringify(name)}`, `is not an option; allowed are ${names()}`)
   }
+
   // Validate `clock` here, because nearly every function accepts that option.
   const { clock } = options as { readonly clock?: { readonly now?: unknown } | null }
   if (clock !== undefined && typeof clock?.now !== 'function') throw invalidSetting('clock', 'must be a Clock')
@@ -92,6 +93,7 @@ export function checkBackoff(backoff: Partial<Backoff> = {}): Backoff {
   checkOptions('backoff', backoff, BACKOFF)
   const { jitter } = backoff
   checkType('backoff.jitter', jitter, 'boolean')
+
   const firstSeconds = checkRange('backoff.firstSeconds', backoff.firstSeconds, {
     ...DELAY,
     default: DEFAULT_BACKOFF.firstSeconds,

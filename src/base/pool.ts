@@ -21,12 +21,14 @@ export function createPool(size: number): Pool {
     if (free > 0) free -= 1
     else await new Promise<void>((resolve) => waiting.push(resolve))
   }
+
   // Pass the freed slot directly to the next waiting task, so that a newer task cannot take it first.
   const leave = (): void => {
     const next = waiting.shift()
     if (next === undefined) free += 1
     else next()
   }
+
   const run = async <T>(task: () => Promise<T>): Promise<T> => {
     await enter()
     try {
@@ -35,6 +37,7 @@ export function createPool(size: number): Pool {
       leave()
     }
   }
+
   return {
     run,
     start: async (task) => {
@@ -66,12 +69,14 @@ export async function forEachConcurrently<Item>(
   const errors: unknown[] = []
   const queue = items[Symbol.iterator]()
   let hasMore = true
+
   const work = async (): Promise<void> => {
     for (let next = queue.next(); !next.done; next = queue.next()) {
       await run(next.value).catch((error: unknown) => errors.push(error))
     }
     hasMore = false
   }
+
   // Start only as many workers as needed. Most lists are short, and each idle worker would allocate a promise.
   const workers: Promise<void>[] = []
   while (hasMore && workers.length < most) workers.push(work())

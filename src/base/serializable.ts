@@ -46,6 +46,7 @@ export function serializableFields(fields: object, describe: Describe = describe
   const readable = createReplacer(describe)
   const ancestors: object[] = []
   let room = 0
+
   const copyMember = (owner: object, name: string): unknown => {
     try {
       return copy(Reflect.get(owner, name))
@@ -53,10 +54,12 @@ export function serializableFields(fields: object, describe: Describe = describe
       return '[unreadable]'
     }
   }
+
   const copy = (given: unknown): unknown => {
     if (isError(given)) return describe(given)
     // Each byte counts as a value, so a request's upload would crowd out the response's data.
     if (ArrayBuffer.isView(given) && given.byteLength > room / 2) return '[cut]'
+
     const { toJSON } = Object(given)
     const value: unknown = typeof toJSON === 'function' ? toJSON.call(given) : given
     if (isError(value)) return describe(value)
@@ -64,6 +67,7 @@ export function serializableFields(fields: object, describe: Describe = describe
     if (!isObject(value)) return typeof value === 'bigint' ? String(value) : value
     if (ancestors.includes(value)) return '[circular]'
     if (ancestors.length >= MAX_DEPTH || room <= 0) return '[cut]'
+
     // For a stream, such as an HTTP request or a socket, copy only public properties with primitive values. Its nested
     // objects lead to most other objects in the process, and its private `_header` contains the raw HTTP headers, which
     // may include credentials. The response of got is a stream too, with its parsed data in `body`.
@@ -73,12 +77,14 @@ export function serializableFields(fields: object, describe: Describe = describe
     )
     const kept = names.slice(0, room)
     room -= kept.length
+
     ancestors.push(value)
     const members = kept.map((name) => [name, CREDENTIAL.test(name) ? '[hidden]' : copyMember(value, name)])
     ancestors.pop()
     if (kept.length < names.length) members.push(['…', '[cut]'])
     return Array.isArray(value) ? members.map(([, member]) => member) : Object.fromEntries(members)
   }
+
   return Object.fromEntries(
     Object.keys(fields).map((name) => {
       try {

@@ -183,6 +183,7 @@ export function safeInstruments({
     (level: keyof Logger): Logger['info'] =>
     (message, fields) =>
       attempt(() => write(logger, level, message, fields))
+
   return {
     logger: { info: adapted('info'), warn: adapted('warn'), error: adapted('error') },
     telemetry: { count: (metric, value) => attempt(() => telemetry.count(metric, value)) },
@@ -231,6 +232,7 @@ function withVisibleErrors(value: unknown, depth = 4): unknown {
     const members = mapProperties({ name, message, stack, toJSON: () => describeThrown(value) }, (value) => ({ value }))
     return Object.create(value, members)
   }
+
   if (depth === 0) return value
   const visible = (member: unknown): unknown => withVisibleErrors(member, depth - 1)
   if (Array.isArray(value)) return value.map(visible)

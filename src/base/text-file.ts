@@ -17,6 +17,7 @@ export function readTextFile(path: string): TextFile {
   const { text: decoded, encoding } = decode(readFileSync(path))
   // Files that were concatenated have a byte order mark at the start of each part.
   const text = decoded.replaceAll('\0', '').replace(/^\uFEFF/gm, '')
+
   const guessed = (problem: string): TextFile => ({
     text,
     encoding,

@@ -84,6 +84,7 @@ const CLASS_NAME = /^[\w$]{3,128}$/
 function className(error: unknown): string {
   const name = errorName(error)
   if (!BUILT_IN.test(name)) return name
+
   try {
     const own: unknown = isError(error) && !Object.hasOwn(error, 'name') && error.constructor.name
     return typeof own === 'string' && CLASS_NAME.test(own) ? own : name
@@ -127,6 +128,7 @@ function framesOf(error: unknown): readonly string[] {
   const stack = propertyOf(error, 'stack')
   const message = propertyOf(error, 'message')
   if (typeof stack !== 'string') return []
+
   // Remove a multi-line message from the stack trace first, because its lines could look like stack frames.
   const lines = (typeof message === 'string' && message.includes('\n') ? stack.replace(message, '') : stack).split('\n')
   return lines

@@ -50,6 +50,7 @@ export function createTimeBudget(clock: Clock, remainingMs: number): TimeBudget 
       const next = Math.min(...[...calls].map((call) => call.end))
       // The next deadline may already have passed, if the process was frozen or starved of CPU.
       await clock.sleep(Math.max(0, next - clock.now()), stop)
+
       const now = clock.now()
       for (const call of calls) {
         if (call.end > now) continue
@@ -58,6 +59,7 @@ export function createTimeBudget(clock: Clock, remainingMs: number): TimeBudget 
       }
     }
   }
+
   return {
     end,
     over: () => clock.now() >= end,
@@ -71,6 +73,7 @@ export function createTimeBudget(clock: Clock, remainingMs: number): TimeBudget 
         controller.abort(error)
         reject(error)
       }
+
       const call = { end: now + ms, expire }
       calls.add(call)
       if (calls.size === 1) {
@@ -78,6 +81,7 @@ export function createTimeBudget(clock: Clock, remainingMs: number): TimeBudget 
         // `watch` rejects when the timer is aborted, which is expected.
         watch(timer.signal).catch(() => {})
       }
+
       try {
         return await Promise.race([send(controller.signal), expired])
       } finally {

@@ -34,10 +34,12 @@ export function parseTime(value: unknown): ParsedTime | undefined {
   if (types.isDate(value)) return inYears(value.getTime())
   if (typeof value === 'number') return value >= MIN_EPOCH_MS ? inYears(Math.ceil(value)) : undefined
   if (typeof value !== 'string') return undefined
+
   const text = value.trim()
   if (/^\d{13}$/.test(text)) return parseTime(Number(text))
   const parts = ISO_8601.exec(text)?.groups
   if (parts === undefined) return new Date(text).toUTCString() === text ? inYears(Date.parse(text)) : undefined
+
   const { date = '', minute = '00:00', second = '00', fraction = '0', zone, hours = '+00', minutes = '00' } = parts
   // Reject days that do not exist. `Date.parse` would roll 30 February over into March.
   if (new Date(date).getUTCDate() !== Number(date.slice(-2))) return undefined
@@ -70,6 +72,7 @@ export function parseDuration(text: string): number | undefined {
 export function readTypedTime(name: string, typed: string, now: number, direction: 'past' | 'future' = 'past'): number {
   const text = typed.trim()
   if (text === 'now') return now
+
   const isPast = direction === 'past'
   const duration = parseDuration(text.replace(isPast ? /^-| ago$/ : /^\+|^in /, ''))
   const isSeconds = /^\d{10}$/.test(text)
@@ -78,6 +81,7 @@ export function readTypedTime(name: string, typed: string, now: number, directio
       ? parseTime(isSeconds ? Number(text) * 1000 : text)
       : inYears(isPast ? Math.max(0, now - duration) : now + duration)
   if (time !== undefined) return time.at
+
   throw invalidSetting(
     name,
     `must be a date or a time such as 2026-01-31T12:00Z, or how long ${isPast ? 'ago' : 'from now'}, such as 30m, 2h or 7d`,

@@ -21,6 +21,7 @@ export async function withinTime<Result>(
     for (let step = 0; step < STEPS; step += 1) await clock.sleep(ms / STEPS, timer.signal)
     return late()
   }
+
   try {
     return await Promise.race([work, expire()])
   } finally {

@@ -48,10 +48,12 @@ export function checkDeclaration(path: string, declaration: ConsumerDeclaration)
   // function, because wrapping it in middleware would hide them.
   if (typeof declaration === 'function')
     throw invalidSetting(path, `must be the options of createConsumer, not a function. Export them: ${EXAMPLE}`)
+
   const { name, handlers, ignore = [] } = (declaration ?? {}) as Partial<ConsumerDeclaration>
   if (!Array.isArray(handlers) || handlers.length === 0)
     throw invalidSetting(path, `must be the options of createConsumer, with at least one handler: ${EXAMPLE}`)
   checkShortName(`${path}.name`, name as string)
+
   for (const [n, handler] of handlers.entries()) {
     if (!isTextList(handler?.types) || handler.types.length === 0)
       throw invalidSetting(`${path}.handlers[${n}]`, 'must be made by on')
@@ -59,6 +61,7 @@ export function checkDeclaration(path: string, declaration: ConsumerDeclaration)
     if (!isTextList(handler.emits ?? []))
       throw invalidSetting(`${path}.handlers[${n}].emits`, 'must be an array of types')
   }
+
   if (!isTextList(ignore)) throw invalidSetting(`${path}.ignore`, 'must be an array of types')
 }
 
@@ -158,6 +161,7 @@ export function deriveRoutes<Destination>(
 ): (RouteFilter & { readonly to: readonly Destination[] })[] {
   const route = { ...omitUndefined({ source, type }), to: [destination] }
   if (type === undefined || outline.decodeFirst) return [route]
+
   const routed = [type].flat()
   const ignored = [...new Set(outline.ignore)].filter((one) => !routed.includes(one)).sort()
   return ignored.length === 0 ? [route] : [route, { ...omitUndefined({ source }), type: ignored, to: [] }]

@@ -96,8 +96,10 @@ export function readDeployedOutboxes(parameters: readonly Parameter[]): readonly
     if (content?.kind === 'outbox') outboxes.push({ path, content })
     if (content?.kind === 'consumer') consumers.push({ path, content })
   }
+
   if (outboxes.length === 0 && consumers.length > 0)
     return [{ name: 'consumers', consumers: consumers.map(({ content }) => namesOf(content)) }]
+
   return outboxes.map((outbox) => {
     const { outboxTable, relay, sweeper } = outbox.content
     const mine = consumers.flatMap((consumer) => {
@@ -125,6 +127,7 @@ function ownersOf(
 ): { readonly owners: readonly ReadParameter<OutboxParameter>[]; readonly isTied: boolean } {
   const senders = outboxes.filter((outbox) => outbox.content.queues?.includes(content.queueUrl))
   if (senders.length > 0) return { owners: senders, isTied: true }
+
   const near = outboxes.filter((outbox) =>
     content.outboxTable === undefined
       ? stackOf(outbox.path) === stackOf(path)
@@ -169,6 +172,7 @@ export function pickOpsFields({
     ...(isText(takesHash) && { takesHash }),
     ...(decodeFirst === true && { decodeFirst }),
   }
+
   // If the handler list is malformed, omit it but still return the consumer.
   return { name, ledgerTable, queueUrl, deadLetterQueueUrl, ...(isHandlerList(handlers) && { handlers, ...declared }) }
 }
@@ -189,6 +193,7 @@ function parse(text: string): OutboxParameter | ConsumerParameter | undefined {
   } catch {
     return undefined
   }
+
   const { kind, ...rest } = (value ?? {}) as Record<string, unknown>
   if (kind !== 'outbox' && kind !== 'consumer') return undefined
   return TEXTS[kind].every((name) => typeof rest[name] === 'string')

@@ -38,6 +38,7 @@ type OmittedOption = {
 export function withVariable<Made extends object>(missing: OmittedOption, create: (value: string) => Made): Made {
   const value = expandSettings()[missing.variable]
   if (value) return create(value)
+
   let made: Made | undefined
   const read = (): Made => {
     made ??= create(fromEnvironment(missing.option, missing.variable))
@@ -65,10 +66,12 @@ function forward<Made extends object>(shape: Made, read: () => Made, missing: Om
       name,
       { value, enumerable: true, writable: true, configurable: true },
     ]
+
     if (member === missing.example) return [name, { get, enumerable: true, configurable: true }]
     if (typeof member === 'object' && member !== null) return plain(forward(member, get, missing))
     return plain(typeof member === 'function' ? call : member)
   })
+
   return Object.defineProperties({} as Made, Object.fromEntries(members))
 }
 

@@ -92,6 +92,7 @@ export type Gap = {
 export function findGaps(facts: AppFacts): Gap[] {
   const { tool, consumers = [], routes, commits = [], tables = [], unhandled = [] } = facts
   const { transacts = [], droppedResponses = [] } = facts
+
   return [
     ...consumers.flatMap((consumer) =>
       [
@@ -120,6 +121,7 @@ function deniedOutbox(consumer: KnownConsumer): Gap[] {
   const { name, deniedBy, ownOutbox } = consumer
   const writers = writersOf(consumer)
   if (deniedBy === undefined || writers === '') return []
+
   const [cause, cure] =
     deniedBy === 'emitsEvents'
       ? ['addConsumer has `emitsEvents: false`', 'Remove `emitsEvents`']
@@ -136,6 +138,7 @@ function ownLedger(consumer: KnownConsumer, tool: AppFacts['tool']): Gap[] {
   const { name, ownLedger, ownOutbox, isGranted } = consumer
   const writers = writersOf(consumer)
   if (!ownLedger || ownOutbox || !(tool === 'kit' || isGranted || writers !== '')) return []
+
   const cause =
     tool === 'kit'
       ? `The test kit has replaced the \`ledger\` of ${name} and its client, and has added an outbox`
@@ -150,6 +153,7 @@ function unroutedTypes(consumer: KnownConsumer, routes: readonly RouteFilter[], 
   const { outline, ownOutbox, isGranted = true } = consumer
   const isTaken = (one: string): boolean => routes.some(({ type = one }) => [type].flat().includes(one))
   const unrouted = (isGranted && outline && emittedTypes(outline.handlers)) || []
+
   return unrouted
     .filter((type) => !isTaken(type))
     .map((type) => {
@@ -165,6 +169,7 @@ function unroutedTypes(consumer: KnownConsumer, routes: readonly RouteFilter[], 
 
 function missingTimeout({ name, outline, lacksTimeout }: KnownConsumer): Gap[] {
   if (!lacksTimeout) return []
+
   const who =
     outline === undefined
       ? `a handler of ${name}`
@@ -185,6 +190,7 @@ function everyType(consumer: KnownConsumer, consumers: readonly KnownConsumer[])
     (other) => other !== consumer && other.routes?.some((route) => open.some((own) => meets(own, route))),
   )
   if (others.length === 0) return []
+
   const cure = outline === undefined ? 'Pass its options to addConsumer as `consumer`, or give' : 'Give'
   const text = `The queue of ${name} gets every type, also those of ${listed(others.map((other) => other.name))}. Deployed, an event that ${name} neither handles nor ignores becomes a dead letter. ${cure} its route a \`type\`.`
   return [{ id: 'every-type', level: 'info', text }]
@@ -198,6 +204,7 @@ function splitLimits(consumers: readonly KnownConsumer[], tool: AppFacts['tool']
   const names = consumers.flatMap(
     ({ outline }) => outline?.handlers.flatMap(({ rateLimit }) => rateLimit?.name ?? []) ?? [],
   )
+
   return [...new Set(names)].flatMap((limit) => {
     const handlersOf = ({ outline }: KnownConsumer): string[] =>
       outline === undefined ? [] : namesOf(outline, ({ rateLimit }) => rateLimit?.name === limit)
@@ -206,6 +213,7 @@ function splitLimits(consumers: readonly KnownConsumer[], tool: AppFacts['tool']
     const [first] = users
     if (first === undefined || size < 2) return []
     const divide = `Give each consumer ${users.length === 2 ? 'half' : `1/${users.length} of`} the limit, with a \`rateLimit.name\` of its own`
+
     const share =
       tool === 'template'
         ? 'A template cannot share a ledger'
@@ -228,9 +236,11 @@ function differentLimits(consumers: readonly KnownConsumer[]): Gap[] {
       return { consumer, limit: rateLimit.name, rate, text: `${rate} for ${consumer.outline?.name}/${name}` }
     }),
   )
+
   return [...Map.groupBy(uses, ({ limit }) => limit)].flatMap(([limit, same]) => {
     const [first] = same
     if (first === undefined || same.every(({ rate }) => rate === first.rate)) return []
+
     const isOneLedger = same.every(({ consumer }) => consumer.ledger === first.consumer.ledger)
     const text = `The rate limit ${quote(limit)} is ${listed([...new Set(same.map((use) => use.text))].sort())}. Deployed, the slower handler cannot run while the faster one is busy${isOneLedger ? '' : ', if they share a ledger'}. Give them the same \`runs\` and \`perSeconds\`, or different names.`
     return [{ id: 'different-limits', level: 'info', consumer: first.consumer, text }]
@@ -240,6 +250,7 @@ function differentLimits(consumers: readonly KnownConsumer[]): Gap[] {
 function undeclared({ handler, declared, isGranted, types, cancels }: KnownCommits): Gap[] {
   const missing = types.filter((type) => !declared?.includes(type))
   if (missing.length === 0 && (declared !== undefined || !cancels)) return []
+
   const what = missing.length === 0 ? 'a cancel' : listed(missing.map(quote))
   const effect = !isGranted
     ? `${FAILS}, unless its function may already write events, as with \`emitsEvents\`, its own outbox or \`template\``
@@ -248,6 +259,7 @@ function undeclared({ handler, declared, isGranted, types, cancels }: KnownCommi
       : `${UNROUTED_EFFECT_TEXT}, unless a route takes it. \`cdk synth\` checks that only for declared types`
   const emits = `\`emits: [${[...(declared ?? []), ...missing].map(quote).join(', ')}]\``
   const cure = `Give the handler the option ${emits}${isGranted ? '' : ', and pass `consumer` to addConsumer'}`
+
   return [
     {
       id: 'undeclared',

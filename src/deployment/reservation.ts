@@ -16,6 +16,7 @@ export function describeShortReservation(
 ): ShortReservation | undefined {
   const total = maxima.reduce<number>((sum, maximum = HIGHEST_MAXIMUM) => sum + maximum, 0)
   if (reserved < 1 || total <= reserved) return undefined
+
   const isSingle = maxima.length === 1
   const limit = maxima.includes(undefined) ? 'no maximum concurrency' : `a maximum concurrency of ${total}`
   const several = maxima.includes(undefined) ? `one of its ${maxima.length} mappings has` : 'its mappings add up to'

@@ -37,6 +37,7 @@ export function splitRoutes(routes: readonly object[], placeholder: RegExp): Rou
     // `split` puts the captured placeholders at the odd indexes.
     return { join: parts.map((part, n) => (n % 2 === 1 ? numberOf(part) : part)).filter((part) => part !== '') }
   })
+
   const name = `outbox-routes-${createHash('sha256').update(text).digest('hex').slice(0, 16)}.json`
   return { name, text, variable: JSON.stringify({ file: LAYERS + name, values: [...values.keys()] }) }
 }
@@ -58,11 +59,13 @@ export function joinRoutes(variable: string, setting: unknown, readFile: ReadFil
     throw invalidSetting(variable, 'must have a `file` and a list of `values`')
   if (readFile === undefined)
     throw invalidSetting(variable, 'names a file in a layer, which only its function can read')
+
   const textOf = (part: unknown): string => {
     const value: unknown = typeof part === 'number' ? values[part] : part
     if (typeof value !== 'string') throw new RangeError('a value is missing')
     return value
   }
+
   try {
     return JSON.parse(readFile(file), (_, member) =>
       Array.isArray(member?.join) ? member.join.map(textOf).join('') : member,

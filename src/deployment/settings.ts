@@ -158,6 +158,7 @@ export function consumerEnvironment(settings: ConsumerSettings): Record<string, 
 export function consumerSettingsIn(env: Environment): Environment | undefined {
   const text = env[VARIABLES.consumer]
   if (!text) return undefined
+
   try {
     const settings = parseVariable(text) as Environment
     return isText(settings[VARIABLES.ledgerTable]) ? settings : undefined
@@ -199,6 +200,7 @@ export function fromEnvironment(option: string, variable: string): string {
   const env = expandSettings()
   const text = env[variable]
   if (text) return text
+
   const setter =
     variable === VARIABLES.outboxTable
       ? 'addProducer sets that variable, and addConsumer only with `emitsEvents`, or if a handler of its `consumer` has `emits`. In a handler, write events with ctx.commit'
@@ -228,6 +230,7 @@ function parseVariable(text: string): unknown {
 function readJson(env: Environment, variable: string): unknown {
   const text = env[variable]
   if (!text) return undefined
+
   try {
     return parseVariable(text)
   } catch {
@@ -256,6 +259,7 @@ function checkRoutes(routes: unknown): readonly RouteSetting[] {
 function checkRoute(path: string, route: unknown): void {
   const fields = fieldsOf(path, route)
   checkOptions(path, fields, ROUTE)
+
   const { source, type, to } = fields
   if (source !== undefined) textList(`${path}.source`, [source].flat())
   if (type !== undefined) textList(`${path}.type`, [type].flat())

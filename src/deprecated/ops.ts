@@ -64,6 +64,7 @@ export async function redriveMessages(
   checkOptions('redriveMessages', queue, { client: true, queueUrl: true, deadLetterQueueUrl: true })
   checkClient('client', queue.client, 'SQS')
   checkQueuePair(queue)
+
   const report = { redriven: 0, failed: 0, left: 0 }
   const returns = createRedriveTracker()
   const send = createOrderedSend()
@@ -72,6 +73,7 @@ export async function redriveMessages(
     for (const message of chosen) returns.add(message)
     const copies = chosen.map((message) => messageFromDlqCopy(message))
     const moved = await deleteFromDlq(queue, await send(queue, copies))
+
     report.redriven += moved.length
     report.failed += chosen.length - moved.length
     report.left += messages.length - chosen.length

@@ -45,8 +45,10 @@ export function createDynamoRowStore({ client, tableName, clock }: DynamoRowStor
       throw error
     }
   }
+
   const update = (guard: ExpectedRow, change: UpdateSpec, signal: AbortSignal): Promise<WriteResult> =>
     write(guardedUpdate(tableName, guard, change), signal)
+
   const execute = async (
     { Statements = [] }: BatchExecuteStatementCommandInput,
     signal: AbortSignal,

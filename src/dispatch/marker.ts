@@ -101,6 +101,7 @@ export function createMarker(options: MarkerOptions): Marker {
     const at = clock.now()
     const expires = Math.floor(at / 1000) + keepSeconds
     const marks = rows.map(({ row, to }) => ({ ...row, expires, sent: { at, to } }))
+
     const reasons = new Map<number, string>()
     // DynamoDB can reject individual statements or the whole request. Treat a rejected request as if each of its
     // statements had been rejected.
@@ -111,6 +112,7 @@ export function createMarker(options: MarkerOptions): Marker {
     }
     const first = budget.call((signal) => store.markRelayed(marks, signal, (n, reason) => void reasons.set(n, reason)))
     const answers = [...(await first.catch(refuseAll))]
+
     const refused = marks.flatMap(({ sent: _, ...plain }, n) =>
       answers[n] === 'failed' && INVALID.test(reasons.get(n) ?? '') ? [{ plain, n }] : [],
     )
@@ -129,11 +131,14 @@ export function createMarker(options: MarkerOptions): Marker {
         logger.warn(WITHOUT_SENT, { marks: refused.length, reason: reasons.get(refused[0]?.n ?? 0) })
       }
     }
+
     for (const [n, reason] of reasons) if (answers[n] !== 'written' && answers[n] !== 'stale') explain(n, reason)
     return answers
   }
+
   const writeUnlessStopped: typeof write = async (rows, explain) => {
     if (options.stop?.aborted && isFailing) return rows.map(() => 'failed')
+
     let answers: readonly MarkAnswer[] = []
     try {
       answers = await write(rows, explain)
@@ -142,6 +147,7 @@ export function createMarker(options: MarkerOptions): Marker {
       isFailing = !answers.includes('written') && !answers.includes('stale')
     }
   }
+
   const send = async (marks: Map<string, RowToMark>, outlast: () => boolean): Promise<void> => {
     const answers = await writeBatch(
       clock,
@@ -150,6 +156,7 @@ export function createMarker(options: MarkerOptions): Marker {
       (reason, count) => logger.warn('rows could not be marked as relayed', { marks: count, reason }),
       outlast,
     )
+
     let written = 0
     for (const [name, mark] of marks) {
       const answer = answers.get(mark)
@@ -163,16 +170,19 @@ export function createMarker(options: MarkerOptions): Marker {
     }
     if (written > 0) telemetry.count('relayed', written)
   }
+
   const sendGathered = (): void => {
     if (gathered.size === 0) return
     const marks = gathered
     gathered = new Map()
+
     const outlast = (): boolean => {
       options.onThrottled?.()
       if (!outlasts || budget.over()) return false
       throttled.add(request)
       return true
     }
+
     const request: Promise<void> = pool.run(() => send(marks, outlast))
     requests.add(request)
     void request.finally(() => {
@@ -181,15 +191,18 @@ export function createMarker(options: MarkerOptions): Marker {
       if (sendsByItself) sendIfFree()
     })
   }
+
   // While all requests are in use, rows keep gathering. So a slow table gets fuller batches instead of a longer queue.
   const sendIfFree = (): void => {
     if (requests.size < CONCURRENT_REQUESTS) sendGathered()
   }
+
   const gather = (row: PendingRow, answer?: RowToMark['answer']): void => {
     const name = keyText(row)
     gathered.set(name, { row: expectedOf(row), to: sentTo(row), answer: answer ?? gathered.get(name)?.answer })
     if (gathered.size >= ROWS_PER_WRITE) sendGathered()
   }
+
   return {
     mark: (row) => gather(row),
     markSoon: (row) => {

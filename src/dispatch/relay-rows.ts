@@ -81,6 +81,7 @@ export async function relayRows(
 ): Promise<boolean> {
   let open = parsedRows.map((parsed) => openRow(run, sendState, parsed)).filter((row) => row !== undefined)
   const notAfter = Math.min(readAt + READ_AGE_MS, run.sendsUntil ?? Number.POSITIVE_INFINITY)
+
   while (open.length > 0 && !sendState.blocked) {
     const sendable = upTo(open, ({ kind }) => kind !== 'sendable')
     await sendToAll(run, sendState, sendable, notAfter)
@@ -88,6 +89,7 @@ export async function relayRows(
     if (done === undefined) return false
     open = open.slice(done)
   }
+
   if (open.length > 0 && !(await sendAhead(run, sendState, open, notAfter))) return false
   return (
     !run.over() &&
@@ -127,6 +129,7 @@ async function sendAhead(
 ): Promise<boolean> {
   const rows = upTo(open, ({ kind }) => kind === 'blocking')
   await sendToAll(run, sendState, rows, notAfter)
+
   for (const { row, answers } of rows) {
     for (const [name, answer] of answers) {
       if (answer.status !== 'refused') continue
@@ -137,6 +140,7 @@ async function sendAhead(
       await sendToAll(run, sendState, rows, notAfter)
     }
   }
+
   await recordAccepted(run, rows, unblockedDestinations(run, sendState))
   return rows.length === open.length
 }
@@ -168,6 +172,7 @@ function openRow(run: DispatchRun, sendState: SendState, parsed: ParsedRow): Ope
       if (row.derivedId) run.telemetry.count('foreignRows')
       const destinations = row.forgotten ? [] : run.destinationsOf(row)
       if (destinations !== undefined) return { kind: 'sendable', parsed, row, destinations, answers }
+
       run.telemetry.count('unroutedRows')
       // No route matches this row. Keep it pending for an hour after its `due` time, so that the route can still be
       // deployed, and then dead-letter it. If clock skew has put `due` far in the future, dead-letter it now.
@@ -198,6 +203,7 @@ async function sendInOrder(
   for (const open of rows) {
     if (isHeldBack(sendState, names)) return
     if (open.kind !== 'sendable') continue
+
     const { row, destinations, answers } = open
     for (const name of names) {
       const destination = destinations.includes(name) ? run.destinations.get(name) : undefined
@@ -250,6 +256,7 @@ async function settleInOrder(
 function decideRowState(open: OpenRow): NextState {
   if (open.kind === 'undeliverable') return { state: 'dead', refusal: { status: 'refused', reason: open.reason } }
   if (open.kind === 'blocking') return { state: 'pending' }
+
   let refusal: Refusal | undefined
   for (const name of open.destinations) {
     const answer = answerOf(open, name)
@@ -303,10 +310,12 @@ async function deadLetterInOrder(
   const destinations = open.kind === 'sendable' ? open.destinations : []
   const row = parsed.kind === 'pending' ? parsed.row : parsed.kind === 'malformed' ? parsed : undefined
   if (row === undefined) return false
+
   if (sendState.marked.length > 0) await run.marker.flush()
   const isMarked = !sendState.marked.some(run.marker.failed)
   sendState.marked = []
   if (!isMarked) return false
+
   const { pk, sk } = parsed.key
   const guard = {
     ...expectedOf({ ...row, pk, sk }),
@@ -319,6 +328,7 @@ async function deadLetterInOrder(
     at: run.clock.now(),
     accepted: namesWith(answers, 'accepted'),
   }
+
   try {
     if ((await run.callStore((store, signal) => store.deadLetter(guard, change, signal))) === 'written') {
       run.telemetry.count('deadRows')
@@ -354,6 +364,7 @@ async function recordAccepted(run: DispatchRun, rows: readonly OpenRow[], ahead:
 
 async function record(run: DispatchRun, row: PendingRow | undefined, progress: DestinationProgress): Promise<boolean> {
   if (row === undefined) return false
+
   const guard = { ...expectedOf(row), hasData: progress.refused !== undefined }
   try {
     return (await run.callStore((store, signal) => store.addProgress(guard, progress, signal))) === 'written'

@@ -43,8 +43,10 @@ export type IndexPage = {
 export async function queryShards(run: DispatchRun, cursors: readonly ShardCursor[]): Promise<IndexPage> {
   const reasons = new Set<string>()
   const looks = await Promise.all(cursors.map((cursor) => queryShard(run, cursor, reasons)))
+
   const unread = looks.reduce((sum, look) => sum + look.unread, 0)
   if (unread > 0) run.logger.error('the index could not be read', { shards: unread, reasons: [...reasons] })
+
   return {
     entries: looks.flatMap(({ entries }) => entries),
     next: looks.flatMap(({ next }) => next),
@@ -63,6 +65,7 @@ async function queryShard(
     const { entries, more } = await run.callStore((store, signal) => store.readIndex(range, signal))
     const last = entries.at(-1)
     if (!more || last === undefined) return { entries, next: [], unread: 0 }
+
     const far = after === undefined ? await queryFarFuture(run, shard) : []
     const next = last.due <= run.clock.now() ? [{ shard, after: last }] : []
     return { entries: [...entries, ...far], next, unread: 0 }
@@ -125,5 +128,6 @@ export function planSweep(entries: readonly IndexEntry[], now: number, seen: Set
     seen.add(keyText(entry))
     unordered.push(entry)
   }
+
   return { unordered, groups: Map.groupBy(due.filter(isOrderedKey), ({ pk }) => pk) }
 }

@@ -36,6 +36,7 @@ export async function writeBatch<Row>(
   const reasons = new Map<Row | undefined, string>()
   let open = rows
   let isReported = false
+
   const answersTo = (error: unknown): readonly MarkAnswer[] => {
     const isThrottled = THROTTLING_CODES.includes(errorName(error))
     // Report throttling only once, because it can last for hundreds of attempts.
@@ -43,15 +44,18 @@ export async function writeBatch<Row>(
     isReported ||= isThrottled
     return open.map(() => (isThrottled ? 'throttled' : 'busy'))
   }
+
   for (let tries = 0, counted = 0; open.length > 0 && counted < TRIES; tries += 1) {
     if (tries > 0) await clock.sleep(jitter(tries, clock.random, { capMs: LONGEST_PAUSE_MS }))
     const tried = open
     for (const row of tried) reasons.delete(row)
     const answers = await write(tried, (n, reason) => reasons.set(tried[n], reason)).catch(answersTo)
+
     for (const [n, row] of open.entries()) results.set(row, answers[n] ?? 'busy')
     open = open.filter((row) => results.get(row) === 'busy' || results.get(row) === 'throttled')
     if (!(answers.includes('throttled') && outlast())) counted += 1
   }
+
   const all = [...reasons.values()]
   for (const reason of new Set(all)) report(reason, all.filter((other) => other === reason).length)
   return results

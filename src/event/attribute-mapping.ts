@@ -50,9 +50,11 @@ export function readAttributeMapping(
   const mapping = json?.ok ? json.value : given
   if (!isObject(mapping) || Symbol.iterator in mapping)
     throw invalidSetting(path, 'must be an object that maps names to fields, such as { "tenant": "data.tenantId" }')
+
   const entries = Object.entries(mapping as AttributeMapping)
   const { count, why } = LIMITS[service]
   if (entries.length > count) throw invalidSetting(path, `must have at most ${count} entries. ${why}`)
+
   return entries.map(([name, source]) => {
     checkAttributeName(`${path}.${name}`, name, service)
     return { name, ...readSource(`${path}.${name}`, typeof source === 'string' ? { field: source } : source) }
@@ -75,6 +77,7 @@ export function encodeAttributeMapping(
 function checkAttributeName(path: string, name: string, service: MessageService): void {
   if (name === RERUN_ATTRIBUTE || name === EVENT_ATTRIBUTE)
     throw invalidSetting(path, 'is reserved for this package. Choose another name')
+
   const { nameLength } = LIMITS[service]
   if (NAME.test(name) && name.length <= nameLength) return
   throw invalidSetting(
@@ -101,6 +104,7 @@ export function checkField(path: string, field: unknown): void {
       path,
       'must name a field of the event: id, source, type, key, group, time, headers.<name> or data.<path>, such as data.items.0.sku. Put any other value into a header',
     )
+
   const [, header] = match
   if (header === undefined || isExtension(header, '')) return
   throw invalidSetting(

@@ -13,12 +13,15 @@ export function readBase64Data(encoded: unknown, contentType: unknown, largeNumb
   // Ignore line breaks, which some base64 encoders insert.
   if (typeof encoded !== 'string' || !BASE64.test(encoded.replace(/\r?\n/g, '')))
     return { ok: false, reason: 'data_base64 is not base64 text' }
+
   const type = typeof contentType === 'string' ? contentType : ''
   const isJson = JSON_TYPE.test(type)
   if (!isJson && !TEXT_TYPE.test(type)) return { ok: true, value: new Uint8Array(Buffer.from(encoded, 'base64')) }
+
   const text = base64Text(encoded, type)
   if (text === undefined) return { ok: false, reason: 'data_base64 is not text in the charset of its datacontenttype' }
   if (!isJson) return { ok: true, value: text }
+
   const json = readJson(text, largeNumbers)
   if (json.ok) return json
   const fault = json === NOT_JSON ? 'is not JSON' : `is nested more than ${MAX_DEPTH} levels deep`

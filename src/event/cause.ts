@@ -43,12 +43,14 @@ export function causedBy(
   const own = event?.headers === undefined ? {} : event.headers
   // Return a malformed event unchanged. The outbox's validation rejects it later, with a helpful message.
   if (!isRecord(event) || !isRecord(own)) return event
+
   const { first = handled.id, depth } = causeOf(handled)
   const causationdepth = String(event.deliverAt === undefined ? depth + 1 : 0)
   const added = Object.entries({ causationid: handled.id, correlationid: first, causationdepth })
     .filter(([name]) => own[name] === undefined || own[name] === handled.headers[name])
     .filter(([, value]) => typeof value === 'string' && isAttributeText(value))
   const headers = { ...own, ...Object.fromEntries(added) }
+
   const inherited = traceOf(handled)
   for (const [name, value] of Object.entries(headers)) {
     if (value === undefined || value !== handled.headers[name] || isHeader(name, value)) continue
@@ -56,6 +58,7 @@ export function causedBy(
     if (isExtension(name, value)) inherited[name] = value
     else onDropped?.(name)
   }
+
   return { ...event, headers, ...(Object.keys(inherited).length > 0 && { [INHERITED]: inherited }) }
 }
 

@@ -67,6 +67,7 @@ export function prepareCheck(
   const { type } = event
   const schema = schemaOf(event)
   if (schema === undefined && converted.length === 0) return undefined
+
   const isNew = (message: string): boolean => !warned.get(logger)?.has(`${type} ${message}`)
   const warn = (message: string, paths: readonly string[], fields?: object): void => {
     if (paths.length === 0 || !isNew(message)) return
@@ -77,6 +78,7 @@ export function prepareCheck(
       ...fields,
     })
   }
+
   return async (): Promise<void> => {
     const validation = schema && (await validateData({ schema }, JSON.parse(dataText)))
     if (validation?.ok === false) {
@@ -87,6 +89,7 @@ export function prepareCheck(
       const message = `${where} does not fit the schema of its type.${others}${cause} For the reasons, see error.issues.`
       throw new OutboxError('INVALID_EVENT', message, { details: { path: where }, issues: validation.issues })
     }
+
     const lossy = converted.filter(({ kind }) => kind === 'lossy')
     const paths = lossy.map((one) => hideNames(one.path))
     warn(LOST, paths, { classes: [...new Set(lossy.map(({ className }) => className))] })

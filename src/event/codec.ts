@@ -33,6 +33,7 @@ export function encodeBody(parts: BodyParts): string {
     [TIMER_EXTENSION]: timer,
     ...headers,
   }
+
   return escapeNoncharacters(`${JSON.stringify(attributes).slice(0, -1)},"data":${dataText}}`)
 }
 
@@ -82,8 +83,10 @@ export function decodeEvent(parsed: unknown, largeNumbers?: LargeNumberPolicy): 
   const { id, source, type, subject, time, partitionkey, sequence, [TIMER_EXTENSION]: timer } = body
   if (!isText(id) || !isText(source) || !isText(type))
     return { ok: false, reason: 'the event has no id, source or type' }
+
   const data = dataOf(body, largeNumbers)
   if (!data.ok) return data
+
   const isOrdered = isText(partitionkey) && typeof sequence === 'string' && /^\d{16}$/.test(sequence)
   // Other programs may send extension attributes as numbers or booleans. They are converted to strings.
   const headers = Object.entries(body).filter(
@@ -93,6 +96,7 @@ export function decodeEvent(parsed: unknown, largeNumbers?: LargeNumberPolicy): 
       !(isOrdered && OWN_EXTENSIONS.has(name)) &&
       ['string', 'number', 'bigint', 'boolean'].includes(typeof value),
   )
+
   const event = {
     id,
     source: decodeSource(source) ?? source,
@@ -221,6 +225,7 @@ export function decodeRerun(text: string): Rerun | undefined {
   // Fast path for the common case that the attribute is missing. Letting `JSON.parse` throw would take longer than
   // parsing the whole message body.
   if (text === '') return undefined
+
   // A message for an event from this package's first release uses the field name `life` instead of `round`.
   const { life, round = life, handlers, attempts, reason, id, events } = membersOf(text)
   // Reject `MAX_SAFE_INTEGER` itself too. If the event becomes a dead letter, its DLQ message gets this number plus 1,
@@ -228,6 +233,7 @@ export function decodeRerun(text: string): Rerun | undefined {
   if (!Number.isSafeInteger(round) || (round as number) < 0 || round === Number.MAX_SAFE_INTEGER) return undefined
   if (!Array.isArray(handlers) || handlers.length === 0 || !handlers.every((name) => typeof name === 'string'))
     return undefined
+
   return {
     round: round as number,
     handlers: handlers as string[],

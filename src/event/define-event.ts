@@ -77,11 +77,13 @@ export function defineEvent(definition: { readonly type: string; readonly schema
   const { type, schema } = definition
   checkName('type', type, 'type')
   if (!('schema' in definition)) return { type, schema: ACCEPTS_ALL, create: (event) => ({ ...event, type }) }
+
   if (typeof schema?.['~standard']?.validate !== 'function')
     throw invalidEvent(
       'schema',
       'must be a Standard Schema, for example of Valibot, Zod (3.24 or later) or ArkType (2 or later)',
     )
+
   return {
     type,
     schema,
@@ -112,6 +114,7 @@ export async function validateData<Output>(
 ): Promise<Validation<Output>> {
   const result = await schema['~standard'].validate(data)
   if (result.issues === undefined) return { ok: true, value: result.value }
+
   const paths = new Set(result.issues.map(issuePath))
   return { ok: false, paths: [...paths].slice(0, MAX_PATHS), issues: result.issues }
 }

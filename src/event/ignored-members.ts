@@ -36,6 +36,7 @@ export async function findIgnored(
     const data: unknown = JSON.parse(dataText)
     const missing = [...missingMembers(data, output, 'data')].map(withoutIndexes)
     if (known.size > MAX_USED || missing.every((path) => known.has(path))) return []
+
     const reads = new Map<object, Set<string>>()
     const watched = watch(data, reads)
     const result = await schema['~standard'].validate(watched)
@@ -43,6 +44,7 @@ export async function findIgnored(
     // Read the whole output, so that values that the schema passes through without reading, as with `z.unknown()`,
     // count as used.
     readAll(result.value, new Set())
+
     const ignored = [...unreadMembers(watched, result.value, 'data', reads)]
     if (ignored.length === 0) for (const path of missing) known.add(path)
     used.set(schema, known)
@@ -73,6 +75,7 @@ function* missingMembers(data: unknown, output: unknown, path: string): Generato
 function watch(data: unknown, reads: Map<object, Set<string>>): unknown {
   if (!isObject(data)) return data
   if (Array.isArray(data)) return data.map((item) => watch(item, reads))
+
   const copy = {}
   const read = new Set<string>()
   for (const name of Object.keys(data)) {
@@ -83,6 +86,7 @@ function watch(data: unknown, reads: Map<object, Set<string>>): unknown {
     }
     Object.defineProperty(copy, name, { get, set, enumerable: true, configurable: true })
   }
+
   reads.set(copy, read)
   return copy
 }
@@ -100,11 +104,13 @@ function* unreadMembers(
   reads: ReadonlyMap<object, ReadonlySet<string>>,
 ): Generator<string> {
   if (!isObject(data)) return
+
   const read = reads.get(data)
   const counterpart = isObject(output) ? output : undefined
   // The schema read no property of this object, but it may still have kept the whole object, for example inside a Map.
   // Report the properties as stripped only if the output has a plain object at the same position.
   if (read?.size === 0 && !(counterpart && isPlain(counterpart))) return
+
   for (const name of Object.keys(data)) {
     const inner = pathIn(data, path, name)
     if (read === undefined || read.has(name)) yield* unreadMembers(data[name], counterpart?.[name], inner, reads)

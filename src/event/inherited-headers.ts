@@ -20,6 +20,7 @@ export function headersOf(event: NewEvent, own: Headers, traceparent: string | u
   const { [INHERITED]: inherited } = event as { readonly [INHERITED]?: Headers }
   const headers = traceparent === undefined ? own : { traceparent, ...own }
   if (inherited === undefined) return headers
+
   const { tracestate: _, ...others } = inherited
   // Drop the inherited `tracestate` if the new event is part of a different trace, because that header is valid only
   // within its own trace.

@@ -85,6 +85,7 @@ function write(given: unknown, position: Position): string | undefined {
     if (isPlain(given) && (given as { toJSON?: unknown }).toJSON === undefined) return writeObject(given, position)
     if (ArrayBuffer.isView(given) || types.isAnyArrayBuffer(given)) throw refused(path, 'bytes', 'base64 text')
     if (types.isDate(given) && Number.isNaN(given.getTime())) throw refused(path, 'an invalid date', 'a valid date')
+
     const { toJSON } = given as { toJSON?: unknown }
     if (typeof toJSON === 'function') value = toJSON.call(given, key)
     if (!Array.isArray(given)) {
@@ -94,6 +95,7 @@ function write(given: unknown, position: Position): string | undefined {
     }
     if (types.isBoxedPrimitive(value)) value = (value as object).valueOf()
   }
+
   switch (typeof value) {
     case 'string':
       take(position, value.length)
@@ -120,6 +122,7 @@ function writeObject(value: object, { path, ancestors, room, converted }: Positi
   if (ancestors.includes(value)) throw refused(path, 'a reference to an outer object (a cycle)', 'data without cycles')
   if (ancestors.length >= MAX_DATA_DEPTH)
     throw invalid(path, `is nested too deeply. Use at most ${MAX_DATA_DEPTH} levels.`)
+
   const parts: string[] = []
   ancestors.push(value)
   if (Array.isArray(value)) {
@@ -139,6 +142,7 @@ function writeObject(value: object, { path, ancestors, room, converted }: Positi
     }
   }
   ancestors.pop()
+
   return Array.isArray(value) ? `[${parts.join(',')}]` : `{${parts.join(',')}}`
 }
 

@@ -54,8 +54,10 @@ export function readJson(given: string, largeNumbers: LargeNumberPolicy = 'strin
   } catch {
     return NOT_JSON
   }
+
   if (text.length > 2 * MAX_DEPTH && isDeeper(value, MAX_DEPTH)) return TOO_DEEP
   if (largeNumbers === 'round' || !LONG_NUMBER.test(text)) return { ok: true, value }
+
   const isOwn = OWN_LAYOUT.test(text)
   const exact = (_: string, parsed: unknown, { source = '' }: { readonly source?: string } = {}): unknown => {
     if (typeof parsed !== 'number' || fitsNumber(source, parsed)) return parsed
@@ -102,12 +104,14 @@ export function memberTexts(text: string): Map<string, string> {
   let depth = 0
   let name: string | undefined
   let start = 0
+
   for (const { 0: token, index } of text.matchAll(STRING_OR_PUNCTUATION)) {
     if (depth === 1 && (token === ',' || token === '}')) {
       if (name !== undefined) members.set(name, text.slice(start, index).trim())
       name = undefined
     } else if (depth === 1 && token === ':') start = index + 1
     else if (depth === 1) name ??= JSON.parse(token)
+
     if (token === '{' || token === '[') depth += 1
     if (token === '}' || token === ']') depth -= 1
   }

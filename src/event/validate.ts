@@ -63,6 +63,7 @@ export function isName(value: unknown, form: NameForm = 'name'): value is string
  */
 export function checkName(path: string, value: unknown, form: NameForm = 'name'): string {
   if (isName(value, form)) return value
+
   const { fits, rule } = FORMS[form]
   if (typeof value !== 'string') throw invalidEvent(path, `must be ${rule}; got ${describe(value)}`)
   if (fits(value))
@@ -82,6 +83,7 @@ function checkHeaders(path: string, headers: unknown): Readonly<Record<string, s
   if (!isObject(headers) || Symbol.iterator in headers) {
     throw invalidEvent(path, `must be a plain object with text values; got ${describe(headers)}`)
   }
+
   const checked = Object.entries(headers).filter(([, value]) => value !== undefined)
   for (const [index, [name, value]] of checked.entries()) checkHeader(`${path}[${index}]`, name, value)
   return Object.fromEntries(checked)
@@ -109,6 +111,7 @@ function checkHeader(path: string, name: string, value: unknown): void {
   if (isReserved(name))
     throw invalidEvent(path, `must not be named "${name}", because the event already has this attribute`)
   if (typeof value === 'string' && isAttributeText(value)) return
+
   const got = typeof value === 'string' ? 'text that has some' : describe(value)
   throw invalidEvent(
     `${path} (${name})`,
@@ -139,6 +142,7 @@ const RFC_3339 = /^\d{4}-\d{2}-\d{2}T\d{2}:\d{2}:\d{2}(\.\d{1,9})?(Z|[+-]\d{2}:\
 function checkTime(path: string, time: unknown): string {
   const parsed = parseTime(time)
   if (parsed?.hasZone) return typeof time === 'string' && RFC_3339.test(time) ? time : new Date(parsed.at).toISOString()
+
   if (parsed !== undefined)
     throw invalidEvent(path, 'has no time zone. End the time with Z for UTC, or with an offset: 2026-01-31T12:00+01:00')
   if (typeof time === 'number')
@@ -204,8 +208,10 @@ export function validateEvent(given: unknown, path: string): ValidEvent {
     const name = /^[A-Za-z]\w{0,30}$/.test(unknown) ? `the unknown member ${unknown}` : 'an unknown member'
     throw invalidEvent(path, `has ${name}; allowed are ${Object.keys(MEMBERS).join(', ')}`)
   }
+
   if (event.timer !== undefined && event.deliverAt === undefined)
     throw invalidEvent(`${path}.timer`, 'needs deliverAt: the time at which the timer fires')
+
   return {
     source: checkName(`${path}.source`, event.source, 'source'),
     type: checkName(`${path}.type`, event.type, 'type'),
@@ -244,6 +250,7 @@ function checkOrder(
     if (sequence !== 'auto') throw invalidEvent(`${path}.sequence`, 'needs a group: it is the number in that group')
     return deliverAt === undefined ? {} : { deliverAt: checkTime(`${path}.deliverAt`, deliverAt) }
   }
+
   if (deliverAt !== undefined)
     throw invalidEvent(
       `${path}.deliverAt`,

@@ -19,6 +19,7 @@ export function repeatedEvent(
 ): Pick<Event, 'id' | 'sequence'> | undefined {
   const decoded = typeof body === 'string' ? readBody(body) : undefined
   if (!decoded?.ok || decoded.event.life === undefined) return undefined
+
   const { id, type, key, group, sequence, data } = decoded.event
   const isSame =
     key === (event.key ?? `${event.group} ${event.sequence}`) &&

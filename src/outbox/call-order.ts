@@ -81,11 +81,13 @@ export function createCallOrder(clock: Clock): CallOrder {
     const leave = (): void => {
       for (const name of names) if (last.get(name) === call) last.delete(name)
     }
+
     const isLate = before.length > 0 && deadline !== undefined && !(await isInTime(call.begun, deadline - clock.now()))
     const isCrowded = !isLate && (await call.begun) >= MAX_HUNG
     // Several calls in a row have hung, so all waiting calls are starting at once. Leave the queue now, so that new
     // calls form a new queue and run one at a time again.
     if (isCrowded) leave()
+
     return {
       isCrowded,
       end: () => {
@@ -97,6 +99,7 @@ export function createCallOrder(clock: Clock): CallOrder {
 
   return async (names, deadline, work) => {
     if (names.length === 0) return work()
+
     const first = await begin(names, deadline)
     let second: LockGrant | undefined
     try {

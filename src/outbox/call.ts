@@ -67,6 +67,7 @@ export async function openCall(
   const hasEvents = request.events.length > 0
   const cancels = (request.cancels ?? []).map((one, n) => checkCancel(one, `cancels[${n}]`))
   checkOutbox(request, outbox)
+
   const created = clock.now()
   const traceparent = hasEvents ? currentTrace(outbox) : undefined
   const drafted = await draftEvents(request.events, {
@@ -76,14 +77,17 @@ export async function openCall(
     logger: outbox?.logger,
   })
   if (drafted === undefined) return undefined
+
   const { drafts, draftOf } = drafted
   checkNumbering(drafts)
   const timers = timersOf(drafts, cancels, request.guards !== undefined)
   const delivery = outbox?.delivery ?? 'relay'
   checkDelivery(drafts, delivery)
+
   const region = hasEvents ? (outbox?.region ?? (await session.region().catch(() => ''))) : ''
   if (hasEvents && !isText(region))
     throw invalidSetting('region', 'is missing. Set AWS_REGION, or set it on the client')
+
   return {
     drafts,
     draftOf,
@@ -168,12 +172,15 @@ export async function draftEvents(events: readonly NewEvent[], context: DraftCon
   const drafts: Draft[] = []
   const draftOf: { draftIndex: number; isDuplicate: boolean }[] = []
   const byKey = new Map<string, number>()
+
   const taken = [...events].map((event, n) => draftEvent(event, `events[${n}]`, context))
   for (const { draft, check } of taken) {
     if (check !== undefined) await check()
+
     const key = draft.event.key && rowKey({ source: draft.event.source, key: draft.event.key }).pk
     const originalIndex = key === undefined ? undefined : byKey.get(key)
     if (originalIndex !== undefined && draft.hash !== drafts[originalIndex]?.hash) return undefined
+
     if (key !== undefined && originalIndex === undefined) byKey.set(key, drafts.length)
     draftOf.push({ draftIndex: originalIndex ?? drafts.length, isDuplicate: originalIndex !== undefined })
     if (originalIndex === undefined) drafts.push(draft)
@@ -192,8 +199,10 @@ function draftEvent(
   const { dataText } = converted
   const check = prepareCheck(given, converted, path, logger)
   const headers = headersOf(given, valid.headers, traceparent)
+
   const deliverAt = valid.deliverAt === undefined ? now : Date.parse(valid.deliverAt)
   if (deliverAt > now + MAX_AHEAD_MS) throw invalidEvent(`${path}.deliverAt`, 'must be at most a year ahead')
+
   const draft = {
     event: { ...valid, headers },
     path,

@@ -59,6 +59,7 @@ export function checkActionCount(counts: Readonly<Record<keyof TransactionParts,
   const { writes, guards, rows, numbered, idleTimers } = counts
   const count = writes + guards + rows + numbered + idleTimers
   if (count <= MAX_ACTIONS) return
+
   const sum = [
     `${writes} writes`,
     ...(guards === 0 ? [] : [`${guards} of the ledger`]),
@@ -92,9 +93,11 @@ function checkSizes({ writes, guards, rows }: TransactionParts): void {
     }
     total += bytes
   }
+
   for (const [n, write] of writes.entries()) add(`writes[${n}]`, write)
   for (const [n, guard] of guards.entries()) add(`guards[${n}]`, guard)
   for (const { path, write } of rows) add(path, write, ROW_RESERVE_BYTES)
+
   if (total <= MAX_TRANSACTION_BYTES) return
   throw refused(
     `the items have ${total} bytes together. A transaction can have at most ${MAX_TRANSACTION_BYTES}. ${splitAdvice(guards.length > 0)}`,
@@ -119,8 +122,10 @@ function checkTargets({ writes, guards, rows }: TransactionParts): void {
     ...guards.map((guard, n) => targetOf(`guards[${n}]`, guard)),
     ...rows.map(({ path, write }) => rowTarget(path, write)),
   ]
+
   for (const together of Map.groupBy(targets, ({ table }) => table).values()) {
     if (together.length === 1) continue
+
     // Infer the table's key attributes from any action that has a `Key`. If there are only Puts, the key schema is
     // unknown, and only identical items can be detected as duplicates.
     const key = together.find(({ isKey }) => isKey)?.attributes
@@ -198,12 +203,14 @@ export function checkForm(write: ClientWrite, index: number, kind?: ClientKind):
   const name = ACTIONS.find((action) => names[0] === action)
   if (names.length !== 1 || name === undefined)
     throw invalidWrite(`writes[${index}]`, `must have exactly one of ${ACTIONS.join(', ')}`)
+
   const path = `writes[${index}].${name}`
   const body: Record<string, unknown> = { ...write[name] }
   const main = name === 'Put' ? 'Item' : 'Key'
   if (typeof body.TableName !== 'string') throw invalidWrite(path, 'must have a TableName')
   if (typeof body[main] !== 'object' || body[main] === null)
     throw invalidWrite(path, main === 'Item' ? 'must have an Item' : 'must have a Key')
+
   const item = body[main]
   const values = body.ExpressionAttributeValues ?? {}
   if (kind === undefined && isAttributeItem(item) && !isAttributeItem(values))

@@ -40,6 +40,7 @@ export function chooseClient({ client, documentClient }: ClientChoice): ChosenCl
     checkClient('documentClient', documentClient, 'DynamoDB')
     return { kind: 'documentClient', client: withTimeLimit(documentClient) }
   }
+
   if (documentClient !== undefined) throw invalidSetting('client, documentClient', 'must not both be given')
   checkClient('client', client, 'DynamoDB')
   return { kind: 'client', client: withTimeLimit(client) }
@@ -59,6 +60,7 @@ export function createSession({ kind, client: chosen }: ChosenClient): Session {
   const { marshallOptions, unmarshallOptions } = client.config?.translateConfig ?? {}
   const toAttributes = (write: ClientWrite): AttributeWrite =>
     isAttributeWrite(write) ? write : marshalNative(write, marshallOptions)
+
   return {
     kind,
     toAttributes,
@@ -96,6 +98,7 @@ function reads(client: DocumentClient): Pick<Session, 'region' | 'readRows' | 'p
         if (numbers.length === 0) return undefined
         after = numbers.at(-1)
       }
+
       const message = `Cannot find the newest event of a group in the table ${tableName}: more than ${(MAX_PAGES - 1) * FURTHER_ROWS} rows of another program have the group's key. Move these rows to another table.`
       throw new OutboxError('UNAVAILABLE', message)
     },

@@ -40,6 +40,7 @@ export function numberingAfter(highest: number | undefined, now: number): Number
       'events',
       'cannot have "auto" numbers in this group, because its earlier events have numbers of your own. Give a sequence',
     )
+
   // A day's first sequence number is (days since the Unix epoch) × 10⁹ + 1.
   const nextAt = (time: number) => Math.max((highest ?? 0) + 1, Math.floor(time / 86_400_000) * 1e9 + 1)
   const next = nextAt(now)
@@ -64,6 +65,7 @@ export function assignPositions(
   return drafts.map((draft, n) => {
     const group = groupOf(draft)
     if (group === undefined || stored.has(n)) return undefined
+
     const { next = Number.NaN, highest } = numberings.get(group) ?? {}
     const before = last.get(group)
     const { sequence: given } = draft.event
@@ -73,6 +75,7 @@ export function assignPositions(
         'events',
         `cannot be numbered: the group has reached the highest number, ${Number.MAX_SAFE_INTEGER}. Use another group`,
       )
+
     last.set(group, sequence)
     const prev = before ?? highest
     return prev === undefined || prev >= sequence ? { sequence } : { sequence, prev }

@@ -82,17 +82,20 @@ export function planAttempt(call: Call, { token, findings, numberings, timers }:
   const positions = assignPositions(call.drafts, numberings, findings.stored)
   const superseded = timers.filter((timer) => isSuperseded(call, timer)).map(({ draftIndex }) => draftIndex)
   const written = positions.map((_, n) => n).filter((n) => !findings.stored.has(n) && !superseded.includes(n))
+
   const actions: RowAction[] = []
   for (const n of written) actions.push(...eventActions(call, findings, n, positions[n]))
   for (const [pk, { others }] of numberings)
     for (const sequence of others) actions.push(freeNumber(call.tableName, { pk, sk: formatSequence(sequence) }))
   if (call.cancels.length > 0) actions.push(...cancelActions(call, findings))
+
   // Clear or set each named timer. Skip a timer whose new event will not be delivered, such as a duplicate or an
   // already canceled event. That timer keeps its current event.
   const isDelivered = (n: number): boolean => written.includes(n) && !isCanceledBefore(call, findings, n)
   for (const timer of timers)
     if (timer.draftIndex === undefined || isDelivered(timer.draftIndex))
       actions.push(...timerActions(call, timer, actions))
+
   const { guards = [], guardsFor } = call.request
   if (guardsFor === undefined) return { token, findings, positions, actions, timers, guards }
   const names = written.map((n) => namesOf(call.drafts[n] as Draft, positions[n]))
@@ -130,6 +133,7 @@ function eventActions(
   const draft = call.drafts[draftIndex] as Draft
   const { path, event: content } = draft
   const row = buildRow(call, draft, position)
+
   /**
    * Builds a conditional Put, which ensures that each event key and each sequence number is used only once:
    *
@@ -146,12 +150,14 @@ function eventActions(
     } as const
     return { draftIndex, path, holds, key: { pk: item.pk, sk: item.sk }, write: { Put } }
   }
+
   if (isCanceledBefore(call, findings, draftIndex)) return [put(asCanceled(row), 'key')]
   // This event's key was canceled before the event was written, and the cancellation left a row that this Put
   // overwrites. DynamoDB Streams records that as a MODIFY, but only an INSERT invokes the relay. So only the sweeper
   // will send this row. Set `due` so that it does so without its usual delay.
   if (replacesCancel && position === undefined) return [put({ ...row, due: call.created }, 'key')]
   if (position === undefined) return [put(row, content.key === undefined ? 'own' : 'key')]
+
   const own = put(row, content.sequence === 'auto' ? 'number' : 'own')
   const keyRow = buildKeyRow(call, draft, position.sequence)
   return keyRow === undefined ? [own] : [own, put(keyRow, 'key')]
@@ -168,6 +174,7 @@ export function buildRow(
   const { source, type, key, group, timer, headers, time = new Date(created).toISOString() } = event
   const parts = { id, source, type, key, group, sequence: position?.sequence, timer, time, headers, dataText }
   const text = encodeBody(parts)
+
   const at = eventRowKey(parts)
   const { shard, due } = indexKeys(at, call, deliverAt)
   const row = {
@@ -182,12 +189,14 @@ export function buildRow(
     due,
     ...omitUndefined({ hash: position === undefined ? hash : undefined, prev: position?.prev }),
   }
+
   const bytes = Buffer.byteLength(text)
   if (bytes > MAX_BODY_BYTES)
     throw invalidEvent(
       path,
       `has ${bytes} bytes as JSON. A message can have at most ${MAX_BODY_BYTES}. ${LARGE_DATA} event`,
     )
+
   // Skip compression if the row fits in one write unit anyway, as most rows do. Its JSON size is a quick upper bound
   // for its DynamoDB item size.
   if (bytes + Buffer.byteLength(JSON.stringify(row)) + MARK_BYTES <= UNIT_BYTES) return { ...row, body: text }
@@ -233,6 +242,7 @@ function cancelActions(call: Call, findings: ExistingRows): Iterable<RowAction> 
     const key = rowKey(cancel)
     const expected = findings.cancels.get(key.pk) ?? 'waiting'
     if (expected === 'too-late') continue
+
     actions.set(key.pk, {
       path: `cancels[${n}]`,
       holds: 'cancel',

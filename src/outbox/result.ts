@@ -34,10 +34,13 @@ export function duplicateResult(call: Call, attempt: WriteAttempt): { readonly s
 function eventResult(call: Call, { positions, findings, timers }: WriteAttempt, n: number): EnqueuedEvent {
   const stored = findings.stored.get(n)
   if (stored !== undefined) return { ...stored, inserted: false }
+
   const timer = timers.find(({ draftIndex }) => draftIndex === n)
   if (timer !== undefined && isSuperseded(call, timer)) return { inserted: false, state: 'superseded' }
+
   const { id, deliverAt } = call.drafts[n] as Draft
   if (isCanceledBefore(call, findings, n)) return { id, inserted: true, state: 'canceled' }
+
   const previous = timer && (timer.state === 'waiting' ? 'canceled' : timer.state)
   const written = { id, inserted: true, ...omitUndefined({ sequence: positions[n]?.sequence, previous }) }
   if (deliverAt === undefined) return { ...written, state: 'pending' }
@@ -54,6 +57,7 @@ function cancelResults(
   ifWaiting: CancelResult['status'],
 ): Omit<CommitResult, 'events'> {
   if (call.cancels.length === 0) return { tooLate: [] }
+
   const tooLate = new Map<string, EventKey>()
   const cancels = call.cancels.map((cancel): CancelResult => {
     const { key, state } = foundFor(cancel, attempt)

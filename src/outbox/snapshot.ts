@@ -19,11 +19,13 @@ export function snapshot<Value>(value: Value): Value {
   const copy: Copy = (member) => {
     if (!isObject(member)) return member
     if (ancestors.length > MAX_DEPTH || ancestors.includes(member)) return member
+
     ancestors.push(member)
     const copied = copyObject(member, copy)
     ancestors.pop()
     return copied
   }
+
   return copy(value) as Value
 }
 

@@ -26,6 +26,7 @@ export function timersOf(
   isOfHandler = false,
 ): readonly TimerUse[] {
   if (cancels.length === 0 && drafts.every(({ event }) => event.timer === undefined)) return []
+
   const uses = new Map<string, TimerUse>()
   const add = (use: TimerUse): void => {
     const { pk } = timerRowKey(use)
@@ -37,11 +38,13 @@ export function timersOf(
       )
     uses.set(pk, before ?? use)
   }
+
   for (const [draftIndex, draft] of drafts.entries()) {
     const { source, timer } = draft.event
     if (timer !== undefined) add({ source, timer, path: draft.path, draftIndex })
   }
   for (const [n, cancel] of cancels.entries()) if ('timer' in cancel) add({ ...cancel, path: `cancels[${n}]` })
+
   if (uses.size > MAX_TIMERS)
     throw new OutboxError(
       'INVALID_TRANSACTION',

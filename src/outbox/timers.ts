@@ -26,9 +26,11 @@ export async function readTimers(session: Session, { tableName, timers }: Call):
     const items = keys.length === 0 ? [] : await session.readRows(tableName, keys)
     return new Map(keys.map(({ pk }, n) => [pk, items[n] && plainItem(items[n])]))
   }
+
   const pointers = await read(timers.map(timerRowKey))
   const found = timers.map((use) => ({ ...use, pointer: pointers.get(timerRowKey(use).pk) as TimerRow | undefined }))
   const rows = await read(found.flatMap((timer) => eventOf(timer)?.key ?? []))
+
   return found.map((timer) => {
     const event = eventOf(timer)
     if (event === undefined) return { ...timer, state: timer.pointer?.cleared ?? 'unknown' }
@@ -91,6 +93,7 @@ export function timerActions(call: Call, timer: StoredTimer, others: readonly Ro
     ...RETURN_STORED,
   } as const
   const moving: RowAction = { path, key, holds: 'pointer', expected: pointer?.call, write: { Put } }
+
   const old = eventOf(timer)
   if (old === undefined || state !== 'waiting' || others.some((other) => other.key.pk === old.key.pk)) return [moving]
   return [moving, { path, key: old.key, holds: 'replaced', expected: old.id, write: cancelById(call, old.key, old.id) }]
@@ -100,6 +103,7 @@ function nextPointer({ id, created, drafts }: Call, timer: StoredTimer): TimerRo
   const { draftIndex, pointer, state } = timer
   const draft = draftIndex === undefined ? undefined : drafts[draftIndex]
   const now = Math.ceil(created / 1000)
+
   // If the timer has already fired, its handler may run much later, and must then see this change. So give the timer's
   // pointer row a longer TTL.
   // Do the same when clearing a timer that has no pointer row. That timer may have fired too, and its row may have
@@ -108,6 +112,7 @@ function nextPointer({ id, created, drafts }: Call, timer: StoredTimer): TimerRo
   const keepUntil = mayHaveFired ? now + KEEP_SUPERSEDED_SECONDS : pointer?.keepUntil
   const dataUntil = pointer === undefined ? 0 : (pointer.dataUntil ?? now + KEEP_CANCELED_SECONDS)
   const expires = Math.max(Math.ceil((draft?.deliverAt ?? created) / 1000) + KEEP_TIMER_SECONDS, keepUntil ?? 0)
+
   const row = { ...timerRowKey(timer), call: id, expires, dataUntil, ...omitUndefined({ keepUntil }) }
   if (draft !== undefined) return { ...row, eventKey: draft.event.key ?? draft.id, eventId: draft.id }
   return {

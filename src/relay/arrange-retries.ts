@@ -20,9 +20,11 @@ export async function arrangeRetries<Row extends UnsettledRow>(
     Object.groupBy(rows, (row) =>
       decideRetry(row.pendingReason, { isFromStream: hop === STREAM_HOP, wakeUps, destinations }),
     )
+
   const maySend = run.hints.wakeUp !== undefined && retryDelays(hop).length > 0
   const plan = decide(maySend && rows.some(({ pendingReason }) => pendingReason === 'brief-fault') ? 'usable' : 'none')
   if (plan['wake-up'] === undefined) return plan
+
   const keys = endsOfGroups(plan['wake-up'].map(({ key }) => key))
   return (await sendRetries(run, keys, hop)) ? plan : decide('failed')
 }

@@ -80,13 +80,16 @@ export function createBreaker({ now }: Pick<Clock, 'now'>, { probesEarly = false
     return streak.openUntil > now() ? 'open' : 'half-open'
   }
   const pauseMs = (): number => (probesEarly && history.fault() === 'brief' ? BRIEF_PAUSE_MS : PAUSE_MS)
+
   const extendStreak = ({ ids, classes = [], begun }: FinishedRequest, timedOut: boolean): void => {
     // If another request has succeeded meanwhile, the destination is probably just throttling.
     if (!timedOut && answeredAt > begun) return
+
     streak ??= { requests: 0, ids: new Set(), stoppedUntil: new Map(), allStoppedUntil: 0 }
     streak.requests += 1
     for (const id of ids) if (streak.ids.size < OPEN_AFTER) streak.ids.add(id)
     stopClasses(streak, timedOut ? 'all' : classes, now(), pauseMs())
+
     // A single timeout may just be a dropped connection. But the breaker does not wait for a third failure, because
     // each timeout delays the whole batch.
     const hangs = timedOut && streak.requests > 1 && answeredAt < begun
@@ -96,6 +99,7 @@ export function createBreaker({ now }: Pick<Clock, 'now'>, { probesEarly = false
     if (streak.openUntil !== undefined) streak.openUntil = Math.max(streak.openUntil, from + pauseMs())
     else if (hangs || isAtThreshold) streak.openUntil = now() + pauseMs()
   }
+
   return {
     state,
     pauseMs,
@@ -112,6 +116,7 @@ export function createBreaker({ now }: Pick<Clock, 'now'>, { probesEarly = false
       const failing = classes.filter((_, n) => outcomes[n]?.status === 'failed')
       if (failing.length < classes.length) history.answered(classes.filter((_, n) => outcomes[n]?.status !== 'failed'))
       if (failing.length > 0) history.failed(failing, timedOut || now() - begun > FAST_FAILURE_MS)
+
       if (outcomes.every(({ status }) => status === 'failed')) return extendStreak(request, timedOut)
       answeredAt = now()
       streak = undefined

@@ -58,10 +58,12 @@ export async function checkReadiness(
 ): Promise<ReadonlyMap<KnownRows, Readiness>> {
   const readiness = new Map<KnownRows, Readiness>()
   let isDestinationBehind = false
+
   const look = async (page: readonly KnownRows[]): Promise<void> => {
     const keys = page.flatMap(({ before, first }) => (before === undefined ? [first] : [before, first]))
     const images = await readImages(run, keys, 'bare')
     isDestinationBehind ||= [...images.values()].some(({ ahead, shard }) => ahead !== undefined && shard !== undefined)
+
     const stateOf = (key: RowKey): RowState | undefined => {
       const image = images.get(keyText(key))
       return image && rowState(textOf(image['shard']))
@@ -72,7 +74,9 @@ export async function checkReadiness(
       if (before === 'pending' && run.hints.handOver !== undefined) readiness.set(rows, 'behind')
     }
   }
+
   await Promise.allSettled(chunksOf(starts, GROUPS_PER_READ).map(look))
+
   const behind = starts.filter((rows) => readiness.get(rows) === 'behind')
   const isThrottled = run.clock.now() < (run.hints.throttledAt ?? Number.NEGATIVE_INFINITY) + SLOW_MS
   // A group with a backlog is normally passed to another invocation through an SQS queue. If the table is throttled and
@@ -80,6 +84,7 @@ export async function checkReadiness(
   // It does not do so while a destination is down or catching up. Requests to that destination may hang, which would
   // block the whole stream shard.
   if (!isThrottled || behind.length <= MAX_INLINE_GROUPS || isDestinationBehind) return readiness
+
   for (const rows of await findQuietest(run, behind)) readiness.delete(rows)
   return readiness
 }
@@ -94,12 +99,14 @@ async function findQuietest(run: RelayRun, groups: readonly KnownRows[]): Promis
     pk,
     sk: formatSequence(Math.max(0, Number(sk) - QUIET_ROWS)),
   })
+
   const found: { readonly rows: KnownRows; readonly due: number }[] = []
   const look = async (page: readonly KnownRows[]): Promise<void> => {
     const images = await readImages(run, page.map(earlierKey), 'bare')
     for (const rows of page) found.push({ rows, due: numberOf(images.get(keyText(earlierKey(rows)))?.['due']) ?? 0 })
   }
   await Promise.allSettled(chunksOf(groups, KEYS_PER_READ).map(look))
+
   return found
     .sort((a, b) => a.due - b.due || Number(a.rows.first.sk) - Number(b.rows.first.sk))
     .slice(0, MAX_INLINE_GROUPS)

@@ -53,10 +53,12 @@ export function decideRetry(
   const lambdaIfPossible = isFromStream ? 'lambda' : 'sweeper'
   if (pendingReason === 'other') return 'sweeper'
   if (pendingReason === 'unread') return lambdaIfPossible
+
   // With one destination, there are no healthy events to hold up.
   const prefersLambda = destinations.length === 1 || wakeUps === 'none'
   if (isFromStream && prefersLambda && isWorthRetrying(destinations)) return 'lambda'
   if (wakeUps === 'usable' && pendingReason === 'brief-fault') return 'wake-up'
+
   // If SQS is down and all destinations are queues, later records could not be sent either.
   const isAllDown = wakeUps === 'failed' && destinations.every(({ isQueue, hasAnswered }) => isQueue && !hasAnswered)
   return isAllDown ? lambdaIfPossible : 'sweeper'

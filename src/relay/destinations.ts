@@ -131,11 +131,13 @@ export function createPublisher(options: PublisherOptions): Publisher {
   checkOptionsLeniently('createPublisher', options, OPTIONS)
   const { name, maxBytes = Number.POSITIVE_INFINITY, send } = options
   if (typeof send !== 'function') throw invalidSetting('send', 'must be a function')
+
   const sizeOf = ({ body }: OutgoingMessage): number => Buffer.byteLength(body)
   const publish = async (message: OutgoingMessage, signal: AbortSignal): Promise<PublishOutcome> => {
     if (sizeOf(message) <= maxBytes) return send(message, signal)
     return { status: 'refused', reason: `the event has ${sizeOf(message)} bytes; ${name} accepts at most ${maxBytes}` }
   }
+
   return {
     name,
     maxEntries: 1,
@@ -168,6 +170,7 @@ export async function sendTogether<Entry>(
   } catch (error) {
     if (entries.length === 1 || !requests.isAboutOneEntry(error)) return entries.map(() => requests.judge(error))
   }
+
   const outcomes: PublishOutcome[] = []
   for (const entry of entries) outcomes.push(...(await sendTogether([entry], requests)))
   return outcomes
@@ -223,6 +226,7 @@ export type Routing = {
 export function compileRoutes(routes: readonly Route[]): Routing {
   if (!Array.isArray(routes) || routes.length === 0)
     throw invalidSetting('routes', 'must be an array with at least one route')
+
   const publishers = new Map<string, Publisher>()
   const rules = routes.map((route: Route, index) => {
     const path = `routes[${index}]`
@@ -242,12 +246,14 @@ export function compileRoutes(routes: readonly Route[]): Routing {
         )
       publishers.set(publisher.name, publisher)
     }
+
     return {
       names: [...new Set(to.map(({ name }) => name))],
       sources: route.source === undefined ? undefined : namesOf(`${path}.source`, route.source),
       types: route.type === undefined ? undefined : namesOf(`${path}.type`, route.type),
     }
   })
+
   return {
     publishers: [...publishers.values()],
     outline: rules.map(({ names, sources, types }) => ({
@@ -307,6 +313,7 @@ export function createSentTo({ publishers, destinationsOf }: Routing): (row: Pen
     const names = row.forgotten ? [] : (destinationsOf(row) ?? [])
     const all = hashes.get(row.region) ?? publishers.map((publisher) => destinationHash(publisher, row.region))
     hashes.set(row.region, all)
+
     return all.flatMap((hash, n) => {
       const { name = '', forwardedTo }: Partial<Forwarder> = publishers[n] ?? {}
       if (!names.includes(name) && !row.accepted.has(name)) return []

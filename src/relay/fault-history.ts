@@ -38,6 +38,7 @@ export function createFaultHistory({ now }: Pick<Clock, 'now'>): FaultHistory {
     first: series !== undefined && isRecent(series) && !series.hasEnded ? series.first : now(),
     latest: now(),
   })
+
   return {
     fault: () => {
       if (whole === undefined || !isRecent(whole)) return 'none'

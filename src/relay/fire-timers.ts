@@ -40,6 +40,7 @@ export async function fireTimers(run: RelayRun, keys: readonly TimerKey[]): Prom
     await Promise.all(chunksOf(timers, ROWS_PER_WRITE).map((some) => fire(run, some, readAt)))
     return images ?? []
   })
+
   await pages.add(keys)
   await pages.idle()
   return overdueMs
@@ -70,6 +71,7 @@ function dueTimer({ regions, clock }: RelayRun, image: RowImage): Timer | undefi
   const shard = textOf(image['shard'])
   const region = textOf(image['region'])
   const due = numberOf(image['due']) ?? 0
+
   if (key === undefined || rowState(shard) !== 'waiting' || due > clock.now() + EARLY_MS) return undefined
   return region === undefined || regions.has(region)
     ? { ...key, shard, storedId: storedIdOf(image), due, image }
@@ -78,6 +80,7 @@ function dueTimer({ regions, clock }: RelayRun, image: RowImage): Timer | undefi
 
 async function fire(run: RelayRun, timers: readonly Timer[], readAt: number): Promise<void> {
   await untilDue(run, Math.max(...timers.map(({ due }) => due)))
+
   const at = run.clock.now()
   const reasons = new Set<string>()
   const answers = await writeBatch(
@@ -88,6 +91,7 @@ async function fire(run: RelayRun, timers: readonly Timer[], readAt: number): Pr
   )
   const failed = [...answers.values()].filter((answer) => answer !== 'written' && answer !== 'stale')
   if (failed.length > 0) warn(run, failed.length, [...reasons].join('; '))
+
   // Send the fired events now, unless they belong to a group. The sweeper sends those, to keep the group's order. This
   // package never schedules an event in a group, but another program might.
   const fired = timers.filter((timer) => answers.get(timer) === 'written' && !isOrderedKey(timer))

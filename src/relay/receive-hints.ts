@@ -20,13 +20,16 @@ export async function receiveHints(run: RelayRun, bodies: readonly string[]): Pr
   if (hints.length < bodies.length)
     run.logger.error('messages that are not hints were dropped', { messages: bodies.length - hints.length })
   if (hints.length === 0) return
+
   run.marker.outlastThrottling()
   for (const [pk, until] of run.hints.nearUntil) if (until <= run.clock.now()) run.hints.nearUntil.delete(pk)
   for (const [pk, at] of run.hints.failedAt) if (at < run.clock.now() - REMEMBER_MS) run.hints.failedAt.delete(pk)
+
   const { groups, timers, retries } = mergeHints(hints)
   // One group cannot open a breaker, because it always fails with the same event. If each of its hand-overs tried that
   // event three times, they would queue up, and delay the group at the healthy destinations.
   if (groups.length > 0) for (const sender of run.senders) sender.giveUpEarly()
+
   // AWS does not say how it counts a batch whose messages come from different chains, so assume the longest.
   const hop = 1 + Math.max(STREAM_HOP, ...hints.map(({ retry }) => retry?.hop ?? 0))
   const sendTimersAndGroups = async (): Promise<void> => {
@@ -48,8 +51,10 @@ async function receiveGroup(run: RelayRun, { pk, sequences, marks }: HandedGroup
   // in front of the group's new events.
   const wasTried = (mark: RetryMark | undefined): boolean => !mark?.isLast && failedAt > (mark?.sentAt ?? failedAt)
   if ([...marks.values()].every(wasTried)) return []
+
   const left = await takeOver(run, pk, sequences)
   if (left.length > 0 && run.counted('sendFailed') > 0) run.hints.failedAt.set(pk, run.clock.now())
+
   const givenUp = left.filter(({ key }) => marks.get(Number(key.sk))?.isLast)
   if (givenUp.length > 0) run.telemetry.count('leftToSweeper', givenUp.length)
   return left.filter(({ key }) => marks.get(Number(key.sk)) === undefined)

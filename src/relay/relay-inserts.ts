@@ -40,6 +40,7 @@ export async function relayInserts(run: RelayRun, records: readonly StreamRecord
   const all = readInserts(run, records, readAt)
   const groups = all.filter(({ kind }) => kind === 'group')
   const old = all.filter(({ kind }) => kind === 'read-back')
+
   const left = await Promise.all([
     ...all.map((insert) =>
       insert.kind === 'image' ? relaySingle(run, insert, { parsed: insert.parsed, readAt }) : [],
@@ -48,6 +49,7 @@ export async function relayInserts(run: RelayRun, records: readonly StreamRecord
     relayGroups(run, groups, readAt),
   ])
   await run.marker.flush()
+
   // If a row was sent but could not be marked as relayed, the sweeper normally finds it in the GSI `pending`. But
   // another program may write rows without that index's sort key, `due`. `assignRetries` adds such rows to the index.
   const unindexed = all.filter(({ key, notInIndex }) => notInIndex !== undefined && run.marker.failed(key))
@@ -63,6 +65,7 @@ function readInserts(run: RelayRun, records: readonly StreamRecord[], now: numbe
     if (insert.kind === 'unreadable') unreadable += 1
     else if (insert.kind !== 'skip') inserts.set(keyText(insert.key), insert)
   }
+
   if (unreadable > 0) {
     run.telemetry.count('malformedRows', unreadable)
     run.logger.error('stream records without a readable key', { records: unreadable })
@@ -85,6 +88,7 @@ async function relaySingle(
  */
 async function readBack(run: RelayRun, page: readonly InsertedRow[]): Promise<UnsettledRecord[]> {
   if (run.over()) return page.map((insert) => unsettledRecord(insert, 'other'))
+
   const readAt = run.clock.now()
   try {
     const keys = page.map(({ key }) => key)
@@ -104,6 +108,7 @@ async function relayGroups(run: RelayRun, inserts: readonly InsertedRow[], readA
   const groups = [...Map.groupBy(inserts, ({ key }) => key.pk)].map(([pk, records]) => planGroup(pk, records, readAt))
   const starts = groups.flatMap(({ start }) => start ?? [])
   const readiness = await checkReadiness(run, starts)
+
   const pool = createPool(CONCURRENT_GROUPS)
   const relay = (plan: GroupPlan): Promise<UnsettledRecord[]> =>
     relayOrHandOver(run, plan, plan.start && readiness.get(plan.start)).catch((error: unknown) =>
@@ -168,6 +173,7 @@ type GroupPlan = {
 function planGroup(pk: string, inserts: readonly InsertedRow[], readAt: number): GroupPlan {
   const records = inserts.toSorted((a, b) => (a.key.sk < b.key.sk ? -1 : 1))
   const sequences = records.map(({ key }) => Number(key.sk))
+
   const parsedRows: ParsedGroupRow[] = []
   for (const [n, { parsed }] of records.entries()) {
     if (parsed?.kind !== 'pending') break
@@ -175,6 +181,7 @@ function planGroup(pk: string, inserts: readonly InsertedRow[], readAt: number):
     if (n > 0 && precedingSequence(row) !== sequences[n - 1]) break
     parsedRows.push(row)
   }
+
   const [first] = parsedRows
   if (first === undefined) return { pk, records, sequences }
   const below = precedingSequence(first)

@@ -60,6 +60,7 @@ export async function relayBatch(run: RelayRun, records: readonly StreamRecord[]
   // For each new timer that is due within `NEAR_MS` of now, send a delayed SQS message that invokes the relay at the
   // due time. The sweeper will find later timers in time, and has already found those that are long overdue.
   const near = timers.filter(({ due }) => Math.abs(due - run.clock.now()) <= NEAR_MS)
+
   const [unsent, unrestored] = await Promise.all([
     relayInserts(run, records),
     restoreReplaced(run, records),

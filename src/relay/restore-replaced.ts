@@ -16,6 +16,7 @@ export async function restoreReplaced(run: RelayRun, records: readonly StreamRec
     const row = OldImage && NewImage && readReplaced(OldImage, NewImage, run.regions)
     return row ? [{ row, number: SequenceNumber }] : []
   })
+
   const failed = await Promise.all(replaced.map(async ({ row, number }) => ((await restore(run, row)) ? [] : [number])))
   return failed.flat()
 }
@@ -24,6 +25,7 @@ async function restore(run: RelayRun, row: ReplacedRow): Promise<boolean> {
   // Count the metric before attempting the write, so that the alarm on `ReplacedRows` fires even if the write fails or
   // its response is lost.
   run.telemetry.count('replacedRows')
+
   try {
     await run.callStore((store, signal) => store.restore(row, run.clock.now(), signal))
     run.logger.error('another Region replaced an event; it was restored without its order', { id: row.id })

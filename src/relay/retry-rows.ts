@@ -20,18 +20,22 @@ const CONCURRENT_GROUPS = 100
  */
 export async function retryRows(run: RelayRun, keys: readonly RetriedKey[], hop: number): Promise<void> {
   const groups = new Map<string, RetriedKey[]>()
+
   const retry = async (key: RetriedKey, image: RowImage | undefined, readAt: number): Promise<void> => {
     const parsed = image && run.read(image)
     if (parsed?.kind !== 'pending') return
     const { row } = parsed
     if (isNearlyDue(row, readAt) || isStopped(run, row)) return countIfLast(run, key)
+
     const until = Math.min(key.until, (row.due ?? 0) - LONGEST_CALL_MS)
     if (isOrderedKey(key)) return void groups.set(key.pk, [...(groups.get(key.pk) ?? []), { ...key, until }])
+
     const { isSettled } = await relayUngrouped({ ...run, sendsUntil: until }, parsed, readAt)
     if (!isSettled) countIfLast(run, key)
     // This row's next retry can begin before the batch ends. So mark it now, with the others of its request.
     await nextImmediate().then(run.marker.flush)
   }
+
   const pages = createRowPages<RetriedKey>(async (page) => {
     const readAt = run.clock.now()
     if (run.timeIsUp()) return []
@@ -44,6 +48,7 @@ export async function retryRows(run: RelayRun, keys: readonly RetriedKey[], hop:
       return []
     }
   })
+
   await pages.add(keys.filter(({ until }) => until > run.clock.now()))
   await pages.idle()
   await forEachConcurrently([...groups], CONCURRENT_GROUPS, ([pk, rows]) => retryGroup(run, pk, rows, hop))

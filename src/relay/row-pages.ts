@@ -38,6 +38,7 @@ export function createRowPages<Key extends RowKey>(
     pool.start(async () => {
       for (const { body } of await work(keys)) longest = Math.max(longest, (body?.S ?? body?.B)?.length ?? 0)
     })
+
   return {
     idle: pool.idle,
     add: async (keys) => {

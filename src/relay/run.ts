@@ -99,6 +99,7 @@ export function wireRelay(
     throw invalidSetting('region', 'must be the name of a Region')
   if (!Array.isArray(takeOverRegions) || !takeOverRegions.every(isText))
     throw invalidSetting('takeOverRegions', 'must be an array of names of Regions')
+
   const wiring = {
     store: createDynamoRowStore({ client, tableName, clock }),
     routing: compileRoutes(routes),
@@ -110,6 +111,7 @@ export function wireRelay(
     ...safeInstruments(options),
   }
   logPatterns(wiring.logger, patternsInRoutes(routes))
+
   return async () => {
     const { region = await regionOf(client) } = options
     return { ...wiring, region, regions: new Set([region, ...takeOverRegions]) }
@@ -164,11 +166,13 @@ export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
       deps.telemetry.count(metric, value)
     },
   }
+
   const budget = createTimeBudget(clock, remainingMs)
   const shared = { clock, budget, telemetry, logger }
   const destinations = new Map<string, Destination>()
   const [ownRegion] = deps.regions
   const regions: RegionFilter = deps.takesEveryRegion ? { has: isText } : deps.regions
+
   const senders = routing.publishers.map((publisher) => {
     const breaker = breakers.get(publisher.name) ?? createBreaker(clock, deps)
     breakers.set(publisher.name, breaker)
@@ -179,9 +183,11 @@ export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
     })
     return sender
   })
+
   // A destination that has answered in this invocation may be failing only for some events, so the run continues.
   const isSilent = (): boolean => senders.length > 0 && senders.every((sender) => sender.paused() && !sender.answered())
   probeIfAllOpen([...breakers.values()])
+
   const hints = deps.hints ?? openHints()
   const run = createDispatchRun({
     ...shared,
@@ -198,6 +204,7 @@ export function beginRun(deps: RelayDeps, remainingMs: number): RelayRun {
       hints.throttledAt = clock.now()
     },
   })
+
   return {
     ...run,
     regions,

@@ -85,6 +85,7 @@ export function createSender({ publisher, breaker, clock, budget, telemetry, log
     if (!scheduled) void nextImmediate().then(flush)
     scheduled = true
   }
+
   const flush = (): void => {
     scheduled = false
     const room = (breaker.state() === 'closed' ? CONCURRENT_REQUESTS : 1) - inFlight
@@ -92,6 +93,7 @@ export function createSender({ publisher, breaker, clock, budget, telemetry, log
     const isPaused = breaker.stops()
     // The maximum number of requests is already in flight. `flush` runs again when the next response arrives.
     if (room <= 0 && !isPaused && !isOver) return
+
     const now = clock.now()
     const sendable: QueuedMessage[] = []
     for (const entry of ready) {
@@ -100,20 +102,24 @@ export function createSender({ publisher, breaker, clock, budget, telemetry, log
       else if (now > entry.notAfter) entry.settle({ status: 'unsent', reason: 'stale' })
       else sendable.push(entry)
     }
+
     const { maxEntries, maxBytes } = publisher
     const { requests, rest } = planRequests(sendable, { maxEntries, maxBytes, maxRequests: room }, busy)
     ready = rest
     for (const entries of requests) void request(entries)
   }
+
   const request = async (entries: readonly QueuedMessage[]): Promise<void> => {
     inFlight += 1
     for (const { groupId } of entries) busy.add(groupId)
     const begun = clock.now()
     const outcomes = await publishAll(publisher, budget, entries)
     inFlight -= 1
+
     const wasPaused = breaker.stops()
     const ids = entries.map(({ message }) => message.deduplicationId)
     breaker.note({ ids, classes: entries.map(({ eventClass }) => eventClass), outcomes, begun })
+
     const failed: QueuedMessage[] = []
     for (const [n, entry] of entries.entries()) {
       const outcome = outcomes[n] as PublishOutcome
@@ -127,36 +133,43 @@ export function createSender({ publisher, breaker, clock, budget, telemetry, log
       busy.delete(entry.groupId)
       entry.settle(outcome)
     }
+
     if (breaker.stops() && !wasPaused) logPause(failed[0]?.reason)
     if (failed.length > 0) void retry(failed)
     schedule()
   }
+
   const logPause = (reason: string | undefined): void => {
     const fields = { destination: publisher.name, reason }
     if (reason === TIMEOUT) logger.warn('destination does not answer: paused for 30 seconds', fields)
     else logger.warn('destination keeps failing: paused', { ...fields, seconds: breaker.pauseMs() / 1000 })
   }
+
   const retry = async (failed: readonly QueuedMessage[]): Promise<void> => {
     const isFutile = breaker.stops() || (givesUpEarly && breaker.keepsFailing())
     const again = isFutile ? [] : failed.filter(({ failures }) => failures < SEND_TRIES)
     giveUp(failed.filter((entry) => !again.includes(entry)))
     if (again.length === 0) return
+
     const tries = Math.max(...again.map(({ failures }) => failures))
     await clock.sleep(jitter(tries, clock.random, { firstMs: 200, capMs: 2000 }))
     for (const { groupId } of again) busy.delete(groupId)
     ready.unshift(...again)
     schedule()
   }
+
   const giveUp = (failed: readonly QueuedMessage[]): void => {
     if (failed.length === 0) return
     telemetry.count('sendFailed', failed.length)
     const reasons = [...new Set(failed.map(({ reason }) => reason))]
     logger.warn('destination did not accept events', { destination: publisher.name, entries: failed.length, reasons })
+
     for (const { groupId, settle, reason = '' } of failed) {
       busy.delete(groupId)
       settle({ status: 'failed', reason })
     }
   }
+
   return {
     name: publisher.name,
     paused: breaker.stops,
@@ -242,6 +255,7 @@ export function planRequests<Entry extends Packable>(
   const rest: Entry[] = []
   let open: Entry[] = []
   let bytes = 0
+
   for (const [index, entry] of entries.entries()) {
     if (taken.has(entry.groupId)) {
       rest.push(entry)
@@ -253,6 +267,7 @@ export function planRequests<Entry extends Packable>(
       bytes = 0
       requests.push(open)
     }
+
     taken.add(entry.groupId)
     open.push(entry)
     bytes += entry.bytes

@@ -92,9 +92,11 @@ export function readRecord(record: StreamRecord, at: { regions: RegionFilter; no
   // `null` also counts as missing, because the caller may use plain JavaScript.
   const change = record?.dynamodb ?? undefined
   if (record?.eventName !== 'INSERT' || change === undefined) return { kind: 'skip' }
+
   const image = change.NewImage ?? undefined
   const key = keyOf(change.Keys) ?? keyOf(image)
   if (key === undefined) return { kind: 'unreadable' }
+
   const number = change.SequenceNumber ?? ''
   const shard = textOf(image?.['shard'])
   const taken =
@@ -102,8 +104,10 @@ export function readRecord(record: StreamRecord, at: { regions: RegionFilter; no
       ? { key, number }
       : { key, number, notInIndex: { shard, storedId: storedIdOf(image) } }
   if (image === undefined) return { ...taken, kind: isOrderedKey(key) ? 'group' : 'read-back' }
+
   const parsed = parseRow(keyOf(image) === undefined ? { ...change.Keys, ...image } : image, at.regions)
   if (parsed.kind === 'settled' || parsed.kind === 'skipped' || parsed.kind === 'elsewhere') return { kind: 'skip' }
+
   // An old record's image may be outdated. Measure the record's age from the row's `created` or the stream's timestamp,
   // whichever is earlier. `created` alone is not enough, because the producer's clock may be ahead.
   const created = numberOf(image['created']) ?? at.now

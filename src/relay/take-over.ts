@@ -36,6 +36,7 @@ export async function takeOver(
     hasReadPending ||= parsed.kind === 'pending'
     return parsed
   }
+
   const keys = sequences.map((sequence) => ({ pk, sk: formatSequence(sequence) }))
   let left: readonly UnsettledRow[]
   try {
@@ -47,6 +48,7 @@ export async function takeOver(
     run.logger.warn('group could not be read', { reason: errorName(error) })
     left = keys.map((key) => ({ key, pendingReason: 'unread' }))
   }
+
   if (left.length > 0 && reach === 'far') nearUntil.set(pk, run.clock.now() + rowsRead * WAIT_PER_ROW_MS)
   // The destination is back if it has accepted these rows.
   if (left.length === 0 && hasReadPending) nearUntil.delete(pk)

@@ -126,10 +126,12 @@ export function tableDifference(table: TableDescription, definition: TableDefini
   const { partitionKey, sortKey, index, stream } = definition
   if (!sameKeys(table.KeySchema, [partitionKey.name, sortKey.name]))
     return `the keys ${partitionKey.name} and ${sortKey.name}`
+
   if (index !== undefined && !index.optional) {
     const found = table.GlobalSecondaryIndexes?.find(({ IndexName }) => IndexName === index.name)
     if (!sameKeys(found?.KeySchema, [index.partitionKey.name, index.sortKey.name])) return `the index ${index.name}`
   }
+
   const view = table.StreamSpecification?.StreamEnabled === true ? table.StreamSpecification.StreamViewType : undefined
   // The relay can also use a stream that has old images too.
   if (stream !== undefined && view !== stream && view !== 'NEW_AND_OLD_IMAGES') return `a stream of ${stream}`

@@ -20,6 +20,7 @@ export async function ensureIndex(
 ): Promise<boolean> {
   const { index } = definition
   if (index === undefined) return true
+
   const describe = async (): Promise<TableDescription> =>
     (await client.send(new DescribeTableCommand({ TableName }))).Table ?? {}
   const find = (table: TableDescription) => table.GlobalSecondaryIndexes?.find((one) => one.IndexName === index.name)
@@ -33,12 +34,14 @@ export async function ensureIndex(
       `${TableName} has an index ${index.name} with other keys or attributes. It was not changed. Delete that index only if no code of yours reads it, then try again`,
     )
   }
+
   // On a provisioned table, the index needs its own capacity, so copy the table's. An on-demand table reports a
   // capacity of 0.
   const { ReadCapacityUnits, WriteCapacityUnits } = table.ProvisionedThroughput ?? {}
   const capacity = WriteCapacityUnits ? { ProvisionedThroughput: { ReadCapacityUnits, WriteCapacityUnits } } : {}
   const { AttributeDefinitions } = createTableInput(TableName, definition)
   const GlobalSecondaryIndexUpdates = [{ Create: { ...indexInput(index), ...capacity } }]
+
   try {
     await client.send(new UpdateTableCommand({ TableName, AttributeDefinitions, GlobalSecondaryIndexUpdates }))
   } catch (error) {

@@ -50,6 +50,7 @@ export async function createTables(options: CreateTablesOptions): Promise<void> 
   if (outboxTable !== undefined && outboxTable === ledgerTable) {
     throw invalidSetting('outboxTable, ledgerTable', 'must be two tables')
   }
+
   await Promise.all([
     outboxTable === undefined ? undefined : createTable({ client, clock, name: outboxTable, definition: OUTBOX_TABLE }),
     ledgerTable === undefined ? undefined : createTable({ client, clock, name: ledgerTable, definition: LEDGER_TABLE }),
@@ -73,6 +74,7 @@ async function createTable(task: TableTask): Promise<void> {
     if (errorName(error) !== 'ResourceInUseException') throw error
     existed = true
   }
+
   const difference = tableDifference(await untilActive(task), definition)
   if (difference !== undefined) {
     throw invalidSetting(
@@ -82,6 +84,7 @@ async function createTable(task: TableTask): Promise<void> {
         : `${name} was created without ${difference}, so this DynamoDB emulator does not support that. dynalite, for example, has neither streams nor transactions. Use dynoxide, which the test kit and \`dev\` start if you set neither dynamoEndpoint nor DYNAMODB_ENDPOINT`,
     )
   }
+
   await enableExpiry(task)
 }
 
@@ -110,6 +113,7 @@ async function enableExpiry(task: TableTask): Promise<void> {
         `${TableName} exists, but its TTL attribute is not ${attribute}. It was not changed. Use another name, which leaves its rows behind`,
       )
     }
+
     const TimeToLiveSpecification = { Enabled: true, AttributeName: attribute }
     await client.send(new UpdateTimeToLiveCommand({ TableName, TimeToLiveSpecification }))
     return true
@@ -132,6 +136,7 @@ async function poll<Answer>(task: TableTask, ask: (task: TableTask) => Promise<A
       cause = error
     }
   }
+
   throw new OutboxError(
     'UNAVAILABLE',
     `The table ${task.name} was not ready within two minutes. Check its status, then try again.`,

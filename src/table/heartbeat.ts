@@ -73,11 +73,13 @@ export function heartbeatUpdate(tableName: string, region: string, beat: Heartbe
   const { routesHash, packageVersion, failing, ...numbers } = beat
   const set: Record<string, AttributeValue> = {}
   for (const [name, value] of Object.entries(omitUndefined(numbers))) set[name] = { N: String(value) }
+
   // Prefix each text with the heartbeat's timestamp: `<at> <value>`. A later sweep, such as that of an older release
   // after a rollback, can update `at` without these values. Readers then see that the prefix differs from `at`, and
   // ignore the stale values.
   const texts = { routes: routesHash, package: packageVersion, failing: failingText(failing) }
   for (const [name, text] of Object.entries(omitUndefined(texts))) set[name] = { S: `${beat.at} ${text}` }
+
   return asUpdate(tableName, itemKey(heartbeatKey(region)), { set })
 }
 
@@ -89,10 +91,12 @@ export function heartbeatKey(region: string): RowKey {
 export function readHeartbeat(item: RowImage | undefined): Heartbeat | undefined {
   const at = numberOf(item?.['at'])
   if (item === undefined || at === undefined) return undefined
+
   const ofThisRun = (name: string): string | undefined => {
     const [, time, text] = /^(\S+) (.*)$/s.exec(textOf(item[name]) ?? '') ?? []
     return Number(time) === at ? text : undefined
   }
+
   return {
     at,
     pending: numberOf(item['pending']) ?? 0,

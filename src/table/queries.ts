@@ -111,6 +111,7 @@ export function indexQuery(
           ExpressionAttributeNames: { '#shard': 'shard', '#due': 'due' },
           ExpressionAttributeValues: { ':shard': { S: shard }, ':bound': { N: String(bound) } },
         }
+
   return {
     ...shardQuery(tableName, shard),
     ...bounds,

@@ -122,14 +122,17 @@ export type RegionFilter = { readonly has: (region: string) => boolean }
 export function parseRow(image: RowImage, regions: RegionFilter, taker: 'relay' | 'worker' = 'relay'): ParsedRow {
   const key = keyOf(image)
   if (key === undefined) return { kind: 'unreadable' }
+
   const shard = textOf(image['shard'])
   const state = rowState(shard)
   if (shard === undefined || state === 'relayed' || state === 'dead') return { kind: 'settled', key }
   if (state !== (taker === 'worker' ? 'worker' : 'pending')) return { kind: 'skipped', key }
+
   const region = textOf(image['region'])
   if (region !== undefined && !regions.has(region)) return { kind: 'elsewhere', key }
   const version = wholeNumber(image['v'])
   if (version !== undefined && version > rowVersion(key)) return { kind: 'newer', key }
+
   const { body: stored, accepted, refused } = image
   const body = bodyOf(stored) ?? ''
   const forgotten = stored === undefined && image['forgotten'] !== undefined
@@ -141,6 +144,7 @@ export function parseRow(image: RowImage, regions: RegionFilter, taker: 'relay' 
     const reason = fault ?? '`redrives` is not a whole number'
     return { kind: 'malformed', key, shard, storedId, reason, ...(redrives === undefined ? {} : { redrives }) }
   }
+
   const identity = eventIdentityOf(image, key, names)
   // No spreads here, because they cost the relay a few percent of its CPU time.
   const row = {
@@ -167,6 +171,7 @@ export function parseRow(image: RowImage, regions: RegionFilter, taker: 'relay' 
     note: noteOf(image),
   }
   if (stored?.B === undefined || body.length <= HELD_LENGTH) return { kind: 'pending', key, row }
+
   const unpacking = {
     ...row,
     get body() {
@@ -226,12 +231,14 @@ function faultOf(image: RowImage, names: RowNames | undefined, hasContent: boole
   if (rowState(shard?.S) === 'pending' && !PENDING.has(shard?.S ?? '')) return '`shard` is not one of p#00 to p#63'
   if (textOf(region) === undefined) return '`region` is missing or not text'
   if (v !== undefined && !wholeNumber(v)) return '`v` is not a whole number'
+
   // A row that has a version `v` claims to be in this package's own format. Its primary key must then contain a valid
   // source, and a valid event key or group. Otherwise two different rows could look like the same event. Rows without
   // `v` come from other programs, and may use any primary key.
   const isOwn =
     names !== undefined && isName(names.source, 'source') && isName('key' in names ? names.key : names.group)
   if (v !== undefined && !isOwn) return 'the key is in neither of the two forms'
+
   if (!hasContent) return '`body` is missing, empty, or neither text nor gzip of at most 1 MiB of text'
   if (type !== undefined && textOf(type) === undefined) return '`type` is not text'
   if (accepted !== undefined && !isTextSet(accepted)) return '`accepted` is not a set of text'

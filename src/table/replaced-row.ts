@@ -30,8 +30,10 @@ export function readReplaced(before: RowImage, after: RowImage, regions: RegionF
   const isOpen = textOf(before['shard']) !== undefined && before['forgotten'] === undefined
   if (key === undefined || !isOrderedKey(key) || !isOpen) return undefined
   if (!regions.has(region) || textOf(after['region']) === region) return undefined
+
   const { id: own, derivedId, source } = eventIdentityOf(before, key)
   if (!derivedId && own === eventIdentityOf(after, key).id) return undefined
+
   // If a row has no stored event id, the id is derived from its primary key. The overwritten event and the event that
   // replaced it would then have the same id. Mix in the Region, so that SQS does not drop the restored event as a
   // duplicate.

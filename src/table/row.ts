@@ -193,9 +193,11 @@ const SEQUENCE = new RegExp(`^\\d{${SEQUENCE_DIGITS}}$`)
 export function rowNames({ pk, sk }: RowKey): RowNames | undefined {
   const slash = pk.indexOf('/')
   if (slash < 3 || slash === pk.length - 1) return undefined
+
   const source = pk.slice(2, slash).replaceAll(STORED_SLASH, '/')
   const name = pk.slice(slash + 1)
   if (pk.startsWith('K#')) return sk === '-' ? { source, key: name } : undefined
+
   const sequence = Number(sk)
   // Reject sequence numbers above `Number.MAX_SAFE_INTEGER`. They would be rounded, so two events could appear to have
   // the same number.

@@ -170,6 +170,7 @@ export function toForget(
   // are done. If it were marked now, the relay would assume that those earlier rows were sent, and later events could
   // overtake them.
   if (state === 'pending' || state === 'worker') return { set, remove }
+
   // If the event was sent, keep `due` as a rough record of when. `forget` reports whether a queue may still hold the
   // event, but SQS's message counts lag behind. So a later `forget` trusts an empty queue only if the event was sent
   // long enough ago.

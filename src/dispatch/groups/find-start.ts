@@ -81,14 +81,17 @@ export async function findStart(
   const isShort = search.reach === 'short'
   const rows = fromLastSettled(await readAround(run, search, sequence, isShort ? MAX_INLINE_BACKLOG + 1 : 1), sequence)
   if (isShort && isPendingBeforeGap(rows, sequence)) return 'behind'
+
   const [first] = rows.parsedRows
   if (first === undefined || needsNoRelay(first)) return rows
   const isEarlier = first.sequence < sequence
   const isFirst = precedingSequence(first) <= 0
   if (isEarlier && isShort && (!isFirst || first.sequence < sequence - MAX_INLINE_BACKLOG)) return 'behind'
   if (isFirst) return rows
+
   const found = await searchBelow(run, search, first, isEarlier)
   if (found === undefined || found === 'behind') return found
+
   const { lowest, settled, ahead } = found
   const start = lowest === first ? rows : await readUpward(run, search, lowest.key.sk)
   // The destinations in `ahead` already have everything up to and including the row `lowest`. Setting `below` tells the
@@ -125,6 +128,7 @@ async function searchBelow(
   for await (const parsed of readDownward(run, { pk: search.pk, to: formatSequence(first.sequence - 1) })) {
     if (needsNoRelay(parsed)) return { lowest, settled: parsed }
     if (search.reach === 'short') return 'behind'
+
     lowest = parsed
     seen += 1
     if (countAhead(parsed) > countAhead(best)) best = parsed
@@ -149,8 +153,10 @@ function isFarEnough(
 ): boolean {
   if ((reach === 'near' || reach === 'far') && seen >= MAX_LOOKBACK_ROWS[reach]) return true
   if (best === undefined) return false
+
   const behind = [...run.destinations].filter(([name]) => !best.ahead?.has(name))
   if (behind.length > 0 && behind.every(([, { paused }]) => paused())) return true
+
   if (reach !== 'near') return false
   return seen >= PAGES_DOWNWARD[0] && !sequences.some((sequence) => sequence % SEARCH_EVERY === 0)
 }

@@ -63,6 +63,7 @@ export type GroupLimit = { readonly pk: string; readonly last: number }
 export async function readUpward(run: DispatchRun, { pk, last }: GroupLimit, from: string): Promise<GroupRows> {
   const wanted = last - Number.parseInt(from, 10) + 1
   const rows = await readRows(run, { pk, from, limit: wanted >= 1 ? Math.min(CHUNK_ROWS, wanted) : CHUNK_ROWS })
+
   let length = 0
   for (const [index, parsed] of rows.parsedRows.entries()) {
     const before = length
@@ -100,6 +101,7 @@ export async function* readDownward(
     const limit = PAGES_DOWNWARD[page] ?? 100
     const { parsedRows, next } = await readRows(run, { ...rest, limit, descending: true, bare: true })
     yield* parsedRows
+
     if (next === undefined) return
     rest = { ...range, to: next }
   }
@@ -124,6 +126,7 @@ export async function findGap(
     const isChecked = needsNoRelay(parsed) || last >= missing
     last = parsed.sequence
     if (isChecked) continue
+
     const pair = { pk, before: formatSequence(missing), sk: parsed.key.sk }
     if ((await run.callStore((store, signal) => store.readBefore(pair, signal))) !== 'absent') return { index, missing }
   }
@@ -144,12 +147,14 @@ export function precedingSequence(parsed: ParsedGroupRow): number {
 async function readRows(run: DispatchRun, range: GroupRange): Promise<GroupRows> {
   const readAt = run.clock.now()
   const { images, more } = await run.callStore((store, signal) => store.readGroup(range, signal))
+
   const parsedRows = images.flatMap((image) => {
     const parsed = run.read(image)
     if (parsed.kind === 'unreadable' || !isOrderedKey(parsed.key)) return []
     const { ahead, expires } = image
     return [{ ...parsed, sequence: Number(parsed.key.sk), ahead: textsOf(ahead), expires: numberOf(expires) }]
   })
+
   const last = keyOf(images.at(-1))?.sk
   if (!more || last === undefined) return { parsedRows, next: undefined, readAt }
   // In descending order, the next page starts with the last row again. That is harmless, because descending reads are

@@ -59,17 +59,21 @@ export async function relayGroup(run: DispatchRun, work: GroupWork): Promise<Gro
   const heldBack = new Set<string>()
   let known = work.start
   let next = sequences[0]
+
   while (next !== undefined && (await waitToReadMore(run))) {
     const start = known ?? (await findStart(run, group, next))
     if (start === undefined || start === 'behind') return { settled, heldBack, behind: start === 'behind' }
+
     const sendState = laneFrom(run, start, settled)
     const reached = await relayUpward(run, sendState, group, start, next)
     for (const name of sendState.heldBack) heldBack.add(name)
     if (reached === undefined) break
+
     const done = Math.max(reached, next)
     next = sequences.find((sequence) => sequence > done)
     known = undefined
   }
+
   return { settled, heldBack, behind: false }
 }
 
@@ -103,12 +107,14 @@ async function relayUpward(
   let reached = 0
   let chunk = start
   let tornReads = 0
+
   while (!(group.stopsIfBeingSent && isBeingSent(run, sendState, chunk))) {
     reached = chunk.below ?? reached
     const gap = await findGap(run, group.pk, { parsedRows: chunk.parsedRows, below: reached })
     const parsedRows = chunk.parsedRows.slice(0, gap?.index)
     if (!(await relayRows(run, sendState, { parsedRows, readAt: chunk.readAt }))) break
     reached = parsedRows.at(-1)?.sequence ?? reached
+
     if (gap === undefined) {
       tornReads = 0
       const isOver = reached >= group.last || (reached >= wanted && parsedRows.every(needsNoRelay))
@@ -135,6 +141,7 @@ function createReader(
   group: StartQuery,
 ): (from: string, before: ParsedGroupRow | undefined) => Promise<GroupRows> {
   let droppedOut = 0
+
   return async (from, before) => {
     // Normally, read the next rows. But if a destination has just failed, skip the rows that all healthy destinations
     // already have. Only a caller that sends the whole group, such as the sweeper, skips rows.
@@ -142,6 +149,7 @@ function createReader(
     // already has later events.
     if (group.reach !== 'whole' || sendState.heldBack.size === droppedOut || !isFirstRound(before))
       return readUpward(run, group, from)
+
     droppedOut = sendState.heldBack.size
     const found = await findLastDeliveredRow(run, { pk: group.pk, from }, unblockedDestinations(run, sendState))
     if (found === undefined) return readUpward(run, group, from)

@@ -55,6 +55,7 @@ export async function* dueRows(table: PullTable, source: string): AsyncGenerator
     const wait = (numberOf(row['due']) ?? 0) - clock.now()
     return wait <= 0 || wait > HORIZON_MS
   }
+
   const seen = new Set<string>()
   for await (const entry of indexEntries(table, source)) {
     const key = keyOf(entry)
@@ -95,14 +96,17 @@ async function firstPending(table: PullTable, { pk, sk }: RowKey, limit = 2): Pr
   const isOrdered = isOrderedKey({ pk, sk })
   const query = groupQuery(tableName, { pk, ...(isOrdered ? {} : { from: sk }), to: sk, descending: true, limit })
   const { Items = [], LastEvaluatedKey } = await client.send(new QueryCommand(query))
+
   const settled = Items.findIndex(({ shard }) => rowState(textOf(shard)) !== 'worker')
   const first = Items[(settled < 0 ? Items.length : settled) - 1]
   const key = keyOf(first)
   if (key === undefined || !isOrdered) return first
   if (settled < 0 && LastEvaluatedKey !== undefined) return firstPending(table, key, PAGE_ROWS)
+
   const prev = numberOf(first?.['prev'])
   const before = formatSequence(prev ?? Number(key.sk) - 1)
   if (prev === 0 || before === keyOf(Items[settled])?.sk) return first
+
   // A `Query` can return the second row of a transaction before the first is visible, so check for the predecessor with
   // a transactional read.
   try {
@@ -123,6 +127,7 @@ export async function changeRow({ client, tableName }: PullTable, row: SeenRow, 
   const expect = { due: { N: String(row.lease) }, token }
   const input = guardedUpdate(tableName, { ...row.key, shard: row.shard }, { ...change, expect })
   const update = new UpdateItemCommand({ ...input, ReturnValuesOnConditionCheckFailure: 'ALL_OLD' })
+
   try {
     await client.send(update)
     return true

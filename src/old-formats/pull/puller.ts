@@ -92,6 +92,7 @@ export function createPuller(table: PullTable, options: PullOptions): Puller {
     set: { expires: number(Math.floor(clock.now() / 1000) + KEEP_RELAYED_SECONDS) },
     remove: ['shard'],
   })
+
   const markDead = async (row: SeenRow, reason: string, note?: LifeNote): Promise<boolean> => {
     const dead = toDeadLetter(
       { ...row.key, shard: row.shard },
@@ -104,13 +105,16 @@ export function createPuller(table: PullTable, options: PullOptions): Puller {
       }))
     )
       return false
+
     telemetry.count('deadRows')
     logger.error('event became a dead letter', { workerId })
     return true
   }
+
   const take = async (image: RowImage, region: string): Promise<PulledEvent | undefined> => {
     const reading = parseRow(image, new Set([region]), 'worker')
     if (reading.kind !== 'pending' && reading.kind !== 'malformed') return undefined
+
     const { key } = reading
     const row = {
       key,
@@ -123,6 +127,7 @@ export function createPuller(table: PullTable, options: PullOptions): Puller {
       reading.kind === 'pending'
         ? withTime(decodeBody(reading.row.body), reading.row.created ?? clock.now())
         : { ok: false as const, reason: reading.reason }
+
     if (reading.kind === 'pending' && reading.row.forgotten) await changeRow(table, row, toRelayed())
     else if (!content.ok) await markDead(row, `malformed: ${content.reason}`)
     else if (claims >= maxClaims) await markDead(row, `claimed ${claims} times, and the last lease has ended`)
@@ -139,6 +144,7 @@ export function createPuller(table: PullTable, options: PullOptions): Puller {
     }
     return undefined
   }
+
   const answer = async ({ hold }: PulledEvent, change: UpdateSpec): Promise<boolean> =>
     clock.now() < hold.lease && changeRow(table, hold, change).catch(throwUnavailable)
   const deadLetter: Puller['deadLetter'] = async ({ hold }, reason, note) =>
@@ -153,6 +159,7 @@ export function createPuller(table: PullTable, options: PullOptions): Puller {
     claim: async (claimOptions = {}) => {
       checkOptions('claim', claimOptions, { limit: true })
       const limit = checkRange('limit', claimOptions.limit, LIMIT)
+
       const claimed: PulledEvent[] = []
       try {
         const region = table.region ?? (await regionOf(table.client))
@@ -176,6 +183,7 @@ export function createPuller(table: PullTable, options: PullOptions): Puller {
       answer(claimed, { set: { due: number(due), claims: number(claimed.claims - 1) }, remove: ['token'] }),
     fail: async (claimed, reason) => {
       if (claimed.claims >= maxClaims) return { status: (await deadLetter(claimed, reason)) ? 'dead' : 'lost' }
+
       const due = clock.now() + retryBackoff(claimed.claims, backoff) * 1000
       const change = { set: { due: number(due), failure: { S: failureReason(reason) } }, remove: ['token'] }
       return (await answer(claimed, change)) ? { status: 'retrying', due } : { status: 'lost' }

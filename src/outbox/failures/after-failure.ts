@@ -51,6 +51,7 @@ export async function decideAfterFailure(session: Session, given: FailedSend): P
   const failed = { ...given, maybeApplied: given.maybeApplied || failure.sentBefore }
   const { maybeApplied } = failed
   const { kind, name: reason } = failure
+
   switch (kind) {
     case 'aborted':
       return afterCancellation(session, failed, failure)
@@ -108,6 +109,7 @@ async function resolveUnknownOutcome(session: Session, failed: FailedSend): Prom
     const decision = decideCancellation({ ...cancellation, rows })
     const outcome = outcomeOf(decision, failed, rows)
     if (outcome !== undefined) return outcome
+
     // If another call's event occupies one of our keys, our transaction was not committed. Look only at event rows for
     // this. A named timer's row or a canceled row proves nothing, because another call may have overwritten it after
     // our commit.
@@ -117,6 +119,7 @@ async function resolveUnknownOutcome(session: Session, failed: FailedSend): Prom
   } catch {
     // The rows cannot be read, so the outcome stays unknown.
   }
+
   return unknownOutcome(failed)
 }
 
@@ -158,6 +161,7 @@ async function afterCancellation(
     }
     decision = decideCancellation({ ...cancellation, rows })
   }
+
   switch (decision.kind) {
     case 'guard-failed': {
       const item = failure.reasons?.[call.request.writes.length + decision.index]?.item
@@ -210,6 +214,7 @@ function describe({ call, attempt, maybeApplied }: FailedSend, failure?: SendFai
     const { code = failure === undefined ? 'None' : FAILED, item } = reasons?.[writes.length + guards.length + n] ?? {}
     return { ...action, code, ...(item && classifyRow(call, action, item)) }
   })
+
   return {
     writes: writes.map((_, n) => codeAt(n)),
     guards: guards.map((_, n) => codeAt(writes.length + n)),
@@ -257,6 +262,7 @@ function addFindings(before: ExistingRows, rows: readonly ClassifiedAction[]): E
   const stored = new Map(before.stored)
   const canceled = new Set(before.canceled)
   const cancels = new Map(before.cancels)
+
   for (const row of rows) {
     if (row.draftIndex !== undefined && row.stored !== undefined) stored.set(row.draftIndex, row.stored)
     if (row.draftIndex !== undefined && row.found === 'canceled') canceled.add(row.draftIndex)
@@ -276,6 +282,7 @@ function invalid({ call, attempt, error: cause }: FailedSend, reason: string, in
   const place = hasReasons ? `error.cause.CancellationReasons[${index}].Message` : 'error.cause'
   const said = hasReasons ? propertyOf(reasons[index], 'Message') : propertyOf(cause, 'message')
   const advice = explainInvalid(said) ?? `For the reason, see ${place}.`
+
   return new OutboxError(
     'INVALID_TRANSACTION',
     `DynamoDB refused ${actionPath(call, attempt, index)} (${reason}). Nothing was written. ${advice}`,

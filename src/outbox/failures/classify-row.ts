@@ -29,6 +29,7 @@ export function classifyRow(call: Call, action: RowAction, item: Item | undefine
   const cancel = cancelStateOf(row)
   if (row?.['canceled'] === call.id) return { found: 'own', cancel }
   if (row?.['call'] === call.id) return { found: 'own' }
+
   const compare = (isAsExpected: boolean): RowAtKey => (isAsExpected ? 'as-expected' : 'other')
   switch (holds) {
     case 'pointer':
@@ -47,6 +48,7 @@ function classifyEventRow({ drafts }: Call, { holds, draftIndex }: RowAction, ro
   const draft = draftIndex === undefined ? undefined : drafts[draftIndex]
   if (draft !== undefined && id === draft.id) return { found: 'own' }
   if (holds === 'key' && canceled !== undefined && id === undefined) return { found: 'canceled' }
+
   const repeated = id === undefined && draft && repeatedEvent(row['body'], draft)
   if (repeated) return { found: 'equal', stored: { ...stateOf(row), ...repeated } }
   if (holds !== 'key' || hash !== draft?.hash || typeof id !== 'string') return { found: 'other' }

@@ -84,9 +84,11 @@ const READ_FIRST =
  */
 export function decideCancellation({ writes, guards, rows, onExisting, maybeApplied }: Cancellation): Decision {
   if (rows.some(({ found }) => found === 'own')) return { kind: 'committed' }
+
   const look = rows.some(({ found }) => found === undefined) ? ({ kind: 'look' } as const) : undefined
   const guard = guards.indexOf(FAILED)
   if (guard >= 0) return look ?? { kind: 'guard-failed', index: guard }
+
   // Duplicates are normally detected by the event's `key`. In this package's first release, an event in a group was
   // identified by its sequence number instead. So if the call repeats such an old event, treat the call's sequence
   // numbers as keys too.
@@ -100,29 +102,36 @@ export function decideCancellation({ writes, guards, rows, onExisting, maybeAppl
     const isSeen = rows.every(({ holds, found }) => holds !== 'cancel' || found !== undefined)
     return isSeen ? { kind: 'duplicate' } : { kind: 'look' }
   }
+
   const other = keys.find(({ found }) => found === 'other')
   if (other !== undefined)
     return conflict(
       `The key of ${other.path} is stored with another type, group or data. Use another key only for a new request. If this is a retry of the same request, it was already committed, and another key would apply it twice`,
     )
+
   const codes = [...writes, ...guards, ...rows.map(({ code }) => code)]
   const invalid = codes.findIndex((code) => INVALID.has(code))
   if (invalid >= 0) return { kind: 'invalid', index: invalid, code: codes[invalid] ?? '' }
   const busy = codes.find((code) => code !== 'None' && code !== FAILED)
   if (busy !== undefined) return { kind: 'again', code: busy }
+
   if (rows.some(({ code, found }) => code === FAILED && found === undefined)) return { kind: 'look' }
   if (mayCancel) return look ?? conflict(PARTLY_STORED)
+
   const write = writes.indexOf(FAILED)
   if (write >= 0) return look ?? { kind: 'condition-failed', index: write }
+
   // Check whether a sequence number that the caller chose is already taken. Skip events that are duplicates, because
   // their number is taken by their own original.
   const isStored = ({ draftIndex }: Cancellation['rows'][number]) => equal.some((key) => key.draftIndex === draftIndex)
   const taken = rows.find((row) => row.holds === 'own' && row.found === 'other' && !isStored(row))
   if (taken !== undefined) return look ?? conflict(`The sequence of ${taken.path} is taken. ${READ_FIRST}`)
+
   // An earlier request of this call may have been committed. A named timer's row from another call does not disprove
   // that, because it may have been written after our commit. So before retrying, read the transaction's other outbox
   // rows, to see whether we wrote them.
   if (look && maybeApplied && rows.some(({ holds }) => holds === 'pointer')) return look
+
   const isTaken = equal.length > 0 || rows.some(({ found }) => found === 'other' || found === 'canceled')
   return isTaken ? { kind: 'change' } : { kind: 'again', code: 'TransactionCanceledException' }
 }

@@ -35,10 +35,12 @@ export async function explainRefusal(
     const region = await session.region().catch(() => 'this Region')
     const problem = `DynamoDB cannot find ${describe(missing)} in ${region}.`
     if (isElsewhere) return `${problem} ${OTHER_DATABASE}`
+
     const local = mayProbe && missing.includes(outboxTable) ? await findLocalOutbox(session) : undefined
     if (local === undefined || local === outboxTable) return `${problem} ${adviseOnMissing(missing)}`
     return `${problem} Locally, the outbox table is ${local}, and the relay reads no other. In createOutbox, set \`tableName: process.env.OUTBOX_TABLE ?? <name>\`. \`dev\` and the test kit's \`aws.env\` set that variable, so do not overwrite it.`
   }
+
   const table = describe(tables)
   if (name === 'CredentialsProviderError')
     return 'No AWS credentials were found. Log in (`aws login` or `aws sso login`), or set AWS_PROFILE or AWS_ACCESS_KEY_ID.'
@@ -46,8 +48,10 @@ export async function explainRefusal(
     return `AWS rejected the time of the request (${name}). Check the clock of this machine, then try again.`
   if (CREDENTIALS.has(name)) return `AWS does not accept the credentials (${name}). Renew them, then try again.`
   if (name === 'AccessDeniedException') return `AWS denied access to ${table}. ${explainDenial(error, checksNumber)}`
+
   const address = addressOf(error)
   if (address !== undefined) return noConnection(address)
+
   const refused = `DynamoDB refused a call to ${table} (${name}).`
   if (classifyError(error, 0).name === UNKNOWN_OPERATION) return `${refused} ${explainUnknownOperation('transactions')}`
   return `${refused} For the reason, see error.cause.`

@@ -44,6 +44,7 @@ export function createInDoubtTracker(): InDoubtTracker {
     record: (failed, retry) => {
       maybeApplied = retry.maybeApplied
       if (!maybeApplied && !isInDoubt(failed)) return
+
       tokenInDoubt = failed.attempt.token
       if (mayCommitLate(failed.attempt, retry)) replaced.push({ ...failed, maybeApplied: true })
     },

@@ -40,6 +40,7 @@ export async function resendToDetectCommit(
 ): Promise<CommitOutcome | undefined> {
   const [first, ...others] = replaced
   if (first === undefined) return undefined
+
   const { call, attempt } = first
   try {
     await send(attempt)

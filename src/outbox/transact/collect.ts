@@ -41,6 +41,7 @@ export async function runWithCollector<Write, Result>(
   work: Work<Write, Result>,
 ): Promise<CollectedWork<Write, Result>> {
   if (typeof work !== 'function') throw invalidSetting('collect', 'needs a function')
+
   const writes: Write[] = []
   const events: NewEvent[] = []
   const cancels: Cancel[] = []
@@ -53,6 +54,7 @@ export async function runWithCollector<Write, Result>(
         'Nothing can be added to this tx, because its collect has ended. Await all work inside collect.',
       )
   }
+
   const tx: Collector<Write> = {
     write: (...added) => {
       use()
@@ -81,6 +83,7 @@ export async function runWithCollector<Write, Result>(
       }
     },
   }
+
   try {
     const result = await work(tx)
     if (inner === 0) return { writes, events, cancels, result }

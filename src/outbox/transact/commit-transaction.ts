@@ -26,8 +26,10 @@ export async function commitTransaction(deps: CommitDeps, request: CommitRequest
   const call = await openCall(deps, request)
   if (call === undefined)
     return { status: 'conflict', reason: 'Two events have the same key, but another type, group or data' }
+
   checkBeforeReads(call)
   watchUpdates(call.request.writes)
+
   const names = contendedBy(call)
   if (deps.outbox === undefined || names.length === 0) return await sendCall(deps, call)
   return deps.outbox.inOrder(names, request.deadline, (rejoin) => sendCall(deps, call, rejoin))
@@ -46,6 +48,7 @@ function checkBeforeReads(call: Call): void {
   // that triggered it, but both are dropped if another caller has changed that timer in the meantime. So do not count
   // those two.
   const optional = timers.some((timer) => isOwnTimer(call, timer)) ? 2 : 0
+
   checkActionCount({
     writes: writes.length,
     guards: guards.length,
@@ -73,6 +76,7 @@ async function sendCall(deps: CommitDeps, call: Call, rejoin?: () => Promise<voi
   const known = request.token === undefined ? NOTHING_FOUND : await readCanceled(deps.session, call)
   const first = await plan(deps, call, known, wait, request.token)
   if ('status' in first) return first
+
   const send = prepareSend(deps.session, call, first)
   let attempt = first
   let doubt: InDoubtTracker | undefined
@@ -88,6 +92,7 @@ async function sendCall(deps: CommitDeps, call: Call, rejoin?: () => Promise<voi
       attempt = next
     }
   }
+
   return attempt.findings.stored.size === 0 ? committedResult(call, attempt) : duplicateResult(call, attempt)
 }
 
@@ -173,6 +178,7 @@ function prepareSend(session: Session, call: Call, first: WriteAttempt): Send {
   const writes = request.writes.map((write, n) => marshalWrite(session, write, n))
   const firstOwn = ownWrites(first).map(marshalAction)
   checkAttempt(call, first, writes, firstOwn)
+
   return (attempt) => {
     const ClientRequestToken = attempt.token
     if (send !== undefined) return send({ TransactItems: inClientForm(session, request, attempt), ClientRequestToken })
@@ -228,6 +234,7 @@ async function plan(
     // The SDK also throws a `TimeoutError` for a connection that is dropped in the middle of any response.
     const pace = reason === 'TimeoutError' ? 'refused' : READ_PACES[kind]
     if (pace !== undefined && (await wait(pace))) return plan(deps, call, findings, wait, token)
+
     if (kind === 'busy' || kind === 'aborted') return { status: 'busy', reason, cause: error }
     const advice = await explainRefusal(error, { session, tables: [call.tableName], outboxTable: call.tableName })
     return { status: 'unavailable', reason, advice, cause: error }
@@ -242,6 +249,7 @@ async function readCanceled(session: Session, call: Call): Promise<ExistingRows>
   const named = call.cancels.flatMap((cancel) => ('timer' in cancel ? [] : rowKey(cancel)))
   const keys = [...new Map(named.map((key) => [key.pk, key])).values()]
   if (keys.length === 0) return NOTHING_FOUND
+
   const items = await session.readRows(call.tableName, keys).catch(() => undefined)
   const cancels = new Map<string, CancelState>()
   for (const [n, { pk }] of keys.entries()) {
@@ -285,6 +293,7 @@ function checkAttempt(
   const rows = actions.flatMap(({ path, holds }, n) =>
     path === undefined ? [] : { path, write: own[guards.length + n] as AttributeWrite, isCancel: holds === 'cancel' },
   )
+
   checkTransaction({
     writes,
     guards: own.slice(0, guards.length),
@@ -335,9 +344,11 @@ type Wait = (pace: RetryPlan['pace']) => Promise<boolean>
 function createWait(clock: Clock, deadline: number | undefined): Wait {
   const tries = { busy: 0, unanswered: 0, refused: 0 }
   const end = Math.min(deadline ?? Number.POSITIVE_INFINITY, clock.now() + LONGEST_CALL_MS)
+
   return async (pace) => {
     const count = ++tries[pace]
     if (count >= MAX_TRIES[pace] && !(pace === 'busy' && deadline !== undefined)) return false
+
     const wait =
       pace === 'busy' ? jitter(count, clock.random, { firstMs: 10, capMs: 500 }) : steadyWait(count, clock.random)
     if (clock.now() + wait >= end) return false

@@ -197,6 +197,7 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
     return withVariable({ ...TABLE, variable: VARIABLES.outboxTable }, (name) =>
       createOutbox({ ...options, tableName: name } as never),
     )
+
   const { delivery: kind = 'relay' } = options
   const delivery = kind === 'pull' ? 'worker' : kind
   if (!isText(tableName)) throw invalidSetting('tableName', 'must be the name of the outbox table')
@@ -204,24 +205,29 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
   if (region !== undefined && !isText(region))
     throw invalidSetting('region', "must be the name of a Region. Leave it out to use the client's Region")
   if (delivery !== 'relay' && delivery !== 'worker') throw invalidSetting('delivery', 'must be "relay" or "worker"')
+
   const outbox = { tableName, delivery, region, traceparent, logger, inOrder: callOrderOf(clock) }
   const chosen = chooseClient(options)
   const session = createSession(chosen)
   const commit = (request: CommitRequest) => keepAlive(commitTransaction({ session, clock, outbox }, request))
   const watchedCommit = withLocalWatch(tableName, commit)
   const log = safeInstruments({ logger }).logger
+
   const transact: Outbox['transact'] = async (transaction, ...[second]: unknown[]) => {
     checkOptions('transact', transaction, TRANSACTION)
     // `calls.map(outbox.transact)` passes an index, which is harmless.
     if (isObject(second)) log.warn(SECOND_ARGUMENT, {})
+
     const { writes = [], events = [], onExisting = 'cancel', ...rest } = transaction
     const outcome = await watchedCommit({ writes, events, onExisting, ...rest })
     if (outcome.status !== 'committed' && outcome.status !== 'duplicate') throw outcomeError(outcome, onExisting)
+
     const { status, ...result } = outcome
     for (const [n, { inserted, state }] of result.events.entries())
       if (status === 'committed' && !inserted && state === 'canceled') log.warn(CANCELED, { path: `events[${n}]` })
     return { duplicate: status === 'duplicate', ...result }
   }
+
   return {
     kind: session.kind,
     commit,

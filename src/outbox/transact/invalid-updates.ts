@@ -25,14 +25,17 @@ export function describeInvalidUpdate({ Update, Put, Delete, ConditionCheck }: C
       `${Update ? 'An Update of' : 'An action on'} the table '${action?.TableName}' ${mistake}. Deployed, DynamoDB rejects the whole transaction, even if the emulator accepts it. ${fix}.`,
     )
   }
+
   for (const name of PLACEHOLDERS)
     if (action?.[name] && Object.keys(action[name]).length === 0) warn(`has an empty ${name}`, 'Leave it out')
   if (!Update) return warnings
+
   const paths = changedPaths(Update)
   for (const [n, path] of paths.entries()) {
     const [attribute = ''] = path.steps
     if (Object.hasOwn(Update.Key ?? {}, attribute))
       warn(`changes the key attribute '${attribute}'`, 'Remove it from the UpdateExpression')
+
     const earlier = paths.slice(0, n).find((other) => overlap(other, path))
     if (earlier !== undefined)
       warn(`changes the overlapping paths '${earlier.text}' and '${path.text}'`, 'Combine them into one action')

@@ -61,6 +61,7 @@ export function watchHandler<Result>(
   onRepeatable: OnRepeatable | undefined,
 ): () => Promise<Result> {
   if (!isWatched()) return run
+
   const local = watches()
   local.handlers ??= { scope: new AsyncLocalStorage(), warnings: new Set() }
   const { scope, warnings } = local.handlers
@@ -69,6 +70,7 @@ export function watchHandler<Result>(
     if (!warnings.has(warning)) console.warn(warning)
     warnings.add(warning)
   }
+
   return () => listenDuring(run, scope, onRepeatable ?? warnOnce)
 }
 
@@ -94,6 +96,7 @@ export function watchKeysOf(tableName: string): () => void {
 /** Warns of updates that only the emulator accepts, once for each mistake and test kit. It does nothing on AWS. */
 export function watchUpdates(writes: CommitRequest['writes']): void {
   if (writes.length === 0 || !isWatched()) return
+
   const local = watches()
   local.updateWarnings ??= new Set()
   for (const warning of writes.flatMap(describeInvalidUpdate)) {
@@ -107,10 +110,12 @@ type Commit = (request: CommitRequest) => Promise<CommitOutcome>
 /** Adds the watches to the commits of `transact`. They do nothing on AWS. */
 export function withLocalWatch(tableName: string, commit: Commit): Commit {
   if (isLocal() && !watches().tables.has(tableName)) watchKeysOf(tableName)
+
   return (request) => {
     const local = shared[WATCHES]
     const { writes, events } = request
     if (local === undefined || !Array.isArray(writes) || !Array.isArray(events)) return commit(request)
+
     local.scope.getStore()?.(events.map((event) => event?.type).filter((type) => typeof type === 'string'))
     const table = local.tables.get(tableName)
     const hasKey = events.some((event) => event?.key !== undefined)
@@ -118,6 +123,7 @@ export function withLocalWatch(tableName: string, commit: Commit): Commit {
     // it passes again if the retry makes a new id.
     const addsEvent = events.some((event) => event?.key === undefined && event?.timer === undefined)
     if (addsEvent && (!hasKey || request.onExisting === 'commit')) local.handlers?.scope.getStore()?.(tableName)
+
     return table !== undefined && hasKey ? compareWrites(table, request, commit) : commit(request)
   }
 }
@@ -128,19 +134,23 @@ async function compareWrites(table: TableWatch, request: CommitRequest, commit: 
   const hasWrites = request.writes.length > 0
   const writes = fingerprintOf(request.writes, systemClock.now())
   const types = request.events.map((event) => (event?.key === undefined ? undefined : event.type))
+
   const outcome = await commit(request)
   if (outcome.status !== 'committed' && outcome.status !== 'duplicate') return outcome
+
   const hasSkippedWrites = outcome.status === 'duplicate' && hasWrites
   for (const [n, { id, inserted }] of outcome.events.entries()) {
     const type = types[n]
     // The inserting call compares too, because the response to a concurrent duplicate can arrive first.
     if (id === undefined || type === undefined || !(inserted || hasSkippedWrites)) continue
+
     const earlier = firstWrites.get(id) ?? writes
     firstWrites.set(id, earlier)
     if (warnedTypes.has(type) || areSameWrites(earlier, writes)) continue
     warnedTypes.add(type)
     console.warn(skippedWrites(type))
   }
+
   for (const oldest of firstWrites.keys()) {
     if (firstWrites.size <= MAX_KEYS) break
     firstWrites.delete(oldest)

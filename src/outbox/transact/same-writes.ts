@@ -38,10 +38,12 @@ export function areSameWrites(one: Fingerprint, other: Fingerprint): boolean {
   const isAlike = (time: number, n: number): boolean => {
     const otherTime = other.times[n] ?? Number.NaN
     if (Object.is(time, otherTime)) return true
+
     const aheadMs = time - one.calledAt
     const isRelative = aheadMs > -TOLERANCE_MS && aheadMs < MAX_AHEAD_MS + TOLERANCE_MS
     return isRelative && Math.abs(aheadMs - (otherTime - other.calledAt)) < TOLERANCE_MS
   }
+
   return one.hash === other.hash && one.times.every(isAlike)
 }
 

@@ -56,6 +56,7 @@ export function openHints(queues: HintQueues = {}): Hints {
   checkOptions('hints', queues, QUEUES)
   if (Object.values(queues).some((send) => typeof send !== 'function'))
     throw invalidSetting('hints', 'must be made by createSqsHints')
+
   return {
     ...queues,
     pausedUntil: { 'hand-over': 0, 'wake-up': 0, retry: 0, 'retry-hand-over': 0 },
@@ -115,6 +116,7 @@ export function mergeHints(hints: readonly Hint[]): {
   const sorted = hints.toSorted((a, b) => (a.retry?.until ?? 0) - (b.retry?.until ?? 0))
   const handOvers = sorted.filter((hint) => hint.kind === 'hand-over')
   const wakeUps = sorted.filter((hint) => hint.kind === 'wake-up')
+
   return {
     groups: [...Map.groupBy(handOvers, ({ pk }) => pk)].map(([pk, some]) => {
       const marks = new Map(some.flatMap(({ sequences, retry }) => sequences.map((one) => [one, retry] as const)))

@@ -70,12 +70,14 @@ export async function handOver(
 export async function sendWakeUps(run: HintingRun, timers: readonly IndexEntry[]): Promise<readonly IndexEntry[]> {
   const send = run.hints.wakeUp
   if (send === undefined) return timers
+
   const now = run.clock.now()
   const seconds = Map.groupBy(
     timers.toSorted((a, b) => a.due - b.due),
     ({ due }) => Math.ceil((due - now) / 1000),
   )
   const pages = [...seconds.values()].flatMap((some) => chunksOf(some, WAKE_UP_KEYS))
+
   const left: IndexEntry[] = []
   await forEachConcurrently(pages, CONCURRENT_REQUESTS, async (page) => {
     const delaySeconds = Math.max(0, Math.ceil(((page.at(-1)?.due ?? 0) - run.clock.now()) / 1000))
@@ -106,6 +108,7 @@ export async function sendRetries(run: HintingRun, keys: readonly RowKey[], hop:
     chunksOf(keys, WAKE_UP_KEYS).map((page) => ({ page, delaySeconds, nextSeconds: delays[n + 1] })),
   )
   if (wakeUp === undefined || first === undefined) return false
+
   const send = ({ page, delaySeconds, nextSeconds }: typeof first): Promise<boolean> => {
     const isLast = nextSeconds === undefined
     // Stopping halfway to the next retry leaves time for the last requests and marks.
@@ -113,6 +116,7 @@ export async function sendRetries(run: HintingRun, keys: readonly RowKey[], hop:
     const hint = { kind: 'wake-up', keys: page, retry: { hop, until, isLast } } as const
     return sendHint(run, hint, (body, signal) => wakeUp({ body, delaySeconds }, signal))
   }
+
   // The first message goes alone. If it fails, Lambda may retry the rows, and no wake-up must send them too.
   if (!(await send(first))) return false
   await forEachConcurrently(others, CONCURRENT_REQUESTS, async (message) => void (await send(message)))
@@ -128,6 +132,7 @@ async function sendHint(
   const kind = hint.retry === undefined ? hint.kind : RETRY_KINDS[hint.kind]
   const begun = run.clock.now()
   if (begun < pausedUntil[kind] || run.timeIsUp()) return false
+
   try {
     await run.call((signal) => send(JSON.stringify(hint), signal))
     return true

@@ -32,6 +32,7 @@ export function createSqsHints(options: SqsHintsOptions): HintQueues {
   checkOptions('createSqsHints', options, OPTIONS)
   const { client, handOverQueueUrl, wakeUpQueueUrl } = options
   checkClient('client', client, 'SQS')
+
   return {
     ...(handOverQueueUrl === undefined ? {} : handOversTo(client, handOverQueueUrl)),
     ...(wakeUpQueueUrl === undefined ? {} : wakeUpsTo(client, wakeUpQueueUrl)),
@@ -42,6 +43,7 @@ function handOversTo(client: SQSClient, QueueUrl: string): HintQueues {
   checkQueueUrl('handOverQueueUrl', QueueUrl)
   if (!isFifo(QueueUrl))
     throw invalidSetting('handOverQueueUrl', 'must be a FIFO queue, or several invocations would send the same group')
+
   return {
     handOver: ({ body, groupId, deduplicationId }, abortSignal) => {
       const input = { QueueUrl, MessageBody: body, MessageGroupId: groupId, MessageDeduplicationId: deduplicationId }
@@ -54,6 +56,7 @@ function wakeUpsTo(client: SQSClient, QueueUrl: string): HintQueues {
   checkQueueUrl('wakeUpQueueUrl', QueueUrl)
   if (isFifo(QueueUrl))
     throw invalidSetting('wakeUpQueueUrl', 'must be a standard queue, because a FIFO queue cannot delay one message')
+
   return {
     wakeUp: ({ body, delaySeconds }, abortSignal) =>
       client.send(new SendMessageCommand({ QueueUrl, MessageBody: body, DelaySeconds: delaySeconds }), { abortSignal }),

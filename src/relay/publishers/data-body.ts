@@ -10,6 +10,7 @@ export function dataBody(stored: string): EventParts | undefined {
   const body = withoutByteOrderMark(stored)
   const decoded = decodeBody(body)
   if (!decoded.ok) return undefined
+
   const { data, attributes } = splitEvent(body)
   const value = decoded.event.data
   if (typeof value === 'string') return { attributes, data: value }

@@ -40,6 +40,7 @@ function createEntry({ source, type, body: stored }: OutgoingMessage, detail: 'e
   const body = withoutByteOrderMark(stored)
   const decoded = source && type && detail === 'event' ? undefined : decodeBody(body)
   if (!decoded?.ok) return { Source: source, DetailType: type, Detail: body }
+
   const labels = { Source: source || decoded.event.source, DetailType: type || decoded.event.type }
   if (detail === 'event') return { ...labels, Detail: body }
   const { data, attributes } = splitEvent(body)

@@ -75,6 +75,7 @@ export function createEventBridgePublisher(options: EventBridgePublisherOptions)
   const entryOf = createBusEntryBuilder(options)
   const { name = busName.slice(busName.lastIndexOf('/') + 1) } = options
   checkDestinationName('name', name)
+
   const lookAtBus = createBusCheck(client, busName, clock)
   const put = (entries: readonly Entry[], abortSignal?: AbortSignal): Promise<readonly PublishOutcome[]> => {
     const send = async (some: readonly Entry[]): Promise<PublishOutcome[]> => {
@@ -86,6 +87,7 @@ export function createEventBridgePublisher(options: EventBridgePublisherOptions)
     }
     return sendUnlessFaulty(entries, faultOf, { send, isAboutOneEntry, judge: requestOutcome })
   }
+
   return {
     name,
     maxEntries: MAX_REQUEST_ENTRIES,
@@ -94,6 +96,7 @@ export function createEventBridgePublisher(options: EventBridgePublisherOptions)
     publish: async (messages, signal) => {
       const missing = await lookAtBus()
       if (missing !== undefined) return messages.map(() => ({ status: 'failed', reason: missing }))
+
       const entries = messages.map(entryOf)
       return put(entries, signal)
     },
@@ -157,6 +160,7 @@ const ABOUT_CONTENT: ReadonlyMap<string, RegExp> = new Map([
 function classifyFailure(code: string, message: string): PublishOutcome {
   const fault = ABOUT_CONTENT.get(code)?.exec(message)
   if (!fault) return { status: 'failed', reason: code }
+
   // Keep only the field's name. EventBridge's message also quotes the field's value, which must not end up in logs.
   const [field] = fault
   return {
@@ -192,6 +196,7 @@ type BusCheck = () => Promise<string | undefined>
 function createBusCheck(client: EventBridgeClient, busName: string, clock: Clock): BusCheck {
   const mayBeForeign = busName.startsWith('arn:')
   let last: { readonly at: number; readonly answer: Promise<string | undefined> } | undefined
+
   const look = async (): Promise<string | undefined> => {
     try {
       await client.send(new DescribeEventBusCommand({ Name: busName }))
@@ -202,6 +207,7 @@ function createBusCheck(client: EventBridgeClient, busName: string, clock: Clock
       return `event bus ${busName} could not be checked: ${errorName(error)}`
     }
   }
+
   return () => {
     const now = clock.now()
     if (last === undefined || now - last.at >= BUS_CHECK_TTL_MS) last = { at: now, answer: look() }

@@ -73,6 +73,7 @@ export function createEventBridgeV2Publisher(options: EventBridgeV2PublisherOpti
       judge: (error) => ({ status: 'failed', reason: errorName(error) }),
     })
   }
+
   const publisher: FifoPublisher = {
     name,
     [FIFO_RESOURCE]: busArn,

@@ -22,6 +22,7 @@ export function createFieldReader(message: OutgoingMessage): ReadField {
       const decoded = readBody(message.body, 'bigint')
       event = decoded.ok ? decoded.event : { source: message.source, type: message.type }
     }
+
     const value = field.split('.').reduce(ownProperty, event)
     return value === null || value === '' ? undefined : value
   }
@@ -56,11 +57,13 @@ export function mapAttributes(
     const value = read(field)
     if (value === undefined && optional) continue
     if (value === undefined) return refuse('is missing or empty; correct the field, or make the attribute optional')
+
     const text = DATA_TYPES[dataType].write(value)
     if (text === undefined) return refuse(`must be ${DATA_TYPES[dataType].needs}`)
     if (FORBIDDEN_CHARACTER.test(text)) return refuse('has a forbidden character, such as a control character')
     if (service === 'SNS' && /[\u{10000}-\u{10FFFF}]/u.test(text))
       return refuse('has a character above U+FFFF, such as an emoji, which SNS forbids in attributes')
+
     entries.push([name, { DataType: dataType, StringValue: text }])
   }
   return { attributes: Object.fromEntries(entries) }
@@ -77,6 +80,7 @@ function numberText(value: unknown): string | undefined {
   const text = scalarText(value) ?? ''
   const [, mantissa] = JSON_NUMBER.exec(text) ?? []
   if (mantissa === undefined) return undefined
+
   const [significant] = /[1-9](?:\d*[1-9])?/.exec(mantissa.replace('.', '')) ?? []
   if (significant === undefined) return text
   const size = Math.abs(Number(text))
@@ -90,6 +94,7 @@ function arrayText(value: unknown): string | undefined {
     // `readJson` skips a byte order mark, which is not valid JSON.
     return json.ok && isFlatArray(json.value) && !value.startsWith('\uFEFF') ? value : undefined
   }
+
   if (!isFlatArray(value)) return undefined
   return `[${value.map((item) => (typeof item === 'string' ? JSON.stringify(item) : String(item))).join(',')}]`
 }

@@ -76,6 +76,7 @@ function prepare(message: OutgoingMessage, format: Format): SnsEntry {
   const { attributes, fault } = mapAttributes(format.mapping, read, 'SNS')
   const subject = format.subject === undefined ? undefined : read(format.subject)
   const bytes = messageBytes(body, attributes)
+
   return {
     entry: {
       Message: body,

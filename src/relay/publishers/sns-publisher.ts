@@ -66,6 +66,7 @@ export function createSnsPublisher(options: SnsPublisherOptions): Publisher {
   checkClient('client', client, 'SNS')
   checkDestinationName('name', name)
   const prepare = createSnsEntryBuilder(options, isFifo(topicArn))
+
   return {
     name,
     ...(isFifo(topicArn) && { [FIFO_RESOURCE]: topicArn }),
@@ -80,6 +81,7 @@ export function createSnsPublisher(options: SnsPublisherOptions): Publisher {
         return some.map((_, index) => entryOutcome(answer, index, classifyFailure))
       }
       const judge = (error: unknown): PublishOutcome => requestOutcome(error, classifyFailure)
+
       const prepared = messages.map(prepare)
       return sendUnlessFaulty(prepared, ({ fault }) => fault, { send, isAboutOneEntry, judge })
     },
@@ -101,6 +103,7 @@ function isAboutOneEntry(error: unknown): boolean {
 function classifyFailure(code: string, message: string): PublishOutcome {
   const says = (pattern: RegExp): boolean => code === 'InvalidParameter' && pattern.test(message)
   const refused = (why: string): PublishOutcome => ({ status: 'refused', reason: `${code}: ${why}` })
+
   if (code === 'BatchRequestTooLong' || says(/message too long/i))
     return refused("the event and its attributes exceed the topic's MaximumMessageSize, which is 256 KiB by default")
   if (INVALID_VALUE.includes(code) || says(/message attribute|parameter: MessageAttributes\b/i))

@@ -22,6 +22,7 @@ export function splitEvent(body: string): EventParts {
   } = Object.fromEntries(memberTexts(body))
   const members = Object.entries(rest).map(([name, text]) => `${JSON.stringify(name)}:${text}`)
   const isEncoded = data === 'null' && encoded !== 'null'
+
   return {
     attributes: escapeNoncharacters(`{"specversion":"1.0",${members.join(',')}}`),
     data: isEncoded ? base64Text(JSON.parse(encoded), rest['datacontenttype'] ?? '') : data,

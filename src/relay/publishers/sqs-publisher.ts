@@ -82,6 +82,7 @@ export function createSqsPublisher(options: SqsPublisherOptions): Publisher {
   checkDestinationName('name', name)
   const contentFor = createContentBuilder(options)
   const entryOf = createSqsEntryBuilder(options, isFifo(queueUrl))
+
   return {
     name,
     queueUrl,
@@ -100,6 +101,7 @@ export function createSqsPublisher(options: SqsPublisherOptions): Publisher {
         return some.map((_, index) => entryOutcome(answer, index, classifyFailure))
       }
       const judge = (error: unknown): PublishOutcome => requestOutcome(error, classifyFailure)
+
       const entries = messages.map(entryOf)
       return sendUnlessFaulty(entries, ({ fault }) => fault, { send, isAboutOneEntry, judge })
     },
@@ -124,11 +126,13 @@ function createContentBuilder({ body = 'event', attributes }: Format): (message:
 function contentOf(message: OutgoingMessage, format: 'event' | 'data', mapping: readonly MappedAttribute[]): Content {
   const { body, rerun } = message
   if (format === 'event' && mapping.length === 0 && rerun === undefined) return { MessageBody: body, fault: undefined }
+
   const parts = format === 'data' ? dataBody(body) : undefined
   const MessageBody = parts === undefined ? body : parts.data
   const { attributes, fault } = mapAttributes(mapping, createFieldReader(message), 'SQS')
   if (rerun !== undefined) attributes[RERUN_ATTRIBUTE] = { DataType: 'String', StringValue: rerun }
   if (parts !== undefined) attributes[EVENT_ATTRIBUTE] = { DataType: 'String', StringValue: parts.attributes }
+
   return {
     MessageBody,
     ...(Object.keys(attributes).length > 0 && { MessageAttributes: attributes }),
@@ -155,6 +159,7 @@ function faultOfData(body: string | undefined): string | undefined {
 function idsOf(message: OutgoingMessage, isOrdered: boolean): Ids {
   const { groupId, deduplicationId, source = '' } = message
   if (isOrdered) return { MessageGroupId: groupId, MessageDeduplicationId: deduplicationId }
+
   const group = deduplicationId.startsWith(groupId) ? source : groupId
   if (/^[!-~]{1,128}$/.test(group)) return { MessageGroupId: group }
   // SQS rejects a `MessageGroupId` that has spaces or is too long, so hash it. Omit it if there is no valid source,

@@ -75,6 +75,7 @@ const EXAMPLE = '[{ "type": "order.placed", "to": [{ "kind": "sns-topic", "name"
 /** Checks the routes, and converts them to settings. Throws `INVALID_SETTING` with a place that begins with `path`. */
 export function readWrittenRoutes(path: string, written: unknown): CheckedRoutes {
   if (!Array.isArray(written)) throw invalidSetting(path, `must be a list of routes, such as ${EXAMPLE}`)
+
   const known: NamedDestination[] = []
   const routes = written.map((route: WrittenRoute, n) => {
     const place = `${path}[${n}]`
@@ -84,12 +85,14 @@ export function readWrittenRoutes(path: string, written: unknown): CheckedRoutes
     checkNames(`${place}.type`, type)
     if (!isObject(to))
       throw invalidSetting(`${place}.to`, 'must be a list of destinations. To send these events nowhere, write []')
+
     const destinations = [to].flat().map((one, m) => {
       const at = `${place}.to[${m}]`
       return register(at, readDestination(at, one), known)
     })
     return { ...omitUndefined({ source, type }), to: destinations }
   })
+
   if (known.length === 0) throw invalidSetting(path, `must have at least one destination, as in ${EXAMPLE}`)
   return { routes, destinations: known }
 }
@@ -124,12 +127,14 @@ function readDestination(path: string, written: WrittenDestination): NamedDestin
   const { kind: givenKind, name, ...format } = written
   const kind = checkKind(`${path}.kind`, givenKind)
   checkName(`${path}.name`, name)
+
   const address = Object.keys(format).find((option) => /^(queue|topic|(event)?bus)?(url|arn|name)?$/i.test(option))
   if (address !== undefined)
     throw invalidSetting(
       `${path}.${address}`,
       `must be left out, because each stage has its own address. Pass it to the stack as the parameter ${parameterOf({ kind, name })}`,
     )
+
   checkOptions(path, written, { kind: true, name: true, ...KINDS[kind].options })
   try {
     KINDS[kind].check(format as object)
@@ -137,6 +142,7 @@ function readDestination(path: string, written: WrittenDestination): NamedDestin
     // The message begins with the name of the option.
     throw isOutboxError(error) ? new OutboxError(error.code, `${path}.${error.message}`) : error
   }
+
   const { attributes, ...texts } = format
   const mapping = isObject(attributes) ? JSON.stringify(attributes) : attributes
   return { kind, name, ...omitUndefined({ ...texts, attributes: mapping }) } as NamedDestination
@@ -170,6 +176,7 @@ function register(path: string, destination: NamedDestination, known: NamedDesti
       `has other settings than the first destination named "${destination.name}". Give both the same settings, or rename the one that is not deployed yet`,
     )
   }
+
   const parameter = parameterOf(destination)
   const rival = known.find((other) => parameterOf(other) === parameter)
   if (rival !== undefined)
@@ -177,6 +184,7 @@ function register(path: string, destination: NamedDestination, known: NamedDesti
       `${path}.name`,
       `would share the parameter ${parameter} with "${rival.name}". The names must differ in a letter or digit`,
     )
+
   known.push(destination)
   return destination
 }

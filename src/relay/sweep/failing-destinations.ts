@@ -9,6 +9,7 @@ export function failingDestinations(senders: readonly Sender[], before: FailingD
   return senders.flatMap(({ name, failures, answered, paused }): FailingDestinations => {
     // A breaker that is still open from the previous sweep lets no request through.
     if (failures.size === 0) return paused() ? before.filter((one) => one.destination === nameInHeartbeat(name)) : []
+
     const hasRecovered = answered() && !paused()
     const reason = [...failures].find(isMisconfigured) ?? (hasRecovered ? undefined : [...failures].at(-1))
     return reason === undefined ? [] : [{ destination: name, code: codeOf(reason) }]

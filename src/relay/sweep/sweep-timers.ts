@@ -41,6 +41,7 @@ export async function sweepTimers(run: RelayRun): Promise<SweptTimers> {
   const reasons: string[] = []
   const awaited: IndexEntry[] = []
   let overdueMs = 0
+
   for await (const entries of waitingEntries(run, until, reasons)) {
     const missed = run.clock.now() - (run.hints.wakeUp === undefined ? 0 : WAKING_MS)
     const { due = [], later = [] } = Object.groupBy(entries, (entry) => (entry.due <= missed ? 'due' : 'later'))
@@ -49,8 +50,10 @@ export async function sweepTimers(run: RelayRun): Promise<SweptTimers> {
     awaited.push(...left.filter((entry) => entry.due <= run.end))
     if (run.timeIsUp() || awaited.length >= MAX_AWAITED) break
   }
+
   await fireWhenDue(run, awaited)
   await run.marker.flush()
+
   if (reasons.length > 0) {
     const details = { shards: reasons.length, reasons: [...new Set(reasons)] }
     run.logger.error('events that wait for their time could not be read', details)
@@ -76,6 +79,7 @@ async function* waitingEntries(run: RelayRun, until: number, reasons: string[]):
       return []
     }
   }
+
   while (cursors.length > 0) yield (await Promise.all(cursors.splice(0).map(read))).flat()
 }
 

@@ -58,6 +58,7 @@ export function createSweeper(options: RelayOptions): Sweeper {
   const wire = wireRelay('createSweeper', options)
   logOverlaps(options)
   const heartbeats = createHeartbeatStore(options.client, options.tableName)
+
   return async (_event, context) => {
     const deps = await wire()
     const remaining = timeLeftIn(context) ?? DEFAULT_RUN_MS
@@ -119,16 +120,19 @@ export async function sweep(run: RelayRun, region: string, heartbeats: Heartbeat
   const sendingEnd = run.hints.handOver === undefined ? run.end : run.clock.now() + SENDING_MS
   run.marker.outlastThrottling()
   const sweptTimers = sweepTimers(run)
+
   const first = await queryShards(run, ALL_CURSORS)
   const now = run.clock.now()
   const gauges = { pending: first.entries.length, oldestPendingMs: oldestAge(first.entries, now) }
   if (first.unread === 0) run.telemetry.count('pendingRows', gauges.pending)
+
   const drained = await drain(run, first, sendingEnd)
   const timers = await sweptTimers
   const overdueTimerMs = timers.overdueMs > TIMER_OVERDUE_MS ? timers.overdueMs : undefined
   if (overdueTimerMs !== undefined) run.telemetry.count('overdueTimerMs', overdueTimerMs)
   // Include overdue timers in this metric, so that a single alarm covers all events that should have been sent by now.
   if (first.unread === 0) run.telemetry.count('oldestPendingMs', Math.max(gauges.oldestPendingMs, overdueTimerMs ?? 0))
+
   const unread = first.unread + drained.failed + timers.unread
   const dead = unread === 0 ? await writeHeartbeat(run, heartbeats, region, gauges) : undefined
   run.telemetry.count('swept', run.counted('relayed'))
@@ -138,6 +142,7 @@ export async function sweep(run: RelayRun, region: string, heartbeats: Heartbeat
       `The sweeper could not read ${unread} shards or groups of the outbox table. The next run tries again. The log has the reasons.`,
     )
   }
+
   return {
     ...gauges,
     relayed: run.counted('relayed'),
@@ -179,11 +184,13 @@ async function drain(
     if (images === undefined) result.failed += 1
     return images ?? []
   })
+
   const lanes = createPool(CONCURRENT_GROUPS)
   const over = (): boolean => {
     result.stopped ||= run.clock.now() >= sendingEnd
     return result.stopped || run.over()
   }
+
   // The groups that this sweep has started to send, so that each starts only once. A group is not added if it is
   // skipped because its destinations are down. It can then still start if the next index page has one of its rows for a
   // healthy destination.
@@ -198,6 +205,7 @@ async function drain(
       })
     }
   }
+
   const seen = new Set<string>()
   for (let look = first; ; look = await queryShards(run, look.next)) {
     if (look !== first) result.failed += look.unread
@@ -206,6 +214,7 @@ async function drain(
     await Promise.all([pages.add(sendable({ ...run, over }, singles)), startGroups(groups)])
     if (look.next.length === 0 || over()) break
   }
+
   await Promise.all([pages.idle(), lanes.idle()])
   await run.marker.flush()
   return result

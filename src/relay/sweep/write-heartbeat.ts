@@ -29,6 +29,7 @@ export async function writeHeartbeat(
     const at = run.clock.now()
     const dead = at - (last?.deadCountedAt ?? 0) >= COUNT_DEAD_EVERY_MS ? await countDead(run, store) : undefined
     const counted = dead === undefined ? {} : { dead, deadCountedAt: at }
+
     const routes = omitUndefined({ routesHash: await storeRoutes(run, store, last?.routesHash) })
     const failing = failingDestinations(run.senders, last?.failing)
     const own = {
@@ -37,6 +38,7 @@ export async function writeHeartbeat(
       ...routes,
       ...(failing.length > 0 && { failing }),
     }
+
     await run.callStore((_, signal) => store.writeHeartbeat(region, { at, ...own, ...gauges, ...counted }, signal))
     return dead
   } catch (error) {
