@@ -87,8 +87,10 @@ const TOO_LARGE = `The request is larger than the console's limit of ${MAX_REQUE
 export function createConsoleApp(options: ConsoleOptions): Hono {
   const { host, token, page, explain, dev } = options
   const app = new Hono()
+
   app.use(async (c, next) => {
     for (const [name, value] of Object.entries(HEADERS)) c.header(name, value)
+
     const origin = c.req.header('origin')
     const isOwn = origin === `http://${host}` || (origin === undefined && c.req.method === 'GET')
     if (c.req.header('host') !== host || !isOwn) return c.text(`Open http://${host} instead.`, 403)
@@ -100,14 +102,17 @@ export function createConsoleApp(options: ConsoleOptions): Hono {
       : c.json({ error: 'This page has no valid token. Open the address that the command has printed.' }, 401),
   )
   app.onError((error, c) => c.json({ error: explain(error) }, isOutboxError(error) ? 400 : 502))
+
   const runs = createVerifyRuns(checkSystem('console', options.system), explain, options.closed)
   addReads(app, options, runs)
   addVerify(app, options, runs)
   if (dev !== undefined) addActions(app, options.system, dev)
   app.all('/api/*', (c) => c.json({ error: 'Not found.' }, 404))
+
   for (const [path, type] of Object.entries(FILES))
     app.get(path, async (c) => c.body(await readFile(new URL(`.${path}`, page)), 200, { 'content-type': type }))
   app.get('*', async (c) => c.html(await readFile(new URL('./index.html', page), 'utf8')))
+
   return app
 }
 
@@ -133,6 +138,7 @@ function addReads(
       const found = await read(c)
       return found === undefined ? c.json({ error: notFound(c) }, 404) : c.json(found as object)
     })
+
   answer('about', async () => about)
   answer('pulse', () => readPulse(system))
   const checked = checkSystem('console', system)
@@ -183,9 +189,11 @@ function addVerify(app: Hono, { dev }: ConsoleOptions, runs: VerifyRuns): void {
   app.get('/api/verify-estimate', async (c) =>
     c.json(omitUndefined({ estimate: await runs.estimate() }) satisfies ApiResponses['verify-estimate']),
   )
+
   const act = actionsOf(app)
   act('verify', runs.start)
   act('verify-stop', runs.stop)
+
   if (dev === undefined) return
   for (const action of ['repair', 'accept'] as const)
     act(action, (request: VerifyActionInput) => runs.act(action, { ...request, by }))
@@ -196,6 +204,7 @@ function addActions(app: Hono, system: OutboxSystem, { send, sendNow, retry }: D
   act('send', send)
   act('send-now', ({ id }: { readonly id: string }) => sendNow(id))
   act('retry', ({ id }: { readonly id: string }) => retry(id))
+
   act('redrive', async (choice: Omit<RedriveOptions, 'by'>) => {
     let overtaken = 0
     let queuedBehind = 0
@@ -203,7 +212,9 @@ function addActions(app: Hono, system: OutboxSystem, { send, sendNow, retry }: D
       if (outcome.overtaken !== undefined) overtaken += 1
       if (outcome.queuedBehind !== undefined) queuedBehind += 1
     }
+
     return { ...(await redrive(system, { ...choice, by, onOutcome })), overtaken, queuedBehind }
   })
+
   act('discard', (choice: Omit<RedriveOptions, 'by'>) => discard(system, { ...choice, by }))
 }

@@ -28,12 +28,14 @@ export async function serveConsole(
     if (port !== undefined) throw error
     return listen(0)
   })
+
   // Compute the `Host` header that requests must have. Use `URL` for this, because it omits the default port 80, as
   // browsers do.
   const { host } = new URL(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
   const token = randomBytes(24).toString('base64url')
   const closing = new AbortController()
   server.on('request', getRequestListener(createConsoleApp({ ...options, host, token, closed: closing.signal }).fetch))
+
   return {
     url: (path = '/') => `http://${host}${path}#${token}`,
     stop: async () => {

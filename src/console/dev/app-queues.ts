@@ -26,10 +26,12 @@ export async function createAppQueues(
       throw invalidSetting('--queue', `must not be ${QueueName}, which dev uses for a consumer. Choose another name`)
     const Attributes = isFifo(QueueName) ? { FifoQueue: 'true', ContentBasedDeduplication: 'true' } : {}
     const { QueueUrl = '' } = await sqs.send(new CreateQueueCommand({ QueueName, Attributes }))
+
     const base = QueueName.replace(/\.fifo$/, '')
     variables[`${base.toUpperCase().replaceAll('-', '_')}_QUEUE_URL`] = QueueUrl
     for (const [name, value = ''] of Object.entries(process.env))
       if (QUEUE_URL.exec(value)?.[1] === QueueName) variables[name] = QueueUrl
   }
+
   return variables
 }

@@ -37,6 +37,7 @@ export function createDevCode(aws: LocalAws, { file, env, onLoad, onOutput, prin
       { module: resolve(file), env, nodeArgs, onOutput: output },
       { perProcess: PER_PROCESS, onLoad },
     )
+
   let current = functionOf(loader)
   const shared = reloadingRunner(() => runnerOf<SqsEvent>(current, aws))
   const alone = reloadingRunner(() => runnerOf<SqsEvent>(current, aws))
@@ -53,9 +54,11 @@ export function createDevCode(aws: LocalAws, { file, env, onLoad, onOutput, prin
   /** Tries a loader without output, so that a mistake in the file is printed only once. */
   const works = async (nodeArgs: readonly string[], signal: AbortSignal): Promise<boolean> => {
     if (signal.aborted) return false
+
     const silent = functionOf(nodeArgs, () => {})
     const trial = runnerOf<SqsEvent>(silent, aws)
     signal.addEventListener('abort', () => void trial.stop())
+
     const [{ status }] = await Promise.allSettled([askConsumer(trial, aws.clock)])
     await trial.stop()
     return status === 'fulfilled' && !signal.aborted
@@ -70,13 +73,16 @@ export function createDevCode(aws: LocalAws, { file, env, onLoad, onOutput, prin
     loading.abort()
     loading = new AbortController()
     const { signal } = loading
+
     const ended = new AbortController()
     aws.clock.sleep(SLOW_LOAD_SECONDS * 1000, AbortSignal.any([signal, ended.signal])).then(warnOfSlowLoad, () => {})
+
     try {
       return await loadWith(loader)
     } catch (error) {
       const working = await findWorkingLoader(loaders, (one) => works(one, signal))
       if (working === undefined || signal.aborted) throw error
+
       const [reason] = (error as Error).message.split('\n')
       const note =
         working === loader ? `${file} is started again after an error. ${reason}` : fallbackWarning(file, working)
@@ -91,6 +97,7 @@ export function createDevCode(aws: LocalAws, { file, env, onLoad, onOutput, prin
     loading.abort()
     return shared.stop()
   }
+
   const processes: ProcessFunction = {
     createRunner: (scale, variables) => current.createRunner(scale, variables),
     kill: () => current.kill(),

@@ -71,10 +71,12 @@ export async function startDevConsumer(
   const resources = { name, ledgerTable, queueUrl: queue.url, deadLetterQueueUrl: queue.deadLetterUrl ?? '' }
   const env = { ...variables, ...environmentOf(aws, resources) }
   const ledger = { client: aws.dynamo, tableName: ledgerTable, clock: aws.clock }
+
   const namesakeOf = (own: string): DevConsumer | undefined =>
     others().find((other) => other.describe().outline?.name === own && other.resources.name === own)
   const isShared = (row: LedgerRow): boolean =>
     others().some((other) => other.resources.ledgerTable === ledger.tableName && mayHaveRun(other.outline(), row))
+
   /** Whether the current code has answered the empty batch without a consumer's outline. */
   let takesEverything = false
   const toGaps = gaps.reporter(onlyInDev(env))
@@ -83,8 +85,10 @@ export async function startDevConsumer(
     toGaps(said)
   }
   const journal = createJournal(ledger, terminal, { onReport, isShared })
+
   for (const warning of decoratorWarnings(file)) print(`dev: ${warning}\n`)
   const code = createDevCode(aws, { file, env, onLoad, onOutput: journal.addOutput, print })
+
   const observe = (one: Runner<SqsEvent>): Runner<SqsEvent> => ({
     ...one,
     prepare: async () => journal.observe(await one.prepare()),
@@ -97,6 +101,7 @@ export async function startDevConsumer(
   const retry = async (id: string): Promise<void> => {
     const { ledgerEntries } = await readEvent(ledger, id)
     const due = await Promise.all(ledgerEntries.map((handling) => makeDue(ledger, handling)))
+
     const ReceiptHandle = journal.receiptHandle(id)
     if (ReceiptHandle === undefined || !(due.includes(true) || journal.crashed().includes(id))) return
     await aws.sqs.send(new ChangeMessageVisibilityCommand({ QueueUrl: queue.url, ReceiptHandle, VisibilityTimeout: 0 }))
@@ -113,15 +118,19 @@ export async function startDevConsumer(
   let described: DevFile = { name, file }
   let loaded: ConsumerOutline | undefined
   let loads = 0
+
   const load = async (): Promise<void> => {
     const own = ++loads
     takesEverything = false
+
     try {
       const takes = await code.load()
       if (own !== loads) return
+
       const outline = takes === 'everything' ? undefined : takes
       loaded = outline
       takesEverything = outline === undefined
+
       const other = outline && namesakeOf(outline.name)
       if (other !== undefined && other.resources.ledgerTable !== resources.ledgerTable) {
         // On one ledger, only one of two handlers with the same name would run an event.
@@ -130,20 +139,24 @@ export async function startDevConsumer(
           `${file}: another file also has a consumer named ${outline?.name}, with the same handler. Here each has its own ledger, so both run it. Deployed with one ledger, only one does.\n`,
         )
       }
+
       resources.name = outline === undefined || other !== undefined ? name : outline.name
       described = { name: resources.name, file, ...(outline && !outline.decodeFirst && { outline }) }
       if (outline !== undefined) await storeManifest(ledger, outline, queue.url)
       if (own !== loads) return
+
       await setTakes(takes)
       await Promise.allSettled(journal.crashed().map(retry))
     } catch (thrown) {
       if (own !== loads) return
+
       const error = withAdvice((thrown as Error).message)
       described = { ...described, error }
       const advice = isFailedStart(thrown) ? loadAdvice(file, error) : []
       print(`${resources.name}: ${[error, ...advice, 'Save a source file to try again.'].join('\n')}\n`)
     }
   }
+
   return { resources, env, runs: journal.runs, describe: () => described, outline: () => loaded, load, retry }
 }
 

@@ -18,6 +18,7 @@ export const CONCURRENCY = 5 * PER_PROCESS
 export function isolateSuspects(shared: Runner<SqsEvent>, alone: Runner<SqsEvent>): Runner<SqsEvent> {
   const suspects = new Set<string | undefined>()
   let line: Promise<unknown> = Promise.resolve()
+
   return {
     prepare: async () => async (invocation) => {
       const id = invocation.event.Records[0]?.messageId
@@ -25,11 +26,13 @@ export function isolateSuspects(shared: Runner<SqsEvent>, alone: Runner<SqsEvent
         invocation.ended.throwIfAborted()
         return (await runner.prepare())(invocation)
       }
+
       if (suspects.has(id)) {
         const result = line.then(() => runOn(alone))
         line = result.catch(() => {})
         return result
       }
+
       return runOn(shared).catch((error: unknown) => {
         if (isOutboxError(error, 'UNAVAILABLE')) suspects.add(id)
         throw error

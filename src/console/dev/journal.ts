@@ -96,6 +96,7 @@ export function createJournal(
     const rows = (await readEvent(ledger, eventId)).ledgerEntries
       .flatMap(({ row }) => row ?? [])
       .filter((row) => !(hasAnswered && stateNameOfRow(row) === 'running'))
+
     const before = requestsOf(eventId).flatMap(({ rowVersions = [] }) => rowVersions)
     change(requestId, { rowVersions: rows.map(versionOf) })
     if (before.length > 0) return rows.filter((row) => !before.includes(versionOf(row)))
@@ -104,10 +105,12 @@ export function createJournal(
     // printed.
     return rows.filter(({ changed }) => changed >= at || changed > droppedUntil)
   }
+
   const change = (requestId: string, changes: Partial<Request>): void => {
     const known = requests.get(requestId)
     if (known !== undefined) requests.set(requestId, { ...known, ...changes })
   }
+
   const requestsOf = (id: string): readonly Request[] =>
     [...requests.values()].filter(({ eventId }) => eventId === id).reverse()
 
@@ -118,6 +121,7 @@ export function createJournal(
   const observe: Journal['observe'] = (run) => async (invocation) => {
     const [message] = invocation.event.Records
     if (message === undefined) return run(invocation)
+
     const { id } = readDeadLetter({ Body: message.body, MessageId: message.messageId })
     const start = (): Promise<unknown> => record(run, invocation, id, message.receiptHandle)
     const own = recording.get(id)?.then(start, start) ?? start()
@@ -135,11 +139,13 @@ export function createJournal(
     const at = ledger.clock.now()
     const request: Request = { eventId, receiptHandle, at, ms: 0, output: '', handlers: [] }
     requests.set(requestId, request)
+
     for (const [id, oldest] of requests) {
       if (requests.size <= maxRequests) break
       droppedUntil = Math.max(droppedUntil, oldest.at + oldest.ms)
       requests.delete(id)
     }
+
     const commits = new Map<string, Committed>()
     const times = new Map<string, number>()
     const threw = new Set<string>()
@@ -147,14 +153,17 @@ export function createJournal(
     let committer: string | undefined
     const report = (said: LocalReport): void => {
       onReport?.(said)
+
       if ('sent' in said) committer = said.handler
       if ('ms' in said) committer = undefined
+
       // Ignore reports about other events. One invocation can run several: with `onDeadLetter: 'hold'`, it also runs
       // the events of the group that were waiting behind a dead letter.
       if ('committed' in said && said.id === eventId) commits.set(said.handler, said.committed)
       if ('threwAfterCommit' in said && said.id === eventId) threw.add(said.handler)
       if ('ms' in said && said.id === eventId) times.set(said.handler, (times.get(said.handler) ?? 0) + said.ms)
     }
+
     let timedOut = false
     let hasAnswered = true
     try {
@@ -172,6 +181,7 @@ export function createJournal(
         0,
         [...times.values()].reduce((left, used) => left - used, ms),
       )
+
       // To save time, the consumer marks the next handler's ledger row as running while the current handler is still
       // committing. If the process crashes at that point, the next handler has not really started, so do not report it
       // as crashed.
@@ -184,6 +194,7 @@ export function createJournal(
         const own = (times.get(row.name) ?? 0) + (stateNameOfRow(row) === 'running' ? rest : 0)
         return { ...result, ms: Math.round(own), ...omitUndefined({ failure, committed: commits.get(row.name) }) }
       })
+
       change(requestId, { ms, handlers })
       for (const result of handlers) terminal.result(eventId, result.ms, result)
     }

@@ -10,11 +10,13 @@ export function reloadingRunner<Event>(create: () => Runner<Event>): ReloadingRu
   type Generation = { readonly runner: Runner<Event>; running: number }
   let current: Generation = { runner: create(), running: 0 }
   const alive = new Set([current])
+
   const leave = (generation: Generation): void => {
     if (generation === current || generation.running > 0) return
     alive.delete(generation)
     void generation.runner.stop()
   }
+
   return {
     reload: () => {
       const old = current
@@ -29,6 +31,7 @@ export function reloadingRunner<Event>(create: () => Runner<Event>): ReloadingRu
         generation.running -= 1
         leave(generation)
       }
+
       const run = await generation.runner.prepare().catch((error: unknown) => {
         end()
         throw error

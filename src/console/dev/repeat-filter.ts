@@ -27,6 +27,7 @@ export function createRepeatFilter(clock: Clock, print: (text: string) => void):
   const kinds = new Map<string, { seen: number; unprinted: number; readonly isFlood: boolean }>()
   const stopped = new AbortController()
   let isTicking = false
+
   const flush = (): void => {
     for (const [kind, { seen, unprinted }] of [...kinds]) {
       if (unprinted > 0) print(`${pluralize(unprinted, 'more time')}: ${kind}\n`)
@@ -34,6 +35,7 @@ export function createRepeatFilter(clock: Clock, print: (text: string) => void):
       else kinds.delete(kind)
     }
   }
+
   const tick = async (): Promise<void> => {
     isTicking = true
     while (kinds.size > 0) {
@@ -42,13 +44,16 @@ export function createRepeatFilter(clock: Clock, print: (text: string) => void):
     }
     isTicking = false
   }
+
   return {
     print: (kind, text) => {
       const tally = kinds.get(kind) ?? { seen: 0, unprinted: 0, isFlood: false }
       kinds.set(kind, tally)
       tally.seen += 1
+
       if (tally.seen <= PRINTED && !tally.isFlood) print(text)
       else tally.unprinted += 1
+
       if (!isTicking) tick().catch(() => {})
     },
     stop: () => {

@@ -31,6 +31,7 @@ export function startApp(
     ended.abort()
     print(`${file} ${what}. Your handlers still run. Press Ctrl-C to stop them.\n`)
   }
+
   const options: SpawnOptions = { env: { ...process.env, ...env }, stdio: 'inherit' }
   let app: ChildProcess
   try {
@@ -42,13 +43,16 @@ export function startApp(
     return async () => {}
   }
   app.on('error', ({ message }) => end(`did not start: ${message}`)).on('exit', () => end('has ended'))
+
   return async () => {
     if (ended.signal.aborted) return
+
     const descendants = findDescendants(app)
     for (const [signal, ms] of ENDING) {
       const until = clock.now() + ms
       descendants.kill(signal)
       app.kill(signal)
+
       await clock.sleep(ms, ended.signal).catch(() => {})
       while (ended.signal.aborted && clock.now() < until) {
         if (descendants.haveEnded()) return

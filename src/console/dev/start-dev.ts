@@ -58,6 +58,7 @@ export async function startDev(options: DevOptions): Promise<RunningDev> {
   const terminal = createTerminal(systemClock, options.print, options.isTerminal === true)
   const { print } = terminal
   const consumers: DevConsumer[] = []
+
   /**
    * Maps a queue name to its consumer's name. The local Lambda emulation reports a function's errors under the queue
    * name, but the user knows the consumer name.
@@ -69,18 +70,21 @@ export async function startDev(options: DevOptions): Promise<RunningDev> {
     onFunctionError: (name, error) =>
       print(`${shownName(name)}: ${withAdvice(String((error as Error)?.message ?? error))}\n`),
   })
+
   const addedLedgers: string[] = []
   ending.push(() => stopAws(aws, addedLedgers))
   const stop = async (): Promise<void> => {
     terminal.stop()
     for (const end of ending.splice(0).reverse()) await end()
   }
+
   try {
     const names = files.map((file) => nameOf(file, files))
     const variables = await createAppQueues(aws, queues, names)
     const say = (line: string): void => print(`${line}\n`)
     const gaps = createGapWatch('dev', say)
     const router = createTypeRouter(say, gaps)
+
     const load = async (): Promise<void> => {
       await Promise.all(consumers.map((consumer) => consumer.load()))
       gaps.setConsumers(consumers.flatMap(({ outline }) => outline() ?? []))
@@ -90,6 +94,7 @@ export async function startDev(options: DevOptions): Promise<RunningDev> {
       print('dev: the code has changed. New attempts run the new code.\n')
     })
     ending.push(watcher.stop)
+
     for (const [n, file] of files.entries()) {
       // Each consumer has its own ledger, as in a deployment, unless it turns out to share its name.
       const ledgerTable = n === 0 ? aws.ledgerTable : `${aws.ledgerTable}-${n + 1}`
@@ -97,6 +102,7 @@ export async function startDev(options: DevOptions): Promise<RunningDev> {
         addedLedgers.push(ledgerTable)
         await createTables({ client: aws.dynamo, ledgerTable })
       }
+
       const others = (): readonly DevConsumer[] => consumers.filter((_, at) => at !== n)
       consumers.push(
         await startDevConsumer(
@@ -108,17 +114,21 @@ export async function startDev(options: DevOptions): Promise<RunningDev> {
       )
     }
     const loaded = load()
+
     const relay = { routes: router.routes(), ...RELAY_SETTINGS }
     await aws.startRelay(relay)
     // Run the sweeper once now. It writes the routes to the outbox table, where the console and the CLI read them.
     await aws.startSweeper(relay).run()
+
     const about = { mode: 'dev', title: files.join(', '), options: '' } as const
     const console = await serveConsole({ explain, page, about, ...consoleOf(aws, router, consumers) }, port)
     ending.push(console.stop)
+
     if (command.length > 0) {
       await waitAtMost(loaded, aws.clock, signal)
       if (!signal?.aborted) ending.push(startApp(command, appEnvironment(consumers), aws.clock, print))
     }
+
     return { url: console.url, dynamoEndpoint: aws.address.dynamoEndpoint, stop }
   } catch (error) {
     await stop()
@@ -177,6 +187,7 @@ function consoleOf(
   const outbox = createOutbox({ client: dynamo, tableName: outboxTable })
   const system = { dynamo, sqs, clock, outboxTable, consumers: consumers.map(({ resources }) => resources) }
   const relay = { client: dynamo, tableName: outboxTable, routes: router.routes(), clock, ...RELAY_SETTINGS }
+
   return {
     system,
     dev: {

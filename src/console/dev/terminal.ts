@@ -36,6 +36,7 @@ export function createTerminal(clock: Clock, write: (text: string) => void, fold
     if (!isStopped) write(escapeBidi(text))
   }
   const repeats = createRepeatFilter(clock, print)
+
   const stacks = new Map<string, number>()
   const isNew = (stack: string): boolean => {
     for (const [known, at] of stacks) if (clock.now() - at >= STACK_MS) stacks.delete(known)
@@ -43,6 +44,7 @@ export function createTerminal(clock: Clock, write: (text: string) => void, fold
     stacks.set(stack, clock.now())
     return true
   }
+
   return {
     // Collapse only complete single lines, because a chunk of output may end mid-line.
     print: (text) => (folds && isOneLine(text) ? repeats.print(text.trimEnd(), text) : print(text)),
@@ -52,12 +54,14 @@ export function createTerminal(clock: Clock, write: (text: string) => void, fold
         stateName === 'handled'
           ? `done${result.slice(stateName.length)}`
           : result.replace(textWithoutPages, (own) => logText ?? own)
+
       const why = failure === undefined ? '' : `: ${failure}`
       // Print the error's class on its own line if the failure message does not start with it. That happens with a
       // subclass of `Error` that sets no `name`.
       const { name: kind = 'Error' } = thrown ?? {}
       const thrownAs = /^(Outbox)?Error$/.test(kind) || failure?.startsWith(kind) ? '' : `  thrown as ${kind}\n`
       const line = `${eventId.slice(0, 8)} ${name} (${ms} ms): ${printed(text)}${why}\n${thrownAs}`
+
       const cause = failure === undefined ? '' : `: ${failureKind(failure.split('\n')[0] ?? '')}`
       const stack = stackOf(thrown).map((frame) => `  ${frame}\n`)
       const isPlanned = stateName === 'waiting' && failure === undefined

@@ -33,6 +33,7 @@ export function watchSources(folder: string, clock: Clock, warn: (line: string) 
     waiting = new AbortController()
     void clock.sleep(QUIET_MS, waiting.signal).then(reload, () => {})
   }
+
   const isIgnored = (path: string, isFile: boolean): boolean => {
     const inner = relative(folder, path)
     return isAbsolute(inner) || IGNORED.test(inner) || (isFile && !SOURCE.test(path))
@@ -42,17 +43,20 @@ export function watchSources(folder: string, clock: Clock, warn: (line: string) 
   const watcher = watch(folder, { ignored, ignoreInitial: true }).on('all', (change) => {
     if (!change.endsWith('Dir')) changed()
   })
+
   const warned = new Set<string | undefined>()
   watcher.on('error', (error) => {
     const { code, message } = error as NodeJS.ErrnoException
     if (!warned.has(code)) warn(`dev: some files cannot be watched. Restart dev if you change code in them. ${message}`)
     warned.add(code)
   })
+
   const polled = new Set<string>()
   let isStopped = false
   return {
     add: (file) => {
       if (isStopped || polled.has(file) || !isIgnored(file, true)) return
+
       polled.add(file)
       // Poll the file, because builds often delete their output folder first, which would end a native file watcher.
       watchFile(file, { interval: POLL_MS }, changed)

@@ -11,17 +11,20 @@ export function createCache(entry: string): Cache {
   const candidates = createRequire(entry).resolve.paths('tsx') ?? []
   const modules = candidates.find((folder) => existsSync(join(folder, 'tsx')))
   if (modules === undefined) return (_file, _inputs, compute) => compute()
+
   const folder = join(modules, '.cache', 'dynamodb-outbox')
   return (file, inputs, compute) => {
     const path = join(folder, hash('sha256', file))
     // The checksum covers the result too, because two processes may write at once.
     const checksumOf = (result: unknown): string => hash('sha256', JSON.stringify([inputs, result]))
+
     try {
       const stored = JSON.parse(readFileSync(path, 'utf8'))
       if (stored.checksum === checksumOf(stored.result)) return stored.result
     } catch {
       // The entry is missing or incomplete.
     }
+
     const result = compute()
     try {
       mkdirSync(folder, { recursive: true })
@@ -29,6 +32,7 @@ export function createCache(entry: string): Cache {
     } catch {
       // The folder may be read-only.
     }
+
     return result
   }
 }

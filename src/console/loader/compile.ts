@@ -16,6 +16,7 @@ export function withNearestTsconfig(esbuild: typeof Esbuild, cache: Cache, fallb
     const compilerOptions = nearestOptions(dirname(sourcefile))
     const inputs = [PACKAGE_VERSION, esbuild.version, source, options, compilerOptions]
     const compile = (): CompileResult => build(esbuild, source, options)
+
     try {
       const compiled = compilerOptions === undefined ? compile() : cache(sourcefile, inputs, compile)
       return lacksJsxRuntime(esbuild, compiled.code) ? fallback(source, options) : compiled
@@ -31,6 +32,7 @@ function build(esbuild: typeof Esbuild, contents: string, options: Esbuild.Trans
   const { sourcefile = '', loader = 'default', banner = '', footer = '', ...common } = withoutTsconfig
   const tsconfig = isAbsolute(sourcefile) ? nearestConfig(dirname(sourcefile)) : undefined
   if (tsconfig === undefined) return esbuild.transformSync(contents, withoutTsconfig)
+
   const { outputFiles, warnings } = esbuild.buildSync({
     ...common,
     stdin: { contents, sourcefile, loader },
@@ -42,6 +44,7 @@ function build(esbuild: typeof Esbuild, contents: string, options: Esbuild.Trans
     write: false,
     logLevel: 'silent',
   })
+
   const output = (extension: string): string => outputFiles.find(({ path }) => path.endsWith(extension))?.text ?? ''
   return { code: output('.js'), map: output('.map'), warnings }
 }
@@ -60,6 +63,7 @@ export function withSharedTsconfig(esbuild: typeof Esbuild, entry: string): Comp
   const own = tsconfigOf(dirname(entry))
   const syntax = own === undefined || own.path === root?.path ? {} : enabledSyntax(own)
   if (Object.keys(syntax).length === 0) return esbuild.transformSync
+
   // Other packages may import types without `import type`.
   const compilerOptions = { ...root?.config.compilerOptions, verbatimModuleSyntax: false, ...syntax }
   const tsconfigRaw = JSON.stringify({ compilerOptions })
@@ -73,6 +77,7 @@ function enabledSyntax({ config: { compilerOptions = {} } }: TsconfigResult): ob
   const jsx = Object.entries(compilerOptions).filter(
     ([name, value]) => name.startsWith('jsx') && value !== 'preserve' && value !== 'react-native',
   )
+
   return {
     ...(experimentalDecorators && { experimentalDecorators }),
     ...(!definesFields && { useDefineForClassFields: false }),

@@ -34,14 +34,17 @@ export function loadersOf(file: string): readonly [NodeArguments, ...NodeArgumen
 function compilersOf(file: string): readonly [NodeArguments, ...NodeArguments[]] {
   const tsx = findTsx(file)
   if (tsx === undefined) return [[]]
+
   const plainTsx = ['--import', tsx]
   if (process.env['TSX_TSCONFIG_PATH'] || findPackage('esbuild', tsx) === undefined) return [plainTsx]
+
   const entry = realpathSync(file)
   const register = urlOf('register-tsx')
   const using = (tsconfig: 'nearest' | 'shared'): NodeArguments => [
     '--import',
     `${register}?${new URLSearchParams({ tsx, file: entry, tsconfig })}`,
   ]
+
   const hasOwnTsconfig = nearestConfig(dirname(entry)) !== nearestConfig(process.cwd())
   return [using('nearest'), using('shared'), ...(hasOwnTsconfig ? [plainTsx] : [])]
 }

@@ -40,6 +40,7 @@ const importText: LoadHookSync = (url, context, next) => {
   } catch (error) {
     if (!NOT_IMPORTABLE.includes(Object(error).code)) throw error
   }
+
   const source = `export default ${JSON.stringify(readText(fileURLToPath(url)))}`
   return { format: 'module', source, shortCircuit: true }
 }
@@ -85,6 +86,7 @@ module.registerHooks?.({
     const isImport = [...context.conditions].includes('import')
     if (!isImport || seen.has(url) || !url.startsWith('file:') || !mayBeText(fileURLToPath(url))) return resolved
     if (isOnlyResolving()) return resolved
+
     seen.add(url)
     const hooks = module.registerHooks({
       load: (loading, loadContext, nextLoad) => {

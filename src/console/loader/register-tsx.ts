@@ -26,8 +26,10 @@ function replaceTransform(compile: Compile): void {
     transform: async (source: string, options: Esbuild.TransformOptions = {}) =>
       isFromTsx(options) ? compile(source, options) : esbuild.transform(source, options),
   }
+
   const filename = requireAsTsx.resolve('esbuild')
   requireAsTsx.cache[filename] = Object.assign(new module.Module(filename), { filename, exports, loaded: true })
+
   // The cache of tsx does not know which tsconfig we chose, and is shared with the user's own runs of tsx.
   process.env['TSX_DISABLE_CACHE'] = '1'
 }
@@ -39,6 +41,7 @@ async function importTsx(): Promise<void> {
     register(`${import.meta.url}&thread=hooks`)
     Reflect.apply(register, module, args)
   }
+
   await import(tsx)
   module.register = register
 }

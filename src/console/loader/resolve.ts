@@ -25,11 +25,14 @@ export function createResolveHook(esbuild: typeof Esbuild): ResolveHookSync {
   const rootMayHaveAliases = mayHaveAliases(process.cwd())
   const find = (request: Request): string | undefined =>
     rootMayHaveAliases || mayHaveAliases(request.folder) ? askEsbuild(esbuild, request) : undefined
+
   return (specifier, context, next) => {
     if (isReadingTsconfig()) return next(specifier, context)
+
     const importer = context.parentURL?.startsWith('file:') ? fileURLToPath(context.parentURL) : undefined
     if (importer === undefined || isDependency(importer) || isBuiltin(specifier) || NEVER_AN_ALIAS.test(specifier))
       return next(specifier, context)
+
     const request = { specifier, folder: dirname(importer), conditions: [...context.conditions] }
     const key = JSON.stringify(request)
     if (!found.has(key)) found.set(key, find(request))
@@ -68,6 +71,7 @@ function askEsbuild(esbuild: typeof Esbuild, { specifier, folder, conditions }: 
       write: false,
       logLevel: 'silent',
     })
+
     const [imported] = metafile.inputs['<stdin>']?.imports ?? []
     const path = imported && resolve(folder, imported.path)
     // esbuild also reports URLs, and keeps the query of an import.

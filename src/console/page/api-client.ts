@@ -21,6 +21,7 @@ async function request(path: string, init: RequestInit = {}): Promise<unknown> {
   const answer = await fetch(`/api/${path}`, { ...init, headers }).catch(() => {
     throw new Error('The command behind this page has stopped. Start it again, and open the address that it prints.')
   })
+
   const body = await answer.json()
   if (!answer.ok) throw new Error(body.error)
   return body
@@ -52,14 +53,17 @@ export function useApi<Name extends keyof ApiResponses>(
 ): ApiState<ApiResponses[Name]> {
   const data = useSignal<ApiResponses[Name] | undefined>(undefined)
   const error = useSignal<string | undefined>(undefined)
+
   const given = Object.entries(query).filter((pair): pair is [string, string] => pair[1] !== undefined)
   const path = `${name}?${new URLSearchParams(given)}`
   const latest = useRef(path)
   latest.current = path
+
   const again = async (): Promise<void> => {
     try {
       const answer = (await request(path)) as ApiResponses[Name]
       if (latest.current !== path) return
+
       now.value = Date.now()
       data.value = answer
       error.value = undefined
@@ -67,30 +71,37 @@ export function useApi<Name extends keyof ApiResponses>(
       error.value = (reason as Error).message
     }
   }
+
   useEffect(() => {
     let timer: ReturnType<typeof setTimeout> | undefined
     let ended = false
+
     const read = async (): Promise<void> => {
       clearTimeout(timer)
       const begun = performance.now()
       await again()
+
       // Wait at least as long as the last request took. Under `dev`, the console's server shares the CPU with the
       // handlers, so fast polling of a slow endpoint would slow them down.
       const rest = Math.max(every ?? 0, performance.now() - begun)
       if (every !== undefined && !ended && !document.hidden) timer = setTimeout(read, rest)
     }
+
     const look = (): void => {
       clearTimeout(timer)
       if (every !== undefined && !document.hidden) void read()
     }
+
     document.addEventListener('visibilitychange', look)
     void read()
+
     return () => {
       ended = true
       clearTimeout(timer)
       document.removeEventListener('visibilitychange', look)
     }
   }, [path, every])
+
   return { data, error, again }
 }
 

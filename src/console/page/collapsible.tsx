@@ -16,6 +16,7 @@ export function Collapsible({
   const toggle = ({ currentTarget }: { readonly currentTarget: HTMLDetailsElement }): void => {
     isOpen.value = currentTarget.open
   }
+
   return (
     <details onToggle={toggle}>
       <summary>{summary}</summary>
@@ -58,9 +59,11 @@ export function TruncatedList<Item>({
   const shown = isShort ? items : firstAndUrgent(items, most + added.value, isUrgent)
   const isAll = shown.length === items.length
   const urgent = items.filter(isUrgent).length - shown.filter(isUrgent).length
+
   const step = (): void => {
     added.value = isAll ? 0 : added.value + STEP
   }
+
   return (
     <>
       {children(shown)}

@@ -22,9 +22,11 @@ export function FanOut({ id, refreshes }: { readonly id: string; readonly refres
     query: { id, refreshes: String(refreshes) },
     every: isDev ? (effects.current > MANY ? 15_000 : 3000) : undefined,
   })
+
   const { totals, unchecked } = data.value ?? {}
   effects.current = totals?.effects ?? 0
   if (data.value !== undefined && (totals ?? unchecked ?? error.value) === undefined) return null
+
   return (
     <section class="fan-out">
       <h2>{totals === undefined ? 'Effects' : headline(totals)}</h2>
@@ -46,6 +48,7 @@ function Totals({ id, totals }: { readonly id: string; readonly totals: EffectTo
   const { isDev } = useAbout()
   const { handlers, outbox, unfinished, dead, writing, more } = totals
   const { relayed: _, ...unsent } = outbox
+
   return (
     <>
       <TruncatedList

@@ -33,6 +33,7 @@ function Kind({
       <b>{events.toLocaleString('en')} ×</b> <Name text={type} /> <StateLabel name={stateName} text={progress} />
     </>
   )
+
   return (
     <li class="kind">
       <Collapsible summary={summary}>

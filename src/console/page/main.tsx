@@ -20,6 +20,7 @@ function Page() {
         <ErrorAlert text={error.value} />
       </main>
     )
+
   return (
     <AboutContext.Provider value={data.value}>
       <Screens />
@@ -33,9 +34,11 @@ function Screens() {
   const { data, error } = useApi('status', { every: isDev ? 2000 : 30_000 })
   const status = data.value
   const totals = status && totalsOf(status)
+
   useEffect(() => {
     document.title = `${title} · dynamodb-outbox`
   }, [title])
+
   const screens = [
     { address: '/', name: 'Overview' },
     { address: '/retries', name: 'Retries', count: status && retriesIn(status), state: 'retrying' },
@@ -43,6 +46,7 @@ function Screens() {
     { address: '/timers', name: 'Scheduled', count: status?.waiting.count, state: '' },
     { address: '/verify', name: 'Verify', count: status?.verified?.unaccounted, state: 'bad' },
   ]
+
   return (
     <StatusContext.Provider value={{ status, error: error.value }}>
       <header>

@@ -29,6 +29,7 @@ const UNITS = [
 /** Renders a relative time such as `5 min. ago`, with the exact time in a tooltip. */
 export function Time({ at }: { readonly at: number | undefined }) {
   if (at === undefined) return null
+
   const date = new Date(at)
   return (
     <time dateTime={date.toISOString()} title={EXACT.format(date)}>
@@ -73,6 +74,7 @@ export function NameList({ names }: { readonly names: readonly string[] }) {
   const toggle = (): void => {
     isOpen.value = !isOpen.value
   }
+
   const shown = isLong && !isOpen.value ? names.slice(0, MAX_NAMES - 1) : names
   return (
     <>
@@ -116,6 +118,7 @@ export function ActionButton({
 }) {
   const failed = useSignal<string | undefined>(undefined)
   const busy = useSignal(false)
+
   const click = async (): Promise<void> => {
     busy.value = true
     failed.value = await run().then(
@@ -124,6 +127,7 @@ export function ActionButton({
     )
     busy.value = false
   }
+
   return (
     <>
       <button type="button" disabled={busy.value} onClick={click}>
@@ -142,10 +146,12 @@ export function Command({ args }: { readonly args: readonly string[] | string })
   const { options } = useAbout()
   const copied = useSignal(false)
   const line = `npx ${fullCommand(typeof args === 'string' ? args : args.map(shellQuote).join(' '), options)}`
+
   const copy = async (): Promise<void> => {
     await navigator.clipboard.writeText(line)
     copied.value = true
   }
+
   return (
     <div class="command">
       <code>
@@ -225,6 +231,7 @@ type TableProps<Row> = TruncateOptions<Row> & {
 export function Table<Row>({ rows, keyOf, columns, empty, ...bounds }: TableProps<Row>) {
   if (rows === undefined) return null
   if (rows.length === 0) return <p class="empty">{empty}</p>
+
   return (
     <TruncatedList items={rows} noun="rows" {...bounds}>
       {(shown) => (

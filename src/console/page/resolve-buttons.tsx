@@ -30,6 +30,7 @@ export function ResolveButtons({ select }: { readonly select: LetterSelection })
   const plan = useSignal<Plan | undefined>(undefined)
   const { ids = [], ...flags } = select
   if (!isDev) return <Command args={commandLine('redrive', ids, flags)} />
+
   const dryRun = async (action: Action, also: DiscardExtras = {}): Promise<void> => {
     plan.value = {
       ...(await postAction<RedriveSummary>(action, { select, ...also, dryRun: true, reason: 'dry run' })),
@@ -37,9 +38,11 @@ export function ResolveButtons({ select }: { readonly select: LetterSelection })
       also,
     }
   }
+
   const close = (): void => {
     plan.value = undefined
   }
+
   return (
     <div class="buttons">
       <ActionButton run={() => dryRun('redrive')}>Redrive …</ActionButton>{' '}
@@ -67,6 +70,7 @@ function Confirm({ plan, select, close, dryRun }: ConfirmProps) {
   const dialog = useRef<HTMLDialogElement>(null)
   const reason = useRef<HTMLInputElement>(null)
   useEffect(() => dialog.current?.showModal(), [])
+
   const letters = lettersText(planned, counts)
   const confirm = async (): Promise<void> => {
     const { done, kept } = await postAction<RedriveSummary>(action, {
@@ -77,6 +81,7 @@ function Confirm({ plan, select, close, dryRun }: ConfirmProps) {
     if (kept > 0 || done === 0) throw new Error(`Only ${done} of ${letters} moved. Close this, and look again.`)
     close()
   }
+
   return (
     <dialog ref={dialog} aria-labelledby="question" onClose={close}>
       <h2 id="question">{action === 'redrive' ? `Send ${letters} again?` : `Give up ${letters}?`}</h2>

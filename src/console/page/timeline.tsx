@@ -54,6 +54,7 @@ export function Timeline({ events, current }: { readonly events: readonly Timeli
 function HandlerTimeline({ id, handler }: { readonly id: string; readonly handler: TimelineHandler }) {
   const { isDev } = useAbout()
   const { name, state, stateName, text, nextAt, planned, cursor, runs, steps } = handler
+
   return (
     <div class="handling">
       <div class="line">
@@ -86,9 +87,11 @@ function HandlerTimeline({ id, handler }: { readonly id: string; readonly handle
  */
 function Steps({ steps }: { readonly steps: readonly Step[] }) {
   if (steps.length === 0) return null
+
   const folded = foldSteps(steps)
   const recent = folded.slice(-MAX_STEPS)
   const older = folded.slice(0, -MAX_STEPS)
+
   return (
     <>
       {older.length > 0 && (
@@ -135,6 +138,7 @@ function OneStep({ step, isLast = false }: { readonly step: Step & Partial<Folde
     failure === undefined
       ? 'like this'
       : `with ${isSame ? 'the same' : 'a similar'} ${step.state === 'waits' ? 'reason' : 'error'}`
+
   return (
     <li>
       <small>

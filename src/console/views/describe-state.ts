@@ -68,6 +68,7 @@ export function describeState(row: LedgerRow & Pick<HandlerState, 'pages'>, endi
   const { turn, pages = row.pages } = headwayOf(row)
   const written = pages === undefined ? '' : `, ${pluralize(pages, 'page')} written`
   const thrown = errors?.findLast(({ attempt }) => attempt === attempts)
+
   const result = (detail: string, as = state): HandlerResult => ({
     name,
     token,
@@ -75,6 +76,7 @@ export function describeState(row: LedgerRow & Pick<HandlerState, 'pages'>, endi
     text: as + detail + written,
     ...(pages !== undefined && { textWithoutPages: as + detail }),
   })
+
   const why = omitUndefined({ failure, thrown })
   switch (state) {
     case 'handled':
@@ -173,6 +175,7 @@ export function failureOf(results: readonly HandlerResult[], stateName: string):
 export function stackOf(thrown: ErrorChain | undefined): readonly string[] {
   // Omit the stack of a timeout error, because it shows the timer and not the handler.
   if (thrown === undefined || thrown.message.endsWith(TIMEOUT_SUFFIX)) return []
+
   const here = pathToFileURL('./').href
   const at = (frame: string): string => `at ${frame.replace(here, '')}`
   const causes = thrown.causes.flatMap((cause) => [

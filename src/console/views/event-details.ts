@@ -43,10 +43,12 @@ export async function readEventDetails(
     findFunction,
   )
   if (view === undefined) return undefined
+
   const { chain, notes: all = [], ...facts } = view
   // `dev` shows the output of a crashed run in the timeline, and has no logs on AWS.
   const notes = all.filter(({ shell }) => dev === undefined || shell === undefined)
   const { id, event, row, handlers, pauses = [] } = facts
+
   const whole =
     chain && isFolded ? await readWholeChain(system, await readEventById(system, id, event), dev) : undefined
   const alone = {
@@ -63,6 +65,7 @@ export async function readEventDetails(
   const timeline = ((whole ?? chain)?.events ?? [alone]).map((one) =>
     one.id === id ? timelineEventOf({ ...one, handlers }, ownSteps(facts), dev) : timelineEventOf(one, [], dev),
   )
+
   const isLong = whole === undefined ? chain?.more === true : whole.summary.kinds.length > 0
   return {
     ...facts,
@@ -91,6 +94,7 @@ export async function readEffectTotals(
 ): Promise<ApiResponses['totals'] | undefined> {
   const view = await showEvent(system, { id }, { pageSize: 1, onEstimate: isSmallTable, ...omitUndefined({ signal }) })
   if (view === undefined) return undefined
+
   const [event, recipients] = await Promise.all([readEventById(system, view.id, view.event), readRecipients(system)])
   const counting = { recipients, findProgress: progressAmong(system, recipients), ...omitUndefined({ signal }) }
   const unchecked: SkippedChecks = new Set()

@@ -39,15 +39,18 @@ const MAX_SEARCHED = 1000
  */
 export async function findEvents(system: CheckedSystem, text: string, dev: DevTools | undefined): Promise<EventList> {
   const { events, ...searched } = await (dev === undefined ? listOpenEvents(system) : listLocalEvents(system, dev))
+
   const search = async (wanted: string): Promise<readonly EventLine[]> => {
     const fits = ({ id, type, source, key, group }: EventLine): boolean =>
       [id, type, source, key, group].some((name) => name?.toLowerCase().includes(wanted.toLowerCase()))
     const fitting = events.filter(fits).sort(newestFirst)
     return fitting.length > 0 || wanted === '' ? fitting : findByName(system, wanted, events)
   }
+
   let found = await search(text)
   for (const spelling of spellingsOf(text).slice(1)) if (found.length === 0) found = await search(spelling)
   for (const spelling of spellingsOf(text)) if (found.length === 0) found = await findByTimer(system, spelling, events)
+
   const more = searched.more || found.length > MAX_LINES
   return { ...searched, events: found.slice(0, MAX_LINES), more, isCut: searched.more, kinds: countKinds(found) }
 }
@@ -77,6 +80,7 @@ export async function readLastEvent(system: CheckedSystem, wanted: string): Prom
   const [last] = rows.filter((row) => (wanted === '' ? !effects.has(row.id) : row.type === wanted)).sort(newestFirst)
   const event = last && (await eventIn(system, last))
   if (event === undefined) return {}
+
   const { type, source, group, data } = event
   return { type, source, data, ...omitUndefined({ group }) }
 }
@@ -97,6 +101,7 @@ async function listOpenEvents(system: CheckedSystem): Promise<EventList> {
     listDeadLetters(system, { limit }),
     ...(['pending', 'waiting', 'dead'] as const).map((state) => listRows(system, { state, limit })),
   ])
+
   const failed = [...retries.items, ...dead.items].map(
     (item): EventLine => ({
       ...namesOf(item),
@@ -110,6 +115,7 @@ async function listOpenEvents(system: CheckedSystem): Promise<EventList> {
       }),
     }),
   )
+
   const worst = [...Map.groupBy(failed, ({ id }) => id).values()].flatMap((own) => worstOf(own) ?? [])
   const lines = [...worst, ...lists.flatMap(({ rows }) => rows.map(lineOf))]
   return {
@@ -158,6 +164,7 @@ async function findByTimer(
     const event = await readReferenced(system, ref)
     return event === undefined ? [] : [{ ...(await describeFound(system, event)), timer }]
   }
+
   return (await Promise.all(readingsOf(text, known).map(find))).flat()
 }
 

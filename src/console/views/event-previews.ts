@@ -28,6 +28,7 @@ export async function readLocalPreviews(
   const ledgerEntries = Map.groupBy(tables.ledgerRows, ({ id }) => id)
   const effectsOf = (id: string): readonly WrittenEffect[] =>
     (ledgerEntries.get(id) ?? []).flatMap(({ name, wrote = [] }) => wrote.map((names) => ({ names, writtenBy: name })))
+
   return new Map(
     localLines(tables, dev).map(({ id, stateName, failure }) => [
       id,
@@ -51,6 +52,7 @@ export async function readOpenEvents(
   const unchecked: SkippedChecks = new Set()
   const open: OpenEvent[] = []
   let isCut = false
+
   const read = async (ledger: LedgerTable, list: 'dead' | 'retrying'): Promise<void> => {
     let seen = 0
     for await (const { id, event, state, redrivenAt, row } of openEntries(ledger, { list }, unchecked)) {
@@ -58,6 +60,7 @@ export async function readOpenEvents(
         isCut = true
         return
       }
+
       if (state === 'done' || state === 'unknown') continue
       const stateName = stateNameInListing({ state, redriven: redrivenAt })
       open.push({
@@ -68,6 +71,7 @@ export async function readOpenEvents(
       })
     }
   }
+
   await Promise.all(ledgers(system).flatMap((ledger) => [read(ledger, 'dead'), read(ledger, 'retrying')]))
   return { open: open.sort((a, b) => byAttention(a.stateName, b.stateName)), isWhole: !isCut && unchecked.size === 0 }
 }

@@ -19,8 +19,10 @@ export async function correctFailingSince(
     [...new Set([example, ofDead?.example])].flatMap((id) => (id ? { id, name } : [])),
   )
   if (keys.length === 0) return handlers
+
   const found = await Promise.all(ledgers(system).map((ledger) => ifAllowed(readRows(ledger, keys), '', new Set())))
   const rows = found.flat().filter((row) => row !== undefined)
+
   return handlers.map((handler) => {
     const { name, ofDead, retrying, waiting } = handler
     const began = ({ example, since }: Pick<HandlerStatus, 'example' | 'since'>, isOpen = false): number => {
@@ -28,6 +30,7 @@ export async function correctFailingSince(
       if (row === undefined) return since
       return isOpen && (row.turn ?? row.paged) ? failingSince(row) : Math.min(since, failingSince(row))
     }
+
     return {
       ...handler,
       since: began(handler, retrying + waiting > 0),

@@ -56,6 +56,7 @@ export function countKinds(events: readonly CountedEvent[]): readonly EventKind[
           .map((first) => ({ ...first, count: same.length, differs: same.some(({ text }) => text !== first.text) })),
       )
       .sort((a, b) => b.count - a.count)
+
     return {
       ...omitUndefined({ type, progress }),
       stateName,
@@ -115,12 +116,14 @@ export function foldSteps(steps: readonly Step[]): readonly FoldedStep[] {
     if (isAct) acts += 1
     const what = failure === undefined ? text.replace(/\d[\d,]*/g, '#') : [failureKind(failure), stack]
     const key = JSON.stringify([acts, isAct, what])
+
     const same = folds.get(key) ?? []
     same.push(step)
     // Delete and reinsert the key, so that the merged entry takes the position of its latest step.
     folds.delete(key)
     folds.set(key, same)
   }
+
   return [...folds.values()].flatMap((same) => same.slice(-1).map((last) => ({ ...last, earlier: same.slice(0, -1) })))
 }
 
@@ -134,6 +137,7 @@ export function foldLines(text: string): readonly string[] {
     if (last?.line === line) last.times += 1
     else runs.push({ line, times: 1 })
   }
+
   return runs.flatMap(({ line, times }) =>
     times < MIN_REPEATS ? Array<string>(times).fill(line) : [`${line}  (${pluralize(times, 'time')})`],
   )

@@ -34,19 +34,23 @@ const MAX_SOURCES = 20
  */
 export async function findGroups(system: CheckedSystem, text: string): Promise<ApiResponses['groups']> {
   if (text === '') return { groups: [] }
+
   const unchecked: SkippedChecks = new Set()
   const existing = async (refs: readonly GroupRef[]): Promise<readonly GroupRef[]> => {
     const valid = refs.filter(({ source, group }) => isName(source, 'source') && isName(group))
     const found = await Promise.all(valid.map((ref) => hasGroup(system, ref, unchecked)))
     return valid.filter((_, n) => found[n])
   }
+
   const words = text.split(' ')
   const splits = words
     .slice(1, SOURCE_WORDS + 1)
     .map((_, n) => ({ source: words.slice(0, n + 1).join(' '), group: words.slice(n + 1).join(' ') }))
+
   let groups = await existing(splits)
   if (groups.length === 0)
     groups = await existing((await knownSources(system, unchecked)).map((source) => ({ source, group: text })))
+
   return { groups, ...omitUndefined({ unchecked: undefinedIfEmpty(unchecked) }) }
 }
 
@@ -61,10 +65,12 @@ async function knownSources(system: CheckedSystem, unchecked: SkippedChecks): Pr
       return rows.flatMap(({ source, group }) => (group === undefined ? [] : (source ?? [])))
     return []
   }
+
   const [routes = [], sampled = []] = await Promise.all([
     readRoutes(system),
     ifAllowed(readSample(), 'groups without their source: that needs dynamodb:Scan on the outbox table', unchecked),
   ])
+
   const all = [...sampled, ...(system.workerSources ?? []), ...routes.flatMap(({ source = [] }) => source)]
   return [...new Set(all)].slice(0, MAX_SOURCES)
 }

@@ -27,6 +27,7 @@ export async function readHealth(
   const text = `the last check on this page has found ${deliveriesText(unaccounted)} unaccounted`
   const lost: readonly Concern[] = unaccounted > 0 ? [{ kind: 'unaccounted', text, command: 'verify' }] : []
   const status = { ...read, concerns: [...lost, ...read.concerns] }
+
   const handlers = await correctFailingSince(system, read.handlers)
   // Some of the informational messages (`notes`) suggest a CLI command. Append flags such as `--system` and `--region`
   // to those commands here. The browser appends them to all other commands, but it cannot find a command inside a
@@ -34,6 +35,7 @@ export async function readHealth(
   const named = status.notes
     .filter((note) => !note.isGuess && !isDanger(note))
     .map((note) => noticeText(note, systemFlags))
+
   if (dev === undefined) {
     const causes = [
       ...status.notes.filter(isDanger).map(asCause),
@@ -41,6 +43,7 @@ export async function readHealth(
     ]
     return { ...toPublicStatus(status), notes: named, causes, hasWarnings: status.notes.some(isWarning) }
   }
+
   const broken = dev
     .files()
     .flatMap(({ file, error }) => (error === undefined ? [] : `${file} does not load: ${error}`))
@@ -52,6 +55,7 @@ export async function readHealth(
   const planned = status.notes.filter(({ kind }) =>
     ['planned', 'put-off', 'different-limits', 'shared-limit'].includes(kind),
   )
+
   // Under `dev`, do not warn about a missing sweeper heartbeat. `dev` always runs a sweeper itself.
   const concerns = status.concerns.filter(({ kind }) => kind !== 'no-sweeper')
   const causes = [
@@ -63,6 +67,7 @@ export async function readHealth(
       'command' in cause.next ? { ...cause, next: { advice: 'Look at the output of dev.' } } : cause,
     ),
   ]
+
   const all = [...broken.map((text): Concern => ({ kind: 'late', text })), ...concerns]
   return {
     ...toPublicStatus({ ...status, concerns: all }),

@@ -41,8 +41,10 @@ const shared = new WeakMap<CheckedSystem, { readonly tables: Promise<LocalTables
 export async function readLocalTables(system: CheckedSystem): Promise<LocalTables> {
   const known = shared.get(system)
   if (known !== undefined && system.clock.now() < known.until) return known.tables
+
   const tables = scan(system)
   shared.set(system, { tables, until: Number.POSITIVE_INFINITY })
+
   let size = 0
   try {
     const read = await tables
@@ -84,6 +86,7 @@ export function localLines({ rows, ledgerRows }: LocalTables, dev: DevTools): re
   const ledgerEntries = Map.groupBy(ledgerRows, ({ id }) => id)
   const unhandled = new Set(dev.unhandled().map(({ id }) => id))
   const files = dev.files()
+
   return rows.map((row) => {
     const own = ledgerEntries.get(row.id) ?? []
     const line = lineOf(row)
@@ -91,6 +94,7 @@ export function localLines({ rows, ledgerRows }: LocalTables, dev: DevTools): re
     const awaited = awaitedHandlers(files, row.type, own).map(() => AWAITED)
     const isAwaited = awaited.length > 0
     const handlers = own.length > 0 ? [...results, ...awaited] : []
+
     const worst = unhandled.has(row.id) ? UNHANDLED : worstState(handlers)
     const stateName = worst?.stateName ?? (isAwaited && line.stateName === 'relayed' ? 'not started' : line.stateName)
     const failure = failureOf(results, stateName)

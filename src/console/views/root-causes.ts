@@ -71,6 +71,7 @@ const KINDS = {
 export function findRootCauses(status: Status, consumers: readonly ConsumerResources[] = []): readonly RootCause[] {
   const own = [...aboutFailures(status), ...aboutFailedWaits(status), ...aboutPauses(status)]
   const stopped = status.concerns.filter(({ kind }) => kind === 'sweeper' || kind === 'no-sweeper')
+
   const effects = new Map<RankedCause | Concern, string[]>()
   const rest = status.concerns.filter((concern): concern is InternalConcern & { readonly kind: Kind } => {
     if (isReportedByHandlers(concern, status)) return false
@@ -78,6 +79,7 @@ export function findRootCauses(status: Status, consumers: readonly ConsumerResou
     if (cause !== undefined) effects.set(cause, [...(effects.get(cause) ?? []), concern.text])
     return cause === undefined
   })
+
   const byKind = Array.from(
     Map.groupBy(rest, ({ kind, about }): Kind => (about === 'verifier' ? about : kind)),
     ([kind, some]) =>
@@ -87,6 +89,7 @@ export function findRootCauses(status: Status, consumers: readonly ConsumerResou
         some.flatMap((one) => effects.get(one) ?? []),
       ),
   )
+
   const withEffects = own.map((cause) => ({ ...cause, details: [...cause.details, ...(effects.get(cause) ?? [])] }))
   return [...withEffects, ...byKind, ...aboutVerifier(status)]
     .sort((a, b) => WORST_FIRST.indexOf(a.rank) - WORST_FIRST.indexOf(b.rank) || (b.events ?? 0) - (a.events ?? 0))
@@ -117,11 +120,13 @@ function causeOf(
   consumers: readonly ConsumerResources[],
 ) {
   if (kind !== 'queue' || consumer === undefined) return undefined
+
   // A handler that has moved keeps the name of its old consumer.
   const isOwn = (name: string): boolean => {
     const owners = matchConsumer(consumers, { name }).consumers
     return owners.length === 0 ? selectsHandler(consumer, name) : owners.some((one) => one.name === consumer)
   }
+
   return (
     causes.find(({ delays = [] }) => delays.some(isOwn)) ??
     concerns.find((other) => other.kind === 'stuck' && other.consumer === consumer)
@@ -141,6 +146,7 @@ function together(kind: Kind, concerns: readonly Concern[], effects: readonly st
   const [only] = concerns.length === 1 ? concerns : []
   const texts = concerns.map(({ text }) => text)
   const command = only?.command
+
   return {
     rank: kind,
     mood: 'bad',
@@ -173,6 +179,7 @@ function aboutFailures({ at, handlers, holds, pauses }: Status): readonly Ranked
     // describes those events and not the dead letters.
     const why = ofDead ?? { failure: openOf(handler) > 0 ? '' : failure }
     const letters: FailingHandler = { ...handler, retrying: 0, waiting: 0, overdue: 0, ...why, only: 'letters' }
+
     // If an operator has paused the handler, report only its dead letters and the events that are blocked behind them
     // (parked). Its retrying and waiting events appear in the banner line for the pause.
     if (pauses.some((pause) => pause.operator !== undefined && selectsHandler(pause.name, name)))
@@ -180,6 +187,7 @@ function aboutFailures({ at, handlers, holds, pauses }: Status): readonly Ranked
     if (ofDead === undefined || failureKind(ofDead.failure) === failureKind(failure)) return [handler]
     return [letters, { ...handler, dead: 0, parked: 0, only: 'retries' }]
   })
+
   const causes = Map.groupBy(failing, ({ name, failure }) => failureKind(failure) || name)
   return Array.from(causes.values(), (some): RankedCause => {
     const held = holds.filter(({ handler }) => some.some(({ name, only }) => name === handler && only !== 'retries'))
@@ -189,6 +197,7 @@ function aboutFailures({ at, handlers, holds, pauses }: Status): readonly Ranked
     const isYoung = !isDead && resting.length === 0 && some.every(({ overdue }) => overdue === 0)
     const [first] = some
     const who = some.length > 2 ? pluralize(some.length, 'handler') : some.map(({ name }) => name).join(' and ')
+
     return {
       rank: held.length > 0 ? 'held' : isDead ? 'dead' : isYoung ? 'young' : 'retrying',
       events: sum(some.map((one) => openOf(one) + one.dead + one.parked)),
@@ -214,6 +223,7 @@ function aboutFailures({ at, handlers, holds, pauses }: Status): readonly Ranked
 function aboutFailedWaits({ planned = [], pauses }: Status): readonly RankedCause[] {
   return planned.flatMap(({ name, failed }): readonly RankedCause[] => {
     if (failed === undefined) return []
+
     const { count: events, failure: text, example, since } = failed
     const isBad = failed.isMost && !pauses.some((pause) => selectsHandler(pause.name, name))
     return [
@@ -244,10 +254,12 @@ function aboutPauses({ at, pauses, handlers }: Status): readonly RankedCause[] {
     isOwnPause(pause, handlers) && !pauses.some((other) => other.operator && selectsHandler(other.name, pause.name))
   const why = ({ operator, reason }: PauseState): string =>
     operator === undefined ? `themselves${inBrackets(reason)}` : `${operator.by}${inBrackets(operator.reason)}`
+
   const causes = Map.groupBy(
     pauses.filter((pause) => !isToldAbove(pause)),
     why,
   )
+
   return Array.from(causes, ([who, some]): RankedCause => {
     const texts = some.map((pause) => pauseText(pause, at))
     const open = handlers.filter((one) => openOf(one) > 0 && some.some(({ name }) => selectsHandler(name, one.name)))

@@ -45,6 +45,7 @@ export function timelineEventOf(event: ChainEvent, own: readonly Step[], dev: De
     ...event.handlers.map((row) => handlerStory(row, runs)),
     ...awaited.map((one): TimelineHandler => ({ ...one, ...statesOf('not started'), steps: [] })),
   ]
+
   const crashes = runs
     .filter((run) => run.handlers.length === 0)
     .map(({ at, error, output }) => ({
@@ -54,12 +55,14 @@ export function timelineEventOf(event: ChainEvent, own: readonly Step[], dev: De
       output,
       ...omitUndefined({ failure: error }),
     }))
+
   const isDead = own.some(({ state }) => state === 'dead')
   const worst = dev?.unhandled().some(({ id }) => id === event.id)
     ? UNHANDLED
     : isDead
       ? statesOf('dead')
       : worstState(isUntouched && event.state !== 'relayed' ? [] : handlers)
+
   return {
     ...event,
     state: event.state ?? 'unknown',
@@ -81,6 +84,7 @@ export function ownSteps({ row, deadLetters, handlers }: EventView): readonly St
       ({ since, handler, reason }): Step => ({ at: since, state: 'dead', text: `${handler} gave up`, failure: reason }),
     )
   if (row === undefined) return steps
+
   const { state, created = 0, due = 0, failure, history } = row
   if (state === 'dead')
     steps.push({ at: created, state, text: 'dead in the outbox table', ...omitUndefined({ failure }) })
@@ -96,18 +100,22 @@ function handlerStory(row: HandlerState, runs: readonly HandlerRun[]): TimelineH
       result.name === row.name ? [{ ms, ...result, at, output: n === 0 ? output : '' }] : [],
     ),
   )
+
   const stored = describeState(row)
   // If the ledger still says `running`, prefer the result that `dev` recorded for that run, which may show that the
   // process crashed.
   const { name, state, stateName, text } =
     (stored.state === 'running' && seen.findLast(({ token }) => token === row.token)) || stored
+
   const attempts =
     seen.length > 0 ? seen.map(({ thrown, ...step }) => ({ ...step, stack: stackOf(thrown) })) : storedSteps(row)
   const nextAt = stored.stateName === 'retrying' || stored.stateName === 'waiting' ? nextRunOf(row) : undefined
+
   const provenRuns = hasUnprovenRun(row) ? row.runs - 1 : row.runs
   // Check whether the timeline lacks some of the handler's runs. That can happen because `dev` remembers only recent
   // invocations, and the ledger stores only recent errors.
   const isCut = (seen.length > 0 ? seen.length : row.errors === undefined ? row.runs : attempts.length) < provenRuns
+
   return {
     name,
     state,
@@ -145,6 +153,7 @@ function storedSteps(row: HandlerState): readonly RunStep[] {
     failure: `${error.name}: ${error.message}`,
     stack: stackOf(error),
   }))
+
   const { state, text, textWithoutPages, failure, thrown } = describeState(row)
   return thrown === undefined
     ? [...failed, { at: row.changed, state, text, ...omitUndefined({ textWithoutPages, failure }) }]

@@ -60,11 +60,13 @@ export function createVerifyRuns(
       stop: new AbortController(),
     }
     latest = own
+
     const note = (change: Partial<VerifyRun>): void => {
       own.run = { ...own.run, ...change }
     }
     const signal = AbortSignal.any([closed, own.stop.signal])
     const onProgress = (seen: number): void => note({ seen })
+
     try {
       // Like the command without --after-seconds, the default check compares recent events with their queues.
       const age = act === undefined && afterSeconds === AFTER_SECONDS.default ? {} : { afterSeconds }
@@ -86,6 +88,7 @@ export function createVerifyRuns(
         estimate = found
         return false
       }
+
       if (system.outboxTable !== undefined) await verify(system, { onEstimate })
       return estimate
     },
@@ -101,6 +104,7 @@ export function createVerifyRuns(
       const { by, reason, dryRun = false } = request
       if (typeof dryRun !== 'boolean') throw invalidSetting('dryRun', 'must be true or false')
       const afterSeconds = checkRange('afterSeconds', request.afterSeconds, AFTER_SECONDS)
+
       const signed = { by, ...omitUndefined({ reason }) }
       const act = action === 'repair' ? { repair: signed, dryRun } : dryRun ? {} : { accept: signed }
       // Validate first, so that an invalid request does not replace the result that the console shows.

@@ -66,15 +66,18 @@ export async function readWholeChain(
       ...omitUndefined({ cause: line[depth - 1]?.id }),
     }),
   )
+
   const read = async (member: Member): Promise<ChainEvent> => {
     const { id, names, depth, cause, writtenBy } = member
     member.found ??= await readEventById(system, id, names)
     const told = describeInChain({ id, depth, ...omitUndefined({ cause, writtenBy }) }, member.found, findProgress)
+
     const { stateName } = timelineEventOf(told, [], dev)
     const results = told.handlers.map((row) => describeState(row))
     member.state = { stateName, ...omitUndefined({ failure: failureOf(results, stateName) }) }
     return told
   }
+
   const { members, ...gaps } = await walk(system, path, read, dev)
   const told = chooseDetailed(path)
   const events = await Promise.all([...told].map(read))
@@ -112,13 +115,16 @@ async function walk(
         isCut = true
         break
       }
+
       const effect = known ?? { id: names.id, names, depth: cause.depth + 1, cause: cause.id }
       if (effect.cause !== cause.id) continue
       members.set(effect.id, Object.assign(effect, { writtenBy }))
       effects.add(effect)
     }
+
     cause.effects = [...new Set([...effects, ...path.filter((one) => one.cause === cause.id)])]
   }
+
   const visit = async (member: Member): Promise<void> => {
     const glance = member.found === undefined ? local?.get(member.id) : undefined
     if (glance !== undefined) {
@@ -126,10 +132,12 @@ async function walk(
       member.state = state
       return list(member, effects)
     }
+
     if (member.found === undefined && reads-- <= 0) return
     await read(member)
     await list(member, readEffects(member.found?.ledgerEntries ?? []))
   }
+
   for (const start of path.toReversed())
     for (let level = [start]; level.length > 0; ) {
       if (dev !== undefined && members.size - path.length > LOCAL_READS) local ??= await readLocalPreviews(system, dev)
@@ -139,6 +147,7 @@ async function walk(
 
   const unread = [...members.values()].filter(({ effects }) => effects === undefined)
   if (unread.length === 0 && !isCut) return { members: [...members.values()], unread: 0, isCut, mayHideFailures: false }
+
   // Some related events were not read, because the limit on DynamoDB requests or on counted events was reached. To find
   // out cheaply whether any of them has failed, query each ledger's GSI of unfinished events.
   const { open, isWhole } = await readOpenEvents(system)
@@ -148,6 +157,7 @@ async function walk(
     const member = members.get(id)
     if (member !== undefined) member.state ??= state
   }
+
   const all = [...members.values()]
   return { members: all, unread: all.filter(({ effects }) => !effects).length, isCut, mayHideFailures: !isWhole }
 }
@@ -174,6 +184,7 @@ function chooseDetailed(path: readonly Member[]): ReadonlySet<Member> {
     for (const { effects = [] } of all) for (const effect of effects) all.push(effect)
     return Map.groupBy(all, ({ names }) => names?.type)
   }
+
   const told = new Set<Member>()
   const add = (member: Member, around: ReturnType<typeof typesBelow>): void => {
     told.add(member)
@@ -183,6 +194,7 @@ function chooseDetailed(path: readonly Member[]): ReadonlySet<Member> {
       if (path.includes(effect) || (isRare && told.size < MAX_DETAILED)) add(effect, types)
     }
   }
+
   for (const top of path.slice(0, 1)) add(top, typesBelow(top))
   return told
 }

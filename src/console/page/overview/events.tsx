@@ -26,6 +26,7 @@ export function Events() {
     event.preventDefault()
     find.value = String(new FormData(event.currentTarget as HTMLFormElement).get('find')).trim()
   }
+
   return (
     <section>
       <div class="line">
@@ -72,6 +73,7 @@ function Found({ find }: { readonly find: string }) {
   const { data, error } = useApi('events', { every: isDev ? 1500 : undefined, query: { find } })
   const { events, kinds = [], isCut, unchecked } = data.value ?? {}
   const found = kinds.reduce((sum, kind) => sum + kind.count, 0)
+
   return (
     <>
       <ErrorAlert text={error.value} />

@@ -9,6 +9,7 @@ export function Figures({ status }: { readonly status: ApiResponses['status'] })
   const { pending, waiting, workers, consumers, sweepers, dead } = status
   const totals = totalsOf(status)
   const queued = messagesIn(consumers.map(({ queue }) => queue))
+
   return (
     <>
       <div class="figures">

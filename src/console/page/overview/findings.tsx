@@ -8,6 +8,7 @@ export function Findings() {
   const { data, error } = useApi('findings')
   const findings = data.value?.findings
   if (findings === undefined && error.value === undefined) return null
+
   return (
     <section>
       <h2>Deployment</h2>

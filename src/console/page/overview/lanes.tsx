@@ -25,6 +25,7 @@ function spanOf({ from, to }: Omit<Line, 'lane'>): readonly [top: number, bottom
  */
 export function placeLines(wanted: readonly Omit<Line, 'lane'>[]): readonly Line[] {
   const length = (line: Omit<Line, 'lane'>): number => spanOf(line)[1] - spanOf(line)[0]
+
   const placed: Line[] = []
   for (const line of wanted.toSorted((a, b) => length(a) - length(b))) {
     const [top, bottom] = spanOf(line)
@@ -35,6 +36,7 @@ export function placeLines(wanted: readonly Omit<Line, 'lane'>[]): readonly Line
     while (taken.has(lane)) lane += 1
     placed.push({ ...line, lane })
   }
+
   return placed.sort((a, b) => a.from - b.from)
 }
 
@@ -44,10 +46,12 @@ export function placeLines(wanted: readonly Omit<Line, 'lane'>[]): readonly Line
  */
 export function Lanes({ lines, row }: { readonly lines: readonly Line[]; readonly row: number }) {
   if (lines.length === 0) return null
+
   const lanes = Math.max(...lines.map(({ lane }) => lane)) + 1
   const step = Math.min(LANE_WIDTH, MAX_WIDTH / lanes)
   const width = lanes * step + ARROW_WIDTH
   const y = (part: number): string => `${100 * Math.min(1, Math.max(0, part))}%`
+
   return (
     <div class="lanes" style={{ width: `${width}px` }}>
       <svg aria-hidden="true">

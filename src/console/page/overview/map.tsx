@@ -36,6 +36,7 @@ export function MapView({ map }: { readonly map: SystemMap }) {
   const opened = useSignal<readonly string[]>([])
   const mapped = consumers.flatMap(({ handlers }) => handlers)
   const isLarge = mapped.length > LARGE_MAP
+
   const handlerRows = (consumer: MapConsumer): readonly Row[] => {
     const all = [...consumer.handlers, ...onlyFailing(consumer, mapped, status)]
     const quiet = all.filter((handler) => isQuiet(handler, status)).slice(isLarge ? 0 : MAX_QUIET)
@@ -46,6 +47,7 @@ export function MapView({ map }: { readonly map: SystemMap }) {
       content: <HandlerRow handler={handler} links={links} />,
     })
     if (quiet.length < 2) return all.map(rowOf)
+
     const isOpen = opened.value.includes(consumer.name)
     const toggle = (): void => {
       opened.value = isOpen ? opened.value.filter((name) => name !== consumer.name) : [...opened.value, consumer.name]
@@ -55,12 +57,14 @@ export function MapView({ map }: { readonly map: SystemMap }) {
         {pluralize(quiet.length, quiet.length < all.length ? 'more handler' : 'handler')} of {consumer.name}
       </button>
     )
+
     return [
       ...all.filter((handler) => !quiet.includes(handler)).map(rowOf),
       { kind: 'handler', name: `${consumer.name} …`, folded: isOpen ? [] : quiet.map(({ name }) => name), content },
       ...(isOpen ? quiet.map(rowOf) : []),
     ]
   }
+
   const rows: readonly Row[] = [
     ...sources.map(
       ({ name, types }): Row => ({
@@ -92,6 +96,7 @@ export function MapView({ map }: { readonly map: SystemMap }) {
       }),
     ),
   ]
+
   const targetsOf = ({ kind, name, folded: own = [name] }: Row): readonly number[] => {
     const names = links.filter((link) => link.kind === kind && own.includes(link.from)).map(({ to }) => to)
     return rows.flatMap((row, n) =>
@@ -99,6 +104,7 @@ export function MapView({ map }: { readonly map: SystemMap }) {
     )
   }
   const lines = placeLines(rows.map((row, from) => ({ from, to: targetsOf(row) })).filter(({ to }) => to.length > 0))
+
   return (
     <>
       <ul class="map">
@@ -189,6 +195,7 @@ function HandlerRow({
     .filter((link) => link.to === name && link.from !== '')
     .map((link) => link.from)
     .sort()
+
   return (
     <>
       <div>

@@ -24,6 +24,7 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
   >(undefined)
   const lastSent = useRef<(Draft & { readonly key: string }) | undefined>(undefined)
   const latest = useApi('last-event', { every: isUsed.value ? undefined : 2000 }).data.value
+
   const field = (name: string): HTMLInputElement => form.current?.elements.namedItem(name) as HTMLInputElement
   const current = (): Draft => ({
     type: field('type').value,
@@ -31,6 +32,7 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
     group: field('group').value,
     data: field('data').value,
   })
+
   /**
    * Prefills the form from an earlier event, but keeps the fields that the user has edited. An edited field is
    * overwritten anyway if it still has the value in `replaces`, which is usually the event that was just sent.
@@ -39,46 +41,56 @@ export function SendEvent({ types }: { readonly types: readonly string[] }) {
     const now = current()
     const draft = draftOf(type, earlier, now.source || undefined)
     const typed = typedFields(now, [draft, origin.value?.draft ?? [], replaces ?? []].flat())
+
     for (const name of ['type', 'source', 'group', 'data'] as const)
       if (!typed.includes(name) && now[name] !== draft[name]) field(name).value = draft[name]
     origin.value = { draft, isFound: earlier.type !== undefined, kept: typed }
   }
+
   const first = latest && (latest.type ?? types[0] ?? '')
   useEffect(() => {
     if (!isUsed.value && latest !== undefined) fill(first ?? '', latest)
   }, [JSON.stringify(latest), first])
+
   const use = (): void => {
     isUsed.value = true
   }
+
   const choose = async (type: string, replaces?: Draft): Promise<void> => {
     use()
     const earlier = type === '' ? {} : await fetchApi('last-event', { type })
     // The user may have chosen another type in the meantime.
     if (field('type').value === type) fill(type, earlier, replaces)
   }
+
   const pick = (type: string, replaces: Draft | undefined = lastSent.current): Promise<void> => {
     field('type').value = type
     // Clear the event key if it was just used. With the same key, the next event would be dropped as a duplicate.
     if (field('key').value === lastSent.current?.key) field('key').value = ''
     return choose(type, replaces)
   }
+
   const leaveType = (): void => {
     if (field('type').value !== origin.value?.draft.type) choose(field('type').value).catch(() => {})
   }
+
   const send = async (): Promise<void> => {
     use()
     sent.value = undefined
     if (form.current?.reportValidity() !== true) return
+
     const draft = { ...current(), key: field('key').value }
     const named = FIELDS.map((name) => [name, field(name).value]).filter(([, value]) => value !== '')
     const { events } = await postAction<CommitResult>('send', {
       ...Object.fromEntries(named),
       data: parseData(draft.data.trim() || '{}'),
     })
+
     sent.value = events[0]
     lastSent.current = draft
     if (origin.value?.isFound === false) origin.value = { ...origin.value, isFound: undefined }
   }
+
   return (
     <section>
       <h2>Send an event</h2>

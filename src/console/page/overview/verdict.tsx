@@ -31,6 +31,7 @@ export function Verdict() {
         <ErrorAlert text={error} />
       </section>
     )
+
   const { causes, notes, at } = status
   const unchecked = mergeAlike(status.unchecked ?? [])
   const [mood, headline] = judge(status)
@@ -56,6 +57,7 @@ export function Verdict() {
 
 function Causes({ causes }: { readonly causes: readonly RootCause[] }) {
   if (causes.length === 0) return null
+
   return (
     <ol class="causes">
       {causes.map(({ mood, text, failure, since, details, next }) => (
@@ -99,6 +101,7 @@ function judge(status: ApiResponses['status']): readonly [mood: string, headline
   const first = Math.min(...causes.flatMap(({ since }) => since ?? []))
   const lasting = Number.isFinite(first) ? `, for ${formatDuration(now.value - first)}` : ''
   if (concerns.length > 0 || causes.some(({ mood }) => mood === 'bad')) return ['bad', `Something is wrong${lasting}`]
+
   // Do not count events that wait by design (`planned`), such as for a rate limit, because they need no attention.
   const { retrying, waiting } = totalsOf({ ...status, planned: [] })
   const open = [
@@ -106,6 +109,7 @@ function judge(status: ApiResponses['status']): readonly [mood: string, headline
     waiting > 0 && `${pluralize(waiting, 'event is', 'events are')} waiting`,
   ].filter(Boolean)
   if (open.length > 0) return ['warning', `${open.join(' and ')}${lasting}`]
+
   if (status.hasWarnings) return ['warning', 'No event is overdue or dead, but read the notes']
   return unchecked.length > 0
     ? ['warning', 'Nothing found, but not everything was checked']

@@ -37,6 +37,7 @@ function DeadLetters() {
   const { after } = useLocation().query
   const { data, error, again } = useApi('dead-letters', { query: { after, numbers } })
   const { items, groups, hidden = 0, next, unchecked } = data.value ?? {}
+
   return (
     <>
       <div class="line">

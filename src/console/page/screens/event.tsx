@@ -46,17 +46,21 @@ function EventOf() {
     },
     every: isDev ? 1000 : undefined,
   })
+
   const showData = (): void => {
     isShown.value = true
   }
+
   const refreshes = useSignal(0)
   const refresh = (): Promise<void> => {
     refreshes.value += 1
     return again()
   }
+
   const event = data.value
   const sendNow = (): Promise<void> => postAction('send-now', { id: event?.row?.id }).then(again)
   const earlier = (event?.summary ?? event?.chain)?.earlier
+
   return (
     <>
       <div class="line">
@@ -124,11 +128,13 @@ function ChainState({ event: { timeline, chain, summary } }: { readonly event: E
   const all = [...timeline.map(({ stateName }) => ({ stateName, count: 1 })), ...(summary?.kinds ?? [])]
   const where = chain !== undefined && (chain.more || chain.page > 1) ? ' on this page' : ''
   const least = summary !== undefined && (summary.isCut || summary.unread > 0) ? 'at least ' : ''
+
   const text = (state: string): string => {
     const events = all.reduce((sum, one) => sum + (one.stateName === state ? one.count : 0), 0)
     if ((chain ?? summary) === undefined) return timeline[0]?.progress ?? state
     return `${state === NOT_READ ? '' : least}${pluralize(events, 'event')} ${state}${where}`
   }
+
   return (
     <>
       {[...new Set(all.map(({ stateName }) => stateName))].sort(byAttention).map((state) => (
@@ -141,6 +147,7 @@ function ChainState({ event: { timeline, chain, summary } }: { readonly event: E
 /** Shows counts of the related events that the timeline omits. */
 function Others({ event: { id, summary } }: { readonly event: EventDetails }) {
   if (summary === undefined || summary.kinds.length === 0) return null
+
   const { kinds, unread, isCut, mayHideFailures } = summary
   const events = kinds.reduce((sum, one) => sum + one.count, 0)
   const notes = [
@@ -152,6 +159,7 @@ function Others({ event: { id, summary } }: { readonly event: EventDetails }) {
         ? 'More events may have failed. Open Dead letters and Retries.'
         : 'An event that is “not read” is not dead, retrying or waiting in any handler.'),
   ].filter((note) => note !== false)
+
   return (
     <>
       <h2>{pluralize(events, 'more event')} in this chain</h2>
@@ -166,6 +174,7 @@ function Others({ event: { id, summary } }: { readonly event: EventDetails }) {
 
 function Pages({ event: { id, chain } }: { readonly event: EventDetails }) {
   if (chain === undefined || (chain.page === 1 && !chain.more)) return null
+
   const address = (page: number): string => eventAddress(id, { page: String(page) })
   return (
     <nav class="line" aria-label="Pages of the chain">
@@ -189,6 +198,7 @@ function Facts({ event: { id, event, row, forgotten, owedBy } }: { readonly even
     'not finished by': owedBy.length === 0 ? undefined : <NameList names={owedBy.map(({ name }) => name)} />,
     data: forgotten && 'deleted on request',
   }
+
   return (
     <dl>
       {Object.entries(facts).map(

@@ -28,8 +28,10 @@ function GroupOf() {
   const { source = '', group = '', after, scan } = query
   const { data, error, again } = useApi('group', { query, every: isDev ? 1500 : undefined })
   const { events, next, unchecked } = data.value ?? {}
+
   const address = (more: Readonly<Record<string, string>>): string =>
     groupAddress({ source, group }, { ...more, ...(scan !== undefined && { scan }) })
+
   return (
     <>
       <div class="line">

@@ -14,6 +14,7 @@ export function OverviewScreen() {
   const { status } = useContext(StatusContext)
   const { data: map, error } = useApi('map', { every: isDev ? 2000 : undefined })
   const types = map.value?.consumers.flatMap(({ handlers }) => handlers.flatMap(({ takes }) => takes))
+
   return (
     <>
       <Verdict />

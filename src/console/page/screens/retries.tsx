@@ -32,6 +32,7 @@ export function RetriesScreen() {
   const { next, unchecked } = data.value ?? {}
   const items = data.value?.items.filter((retry) => !isPaging(retry))
   const pauses = useContext(StatusContext).status?.concerns.filter(({ kind }) => kind === 'paused') ?? []
+
   return (
     <>
       <h1>Retries</h1>
@@ -94,6 +95,7 @@ function Totals() {
           },
     ),
   ]
+
   return (
     <section>
       <h2>All pages</h2>
@@ -122,6 +124,7 @@ function Alike({ first, all }: { readonly first: Retry; readonly all: readonly R
   const { handler, state, reason, turn } = first
   const isPlanned = first.planned !== undefined && !first.putOff
   const isSame = isPlanned || all.every((one) => one.reason === reason)
+
   return (
     <section>
       <h2>

@@ -8,11 +8,13 @@ export function TimersScreen() {
   const { isDev } = useAbout()
   const { data, error } = useApi('timers', { every: isDev ? 1500 : 30_000 })
   const { route } = useLocation()
+
   const sendNow = async (id: string): Promise<void> => {
     await postAction('send-now', { id })
     // Leave the list, because the next row moves up, and a second click would send that event too.
     route(eventAddress(id))
   }
+
   return (
     <>
       <h1>Scheduled</h1>

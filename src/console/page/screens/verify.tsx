@@ -21,12 +21,15 @@ export function VerifyScreen() {
   const { data, error, again } = useApi('verify')
   const price = useApi('verify-estimate')
   const chosen = useSignal<number | undefined>(undefined)
+
   const run = data.value?.run
   const estimate = price.data.value?.estimate
   const afterSeconds = chosen.value ?? run?.afterSeconds ?? (isDev ? 10 : 21_600)
+
   const choose = ({ currentTarget }: { readonly currentTarget: HTMLSelectElement }): void => {
     chosen.value = Number(currentTarget.value)
   }
+
   return (
     <>
       <h1>Verify</h1>
@@ -79,6 +82,7 @@ function Progress({ run: { seen }, estimate, again }: ProgressProps) {
     const timer = setInterval(again, 300)
     return () => clearInterval(timer)
   }, [])
+
   // The estimate comes from DynamoDB's item count, which can be hours old. So the number of rows read (`seen`) may
   // exceed it.
   const rows = estimate?.rows ?? 0

@@ -41,6 +41,7 @@ export function RepairButtons({ afterSeconds, again, isOnlyExcused }: RepairButt
   const plan = useSignal<Plan | undefined>(undefined)
   const age = { 'after-seconds': afterSeconds }
   const why = isOnlyExcused && <p>If a queue was purged, those on the way may be lost too.</p>
+
   if (!isDev)
     return (
       <div class="buttons">
@@ -52,15 +53,18 @@ export function RepairButtons({ afterSeconds, again, isOnlyExcused }: RepairButt
         <Command args={commandLine('verify', [], { repair: true, ...age })} />
       </div>
     )
+
   const dryRun = async (action: Action): Promise<void> => {
     const found = await postAction<VerifyResult>(action, { afterSeconds, dryRun: true })
     if (found.unaccounted > 0 || found.planned?.resent) plan.value = { action, found }
     else await again?.()
   }
+
   const close = async (): Promise<void> => {
     plan.value = undefined
     await again?.()
   }
+
   return (
     <div class="buttons">
       {why}
@@ -81,15 +85,18 @@ function Confirm({ plan: { action, found }, afterSeconds, close }: ConfirmProps)
   const dialog = useRef<HTMLDialogElement>(null)
   const reason = useRef<HTMLInputElement>(null)
   useEffect(() => dialog.current?.showModal(), [])
+
   const confirm = async (): Promise<void> => {
     if (reason.current?.reportValidity() !== true) return
     await postAction(action, { afterSeconds, reason: reason.current.value || undefined })
     await close()
   }
+
   const owing = found.events.flatMap(({ consumer, handlers }) => (handlers.length === 0 ? [consumer] : handlers))
   const counts = Array.from(Map.groupBy(owing, String), ([name, { length }]) => `${length} in ${name}`)
   const { planned, warnings = [] } = found
   const what = deliveriesText(planned ? planned.repaired + (planned.resent ?? 0) : found.unaccounted)
+
   return (
     <dialog ref={dialog} aria-labelledby="question" onClose={close}>
       <h2 id="question">{action === 'repair' ? `Send ${what} again?` : `Stop reporting ${what}?`}</h2>
@@ -128,6 +135,7 @@ const MAX_GROUPS = 5
  */
 export function OvertakenGroups({ groups = [] }: { readonly groups: VerifyResult['overtaken'] }) {
   if (groups.length === 0) return null
+
   const lines = worstFirst(groups)
     .map(groupNotice)
     .map(({ text, command }) => (
@@ -136,6 +144,7 @@ export function OvertakenGroups({ groups = [] }: { readonly groups: VerifyResult
         {command && <Command args={command} />}
       </div>
     ))
+
   return (
     <>
       <p class="failure">{orderWarning(groups.length)}</p>

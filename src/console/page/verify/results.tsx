@@ -18,6 +18,7 @@ export function RunResult({ run, again }: { readonly run: VerifyRun; readonly ag
   const { result, error, ended, afterSeconds } = run
   const { mood, text: verdict } =
     result === undefined ? { mood: 'bad', text: 'The check has failed' } : judgeFindings(result)
+
   return (
     <section class={`verdict ${mood}`}>
       <div class="line">
@@ -66,6 +67,7 @@ function Counts({ result, run }: { readonly result: VerifyResult; readonly run: 
     ...notes,
     ...(result.young ? ['To look up the newest events too, for example after a purge, check events of any age.'] : []),
   ]
+
   return (
     <>
       {lines.map((line) => (
@@ -82,6 +84,7 @@ export function StoredResult({ verified }: { readonly verified: Verified }) {
   const isWhole = at !== undefined && !isLate && lookedUp !== 0 && unchecked.length === 0
   const outcome = lookedUp === 0 ? 'nothing was looked up' : 'no loss was found'
   const found = at === undefined ? 'it has not finished yet' : outcome
+
   return (
     <section class={`verdict ${unaccounted > 0 ? 'bad' : isWhole ? 'good' : 'warning'}`}>
       <div class="line">
