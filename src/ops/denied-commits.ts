@@ -28,6 +28,7 @@ export function deniedCommitNotices(
   pauses: readonly { readonly name: string; readonly operator?: object }[],
 ): readonly Notice[] {
   if (denied.length === 0) return []
+
   const kind = 'denied-commit'
   const handlers = Map.groupBy(denied, ({ handler }) => handler)
   const ofHandlers = Array.from(handlers, ([name, { length }]): Notice => {
@@ -35,6 +36,7 @@ export function deniedCommitNotices(
     if (pauses.some((pause) => pause.operator !== undefined && selectsHandler(pause.name, name))) return { kind, text }
     return { kind, text: `${text} Pause it first.`, command: commandLine('pause', [name]) }
   })
+
   const text =
     'Before you fix the cause, save the list of these events, and check their calls. After the fix, each runs once more, and is no longer listed.'
   const flags = { state: 'retrying', handler: [...handlers.keys()], limit: WHOLE_LIST, json: true }

@@ -67,6 +67,7 @@ const ERROR_NAME = /^([A-Z]+(_[A-Z]+)+|[A-Za-z]+(Error|Exception))$/
  */
 function kindOfText(text: string): string {
   if (!/\{\s*["']|\{.*: ["']/.test(text)) return maskValues(text)
+
   let kind = ''
   let end = 0
   for (const match of text.matchAll(PROPERTY)) {
@@ -76,6 +77,7 @@ function kindOfText(text: string): string {
     if (value !== undefined) kind += kindOfValue(name, value)
     end = match.index + whole.length
   }
+
   return kind + maskValues(text.slice(end))
 }
 

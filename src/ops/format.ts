@@ -9,6 +9,7 @@ export function formatDuration(ms: number): string {
     [Math.floor(seconds / 60) % 60, 'min'],
     [seconds % 60, 's'],
   ]
+
   const first = parts.findIndex(([amount]) => amount > 0)
   if (first < 0) return '0 s'
   return parts
@@ -95,6 +96,7 @@ export function lettersText(
     .map((state) => ({ state, events: Object.values(counts).reduce((sum, one) => sum + (one[state] ?? 0), 0) }))
     .filter(({ events }) => events > 0)
   const dead = others.reduce((rest, { events }) => rest - events, total)
+
   const parts = [
     ...(dead > 0 || others.length === 0 ? [pluralize(dead, 'dead letter')] : []),
     ...others.map(({ state, events }) => pluralize(events, `${state} event`)),

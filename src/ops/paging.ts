@@ -22,6 +22,7 @@ export async function readPage<Item>(
   if (!Number.isInteger(limit) || limit < 1) throw invalidSetting('limit', 'must be a whole number, at least 1')
   const [, first = '0', start] = /^(\d+) (.+)$/s.exec(Buffer.from(String(after), 'base64url').toString()) ?? []
   if (after !== undefined && (start === undefined || Number(first) >= parts.length)) throw wrongCursor()
+
   const items: Item[] = []
   let next: string | undefined
   for (const [n, part] of [...parts.entries()].slice(Number(first))) {

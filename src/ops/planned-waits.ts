@@ -99,6 +99,7 @@ export function errorBeforeTurn(row: LedgerRow): string | undefined {
   if (plannedWait(row) !== 'turn') return undefined
   const isSuspect = isClaimed(row) && turnOf(row) !== undefined
   if (row.attempts === 0) return isSuspect ? CLAIM_LAPSED : undefined
+
   const last = row.errors?.at(-1)
   if (last?.attempt !== row.attempts) return 'its process ended while it ran, or its error was not stored'
   const texts = [last, ...last.causes.slice(-1)].map(({ name, message }) => `${name}: ${message}`)
@@ -121,6 +122,7 @@ export function reasonOf(row: LedgerRow): string | undefined {
   // The state `alone` means that the event is rerun in isolation after a crash. So report the crash as the reason, and
   // not the row's `failure`, which a wait for the rate limit may have overwritten.
   if (stateOf(row) === 'alone' && hasWaited(row) && (row.turn !== undefined || row.attempts > 0)) return CLAIM_LAPSED
+
   const wasPlanned = isDone(row)
     ? hasWaited(row) && (row.turn ?? row.paged)
     : turnOf(row) === undefined && plannedWait(row)

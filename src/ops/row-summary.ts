@@ -96,6 +96,7 @@ export function pointerTargetOf(image: RowImage): RowNames | undefined {
 export function summarizeRow(image: RowImage, history: unknown): RowSummary | undefined {
   const key = keyOf(image)
   if (key === undefined || key.pk.startsWith('H#') || pointerTargetOf(image) !== undefined) return undefined
+
   const { accepted, canceled, type, shard, region, failure, origin, created, due, expires, forgotten } = image
   return {
     ...key,
@@ -144,6 +145,7 @@ export function auditFields({
     throw invalidSetting('by', 'must be your name, in 1–64 printable ASCII characters')
   if (reason !== undefined && !isReason(reason))
     throw invalidSetting('reason', `must be text with 1–${MAX_REASON_BYTES} bytes`)
+
   return { at, by, ...(reason === undefined ? {} : { reason: storableText(reason) }) }
 }
 

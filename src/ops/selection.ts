@@ -91,6 +91,7 @@ export function checkSelection(owner: string, selection: Selection): void {
     checkOneOrMany(`${owner}.${field}`, selection[field], (name) => {
       if (!isText(name)) throw invalidSetting(`${owner}.${field}`, FILTERS[field].rule)
     })
+
   if (all !== undefined && all !== true) throw invalidSetting(`${owner}.all`, 'must be true, or left out')
   if (Object.values(selection).every((value) => value === undefined))
     throw invalidSetting(owner, 'must have ids, a cause, a handler, a failure, a source, a group, or all: true')

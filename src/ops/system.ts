@@ -93,6 +93,7 @@ export function checkSystem(owner: string, system: OutboxSystem): CheckedSystem 
   if (outboxTable !== undefined && !isText(outboxTable))
     throw invalidSetting('outboxTable', 'must be the name of the outbox table')
   if (!Array.isArray(consumers)) throw invalidSetting('consumers', 'must be a list. It may be empty')
+
   const { workerSources = system.pullSources } = system
   for (const source of workerSources ?? []) checkName('workerSources', source, 'source')
   const { ledgerTables = [], readOldestMessage } = system
@@ -101,6 +102,7 @@ export function checkSystem(owner: string, system: OutboxSystem): CheckedSystem 
   if (readOldestMessage !== undefined && typeof readOldestMessage !== 'function')
     throw invalidSetting('readOldestMessage', 'must be a function')
   for (const [n, consumer] of consumers.entries()) checkConsumer(`consumers[${n}]`, consumer)
+
   return { ...system, clock, ...(workerSources && { workerSources }) }
 }
 

@@ -8,6 +8,7 @@ export function createTally(): Tally {
   const handlers = new Map<string, Map<string, number>>()
   const sorted = <Value>(map: ReadonlyMap<string, Value>): [string, Value][] =>
     [...map].sort(([a], [b]) => (a < b ? -1 : 1))
+
   return {
     add: (handler, state, events = 1) => {
       if (events === 0) return

@@ -54,10 +54,12 @@ export function mergeAlike(unchecked: readonly string[]): readonly string[] {
       merged.push({ words, names: [] })
       continue
     }
+
     const [at = 0] = differences(alike.words)
     alike.at = at
     alike.names.push(words[at] ?? '')
   }
+
   return merged.map(({ words, at, names }) =>
     words.map((word, n) => (n === at ? [word, ...names].join(', ') : word)).join(''),
   )

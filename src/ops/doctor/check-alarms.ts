@@ -44,6 +44,7 @@ function findMissing({ names, consumers, alarms, outboxTable: table }: Deploymen
   const { outboxTable } = names
   const has = (metric: string, of: string): boolean =>
     alarms.some((alarm) => alarm.metric === metric && alarm.of.includes(of))
+
   const wanted: readonly ExpectedAlarm[] = [
     ...(outboxTable === undefined
       ? []
@@ -57,6 +58,7 @@ function findMissing({ names, consumers, alarms, outboxTable: table }: Deploymen
         ]),
     ...consumers.flatMap(consumerAlarms),
   ]
+
   return wanted
     .filter(({ metric, of }) => !has(metric, of))
     .map(({ metric, of, unseen, advice }) => ({
@@ -94,6 +96,7 @@ function findSilent(alarms: readonly AlarmFacts[]): readonly Finding[] {
   const unheard = [...byMetric.values()].filter((same) => same.every(({ actions }) => actions?.length === 0)).flat()
   const silent = [...new Set(unheard.map(({ name }) => name))]
   if (silent.length === 0) return []
+
   return [
     {
       severity: 'warning',
@@ -116,6 +119,7 @@ function checkTopic(topic: TopicFacts): readonly Finding[] {
   const found = (wrong: string, property: string, command: string): Finding => {
     return { severity: 'warning', resource, wrong, effect: NOT_NOTIFIED, property, command }
   }
+
   if ('error' in topic)
     return topic.error.startsWith('NotFound')
       ? [found('does not exist', 'alarms: { topic }', 'deploy the stack with a topic that exists')]
@@ -126,6 +130,7 @@ function checkTopic(topic: TopicFacts): readonly Finding[] {
             advice: 'allow sns:GetTopicAttributes on it, then try again',
           }),
         ]
+
   const findings: Finding[] = []
   if (topic.subscriptions === 0) {
     const command = 'subscribe your address to it in the SNS console, then confirm the mail'
@@ -133,13 +138,16 @@ function checkTopic(topic: TopicFacts): readonly Finding[] {
     // publish to, is a real problem.
     findings.push({ ...found('has no confirmed subscription', 'topic.addSubscription', command), advice: true })
   }
+
   if (!topic.allowsAlarms) {
     const command = 'allow sns:Publish for cloudwatch.amazonaws.com in its policy'
     findings.push(found('has a policy that does not let CloudWatch publish', 'topic.addToResourcePolicy', command))
   }
+
   if (topic.key?.endsWith('alias/aws/sns')) {
     const command = 'use your own key, and allow kms:Decrypt and kms:GenerateDataKey* for cloudwatch.amazonaws.com'
     findings.push(found('has the key alias/aws/sns, which CloudWatch cannot use', 'masterKey of the topic', command))
   }
+
   return findings
 }

@@ -36,8 +36,10 @@ export function checkConcurrency(deployment: Deployment): readonly Finding[] {
       isIdle: queue?.messages === 0,
     })),
   ]
+
   const stopped = functions.flatMap(({ title, name, effect, ownFunction, isIdle }): Finding[] => {
     if (name === undefined || !reservations.some((one) => one.name === name && one.reserved === 0)) return []
+
     const shell = `aws lambda delete-function-concurrency --function-name ${shellQuote(withoutQualifier(name))}`
     return [
       {
@@ -54,6 +56,7 @@ export function checkConcurrency(deployment: Deployment): readonly Finding[] {
       },
     ]
   })
+
   return [...stopped, ...unread(reservations)]
 }
 
@@ -64,6 +67,7 @@ export function checkConcurrency(deployment: Deployment): readonly Finding[] {
 export function checkReservation({ name, handlerName }: ConsumerFacts, deployment: Deployment): readonly Finding[] {
   const reserved = deployment.reservations?.find((one) => one.name === handlerName)?.reserved
   if (handlerName === undefined || reserved === undefined) return []
+
   // All versions and aliases share the reservation, and a queue's mappings can include those of other functions.
   const mappings = deployment.consumers.flatMap((consumer) =>
     consumer.mappings.filter(
@@ -74,6 +78,7 @@ export function checkReservation({ name, handlerName }: ConsumerFacts, deploymen
   const maxima = new Map(readers.map(({ id, maxConcurrency }) => [id, maxConcurrency]))
   const short = describeShortReservation(reserved, [...maxima.values()])
   if (short === undefined) return []
+
   return [
     {
       severity: 'warning',

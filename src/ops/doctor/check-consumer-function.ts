@@ -9,9 +9,11 @@ import type { ConsumerFacts, Finding } from './deployment.ts'
 export function checkConsumerFunction(consumer: ConsumerFacts): readonly Finding[] {
   const { name, handlerName, handler, timeLimit, ownFunction, mappings, queue } = consumer
   if (handler === undefined) return []
+
   const advise = (finding: Pick<Finding, 'wrong' | 'effect' | 'property' | 'command' | 'note'>): Finding => {
     return { severity: 'warning', advice: true, resource: `consumer ${name} (${handlerName})`, ...finding }
   }
+
   const findings: Finding[] = []
   if (describeShortTimeout(timeLimit, handler.timeoutSeconds) !== undefined)
     findings.push(
@@ -22,6 +24,7 @@ export function checkConsumerFunction(consumer: ConsumerFacts): readonly Finding
         command: 'give the function a longer timeout, or lower the limit',
       }),
     )
+
   if (handler.onManagedInstances)
     findings.push(
       advise({
@@ -32,8 +35,10 @@ export function checkConsumerFunction(consumer: ConsumerFacts): readonly Finding
         command: 'pass ctx.signal to every call of your handlers, or use a function without a capacity provider',
       }),
     )
+
   const { environment, environmentError } = handler
   if (environmentError !== undefined) return findings
+
   const property = 'environment of the function'
   if (ownFunction && consumerSettingsIn(environment) === undefined && !environment[VARIABLES.ledgerTable])
     findings.push(
@@ -44,6 +49,7 @@ export function checkConsumerFunction(consumer: ConsumerFacts): readonly Finding
         command: 'set that variable to the output of the stack whose name ends with Settings',
       }),
     )
+
   // The `batchItemFailures` variable makes the consumer return failed messages instead of throwing. Recommend it only
   // if every event source mapping has `ReportBatchItemFailures`. Without that setting, Lambda would delete the failed
   // messages.
@@ -59,5 +65,6 @@ export function checkConsumerFunction(consumer: ConsumerFacts): readonly Finding
         command: `where you deploy the function, set both ReportBatchItemFailures and ${VARIABLES.batchItemFailures}=true. The variable alone loses events`,
       }),
     )
+
   return findings
 }

@@ -43,6 +43,7 @@ export function checkDeployment(deployment: Deployment): readonly Finding[] {
     ...checkAlarms(deployment),
     ...(deployment.unchecked ?? []).map(uncheckedFinding),
   ]
+
   return findings.sort((a, b) => Number(a.severity === 'warning') - Number(b.severity === 'warning'))
 }
 
@@ -52,6 +53,7 @@ export function checkDeployment(deployment: Deployment): readonly Finding[] {
  */
 function whereDeployed({ ownFunction }: ConsumerFacts, findings: readonly Finding[]): readonly Finding[] {
   if (!ownFunction) return findings
+
   return findings.map((finding) => {
     const { command, shell } = finding
     const inPlace = command === shell ? `change it in ${OWN_TOOL}. This lasts only until its next deployment: ` : ''
@@ -122,14 +124,17 @@ type FunctionToCheck = {
 
 function checkFunction({ title, name, facts, expected, now }: FunctionToCheck): readonly Finding[] {
   if (name === undefined) return []
+
   const resource = `${title} (${name})`
   if (facts === undefined)
     return [missingFinding(resource, 'Its events are not processed.', 'TransactionalOutbox, OutboxConsumer.handler')]
+
   if (facts.environmentError !== undefined) {
     const advice = 'allow kms:Decrypt on the key of its variables, then try again'
     const unread = uncheckedFinding({ resource: `environment of ${resource}`, reason: facts.environmentError, advice })
     return [unread, ...checkRuntime(resource, facts, now)]
   }
+
   // Report only variables with a wrong value. A missing variable is fine, because a consumer can set its table and
   // queue names in code.
   const wrong = Object.keys(expected).filter(
@@ -156,6 +161,7 @@ function checkRuntime(resource: string, { name, runtime }: FunctionFacts, now: n
   const major = Number(NODE.exec(runtime)?.[1] ?? Number.NaN)
   const end = DEPRECATED[runtime] ?? (major < 20 ? 0 : Number.POSITIVE_INFINITY)
   if (now < end) return []
+
   return [
     {
       severity: 'warning',
@@ -173,6 +179,7 @@ function checkRuntime(resource: string, { name, runtime }: FunctionFacts, now: n
 
 function checkSweeps({ names, sweptAt, now }: Deployment): readonly Finding[] {
   if (sweptAt !== undefined && now - sweptAt <= SWEEPER_LATE_MS) return []
+
   return [
     {
       severity: 'error',

@@ -36,6 +36,7 @@ export function checkFilters(
   const added = found.map(regionsIn).find((names) => names.includes(region)) ?? []
   const takenOver = texts(parse(relay?.environment[VARIABLES.takeOverRegions]))
   const regions = [...new Set([region, ...added, ...takenOver])]
+
   const [pending] = streamFilters({ regions, wakeUps: false, globalTable: false })
   const [withTimers, replaced] = streamFilters({ regions, wakeUps: true, globalTable: true })
   const count = (pattern: unknown): number =>
@@ -43,12 +44,14 @@ export function checkFilters(
   const wakeUps = count(withTimers) > 0 || Boolean(relay?.environment[VARIABLES.wakeUpQueueUrl])
   const globalTable = count(replaced) > 0 || outboxTable?.hasReplicas === true
   const inserts = count(pending) + count(withTimers)
+
   const faultOf = (): Fault | undefined => {
     if (found.length === 0) return FAULTS.none
     if (inserts === 0 || inserts + count(replaced) < found.length) return FAULTS.other
     if (globalTable && count(replaced) === 0) return FAULTS.replaced
     return wakeUps && count(withTimers) === 0 ? FAULTS.timers : undefined
   }
+
   return { fault: faultOf(), patterns: streamFilters({ regions, wakeUps, globalTable }) }
 }
 

@@ -43,13 +43,17 @@ function checkQueue(
   const found = (severity: Finding['severity'], wrong: string, effect: string): readonly Finding[] => [
     { severity, ...(severity === 'warning' && { advice: true }), resource, wrong, effect, property: PROPERTY, command },
   ]
+
   const url = relay?.environment[variable]
   if (!url) return found('warning', 'is not set', without)
+
   const queue = hintQueues?.find((one) => one.url === url)
   if (queue === undefined) return [missingFinding(resource, without, PROPERTY)]
   if (queue.fifo !== fifo) return found('error', 'is of the wrong kind', 'The relay does not start.')
+
   const mapping = relayMappings.find(({ sourceArn }) => sourceArn === queue.arn)
   if (mapping === undefined) return [missingFinding(`mapping for ${name}`, unread, PROPERTY)]
+
   const isShared =
     sweeper === undefined || sweeper.environmentError !== undefined || sweeper.environment[variable] === url
   return [

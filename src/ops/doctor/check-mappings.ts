@@ -33,8 +33,10 @@ export function checkRelayMapping(deployment: Deployment): readonly Finding[] {
   const stream = outboxTable?.streamArn
   // If the table has no stream, there is no mapping to check. `checkOutboxTable` reports the missing stream.
   if (stream === undefined || names.relay === undefined) return []
+
   const current = relayMappings.find(({ sourceArn }) => sourceArn === stream)
   if (current === undefined) return [noStreamMapping(names.relay, stream, relayMappings)]
+
   const resource = `mapping of the relay (${current.id})`
   const { retries = -1, maxAgeSeconds = -1, bisects, filters } = current
   const settings: readonly Setting[] = [
@@ -62,6 +64,7 @@ export function checkRelayMapping(deployment: Deployment): readonly Finding[] {
     },
     filterSetting(deployment, filters),
   ]
+
   return [...findWrong(resource, current.id, settings), ...checkStart(resource, current)]
 }
 
@@ -69,16 +72,19 @@ export function checkRelayMapping(deployment: Deployment): readonly Finding[] {
 export function checkQueueMappings(consumer: ConsumerFacts): readonly Finding[] {
   const { name, handlerName, handler, ownFunction, queue, mappings } = consumer
   if (queue === undefined || (handlerName === undefined && !ownFunction)) return []
+
   const [first, ...others] = mappings.filter(({ sourceArn }) => sourceArn === queue.arn)
   if (first === undefined) {
     const finding = missingFinding(`mapping of consumer ${name}`, NOT_HANDLED, 'OutboxConsumer.handler')
     return [ownFunction ? { ...finding, command: `deploy its function, with the event source ${queue.arn}` } : finding]
   }
+
   const effectOf = (mapping: MappingFacts): string => {
     if (mapping !== first || handler === undefined || handler.environmentError !== undefined)
       return ownFunction ? MAY_DELETE : DELETES
     return trustsMapping(handler.environment) ? DELETES : THROWS
   }
+
   return [first, ...others.filter(isEnabled)].flatMap((mapping) => {
     const resource = `mapping of consumer ${name} (${mapping.id})`
     const settings = commonSettings(mapping, `${NOT_HANDLED} ${MAY_BE_MOVING}`, effectOf(mapping))
@@ -97,6 +103,7 @@ export function checkQueueMappings(consumer: ConsumerFacts): readonly Finding[] 
  */
 function checkNoFilter(resource: string, { id, filters }: MappingFacts, isError = false): readonly Finding[] {
   if (filters.length === 0) return []
+
   return [
     {
       ...(isError ? { severity: 'error' } : { severity: 'warning', advice: true }),
@@ -144,6 +151,7 @@ function noStreamMapping(relay: string, stream: string, mappings: readonly Mappi
 
 function checkStart(resource: string, { id, startingPosition }: MappingFacts): readonly Finding[] {
   if (startingPosition === 'TRIM_HORIZON') return []
+
   return [
     {
       severity: 'warning',

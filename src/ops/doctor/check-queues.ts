@@ -30,6 +30,7 @@ export function checkQueues(consumer: ConsumerFacts): readonly Finding[] {
       missingFinding(resource, 'An event that fails for good blocks its group.', 'OutboxConsumer.deadLetterQueue'),
     ]
   }
+
   return [
     ...checkKind(consumer.name, queue, deadLetterQueue),
     ...[queue, deadLetterQueue].flatMap(checkThroughput),
@@ -58,6 +59,7 @@ function checkKind(consumer: string, queue: QueueFacts, dead: QueueFacts): reado
 function checkThroughput(queue: QueueFacts): readonly Finding[] {
   const { fifo, deduplicationScope, throughputLimit, url } = queue
   if (!fifo || (deduplicationScope === 'messageGroup' && throughputLimit === 'perMessageGroupId')) return []
+
   const attributes = { DeduplicationScope: 'messageGroup', FifoThroughputLimit: 'perMessageGroupId' }
   return [
     queueFinding(url, {
@@ -76,6 +78,7 @@ function checkVisibility({ handler }: ConsumerFacts, queue: QueueFacts): readonl
   const needed = Math.max(sixTimeouts, DEFAULT_VISIBILITY_SECONDS)
   const isLongEnough = visibilitySeconds >= Math.max(sixTimeouts, SHORTEST_VISIBILITY_SECONDS)
   if (visibilitySeconds >= needed || (isLongEnough && (redrive?.maxReceiveCount ?? 0) >= MAX_RECEIVES)) return []
+
   const tooShort = visibilitySeconds < (handler?.timeoutSeconds ?? 0)
   const comparison =
     handler === undefined
@@ -117,6 +120,7 @@ function checkAssumedRetention({ handler }: ConsumerFacts, queue: QueueFacts): r
   const variable = VARIABLES.queueRetentionSeconds
   if (handler === undefined || handler.environmentError !== undefined) return []
   if (Number(handler.environment[variable] ?? MAX_RETENTION_SECONDS) <= queue.retentionSeconds) return []
+
   return [
     {
       severity: 'warning',
@@ -131,6 +135,7 @@ function checkAssumedRetention({ handler }: ConsumerFacts, queue: QueueFacts): r
 
 function checkRedrivePolicy({ url, redrive }: QueueFacts, dead: QueueFacts): readonly Finding[] {
   if (redrive?.targetArn === dead.arn && redrive.maxReceiveCount >= FEW_RECEIVES) return []
+
   const policy = { deadLetterTargetArn: dead.arn, maxReceiveCount: MAX_RECEIVES }
   const wrong =
     redrive === undefined
@@ -160,6 +165,7 @@ function checkLedgerRetention(consumer: ConsumerFacts, queue: QueueFacts, dead: 
   const kept = Number(consumer.handler?.environment['LEDGER_KEEP_DAYS'] ?? LEDGER_DAYS)
   const longest = (queue.retentionSeconds + dead.retentionSeconds) / DAY_SECONDS
   if (kept >= longest) return []
+
   return [
     {
       severity: 'error',

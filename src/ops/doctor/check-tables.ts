@@ -16,6 +16,7 @@ type TitledTable = { readonly name: string; readonly title: string; readonly fac
 export function checkOutboxTable(name: string, facts: TableFacts | undefined): readonly Finding[] {
   const table = { name, title: `outbox table ${name}`, facts }
   if (facts === undefined) return [missingTable(table, 'No event can be saved.', 'TransactionalOutbox.table')]
+
   return [
     ...checkShape(table, facts, OUTBOX_TABLE, 'table'),
     ...checkStream(table, facts),
@@ -33,6 +34,7 @@ export function checkOutboxTable(name: string, facts: TableFacts | undefined): r
 export function checkLedgerTable(name: string, facts: TableFacts | undefined): readonly Finding[] {
   const table = { name, title: `ledger table ${name}`, facts }
   if (facts === undefined) return [missingTable(table, 'The consumer handles no event.', 'OutboxConsumer.ledgerTable')]
+
   return [
     ...checkShape(table, facts, LEDGER_TABLE, 'ledgerTable'),
     // `doctor --fix` does not create a missing GSI. If a CloudFormation stack owns the table, its next deployment would
@@ -65,6 +67,7 @@ function checkShape(
   const { timeToLiveAttribute } = definition
   const keys = wantedKeys(definition)
   const findings: Finding[] = []
+
   if (facts.keys.join() !== keys.join())
     findings.push({
       severity: 'error',
@@ -74,6 +77,7 @@ function checkShape(
       property: `leave out \`${prop}\`, and the construct creates an empty table. The items of this one stay behind`,
       command: 'the keys of a table cannot be changed: create a new table with the command `install`',
     })
+
   if (facts.timeToLive !== timeToLiveAttribute)
     findings.push({
       severity: 'warning',
@@ -90,6 +94,7 @@ function checkShape(
         ? { fix: { kind: 'time-to-live', table: name, attribute: timeToLiveAttribute } as const }
         : {}),
     })
+
   return findings
 }
 
@@ -101,6 +106,7 @@ function describeTimeToLiveRisk(current: string | undefined, wanted: string): st
 function checkStream({ title, name }: TitledTable, { streamArn, streamView }: TableFacts): readonly Finding[] {
   const images = ['NEW_IMAGE', 'NEW_AND_OLD_IMAGES']
   if (streamArn !== undefined && images.includes(streamView ?? '')) return []
+
   return [
     {
       severity: 'error',
@@ -125,6 +131,7 @@ function checkIndex(
   without: Omit<Finding, 'resource' | 'wrong'>,
 ): readonly Finding[] {
   if (index === undefined) return []
+
   const found = indexes.find((one) => one.name === index.name && one.status !== 'DELETING')
   const needs = `it needs the keys ${wantedKeys(index).join(', ')} and the attributes ${index.include.join(', ')}`
   if (found === undefined) return [{ ...without, resource, wrong: `has no index \`${index.name}\`: ${needs}` }]
@@ -132,6 +139,7 @@ function checkIndex(
     const command = `make sure that no code of yours reads this index, and delete it. Then: ${without.command}`
     return [{ ...without, resource, wrong: `has a wrong index \`${index.name}\`: ${needs}`, command }]
   }
+
   if (found.status !== 'CREATING') return []
   const { shell: _, ...waiting } = without
   return [

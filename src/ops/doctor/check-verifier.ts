@@ -7,6 +7,7 @@ const ADVICE = { severity: 'warning', advice: true } as const
 /** Checks that the verifier's scan can finish in time, while leaving most of each table's read capacity to the app. */
 export function checkVerifier({ verifier, outboxTable, consumers }: Deployment): readonly Finding[] {
   if (verifier === undefined || outboxTable === undefined) return []
+
   const ledgers = new Map(consumers.flatMap(({ ledger }) => (ledger ? [[ledger.name, ledger] as const] : [])))
   return [
     ...checkSize(outboxTable, verifier.passDays),
@@ -38,6 +39,7 @@ function checkCapacity(kind: 'outbox' | 'ledger', { name, load }: TableFacts): r
   const { readCapacity = 0 } = load ?? {}
   const pace = load && paceOf(kind, load)
   if (pace === undefined || pace <= readCapacity * CAPACITY_SHARE) return []
+
   return [
     {
       ...ADVICE,

@@ -56,10 +56,12 @@ export function isMixed(versions: readonly PartVersion[]): boolean {
 
 async function ofSweepers(system: CheckedSystem): Promise<readonly PartVersion[]> {
   if (system.outboxTable === undefined) return []
+
   const part = 'sweeper'
   try {
     const beats = await readHeartbeats(system)
     if (beats.length === 0) return [{ part, unknown: 'no-record' }]
+
     const newest = Math.max(...beats.map(({ at }) => at))
     // Skip sweeper heartbeats that are much older than the newest one. A global table still contains the last heartbeat
     // of a decommissioned Region.
@@ -83,10 +85,12 @@ async function ofLedger(system: CheckedSystem, table: string): Promise<readonly 
     consumers.length === 0
       ? [{ part: 'worker', name: `of table ${table}`, unknown: 'unread', reason }]
       : consumers.map(({ name }) => ({ part: 'consumer', name, unknown: 'unread', reason }))
+
   try {
     const denied = new Set<string>()
     const deployed = await readDeployedConsumers({ ...system, consumers, ledgerTables: [table] }, denied)
     if (denied.size > 0) return unread('AccessDenied')
+
     const isRecent = ({ lastSeen }: SeenVersion): boolean => lastSeen > system.clock.now() - RECENT_MS
     const ofConsumers = deployed.consumers.flatMap(({ name, manifests = [] }): readonly PartVersion[] => {
       const seen = seenVersions(manifests).filter((one, n) => n === 0 || isRecent(one))
@@ -94,6 +98,7 @@ async function ofLedger(system: CheckedSystem, table: string): Promise<readonly 
         ? [{ part: 'consumer', name, unknown: 'no-record' }]
         : seen.map((one) => ({ part: 'consumer', name, ...one }))
     })
+
     // List only the workers (long-running consumers) that have recorded their version recently. A worker does that even
     // when idle, so an old record means that it has stopped.
     const workers = Map.groupBy(
@@ -105,6 +110,7 @@ async function ofLedger(system: CheckedSystem, table: string): Promise<readonly 
         .filter(isRecent)
         .map((one): PartVersion => ({ part: 'worker', name, ...one })),
     )
+
     return [...ofConsumers, ...ofWorkers]
   } catch (error) {
     return unread(errorName(error))

@@ -65,6 +65,7 @@ export async function* walkEffects(
     for await (const { names, writtenBy } of readEffects((await readFromAllLedgers(system, cause)).ledgerEntries))
       yield { id: names.id, names, writtenBy, cause, depth: depth + 1 }
   }
+
   const stack: (Iterator<Step> | AsyncIterator<Step>)[] = [[{ id: first.id, names: first.names, depth: 0 }].values()]
   for (let steps = stack.at(-1); steps !== undefined; steps = stack.at(-1)) {
     const { done, value: step } = await steps.next()
@@ -116,9 +117,11 @@ export async function readCauses(
     const cause = await readEventById(system, effect.names.cause)
     const searched = pagedEntriesOf(cause).length > 0 ? MAX_SEARCHED : Number.POSITIVE_INFINITY
     if ((await hasEffect(cause, effect.id, searched)) === false) break
+
     causes.push(cause)
     effect = cause
   }
+
   return causes
 }
 
@@ -133,6 +136,7 @@ async function linksAhead(path: readonly FoundEvent[], near: number): Promise<Re
     const cause = path[n + 1]
     const [pager, ...others] = cause === undefined ? [] : pagedEntriesOf(cause)
     if (cause === undefined || pager === undefined || (await hasEffect(cause, id, near))) continue
+
     const last = cause.ledgerEntries.find(({ row }) => row?.wrote?.some((one) => one.id === id))
     links.set(cause.id, {
       id,
@@ -140,6 +144,7 @@ async function linksAhead(path: readonly FoundEvent[], near: number): Promise<Re
       ...omitUndefined({ writtenBy: (last ?? (others.length === 0 ? pager : undefined))?.name }),
     })
   }
+
   return links
 }
 
@@ -154,9 +159,11 @@ export async function readChain(
   findProgress: FindProgress,
 ): Promise<Chain | undefined> {
   if (event.names?.cause === undefined && (await readEffects(event.ledgerEntries).next()).done) return undefined
+
   const causes = await readCauses(system, event, Math.floor(pageSize / 2))
   const top = causes.at(-1) ?? event
   const ahead = await linksAhead([event, ...causes], Math.floor(pageSize / 2))
+
   const steps: Step[] = []
   let skip = (page - 1) * pageSize
   let more = false
@@ -166,6 +173,7 @@ export async function readChain(
     if (skip > 0) skip -= 1
     else steps.push(step)
   }
+
   const describe = async ({ names, ...step }: Step): Promise<ChainEvent> =>
     describeInChain(step, step.id === event.id ? event : await readEventById(system, step.id, names), findProgress)
   return { events: await Promise.all(steps.map(describe)), page, more, ...omitUndefined({ earlier: top.names?.cause }) }
@@ -179,6 +187,7 @@ export function describeInChain(step: Omit<Step, 'names'>, found: FoundEvent, fi
     created: row?.summary.created,
     forgotten: forgotten || undefined,
   })
+
   return {
     ...step,
     ...namesOf(names),

@@ -23,19 +23,23 @@ export async function findTimer(
   const checked = checkSystem('show', system)
   const { dynamo, outboxTable } = checked
   if (outboxTable === undefined) throw invalidSetting('outboxTable', 'must be set: timers are stored in it')
+
   const Key = itemKey(timerRowKey({ source: checkName('source', source, 'source'), timer: checkName('timer', timer) }))
   const { Item } = await dynamo.send(new GetItemCommand({ TableName: outboxTable, Key, ConsistentRead: true }))
   const key = Item?.['eventKey']?.S
   if (key === undefined) return undefined
+
   const byKey = { source, key, exact: true }
   const row = await readRow(checked, rowKey({ source, key }))
   const id = Item?.['eventId']?.S
   if (id !== undefined) return row?.summary.id === id ? byKey : { id }
+
   if (row === undefined) {
     // `key` may really be an event id, because an event without a key is stored under its id.
     const { names } = await readEventById(checked, key)
     return names?.source === source && names.key === undefined ? { id: key } : byKey
   }
+
   const decoded = decodeBody(row.body ?? '')
   return decoded.ok && decoded.event.timer !== timer ? 'expired' : byKey
 }

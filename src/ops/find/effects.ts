@@ -63,6 +63,7 @@ export async function walkAllEffects(walk: Walk, causes: readonly LedgerEntry[],
   const ids = new Set<string>()
   const stack = [namedBy(causes)]
   let isCut = false
+
   while (stack.length > 0 && !isCut && !signal?.aborted) {
     const batch: EffectRef[] = []
     for (let top = stack.at(-1); top !== undefined && batch.length < KEYS_PER_READ && !isCut; top = stack.at(-1)) {
@@ -72,9 +73,11 @@ export async function walkAllEffects(walk: Walk, causes: readonly LedgerEntry[],
       else if (ids.size === most) isCut = true
       else if (ids.add(effect.id) && !settled?.has(effect.id)) batch.push(effect)
     }
+
     if (batch.length > 0) stack.push(namedBy(await visit(await readBatch(walk, batch))))
     walk.onProgress?.(ids.size)
   }
+
   return { ids, isWhole: stack.length === 0 && !isCut }
 }
 
@@ -105,6 +108,7 @@ async function readBatch(
     readInLedgers(keys),
     readRowsWithoutData(system, withOwed ? batch.map(({ id, names }) => rowKeyOf(id, names)) : []),
   ])
+
   // Match outbox rows to events by event id, not by row key. Once an event's row has expired, another event can reuse
   // its key.
   const rowsById = new Map(rows.map((row) => [row.summary.id, row]))
@@ -114,6 +118,7 @@ async function readBatch(
     const known = joinLedgers(tombstones.flatMap((ofLedger) => ofLedger.get(id) ?? []))
     return { ...known, id, names, row: rowsById.get(id), ledgerEntries: ledgerEntries.get(id) ?? [] }
   })
+
   const unhandled = await readInLedgers(effects.flatMap((effect) => keysOfNoHandler(recipients, effect)))
   return effects.map((effect) => ({
     ...effect,
@@ -159,14 +164,17 @@ export async function readTree(
 ): Promise<ReadonlySet<string>> {
   const [recipients, { ledgerEntries }] = await Promise.all([readRecipients(system), readFromAllLedgers(system, id)])
   for (const consumer of deniedAmong(recipients)) unchecked.add(deniedText(consumer))
+
   const walk = { ...progress, system, recipients, withOwed: false }
   const { ids } = await walkAllEffects(walk, ledgerEntries, (effects) =>
     effects.flatMap((effect) => effect.ledgerEntries),
   )
+
   if (ledgerEntries.length === 0)
     unchecked.add(`the effects of ${shellQuote(id)}: no ledger knows this id. It is wrong, not started, or has expired`)
   for (const { name, nextVersion } of ids.size === 0 ? [] : recipients.all)
     if (nextVersion === undefined)
       unchecked.add(`what ${name} has written for effects: it has never stored its handlers`)
+
   return new Set([id, ...ids])
 }

@@ -57,6 +57,7 @@ export function checkRef(owner: string, ref: EventRef): void {
       ? ({ source: true, key: true, exact: true } as const)
       : ({ source: true, group: true, sequence: true } as const)
   checkOptions(owner, ref, id === undefined ? named : { id: true })
+
   const isPlace = isText(group) && Number.isSafeInteger(sequence) && sequence >= 0
   if (!isText(id) && !(isText(source) && (isText(key) || isPlace)))
     throw invalidSetting(owner, 'must be an event id, a source and a key, or a source, a group and a sequence')
@@ -126,6 +127,7 @@ const AMBIGUOUS = ['have this name', 'Use an id, or --key, or --group with --seq
  */
 export async function findEvent(system: CheckedSystem, ref: EventRef, search: Search): Promise<FoundEvent | undefined> {
   if ('id' in ref) return findById(system, ref.id, search)
+
   const readings = readingsOf(ref)
   const found = (await Promise.all(readings.map((names) => findByNames(system, names, search)))).flat()
   if (found.length === 0) {
@@ -136,6 +138,7 @@ export async function findEvent(system: CheckedSystem, ref: EventRef, search: Se
     )
     return id === undefined ? undefined : { ...(await readEventById(system, id, namesIn(copies))), copies }
   }
+
   onlyId(found, ...AMBIGUOUS)
   const [event] = found
   return event?.needsScan ? findById(system, event.id, search) : event
@@ -212,6 +215,7 @@ function isRowOf(row: FoundRow, id: string, names: EventNames | undefined): bool
 async function findById(system: CheckedSystem, id: string, search: Search): Promise<FoundEvent> {
   let event = await readEventById(system, id)
   if (event.row !== undefined) return event
+
   const fits = (row: FoundRow | undefined): row is FoundRow => row !== undefined && isRowOf(row, id, event.names)
   const mayFit = (row: { readonly id?: string }): boolean =>
     row.id === undefined || row.id === id || id.endsWith(`/${row.id}`)
@@ -219,6 +223,7 @@ async function findById(system: CheckedSystem, id: string, search: Search): Prom
   let rows: readonly FoundRow[] | undefined = (
     await Promise.all(indexed.filter(mayFit).map((key) => readRow(system, key)))
   ).filter(fits)
+
   // Reading the outbox row needs the event's source and key. Ledger rows from older releases lack them, so look for the
   // event's message in the DLQs, which has them.
   const mayHaveCopy =
@@ -228,6 +233,7 @@ async function findById(system: CheckedSystem, id: string, search: Search): Prom
     event = { ...(await readEventById(system, id, namesIn(copies))), copies }
     if (event.row !== undefined) return event
   }
+
   if (rows.length === 0) rows = await scanForRow(system, event, search)
   const found = await Promise.all((rows ?? []).map((row) => eventOfRow(system, row)))
   onlyId(
@@ -235,6 +241,7 @@ async function findById(system: CheckedSystem, id: string, search: Search): Prom
     'have this id',
     'Use source and key',
   )
+
   if (found[0] === undefined) return { ...event, needsScan: rows === undefined }
   return event.ledgerEntries.length === 0
     ? found[0]
@@ -258,6 +265,7 @@ async function scanForRow(
     return isRowOf(row, id, names) || (row.body === body && hasUnreadableBody(row))
   }
   const rows = await searchOutbox(system, fits, search)
+
   if (rows?.length === 0 && sawOpaque && body === undefined && ledgerEntries.length > 0)
     search.unchecked.add(
       'rows of other programs, which only `decode` can read: if the event came from one, use the id of that row too',

@@ -39,6 +39,7 @@ export async function findEvents(
   const spellings = texts.flatMap(splitIds).map(idsMeantBy)
   const lookups: readonly Lookup[] = [...new Map(spellings.map((ids) => [ids.join('\n'), { ids }])).values()]
   const unknown = (): readonly Lookup[] => lookups.filter(({ event }) => event === undefined)
+
   let read = 0
   const readEach = async (
     some: readonly Lookup[],
@@ -64,6 +65,7 @@ export async function findEvents(
     const key = keys.get(id)
     const row = key && (await readRow(system, key))
     if (row === undefined || !idsOfRow(row).includes(id)) return undefined
+
     const event = await eventOfRow(system, row)
     return known === undefined ? event : { ...known, names: known.names ?? event.names, row }
   })
@@ -97,6 +99,7 @@ async function searchRowKeys(
 ): Promise<Pick<FoundEvents, 'needsScan' | 'sources'> & { readonly keys: ReadonlyMap<string, RowKey> }> {
   const sources = new Set<string>()
   if (ids.size === 0 || system.outboxTable === undefined) return { keys: new Map(), needsScan: false, sources }
+
   const matches: (readonly [id: string, key: RowKey])[] = []
   const add = (id: string, { pk, sk }: RowKey): void => void (ids.has(id) && matches.push([id, { pk, sk }]))
   const noteKey = (row: FoundRow): false => {
@@ -105,13 +108,16 @@ async function searchRowKeys(
     if (ids.has(source)) sources.add(source)
     return false
   }
+
   const needsScan = (await searchOutbox(system, noteKey, search)) === undefined
   search.signal?.throwIfAborted()
   if (needsScan)
     for (const row of await searchIndex(system, ({ id }) => id === undefined || ids.has(id))) add(row.id, row)
+
   for (const [id, same] of Map.groupBy(matches, ([id]) => id)) {
     const rows = same.map(([, { pk, sk }]) => ({ id: `${pk} ${sk}` }))
     onlyId(rows, `have the id ${shellQuote(id)}`, 'Use source and key')
   }
+
   return { keys: new Map(matches), needsScan, sources }
 }

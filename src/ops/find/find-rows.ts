@@ -31,6 +31,7 @@ export async function findRows(
 ): Promise<readonly RowLocation[]> {
   const ids = refs.flatMap((ref) => ('id' in ref ? ref.id : []))
   const known = likely === undefined ? undefined : await readInBatches(system, ids, likely)
+
   const places: RowLocation[] = refs.map(() => 'not-found')
   const unknown = new Map<number, string>()
   await forEachConcurrently(refs.entries(), CONCURRENCY, async ([n, ref]) => {
@@ -39,11 +40,13 @@ export async function findRows(
       places[n] = await readByName(system, ref)
       return
     }
+
     const { place, needsSearch } = known?.get(ref.id) ?? (await readById(system, ref.id))
     places[n] = place
     if (needsSearch) unknown.set(n, ref.id)
   })
   if (unknown.size === 0 || search.signal?.aborted) return places
+
   const found = await searchIds(system, [...unknown.values()], search)
   for (const [n, id] of unknown) places[n] = found.get(id) ?? places[n] ?? 'not-found'
   return places
@@ -62,6 +65,7 @@ async function readInBatches(
   const keys = ids.filter(isOwnId).flatMap((id) => handlers.map((name) => ({ id, name })))
   const inLedger = await readRows(ledgerNamed(system, consumer.ledgerTable), keys)
   const wanted = new Map(inLedger.flatMap((row) => (row?.event ? [[row.id, rowKeyOf(row.id, row.event)]] : [])))
+
   const rows = await readRowsWithoutData(system, [...wanted.values()])
   // A key can be reused after its row has expired, so the row must still have the same id.
   const stored = new Map(rows.map(({ summary }) => [keyText(summary), summary.id]))
@@ -86,8 +90,10 @@ async function readByName(
 ): Promise<RowLocation> {
   const row = await findRow(system, ref, {})
   if (row !== undefined) return keyIn(row.summary)
+
   const keptId = 'key' in ref ? await readIdFromKeyRow(system, rowKey({ source: ref.source, key: ref.key })) : undefined
   if (keptId !== undefined) return 'expired'
+
   // A key can begin or end with a space, but usually that was pasted by mistake.
   const key = 'key' in ref ? ref.key.trim() : ''
   return 'key' in ref && key !== '' && key !== ref.key ? readByName(system, { ...ref, key }) : 'not-found'
@@ -103,6 +109,7 @@ async function searchIds(
   const prefixes = [...exact].filter(isIdPrefix)
   const fits = (id: string): boolean => exact.has(id) || prefixes.some((prefix) => id.startsWith(prefix))
   const idsOf = (row: FoundRow): readonly string[] => [row.summary.id, eventIdOf(row)]
+
   const keys = trackKeyClashes(texts)
   const rowFits = (row: FoundRow): boolean => {
     keys.addRow(row)
@@ -112,10 +119,12 @@ async function searchIds(
     keys.addIndexed(row)
     return row.id === undefined || fits(row.id)
   }
+
   const scanned = await searchOutbox(system, rowFits, search)
   const rows: readonly { readonly key: RowKey; readonly ids: readonly string[]; readonly row?: FoundRow }[] =
     scanned?.map((row) => ({ key: keyIn(row.summary), ids: idsOf(row), row })) ??
     (await searchIndex(system, mayFit)).map((row) => ({ key: keyIn(row), ids: [row.id] }))
+
   const find = async (text: string): Promise<RowLocation | undefined> => {
     const spellings = spellingsOf(text)
     const named = rows.filter(({ ids }) => ids.some((id) => spellings.includes(id)))
@@ -128,18 +137,22 @@ async function searchIds(
       )
       return named[0]?.key
     }
+
     const begun = rows.flatMap(({ ids, ...rest }) => {
       const id = ids.find((one) => one.startsWith(prefix))
       return id === undefined ? [] : { id, ...rest }
     })
     onlyId(begun, `have an id that starts with ${prefix}`, 'Use more characters')
     if (begun[0] === undefined) return undefined
+
     const { id, key, row } = begun[0]
     if (keys.isKeyOfOther(text, id)) return 'ambiguous'
     return row && isShortNumber(text) && (await isFinished(system, await eventOfRow(system, row))) ? 'ambiguous' : key
   }
+
   const places = new Map<string, RowLocation | undefined>()
   for (const text of texts) places.set(text, await find(text))
+
   const missed =
     scanned === undefined ? texts.filter((text) => places.get(text) === undefined && !hasColumns(text)).length : 0
   if (missed > 0)

@@ -37,6 +37,7 @@ export async function resolveIds(
   checkBooleans(options, ['scanLedgers'])
   if (!Array.isArray(typed) || !typed.every(isText))
     throw invalidSetting('resolveIds', 'must be given a list of event ids, or of their first characters')
+
   return resolveEach(checked, typed, (text) => resolveId(checked, text, { ...options, unchecked: new Set() }, 'any'))
 }
 
@@ -52,12 +53,14 @@ export async function resolveIdsToChange(
 ): Promise<readonly string[]> {
   const checked = checkSystem('resolveIds', system)
   if (!typed.every(isText)) throw invalidSetting('An id', 'must not be blank')
+
   const ambiguous = new Set<string>()
   const ids = await resolveEach(checked, typed, async (text) => {
     const id = await resolveId(checked, text, { ...options, unchecked: new Set() }, 'unambiguous')
     if (id === undefined) ambiguous.add(text)
     return id
   })
+
   if (ambiguous.size > 0 && (ids.length === 0 || onAmbiguous === undefined))
     throw new OutboxError('INVALID_SETTING', [...ambiguous].map(ambiguousText).join('\n'))
   for (const text of ambiguous) onAmbiguous?.(text)
@@ -140,6 +143,7 @@ async function resolveEach(
     const isOne = parts.length === 1 || (await isInLedger(system, text))
     for (const part of isOne ? [text] : parts) ids.push(await resolve(part))
   }
+
   // Reject blank input, because an empty id list could be mistaken for "no filter".
   if (ids.length === 0 && typed.length > 0) throw invalidSetting('An id', 'must not be blank')
   return ids.filter((id) => id !== undefined)
@@ -171,6 +175,7 @@ async function resolveId(
   const uuid = spellings.find((id) => !mayHaveOtherId({ id }))
   if (uuid !== undefined && isOwnId(uuid)) return uuid
   for (const id of spellings) if (await isInLedger(system, id)) return id
+
   const beginning = prefixes === 'none' ? undefined : spellings.find(isIdPrefix)
   const mayBeKey = (prefixes === 'unless-key' || prefixes === 'unambiguous') && shortPrefixIn(text) !== undefined
   const keys = trackKeyClashes(mayBeKey ? [text] : [])
@@ -185,6 +190,7 @@ async function resolveId(
       (beginning !== undefined && candidate.id.startsWith(beginning))
     )
   }
+
   const ofRow = (row: FoundRow): Match => ({ id: eventIdOf(row), event: { id: row.summary.id }, row })
   const places: (() => Promise<readonly Match[]>)[] = [
     async () => {
@@ -211,11 +217,13 @@ async function resolveId(
       return ((await searchOutbox(system, rowFits, search)) ?? []).map(ofRow)
     },
   ]
+
   const isAmbiguous = async (id: string, matches: readonly Match[], unsearched: typeof places): Promise<boolean> => {
     if (keys.isKeyOfOther(text, id)) return true
     if (matches.some(({ isOpen }) => isOpen)) return false
     const row = matches[0]?.row
     if (!(await isFinished(system, await (row ? eventOfRow(system, row) : readEventById(system, id))))) return false
+
     // The remaining places may have the key, or a dead letter of this event that is only in a DLQ.
     for (const place of unsearched) {
       const more = await ifAllowed(place(), 'keys', new Set())
@@ -224,6 +232,7 @@ async function resolveId(
     }
     return (prefixes === 'unambiguous' && isShortNumber(text)) || keys.isKeyOfOther(text, id)
   }
+
   for (const [n, place] of places.entries()) {
     const found = await place()
     const exact = spellings.map((name) => found.filter(isNamed(name))).find(({ length }) => length > 0) ?? []
@@ -231,6 +240,7 @@ async function resolveId(
     const id = onlyId(found, `have an id that starts with ${beginning}`, 'Use more characters')
     if (id !== undefined) return mayBeKey && (await isAmbiguous(id, found, places.slice(n + 1))) ? undefined : id
   }
+
   if (beginning !== text) return uuid ?? text
   throw new OutboxError(
     'INVALID_SETTING',

@@ -73,6 +73,7 @@ export async function searchOutbox(
   search: SearchOptions,
 ): Promise<readonly FoundRow[] | undefined> {
   if (system.outboxTable === undefined || !(await mayScan(system, search))) return undefined
+
   const { rows } = await scanTable(system, {
     ...search,
     read: scanItems,
@@ -93,6 +94,7 @@ export async function searchLedgers(
   const visit = ({ id, event }: EventCandidate): void => {
     if (fits({ id, event })) found.set(id, { id, event })
   }
+
   let whole = true
   for (const ledger of ledgers(system)) {
     const isWhole = await scanLedger(ledger, visit, { all: scanLedgers, signal })
@@ -100,6 +102,7 @@ export async function searchLedgers(
     for (const list of ['dead', 'retrying'] as const)
       for await (const entry of openEntries(ledger, { list, signal }, isWhole ? new Set() : unchecked)) visit(entry)
   }
+
   return { found: [...found.values()], whole }
 }
 
@@ -118,6 +121,7 @@ export async function searchQueues(
     seen += copies.length
     search.onProgress?.(seen)
   })
+
   if (hidden > 0)
     search.unchecked.add(`${pluralize(hidden, 'message')} in the dead-letter queues: SQS did not show them`)
   return found

@@ -37,6 +37,7 @@ export function trackKeyClashes(texts: readonly string[]): KeyClashTracker {
   const keys = texts.filter((text) => shortPrefixIn(text) !== undefined).flatMap(spellingsOf)
   const owners = new Map<string | undefined, string[]>(keys.map((key) => [key, []]))
   const add = ({ id, event }: EventCandidate): void => void owners.get(event?.key)?.push(id)
+
   return {
     add,
     addIndexed: (row) => add({ id: row.id ?? '', event: rowNames(row) }),

@@ -36,12 +36,15 @@ type BlockCheck = (event: FoundEvent, closed: LedgerRow) => Promise<'blocked' | 
 /** Tells whether another event of the group keeps an event's message in a FIFO queue, even after it was due. */
 export function createBlockCheck(system: CheckedSystem, queue: Queue): BlockCheck {
   const known = new Map<string, Blockers>()
+
   return async (event, closed) => {
     const { source, group, sequence = 0 } = event.names ?? closed.event ?? {}
     if (source === undefined || group === undefined || !isFifo(queue.consumer.queueUrl)) return 'free'
+
     const key = JSON.stringify([source, group, closed.name])
     const blockers = known.get(key) ?? (await readBlockers(system, queue, { source, group }, closed.name))
     known.set(key, blockers)
+
     if (blockers.events.some((one) => one.id !== closed.id && (one.sequence < sequence || mayBeRedriven(closed))))
       return 'blocked'
     const hasMovedOn = sequence > 0 && blockers.lastHandled > sequence && !mayBeRedriven(closed)
@@ -62,6 +65,7 @@ async function readBlockers(system: CheckedSystem, queue: Queue, group: Group, h
   const retrying = listed
     .filter(({ name }) => queue.hasHandler(name))
     .map(({ id, event }) => ({ id, sequence: event?.sequence ?? 0 }))
+
   const found = await ifAllowed(searchGroup(system, queue, group, handler), 'other events', new Set())
   return { isWhole: false, lastHandled: 0, ...found, events: [...retrying, ...(found?.events ?? [])] }
 }
@@ -81,11 +85,13 @@ async function searchGroup(
     sequences.set(id, Number(sk))
     if (sequences.size === MAX_EVENTS) break
   }
+
   const names = [...new Set([handler, ...handlersOf(consumer)])]
   const keys = [...sequences.keys()].flatMap((id) => names.map((name) => ({ id, name })))
   const isQueued = (row: LedgerRow): boolean =>
     isActive(row) ? stateOf(row) !== 'parked' : (messageDue(row) ?? 0) + visibilityMs > system.clock.now()
   const rows = (await readRows(consumer.ledger, keys)).filter((row) => row !== undefined)
+
   const events = rows.filter(isQueued).map(({ id }) => ({ id, sequence: sequences.get(id) ?? 0 }))
   const lastHandled = rows
     .filter((row) => stateOf(row) === 'handled')

@@ -33,6 +33,7 @@ export async function readDeliveries(system: CheckedSystem, events: readonly Fou
     readWiring(system, new Set()),
     ifAllowed(batchRead({ client, tableName, clock }, keys, { ConsistentRead: true }), 'sent', new Set()),
   ])
+
   const sent = new Map<string, SentRecord>()
   for (const item of items) {
     const event = byKey.get(keyText(keyOf(item) ?? { pk: '', sk: '' }))
@@ -44,6 +45,7 @@ export async function readDeliveries(system: CheckedSystem, events: readonly Fou
     const latest = (event?.row.forgotten ?? clock.now()) - (isWhole ? 0 : 1000)
     if (event && mark && mark.at <= latest) sent.set(event.id, mark)
   }
+
   return { ...wiring, sent }
 }
 
@@ -77,6 +79,7 @@ export function wasNotMeantFor(
   const to = sent.get(id)?.to
   if (to === undefined || manifests === undefined) return false
   if (queueUrls.some((url) => to.includes(queueHash(url, row?.summary.region)))) return false
+
   const isDirect = routes && directRoutes(consumer, routes).length > 0
   if (manifests.length === 0) return isDirect ?? true
   return !manifests.some(({ name }) => maySubscribe(consumer, name, { row }))
@@ -93,6 +96,7 @@ export function maySubscribe(
 ): boolean {
   const type = row?.summary.type
   if (hasUnknownTypes) return true
+
   const versions = [...manifests, ...(nextVersion ? [nextVersion] : [])].filter((one) => hasHandler(one, name))
   return (
     type === undefined || versions.length === 0 || versions.some((one) => typesIn(one, name)?.includes(type) ?? true)
@@ -111,8 +115,10 @@ export async function wasDropped(consumer: WiredConsumer, event: FoundEvent, aft
   const { manifests = [], ledger } = consumer
   if (!manifests.some(({ lastSeen }) => lastSeen > after)) return false
   if (manifests.some(({ name }) => maySubscribe(consumer, name, event))) return false
+
   const { source = '', group } = event.row?.summary ?? {}
   if (group === undefined) return true
+
   const unchecked: SkippedChecks = new Set()
   for (const handler of handlersOf(consumer)) {
     const first = await openEntries(ledger, { list: 'retrying', handler, group: { source, group } }, unchecked).next()

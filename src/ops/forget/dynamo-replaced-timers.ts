@@ -21,16 +21,19 @@ export async function findReplacedTimers(
   search: Search,
 ): Promise<readonly FoundEvent[]> {
   if (row === undefined || row.summary.group !== undefined) return []
+
   const pointerKey = pointerKeyOf(row)
   // The timer's name is stored in the row's `body`. If `forget` has already erased the body, only a table scan can tell
   // whether the event belonged to a timer.
   const isNeeded = row.body === undefined || (pointerKey !== undefined && (await mayHaveData(system, pointerKey, row)))
   if (!isNeeded) return []
+
   if (!(await mayScan(system, search))) {
     if (pointerKey !== undefined)
       search.unchecked.add('earlier events of its timer, whose data an older version has kept: --scan finds them')
     return []
   }
+
   const events: FoundEvent[] = []
   for (const key of await scanForReplaced(system, row, search)) {
     const replaced = await readRow(system, key)
@@ -62,6 +65,7 @@ async function scanForReplaced(system: CheckedSystem, row: FoundRow, search: Sea
   const prefix = timerRowKey({ source, timer: '' }).pk
   const timers = new Set([pointerKeyOf(row)?.pk])
   const canceled: { readonly key: RowKey; readonly timer: string }[] = []
+
   await forEachConcurrently(Array(SEGMENTS).keys(), SEGMENTS, async (index) => {
     for await (const items of scanItems(system, { index, total: SEGMENTS })) {
       if (search.signal?.aborted) return
@@ -72,5 +76,6 @@ async function scanForReplaced(system: CheckedSystem, row: FoundRow, search: Sea
       }
     }
   })
+
   return canceled.filter(({ timer }) => timers.has(timer)).map((one) => one.key)
 }

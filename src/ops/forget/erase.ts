@@ -61,7 +61,9 @@ export async function erase(
     (await Promise.all(ids.map((id) => readFromAllLedgers(system, id))))
       .flatMap(({ ledgerEntries }) => ledgerEntries)
       .filter((one) => one.event === undefined || one.event.source === (event.names ?? one.event).source)
+
   for (const ledger of ledgers(system)) await writeTombstone(ledger, event.id, act.at, undelivered)
+
   const letters: DeadLetter[] = []
   let entries = 0
   for (const ledgerEntry of await read()) {
@@ -72,11 +74,13 @@ export async function erase(
     rememberBody(letter, ledgerEntry)
     if (ledgerEntry.parts > 0) letters.push(letter)
   }
+
   // Erase the outbox row last. If `forget` is interrupted and run again, it may need the event id from the row's body
   // to find the ledger rows.
   if (event.names !== undefined && (event.names.group !== undefined || event.row === undefined))
     await forgetKey(system, { id: event.id, ...event.names })
   const summary = await eraseRow(system, event.row?.summary, act, undelivered, retention)
+
   return {
     event: { ...event, row: summary && { summary, body: undefined }, ledgerEntries: await read() },
     entries,
@@ -112,5 +116,6 @@ async function eraseRow(
     if (row.forgotten !== undefined || (await forgetRow(system, row, act, await retention())) === 'written') return row
     row = (await readRow(system, row))?.summary
   }
+
   throw new OutboxError('UNAVAILABLE', 'Other processes kept changing the row. Wait a moment, then try again.')
 }

@@ -143,6 +143,7 @@ export async function forgetAndTrace(
   checkBooleans(options, ['undelivered', 'related', 'dryRun', 'listEvents', 'scanLedgers'])
   checkRef('forget', isGroup(ref) ? { ...ref, sequence: 0 } : ref)
   const checked = checkSystem('forget', system)
+
   const { by, reason, undelivered = false, dryRun, signal } = options
   const act = historyEntry('forget', { by, reason, at: checked.clock.now() })
   const search: Search = { ...options, unchecked: new Set(ledgers(checked).length === 0 ? [NO_LEDGER] : []) }
@@ -154,6 +155,7 @@ export async function forgetAndTrace(
   const events = [...named.filter(exists), ...(options.related ? effects : [])]
   if (options.related && isWhole)
     await reportOrphans(checked, { named: isGroup(ref) ? undefined : named, found: events }, search)
+
   const related = [
     ...causes.filter(hasData).map((event) => ({
       ...summarizeEvent(event),
@@ -164,8 +166,10 @@ export async function forgetAndTrace(
       .filter(hasData)
       .map((event) => ({ ...summarizeEvent(event), relation: 'effect' as const })),
   ]
+
   const open = undelivered || dryRun ? undefined : events.find(isUndelivered)
   if (open !== undefined) throw undeliveredError(events.length === 1 ? 'This event' : `Event ${shellQuote(open.id)}`)
+
   const recipients = events.some(wasRelayed) ? await readRecipients(checked) : undefined
   const queuedFor = findQueued(checked, recipients, events)
 
@@ -175,6 +179,7 @@ export async function forgetAndTrace(
   const unerased = new Map(dryRun ? [] : events.map((event) => [event.id, event]))
   const lettersOf = ({ ledgerEntries }: FoundEvent): readonly DeadLetter[] =>
     ledgerEntries.filter(({ parts }) => parts > 0).map((entry) => storedLetter(checked, entry))
+
   // An error is thrown only after the held groups have been resumed.
   const errors: unknown[] = []
   const defer = (error: unknown): undefined => void errors.push(error)
@@ -184,10 +189,12 @@ export async function forgetAndTrace(
     erased.push(await erase(checked, event, act, undelivered, retention))
     unerased.delete(event.id)
   }).catch(defer)
+
   const after = erased.map(({ event }) => event)
   const goesOn = (): boolean => erased.length > 0 && errors.length === 0 && !signal?.aborted
   const copies = goesOn() ? await eraseCopies(checked, events, erased, search, reused).catch(defer) : undefined
   const queued = goesOn() ? await remnantsInQueues(checked, after).catch(defer) : undefined
+
   const warnings = new Set<string>()
   await resumeHolds(checked, {
     resumption,
@@ -197,6 +204,7 @@ export async function forgetAndTrace(
     unremoved: [...unerased.values()].flatMap(lettersOf),
   }).catch(defer)
   for (const error of errors) if (!wasCutOff(error, signal)) throw error
+
   const unfound = named.filter((event) => !exists(event))
   const remains = [
     ...[...unerased.values()].map((event) => notErased(checked, event)),
@@ -207,6 +215,7 @@ export async function forgetAndTrace(
     ...(queued ?? []),
   ]
   if (signal?.aborted) search.unchecked.add('the rest: the call was aborted')
+
   const isListed =
     isGroup(ref) ||
     options.related ||
@@ -225,6 +234,7 @@ export async function forgetAndTrace(
       unchecked: undefinedIfEmpty(search.unchecked),
     }),
   }
+
   const trace = async (): Promise<readonly UnreachableEvent[]> => {
     if (recipients !== undefined) return findUnreachable(recipients, events)
     if (!events.some(({ row }) => row?.summary.accepted.length)) return []
@@ -232,6 +242,7 @@ export async function forgetAndTrace(
     const read = await readRecipients(checked).catch(() => undefined)
     return read === undefined ? [] : findUnreachable(read, events)
   }
+
   return { report, unerased: new Set(unerased.keys()), trace, warnings: [...warnings] }
 }
 

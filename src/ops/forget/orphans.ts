@@ -49,6 +49,7 @@ export async function reportOrphans(system: CheckedSystem, { named, found }: Sco
   const expiredBefore = system.clock.now() - (await shortestKeep(system))
   const since = named === undefined || named.length === 0 ? 0 : Math.min(...named.map(begin))
   if (since > expiredBefore && named?.every(({ ledgerEntries }) => ledgerEntries.length > 0)) return
+
   const own = new Set(found.map(({ id }) => id))
   const isOrphan = createTracer(system, since, expiredBefore, own)
   const orphans = new Set<string>()
@@ -61,6 +62,7 @@ export async function reportOrphans(system: CheckedSystem, { named, found }: Sco
     search.onProgress?.(seen)
   }
   if (orphans.size === 0) return
+
   const ids = [...orphans].slice(0, NAMED).map(shellQuote).join(', ') + (orphans.size > NAMED ? ', …' : '')
   search.unchecked.add(
     `${pluralize(orphans.size, 'timer or dead letter', 'timers or dead letters')} that a handler wrote (${ids}): the ledger row of a cause has expired or is in another ledger, so such an event may be an effect. Look at each with \`show\` and --data, and forget it by its id`,
@@ -105,11 +107,13 @@ function createTracer(
     const hasPages = ledgerEntries.some(({ row }) => row?.paged)
     return { hasPages, cause: ledgerEntries.find(({ event }) => event)?.event?.cause, at: firstSeen(ledgerEntries) }
   }
+
   const causeAt = (id: string): Promise<Cause | undefined> => {
     const reading = reads.get(id) ?? read(id)
     reads.set(id, reading)
     return reading
   }
+
   return async (first) => {
     let effect = first
     for (let steps = 0; steps < MAX_STEPS && effect.at >= since; steps++) {
@@ -147,6 +151,7 @@ async function* lastingEffects(system: CheckedSystem, since: number, search: Sea
         return [{ id: eventIdOf(row), cause, at: row.summary.created ?? since, isInOutbox: true }]
       })
     }
+
   const lists = ledgers(system).flatMap((ledger) => (['dead', 'retrying'] as const).map((list) => ({ ledger, list })))
   for (const { ledger, list } of lists)
     for await (const { id, event, since: at, row } of openEntries(ledger, { list, signal }, unchecked))

@@ -18,15 +18,18 @@ export function findQueued(
   const queued = new Map<string, readonly string[]>()
   const sent = events.filter(wasRelayed)
   if (recipients === undefined) return queued
+
   let isInDoubt = false
   const findProgress = progressAmong(system, recipients, () => {
     isInDoubt = true
   })
+
   for (const event of sent) {
     isInDoubt = false
     const names = findProgress(event).owedBy.flatMap(({ name, state }) => (state === 'not started' ? name : []))
     const isUnknown = isInDoubt && event.ledgerEntries.length === 0 && event.row !== undefined
     if (names.length > 0 || isUnknown) queued.set(event.id, names)
   }
+
   return queued
 }

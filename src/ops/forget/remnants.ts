@@ -53,6 +53,7 @@ export function* unreachableData(
       yield 'the redriven message: it has a new id, so use the one in `dead-letters` or in the consumer’s log too'
     return
   }
+
   if (row?.summary.state === 'relayed' && hasUnreadableBody(row))
     yield 'its dead letters: only `decode` can read this row, so use the id in the consumer’s log too'
   if (row?.summary.state === 'dead' && row.summary.origin !== undefined && ledgerTables === undefined)
@@ -101,6 +102,7 @@ export function remnantsInRelay(
   { id, row }: FoundEvent,
 ): readonly Remnant[] {
   if (row?.summary.state !== 'pending') return []
+
   const now = clock.now()
   const { forgotten = now, created = forgotten } = row.summary
   const lastRead = Math.max(forgotten, Math.min(created, forgotten) + GRACE_MS)
@@ -125,11 +127,13 @@ export async function eraseCopies(
   const tags = new Set(letters.map(({ tag }) => tag))
   const stored = await readStoredLetters(system, { ...search, unchecked: new Set() })
   const named = found.flatMap(({ ledgerEntries }) => ledgerEntries)
+
   const remains: Remnant[] = []
   const remain = async (queueUrl: string, since: number, text: string, id?: string): Promise<void> => {
     const until = since + (await retentionOf(system, queueUrl))
     remains.push({ where: 'dead-letter queue', name: queueName(queueUrl), text, until, ...omitUndefined({ id }) })
   }
+
   let messages = 0
   let seen = 0
   const { queues } = await eachCopy(
@@ -144,6 +148,7 @@ export async function eraseCopies(
         if (gone.includes(copy)) messages += 1
         else await remain(queueUrl, since, 'SQS did not delete its copy. Run `forget` again', id)
       }
+
       const missed = copies.filter((copy) => copy.kind !== 'resolved' && !own.includes(copy))
       for (const { id, item } of missed.map(({ letter }) => letter))
         if (reused !== undefined && hasNames({ id, event: item }, reused))
@@ -153,10 +158,12 @@ export async function eraseCopies(
             `it has the same ${'key' in reused ? 'key' : 'sequence'}. Forget it by its id`,
             id,
           )
+
       seen += copies.length
       search.onProgress?.(seen)
     },
   )
+
   const allIds = new Set(found.flatMap(idsOf))
   for (const { queueUrl, hidden, unseen, leave } of queues) {
     await leave(letters)
@@ -174,6 +181,7 @@ export async function eraseCopies(
         `SQS did not show ${pluralize(hidden, 'message')}, so a copy may be there. Resolve the other dead letters, then run \`forget\` again`,
       )
   }
+
   return { messages, remains }
 }
 
@@ -208,6 +216,7 @@ function lastSent({ row, ledgerEntries }: FoundEvent, keeps: readonly number[], 
   // accept.
   if (row?.summary.state === 'dead') return Math.max((row.summary.due ?? 0) - GRACE_MS, ...closed)
   if (row?.summary.state !== 'relayed') return Math.max(0, ...closed)
+
   const { due = 0, expires = 0, forgotten = 0 } = row.summary
   // Use the later of two estimates of the send time:
   // - `due`, the time at which the sweeper would have picked up the row, minus the sweeper's fixed delay (`GRACE_MS`).
@@ -254,6 +263,7 @@ async function inQueue(
   const seemsEmpty = visible + inFlight === 0 && unread === undefined
   const suspects = seemsEmpty ? all.filter((event) => lastSent(event, keeps, now) > now - COUNT_LAG_MS) : all
   if (suspects.length === 0) return []
+
   const { retentionMs = LONGEST_RETENTION_MS, visibilityMs = 0 } = (await readQueueTimes(system.sqs, queueUrl)) ?? {}
   const { ledger } = consumer
   const ownerOf = (one: HandlerClue): ConsumerResources | undefined => findOwner(deliveries, one)
@@ -263,10 +273,12 @@ async function inQueue(
   const isFlowing = visible === 0 && unread === undefined && pauses.length === 0
   const hasHandler = (name: string): boolean => ownerOf({ name, ledger }) === consumer
   const checkBlock = createBlockCheck(system, { consumer, visibilityMs, hasHandler })
+
   const judge = async (event: FoundEvent): Promise<Remnant[]> => {
     const { id, row, ledgerEntries } = event
     const place = { where: 'queue', name: queueName(queueUrl), id } as const
     const rows = ledgerEntries.flatMap((one) => (ownerOf(one) === consumer ? (one.row ?? []) : []))
+
     const ended = rows.find((one) => {
       const due = messageDue(one)
       return due !== undefined && now < (isFlowing ? due + visibilityMs : one.changed + retentionMs)
@@ -279,11 +291,13 @@ async function inQueue(
           until: ended.changed + retentionMs,
         },
       ]
+
     const closed = rows.find((one) => messageDue(one) !== undefined && now < one.changed + retentionMs)
     if (closed !== undefined) {
       const block = await checkBlock(event, closed)
       if (block !== 'free') return [{ ...place, text: BLOCKED[block], until: closed.changed + retentionMs }]
     }
+
     // Normally, any ledger row shows that the consumer has received the message. But the message can still be queued
     // for a handler that has no row yet: a paused handler, or the new handler after `redrive --as`. Collect those
     // handlers.
@@ -297,6 +311,7 @@ async function inQueue(
       ...rows.flatMap(({ movedTo }) => movedTo ?? []),
     ]
     const isReached = rows.length > 0 && awaited.every((name) => rows.some((one) => selectsHandler(name, one.name)))
+
     const {
       state = 'relayed',
       accepted = [],
@@ -309,12 +324,15 @@ async function inQueue(
     if (isReached || until < now || !mayBeSent) return []
     if (rows.length === 0 && wentElsewhere(deliveries, consumer, event)) return []
     if (rows.length === 0 && seemsEmpty && wasNotMeantFor(deliveries, consumer, event)) return []
+
     const sentAt = deliveries.sent.get(id)?.at ?? lastSent(event, keeps, now)
     if (isFlowing && state === 'relayed' && (await wasDropped(consumer, event, sentAt + visibilityMs))) return []
+
     return [
       { ...place, text: seemsEmpty ? uncountedText(consumer) : unhandledText(consumer, ledgerEntries, ownerOf), until },
     ]
   }
+
   const remains: Remnant[] = []
   for (const event of suspects) remains.push(...(await judge(event)))
   return remains
@@ -374,5 +392,6 @@ export async function remnantsInEffects(
         text: 'its row is not in this outbox. Forget it there, with --system',
       })
   }
+
   return remains
 }

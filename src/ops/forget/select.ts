@@ -45,6 +45,7 @@ export async function findNamed(system: CheckedSystem, ref: EventRef | GroupRef,
   if (isGroup(ref)) return findGroup(system, ref, search)
   const event = await findEvent(system, ref, search)
   if (event === undefined) return { events: [], isWhole: true }
+
   const reused = reusableNames(ref, event)
   const earlier = reused && (await findOlder(system, reused, [event], search))
   const replaced = await findReplacedTimers(system, event, search)
@@ -60,6 +61,7 @@ export async function findNamed(system: CheckedSystem, ref: EventRef | GroupRef,
 function reusableNames(ref: EventRef, { names }: FoundEvent): RowNames | undefined {
   if ('id' in ref) return undefined
   if (!('key' in ref)) return ref
+
   const { source, key } = ref
   const { group, sequence } = names ?? {}
   // `ref.key` may really be a group and a sequence number, such as `orders 7`.
@@ -83,6 +85,7 @@ async function findGroup(system: CheckedSystem, group: GroupRef, search: Search)
     if (event !== undefined) events.set(event.id, withoutBody(event))
     search.onProgress?.(events.size)
   }
+
   const older = await findOlder(system, group, [...events.values()], search)
   if (!older.isWhole)
     search.unchecked.add(
@@ -104,13 +107,16 @@ async function findOlder(
   const ids = new Set(known.flatMap(({ id, ledgerEntries }) => [id, ...ledgerEntries.map((one) => one.id)]))
   const events = new Map<string, FoundEvent>()
   const fits = (one: EventCandidate): boolean => hasNames(one, names) && !ids.has(one.id) && !events.has(one.id)
+
   const { found, whole } = await searchLedgers(system, fits, search)
   for (const { id } of found) events.set(id, await readEventById(system, id))
+
   // When forgetting a single event, skip the slow DLQ search if SQS reports that the DLQs are empty. If that count is
   // stale and a message is missed, `eraseCopies` finds it later and warns about it.
   const mayHaveCopies = (names.key ?? names.sequence) === undefined || (await hasDeadLetters(system))
   for (const copy of mayHaveCopies ? await searchQueues(system, fits, search) : [])
     events.set(copy.letter.id, { ...(await readEventById(system, copy.letter.id)), copies: [copy] })
+
   return { events: [...events.values()], isWhole: whole }
 }
 
@@ -144,6 +150,7 @@ export async function findRelated(
       onProgress?.(seen.size)
     }
   }
+
   const causes = new Map<string, FoundEvent>()
   const shared = new Set<string>()
   for (const event of named.filter(({ names }) => !seen.has(names?.cause ?? ''))) {
@@ -154,6 +161,7 @@ export async function findRelated(
       effect = cause
     }
   }
+
   return { causes: [...causes.values()], effects, shared }
 }
 

@@ -50,6 +50,7 @@ export function summarizeEvent(event: FoundEvent, queuedFor?: readonly string[])
     row?.summary.state === 'dead' ||
     onlyCopied.length > 0 ||
     ledgerEntries.some((one) => one.row === undefined || isGivenUp(one.row))
+
   return {
     id,
     ...namesOf(names),

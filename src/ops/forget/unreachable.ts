@@ -16,9 +16,11 @@ export type UnreachableEvent = {
 export function findUnreachable(recipients: Recipients, events: readonly FoundEvent[]): readonly UnreachableEvent[] {
   const sent = new Map(events.flatMap(({ id, row }) => (row?.sent === undefined ? [] : [[id, row.sent] as const])))
   const deliveries: Deliveries = { ...recipients, consumers: recipients.all, sent }
+
   return events.flatMap((event) => {
     const destinations = foreignDestinations(recipients, event)
     if (destinations.length === 0) return []
+
     const mayReachConsumer = recipients.all.some(
       (consumer) => !wentElsewhere(deliveries, consumer, event) && !wasNotMeantFor(deliveries, consumer, event),
     )
@@ -31,6 +33,7 @@ function foreignDestinations({ routes = [], of }: Recipients, { row }: FoundEven
   const { state, origin, region, accepted } = row.summary
   // In a row for workers, `accepted` lists handlers.
   if (state === 'worker' || origin !== undefined) return []
+
   const routed = routes.flatMap(({ to }) => to).map((one) => ({ ...one, hash: destinationHash(one, region) }))
   const isForeign = (hash: string): boolean =>
     of(hash, region).length === 0 && !routed.some((one) => one.hash === hash && one.forwardsTo !== undefined)

@@ -39,6 +39,7 @@ export function linksOf(rows: readonly LedgerRow[]): Pick<SystemMap, 'sources' |
         : [{ to: name, source: event.source, type: event.type, isCaused: event.cause !== undefined }],
     ),
   )
+
   const links = arrivals.flatMap(
     ({ to, source, type, isCaused }): (SystemMap['links'][number] & { type: string })[] => {
       const from = isCaused ? writers.filter((writer) => writer.source === source && writer.type === type) : []
@@ -46,6 +47,7 @@ export function linksOf(rows: readonly LedgerRow[]): Pick<SystemMap, 'sources' |
       return from.map(({ name }) => ({ kind: 'handler', from: name, to, type }))
     },
   )
+
   const bySource = Map.groupBy(
     links.filter(({ kind }) => kind === 'source'),
     ({ from }) => from,

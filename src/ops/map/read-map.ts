@@ -68,6 +68,7 @@ export async function readMapFacts(
   const { routes = [] } = wiring
   const unrouted = findUnrouted(wiring)
   const rowsOf = Map.groupBy(rows, (row) => ownerOf(wiring, row))
+
   const wired = wiring.consumers.map((consumer): MappedConsumer => {
     const { name, lastRun, takes = declared } = consumer
     const ways = directRoutes(consumer, routes)
@@ -76,6 +77,7 @@ export async function readMapFacts(
       const types = handler.takes.filter((type) => lacking.includes(type))
       return types.length === 0 ? handler : { ...handler, unrouted: types }
     })
+
     const note = noteOn(consumer, handlers, wiring.routes !== undefined && ways.length === 0)
     const recorded = (consumer.manifests ?? []).flatMap(handlerNames)
     const isTyped = (handler: string): boolean => Object.hasOwn(takes, handler) || recorded.includes(handler)
@@ -87,6 +89,7 @@ export async function readMapFacts(
     })
     return { name, kind: 'consumer', detail: describeRoutes(ways), handlers, ways, isWhole, ...known }
   })
+
   const consumers = [...wired, ...workersOf(wiring, rowsOf.get(undefined) ?? [])].map((one) => ({
     ...one,
     handlers: one.handlers.map((handler) => withWrites(rows, handler)),
@@ -110,11 +113,13 @@ export async function readMap(
     sampled,
     unchecked,
   } = await readMapFacts(system, deployment, declared, emits)
+
   const names = new Set(consumers.flatMap(({ handlers }) => handlers.map(({ name }) => name)))
   const taken = linksOf(rows.filter(({ name }) => names.has(name)))
   const routed = sourcesOf(routes)
   const further = taken.sources.filter(({ name }) => !routed.some((one) => one.name === name))
   const links = consumers.flatMap((consumer) => consumer.handlers.flatMap((handler) => linksTo(handler, consumer)))
+
   return {
     sources: [...routed, ...further].sort((a, b) => a.name.localeCompare(b.name)),
     consumers: consumers.map(({ name, detail, handlers, note }) => ({
@@ -153,6 +158,7 @@ async function sampleLedgers(
       return false
     })
   const whole = await Promise.all(ledgers(system).map(read))
+
   // A paginated handler lists the events that it wrote in separate items. To limit the cost, read those for only one
   // ledger row per handler.
   const paging = new Map(rows.filter(({ paged }) => paged).map((row) => [row.name, row]))
@@ -162,6 +168,7 @@ async function sampleLedgers(
       return row
     })
   const paged = await Promise.all([...paging.values()].map(addPages))
+
   return { rows: [...rows, ...paged], sampled: whole.includes(false) || paged.length > 0 }
 }
 
@@ -231,6 +238,7 @@ function handlersOf(
 ): readonly MapHandler[] {
   const { lastRun, manifests = [], handlers: declared } = consumer
   if (declared === undefined) return lastRun === undefined ? seen : handlersIn(lastRun)
+
   const known = [...[lastRun ?? [], manifests].flat().flatMap(handlersIn), ...seen]
   return distinct(declared).map((name) => {
     const stored = known.find((one) => one.name === name)
@@ -248,6 +256,7 @@ function noteOn(
     manifests === undefined
       ? 'you may not read its ledger'
       : 'it has had no event yet, or runs an older version of this package'
+
   const isOpen = lastRun === undefined && (shown.length === 0 || shown.some(({ takes }) => takes.length === 0))
   const isSample = lastRun === undefined && handlers === undefined && shown.length > 0
   const notes = [
@@ -296,6 +305,7 @@ function workersOf({ others }: Wiring, rows: readonly LedgerRow[]): readonly Map
   const known = newestFirst
     .filter((manifest) => newestFirst.find(({ name }) => name === manifest.name) === manifest)
     .map((manifest): MappedConsumer => ({ ...consumerFromOutline(manifest), kind: 'worker', detail: 'a worker' }))
+
   const older = [...Map.groupBy(rows, ({ name }) => consumerPart(name))]
     .filter(([name]) => !others.some((one) => one.name === name))
     .map(
@@ -308,6 +318,7 @@ function workersOf({ others }: Wiring, rows: readonly LedgerRow[]): readonly Map
         isWhole: false,
       }),
     )
+
   return [...known, ...older].sort((a, b) => a.name.localeCompare(b.name))
 }
 

@@ -100,11 +100,13 @@ export function whoGets(facts: MapFacts, { types: asked = [], source }: Question
     ...handlers.flatMap(({ takes }) => takes),
     ...consumers.flatMap(({ ignore = [] }) => ignore),
   ]
+
   const routesFor = (type: string): readonly RouteOutline[] =>
     (routes ?? []).filter(
       (route) =>
         (route.type?.includes(type) ?? true) && (source === undefined || (route.source?.includes(source) ?? true)),
     )
+
   const ofWorkers = consumers.flatMap(({ kind, handlers: own }) =>
     kind === 'consumer' ? [] : own.flatMap(({ takes }) => takes),
   )
@@ -115,6 +117,7 @@ export function whoGets(facts: MapFacts, { types: asked = [], source }: Question
   const known = [...new Set([...named, ...handlers.flatMap(({ writes }) => writes)])]
     .filter((type) => !isOfOtherSources(type))
     .sort()
+
   const patterns = asked.filter((type) => type.includes('*'))
   const wanted = asked.flatMap((one) => (patterns.includes(one) ? known.filter((type) => fits(one, type)) : one))
   const types = [...new Set(asked.length === 0 ? known : wanted)].map((type) => {
@@ -123,6 +126,7 @@ export function whoGets(facts: MapFacts, { types: asked = [], source }: Question
     const handled = verdictOn(facts, receivers, source)
     return { type, handled, receivers, routes: positionsOf(facts, routesFor(type)), writtenBy }
   })
+
   const isOpen = asked.length === 0 || patterns.length > 0
   return {
     ...omitUndefined({ source }),
@@ -145,12 +149,14 @@ export function whoGets(facts: MapFacts, { types: asked = [], source }: Question
 function fits(pattern: string, type: string): boolean {
   const [first = '', ...parts] = pattern.split('*')
   const last = parts.pop() ?? ''
+
   let at = first.length
   for (const part of parts) {
     const found = type.indexOf(part, at)
     if (found < 0) return false
     at = found + part.length
   }
+
   return type.startsWith(first) && type.endsWith(last) && at <= type.length - last.length
 }
 
@@ -173,6 +179,7 @@ function receiversOf(facts: MapFacts, type: string, taking: readonly RouteOutlin
     const routes = positionsOf(facts, status === 'indirect' ? toBus : direct)
     return status === undefined ? [] : [{ name: consumer.name, status, handlers, routes }]
   })
+
   const destinations = distinct(facts.foreign.map(({ name }) => name)).map((name): Receiver => {
     const routes = positionsOf(
       facts,
@@ -180,6 +187,7 @@ function receiversOf(facts: MapFacts, type: string, taking: readonly RouteOutlin
     )
     return { name, status: 'destination', handlers: [], routes }
   })
+
   return [...consumers, ...destinations.filter(({ routes }) => routes.length > 0)]
 }
 
@@ -219,6 +227,7 @@ function verdictOn(
   // A worker polls the events of only one source, and does not record which. So if the caller filters by `source`, it
   // is unknown whether the worker gets the event.
   if (statuses.includes('handled') || (statuses.includes('worker') && source === undefined)) return 'yes'
+
   const isSure = statuses.every((status) => status === 'ignored' || status === 'no-handler' || status === 'unrouted')
   return isSure && routes !== undefined && consumers.every(({ kind }) => kind !== 'unknown') ? 'no' : 'unknown'
 }

@@ -13,6 +13,7 @@ export async function withPages<Row extends LedgerRow>(
   most = Number.POSITIVE_INFINITY,
 ): Promise<Row> {
   if (row.paged === undefined) return row
+
   const earlier: WrittenEvent[] = []
   for await (const { names } of readEffects([
     { ...emptyLedgerEntry(ledger, row), row: { ...row, wrote: [], history: [] } },

@@ -45,6 +45,7 @@ export async function findPauseLedgers(
   // running.
   const versions = [...owners.flatMap(({ manifests = [] }) => manifests), ...deployed.others]
   const hasRun = versions.some((one) => hasHandler(one, name))
+
   // Consumers record their handler names, but after a rollback to an older release that list may be outdated. So if
   // `name` is not listed, also look for it in the ledger rows.
   const isRecorded = hasRun || areDeclared(owners)
@@ -55,9 +56,11 @@ export async function findPauseLedgers(
     }),
   )
   const handlers = [...new Set(all.flatMap((one) => one.handlers))].sort()
+
   const isDeployed = handlers.some((handler) => selectsHandler(name, handler))
   const confirmed = isDeployed || hasRun
   if (!confirmed && areDeclared(owners)) throw undeclaredError(name, handlers, 'Nothing was paused.')
+
   const fitting = all.filter(
     ({ ledger, handlers }) =>
       handlers.some((handler) => selectsHandler(consumer, handler)) ||

@@ -69,6 +69,7 @@ export async function pause(system: OutboxSystem, options: PauseOptions): Promis
   const { at, by, reason } = auditFields({ ...options, at: checked.clock.now() })
   if (until !== undefined && !(Number.isSafeInteger(until) && until > at && until <= LATEST))
     throw invalidSetting('until', 'must be a time in the future')
+
   const { fitting, ...found } = await findPauseLedgers(checked, name)
   const pauses: PauseState[] = []
   const warnings = [...(found.warnings ?? [])]
@@ -76,12 +77,14 @@ export async function pause(system: OutboxSystem, options: PauseOptions): Promis
     const consumer = consumerOf(checked, { ledger, name })
     const filling = consumer && warnBeforePause(consumer.name, await readQueueDepth(checked.sqs, consumer.queueUrl))
     if (filling !== undefined) warnings.push(filling)
+
     // If the name is already paused, keep the original start time, because events have been waiting since then.
     const since = (await listPauses(ledger)).find((one) => one.name === name)?.operator?.since ?? at
     const operator = { by, since, ...omitUndefined({ reason, until }) }
     pauses.push(await withDeadline(checked, ledger, { name, operator }))
     if (!dryRun) await setPause(ledger, name, operator)
   }
+
   return { pauses, ...found, ...omitUndefined({ warnings: undefinedIfEmpty(warnings) }) }
 }
 
@@ -102,8 +105,10 @@ export async function resume(system: OutboxSystem, options: ResumeOptions): Prom
   checkOptions('resume', options, RESUME)
   checkBooleans(options, ['dryRun'])
   const checked = checkTarget('resume', system, options)
+
   const all = (await Promise.all(ledgers(checked).map((ledger) => pausesIn(checked, ledger)))).flat()
   const { ended = [], pauses = [] } = Object.groupBy(all, ({ name }) => (name === options.name ? 'ended' : 'pauses'))
+
   for (const ledger of options.dryRun ? [] : ledgers(checked))
     if (ended.some(({ ledgerTable }) => ledgerTable === ledger.tableName)) await endPause(ledger, options.name)
   return { ended, pauses }
@@ -137,6 +142,7 @@ async function withDeadline(system: CheckedSystem, ledger: LedgerTable, pause: P
   const { queueUrl } = consumerOf(system, { ledger, name: pause.name }) ?? {}
   const times = queueUrl === undefined ? undefined : await readQueueTimes(system.sqs, queueUrl)
   if (queueUrl === undefined || times === undefined) return state
+
   const now = system.clock.now()
   const age = await system.readOldestMessage?.(queueUrl).catch(() => undefined)
   let oldest = Math.min(now - (age ?? 0), pause.operator?.since ?? now)

@@ -44,6 +44,7 @@ export function noteText({ text, shell }: EventNote): string {
 function aboutFollowUps({ name, row, ledger }: LedgerEntry, { all, others }: Recipients): EventNote | undefined {
   if (row === undefined || stateOf(row) !== 'handled' || isDeclined(row) || row.paged || row.wrote?.length)
     return undefined
+
   const manifests = [
     ...all.flatMap((one) => (one.ledgerTable === ledger.tableName ? one.manifests : [])),
     ...others.filter((one) => one.ledger.tableName === ledger.tableName),
@@ -57,6 +58,7 @@ function aboutCrash(entry: LedgerEntry, { system, recipients, findFunction }: No
   const { name, row } = entry
   const crash = row && lastCrash(row, system.clock.now())
   if (crash === undefined) return undefined
+
   const when = `The process of ${name} last crashed or timed out between ${formatTime(crash.from)} and ${formatTime(crash.to)}.`
   const isWorker = recipients.others.some((one) => one.queueUrl === undefined && name.startsWith(`${one.name}/`))
   const consumer = isWorker ? undefined : consumerOf(system, entry)

@@ -76,6 +76,7 @@ export async function listRetries(system: OutboxSystem, options: RetryOptions = 
   checkOneOrMany('handler', handler, (name) => {
     if (!isText(name)) throw invalidSetting('handler', 'must be "consumer/handler" or "consumer"')
   })
+
   const unchecked: SkippedChecks = new Set(tables.length === 0 ? [NO_LEDGER] : [])
   const retriesOf = (ledger: LedgerTable, name: string | undefined): ListPart<ListedEntry> =>
     async function* (start) {
@@ -87,6 +88,7 @@ export async function listRetries(system: OutboxSystem, options: RetryOptions = 
         yield [{ ledger, entry }, entry.cursor]
     }
   const parts = tables.flatMap((ledger) => handlerRanges(handler).map((name) => retriesOf(ledger, name)))
+
   const page = await readPage(parts, limit, after)
   return {
     ...page,
@@ -117,6 +119,7 @@ async function withRows(listed: readonly ListedEntry[], unchecked: SkippedChecks
       else if (isDone(rows[n])) retries.delete(entry)
     }
   }
+
   return [...retries.values()]
 }
 
@@ -128,6 +131,7 @@ export function retryOf(entry: OpenEntry, row = entry.row): Retry {
   const { attempts = 0, failure = CLAIM_LAPSED } = row ?? {}
   const state = row === undefined ? entry.state : turnOf(row) === undefined ? openState(row) : 'waiting'
   const planned = row && errorBeforeTurn(row) === undefined ? plannedWait(row) : undefined
+
   return {
     id,
     handler: name,

@@ -67,11 +67,14 @@ export async function listRows(system: OutboxSystem, options: ListOptions): Prom
   if (state === 'scheduled') return listRows(system, { ...options, state: 'waiting' })
   if (!ROW_STATES.includes(state)) throw invalidSetting('state', `must be one of ${LISTED_STATES.join(', ')}`)
   if (!Number.isInteger(limit) || limit < 1) throw invalidSetting('limit', 'must be a whole number, at least 1')
+
   const checked = checkSystem('listRows', system)
   if (checked.outboxTable === undefined)
     return { rows: [], more: false, unchecked: ['rows: the system has no `outboxTable`'] }
+
   const shards = shardsOf(checked, state)
   if (shards.length > 0) return listShards(checked, { ...options, shards, limit })
+
   if (options.onEstimate === undefined) throw new OutboxError('INVALID_USE', NEEDS_SCAN)
   if (!(await mayScan(checked, options))) return { rows: [], more: true }
   const pick = (page: readonly RowSummary[]): readonly RowSummary[] => page.filter((row) => row.state === state)
@@ -93,6 +96,7 @@ async function listShards(system: CheckedSystem, list: ShardList): Promise<RowLi
   const { state, shards, limit, signal, onProgress } = list
   const found: (RowKey & { readonly due: number })[] = []
   let cut = false
+
   const readShard = async (shard: string): Promise<void> => {
     if (signal?.aborted) return
     let mine = 0
@@ -107,6 +111,7 @@ async function listShards(system: CheckedSystem, list: ShardList): Promise<RowLi
     cut ||= mine > limit
   }
   await forEachConcurrently(shards, CONCURRENCY, readShard)
+
   const wanted = found.sort((a, b) => a.due - b.due).slice(0, limit)
   const rows = await readSummaries(system, wanted)
   return {

@@ -155,12 +155,15 @@ export async function readInternalEventView(
     page: checkRange('page', options.page, PAGE),
     pageSize: checkRange('pageSize', options.pageSize, PAGE_SIZE),
   }
+
   const unchecked = new Set(ledgers(checked).length === 0 ? [NO_LEDGER] : [])
   const event = await findEvent(checked, await readPastedRef(checked, ref, options), { ...options, unchecked })
   if (event === undefined) return undefined
+
   const { id, names, row, ledgerEntries, forgotten } = event
   const copies = event.copies ?? (await findCopies(checked, event, { ...options, unchecked }))
   if (row === undefined && ledgerEntries.length === 0 && copies.length === 0 && !forgotten) return showLost(checked, id)
+
   const recipients = await readRecipients(checked)
   const findProgress = progressAmong(checked, recipients, addUncertaintyTo(unchecked))
   const [chain, blockers, pauses, totals] = await Promise.all([
@@ -171,6 +174,7 @@ export async function readInternalEventView(
       ? ifAllowed(readTotals(checked, event, { ...options, recipients, findProgress }), NO_TOTALS, unchecked)
       : undefined,
   ])
+
   const letters = ledgerEntries.filter(({ parts }) => parts > 0)
   const isWaitedFor = ({ name }: PauseState): boolean => {
     const paused = ledgerEntries.filter((one) => selectsHandler(name, one.name))
@@ -179,6 +183,7 @@ export async function readInternalEventView(
   const progress = findProgress(event)
   const listed = progress.handlers.map(({ name }) => name)
   const notes = eventNotes(event, { system: checked, recipients, listed, findFunction })
+
   return {
     id,
     ...omitUndefined({ event: names, row: row?.summary }),
@@ -214,10 +219,12 @@ export async function readInternalEventView(
 export function whyNotSent({ row, ledgerEntries }: FoundEvent, { routes, all }: Recipients): EventView['notSent'] {
   if (row === undefined) return undefined
   if (lacksRoute(row.summary, routes)) return 'unrouted'
+
   const { type = '', forgotten } = row.summary
   // The relay records an empty destination list for an ignored event. Do not report the event as ignored if `forget`
   // may have emptied that list, or if it has ledger rows because a replay has delivered it since.
   if (row.sent?.to.length !== 0 || forgotten !== undefined || ledgerEntries.length > 0) return undefined
+
   // An event that a worker polled from the outbox table has an empty destination list too. So confirm that a route or
   // consumer really ignores this event type.
   const isIgnored =
@@ -235,6 +242,7 @@ async function showLost(system: CheckedSystem, id: string): Promise<InternalEven
   const losses = (await ifAllowed(findStoredLosses(system, id), '', new Set())) ?? []
   const [first] = losses
   if (first === undefined) return undefined
+
   const { source, type = '', sentAt } = first
   const owedBy = losses.flatMap(({ handlers, ledgerTable }) =>
     handlers.map((name) => ({ name, ledgerTable, state: 'not started' as const })),
@@ -270,11 +278,13 @@ async function findCopies(
     }
     const counts = isUnseen || isLate ? await Promise.all(deadLetterQueues(system).map(countOrPeek)) : []
     const messages = counts.reduce((sum: number, one = Number.POSITIVE_INFINITY) => sum + one, 0)
+
     if (messages > SHORT_QUEUES)
       search.unchecked.add(
         'whether SQS has moved it to a dead-letter queue: `dead-letters` lists such events under the handler sqs',
       )
     if (messages === 0 || messages > SHORT_QUEUES) return []
   }
+
   return searchQueues(system, (known) => known.id === id, search, ledgerEntries)
 }

@@ -123,6 +123,7 @@ export async function showGroup(
   const page = checkRange('page', options.page, PAGE)
   if (after !== undefined && !(/^\d{1,16}$/.test(after) && Number.isSafeInteger(Number(after))))
     throw invalidSetting('after', 'must be `next` of an earlier page, which is a sequence')
+
   const unchecked = new Set(ledgers(checked).length === 0 ? [NO_LEDGER] : [])
   if (checked.outboxTable === undefined)
     unchecked.add('events that no handler has failed: the system has no `outboxTable`')
@@ -139,12 +140,14 @@ export async function showGroup(
     places = ahead.slice(0, limit)
     from = ahead[limit]?.sequence
   }
+
   const findProgress = await readProgress(checked, addUncertaintyTo(unchecked))
   const described = new Map<SequenceEntry, readonly GroupEvent[]>()
   await forEachConcurrently(places, CONCURRENCY, async (place) => {
     signal?.throwIfAborted()
     described.set(place, await describePlace(reading, place, { findProgress, data }))
   })
+
   const next = from === undefined ? undefined : String(places.at(-1)?.sequence)
   const events = places.flatMap((place) => described.get(place) ?? [])
   return { ...group, events, ...omitUndefined({ next, unchecked: undefinedIfEmpty(unchecked) }) }
@@ -171,6 +174,7 @@ async function scanForGroup(
   const visit = ({ id, event }: EventInLedger): void => {
     if (hasNames({ id, event }, group)) found.push({ id, event })
   }
+
   for (const ledger of ledgers(system))
     if (!(await scanLedger(ledger, visit, { all: true, signal })))
       unchecked.add(`handled events whose rows have expired: that needs dynamodb:Scan on table ${ledger.tableName}`)
@@ -191,6 +195,7 @@ async function readPlaces(
     readGroupItems(system, group, { from: formatSequence(from), limit }),
     ...ledgers(system).flatMap(readOpen),
   ])
+
   const places = new Map<number, SequenceEntry>()
   const placeAt = (sequence: number): SequenceEntry => {
     const place = places.get(sequence) ?? { sequence, listed: new Map() }
@@ -200,6 +205,7 @@ async function readPlaces(
   for (const item of items) placeAt(Number(textOf(item['sk']))).item = item
   for (const { id, event } of [...open.flatMap((entries) => entries ?? []), ...scanned])
     if (event?.sequence !== undefined && event.sequence >= from) placeAt(event.sequence).listed.set(id, event)
+
   return [...places.values()].sort((one, other) => one.sequence - other.sequence).slice(0, limit)
 }
 
@@ -215,11 +221,13 @@ async function describePlace(
   const older = await Promise.all(
     [...listed].filter(([id]) => !isOwn(id)).map(([id, names]) => lookUp(reading, id, names, undefined)),
   )
+
   return [...older, ...(own === undefined ? [] : [own])].map((event): GroupEvent => {
     const { id, names, ledgerEntries, forgotten, unread } = event
     const { summary, body: stored } = event.row ?? {}
     const is = (state: RowState): boolean => summary?.state === state
     const body = data ? (stored ?? ledgerEntries.find(({ parts }) => parts > 0)?.letter()?.body) : undefined
+
     return {
       id,
       sequence,
@@ -247,6 +255,7 @@ export async function lookUp(
     if (found === undefined) unread.add(tableName)
     return found ?? []
   }
+
   const found = (await Promise.all(ledgers(system).map(read))).flat()
   const joined = joinLedgers(found)
   return {

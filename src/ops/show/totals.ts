@@ -48,12 +48,14 @@ export async function readTotals(
   const writers = new Set<string>()
   const busy = new Set<string>()
   const counts = { unfinished: 0, dead: 0 }
+
   const progressOf = (one: StoredEvent): readonly HandlerProgress[] => {
     const progress = findProgress(one).handlers
     for (const { name } of one.ledgerEntries.filter(hasWritten)) writers.add(name)
     for (const { name, state } of progress) if (!FINAL.has(state) && state !== 'dead') busy.add(name)
     return progress
   }
+
   progressOf(event)
   const walk = { ...counting, system, withOwed: true, most: MAX_COUNTED }
   const { ids, isWhole } = await walkAllEffects(walk, event.ledgerEntries, (effects) =>
@@ -63,6 +65,7 @@ export async function readTotals(
       for (const { name, state } of progress) handlers.add(name, state)
       if (where !== undefined) addOne(outbox, where)
       addOne(types, effect.names.type)
+
       const isDead = where === 'dead' || progress.some(({ state }) => state === 'dead')
       // Decide from the handlers' states whether the event is unfinished, and use the outbox state only if no handler
       // is known. An unsent event that was discarded for all handlers will never run, so it counts as finished.
@@ -73,6 +76,7 @@ export async function readTotals(
     }),
   )
   if (ids.size === 0) return undefined
+
   return {
     effects: ids.size,
     ...counts,

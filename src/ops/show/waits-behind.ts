@@ -49,6 +49,7 @@ async function inHolds({ id, ledgerEntries }: FoundEvent, unchecked: SkippedChec
       unchecked,
     )
     if (first === undefined || first.id === id) continue
+
     const { row } = first
     found.push({
       id: first.id,
@@ -60,6 +61,7 @@ async function inHolds({ id, ledgerEntries }: FoundEvent, unchecked: SkippedChec
       ...headwayOf(row),
     })
   }
+
   return found
 }
 
@@ -76,6 +78,7 @@ async function inQueues(
 ): Promise<readonly Blocker[]> {
   const { source, group, sequence } = names ?? {}
   if (source === undefined || group === undefined || sequence === undefined) return []
+
   const found: Blocker[] = []
   for (const ledger of ledgers(system)) {
     for await (const entry of openEntries(ledger, { list: 'retrying', group: { source, group } }, unchecked)) {
@@ -90,6 +93,7 @@ async function inQueues(
       )
       if (isReached || (event?.sequence ?? sequence) >= sequence || (queueUrl !== undefined && !isFifo(queueUrl)))
         continue
+
       const [whole] =
         row !== undefined && hasWaited(row)
           ? ((await ifAllowed(readRows(ledger, [row]), NEEDS_ROWS, unchecked)) ?? [])
@@ -99,6 +103,7 @@ async function inQueues(
       found.push({ id, handler: name, state, ...namesOf(event), ...facts })
     }
   }
+
   return found
 }
 
@@ -112,6 +117,7 @@ async function inOutbox(system: CheckedSystem, own: RowSummary | undefined): Pro
   const { source, group } = own ?? {}
   if (own === undefined || source === undefined || group === undefined || !['pending', 'worker'].includes(own.state))
     return []
+
   let first = own
   let rows = 0
   for await (const row of groupRows(system, { source, group }, { to: own.sk, descending: true })) {
@@ -119,6 +125,7 @@ async function inOutbox(system: CheckedSystem, own: RowSummary | undefined): Pro
     first = row
     rows += 1
   }
+
   const handler = own.state === 'worker' ? 'worker' : 'relay'
   return first.sk === own.sk
     ? []

@@ -57,21 +57,25 @@ export async function readBacklogs(
     return named.length > 0 ? named : ledgers(system).flatMap((ledger) => consumerOf(system, { ledger, name }) ?? [])
   }
   const explained = waiting.flatMap(consumersOf)
+
   const read = async ({ name, queue }: StatusFacts['consumers'][number]): Promise<Backlog> => {
     let why = 'only CloudWatch knows that'
     const ageMs = await system.readOldestMessage?.(queue.queueUrl).catch((error: unknown) => {
       why = isDenied(error) ? 'that needs cloudwatch:GetMetricStatistics' : errorName(error)
       return undefined
     })
+
     const isExplained = explained.some(({ queueUrl }) => queueUrl === queue.queueUrl)
     const what = `how long the messages of ${name} have waited`
     const advice = queue.inFlight === 0 ? '. None is in flight. If that lasts, run `doctor`' : ''
     if (ageMs === undefined) unchecked.add(`${what}: ${why}${advice}`)
     else if (!isFifo(queue.queueUrl) && queue.inFlight > 0 && !isExplained && ageMs <= OLD_MESSAGE_MS)
       unchecked.add(`${what}: the age of a standard queue leaves out those that were received three times`)
+
     const own = planned.filter((one) => consumersOf(one).some(({ queueUrl }) => queueUrl === queue.queueUrl))
     return { name, ageMs, isExplained, planned: own, ...queue, ...(await readQueueTimes(system.sqs, queue.queueUrl)) }
   }
+
   return Promise.all(consumers.filter(({ queue }) => queue.visible + queue.inFlight > 0).map(read))
 }
 
@@ -98,6 +102,7 @@ export function judgeStatus(
     ({ inFlight, isExplained, ageMs }) => inFlight > 0 && !isExplained && (ageMs ?? OLD_MESSAGE_MS) > 60_000,
   )
   const planned = judgePlanned(facts)
+
   return {
     concerns: [
       ...aboutOutbox(facts, system, unrouted),
@@ -147,6 +152,7 @@ function* aboutOutbox(
       since,
       command: 'doctor',
     }
+
   const overdue = ({ overdueMs }: RowCount, what: string, state: string): Concern[] =>
     overdueMs === undefined
       ? []
@@ -158,6 +164,7 @@ function* aboutOutbox(
             command: `list --state ${state}`,
           },
         ]
+
   const names = unrouted.map(({ source = '', type = '' }) => `${shellQuote(type)} of ${shellQuote(source)}`)
   const noRoute = names.length === 0 ? '' : `. No route takes ${names.join(', or ')}`
   for (const concern of overdue(pending, 'a pending event', 'pending'))
@@ -173,6 +180,7 @@ function* aboutOutbox(
       text: `${concern.text}. Check whether a worker is running for this source`,
       about: 'workers' as const,
     }))
+
   if (dead.count > 0)
     yield {
       kind: 'dead',
@@ -203,6 +211,7 @@ function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts,
     const command = pause.operator && commandLine('resume', [pause.name])
     yield { kind: 'paused', text: pauseText(pause, at), ...omitUndefined({ since: pause.operator?.since, command }) }
   }
+
   for (const { name, retrying, waiting, overdue, late, since, nextAt = at } of handlers) {
     const command = commandLine('list', [], { state: 'retrying', handler: name })
     const open = [
@@ -216,10 +225,12 @@ function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts,
         since,
         command,
       }
+
     if (late === 0 || pauses.some((pause) => selectsHandler(pause.name, name))) continue
     const text = `${name} has not tried ${pluralize(late, 'event')} on time: its function is behind, is throttled or does not start, or the messages are gone, for example after a purge or a rollback (then use ${REPAIR}). ${IF_RENAMED}`
     yield { kind: 'late', text, since: nextAt, command: 'doctor' }
   }
+
   const failed = handlers.filter(({ dead }) => dead > 0)
   const stored = failed.reduce((sum, { dead }) => sum + dead, 0)
   const copies = messagesIn(consumers.map(({ deadLetters }) => deadLetters))
@@ -241,6 +252,7 @@ function* aboutHandlers({ at, handlers, holds, pauses, consumers }: StatusFacts,
       command: 'dead-letters',
       ...omitUndefined({ since }),
     }
+
   for (const hold of holds.slice(0, NAMED_HOLDS))
     yield {
       kind: 'held',
@@ -294,6 +306,7 @@ function* aboutQueues({ at, consumers }: StatusFacts, backlogs: readonly Backlog
         since: at - ageMs,
       }
   }
+
   for (const { queueUrl, unread } of consumers.flatMap(({ queue, deadLetters }) => [queue, deadLetters])) {
     const why = unread?.includes('AccessDenied') ? 'missing permission: sqs:GetQueueAttributes' : unread
     if (why !== undefined) yield { kind: 'unread', text: `${queueName(queueUrl)} cannot be read (${why})` }
@@ -313,6 +326,7 @@ export function pauseText(
     operator === undefined
       ? `has paused itself until ${formatTime(until)}${because(reason)}`
       : `${dryRun ? 'would be' : 'is'} paused by ${operator.by}${since}${end}${because(operator.reason)}`
+
   if (deadline === undefined || deadline - (operator?.until ?? now) > NEAR_DEADLINE_MS) return `${name} ${what}`
   return `${name} ${what}. Its oldest event becomes a dead letter before SQS retention ends at about ${formatTime(deadline)}, and is lost only if the consumer is stopped or too slow`
 }

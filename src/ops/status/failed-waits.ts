@@ -72,6 +72,7 @@ export function judgeFailedWaits(handler: LimitedHandler, now: number): FailedWa
   const kinds = [...Map.groupBy(failed, ({ error = '' }) => failureKind(error)).values()]
   const main = kinds.sort((a, b) => b.length - a.length)[0]?.[0]
   if (main?.error === undefined) return undefined
+
   const rules = [mostAttemptsFail, mostCallsCrash]
   if (!mayBePolling(handler, now)) rules.push(mostCallsAreDeferred, hasFailureStreak)
   return {
@@ -91,6 +92,7 @@ export function judgeFailedWaits(handler: LimitedHandler, now: number): FailedWa
 function mostAttemptsFail(handler: LimitedHandler, now: number): boolean {
   const isFailed = ({ error, row }: OpenEvent): boolean => error !== undefined && hasFailed(row, now)
   if (!handler.waits.some(isFailed)) return false
+
   const perMs = callsPerMs(handler, now)
   const newestFirst = handler.line
     .filter(isFailed)
@@ -104,6 +106,7 @@ function mostAttemptsFail(handler: LimitedHandler, now: number): boolean {
 function mostCallsAreDeferred(handler: LimitedHandler, now: number): boolean {
   const events = eventsOf(handler)
   if (!events.some(({ row }) => deferralOf(row) !== undefined)) return false
+
   const failed = events.filter(({ error, row }) => error !== undefined || deferralOf(row) !== undefined).map(callsOf)
   const perMs = callsPerMs(handler, now)
   const windowMs = Math.max(FAILING_TOO_LONG_MS, MIN_CALLS / perMs)
@@ -128,6 +131,7 @@ function mostCallsCrash({ waits }: LimitedHandler, now: number): boolean {
   const crashed = waits.filter(({ row, error }) => error !== undefined && isClaimed(row) && lastDue(row) > now)
   const recent = crashed.map(({ row }) => row.changed).filter((at) => at > now - OUTAGE_MS)
   const turns = waits.filter(({ row }) => lastDue(row) < now + OUTAGE_MS).length
+
   // Count the distinct minutes with crashes, because a single crash interrupts a whole batch and would look like many
   // failures.
   const minutes = new Set(recent.map((at) => Math.floor(at / FAILING_TOO_LONG_MS)))

@@ -78,10 +78,12 @@ export async function readFailures(
     readStoredLetters(system, { unchecked }),
     ...ledgers(system).map((ledger) => readRetriesAndWaits(ledger, unchecked)),
   ])
+
   const lists = open.map((one) => one.retries)
   const planned = open.flatMap((one) => [...one.planned.keys()]).sort((a, b) => a.name.localeCompare(b.name))
   const isPlanned = ({ handler, state }: DeadItem): boolean =>
     (state === 'waiting' || state === 'running') && planned.some(({ name }) => name === handler)
+
   const retries = Map.groupBy(lists.flat(), ({ handler }) => handler)
   // A redriven dead letter that is being retried appears both as a retry and as a dead letter. Count it only as a
   // retry.
@@ -91,11 +93,13 @@ export async function readFailures(
     resting.filter((item) => !isPlanned(item)),
     ({ handler }) => handler,
   )
+
   const names = [...new Set([...retries.keys(), ...dead.keys()])].sort()
   const now = system.clock.now()
   const inBacklogs = open
     .flatMap((one) => [...one.planned.values()].flat())
     .map(({ entry, row, error }) => ({ handler: entry.name, reason: error ?? row.failure ?? '' }))
+
   return {
     denied: withDeniedCommit(system, [...lists.flat(), ...inBacklogs]),
     handlers: names.map((name) => summarize(name, retries.get(name) ?? [], dead.get(name) ?? [], now)),
@@ -122,6 +126,7 @@ function summarize(
   const dead = letters.filter(({ state }) => state !== 'parked')
   const waiting = retries.filter(({ state }) => state === 'waiting').length
   const telling: readonly (Retry | DeadItem)[] = [retries, dead].find(({ length }) => length > 0) ?? letters
+
   return {
     name,
     retrying: retries.length - waiting,

@@ -85,11 +85,13 @@ export function joinWaits(first: PlannedWaits, others: readonly PlannedWaits[], 
 export function findLimitBacklogs(context: BacklogContext): readonly LimitBacklog[] {
   const { facts, queues, waitingOf } = context
   const backlogs = declaredBacklogs(context)
+
   // If no consumer has recorded the handler's limit, take the one that an event has met last.
   const changedOf = (waits: PlannedWaits): number => Math.max(...waitingOf(waits).map(({ row }) => row.changed))
   for (const waits of (facts.planned ?? []).toSorted((a, b) => changedOf(b) - changedOf(a))) {
     const { name, limit } = waits
     if (limit === undefined) continue
+
     const found = limitBacklogOf(backlogs, waits)
     const isKnown = found !== undefined && (found.declared !== undefined || found.limit.name === limit.name)
     const backlog: LimitBacklog = isKnown ? found : { name, limit, waiting: [], stale: [], queue: undefined }
@@ -102,6 +104,7 @@ export function findLimitBacklogs(context: BacklogContext): readonly LimitBacklo
       queue: queues.find((one) => one.planned?.includes(waits)),
     }
   }
+
   return backlogs.sort((a, b) => a.name.localeCompare(b.name))
 }
 
@@ -115,6 +118,7 @@ function declaredBacklogs({ wiring, queues }: BacklogContext): LimitBacklog[] {
       queueUrl: undefined,
     })),
   ]
+
   const backlogs = new Map<string, LimitBacklog>()
   for (const { lastRun: manifest, ledger, queueUrl } of running)
     for (const declared of manifest?.limits ?? []) {
@@ -126,5 +130,6 @@ function declaredBacklogs({ wiring, queues }: BacklogContext): LimitBacklog[] {
       const found = omitUndefined({ manifest, ledger })
       backlogs.set(key, { name, limit, declared, types, queue, waiting: [], stale: [], ...found })
     }
+
   return [...backlogs.values()]
 }

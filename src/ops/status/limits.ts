@@ -91,6 +91,7 @@ async function readLimitStatus(
   const starvedSince = faster && ledger && (await readStarvedSince(ledger, limit, waiting))
   const isPaused = facts.pauses.some((pause) => selectsHandler(pause.name, name))
   const stopped: Backlog['stopped'] = isPaused ? 'paused' : waits?.late || starvedSince ? 'late' : undefined
+
   const sharing = backlogs.filter((other) => sharesTurns(limitBacklog, other))
   const endAt = estimateEnd(limitBacklog, sharing, facts.at)
   const givenUpAfterMs = queue?.retentionMs === undefined ? undefined : queue.retentionMs * MAX_RETENTION_FRACTION
@@ -98,6 +99,7 @@ async function readLimitStatus(
     givenUpAfterMs === undefined || waiting.length === 0
       ? 0
       : await countTooLate(system, limitBacklog, givenUpAfterMs, facts.at)
+
   const bound = boundOf(limitBacklog, queued, pending, facts)
   const end: Pick<Backlog, 'endAt' | 'stopped'> =
     stopped === undefined ? { endAt: Math.round(endAt + pending * intervalOf(limit)) } : { stopped }
@@ -132,6 +134,7 @@ function lastTurn(backlogs: readonly LimitBacklog[], now: number): number {
 function estimateEnd(limitBacklog: CountedBacklog, sharing: readonly CountedBacklog[], now: number): number {
   const { limit, waits, queued, stale } = limitBacklog
   if (queued + stale.length === 0 && !waits?.capped) return lastTurn([limitBacklog], now)
+
   const sum = (of: (one: CountedBacklog) => number): number => sharing.reduce((all, one) => all + of(one), 0)
   const [reserved, returning] = [sum(({ waiting }) => waiting.length), sum((one) => one.stale.length)]
   const lastAt = lastTurn(sharing, now)
@@ -139,6 +142,7 @@ function estimateEnd(limitBacklog: CountedBacklog, sharing: readonly CountedBack
   // Adding those after `lastAt` would count them twice, so estimate the whole backlog from now instead.
   if (sharing.some((one) => one.waits?.capped))
     return Math.max(lastAt, now + (reserved + returning + queuedTurns(sharing)) * intervalOf(limit))
+
   // Groups take turns. Between two events of this handler, each waiting group of the others runs at most one event.
   const others = reserved + returning - limitBacklog.waiting.length - stale.length
   const turns = returning + Math.min(queuedTurns(sharing), queued * (1 + others))
@@ -196,10 +200,12 @@ async function countTooLate(
   // that an event may wait. Only messages that are already old could expire by then, and `status` reports old messages
   // separately.
   if (queued === 0 || !limitBacklog.declared?.isForAll || endAt - now < givenUpAfterMs / 20) return withTurn
+
   const { types } = limitBacklog.declared
   const followers = await readFollowers(system, limitBacklog.queue, waiting)
   const found = followers.flatMap(({ type = '', created }) => (types.includes(type) ? (created ?? []) : []))
   const others = needAllTurns(limitBacklog) && !limitBacklog.waits?.capped ? Math.max(0, queued - found.length) : 0
+
   // The result must be a lower bound, so assume the best case: the events closest to expiry, the oldest, run first.
   const sent = [...found.sort((a, b) => a - b).slice(-queued), ...Array<number>(others).fill(now)]
   let inTime = 0

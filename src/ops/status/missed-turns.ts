@@ -34,6 +34,7 @@ export async function readStarvedSince(
   const now = ledger.clock.now()
   const windowMs = Math.max(STARVED_MS, 2 * intervalOf(limit))
   const from = now - windowMs
+
   // Read the full ledger rows for a sample of the rescheduled events. The GSI does not show why an event was
   // rescheduled: another handler may have used up the rate limit, the event may have failed, or the limit may have
   // changed.
@@ -43,6 +44,7 @@ export async function readStarvedSince(
   const every = Math.ceil(requeued.length / SAMPLE_ROWS)
   const sample = requeued.filter((_, n) => n % every === 0).map(({ entry }) => entry)
   if (sample.length === 0) return undefined
+
   const rows = (await ifAllowed(readRows(ledger, sample), '', new Set())) ?? []
   const misses = rows.flatMap((row) => turnOf(row)?.missed ?? [])
   const since = Math.min(now, ...misses.map((one) => one.since))
@@ -54,6 +56,7 @@ export async function readStarvedSince(
   // full configured rate.
   const upcoming = waiting.filter(({ row }) => lastDue(row) <= now + windowMs).length
   const turns = upcoming < waiting.length ? upcoming : Math.max(upcoming, windowMs / intervalOf(limit))
+
   // With only a few waiting events, the share of missed calls may never reach the threshold (`MOST`). So also report
   // starvation if a single event has missed its scheduled call many times in a row.
   const keepsMissing = misses.some(({ count, at }) => count >= MISSES_IN_A_ROW && at >= from)

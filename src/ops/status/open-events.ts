@@ -98,6 +98,7 @@ export async function readOpenEvents(
     events.push(event)
     if (isPlanned(event)) range.planned += 1
   })
+
   /**
    * Reads the GSI from `after`. If a handler has too many backlog events in one shard, stops and returns a cursor that
    * skips the rest of them.
@@ -117,6 +118,7 @@ export async function readOpenEvents(
     }
     return undefined
   }
+
   let cursor = await readFrom(undefined)
   while (cursor !== undefined) cursor = await readFrom(cursor)
   await sampler.flush()
@@ -182,6 +184,7 @@ function createSampler(ledger: LedgerTable, unchecked: SkippedChecks, report: (e
   const flush = async (): Promise<void> => {
     const entries = queued.splice(0)
     if (entries.length === 0) return
+
     const rows = await ifAllowed(readRows(ledger, entries), NEEDS_ROWS, unchecked)
     for (const [n, entry] of entries.entries()) {
       const row = rows === undefined ? entry.row : rows[n]
@@ -194,21 +197,25 @@ function createSampler(ledger: LedgerTable, unchecked: SkippedChecks, report: (e
   const add = async (entry: OpenEntry): Promise<void> => {
     const { name, row, since } = entry
     if (row === undefined) return
+
     const now = ledger.clock.now()
     const plan = hasWaited(row) ? plans.get(planKey(row)) : undefined
     const purpose = purposeOfRead(row, plan, since, now)
     const budget = `${name} ${purpose}`
     const used = reads.get(budget) ?? 0
+
     if (purpose === undefined || used === MAX_ROWS) {
       const hasError = purpose === 'error' && (hasFailed(row, now) || wasPostponed(row, now))
       const deferrals = isClaimed(row) ? row.runs - 1 : row.runs
       const isPolled = !plan && row.attempts === 0 && deferrals < OVERDUE_ATTEMPTS && polledReasons.has(reasonKey(row))
       return report({ entry, row, plan, error: hasError ? errors.get(errorKey(row)) : undefined, isPolled })
     }
+
     reads.set(budget, used + 1)
     queued.push(entry)
     if (queued.length === CONCURRENT_ROWS) await flush()
   }
+
   return { add, flush }
 }
 

@@ -39,6 +39,7 @@ export async function readUnrouted(
 ): Promise<readonly RowSummary[]> {
   const unrouted = kinds.filter((kind) => routes !== undefined && matchingRoutes(kind, routes).length === 0)
   if (unrouted.length === 0) return []
+
   // Read the full rows, because the GSI may be stale and does not show whether `forget` has erased an event.
   const keys = unrouted.slice(0, MAX_READ).map(({ example }) => example)
   const rows = (await ifAllowed(readSummaries(system, keys), '', new Set())) ?? []

@@ -30,6 +30,7 @@ export function judgePlanned({ at, pauses, planned = [], limits = [] }: StatusFa
   const concerns: InternalConcern[] = []
   const notes: Notice[] = []
   const isPaused = ({ name }: PlannedWaits): boolean => pauses.some((pause) => selectsHandler(pause.name, name))
+
   for (const waits of planned) {
     const { failed, putOff } = waits
     const command = commandLine('list', [], { state: 'retrying', handler: waits.name })
@@ -38,12 +39,14 @@ export function judgePlanned({ at, pauses, planned = [], limits = [] }: StatusFa
       concerns.push({ kind: 'retrying', text, since: failed.since, command })
     } else if (failed !== undefined && failed.count !== failed.putOff)
       notes.push({ kind: 'failed-waits', text: `${waits.name}: ${failedText(waits)}` })
+
     if (putOff !== undefined) {
       const reason = failed !== undefined && failed.count === failed.putOff ? ` Reason: ${failed.failure}` : ''
       const text = `${waits.name} has put off ${pluralize(putOff, 'event')} without using up an attempt, as after retryLater. Each needs a new turn.${reason}`
       notes.push({ kind: 'put-off', text })
     }
   }
+
   // While a limit changes, a handler's events wait under the old and the new one. Report them together.
   for (const [first, ...others] of Map.groupBy(planned, (one) => limitBacklogOf(limits, one) ?? one).values()) {
     if (first === undefined) continue
@@ -55,8 +58,10 @@ export function judgePlanned({ at, pauses, planned = [], limits = [] }: StatusFa
     else if (limitStatus?.tooLate !== undefined) concerns.push(aboutTooLate(waits, limitStatus, at))
     else notes.push(aboutPlan(waits, limitStatus, at))
   }
+
   for (const limitStatus of limits.filter(({ faster, starvedSince }) => faster && starvedSince === undefined))
     notes.push({ kind: 'different-limits', text: `${differenceText(limitStatus)}.` })
+
   return { concerns, notes }
 }
 
@@ -100,6 +105,7 @@ function endOf(
 ): string {
   const end = `at about ${formatTime(endAt)}, in ${formatDuration(endAt - now)}.`
   if (backlog === waits.count) return `The last turn is ${end}`
+
   const all =
     givenUpAfterMs === undefined || pending !== undefined
       ? `In all, ${pluralize(backlog, 'event')} wait`

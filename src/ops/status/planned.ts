@@ -87,6 +87,7 @@ export async function readRetriesAndWaits(ledger: LedgerTable, unchecked: Skippe
   const { events, capped } = await readOpenEvents(ledger, unchecked)
   for (const name of capped)
     unchecked.add(`most waiting events of ${name}, because there are so many: \`list\` with --state retrying has all`)
+
   const now = ledger.clock.now()
   const listed = { waits: events.filter(isPlanned), retries: events.filter((event) => !isPlanned(event)), capped }
   const backlogs = Map.groupBy(listed.waits, ({ entry, plan }) => JSON.stringify([entry.name, plan?.limit]))
@@ -112,6 +113,7 @@ function isOverdue({ entry, row, isPolled }: OpenEvent, now: number): boolean {
   if (row.attempts >= OVERDUE_ATTEMPTS) return true
   if (isPolled) return now - row.changed > LONGEST_POLL_MS
   if (row.turn === undefined && row.paged === undefined) return now - entry.since > FAILING_TOO_LONG_MS
+
   // With a rate limit or pages of work, a healthy event can be old, so its age says nothing. Instead, report it if it
   // has run several times without committing a page, or if its first failure is more than a minute old.
   const runsSinceLastPage = row.runs - (row.paged?.runs ?? 0)
@@ -136,6 +138,7 @@ const pagesOf = ({ plan }: OpenEvent): number => plan?.pages ?? 0
 function summarize(waits: readonly OpenEvent[], listed: OpenEventLists, now: number): PlannedWaits {
   const { entry, plan } = waits.reduce((most, one) => (pagesOf(one) > pagesOf(most) ? one : most))
   const dueTimes = waits.map(({ row }) => lastDue(row)).sort((a, b) => a - b)
+
   return {
     name: entry.name,
     count: waits.length,

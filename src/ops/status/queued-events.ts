@@ -29,12 +29,14 @@ export function countQueued(
 ): Promise<CountedBacklog[]> {
   const { facts, waitingOf } = context
   const followers = new Map<Queue | undefined, Promise<readonly RowSummary[]>>()
+
   const count = async (backlog: LimitBacklog): Promise<CountedBacklog> => {
     const { name, queue, types, waits } = backlog
     const own = [...backlog.waiting, ...backlog.stale]
     const sources = new Set(own.map(({ entry }) => entry.event?.source))
     const rows = facts.workers.reduce((sum, { source, count }) => sum + (sources.has(source) ? count : 0), 0)
     const all = queue === undefined ? rows : queue.visible + queue.inFlight
+
     const planned =
       queue?.planned ?? (facts.planned ?? []).filter((one) => consumerPart(one.name) === consumerPart(name))
     const waiting = planned.flatMap(waitingOf).filter(({ entry }) => queue || sources.has(entry.event?.source))
@@ -44,17 +46,21 @@ export function countQueued(
       !waits?.capped || types?.includes(entry.event?.type ?? '') === false
     const rest = Math.max(0, all - countIds([...own, ...waiting.filter(isSettled)]))
     const unreserved = Math.max(0, all - countIds(waiting))
+
     // The same holds for every message in flight of a standard queue, also outside another handler's sample.
     if (queue !== undefined && !isFifo(queue.queueUrl) && !waits?.capped && planned.some(({ capped }) => capped))
       return { ...backlog, queued: Math.min(rest, queue.visible), unreserved }
+
     const foreign = otherTypes(backlog)
     if (rest === 0 || foreign.length === 0) return { ...backlog, queued: rest, unreserved }
+
     // This read only lowers an upper bound, so its failure must not fail `status`.
     const reading = followers.get(queue) ?? readFollowers(system, queue, waiting).catch(() => [])
     followers.set(queue, reading)
     const { length } = (await reading).filter(({ type = '' }) => foreign.includes(type))
     return { ...backlog, queued: Math.max(0, rest - length), unreserved }
   }
+
   return Promise.all(backlogs.map(count))
 }
 
@@ -95,11 +101,13 @@ export async function readFollowers(
   waiting: readonly OpenEvent[],
 ): Promise<readonly RowSummary[]> {
   if (!isFifo(queue?.queueUrl ?? '')) return []
+
   const heads = waiting.flatMap(({ entry: { event }, row }) =>
     event?.group === undefined || event.sequence === undefined || row.round > 0
       ? []
       : { source: event.source, group: event.group, sequence: event.sequence },
   )
+
   const rows = new Map<string, RowSummary>()
   const ids = new Set(waiting.map(({ entry }) => entry.id))
   let read = 0
@@ -110,5 +118,6 @@ export async function readFollowers(
     }
   })
   await ifAllowed(reading, '', new Set())
+
   return [...rows.values()]
 }

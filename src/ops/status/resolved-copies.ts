@@ -18,6 +18,7 @@ export async function countResolvedCopies(
 ): Promise<number> {
   const filled = consumers.filter(({ deadLetters }) => deadLetters.visible + deadLetters.inFlight > 0)
   if (filled.length === 0 || handlers.some(({ dead }) => dead > 0)) return 0
+
   const urls = new Set(filled.map(({ deadLetters }) => deadLetters.queueUrl))
   const reading = { ...system, consumers: system.consumers.filter((one) => urls.has(one.deadLetterQueueUrl)) }
   const enough = new AbortController()
@@ -28,5 +29,6 @@ export async function countResolvedCopies(
     isOpen ||= copies.some(({ kind }) => kind !== 'resolved')
     if (isOpen || read >= MAX_READ) enough.abort()
   }).catch(() => undefined)
+
   return rest === undefined || isOpen ? 0 : rest.leftover
 }

@@ -111,12 +111,14 @@ export async function readInternalStatus(system: OutboxSystem): Promise<Internal
     readWiring(checked, new Set()),
   ])
   const counted = { ...pulse, pending, waiting, workers, dead, ...failures, pauses, ...omitUndefined({ verified }) }
+
   const [backlogs, leftover, wiringNotes, unrouted] = await Promise.all([
     readBacklogs(checked, counted, unchecked),
     countResolvedCopies(checked, counted),
     readWiringNotes(checked, wiring, unchecked),
     readUnrouted(checked, pendingKinds, wiring.routes),
   ])
+
   const { limits, notes: shared } = await readLimits(checked, {
     facts: counted,
     wiring,
@@ -125,9 +127,11 @@ export async function readInternalStatus(system: OutboxSystem): Promise<Internal
     pendingKinds,
   })
   const facts = { ...counted, ...omitUndefined({ limits: undefinedIfEmpty(limits) }) }
+
   const verdict = judgeStatus(facts, backlogs, checked, leftover, unrouted)
   const unexplained = backlogs.filter(({ inFlight, isExplained }) => inFlight > 0 && !isExplained)
   const stuck = await findStuck(checked, unexplained, unchecked)
+
   return {
     ...facts,
     concerns: [...verdict.concerns, ...waitingGroupConcerns(waitingGroups, verdict.concerns, facts.at), ...stuck],
@@ -143,6 +147,7 @@ export async function readInternalStatus(system: OutboxSystem): Promise<Internal
 async function confirmEmpty({ sqs, clock }: CheckedSystem, pulse: Pulse, unchecked: SkippedChecks): Promise<Pulse> {
   const depths = pulse.consumers.map(({ deadLetters }) => deadLetters)
   const empty = depths.filter(({ visible, inFlight, unread }) => visible + inFlight === 0 && unread === undefined)
+
   const seen = new Map<string, number>()
   const look = async (url: string): Promise<void> => {
     try {
@@ -153,6 +158,7 @@ async function confirmEmpty({ sqs, clock }: CheckedSystem, pulse: Pulse, uncheck
     }
   }
   await Promise.all(Array.from(new Set(empty.map(({ queueUrl }) => queueUrl)), look))
+
   const consumers = pulse.consumers.map(({ deadLetters, ...consumer }) => ({
     ...consumer,
     deadLetters: { ...deadLetters, visible: seen.get(deadLetters.queueUrl) ?? deadLetters.visible },
@@ -170,17 +176,20 @@ async function countWorkers(
     system.workerSources === undefined ? await ifAllowed(findWorkerSources(system), unknown, unchecked) : undefined
   if (found?.whole === false) unchecked.add(unknown)
   const sources = system.workerSources ?? found?.sources ?? []
+
   const waitingGroups: WaitingGroups[] = []
   const count = async (source: string): Promise<OutboxStatus['workers'][number]> => {
     const rows: IndexedRow[] = []
     const mayWait = (row: IndexedRow): boolean => isDelayExpected(source, row)
     const hooks: RowHooks = { mayWait, onRow: (row) => mayWait(row) || rows.push(row) }
     const { overdueMs: waitedMs, ...counted } = await countShards(system, workerShards(source), hooks)
+
     const overdueMs = system.clock.now() - earliestStart(rows)
     if (overdueMs > PENDING_OVERDUE_MS) return { source, ...counted, overdueMs }
     if (waitedMs !== undefined) waitingGroups.push({ source, waitedMs })
     return { source, ...counted }
   }
+
   return { workers: await Promise.all(sources.map(count)), waitingGroups }
 }
 
@@ -202,6 +211,7 @@ export async function readPulse(system: OutboxSystem): Promise<Pulse> {
       })),
     ),
   ])
+
   return { at, sweepers: beats.map((beat) => ({ ...beat, agoMs: at - beat.at })), consumers: depths }
 }
 
@@ -238,6 +248,7 @@ async function readShards(
   let capped = false
   let first: number | undefined
   let due = Number.POSITIVE_INFINITY
+
   const countShard = async (shard: string): Promise<void> => {
     let pages = 0
     for await (const rows of indexedRows(system, shard)) {
@@ -245,6 +256,7 @@ async function readShards(
         capped = true
         return
       }
+
       pages += 1
       count += rows.length
       for (const row of rows) onRow?.(row)
@@ -253,6 +265,7 @@ async function readShards(
     }
   }
   await forEachConcurrently(shards, CONCURRENT_SHARDS, countShard)
+
   const overdueMs = system.clock.now() - due
   return { count, capped, first, ...(overdueMs > PENDING_OVERDUE_MS && { overdueMs }) }
 }

@@ -27,6 +27,7 @@ export async function findStuck(
 ): Promise<readonly Concern[]> {
   const suspects = unexplained.filter(({ queueUrl }) => !isFifo(queueUrl))
   if (suspects.length === 0 || system.outboxTable === undefined) return []
+
   const look = async (): Promise<readonly Concern[]> => {
     const { value: page = [] } = await scanItems(system, { index: 0, total: 1, after: undefined }).next()
     const concerns: Concern[] = []
@@ -36,11 +37,13 @@ export async function findStuck(
       const counted = await createRowCheck(check)(page.slice(0, SAMPLE_ROWS))
       const lost = counted(emptyTally(), newGroupScanState('')).find(isUnfinished)
       if (lost === undefined || (await mayIgnore(lost))) continue
+
       const text = `${name} has ${pluralize(inFlight, 'message')} in flight, and has not finished ${shellQuote(lost.found.id)} within 20 minutes. Lambda may be throttling its function. If it cannot use its ledger, its log says "ledger unavailable"`
       concerns.push({ kind: 'stuck', text, consumer: name, command: 'doctor' })
     }
     return concerns
   }
+
   const what = `whether ${suspects.map(({ name }) => name).join(', ')} can use the ledger: that needs dynamodb:Scan`
   return (await ifAllowed(look(), what, unchecked)) ?? []
 }

@@ -48,6 +48,7 @@ export async function readVerified(system: CheckedSystem, unchecked: SkippedChec
     return undefined
   })
   if (stored === undefined) return undefined
+
   const { since, last, losses } = stored.state
   const late = isLate(stored.state, system.clock.now())
   // If the verifier has not run lately, list that under `unchecked` and not as a problem. It may have been turned off
@@ -56,6 +57,7 @@ export async function readVerified(system: CheckedSystem, unchecked: SkippedChec
     unchecked.add(
       `whether all events were handled: the verifier has not finished a check since ${formatTime(last?.ended ?? since)}`,
     )
+
   return {
     ...(last && { at: last.ended }),
     checked: last?.checked ?? 0,
@@ -70,11 +72,13 @@ export async function readVerified(system: CheckedSystem, unchecked: SkippedChec
 
 export function* verifierConcerns(verified: Verified | undefined): Generator<InternalConcern> {
   if (verified === undefined) return
+
   const { unaccounted, events, unchecked, isLate } = verified
   const [first] = events
   const example = first === undefined ? '' : `, such as ${shellQuote(first.id)} in ${first.consumer}`
   const text = `the verifier has found ${pluralize(unaccounted, 'unaccounted event')}${example}`
   if (unaccounted > 0) yield { kind: 'unaccounted', text, command: 'verify' }
+
   for (const what of isLate ? [] : unchecked)
     yield { kind: 'unread', text: `the verifier could not check ${what}`, about: 'verifier' }
 }

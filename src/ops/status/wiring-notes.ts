@@ -17,6 +17,7 @@ export async function readWiringNotes(
 ): Promise<readonly Notice[]> {
   const what = 'unfinished replays: that needs dynamodb:Query on the outbox table'
   const replays = (await ifAllowed(readUnfinished(system), what, unchecked)) ?? []
+
   const more = replays.length - NAMED_REPLAYS
   return [
     ...unroutedNotes(wiring).map((text) => ({ kind: 'unrouted', text })),
@@ -40,11 +41,13 @@ export async function checkRoutes(
   system: CheckedSystem,
 ): Promise<{ readonly notes: readonly string[]; readonly skipped?: string }> {
   if (system.outboxTable === undefined || system.consumers.length === 0) return { notes: [] }
+
   const skip = (why: string): string => `Routes were not compared with handlers${why}.`
   try {
     const wiring = await readWiring(system, new Set())
     if (wiring.routes === undefined)
       return { notes: [], skipped: skip(': the sweeper has not stored them yet, or you may not read them') }
+
     const unknown = wiring.consumers.filter((consumer) => typesToRoute(consumer) === undefined)
     const names = unknown.map(({ name }) => name).join(', ')
     return { notes: unroutedNotes(wiring), ...(names && { skipped: skip(` for ${names}: the types are not known`) }) }

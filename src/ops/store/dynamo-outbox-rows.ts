@@ -59,6 +59,7 @@ export async function* indexedRows(
   { limit, after }: { readonly limit?: number; readonly after?: IndexedRow | undefined } = {},
 ): AsyncGenerator<readonly IndexedRow[]> {
   if (outboxTable === undefined) return
+
   let from: Item | undefined = after && { ...itemKey(after), shard: { S: shard }, due: { N: String(after.due) } }
   do {
     const page = await dynamo.send(
@@ -105,6 +106,7 @@ export async function readRowsWithoutData(
 ): Promise<readonly FoundRow[]> {
   const { dynamo: client, outboxTable: tableName, clock } = system
   if (tableName === undefined) return []
+
   const distinct = new Map(keys.map((key) => [keyText(key), itemKey(key)]))
   const items = await batchRead({ client, tableName, clock }, [...distinct.values()], {
     ConsistentRead: true,
@@ -120,10 +122,12 @@ export async function readRowsWithoutData(
  */
 export async function readRow(system: CheckedSystem, key: RowKey): Promise<FoundRow | undefined> {
   if (system.outboxTable === undefined) return undefined
+
   const command = new GetItemCommand({ TableName: system.outboxTable, Key: itemKey(key), ConsistentRead: true })
   const { Item } = await system.dynamo.send(command)
   const names = Item === undefined ? undefined : pointerTargetOf(Item)
   if (names === undefined) return foundRow(Item ?? {})[0]
+
   // Check that the pointer still leads to the same event. The event's row may have expired, and another event may have
   // reused its sequence number.
   const found = await readRow(system, rowKey(names))
@@ -147,6 +151,7 @@ export async function* groupRows(
   range: Pick<GroupRange, 'from' | 'to' | 'descending'> = {},
 ): AsyncGenerator<RowSummary> {
   if (outboxTable === undefined) return
+
   const query = { ...groupQuery(outboxTable, { ...range, pk: groupKey(group), limit: 50 }), ...PROJECTION }
   let from: Item | undefined
   do {
@@ -166,6 +171,7 @@ export async function readGroupItems(
   { from, limit }: { readonly from: string; readonly limit: number },
 ): Promise<readonly Item[]> {
   if (outboxTable === undefined) return []
+
   const items: Item[] = []
   let after: Item | undefined
   do {
@@ -186,9 +192,11 @@ export async function findWorkerSources({
   outboxTable,
 }: CheckedSystem): Promise<{ readonly sources: readonly string[]; readonly whole: boolean }> {
   if (outboxTable === undefined) return { sources: [], whole: true }
+
   const { Items = [], LastEvaluatedKey } = await dynamo.send(
     new ScanCommand({ TableName: outboxTable, IndexName: OUTBOX_TABLE.index?.name }),
   )
+
   const keys = Items.filter(({ shard }) => rowState(shard?.S) === 'worker').flatMap((item) => keyOf(item) ?? [])
   return {
     sources: [...new Set(keys.flatMap((key) => rowNames(key)?.source ?? []))],
@@ -254,6 +262,7 @@ export async function readHeartbeats({
   outboxTable,
 }: CheckedSystem): Promise<readonly (Heartbeat & { readonly region: string })[]> {
   if (outboxTable === undefined) return []
+
   const { Items = [] } = await dynamo.send(
     new QueryCommand({
       TableName: outboxTable,
@@ -262,6 +271,7 @@ export async function readHeartbeats({
       ExpressionAttributeValues: { ':heartbeats': { S: HEARTBEAT_PK } },
     }),
   )
+
   return Items.flatMap((item) => {
     const beat = readHeartbeat(item)
     return beat === undefined ? [] : [{ ...beat, region: item['sk']?.S ?? '' }]

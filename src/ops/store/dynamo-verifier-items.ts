@@ -30,6 +30,7 @@ export async function readVerifierItem<State>({
   outboxTable,
 }: CheckedSystem): Promise<{ readonly state: State; readonly revision: number } | undefined> {
   if (outboxTable === undefined) return undefined
+
   const query = {
     TableName: outboxTable,
     ConsistentRead: true,
@@ -44,6 +45,7 @@ export async function readVerifierItem<State>({
       return { state: JSON.parse(gunzipSync(state.B).toString()), revision: Number(revision?.N) }
     if (revision !== undefined)
       throw new OutboxError('INVALID_USE', 'A newer version has stored the result of `verify`. Update dynamodb-outbox.')
+
     if (page.LastEvaluatedKey === undefined) break
     page = await dynamo.send(new QueryCommand({ ...query, ExclusiveStartKey: page.LastEvaluatedKey }))
   }

@@ -39,6 +39,7 @@ export async function readByIdAndSource(
   const found = await readFromAllLedgers(system, id)
   const isOwn = ({ event }: LedgerEntry): boolean => event === undefined || event.source === names?.source
   if (names === undefined || found.ledgerEntries.every(isOwn)) return { ...found, id }
+
   const longer = sourceQualifiedId({ id, ...names })
   const beside = await readFromAllLedgers(system, longer)
   const ledgerEntries = [...found.ledgerEntries.filter(isOwn), ...beside.ledgerEntries]

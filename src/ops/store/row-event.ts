@@ -39,9 +39,11 @@ export function deliveredRow(
   if (state === 'worker') return 'pending'
   if (state !== 'relayed' && (accepted === undefined || origin !== undefined)) return state
   if (isDiscarded(image) && !withDiscarded) return 'discarded'
+
   const key = keyOf(image)
   const reading = key && parseRow({ ...image, shard: { S: pendingShard(key) } }, new Set([textOf(region) ?? '']))
   if (reading?.kind !== 'pending') return 'refused'
+
   const sent = readSent(image)
   const expires = numberOf(image['expires'])
   const first = firstDelivery(reading.row, { isOfRelay: state !== 'relayed' || Boolean(sent?.to.length) })

@@ -19,6 +19,7 @@ export function createRowRetention(system: CheckedSystem, unchecked: SkippedChec
     const periods = beats.flatMap(({ keepSeconds }) => keepSeconds ?? [])
     return periods.length === 0 ? KEEP_RELAYED_SECONDS : Math.max(...periods)
   }
+
   let seconds: Promise<number> | undefined
   return () => {
     seconds ??= read()

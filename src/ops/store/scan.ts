@@ -34,6 +34,7 @@ export async function scanTable<Row, Wanted>(
   { read, pick, limit = Number.POSITIVE_INFINITY, signal, onProgress }: Scan<Row, Wanted>,
 ): Promise<{ readonly rows: readonly Wanted[]; readonly more: boolean }> {
   if (system.outboxTable === undefined) return { rows: [], more: false }
+
   const rows: Wanted[] = []
   let seen = 0
   let more = false
@@ -46,6 +47,7 @@ export async function scanTable<Row, Wanted>(
       onProgress?.(seen)
     }
   })
+
   return { rows: rows.slice(0, limit), more: more || rows.length > limit }
 }
 

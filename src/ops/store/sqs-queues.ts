@@ -58,6 +58,7 @@ export async function sendToQueue(
   messages: readonly Message[],
 ): Promise<readonly Message[]> {
   if (messages.length === 0) return []
+
   const fifo = isFifo(queueUrl)
   const Entries = messages.map(({ Body, MessageAttributes, Attributes }, index) => ({
     Id: String(index),
@@ -67,6 +68,7 @@ export async function sendToQueue(
     // A standard queue accepts `MessageGroupId`, but not `MessageDeduplicationId`.
     MessageDeduplicationId: fifo ? Attributes?.MessageDeduplicationId : undefined,
   }))
+
   const { Successful = [] } = await client.send(new SendMessageBatchCommand({ QueueUrl: queueUrl, Entries }))
   return listed(messages, Successful)
 }
@@ -77,6 +79,7 @@ export async function deleteFromDlq(
   messages: readonly Message[],
 ): Promise<readonly Message[]> {
   if (messages.length === 0) return []
+
   const Entries = messages.map(({ ReceiptHandle }, n) => ({ Id: String(n), ReceiptHandle }))
   const { Successful = [] } = await client.send(
     new DeleteMessageBatchCommand({ QueueUrl: deadLetterQueueUrl, Entries }),

@@ -41,6 +41,7 @@ export async function classifyCopy(
   const denied = 'whether messages in the dead-letter queues are resolved: that needs dynamodb:Query on the ledger'
   const read = readByIdAndSource(system, facts.id, facts.hasId ? undefined : facts.event)
   const { id = facts.id, ledgerEntries: all = [], forgotten = false } = (await ifAllowed(read, denied, unchecked)) ?? {}
+
   const { handlers, attempts, round = 0, since = 0, event } = facts
   const [name = 'sqs'] = handlers
   const ledgerEntries = all.filter((one) => handlers.length === 0 || handlers.includes(one.name))
@@ -48,11 +49,13 @@ export async function classifyCopy(
   const own = attempts === undefined ? undefined : ledgerEntries[0]
   const isResolved = forgotten || (own?.row !== undefined && isOutdated(round, own.row))
   const consumer = consumerOf(system, { name }) ?? (system.consumers.at(-1) as ConsumerResources)
+
   if (own !== undefined && own.parts > 0 && !isResolved) {
     const stored = storedLetter(system, own)
     const letter = { ...stored, consumer: stored.consumer ?? consumer }
     return { kind: 'stored', message, letter, items: [letter.item], ledgerEntries }
   }
+
   const item: DeadItem = {
     where: 'message',
     id,
@@ -64,6 +67,7 @@ export async function classifyCopy(
     ...omitUndefined({ attempts }),
     ...(own?.redrivenAt !== undefined && { redriven: true }),
   }
+
   const ledger = own?.ledger ?? ledgerNamed(system, consumer.ledgerTable)
   const groupHash = groupInSortKey(indexSortKey({ id, name, event: own?.event ?? event, groupId: groupOf(message) }))
   const letter = {
@@ -101,6 +105,7 @@ function isOutdated(round: number, row: LedgerRow): boolean {
 export async function storeCopy({ kind, message, letter, ledgerEntries: [found] }: DlqCopy): Promise<void> {
   const { event, attempts, since = 0 } = readDeadLetter(message)
   if (kind !== 'only' || attempts === undefined || found === undefined) return
+
   const { Body: body = '', MessageId: messageId = '' } = message
   const groupId = groupOf(message) ?? messageId
   const queueArn = queueName(letter.consumer?.queueUrl ?? '')

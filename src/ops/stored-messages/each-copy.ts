@@ -73,6 +73,7 @@ export async function eachCopy(
     if (options.signal?.aborted || (options.isExact && own.length === 0)) continue
     queues.push(await readQueue({ ...system, consumers, ledgerTables: [] }, queue, own, options, visit))
   }
+
   const sum = (field: 'hidden' | 'leftover'): number => queues.reduce((total, rest) => total + rest[field], 0)
   return { queues, hidden: options.isExact ? 0 : sum('hidden'), leftover: sum('leftover') }
 }
@@ -95,6 +96,7 @@ async function readQueue(
   const dead = new Map(letters.filter(({ item }) => item.state === 'dead').map((letter) => [copyId(letter), letter]))
   const unseen = new Map([...noted, ...[...dead.values()].map(expectedCopy)].map((copy) => [copy.copyId, copy]))
   let byGroup = Map.groupBy(unseen.values(), ({ groupHash }) => groupHash)
+
   /**
    * The oldest message that was received and not deleted, for each SQS message group. The queue is FIFO, so any
    * messages of the group that SQS did not return must be newer.
@@ -102,6 +104,7 @@ async function readQueue(
   const fronts = new Map<string, Pick<ExpectedCopy, 'groupHash' | 'since'>>()
   const staying = new Map<string, number>()
   const notedIds = new Set(noted.map((copy) => copy.copyId))
+
   /**
    * Whether an earlier redrive has presumably deleted this dead letter's DLQ message, so that there is no need to
    * search the DLQ for it. A redrive deletes the message unless SQS does not return it.
@@ -117,6 +120,7 @@ async function readQueue(
       (copy) => unseen.has(copy.copyId) && copy.since >= since - SKEW_MS && !isDeleted(copy.copyId, group),
     )
   }
+
   const match = createMatcher(system, dead, noted, options)
   const wanted = new Set(letters.map(({ groupHash }) => groupHash))
   const matters = (message: Message): boolean => {
@@ -124,6 +128,7 @@ async function readQueue(
     if (event === undefined || letters.some((letter) => letter.id === id)) return true
     return wanted.has(groupInSortKey(indexSortKey({ id, name: '', event, groupId: groupOf(message) })))
   }
+
   const visited = new Set<string>()
   const deleted = new Set<string>()
   const allSeen = new AbortController()
@@ -141,6 +146,7 @@ async function readQueue(
       )
       return chosen.filter(({ message }) => gone.includes(message))
     })
+
     for (const { message, letter, kind, copyId: id } of copies) {
       const group = groupOf(message) ?? ''
       const stays = !gone.includes(message)
@@ -152,12 +158,15 @@ async function readQueue(
       if (stays && !fronts.has(group))
         fronts.set(group, { groupHash: letter.groupHash, since: Number(message.Attributes?.SentTimestamp) })
     }
+
     if (options.isExact && dead.size > 0 && ![...unseen.values()].some(({ groupHash }) => wanted.has(groupHash)))
       allSeen.abort()
     return gone
   }
+
   const signal = AbortSignal.any([allSeen.signal, options.signal ?? allSeen.signal])
   const expected = (group: string): number => hiddenIn(group).length
+
   /**
    * Reloads the dead letters from the ledger, to learn about those that were added while the DLQ was being read. That
    * is cheaper than searching the DLQ for their messages.
@@ -171,6 +180,7 @@ async function readQueue(
     }
     byGroup = Map.groupBy(unseen.values(), ({ groupHash }) => groupHash)
   }
+
   const { hidden } = await walkDeadLetters(queue, visitPage, {
     signal,
     expected,
@@ -241,6 +251,7 @@ function createMatcher(
 ): (message: Message) => Promise<DlqCopy & Pick<ExpectedCopy, 'copyId'>> {
   const namedIds = new Map(named.flatMap(({ row }) => (row === undefined ? [] : [[copyId(row), row.id] as const])))
   const matched = new Set<DeadLetter>()
+
   const byBody = async (hash: string, sent: number): Promise<string | undefined> => {
     for (const [id, letter] of dead) {
       if (Math.abs(letter.item.since - sent) > SKEW_MS) continue
@@ -251,6 +262,7 @@ function createMatcher(
     }
     return noted.find(({ bodyHash, since }) => bodyHash === hash && Math.abs(since - sent) <= SKEW_MS)?.copyId
   }
+
   return async (message) => {
     const { MessageDeduplicationId: deduplicationId = '' } = message.Attributes ?? {}
     const facts = { ...readDeadLetter(message), ...omitUndefined({ id: namedIds.get(deduplicationId) }) }
@@ -259,12 +271,14 @@ function createMatcher(
       round = 0,
       since = 0,
     } = facts
+
     const hash = name === undefined && !dead.has(deduplicationId) ? largeHash(message.Body) : ''
     const stated = name === undefined ? deduplicationId : copyId({ id: facts.id, name, round: round - 1 })
     const id = (hash && (await byBody(hash, since))) || stated
     const letter = dead.get(id)
     if (letter !== undefined)
       return { kind: 'stored', message, letter, items: [letter.item], ledgerEntries: [], copyId: id }
+
     const note = hash === '' ? undefined : noted.find((copy) => copy.copyId === id)
     const copy = await classifyCopy(system, message, { ...facts, id: note?.id ?? facts.id }, unchecked)
     return { ...copy, kind: note === undefined ? copy.kind : 'resolved', copyId: id }

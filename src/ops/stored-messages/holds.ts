@@ -93,11 +93,13 @@ export async function resumeHolds(
 ): Promise<void> {
   const errors: unknown[] = []
   resumption.begin(left)
+
   // Also resume groups whose dead letter an earlier command removed without resuming them. Skip those with an unknown
   // consumer, because they may belong to another system that shares the ledger.
   const found = await findStalled(system, named).catch((error: unknown) => void errors.push(error))
   const others = [...stalled, ...(found ?? [])].filter(({ consumer }) => consumer !== undefined)
   resumption.begin([...others, ...left])
+
   const skipped = new Set(unremoved.filter(({ item }) => item.state === 'parked').map(holdKey))
   let unanswered = 0
   await forEachConcurrently(resumption.remaining(), CONCURRENCY, async (letter) => {
@@ -110,6 +112,7 @@ export async function resumeHolds(
       if (['TimeoutError', 'AbortError'].includes(errorName(error))) unanswered += 1
     }
   })
+
   resumption.end()
   if (errors.length > 0) throw errors[0]
 }
@@ -125,11 +128,13 @@ async function wakeHold(
   // normally does that, but never will if the handler was removed.
   if (letter === undefined) await trimHold(ledger, hold)
   if (letter === undefined || row === undefined || isGivenUp(row)) return false
+
   const consumer = origin && receiverOf(system.consumers, origin, name, row.event?.type)
   const rerun = { round: row.round, handlers: [row.name], attempts: row.attempts, id: row.id }
   const { queueUrl = row.queue ?? '' } = consumer ?? {}
   const message = messageFromLetter(letter, rerun, queueUrl, system.clock.id())
   for (const warning of attributeWarnings(letter, message)) warnings?.add(warning)
+
   if (consumer !== undefined && (await sendToQueue({ ...consumer, client: system.sqs }, [message])).length > 0)
     return true
   throw new OutboxError(
@@ -146,6 +151,7 @@ async function wakeHold(
 async function findStalled(system: CheckedSystem, named: readonly LedgerEntry[]): Promise<readonly DeadLetter[]> {
   const closed = named.filter(({ row }) => isClosed(row))
   const places = new Map(closed.map((one) => [JSON.stringify([one.ledger.tableName, one.name, groupOf(one)]), one]))
+
   const found: DeadLetter[] = []
   await forEachConcurrently(places.values(), CONCURRENCY, async (one) => {
     const { ledger, name: handler } = one
@@ -156,5 +162,6 @@ async function findStalled(system: CheckedSystem, named: readonly LedgerEntry[])
     const open = letters.filter(({ id }) => !closed.some((row) => row.id === id && row.name === handler))
     found.push(...holdsBehind(stalledHolds(open, {}), [one]))
   })
+
   return found
 }

@@ -22,6 +22,7 @@ export async function readOnlyQueued(
   const named = valuesOf(handler).map((name) => matchConsumer(system.consumers, { name }).consumers)
   const consumers = named.length > 0 && named.every(({ length }) => length > 0) ? named.flat() : system.consumers
   const queues = new Map(consumers.map(({ queueUrl, name }) => [queueUrl, name]))
+
   const read = async ([queueUrl, consumer]: readonly [string, string]): Promise<OnlyQueued> => {
     const { visible, inFlight } = await readQueueDepth(system.sqs, queueUrl)
     const own = rows.filter((row) => (consumerOf(system, { name: row.handler })?.queueUrl ?? queueUrl) === queueUrl)

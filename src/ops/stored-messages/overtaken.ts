@@ -72,6 +72,7 @@ export function createOrderCheck(
   ): Promise<boolean | 'unknown'> => {
     if (row.history.at(-1)?.action === 'discard') return false
     if (where === 'row') return true
+
     const { ledgerEntries } = await readFromAllLedgers(system, row.id)
     const own = ledgerEntries.filter(
       ({ name }) => name === as || handler === 'sqs' || selectsHandler(handler.replace(/\/-$/, ''), name),
@@ -84,6 +85,7 @@ export function createOrderCheck(
     if (own.length > 0) return own.some((one) => isActive(one.row))
     return types?.includes(row.type ?? '') ?? (row.type === type || 'unknown')
   }
+
   const readProgress = async (
     item: DeadItem,
     rows: AsyncIterable<RowSummary>,
@@ -93,11 +95,13 @@ export function createOrderCheck(
     let checked = Number.POSITIVE_INFINITY
     let lookups = 0
     let doubted = -1
+
     for await (const row of rows) {
       if (lookups === MAX_LOOKUPS || rowNames(row) === undefined) break
       checked = Number(row.sk)
       if (row.state === 'dead' || row.id === item.id || unhandled.has(`${item.handler} ${row.id}`)) continue
       if (item.where === 'row' && row.state !== 'relayed') continue
+
       lookups += 1
       taker ??= { isHeld: staysHeld(letter), types: letter ? await typesOf(letter) : types }
       const isFirst = await comesFirst(item, row, taker)
@@ -107,6 +111,7 @@ export function createOrderCheck(
       // order relative to other types.
       if (isFirst === 'unknown' && !isConsumerWide(item.handler)) doubted = Math.max(doubted, checked)
     }
+
     return { handled: -1, checked, doubted }
   }
 
@@ -115,11 +120,13 @@ export function createOrderCheck(
     const { handler, source, group, sequence } = item
     if (source === undefined || group === undefined || sequence === undefined)
       return letter !== undefined && hasForeignGroup(letter) ? unknown : undefined
+
     const name = JSON.stringify([handler, source, group])
     if (!known.has(name)) {
       const rows = groupRows(system, { source, group }, { from: formatSequence(sequence), descending: true })
       known.set(name, ifAllowed(readProgress(item, rows, letter), name, new Set()))
     }
+
     const progress = await known.get(name)
     if (progress !== undefined && progress.handled > sequence) return 'yes'
     return progress !== undefined && progress.checked <= sequence && progress.doubted <= sequence ? undefined : unknown

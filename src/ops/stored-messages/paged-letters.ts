@@ -38,6 +38,7 @@ export function whyCannotResumePages(
   const { row, ledger } = found
   if (row === undefined || !hasCursor(found)) return undefined
   if (hasIdOfSqs(found, copy)) return NO_OWN_ID
+
   const busyUntil = isClaimed(row) ? row.lease : row.changed + BETWEEN_PAGES_MS
   const isBusy = isActive(row) && stateOf(row) !== 'parked' && ledger.clock.now() < busyUntil
   return as !== undefined && isBusy ? STILL_PAGING : undefined
@@ -50,6 +51,7 @@ export function whyCannotResumePages(
 function hasIdOfSqs({ id, letter }: LedgerEntry, copy: DlqCopy | undefined): boolean {
   const messageId = copy === undefined ? letter()?.messageId : undefined
   if (copy === undefined) return messageId !== undefined && id.includes(messageId)
+
   // A DLQ message does not record the original SQS message id, so there is nothing to compare. Instead, look for the
   // ledger's event id in the body and attributes. If it is in neither, assume that it was the SQS message id.
   const { Body, MessageAttributes: { [RERUN_ATTRIBUTE]: _, ...attributes } = {} } = copy.message
@@ -79,7 +81,9 @@ export async function readCommittedPages(
       omitUndefined({ pages: headwayOf(found.row).pages, note: whyCannotResumePages(found, target.copy, as) }),
     )
   }
+
   for (const target of targets) note(target, target.copy?.ledgerEntries.find(hasCursor))
+
   const stored = targets.filter(({ copy }) => copy === undefined)
   for (const some of Map.groupBy(stored, ({ letter }) => letter.ledger.tableName).values()) {
     const letters = some.map(({ letter }) => letter)
@@ -88,6 +92,7 @@ export async function readCommittedPages(
       if (rows === undefined || cursorOf(rows[n]) !== undefined)
         note(target, await readLedgerEntry(target.letter.ledger, target.letter))
   }
+
   return ahead
 }
 

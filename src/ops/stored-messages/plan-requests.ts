@@ -22,6 +22,7 @@ function inRounds(messages: readonly Message[]): Message[][] {
     const group = groupOf(message)
     const round = group === undefined ? 0 : (next.get(group) ?? 0)
     if (group !== undefined) next.set(group, round + 1)
+
     const entries = rounds[round]
     if (entries === undefined) rounds.push([message])
     else entries.push(message)

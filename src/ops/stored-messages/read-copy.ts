@@ -33,6 +33,7 @@ export function readDeadLetter({ Body = '', MessageId = '', Attributes, MessageA
   const event = decoded.ok ? decoded.event : undefined
   const since = Number(Attributes?.SentTimestamp)
   const rerun = decodeRerun(MessageAttributes?.[RERUN_ATTRIBUTE]?.StringValue ?? '')
+
   return {
     id: rerun?.id ?? (event === undefined ? MessageId : uniqueId(event)),
     hasId: rerun?.id !== undefined,

@@ -115,13 +115,16 @@ export function createRedrive(
     const { message, ledgerEntries, items } = copy
     const named = ledgerEntries.filter(({ name }) => items.some(({ handler }) => handler === name))
     const moved = as === undefined ? undefined : named.find(({ name }) => name === letter.name)
+
     const [note] = ledgerEntries.flatMap((one) => whyCannotResumePages(one, copy, undefined) ?? [])
     const refusal: Resolution | undefined =
       note === undefined ? moved && (await keepCursor(moved, copy)) : { outcome: 'kept', note }
     if (refusal !== undefined) return refusal
+
     const marks = await Promise.all(named.filter((one) => one !== moved).map((one) => markRedriven(one, act)))
     const unsent = (): Promise<unknown> => Promise.all(marks.map(({ undo }) => undo()))
     if (as === undefined) return { message: messageFromDlqCopy(message), unsent }
+
     const handlers = items.map(({ handler }) => (handler === letter.name ? as : handler))
     const to = moved && (await renamed(letter, as))
     if (to?.mark !== undefined) marks.push(to.mark)
@@ -135,6 +138,7 @@ export function createRedrive(
     const found = ledgerEntries.find((one) => one.name === name)
     const row = found?.row
     rememberBody(listed, found)
+
     if (found !== undefined && isDone(row)) {
       await deleteStaleLetter(found)
       // Count an already handled event as a success. An event that was waiting behind a dead letter runs automatically
@@ -142,10 +146,12 @@ export function createRedrive(
       return { outcome: stateOf(row) === 'handled' ? 'done' : 'left' }
     }
     if (forgotten) return { outcome: 'kept', note: 'the event was to be forgotten: run `forget` again' }
+
     const letter = found?.letter()
     const hasEnded = row !== undefined && isGivenUp(row)
     const diedSince = hasEnded && (listed.item.state !== 'dead' || row.round !== listed.round)
     if (found === undefined || letter === undefined || diedSince) return { outcome: 'left' }
+
     const refusal = await keepCursor(found)
     if (refusal !== undefined) return refusal
 
@@ -156,6 +162,7 @@ export function createRedrive(
     const to: RenamePlan = as === undefined ? { round } : await renamed(listed, as)
     const rerun = { round: to.round, handlers: [as ?? name], attempts: row?.attempts ?? 0, id }
     const hasOwnId = !id.includes(letter.messageId)
+
     // Choose the SQS deduplication id. A first redrive reuses the id of the DLQ message. If someone also redrives that
     // message, SQS then delivers only one of the two.
     //
@@ -165,6 +172,7 @@ export function createRedrive(
     const deduplicationId = isLikeCopy ? copyId({ ...row, round: round - 1 }) : system.clock.id()
     const message = messageFromLetter(letter, rerun, receiverFor(listed)?.queueUrl ?? '', deduplicationId)
     for (const warning of attributeWarnings(letter, message)) warnings?.add(warning)
+
     if (as !== undefined || !hasOwnId)
       return { ...(await moving(message, found, hasOwnId)), ...(to.mark && { unsent: to.mark.undo }) }
     if (hasEnded && message.MessageAttributes?.[RERUN_ATTRIBUTE] === undefined) {
@@ -173,6 +181,7 @@ export function createRedrive(
         ? { message }
         : { outcome: 'kept', note: 'another process has changed the dead letter meanwhile' }
     }
+
     const { last, undo } = await markRedriven(found, act)
     if (isDone(last?.row)) return { outcome: stateOf(last?.row) === 'handled' ? 'done' : 'left' }
     const hasDiedAgain = last?.row !== undefined && isGivenUp(last.row) && last.row.round >= round
@@ -186,6 +195,7 @@ export function createRedrive(
       if ('outcome' in plan && plan.outcome === 'kept') stuck.add(group)
       return 'message' in plan && !stuck.has(group) ? [{ ...plan, consumer: receiverFor(letter) }] : []
     })
+
     const accepted: Message[] = []
     for (const [consumer, some] of Map.groupBy(ready, (one) => one.consumer)) {
       const messages = some.map(({ message }) => message)
@@ -204,6 +214,7 @@ export function createRedrive(
     )
     const plans = settled.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []))
     const failed = settled.find((one) => one.status === 'rejected')
+
     const mayHave: Message[] = []
     /**
      * Handles an error in the middle of a redrive. Dead letters are marked as redriven before they are sent, so this
@@ -216,9 +227,11 @@ export function createRedrive(
       )
       throw error
     }
+
     const accepted = await (failed ? giveUp(failed.reason) : sendAll(plans, mayHave).catch(giveUp))
     for (const { plan } of plans)
       if ('message' in plan) await (accepted.includes(plan.message) ? plan.sent : plan.unsent)?.()
+
     return plans.map(({ plan }) =>
       'outcome' in plan ? plan : accepted.includes(plan.message) ? { outcome: 'done' } : REFUSED,
     )

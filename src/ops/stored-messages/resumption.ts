@@ -32,6 +32,7 @@ export function createResumption(onStep: (step: ResumptionStep) => void = () => 
     for (const letter of letters) if (letter.hold !== undefined) groups.set(holdKey(letter), letter)
     if (groups.size > 0) onStep(step)
   }
+
   return {
     add: (letters) => add(letters, 'held'),
     begin: (letters) => {

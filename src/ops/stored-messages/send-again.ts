@@ -62,6 +62,7 @@ export function messageFromDlqCopy(message: Message, change?: Partial<Rerun>): M
   const { Attributes, MessageAttributes, MessageId = '' } = message
   const rerun = decodeRerun(MessageAttributes?.[RERUN_ATTRIBUTE]?.StringValue ?? '')
   if (rerun === undefined) return { ...message, Attributes: { ...Attributes, MessageDeduplicationId: MessageId } }
+
   const ours = change && {
     [RERUN_ATTRIBUTE]: { DataType: 'String', StringValue: encodeRerun({ ...rerun, ...change }) },
   }
@@ -91,6 +92,7 @@ export function createOrderedSend(): OrderedSend {
   return async (queue, messages, mayHave = []) => {
     const groupIn = (message: Message): string =>
       `${queue.queueUrl} ${groupOf(message) ?? message.Attributes?.MessageDeduplicationId}`
+
     const accepted: Message[] = []
     for (const request of planRedrive(messages)) {
       const free = request.filter((message) => !stuck.has(groupIn(message)))
@@ -99,6 +101,7 @@ export function createOrderedSend(): OrderedSend {
         if (kind === 'unanswered' || sentBefore) mayHave.push(...free)
         throw error
       })
+
       accepted.push(...taken)
       mayHave.push(...taken)
       for (const message of free) if (!accepted.includes(message)) stuck.add(groupIn(message))

@@ -72,6 +72,7 @@ export function storedLetter(system: CheckedSystem, found: LetterFacts): DeadLet
     ...omitUndefined({ attempts: row?.attempts, queueUrl: consumer?.deadLetterQueueUrl }),
     ...(found.redrivenAt !== undefined && { redriven: true }),
   }
+
   const place = {
     groupHash,
     order: orderInSortKey(openKey),
@@ -123,6 +124,7 @@ export async function readStoredLetters(system: CheckedSystem, reading: LetterQu
     if (isListed(found)) all.set(letter.tag, letter)
     else all.delete(letter.tag)
   }
+
   const named: LedgerEntry[] = []
   let isExact = ids.length > 0
   for (const id of ids) {
@@ -134,11 +136,13 @@ export async function readStoredLetters(system: CheckedSystem, reading: LetterQu
     isExact &&= !wasMoved && open.length > 0 && open.every((one) => isListed(one) && one.row?.hold === undefined)
     named.push(...ledgerEntries)
   }
+
   for (const ledger of isExact ? [] : ledgers(system)) {
     for (const list of retrying ? (['retrying', 'dead'] as const) : (['dead'] as const))
       for await (const entry of openEntries(ledger, { list, signal }, unchecked)) add({ ...entry, ledger })
   }
   named.forEach(add)
+
   const { letters = [], finished = [] } = Object.groupBy(all.values(), ({ item }) =>
     item.state === 'done' ? 'finished' : 'letters',
   )

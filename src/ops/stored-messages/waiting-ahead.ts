@@ -33,15 +33,18 @@ export function createWaitCheck(
       if (entry.state === 'waiting') waiting.push(entry)
     return Map.groupBy(waiting, (entry) => entry.groupHash)
   }
+
   return async (item, letter) => {
     const { source, group } = item
     const names = source === undefined || group === undefined ? undefined : { source, group }
     const hash = letter?.groupHash ?? (names && groupHash(names))
     if (hash === undefined || item.handler === 'worker') return undefined
+
     for (const ledger of letter === undefined ? ledgers(system) : [letter.ledger]) {
       const only = byGroup ? names : undefined
       const key = `${ledger.tableName} ${only && hash}`
       if (!lists.has(key)) lists.set(key, read(ledger, only))
+
       const receiver = letter?.consumer && receiverOf(system.consumers, letter.consumer, letter.name, item.type)
       const blocks = ({ id, name }: OpenEntry): boolean => {
         const queueUrl = consumerOf(system, { ledger, name })?.queueUrl
@@ -49,11 +52,13 @@ export function createWaitCheck(
         return isInQueue && isFifo(queueUrl) && !(id === item.id && name === item.handler)
       }
       const found = (await lists.get(key))?.get(hash)?.find(blocks)
+
       // An event that waits for a rate limit, or between the pages of a paginated handler, continues by itself. It
       // cannot cause a deadlock.
       const [row] = found === undefined ? [] : await readRows(ledger, [found])
       if (found !== undefined && !(row && plannedWait(row))) return { id: found.id, handler: found.name }
     }
+
     return undefined
   }
 }

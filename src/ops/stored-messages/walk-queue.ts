@@ -74,6 +74,7 @@ export async function walkDeadLetters(
     if (fresh.length > 0) inHand.drop(await visit(fresh))
     return { page, fresh: fresh.length }
   }
+
   const isFull = (group: string): boolean => inHand.handles(group).length >= VISIBLE_PER_GROUP
   let silent = 0
   const canGoOn = (): boolean => silent < MAX_EMPTY_GROUPS && !signal?.aborted
@@ -87,6 +88,7 @@ export async function walkDeadLetters(
     const before = seen
     await releaseInDlq(queue, handles)
     requests += 1
+
     let known = 0
     do {
       const { page, fresh } = await readPage()
@@ -94,8 +96,10 @@ export async function walkDeadLetters(
       if (page.length === 0) break
       known += page.length - fresh
     } while (known < handles.length && groups.length > 1 && !signal?.aborted)
+
     return seen > before
   }
+
   let inVain = 0
   const search = async (groups: readonly string[]): Promise<void> => {
     const before = requests
@@ -121,6 +125,7 @@ export async function walkDeadLetters(
       known = fresh > 0 ? 0 : known + page.length
     }
     if (signal?.aborted) return { hidden: 0 }
+
     const allowed = Math.max(MIN_EMPTY_REQUESTS, requests * EMPTY_REQUESTS_PER_PAGE)
     const groups = isFifo(queue.queueUrl) ? inHand.groups() : []
     const count = (await countMessages(queue)) ?? -1
@@ -137,6 +142,7 @@ export async function walkDeadLetters(
       await refresh?.()
       await searchExpected(calm)
     }
+
     const likelyFirst = groups.filter((group) => !isFull(group)).sort((a, b) => Number(cut.has(b)) - Number(cut.has(a)))
     for (const some of inChunks(likelyFirst, (group) => inHand.handles(group).length)) {
       // A group whose message was the last in a full batch of ten probably has more messages. Search such groups even
@@ -145,6 +151,7 @@ export async function walkDeadLetters(
       if ((inVain >= allowed && !isLikely) || !isMissing()) break
       await search(some)
     }
+
     const full = groups.filter(isFull)
     if (!Number.isFinite(total)) return { hidden: full.length === 0 ? 0 : explained() + full.length }
     // Estimate how many messages SQS did not return. Its current count may still include messages that were just
@@ -198,6 +205,7 @@ function trackInFlightMessages(): InFlightMessages {
     groups.set(name, group)
     return group
   }
+
   return {
     take: (page) => {
       const fresh = page.filter((message) => !groupFor(message).has(message.MessageId))

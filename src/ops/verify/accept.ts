@@ -52,11 +52,14 @@ export async function stillLost(
   lost: EarlierLoss,
 ): Promise<EarlierLoss | undefined> {
   if (recipient === undefined || recipient.unknown !== undefined) return lost
+
   const account = await createReader(recipient).account(lost)
   if (account === undefined) return undefined
+
   const { handlerRecords } = account
   const unowed = handlerRecords.length === 0 && lost.unowed && { ...lost.unowed, expires: Number.POSITIVE_INFINITY }
   if (unowed && classifyDelivery(unowed, handlerRecords, recipient, times()).status === 'finished') return undefined
+
   // Work out again which handlers must finish the event. Since it was reported as lost, it may have reached a version
   // of the consumer that has different handlers.
   const stored = handlerRecords.flatMap(({ row }) => row?.version ?? [])
@@ -68,6 +71,7 @@ export async function stillLost(
       : lost.handlers,
     handlerRecords,
   )
+
   if ((open.length === 0 && handlerRecords.length > 0) || isAccepted(account, lost, open)) return undefined
   return { ...lost, handlers: open.map(({ name }) => name).sort() }
 }

@@ -52,6 +52,7 @@ export function createLetterCheck(
     // The GSI has one item per event and handler. To count the event only once, count it only for its first unfinished
     // handler.
     if (handlers[0] !== name) return NOTHING
+
     const scanned = await findScanned(check, recipient, entry)
     if (scanned?.status === 'young') return NOTHING
     const kept = scanned?.status === 'due' ? scanned.event : undefined
@@ -62,6 +63,7 @@ export function createLetterCheck(
     const isExcused =
       !check.wasLost?.(recipient, { id }) && (status === 'waiting' || (await check.isBehind(recipient, event)))
     const accepted = isAccepted(account, { id }, open)
+
     return (tally) => {
       const found = { id, consumer: recipient.name, handlers }
       if (kept === undefined) tally.checked += 1
@@ -82,6 +84,7 @@ export function createLetterCheck(
     const recipient = origin && receiverOf(sharing, origin, name, entry.event?.type)
     const isAtRest = state === 'done' || ((state === 'dead' || state === 'unknown') && entry.redrivenAt === undefined)
     if (recipient === undefined || recipient.unknown !== undefined || isAtRest) return NOTHING
+
     return (await ifAllowed(lookUp(entry, recipient), deniedText(recipient), check.unchecked)) ?? NOTHING
   }
 }
@@ -97,10 +100,12 @@ async function findScanned(
 ): Promise<Delivery | undefined> {
   const { dynamo: client, outboxTable: tableName, clock } = check.system
   if (tableName === undefined || names === undefined) return undefined
+
   const { source, group, sequence, key = names.id ?? id } = names
   const place = rowKey(group === undefined || sequence === undefined ? { source, key } : { source, group, sequence })
   const [image] = await batchRead({ client, tableName, clock }, [itemKey(place)])
   if (image === undefined || !id.startsWith(relayedEventOf(image)?.id ?? id)) return undefined
+
   // An event from before a move was sent only to the handler's former consumer, so the scan checks it there.
   const event = relayedEventOf(image)
   const isFormer = (one?: Recipient): boolean =>

@@ -81,6 +81,7 @@ export function createRowCheck(check: VerifyContext): (images: readonly RowImage
       deliveries: deliveriesOf(image, check, times),
     }))
     const due = rows.flatMap(({ deliveries }) => deliveries.filter((one) => one.status === 'due'))
+
     const looked = new Map<Delivery, LookupResult>()
     for (const [recipient, own] of Map.groupBy(due, (one) => one.recipient)) {
       const reader = createReader(recipient)
@@ -90,6 +91,7 @@ export function createRowCheck(check: VerifyContext): (images: readonly RowImage
       )
       const open = own.filter(({ event }) => !isProvenFinished(recipient, event, prefetched.get(event), times))
       for (const delivery of own) looked.set(delivery, { handlerRecords: prefetched.get(delivery.event) ?? [] })
+
       // `verify` concludes that an unfinished event is lost if a later event of its FIFO group was handled. So read the
       // later events first. In the opposite order, we could see event 1 as unfinished, both events could then run, and
       // we would see event 2 as handled and wrongly report event 1.
@@ -101,6 +103,7 @@ export function createRowCheck(check: VerifyContext): (images: readonly RowImage
         )
       })
     }
+
     return (tally, scanState) =>
       rows.flatMap(({ key, deliveries }) => {
         if (scanState.pk !== key.pk) Object.assign(scanState, newGroupScanState(key.pk))
@@ -137,6 +140,7 @@ async function lookUpConsistently(
   try {
     const account = await reader.account(event)
     if (account === undefined) return 'forgotten'
+
     const evidence = { ...account, isOvertaken: isOvertaken(event, account, last) }
     if (evidence.isOvertaken) return evidence
     const { status } = classifyDelivery(event, account.handlerRecords, recipient, { ...times, since: event.sentAt })
@@ -185,6 +189,7 @@ function countSeen(
     lacksManifest,
   } = classifyInGroup(counting, recipient, event, evidence)
   for (const name of skipped) if (!renamed.includes(name)) tally.skipped[name] = (tally.skipped[name] ?? 0) + 1
+
   const isOwed = status === 'waiting' || status === 'unaccounted'
   const isExcused = status === 'waiting' && !check.wasLost?.(recipient, event)
   const accepted = isOwed && isAccepted(evidence, event, handlerRecordsOf(handlers, evidence.handlerRecords))
@@ -192,6 +197,7 @@ function countSeen(
     tally.accepted += 1
     return undefined
   }
+
   for (const rename of renames) addNote(tally, renameNote(rename))
   if (lacksManifest) check.unchecked.add(withoutManifest(recipient))
   if (status === 'ignored') addUnknown(tally, 'ignored')
@@ -235,6 +241,7 @@ function classifyInGroup(
     isOvertaken: evidence.isOvertaken === true,
   })
   if (!isOrderedKey(key) || !isFifo(queueUrl)) return verdict
+
   if (verdict.blocks && !scanState.blocked.includes(queueUrl)) scanState.blocked.push(queueUrl)
   scanState.moved = { ...scanState.moved, [queueUrl]: Math.max(moved, lastChange(evidence.handlerRecords)) }
   const own = evidence.handlerRecords.filter(

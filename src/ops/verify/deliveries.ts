@@ -63,17 +63,20 @@ export function deliveriesOf(
   const key = keyOf(image)
   const { body, forgotten, shard, canceled, accepted, origin, region } = image
   if (key === undefined || key.pk.startsWith('H#') || body === undefined || forgotten !== undefined) return []
+
   const sent = readSent(image)
   if (sent === undefined) {
     const state = rowState(textOf(shard), canceled)
     if (state === 'worker' || origin !== undefined || workerSources.includes(rowNames(key)?.source ?? '')) return []
     return state === 'relayed' && !isDiscarded(image) ? [NOT_RECORDED] : [...textsOf(accepted)].map(() => NOT_RECORDED)
   }
+
   const found = sent.to.map((hash) => recipients.of(hash, textOf(region)))
   const others = found.filter((some) => some.length === 0)
   const own = [...new Set(found.flat())]
   const isYoung = now - sent.at < afterMs
   const event = own.length === 0 || (isYoung && wasLost === undefined) ? undefined : relayedEventOf(image)
+
   return [
     ...others.map((): Delivery => ({ status: 'unknown', why: 'other-destination' })),
     ...own.map((recipient): Delivery => {
@@ -94,6 +97,7 @@ export function relayedEventOf(image: RowImage): RelayedEvent | undefined {
   const row = deliveredRow(image, { withDiscarded: true })
   const event = typeof row === 'string' ? undefined : eventIn(row.body)
   if (key === undefined || typeof row === 'string' || event === undefined) return undefined
+
   const { source, type, group, sequence, life } = event
   return {
     id: uniqueId(event),

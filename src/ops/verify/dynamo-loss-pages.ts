@@ -49,6 +49,7 @@ export async function readPages(
   const { listed, counted, pages = [] } = losses as StoredLosses
   const further = pages.length === 0 ? undefined : await readLossPages<RecordedLoss>(system, pages)
   if (further) keys.push(...pages)
+
   const rest = counted.map(({ paged = 0, ...some }: StoredLosses['counted'][number]) => ({
     ...some,
     count: some.count - (further ? paged : 0),
@@ -81,6 +82,7 @@ export function createPageWriter(
     const name = `${PAGE_PREFIX}${await regionOf(dynamo)} ${sha256(text).slice(0, 32)} `
     const known = before.find((key) => key.startsWith(name))
     if (known !== undefined) return known
+
     // The key is a hash of the content plus the state's revision. Without the revision, a new item could get the key of
     // an obsolete item with the same content. Another process that is cleaning up the obsolete item would then make the
     // new one expire.
@@ -89,12 +91,15 @@ export function createPageWriter(
     await updateItem(dynamo, { tableName, key, set })
     return key.sk
   }
+
   return async (losses) => {
     const further = losses.listed.slice(MAX_EVENTS)
     if (further.length === 0) return losses
+
     const own: string[] = []
     for (const page of chunksOf(further, MAX_EVENTS)) own.push(await write(page))
     pages.push(...own)
+
     const paged: CountedLosses[] = []
     for (const loss of further) addCount(paged, loss, 1)
     const all = paged.map((some) => ({ ...some }))

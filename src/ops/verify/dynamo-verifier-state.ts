@@ -91,6 +91,7 @@ export async function writeVerifierState(
   const { dynamo, outboxTable } = system
   const pages: string[] = []
   const packed = await mapLosses(state, createPageWriter(system, { revision, before, pages }))
+
   const other = await updateItem(dynamo, {
     tableName: outboxTable,
     key: { pk: VERIFIER_PK, sk: await regionOf(dynamo) },
@@ -104,6 +105,7 @@ export async function writeVerifierState(
       : { condition: '#revision = :read', values: { ':read': numberValue(revision) } }),
   })
   if (other !== undefined) return undefined
+
   await releasePages(
     system,
     before.filter((key) => !pages.includes(key)),

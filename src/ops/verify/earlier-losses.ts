@@ -50,6 +50,7 @@ export async function openEarlierLosses(check: VerifyContext): Promise<EarlierLo
   const what = `the losses of earlier days: that needs dynamodb:Query on table ${system.outboxTable}`
   const { state } = (await ifAllowed(readWholeState(system), what, check.unchecked)) ?? {}
   if (state === undefined) return undefined
+
   const found = noLosses()
   const again = new Set<RecordedLoss>()
   const isOwn = (loss: RecordedLoss | CountedLosses): boolean => isInScope(check, state, loss)
@@ -59,6 +60,7 @@ export async function openEarlierLosses(check: VerifyContext): Promise<EarlierLo
   )
   const find = createLossFinder(check, state.losses)
   const wasLost: VerifyContext['wasLost'] = (recipient, event) => find(recipient, event) !== undefined
+
   return {
     ...(state.losses.listed.length > 0 && { wasLost }),
     notes: [...others].map(([consumer, some]) => {
@@ -100,9 +102,11 @@ async function acceptStored(
   const { system } = check
   const nameOf = ({ id, consumer, ledgerTable }: RecordedLoss): string => `${consumer} ${ledgerTable} ${id}`
   const names = new Set(shown.listed.map(nameOf))
+
   for (let tries = 0; tries < MAX_TRIES; tries++) {
     const stored = await readWholeState(system)
     if (stored === undefined) return
+
     const { state } = stored
     const open = await stillOpen(check, state.losses.listed)
     // Accept only the losses that the operator was shown. The verifier may have recorded new ones in the meantime.
@@ -113,6 +117,7 @@ async function acceptStored(
       const recipient = recipientOf(check, loss)
       if (recipient !== undefined) await acceptLoss({ found: loss, recipient }, act)
     })
+
     const losses = { listed: others, counted: state.losses.counted.filter((some) => !isInScope(check, state, some)) }
     // Drop the checkpoint of any daily verifier run in progress, so that the run starts over. Its counts include the
     // lost events that were just accepted.
@@ -120,5 +125,6 @@ async function acceptStored(
     const last = state.last && { last: { ...state.last, sight: undefined } }
     if (await writeVerifierState(system, stored, { ...next, ...last })) return
   }
+
   throw new OutboxError('UNAVAILABLE', 'The verifier keeps changing its stored result. Accept the events again.')
 }

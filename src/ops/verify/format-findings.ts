@@ -113,6 +113,7 @@ export function repairTexts(
         `${number(amount)}${which} ${isDone ? 'not sent' : 'would not be sent'}: ${UNREPAIRED[why as UnrepairedReason]}.`,
     )
   const alsoSent = `${number(resent ?? 0)} more ${sent} that may still be ${COUNT_NAMES.excused}. If one was only late, its handlers still run it only once.`
+
   return [
     `${deliveriesText(repaired)} ${sent} again.`,
     ...(resent === undefined ? [] : [alsoSent]),
@@ -137,6 +138,7 @@ export function groupNotice(overtaken: OvertakenGroup): Notice<'overtaken'> {
     others.length > 0 && `It may overwrite what ${others.join(', ')} wrote.`,
     blockedBy && blockerText(blockedBy),
   ]
+
   const into = late.every((name) => name.startsWith(`${consumer}/`)) ? undefined : consumer
   const flags = { source, group, handler: late, into, from: from && new Date(from).toISOString(), again: true }
   const command = late.length > 0 && { command: commandLine('replay', [], flags) }

@@ -36,6 +36,7 @@ export function createLookAhead({ system }: VerifyContext): LookAhead {
   const readRest = async (recipient: Recipient, key: RowKey): Promise<LastHandledEvent | undefined> => {
     const names = rowNames(key)
     if (names === undefined || !('group' in names)) return undefined
+
     let last: LastHandledEvent | undefined
     for (let after: number | undefined = names.sequence; after !== undefined; ) {
       const images = await readGroupItems(system, names, { from: formatSequence(after + 1), limit: ROWS_IN_READ })
@@ -48,12 +49,15 @@ export function createLookAhead({ system }: VerifyContext): LookAhead {
   return async (recipient, partitions, rows, prefetched) => {
     const own = rows.filter(({ key }) => partitions.has(key.pk) && isOrderedKey(key))
     if (own.length === 0 || !isFifo(recipient.queueUrl)) return new Map()
+
     const isYoung = (one: Delivery): boolean => one.recipient === recipient && one.status === 'young'
     const young = eventsOf(own.filter(({ deliveries }) => deliveries.some(isYoung)).map(({ image }) => image))
     const seen = Map.groupBy([...prefetched, ...(await batchReadRecords(recipient, young))], ([{ key }]) => key.pk)
+
     const end = rows.at(-1)?.key
     if (end !== undefined && partitions.has(end.pk) && rests.get(recipient)?.pk !== end.pk)
       rests.set(recipient, { pk: end.pk, last: await ifAllowed(readRest(recipient, end), '', new Set()) })
+
     const rest = rests.get(recipient)
     return new Map(
       Array.from(partitions, (pk) => [

@@ -48,6 +48,7 @@ export async function batchReadRecords(
   const rows =
     recipient.nextVersion && (await ifAllowed(readRowsEventuallyConsistent(recipient.ledger, keys), '', new Set()))
   if (rows === undefined) return new Map()
+
   const byId = Map.groupBy(rows, ({ id }) => id)
   return new Map(events.map((event) => [event, (byId.get(event.id) ?? []).map((row) => ({ name: row.name, row }))]))
 }
@@ -76,6 +77,7 @@ export function createReader({ ledger, owns, share, queueUrls }: Recipient): Rea
     heads.set(hold, reading)
     return reading
   }
+
   const recordOf = async (ledgerEntry: LedgerEntry): Promise<ConsistentRecord> => {
     const { id, name, row, parts, redrivenAt = 0 } = ledgerEntry
     const hold = isActive(row) ? placeInHold(row)?.hold : undefined
@@ -84,6 +86,7 @@ export function createReader({ ledger, owns, share, queueUrls }: Recipient): Rea
     // When the event was last redriven. Use the row's `history` only if `redrivenAt` is not set, because the history
     // also lists redrives whose message SQS rejected.
     const sentAgainAt = redrivenAt || Math.max(0, ...redrives)
+
     return {
       name,
       row,
@@ -94,6 +97,7 @@ export function createReader({ ledger, owns, share, queueUrls }: Recipient): Rea
       headSince: first?.id === id ? first.since : undefined,
     }
   }
+
   const account: Reader['account'] = async (event) => {
     const { id, ownId = id, source } = event
     const found = await readEventWithResolutions(ledger, id, queueUrls.map(queueName))
@@ -101,12 +105,14 @@ export function createReader({ ledger, owns, share, queueUrls }: Recipient): Rea
     const beside = isTaken ? await readEvent(ledger, sourceQualifiedId({ id: ownId, source })) : undefined
     const { forgotten, forgottenAt = 0 } = beside ?? found
     if (forgotten && forgottenAt >= (event.life ?? 0)) return undefined
+
     const all = [...found.ledgerEntries, ...(beside?.ledgerEntries ?? [])]
     // Without its outbox row, an event may be from before a move, so the rows of moved handlers stay in.
     const isOwn = (name: string): boolean => owns(name, event) || (!event.sentTo && share?.isElsewhere(name) === true)
     const own = all.filter((one) => isOwn(one.name) && isSameEvent(event, one.row ?? one))
     return { handlerRecords: await Promise.all(own.map(recordOf)), accepted: found.accepted, repaired: found.repaired }
   }
+
   return { account, head }
 }
 
@@ -165,6 +171,7 @@ export function isOvertaken(
 ): boolean {
   if (last === undefined || last.sequence <= sequence || last.first < first) return false
   if (wasRedriven || repaired !== undefined) return false
+
   const wasSentAgain = ({ row, hasLetter, sentAgainAt = 0 }: HandlerRecord): boolean =>
     sentAgainAt > 0 || (row?.round ?? 0) > life || (hasLetter === true && isActive(row))
   return lastChange(handlerRecords) <= last.at && !handlerRecords.some(wasSentAgain)
@@ -190,11 +197,13 @@ type WaitingDelivery = {
  */
 export function createQueueCheck(timesNow: () => AgeThreshold, unchecked: SkippedChecks): IsBehind {
   const known = new Map<Recipient, Promise<ReadonlyMap<string, readonly WaitingDelivery[]>>>()
+
   const readWaiting = async (recipient: Recipient): Promise<ReadonlyMap<string, readonly WaitingDelivery[]>> => {
     const waiting: WaitingDelivery[] = []
     for await (const entry of openEntries(recipient.ledger, { list: 'retrying' }, unchecked)) {
       const { name, row, event: { sequence, type } = {} } = entry
       if (sequence === undefined || !recipient.owns(name, { type }) || !isActive(row)) continue
+
       // After a crash, the ledger row stays claimed while its retry waits for a rate limit. The GSI item does not show
       // that wait, so the event looks overdue. Read the full row to tell the difference.
       const mayWait = isClaimed(row) && !classifyUnfinished([{ name, row }], recipient, timesNow()).blocks
@@ -203,11 +212,14 @@ export function createQueueCheck(timesNow: () => AgeThreshold, unchecked: Skippe
       if (classifyUnfinished(handlerRecords, recipient, timesNow()).blocks)
         waiting.push({ groupHash: entry.groupHash, sequence, handlerRecords })
     }
+
     return Map.groupBy(waiting, (one) => one.groupHash)
   }
+
   return async (recipient, { source, group, sequence } = {}, last = undefined) => {
     if (source === undefined || group === undefined || sequence === undefined || !isFifo(recipient.queueUrl))
       return false
+
     const reading = known.get(recipient) ?? readWaiting(recipient)
     known.set(recipient, reading)
     const waiting = (await reading).get(groupHash({ source, group })) ?? []

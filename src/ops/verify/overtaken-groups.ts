@@ -63,14 +63,17 @@ export function createOrderWatch({ recipients }: VerifyContext): OrderWatch {
     if (handlers.length === 0) noteLateIn(recipient, names, [])
     for (const [receiver, own] of byReceiver) noteLateIn(receiver, names, own)
   }
+
   const noteLateIn = (recipient: Recipient, names: Loss['names'], handlers: readonly string[]): void => {
     const { source = '', type = '', group, sequence } = names ?? {}
     if (group === undefined || sequence === undefined || !isFifo(recipient.queueUrl)) return
+
     const pk = groupKey({ source, group })
     const all = watched.get(pk) ?? []
     const fresh = { source, group, recipient, first: sequence, late: new Set<string>(), lateTypes: new Set<string>() }
     const one = all.find((other) => other.recipient === recipient) ?? fresh
     if (one === fresh) watched.set(pk, [...all, one])
+
     one.first = Math.min(one.first, sequence)
     one.lateTypes.add(type)
     const own = handlers.flatMap((name) => (isConsumerWide(name) ? nextHandlers(recipient, type) : name))
@@ -122,6 +125,7 @@ function describe(one: WatchedGroup, blockedBy: OvertakenGroup['blockedBy']): Ov
   const others = [...laterTypes]
     .flatMap(takersOf)
     .filter((name) => ![...lateTypes].every((type) => takersOf(type).includes(name)))
+
   return {
     consumer: recipient.name,
     source,

@@ -63,9 +63,11 @@ const ROWS_IN_STEP = 500
 export async function continuePass(check: VerifyContext, pass: VerifyPass, visit: PassCallbacks = {}): Promise<void> {
   const { system, unchecked } = check
   const { signal, onProgress, onLosses, onRows } = visit
+
   const noteUnchecked = (): void => {
     for (const what of unchecked) addUnchecked(pass.tally, what)
   }
+
   const endStep = async (seen: number, losses: readonly Loss[]): Promise<void> => {
     pass.seen += seen
     for (const note of losses.flatMap(removedHandlers)) addNote(pass.tally, note)
@@ -82,6 +84,7 @@ export async function continuePass(check: VerifyContext, pass: VerifyPass, visit
   for (const [name, ledger] of new Map(followed.map(({ ledger }) => [ledger.tableName, ledger]))) {
     const after = pass.letters[name]
     if (after === true) continue
+
     const checkLetter = createLetterCheck(check, ledger)
     for await (const entry of openEntries(ledger, { list: 'dead', after, signal }, unchecked)) {
       if (signal?.aborted) break
@@ -89,6 +92,7 @@ export async function continuePass(check: VerifyContext, pass: VerifyPass, visit
       pass.letters[name] = entry.cursor
       await endStep(1, count(pass.tally))
     }
+
     noteUnchecked()
     if (signal?.aborted) return
     pass.letters[name] = true
@@ -103,6 +107,7 @@ export async function continuePass(check: VerifyContext, pass: VerifyPass, visit
     await endStep(images.length, count(pass.tally, pass.lane))
     await onRows?.(images)
   }
+
   noteUnchecked()
   pass.whole = true
 }

@@ -41,10 +41,12 @@ export async function watchRecentEvents(check: VerifyContext): Promise<RecentWat
   const counted = new Map(await Promise.all(followed.map(async (one) => [one, await countQueue(check, one)] as const)))
   /** Only the consumers that have recent events. */
   const compared = new Map<Recipient, QueueCount>()
+
   const isRecent = (image: RowImage): boolean => {
     const sentAt = readSent(image)?.at ?? 0
     return now - afterMs < sentAt && sentAt <= until
   }
+
   return {
     noteRows: async (images) => {
       const due = images
@@ -52,10 +54,12 @@ export async function watchRecentEvents(check: VerifyContext): Promise<RecentWat
         .flatMap((image) => deliveriesOf(image, check, { now, afterMs: 0 }))
         .filter((one) => one.status === 'due')
         .filter(({ recipient, event }) => !check.wasLost?.(recipient, event))
+
       for (const [recipient, own] of Map.groupBy(due, (one) => one.recipient)) {
         const queue = compared.get(recipient) ?? counted.get(recipient)
         if (queue?.status === 'skipped') compared.set(recipient, queue)
         if (queue?.status !== 'counted') continue
+
         try {
           const events = own.map(({ event }) => event)
           const unfinished = queue.unfinished + (await countUnfinished(check, recipient, events, until))
@@ -99,6 +103,7 @@ async function countUnfinished(
 ): Promise<number> {
   const prefetched = await batchReadRecords(recipient, events)
   const open = events.filter((event) => !isProvenFinished(recipient, event, prefetched.get(event), check.times()))
+
   const reader = createReader(recipient)
   let unfinished = 0
   await forEachConcurrently(open, CONCURRENT_READS, async (event) => {
@@ -117,12 +122,14 @@ async function shouldBeQueued(
 ): Promise<boolean> {
   const account = await reader.account(event)
   if (account === undefined) return false
+
   const { status, handlers, lacksManifest } = classifyDelivery(event, account.handlerRecords, recipient, check.times())
   if (status === 'finished' || status === 'ignored') return false
   // A consumer whose handlers are unknown may have ignored the event.
   if (lacksManifest && handlers.length === 0) return false
   // A redrive or repair sends the event of a moved handler to another queue.
   if (handlers.length > 0 && handlers.every((name) => recipient.share?.isElsewhere(name, event.type))) return false
+
   const open = handlerRecordsOf(handlers, account.handlerRecords)
   const sentAgain = open.flatMap(({ sentAgainAt = 0, headSince = 0 }) => [sentAgainAt, headSince])
   return !isAccepted(account, event, open) && Math.max(account.repaired ?? 0, ...sentAgain) <= until

@@ -87,6 +87,7 @@ export function collectLosses(
       const same = find(recipient, event ?? lost)
       if (same !== undefined) again.add(same)
       else addLoss(found, { ...lost, ledgerTable: recipient.ledgerTable, ...(event && keptOf(event, lost)) })
+
       // Backfill `type` and `sentAt`, which older releases did not record. They are needed to describe the event after
       // its outbox row has expired.
       if (same !== undefined && event !== undefined) Object.assign(same, { type: event.type, sentAt: event.sentAt })
@@ -158,6 +159,7 @@ export function countsToCarryOver(
   return before.counted.flatMap((some) => {
     const recipient = recipientOf(check, some)
     if (recipient !== undefined && recipient.unknown === undefined && !wasDenied && !hasExpired(some, now)) return []
+
     const isSame = (one: RecordedLoss | CountedLosses): boolean => isSameKind(one, some)
     const count = some.count - totalOf({ listed: found.listed.filter(isSame), counted: found.counted.filter(isSame) })
     return count > 0 ? [{ ...some, count }] : []

@@ -29,6 +29,7 @@ export function repairTargetsOf(
   const taking =
     names === undefined ? recipient.handlers : declaredSubscribers(recipient, recipients.routes, names.type)
   const hasMoved = (name: string): boolean => recipient.share?.isElsewhere(name, names?.type) === true
+
   // If no handler has seen the event, the repair message names no handlers. The consumer then runs whichever handlers
   // it has for the type, so a renamed handler gets the event too.
   if (handlerRecords.length === 0) {
@@ -36,6 +37,7 @@ export function repairTargetsOf(
     const isSent = isTaken || (recipient.nextVersion?.ignore.includes(names?.type ?? '') ?? false)
     return { handlers: found.handlers, isSent, isWhole: isSent }
   }
+
   const handlers = found.handlers.filter(
     (name) => isConsumerWide(name) || hasMoved(name) || (taking?.includes(name) ?? true),
   )
@@ -54,6 +56,7 @@ function declaredSubscribers(
   const { handlers, nextVersion, hasDeclaredTypes, hasUnknownTypes } = recipient
   if (handlers === undefined || nextVersion?.decodeFirst) return handlers
   if (hasDeclaredTypes) return nextHandlers(recipient, type)
+
   const own = directRoutes(recipient, routes)
   if (own.some((route) => route.type?.includes(type))) return handlers
   if (own.length > 0 && own.every((route) => route.type !== undefined)) return []
@@ -68,12 +71,14 @@ export function removedHandlers({ found, isExcused, recipient, event, names }: L
   const { name, lastRun, nextVersion, hasUnknownTypes, share } = recipient
   const deployed = handlersOf(recipient)
   if (isExcused || (recipient.handlers ?? lastRun) === undefined) return []
+
   if (found.handlers.length === 0 && event !== undefined && lastRun?.ignore.includes(event.type) === false)
     return [
       hasUnknownTypes || nextVersion?.decodeFirst
         ? `The deployed version of ${name} has not run yet, so its handlers for the type ${shellQuote(event.type)} are not known. Check that its function can start.`
         : `The newest known version of ${name} has no handler for the type ${shellQuote(event.type)}. Deploy one before you repair, or accept these events.`,
     ]
+
   const type = names?.type
   return found.handlers
     .filter((handler) => !isConsumerWide(handler) && !share?.isElsewhere(handler, type))

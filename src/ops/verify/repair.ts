@@ -65,6 +65,7 @@ export function createOutcomes() {
   const lost: Counts = {}
   const excused: Counts = {}
   const ifSome = (reasons: Reasons): Reasons | undefined => (Object.keys(reasons).length > 0 ? reasons : undefined)
+
   return {
     add: (outcome: Outcome, { isExcused = false, amount = 1 }): void => {
       const counts = isExcused ? excused : lost
@@ -118,6 +119,7 @@ export function createRepair(
     const [image] = event ? await batchRead({ client, tableName, clock }, [itemKey(event.key)], CONSISTENT) : []
     const row = image && deliveredRow(image, { withDiscarded: true })
     if (typeof row !== 'object' || identityOf(row).id !== event?.id) return 'gone'
+
     const queueOf = (name: string): string => receiverOf(check.recipients.all, recipient, name, event.type).queueUrl
     const queues = handlers.length === 0 ? new Map([[recipient.queueUrl, []]]) : Map.groupBy(handlers, queueOf)
     for (const [queueUrl, own] of queues)
@@ -126,6 +128,7 @@ export function createRepair(
         const message = { ...outgoingMessage(row), deduplicationId, ...(rerun !== undefined && { rerun }) }
         if (!(await send(system, queueUrl, message))) return 'refused'
       }
+
     // Record in the ledger that the event was resent. `verify` normally concludes that an event is lost if later events
     // of its group were handled. The resent message is queued behind those, so without this record the next run would
     // report it again.
@@ -133,6 +136,7 @@ export function createRepair(
       const noted = { id: event.id, queue: queueName(recipient.queueUrl) }
       await ifAllowed(writeLossResolution(recipient.ledger, 'repaired', noted, act), '', new Set())
     }
+
     return 'sent'
   }
 
@@ -141,6 +145,7 @@ export function createRepair(
     const { handlers: deployed, isSent, isWhole } = repairTargetsOf(check, loss)
     if (!isSent) return 'removed'
     if (handlerRecords.length === 0) return sendRow(loss, deployed)
+
     const { letters = [], rows = [] } = Object.groupBy(deployed, (name) =>
       handlerRecordsOf([name], handlerRecords)[0]?.hasLetter ? 'letters' : 'rows',
     )

@@ -49,13 +49,16 @@ export async function runVerifier(outbox: OutboxSystem, { until, queueUrls }: Ve
   const system = checkSystem('runVerifier', outbox)
   const { clock } = system
   const read = (await readWholeState(system)) ?? { state: { since: clock.now(), losses: noLosses() }, revision: 0 }
+
   // Warn about a ledger that IAM denies access to only if the outbox sends directly to that consumer's queue. The list
   // of consumers comes from SSM and covers the whole account. A consumer behind an event bus may belong to another
   // team, which has granted no access.
   const check = await createVerifyContext(system, {}, ({ queueUrl }) => queueUrls.includes(queueUrl))
+
   const state = await review(check, read.state)
   const isSame = JSON.stringify(state) === JSON.stringify(read.state)
   let stored = isSame ? read : await writeVerifierState(system, read, state)
+
   while (stored?.state.running !== undefined && clock.now() < until)
     stored = await advance(check, stored, stored.state.running, Math.min(until, clock.now() + STORE_EVERY_MS))
   return reportOf((stored ?? (await readVerifierState(system)) ?? read).state, clock.now())
@@ -79,6 +82,7 @@ async function review(check: VerifyContext, state: VerifierState): Promise<Verif
   // Recheck all recorded lost events once a day. On other invocations, stop once 1,000 are confirmed as still lost. The
   // alarm for lost events then stays on, whatever the rest would show.
   const listed = await stillOpen(check, losses.listed, isNewDay && !state.running ? undefined : MAX_EVENTS)
+
   // Besides the daily scan, start a scan in two cases:
   // - Some lost events were resolved, which suggests a repair. Others were only counted, without ids to recheck, so
   //   only a scan can show that they are resolved too.
@@ -86,6 +90,7 @@ async function review(check: VerifyContext, state: VerifierState): Promise<Verif
   const wasRepaired = listed.length < losses.listed.length && losses.counted.some((some) => !hasExpired(some, now))
   const seesMore = last !== undefined && last.unchecked.length > 0 && last.sight !== accessFingerprint(check)
   const isDue = isNewDay || wasRepaired || seesMore
+
   const running = state.running ?? (isDue ? { pass: beginPass(now), found: noLosses() } : undefined)
   return { ...state, losses: { ...losses, listed }, running }
 }
@@ -114,6 +119,7 @@ async function advance(
     if (system.clock.now() >= end) stop.abort()
   }
   const onLosses = collectLosses(check, state.losses, found)
+
   let next = state
   try {
     await continuePass(check, pass, { signal: stop.signal, onProgress, onLosses })
@@ -123,6 +129,7 @@ async function advance(
     await writeVerifierState(system, stored, state).catch(() => {})
     throw error
   }
+
   return writeVerifierState(system, stored, next)
 }
 
@@ -136,6 +143,7 @@ async function conclude(
   const { listed, counted } = mergeLosses(check, state.losses, found, unchecked.length > 0 && !!unknownBecause?.denied)
   const consumers = check.recipients.all.map(({ name }) => name)
   const times = { began: pass.began, ended: check.times().now }
+
   return {
     ...state,
     losses: { listed: await stillOpen(check, listed, MAX_EVENTS), counted },

@@ -112,6 +112,7 @@ const NEEDS_SCAN = '`verify` reads the whole table. Set `onEstimate`: it gets th
 export async function verify(outbox: OutboxSystem, options: VerifyOptions): Promise<VerifyResult> {
   const system = checkSystem('verify', outbox)
   checkVerify(system, options)
+
   const { accept, onEstimate } = options
   const pass = beginPass(system.clock.now())
   const { tally } = pass
@@ -148,9 +149,11 @@ async function findLosses({ check, pass, earlier, options }: Run, visit: PassCal
     addKeys(tally.events, losses)
     return visit.onLosses?.(losses)
   }
+
   await continuePass(check, pass, { ...visit, ...omitUndefined({ signal, onProgress }), onLosses })
   if (!pass.whole) addUnchecked(tally, 'the rest of the table: the call was stopped')
   if (!pass.whole || earlier === undefined) return noLosses()
+
   const rest = await earlier.rest()
   const { now } = check.times()
   tally.checked += countGone(rest, now)
@@ -186,6 +189,7 @@ async function findAndRepair(run: Run): Promise<VerifyResult> {
   const warnings = new Set<string>()
   const signed = repair && !dryRun && auditFields({ ...repair, at: pass.began })
   const send = signed && createRepair(check, { act: signed, perSecond, signal, report: outcomes.add })
+
   const onLosses = async (losses: readonly Loss[]): Promise<void> => {
     for (const loss of losses) {
       const { handlers, isSent, isWhole } = repairTargetsOf(check, loss)
@@ -197,19 +201,23 @@ async function findAndRepair(run: Run): Promise<VerifyResult> {
     }
     if (send) await send(losses)
   }
+
   const isDefault = repair === undefined && options.afterSeconds === undefined
   const recent = isDefault ? await watchRecentEvents(check) : undefined
   const onRows: PassCallbacks['onRows'] = (images) => {
     order.noteRows(images)
     return recent?.noteRows(images)
   }
+
   const rest = await findLosses(run, { onLosses, onRows })
   for (const note of recent?.notes() ?? []) addNote(pass.tally, note)
+
   const gone = countGone(rest, check.times().now)
   outcomes.add('gone', { amount: gone })
   outcomes.add('unknown', { amount: totalOf(rest) - gone })
   if (gone > 0 && repair === undefined)
     addNote(pass.tally, `A repair cannot send ${gone} of these events, because the outbox table no longer has them.`)
+
   const findings = {
     ...findingsOf(pass.tally),
     ...omitUndefined({ overtaken: undefinedIfEmpty(await order.groups()) }),
@@ -217,6 +225,7 @@ async function findAndRepair(run: Run): Promise<VerifyResult> {
   if (repair === undefined)
     return { ...findings, ...omitUndefined({ warnings: undefinedIfEmpty(recent?.warnings() ?? []) }) }
   if (!dryRun) return { ...findings, ...outcomes.counts(), ...omitUndefined({ warnings: undefinedIfEmpty(warnings) }) }
+
   const crowded = await Promise.all(
     Array.from(messages, async ([{ name, queueUrl }, more]) => {
       const depth = await ifAllowed(readQueueDepth(check.system.sqs, queueUrl), '', new Set())
@@ -241,6 +250,7 @@ async function acceptAll(run: Run, who: Signed): Promise<VerifyResult> {
     )
   await findLosses(run, { onLosses })
   if (pass.whole) await earlier?.accept(sign())
+
   const { unaccounted: count, events, accepted } = pass.tally
   const findings = findingsOf({ ...pass.tally, unaccounted: 0, events: [], accepted: accepted + count })
   return { ...findings, noted: { count, events } }
@@ -253,11 +263,13 @@ export function checkVerify({ consumers }: CheckedSystem, options: VerifyOptions
   checkBooleans(options, ['dryRun'])
   if (dryRun && repair === undefined)
     throw invalidSetting('dryRun', 'needs `repair`. Without `accept`, nothing is accepted')
+
   checkRange('afterSeconds', options.afterSeconds, AFTER_SECONDS)
   checkRange('perSecond', options.perSecond, PER_SECOND)
   const names = consumers.map(({ name }) => name)
   if (!Array.isArray(except) || except.some((name) => !names.includes(name)))
     throw invalidSetting('except', `must be a list of the system's consumers: ${names.join(', ') || 'none'}`)
+
   if (repair !== undefined && accept !== undefined)
     throw invalidSetting('accept', 'cannot be combined with `repair`. Repair first, and accept what is left')
   for (const [path, who] of Object.entries({ repair, accept })) {

@@ -117,6 +117,7 @@ export function classifyDelivery(
     const isHandled = subscribersSince(versions, event.first, event.type).some(isOwn)
     return { status: isHandled ? 'ignored' : 'finished', handlers: [] }
   }
+
   const stored = new Set(ownRuns(versions, handlerRecords).flatMap(({ row }) => row?.version ?? []))
   const took = [...stored].flatMap((version) => history.byVersion.get(version) ?? [])
   const expected = [...nextHandlers(versions, event.type), ...moved]
@@ -125,16 +126,19 @@ export function classifyDelivery(
     stored.size === 0
       ? owedWithoutVersion(event, handlerRecords, current, versions)
       : subscribedHandlers(took, event.type).filter(isOwn)
+
   // A consumer that has never run may ignore a type for which it declares no handler.
   const mayIgnore = versions.lastRun === undefined && handlerRecords.length + owed.length === 0
   const lacksManifest =
     versions.nextVersion === undefined || mayIgnore || [...stored].some((one) => !history.byVersion.has(one))
+
   const open = openHandlers(owed, handlerRecords)
   const skipped = findSkipped(event, handlerRecords, took, current, versions)
   const replaced = possibleRenames(versions, event.type, skipped, owed)
   const handled = handlerRecords.filter(({ row }) => wasHandled(row))
   const takenOver = possibleRenames(versions, event.type, namesOf(open), namesOf(handled))
   const more = { lacksManifest, skipped, renamed: renamedAmong(replaced), renames: [...replaced, ...takenOver] }
+
   const standing = { ...times, since: Math.max(times.since ?? 0, lastChange(handlerRecords)) }
   // Check whether a pause keeps the message in the queue. A paused handler writes no ledger row, so any handler without
   // a row could be the cause, if it has ever subscribed to this event type.
@@ -181,12 +185,14 @@ function owedWithoutVersion(
   const discarded = handlerRecords.filter(({ row }) => stateOf(row) === 'discarded')
   const stopped = [...discarded, ...handlerRecords.filter(({ row }) => versions.share?.isForeign(row?.version))]
   if (stopped.length === 0) return current
+
   const { handlers } = historyOf(versions).ofType(type)
   const firstRun = (name: string): number | undefined => handlers.find((one) => one.name === name)?.from
   // Handlers that first ran after `knownUntil` count as added after the discard. But a discarded handler may have been
   // deployed without having run yet, so extend `knownUntil` to its first run. The other handlers of that deployment
   // then count as known. If one has no `discarded` row, the operator left it out on purpose, and it should still run.
   const knownUntil = Math.max(first, lastChange(discarded), ...stopped.map(({ name }) => firstRun(name) ?? 0))
+
   // A handler that has never run counts as added later, unless the whole consumer is still waiting for a move.
   const isMoving = discarded.length === 0 && versions.manifests.length === 0
   return current.filter((name) => isMoving || (firstRun(name) ?? Number.POSITIVE_INFINITY) <= knownUntil)
@@ -203,6 +209,7 @@ export function classifyUnfinished(
 ): DeliveryVerdict {
   const handlers = namesOf(open).sort()
   if (times.isOvertaken) return { status: 'unaccounted', handlers, blocks: false }
+
   const onTime = open.filter((record) => times.now < (expectedAt(record) ?? 0) + times.afterMs)
   const isPaused = waitsForPause(handlers.length === 0 ? versions.names : handlers, open, versions, times)
   // The event blocks its FIFO group if it is paused or has a retry on schedule. A redriven event that has not run yet
@@ -225,6 +232,7 @@ export function openHandlers(
   const rowless = owed.filter((name) => !handlerRecords.some((record) => record.name === name))
   const own =
     whole === undefined ? handlerRecords : handlerRecords.filter((record) => record === whole || record.hasLetter)
+
   return [
     ...own.filter((record) => expectedAt(record) !== undefined),
     ...(whole === undefined ? rowless.map((name) => ({ name, row: undefined })) : []),
@@ -250,6 +258,7 @@ export function expectedAt({
 }: HandlerRecord): number | undefined {
   if (isDone(row) || isHeld) return undefined
   if (row === undefined) return hasLetter && sentAgainAt === 0 ? undefined : sentAgainAt
+
   switch (stateOf(row)) {
     case 'dead':
       return undefined
@@ -288,11 +297,13 @@ function waitsForPause(
   { now, afterMs, since = 0 }: AgeThreshold & QueuePosition,
 ): boolean {
   if (versions.pauseEnds.length === 0) return false
+
   // Ignore pauses of handlers that are no longer deployed, because such a pause delays no message.
   const running = subscribersSince(versions, now - afterMs)
   const live = names.filter((name) => running.length === 0 || !/\/[^-]/.test(name) || running.includes(name))
   const pauses = versions.pauseEnds.filter((pause) => live.some((name) => selectsHandler(pause.name, name)))
   if (!pauses.some(({ end }) => now < end + afterMs)) return false
+
   const due = Math.max(since, ...open.map((record) => expectedAt(record) ?? 0))
   const spans = pauses.flatMap((pause) => pause.spans)
   return timeOutside(spans, due, now) < Math.max(LOST_AFTER_MS, afterMs)
@@ -313,6 +324,7 @@ function findSkipped(
   // Find when the consumer received the event. A redrive or replay (`round` above 0) overwrites the ledger row's
   // timestamps. In that case, use the earliest time at which the event can have been delivered.
   const takenAt = Math.min(...rows.map((row) => (row.round > 0 ? first : (row.since ?? row.changed))))
+
   const { handlers } = historyOf(versions).ofType(type)
   const wasKnown = (name: string): boolean => handlers.some((one) => one.name === name && one.from <= takenAt)
   const had = (name: string): boolean => handlerRecords.some((one) => one.name === name || isConsumerWide(one.name))

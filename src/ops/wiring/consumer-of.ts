@@ -45,11 +45,13 @@ export function matchConsumer<Consumer extends ConsumerResources | WiredConsumer
   ]
   const rule = rules.find((one) => sharing.some(one))
   const matches = sharing.filter(rule ?? (() => false))
+
   const withHandler = (match: Consumer): readonly Consumer[] => {
     const running = [match, ...namesakesOf(sharing, match)].filter((one) => runsHandler(one, name))
     return running.length > 0 ? running : [match]
   }
   const consumers = rule === rules[0] ? matches : [...new Set(matches.flatMap(withHandler))]
+
   const queues = new Set(consumers.map(({ queueUrl }) => queueUrl)).size
   return { status: queues === 0 ? 'unknown' : queues === 1 ? 'found' : 'ambiguous', consumers }
 }

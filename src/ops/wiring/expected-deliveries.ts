@@ -88,6 +88,7 @@ function deliveriesOfRow(row: RowSummary, facts: EventFacts): readonly ExpectedD
     isSent || row.accepted.length > 0
       ? firstDelivery({ ...row, accepted: new Set(row.accepted) }, { isOfRelay })
       : NOT_SENT
+
   const addressed = isSent ? sentConsumers(facts) : routedConsumers(row, facts)
   const reached = facts.recipients.all.filter((one) => versionedRows(one, facts).length > 0)
   return Array.from(new Set([...addressed, ...reached]), (subscriber) => ({ subscriber, first }))
@@ -105,6 +106,7 @@ function routedConsumers(row: RowSummary, facts: EventFacts): readonly Recipient
     facts.onUncertainty({ kind: 'routes-not-stored' })
     return all.filter((one) => mayTake(one, facts))
   }
+
   const destinations = matchingRoutes(row, routes).flatMap(({ to }) => to)
   return destinations.flatMap((one) => consumersAt(destinationHash(one, row.region), facts))
 }
@@ -117,6 +119,7 @@ function consumersAt(hash: string, facts: EventFacts): readonly Recipient[] {
   const { recipients, row, onUncertainty } = facts
   const direct = recipients.of(hash, row?.region)
   if (direct.length > 0) return direct
+
   const destinations = (recipients.routes ?? []).flatMap(({ to }) => to)
   const router = destinations.find((one) => one.forwardsTo !== undefined && destinationHash(one) === hash)
   if (router === undefined) onUncertainty({ kind: 'foreign-destination' })
@@ -188,6 +191,7 @@ function workersOf({ recipients }: EventFacts): readonly Subscriber[] {
   return [...grouped.values()].flatMap((manifests) => {
     const [lastRun] = manifests
     if (lastRun === undefined) return []
+
     const { name, ledger } = lastRun
     const owns = (handler: string): boolean => handler.startsWith(`${name}/`)
     return [

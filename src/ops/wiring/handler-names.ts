@@ -110,6 +110,7 @@ export function didYouMean(name: string, known: readonly string[]): string {
     .map((one) => ({ one, edits: editsBetween(name.toLowerCase(), one.toLowerCase()) }))
     .filter(({ one, edits }) => one !== name && edits <= most)
     .sort((a, b) => a.edits - b.edits)
+
   const meant = closest?.one ?? known.find((one) => !isHandler && one.endsWith(`/${name}`))
   return meant === undefined ? '' : ` Did you mean ${meant}?`
 }

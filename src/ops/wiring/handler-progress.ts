@@ -114,10 +114,12 @@ export function progressAmong(
       type,
       ledgerEntries,
     }
+
     const ways = isStoppedByForget(event, content?.life) ? [] : expectedDeliveries(facts)
     const missing = ways
       .filter(({ subscriber }) => !unread.has(subscriber.ledgerTable))
       .flatMap((way) => missingHandlers(way, facts))
+
     return {
       handlers: byName([...ledgerEntries.map(progressOf), ...missing]),
       owedBy: byName([
@@ -195,8 +197,10 @@ function missingHandlers({ subscriber, first }: ExpectedDelivery, facts: EventFa
       afterMs: 0,
     },
   )
+
   const uncertainty = uncertaintyAbout(subscriber, verdict, handlerRecords)
   if (uncertainty !== undefined) onUncertainty(uncertainty)
+
   // A handler without a ledger row has normally not started. But a worker also lists its finished handlers in the
   // outbox row (`accepted`), and their ledger rows may have expired since. Exclude those handlers.
   const isMissing = (name: string): boolean =>
@@ -207,6 +211,7 @@ function missingHandlers({ subscriber, first }: ExpectedDelivery, facts: EventFa
   // A handler is skipped if the event reached a consumer version that did not include it. Report that only once the
   // other handlers have finished. Until then, a redelivery may still reach a version that includes the handler.
   const skipped = verdict.handlers.length === 0 && first !== NOT_SENT ? (verdict.skipped ?? []) : []
+
   return [
     ...verdict.handlers.filter(isMissing).map(
       (name): HandlerProgress => ({

@@ -43,10 +43,12 @@ function findHandlers({ all, others, routes }: Recipients, type: string): readon
     all.flatMap((one) => namesOf(one).map((name) => ({ name, kind, ledger: one.ledger, queueUrl: one.queueUrl })))
   const ofOthers = (kind: KnownHandler['kind'], manifests: Recipients['others']): KnownHandler[] =>
     manifests.flatMap((one) => subscribedHandlers([one], type).map((name) => ({ name, kind, ledger: one.ledger })))
+
   const current = [
     ...ofConsumers('current', (one) => subscribedHandlers([one.lastRun ?? [], one.nextVersion ?? []].flat(), type)),
     ...ofOthers('current', firstOfEach(others)),
   ]
+
   // Normally the routes show which consumers can receive the event type. But the stored routes can be a minute out of
   // date. If no known handler subscribes to the type, a subscription may have just been deployed, so assume that any
   // consumer can receive it.
@@ -57,6 +59,7 @@ function findHandlers({ all, others, routes }: Recipients, type: string): readon
   // If the deployment's configuration does not list event types, we learn about a new subscription only when the
   // consumer next runs. So if the event can reach such a consumer, treat all its handlers as possible subscribers.
   const isPossible = (one: Recipient): boolean => one.hasUnknownTypes || (!one.hasDeclaredTypes && mayReceive(one))
+
   return firstOfEach([
     ...current,
     ...ofConsumers('possible', (one) => (isPossible(one) ? (one.handlers ?? []) : [])),

@@ -17,14 +17,17 @@ export function leftOutNotes(event: StoredEvent, recipients: Recipients, listed:
   const { routes, all } = recipients
   const { summary: row, sent } = event.row ?? {}
   if (row === undefined || row.forgotten !== undefined || row.origin !== undefined) return []
+
   const { source = '', type = '', state, region } = row
   const isSent = state === 'relayed'
   // A row that a worker has finished, or that an operator has discarded, has no destinations either.
   if (isSent && (row.history.at(-1)?.action === 'discard' || (sent?.to.length === 0 && listed.length > 0))) return []
   if (state === 'canceled' || state === 'worker') return []
+
   const hashOf = (one: Destination): string => destinationHash(one, region)
   const hashes = isSent ? sent?.to : routes && matchingRoutes(row, routes).flatMap(({ to }) => to.map(hashOf))
   if (hashes === undefined) return []
+
   const reached = (routes ?? []).flatMap(({ to }) => to).filter((one) => hashes.includes(hashOf(one)))
   // Without the routes, any destination that is not a consumer's queue may be a bus or a topic.
   const forwarders =
@@ -35,10 +38,12 @@ export function leftOutNotes(event: StoredEvent, recipients: Recipients, listed:
   return all.flatMap((consumer) => {
     const version = consumer.nextVersion
     if (version === undefined || version.decodeFirst) return []
+
     const handlers = subscribedHandlers([version], type).filter((name) => !listed.includes(name))
     const isOwn = (hash: string): boolean =>
       recipients.of(hash, region).some(({ queueUrl }) => queueUrl === consumer.queueUrl)
     if (handlers.length === 0 || hashes.some(isOwn) || reached.some((one) => leadsTo(one, consumer))) return []
+
     const sentences = [
       `It ${isSent ? 'was not' : 'will not be'} sent${forwarders.length > 0 ? ' directly' : ''} to ${handlers.join(', ')}.`,
       routes && routesText(consumer, routes, { source, type }, forwarders.length > 0),
@@ -67,8 +72,10 @@ function routesText(
   const ofType = routes.filter((route) => route.type?.includes(type) ?? true)
   const direct = ofType.filter(({ to }) => to.some((one) => leadsTo(one, consumer)))
   if (direct.length === 0 && isForwarded) return undefined
+
   const ways = direct.length > 0 ? direct : ofType.filter(({ to }) => to.some(mayForward))
   if (ways.length === 0) return `No route takes ${shellQuote(type)} to the queue of ${consumer.name}.`
+
   const which = direct.length > 0 ? `to ${consumer.name}` : 'to buses and topics'
   if (matchingRoutes({ source, type }, ways).length > 0)
     return `The routes ${which} take this source now, but did not then.`

@@ -62,6 +62,7 @@ export function splitLedgerNotes(consumers: readonly ConsumerResources[]): reado
     const tables = [...new Set(own.map(({ ledgerTable }) => ledgerTable))].sort()
     return tables.length > 1 ? { name, tables: tables.join(' and ') } : []
   })
+
   return Array.from(
     Map.groupBy(split, ({ tables }) => tables),
     ([tables, own]) => {

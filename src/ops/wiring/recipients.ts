@@ -39,10 +39,12 @@ export async function readRecipients(system: CheckedSystem, except: readonly str
   const denied: SkippedChecks = new Set()
   const wiring = await readWiring(system, denied)
   const { consumers, others } = wiring
+
   const read = async (consumer: WiredConsumer): Promise<Recipient> => {
     const { name, ledger, manifests } = consumer
     const isExcepted = except.includes(name)
     const pauseEnds = isExcepted ? [] : manifests && (await ifAllowed(readPauseEnds(ledger), name, denied))
+
     const names = namesOf(consumer)
     const foreign = [
       ...consumers.filter((one) => one !== consumer && one.ledgerTable === ledger.tableName).flatMap(namesOf),
@@ -55,10 +57,12 @@ export async function readRecipients(system: CheckedSystem, except: readonly str
       names.includes(consumerIn(handler)) || (manifests?.length === 0 && !foreign.includes(consumerIn(handler)))
     const share = shareOf(consumer)
     const owns: Recipient['owns'] = (handler, event) => isNamed(handler) && !share?.isLeft(handler, event)
+
     const unknown = isExcepted ? 'except' : pauseEnds === undefined ? 'denied' : undefined
     const shared = share && { share, lastRun: consumer.lastRun ?? beforeFirstRun(consumer) }
     return { ...consumer, ...shared, manifests: manifests ?? [], names, pauseEnds: pauseEnds ?? [], unknown, owns }
   }
+
   const all = await Promise.all(consumers.map(read))
   const regions = new Map<string | undefined, ReadonlyMap<string, readonly Recipient[]>>()
   return {

@@ -17,6 +17,7 @@ export function possibleRenames(
   others: readonly string[],
 ): readonly Rename[] {
   const { handlers } = historyOf(consumer).ofType(type)
+
   /** Whether the handler `one` also exists under the consumer name of `other`. */
   const hasTwin = (one: string, other: string): boolean => {
     const twin = `${consumerPart(other)}/${ownPart(one)}`
@@ -24,6 +25,7 @@ export function possibleRenames(
   }
   const mayBeOne = ({ name, other }: Rename): boolean =>
     ownPart(name) === ownPart(other) || !(hasTwin(name, other) || hasTwin(other, name))
+
   return handlers
     .filter(({ name }) => names.includes(name))
     .flatMap(({ name, beside }) => others.filter((other) => !beside.has(other)).map((other) => ({ name, other })))

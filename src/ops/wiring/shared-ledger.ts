@@ -33,6 +33,7 @@ export type LedgerShare = {
 export function shareOf(consumer: WiredConsumer): LedgerShare | undefined {
   const { namesakes = [], manifests = [] } = consumer
   if (namesakes.length === 0) return undefined
+
   const history = historyOf({ manifests })
   const theirs = historyOf({ manifests: namesakes.flatMap((one) => one.manifests ?? []) })
   const had = (versions: typeof history, handler: string, type?: string): boolean =>
@@ -43,11 +44,13 @@ export function shareOf(consumer: WiredConsumer): LedgerShare | undefined {
   const isLeft: LedgerShare['isLeft'] = (handler, event = {}) => {
     const { type } = event
     if (runsHandler(consumer, handler, type)) return false
+
     const homes = newHomes(handler, type)
     if (homes.length === 0) return had(theirs, handler, type) && !had(history, handler, type)
     const isFromBefore = wentTo(consumer, event) && !homes.some((one) => wentTo(one, event))
     return !(isFromBefore && (isConsumerWide(handler) || had(history, handler, type)))
   }
+
   return {
     isForeign: (version = '') => theirs.byVersion.has(version) && !history.byVersion.has(version),
     isLeft,

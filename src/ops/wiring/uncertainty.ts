@@ -68,6 +68,7 @@ export function uncertaintyText(uncertainty: Uncertainty): string {
   if (uncertainty.kind === 'several-workers')
     return `which of the workers ${uncertainty.workers.join(', ')} takes this source`
   if (!('consumer' in uncertainty)) return ABOUT_EVENT[uncertainty.kind]
+
   const why =
     uncertainty.kind === 'ledger-denied'
       ? `that needs dynamodb:Query on table ${uncertainty.ledgerTable}`

@@ -80,22 +80,27 @@ export async function readDeployedConsumers(
     return [ledger.tableName, await ifAllowed(readManifests(ledger), what, unchecked)] as const
   }
   const stored = new Map(await Promise.all(ledgers(system).map(read)))
+
   const wired = system.consumers.map((consumer): WiredConsumer => {
     const all = stored.get(consumer.ledgerTable)
     const manifests = all && ownManifests(system, consumer, all)
     const queueUrls = [...new Set([consumer.queueUrl, ...(manifests ?? []).flatMap(({ queueUrl }) => queueUrl ?? [])])]
+
     const matching = manifests?.find((manifest) => isDeclared(consumer, manifest))
     const lastRun = matching ?? manifests?.[0]
     const declared = declaredVersion(consumer, lastRun) ?? (consumer.takesHash === undefined ? undefined : matching)
     const hasUnknownTypes = consumer.handlers !== undefined && (declared ?? matching) === undefined
+
     const ledger = ledgerNamed(system, consumer.ledgerTable)
     const next = { nextVersion: declared ?? lastRun, hasDeclaredTypes: declared !== undefined, hasUnknownTypes }
     return { ...consumer, ...next, ledger, manifests, lastRun, queueUrls }
   })
+
   const consumers = wired.map((consumer): WiredConsumer => {
     const namesakes = namesakesOf(wired, consumer)
     return namesakes.length === 0 ? consumer : { ...consumer, namesakes }
   })
+
   const owned = new Set(consumers.flatMap(({ manifests = [] }) => manifests))
   const others = [...stored].flatMap(([tableName, all = []]) =>
     all
@@ -124,6 +129,7 @@ function ownManifests(
   ])
   const isFormer = (manifest: Manifest): boolean =>
     manifest.queueUrl !== undefined && names.has(manifest.name) && !consumers.some((one) => isOn(manifest, one))
+
   return all.filter((manifest) => isOn(manifest, consumer) || isFormer(manifest))
 }
 
@@ -146,6 +152,7 @@ function declaredVersion(
   const [name] = handlers[0]?.split('/') ?? []
   if (name === undefined || !handlers.every((one) => selectsHandler(name, one) && Object.hasOwn(takes, one)))
     return undefined
+
   const outlines = handlers.map((one) => ({ name: one.slice(name.length + 1), types: takes[one] ?? [] }))
   return { ...(lastRun ?? NEVER_RUN), name, handlers: outlines, ...(decodeFirst && { decodeFirst }) }
 }
