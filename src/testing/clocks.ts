@@ -40,6 +40,7 @@ export function createManualClock(start = 1_700_000_000_000): ManualClock {
     sleep: (ms, signal) =>
       new Promise((resolve, reject) => {
         if (signal?.aborted) return reject(signal.reason)
+
         const abort = (): void => {
           waiting.delete(sleeper)
           reject(signal?.reason)
@@ -49,6 +50,7 @@ export function createManualClock(start = 1_700_000_000_000): ManualClock {
           signal?.removeEventListener('abort', abort)
           resolve()
         }
+
         const sleeper: Sleeper = { at: now + Math.max(0, ms), wake }
         signal?.addEventListener('abort', abort, { once: true })
         waiting.add(sleeper)
@@ -89,6 +91,7 @@ export function scaledClock(scale: TimeScale): Clock {
   checkOptionsLeniently('scale', scale, { speed: true, origin: true } satisfies Record<keyof TimeScale, true>)
   const { speed, origin } = scale
   if (!(speed > 0 && Number.isFinite(speed))) throw invalidSetting('speed', 'must be a number greater than 0')
+
   if (speed === 1) return systemClock
   return {
     ...systemClock,
@@ -111,13 +114,16 @@ export function skippingClock(clock: Clock): SkippingClock {
   let skipped = 0
   const naps = new Set<AbortController>()
   const now = (): number => clock.now() + skipped
+
   /** Sleeps on the underlying clock. Returns true if `skipTo` interrupted the sleep. */
   const nap = async (ms: number, signal: AbortSignal | undefined): Promise<boolean> => {
     if (signal?.aborted) throw signal.reason
+
     const end = new AbortController()
     const abort = (): void => end.abort(signal?.reason)
     signal?.addEventListener('abort', abort, { once: true })
     naps.add(end)
+
     try {
       await clock.sleep(Math.max(0, ms), end.signal)
       return false
@@ -129,9 +135,11 @@ export function skippingClock(clock: Clock): SkippingClock {
       signal?.removeEventListener('abort', abort)
     }
   }
+
   const wake = (): void => {
     for (const end of naps) end.abort(SKIPPED)
   }
+
   return {
     ...clock,
     now,
@@ -168,11 +176,13 @@ type Waker = {
 export function createWaker(clock: Clock, stopped: AbortSignal): Waker {
   let woken = false
   let current: AbortController | undefined
+
   const wake = (): void => {
     woken = true
     current?.abort(new Error('woken'))
   }
   stopped.addEventListener('abort', wake, { once: true })
+
   return {
     wake,
     wait: async (until) => {

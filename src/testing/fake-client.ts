@@ -29,12 +29,14 @@ export function inMemory(service: string, answer: (action: string, input: object
     const text = typeof body === 'string' ? body : new TextDecoder().decode(body as Uint8Array)
     const action = headers['x-amz-target']?.split('.')[1] ?? ''
     const answered = await abortable(() => answer(action, JSON.parse(text, toBytes) as object), options)
+
     const { code, status = 400, ...members } = { code: undefined, ...answered } as Partial<ServiceFault>
     const json = JSON.stringify(code === undefined ? members : { __type: code, ...members }, fromBytes)
     const contentType = headers['content-type'] ?? 'application/x-amz-json-1.0'
     const statusCode = code === undefined ? 200 : status
     return { response: { statusCode, headers: { 'content-type': contentType }, body: Buffer.from(json) } }
   }
+
   return clientSettings(service, handle)
 }
 
@@ -86,6 +88,7 @@ export function abortable<Answer>(
 ): Promise<Answer> {
   if (signal === undefined) return send()
   if (signal.aborted) return Promise.reject(aborted())
+
   return new Promise((resolve, reject) => {
     const abort = (): void => reject(aborted())
     signal.addEventListener('abort', abort, { once: true })

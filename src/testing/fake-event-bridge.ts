@@ -80,9 +80,11 @@ export function createFakeEventBridge(options: FakeEventBridgeOptions = {}): Fak
   const buses = new Set(options.buses ?? ['default'])
   const delivered: BusEvent[] = []
   const requests: { action: string; entries: readonly Entry[] }[] = []
+
   const put = async (entry: Entry): Promise<object> => {
     const refused = entryFault(entry) ?? options.refuseEntry?.(entry)
     if (refused !== undefined) return { ErrorCode: refused.code, ErrorMessage: refused.message }
+
     const event = eventOf(entry, `event-${delivered.length}`)
     if (buses.has(nameOf(entry.EventBusName ?? 'default'))) {
       delivered.push(event)
@@ -90,20 +92,24 @@ export function createFakeEventBridge(options: FakeEventBridgeOptions = {}): Fak
     }
     return { EventId: event.id }
   }
+
   const answer = async (action: string, input: EventBridgeInput): Promise<ServiceFault | object> => {
     const { Entries = [], Name = 'default' } = input
     requests.push({ action, entries: Entries })
     const failure = options.failRequest?.(action, input)
     if (failure !== undefined) return failure
+
     if (action === 'DescribeEventBus') {
       if (buses.has(nameOf(Name))) return { Name: nameOf(Name) }
       return { code: 'ResourceNotFoundException', message: 'Event bus does not exist.' }
     }
+
     const whole = requestFault(Entries)
     if (whole !== undefined) return whole
     const results = await Promise.all(Entries.map(put))
     return { FailedEntryCount: results.filter((result) => 'ErrorCode' in result).length, Entries: results }
   }
+
   return { config: inMemory('events', answer), buses, delivered, requests }
 }
 
@@ -131,6 +137,7 @@ export function requestFault(entries: readonly Entry[]): ServiceFault | undefine
   if (entries.some(({ Resources = [] }) => Resources.some((text) => text.length > MAX_RESOURCE))) {
     return { code: 'ValidationException', message: '1 validation error detected: a resource has over 2048 characters' }
   }
+
   const bytes = entries.reduce((sum, entry) => sum + bytesOf(entry), 0)
   if (bytes <= MAX_BYTES) return undefined
   return { code: 'ValidationException', message: 'Total size of the entries in the request is over the limit.' }
@@ -146,6 +153,7 @@ export function entryFault(entry: Entry): ServiceFault | undefined {
     const message = `Parameter ${field} is not valid. Reason: ${field} is a required argument.`
     return { code: 'InvalidArgument', message }
   }
+
   if (entry.Source?.startsWith('aws.')) {
     return { code: 'NotAuthorizedForSourceException', message: 'Not authorized for the source.' }
   }
@@ -162,6 +170,7 @@ function isReadable(text: string): boolean {
     if (beyond) throw new Error('beyond 64 bits')
     return value
   }
+
   try {
     const parsed: unknown = JSON.parse(text, integers as never)
     return typeof parsed === 'object' && parsed !== null && !Array.isArray(parsed) && depthOf(text) <= 1000

@@ -57,9 +57,11 @@ export function createGapWatch(
     if (!said.has(text)) say(text)
     said.add(text)
   }
+
   const check = (facts: Omit<AppFacts, 'tool'>): void => {
     for (const { text } of findGaps({ tool, ...facts })) sayOnce(text)
   }
+
   /** Adds `names` to the set stored under `key`, up to `MAX_NAMES`, and returns the whole set in insertion order. */
   const collect = (key: readonly unknown[], names: readonly string[]): string[] => {
     const all = seen.get(JSON.stringify(key)) ?? new Set<string>()
@@ -80,6 +82,7 @@ export function createGapWatch(
     const types = collect(['types', handler, declared], missing).sort()
     const isGranted = emittedTypes(handlers) !== undefined
     check({ commits: [{ handler, declared, isGranted, types, cancels: cancels.length > 0 }] })
+
     const warning = checkCommit?.(handler, sent)
     if (warning !== undefined) sayOnce(warning)
   }
@@ -129,10 +132,12 @@ export function createGapWatch(
           // invocation.
           if (tool === 'kit' && !known.some(({ name }) => name === outline.name)) setConsumers([...known, outline])
         }
+
         if ('droppedResponse' in report) check({ droppedResponses: [report.consumer] })
         if ('transacts' in report)
           checkTransact(outlines.get(report.consumer), `A handler of ${report.consumer}`, report.transacts)
         if ('repeatableIn' in report) sayOnce(repeatableWarning(report.handler, report.repeatableIn))
+
         const outline = 'sent' in report && outlines.get(report.handler.split('/')[0])
         if (!outline) return
         checkEvents(outline, report.handler, report.sent)
@@ -141,10 +146,12 @@ export function createGapWatch(
     },
     reporterOf: (handler) => (report) => {
       if (!('sent' in report || 'transacts' in report || 'repeatableIn' in report)) return
+
       const alone = outlineOf({ name: '', handlers: [handler] })
       const isSame = (other: object): boolean => JSON.stringify(other) === JSON.stringify(alone.handlers[0])
       const owner = known.find(({ handlers }) => handlers.some(isSame))
       const name = owner ? `${owner.name}/${handler.name}` : handler.name
+
       if ('sent' in report) checkEvents(owner ?? alone, name, report.sent)
       else if ('repeatableIn' in report) sayOnce(repeatableWarning(name, report.repeatableIn))
       else checkTransact(owner ?? alone, name, report.transacts)

@@ -167,6 +167,7 @@ export function streamRecord(options: StreamRecordOptions = {}): StreamRecord {
     streamArn = tableStreamArn('outbox', region),
     ttl = false,
   } = options
+
   const number = String(sequence).padStart(21, '0')
   return {
     eventID: createHash('md5').update(`${streamArn}${number}`).digest('hex'),
@@ -239,6 +240,7 @@ export function sqsRecord(options: SqsRecordOptions = {}): SqsRecord {
   } = options
   const { queueName = groupId === undefined ? 'queue' : 'queue.fifo' } = options
   const messageId = options.messageId ?? uuidOf(`${groupId} ${sequence} ${body}`)
+
   return {
     messageId,
     receiptHandle: options.receiptHandle ?? `handle-${messageId}-${receiveCount}`,

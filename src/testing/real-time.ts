@@ -14,6 +14,7 @@ const LOOK_MS = 20
 export function realSleep(ms: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     if (signal?.aborted) return reject(signal.reason)
+
     const timer = REAL.start(() => {
       signal?.removeEventListener('abort', abort)
       resolve()

@@ -69,12 +69,14 @@ function replaceDate(): Replacement {
     if (new.target === undefined) return new original(now()).toString()
     return Reflect.construct(original, given.length === 0 ? [now()] : given, new.target)
   }
+
   const shifted = Object.defineProperties(Object.setPrototypeOf(ShiftedDate, original), {
     ...Object.getOwnPropertyDescriptors(original),
     now: { value: now, writable: true, configurable: true },
     // Dynamoose recognizes the type `Date` by this text.
     toString: { value: () => original.toString(), writable: true, configurable: true },
   }) as DateConstructor
+
   const replacement: Replacement = { original, shifted, ms: 0 }
   processState().replacements.push(replacement)
   original.prototype.constructor = shifted

@@ -55,6 +55,7 @@ export function createTypeRouter(
   const wasKept = new Set<string>()
   /** For each deduplication id, the queues to which the message was sent immediately, without being buffered. */
   const sent = new Map<string, Set<Publisher>>()
+
   /**
    * Applies one consumer's routes to a message, and returns the destination names. Returns undefined if no route
    * matches, or an empty list if the consumer explicitly ignores the event type.
@@ -73,6 +74,7 @@ export function createTypeRouter(
       queues.some((queue) => destinationsOf(queue, message) !== undefined)
     const open = new Set(isTaken ? queues.filter((queue) => !known.has(queue)) : queues)
     if ((isTaken && open.size === 0) || kept.has(message.deduplicationId)) return
+
     kept.set(message.deduplicationId, { message, open })
     wasKept.add(message.deduplicationId)
   }
@@ -85,6 +87,7 @@ export function createTypeRouter(
     known.size < queues.length
       ? []
       : [...kept.values()].flatMap(({ message, open }) => (open.size === queues.length ? [message] : []))
+
   const reported = new WeakSet<OutgoingMessage>()
   const report = (): void => {
     for (const message of unhandled().filter((one) => !reported.has(one))) {
@@ -109,6 +112,7 @@ export function createTypeRouter(
         else outcomes.set(message, answer)
       }
     }
+
     messages.forEach(keep)
     report()
     return messages.map((message) => outcomes.get(message) ?? { status: 'accepted' })
@@ -117,17 +121,20 @@ export function createTypeRouter(
   const update = async (queue: Publisher, takes: Subscription): Promise<void> => {
     const routes = takes === 'everything' ? [{ to: queue }] : deriveRoutes(takes, queue)
     known.set(queue, { takes, routing: compileRoutes(routes) })
+
     for (const [id, { message, open }] of kept) {
       if (!open.has(queue) || destinationsOf(queue, message) === undefined) continue
       if (isFor(queue, message) && (await queue.publish([message]))[0]?.status !== 'accepted') return
       open.delete(queue)
       if (open.size === 0) kept.delete(id)
     }
+
     report()
   }
 
   // Serializes sends and route updates, so that a new event cannot overtake a buffered event of the same group.
   const steps = createPool(1)
+
   /**
    * Creates the destination that gets every event, and forwards it to the consumers' queues. It has the same batch
    * limits as the given publisher.
@@ -147,6 +154,7 @@ export function createTypeRouter(
     }
     return forwarder
   }
+
   return {
     add: (queue) => {
       queues.push(queue)

@@ -43,6 +43,7 @@ export async function waitFor<Value>(
 ): Promise<Value> {
   checkOptionsLeniently('waitFor', options, { ...OPTIONS, describe: true })
   const { timeoutMs = defaultTimeoutMs(), describe = () => 'the condition' } = options
+
   const end = performance.now() + timeoutMs
   for (;;) {
     const value = await probe()
@@ -65,15 +66,18 @@ export async function waitUntilIdle(
   checkOptionsLeniently('idle', options, OPTIONS)
   const pending = (): string[] => sources().flatMap((source) => source.pending())
   let remaining: string[] = []
+
   const isIdle = async (): Promise<boolean> => {
     const before = activity()
     if (pending().length > 0) return false
     await Promise.all(sources().map((source) => source.catchUp()))
     if (pending().length > 0 || activity() !== before) return false
+
     remaining = (await Promise.all(sources().map(async (source) => (await source.remaining?.()) ?? []))).flat()
     if (remaining.length > 0) await realSleep(LOOK_MS)
     return remaining.length === 0 && pending().length === 0 && activity() === before
   }
+
   const describe = (): string => [...pending(), ...remaining].join(', ') || 'the stream to be read'
   try {
     await waitFor(isIdle, { ...omitUndefined({ timeoutMs: options.timeoutMs }), describe })

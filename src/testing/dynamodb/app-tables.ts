@@ -44,6 +44,7 @@ const TYPES: ReadonlyMap<string, ScalarAttributeType> = new Map([
 function tableInput(TableName: string, table: AppTable): CreateTableInput {
   const path = `tables.${TableName}`
   checkOptions(path, table, { keys: true, indexes: true, localIndexes: true } satisfies Record<keyof AppTable, true>)
+
   const types = new Map<string, ScalarAttributeType | undefined>()
   const schemaOf = (keys: Keys): KeySchemaElement[] => {
     if (!Array.isArray(keys) || keys.length < 1 || keys.length > 2 || !keys.every(isText))
@@ -55,6 +56,7 @@ function tableInput(TableName: string, table: AppTable): CreateTableInput {
       return { AttributeName: name, KeyType: n === 0 ? 'HASH' : 'RANGE' }
     })
   }
+
   const KeySchema = schemaOf(table.keys)
   const indexOf = (IndexName: string, keys: Keys): LocalSecondaryIndex => ({
     IndexName,
@@ -69,6 +71,7 @@ function tableInput(TableName: string, table: AppTable): CreateTableInput {
       throw invalidSetting(path, `and its local index ${name} must have the same partition key`)
     return index
   })
+
   return {
     TableName,
     BillingMode: 'PAY_PER_REQUEST',

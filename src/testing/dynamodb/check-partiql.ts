@@ -14,9 +14,11 @@ export async function checkPartiQl(client: DynamoDBClient, ledgerTable: string):
     const { Responses } = await client.send(new BatchExecuteStatementCommand({ Statements }))
     return Responses?.[0]?.Error?.Code ?? 'success'
   }
+
   const first = await insert().catch(errorName)
   const second = first === 'success' ? await insert().catch(errorName) : first
   await client.send(new DeleteItemCommand({ TableName: ledgerTable, Key: KEY })).catch(() => {})
+
   if (first === 'success' && ['DuplicateItem', 'ConditionalCheckFailed'].includes(second)) return undefined
   const seen = first === 'success' ? `a repeated INSERT ended with ${second}` : `an INSERT ended with ${first}`
   return (

@@ -30,15 +30,18 @@ export function actionOf(given: TransactWriteItem, tableOf: TableOf): Action {
     throw validationError('An item of a transaction must be one action')
   if (ConditionCheck && one.ConditionExpression === undefined)
     throw validationError('A ConditionCheck needs a ConditionExpression')
+
   const table = tableOf(one.TableName)
   const key = Update?.Key ?? Delete?.Key ?? ConditionCheck?.Key
   const replacement = Put && table.checked(Put.Item ?? {})
   const slot = replacement === undefined ? table.slotAt(key) : table.slotOf(replacement)
+
   const expressions = createExpressions(one)
   const update = Update?.UpdateExpression === undefined ? undefined : expressions.update(Update.UpdateExpression)
   const holds = expressions.condition(one.ConditionExpression)
   expressions.end()
   refuseKeyUpdate(table, update)
+
   return {
     table,
     slot,
@@ -59,6 +62,7 @@ export function statementOf(request: BatchStatementRequest, tableOf: TableOf): S
   const { Statement = '', Parameters, ReturnValuesOnConditionCheckFailure: returns } = request
   const expressions = createExpressions({ Parameters })
   const parser = expressions.parse(Statement)
+
   if (parser.skip('INSERT')) {
     parser.take('INTO')
     const table = tableOf(parser.name())
@@ -72,11 +76,13 @@ export function statementOf(request: BatchStatementRequest, tableOf: TableOf): S
     parser.take('}')
     parser.end()
     expressions.end()
+
     const item = Object.fromEntries(fields)
     const change = (): DynamoItem => table.checked(item)
     // As on AWS, `DuplicateItem` never includes the stored item, even with `ALL_OLD`.
     return { table, slot: table.slotOf(item), holds: (old) => !old, change, showsItem: false, refused: 'DuplicateItem' }
   }
+
   const isDelete = parser.skip('DELETE')
   parser.take(isDelete ? 'FROM' : 'UPDATE')
   const table = tableOf(parser.name())
@@ -86,10 +92,12 @@ export function statementOf(request: BatchStatementRequest, tableOf: TableOf): S
   parser.end()
   expressions.end()
   refuseKeyUpdate(table, update)
+
   const keys = parser.comparisons.filter(({ name, operator }) => operator === '=' && table.keyNames.includes(name))
   const key = Object.fromEntries(keys.map(({ name, value }) => [name, value]))
   if (parser.operators.includes('OR') && keys.some(({ name, value }) => !isEqual(value, key[name])))
     throw validationError('The WHERE clause must name the key of only one item')
+
   return {
     table,
     slot: table.slotOf(key),

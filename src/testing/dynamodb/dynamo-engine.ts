@@ -38,6 +38,7 @@ process.stdin.on('close', () => process.exit()).resume()
  */
 export async function startDynamoEngine(endpoint = process.env.DYNAMODB_ENDPOINT): Promise<Engine> {
   if (endpoint) return externalEngine(endpoint)
+
   const binary = findEngine()
   for (let tries = 1; ; tries += 1) {
     // Another process may take the free port before the emulator binds it. The emulator then exits immediately, and we
@@ -78,6 +79,7 @@ async function start(binary: string, port: number): Promise<Engine | string> {
   // The emulator shares the stderr pipe of its supervisor (`child`), so `close` fires only after both processes have
   // exited.
   const ended = new Promise<void>((resolve) => child.once('close', () => resolve()))
+
   let said = ''
   const listening = new Promise<true>((resolve) => {
     child.stderr.setEncoding('utf8').on('data', (text: string) => {
@@ -86,6 +88,7 @@ async function start(binary: string, port: number): Promise<Engine | string> {
     })
   })
   if ((await Promise.race([listening, ended])) !== true) return said.trim()
+
   // Keep draining stderr, because the emulator would block once the pipe is full.
   child.stderr.removeAllListeners('data').resume()
   const stop = async (): Promise<void> => {
@@ -113,6 +116,7 @@ export function findEngine(folders = [import.meta.dirname, process.cwd()]): stri
     const manifest = findManifest(launcher ?? base, engine.package)
     if (manifest !== undefined) return join(dirname(manifest), engine.file)
   }
+
   throw new OutboxError(
     'ENGINE_MISSING',
     `No DynamoDB engine is installed for ${process.platform} ${process.arch}. Run npm install --save-dev dynoxide. If that fails, ` +

@@ -22,16 +22,19 @@ export function createExpressions(bindings: Bindings) {
   const { ExpressionAttributeNames: names = {}, ExpressionAttributeValues: values = {}, Parameters = [] } = bindings
   for (const name of ['ExpressionAttributeNames', 'ExpressionAttributeValues'] as const)
     if (bindings[name] && Object.keys(bindings[name]).length === 0) throw validationError(`${name} must not be empty`)
+
   // PartiQL statements skip the check against `RESERVED_WORDS`, because PartiQL has a different list of reserved words.
   const isStatement = 'Parameters' in bindings
   const left = new Set([...Object.keys(names), ...Object.keys(values)])
   let parameters = 0
+
   const bound = <Bound>(from: Readonly<Record<string, Bound>>, token: string): Bound => {
     const found = from[token]
     if (found === undefined) throw validationError(`Invalid expression: ${token} is not defined`)
     left.delete(token)
     return found
   }
+
   const scope: Scope = {
     isStatement,
     nameOf: (token) => {
@@ -49,11 +52,13 @@ export function createExpressions(bindings: Bindings) {
       return token.startsWith(':') ? normalizeValue(bound(values, token)) : undefined
     },
   }
+
   const parse = (text: string): Parser => {
     if (!isStatement && Buffer.byteLength(text) > MAX_EXPRESSION_BYTES)
       throw validationError('Expression size has exceeded the maximum allowed size')
     return createParser(text, scope)
   }
+
   return {
     parse,
     /** `checkName` is called with each attribute that the condition names. */

@@ -25,12 +25,15 @@ export function readKeyCondition(
 ): KeyCondition {
   const { KeyConditionExpression: text, ScanIndexForward = true, ExclusiveStartKey: start } = input
   if (text === undefined) throw validationError('This fake supports no Query without a KeyConditionExpression')
+
   const parser = expressions.parse(text)
   const matches = parser.condition()
   parser.end()
+
   const { comparisons, operators } = parser
   if (comparisons.length < operators.length || operators.some((operator) => !KEY_OPERATORS.includes(operator)))
     throw validationError(`Invalid KeyConditionExpression: ${text}`)
+
   const equalityOf = (key: string): Comparison => {
     const found = comparisons.find(({ name, operator }) => name === key && operator === '=')
     if (found === undefined) throw validationError(`Query condition missed key: ${key}`)
@@ -40,6 +43,7 @@ export function readKeyCondition(
   // In a key of several attributes, only the last named attribute of the sort key can have a range.
   const last = source.keyNames.findLastIndex((name) => parser.names.has(name))
   for (const name of source.keyNames.slice(1, Math.max(last, source.partitionNames.length))) equalityOf(name)
+
   if (
     comparisons.some(({ name, operator, high }) => !source.keyNames.includes(name) || (operator === 'BETWEEN' && !high))
   )
@@ -56,6 +60,7 @@ export function readKeyCondition(
     source === table.base && range !== undefined && isEqual(item[range.name], lastValue(range, ScanIndexForward))
   if (start !== undefined && (!matches(start) || endsAt(start)))
     throw validationError('The provided starting key is outside query boundaries based on provided conditions')
+
   return { partition: partition.value, range, matches, endsAt }
 }
 

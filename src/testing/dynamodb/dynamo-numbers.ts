@@ -12,12 +12,14 @@ const DECIMAL = /^(?:\+|(-))?(?=\.?\d)(\d*)\.?(\d*)(?:e([+-]?\d+))?$/i
  */
 export function normalizeNumber(text: string): string {
   if (PLAIN_INTEGER.test(text)) return text
+
   const match = DECIMAL.exec(text)
   if (match === null) throw validationError('The parameter cannot be converted to a numeric value')
   const [, sign = '', whole = '', fraction = '', exponent = '0'] = match
   const unpadded = (whole + fraction).replace(/^0+/, '')
   const digits = unpadded.replace(/0+$/, '')
   if (digits === '') return '0'
+
   const beforePoint = unpadded.length - fraction.length + Number(exponent)
   if (digits.length > MAX_DIGITS)
     throw validationError(`Attempting to store more than ${MAX_DIGITS} significant digits in a Number`)
@@ -25,6 +27,7 @@ export function normalizeNumber(text: string): string {
     throw validationError('Number overflow. Its magnitude is above the supported range')
   if (beforePoint - 1 < MIN_EXPONENT)
     throw validationError('Number underflow. Its magnitude is below the supported range')
+
   if (beforePoint <= 0) return `${sign}0.${'0'.repeat(-beforePoint)}${digits}`
   if (beforePoint >= digits.length) return sign + digits.padEnd(beforePoint, '0')
   return `${sign}${digits.slice(0, beforePoint)}.${digits.slice(beforePoint)}`

@@ -37,6 +37,7 @@ export function readPage(input: PageInput, expressions: Expressions, found: Foun
   const filter = expressions.condition(input.FilterExpression, (name) => checkFiltered(name, found))
   const wanted = expressions.projection(input.ProjectionExpression)
   expressions.end()
+
   const keyNames = new Set([...table.keyNames, ...source.keyNames])
   const limit = Math.min(limitOf(input), found.pageSize ?? Number.POSITIVE_INFINITY)
   if (start !== undefined && !isKey(start, keyNames, table))
@@ -59,6 +60,7 @@ export function readPage(input: PageInput, expressions: Expressions, found: Foun
       break
     }
   }
+
   const Items = read.filter(filter).map((item) => pickAttributes(item, wanted))
   return {
     ...(Select === 'COUNT' ? {} : { Items }),

@@ -52,52 +52,62 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
   let at = 0
   /** The positions of the parentheses that were closed last. */
   let lastGroup = { open: -1, close: -1 }
+
   const skip = (word: string): boolean => {
     const isNext = tokens[at]?.length === word.length && tokens[at]?.toUpperCase() === word
     if (isNext) at += 1
     return isNext
   }
+
   const take = (expected?: string): string => {
     const token = tokens[at++] ?? ''
     if (token === '' || (expected !== undefined && token.toUpperCase() !== expected))
       unsupported(`expected ${expected ?? 'more'}, but found "${token}" in: ${text}`)
     return token
   }
+
   const list = <Part>(read: () => Part): Part[] => {
     const all = [read()]
     while (skip(',')) all.push(read())
     return all
   }
+
   const inBrackets = <Part>(read: () => Part): Part => {
     const open = at
     take('(')
     const part = read()
     const close = at
     take(')')
+
     if (!isStatement && lastGroup.open === open + 1 && lastGroup.close === close - 1)
       throw validationError(`The expression has redundant parentheses: ${text}`)
     lastGroup = { open, close }
     return part
   }
+
   const name = (): string => {
     const found = nameOf(take())
     if (tokens[at] === '.' || tokens[at] === '[') unsupported(`a nested attribute path in: ${text}`)
     names.add(found)
     return found
   }
+
   /** Returns the name of the function that is called next, if any. Only PartiQL ignores its case. */
   const nextFunction = (): string | undefined => {
     if (tokens[at + 1] !== '(') return undefined
     return isStatement ? tokens[at]?.toLowerCase() : tokens[at]
   }
+
   const callOperands = (functions: Operators<Value>): Operand[] => {
     take()
     return inBrackets(() => list(() => operand(functions)))
   }
+
   const operand = (functions: Operators<Value> = CONDITION_FUNCTIONS): Operand => {
     if (tokens[at] === '(') return inBrackets(functions === UPDATE_FUNCTIONS ? sum : operand)
     const called = nextFunction()
     if (called !== undefined) return { of: bind(functions, called, callOperands(functions)) }
+
     const value = boundTo(tokens[at] ?? '')
     if (value === undefined) return attribute(name())
     take()
@@ -110,11 +120,13 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
     if (all.length > 1) operators.push('OR')
     return (item) => all.some((one) => one(item))
   }
+
   const both = (): Condition => {
     const all = [term()]
     while (skip('AND')) all.push(term())
     return (item) => all.every((one) => one(item))
   }
+
   const term = (): Condition => {
     if (skip('NOT')) {
       operators.push('NOT')
@@ -122,11 +134,13 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
       return (item) => !inner(item)
     }
     if (tokens[at] === '(') return enclosesOperand() ? comparison() : inBrackets(condition)
+
     const called = nextFunction() ?? ''
     return Object.hasOwn(PREDICATE_FUNCTIONS, called)
       ? test(PREDICATE_FUNCTIONS, called, callOperands(CONDITION_FUNCTIONS))
       : comparison()
   }
+
   /** Whether the next parentheses contain the first operand of a comparison, as in `(a) > :b`, and not a condition. */
   const enclosesOperand = (): boolean => {
     let depth = 0
@@ -136,6 +150,7 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
     })
     return /^([<=>]+|BETWEEN|IN|IS)$/i.test(tokens[close + 1] ?? '')
   }
+
   const comparison = (): Condition => {
     const one = operand()
     if (isStatement && skip('IS')) {
@@ -143,21 +158,25 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
       take('MISSING')
       return (item = {}) => (one.of(item) !== undefined) === isThere
     }
+
     if (skip('IN')) {
       operators.push('IN')
       const all = inBrackets(() => list(operand))
       if (all.length > MAX_IN_OPERANDS) throw validationError('The IN operator is provided with too many operands')
       return (item = {}) => all.some((other) => isEqual(one.of(item), other.of(item)))
     }
+
     const operator = take().toUpperCase()
     const operands = [one, operand()]
     if (operator === 'BETWEEN' && skip('AND')) operands.push(operand())
     return test(COMPARISONS, operator, operands)
   }
+
   const test = (known: Operators<boolean>, operator: string, operands: readonly Operand[]): Condition => {
     const [one, other, high] = operands
     if (!isStatement && one?.name !== undefined && one.name === other?.name && operator !== 'BETWEEN')
       throw validationError(`The first operand must be distinct from the remaining operands; operator: ${operator}`)
+
     const mirrored = MIRRORED[operator]
     if (one?.name && other?.value) comparisons.push({ name: one.name, operator, value: other.value, high: high?.value })
     if (one?.value && other?.name && mirrored)
@@ -176,9 +195,11 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
       do changes.push(change(clause))
       while (skip(','))
     }
+
     if (changes.length === 0) unsupported(`it changes no attribute: ${text}`)
     return updateOf(changes)
   }
+
   const change = (clause: string): Change => {
     const target = name()
     if (clause === 'REMOVE') return { name: target, of: () => undefined }
@@ -186,17 +207,20 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
     if (isStatement || !tokens[at]?.startsWith(':')) unsupported(`${clause} needs a :value in: ${text}`)
     return { name: target, of: bind(UPDATE_OPERATORS, clause, [attribute(target), operand()]) }
   }
+
   const assigned = (): Change['of'] => {
     take('=')
     const { of } = sum()
     return (item) => required(of(item))
   }
+
   /** Reads a value of an update: an operand, or the sum or difference of two. */
   const sum = (): Operand => {
     const one = operand(UPDATE_FUNCTIONS)
     const sign = ['+', '-'].find(skip)
     return sign === undefined ? one : { of: bind(UPDATE_OPERATORS, sign, [one, operand(UPDATE_FUNCTIONS)]) }
   }
+
   return {
     skip,
     take,
@@ -227,6 +251,7 @@ function bind<Result>(
 ): (item?: DynamoItem) => Result {
   const operator = Object.hasOwn(known, name) ? known[name] : undefined
   if (operator === undefined) return unsupported(`unexpected operator or function "${name}"`)
+
   const { apply, operands: count = 2, types, needsName, check } = operator
   const [one, other, third] = operands
   if (operands.length !== count) throw validationError(`Incorrect number of operands for operator or function: ${name}`)
@@ -235,6 +260,7 @@ function bind<Result>(
   if (types && operands.some(({ value }) => value && !types.includes(typeOf(value))))
     throw validationError(`Incorrect operand type for operator or function: ${name} takes ${types.join(', ')}`)
   check?.(one?.value, other?.value, third?.value)
+
   return (item = {}) => apply(one?.of(item), other?.of(item), third?.of(item))
 }
 
@@ -242,6 +268,7 @@ function bind<Result>(
 function updateOf(changes: readonly Change[]): Update {
   const names = changes.map(({ name }) => name)
   if (new Set(names).size < names.length) throw validationError('Two document paths overlap with each other')
+
   const apply = (item: DynamoItem): DynamoItem => {
     const changed: Record<string, AttributeValue> = { ...item }
     for (const { name, of } of changes) {

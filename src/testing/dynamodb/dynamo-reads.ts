@@ -49,19 +49,23 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
     const all = Object.values(RequestItems).flatMap(({ Keys = [] }) => Keys)
     if (all.length === 0 || all.length > MAX_KEYS)
       throw validationError(`1–${MAX_KEYS} keys are allowed, not ${all.length}`)
+
     for (const [name, asked] of Object.entries(RequestItems)) {
       const keys = asked.Keys ?? []
       const slots = keys.map((key) => tableOf(name).slotAt(key))
       if (new Set(slots).size < slots.length) throw validationError('Provided list of item keys contains duplicates')
+
       const project = projectionOf(asked)
       const isLeft = keys.map((_, n) => failPart(n) !== undefined)
       Responses[name] = slots.flatMap((slot, n) => {
         const item = isLeft[n] ? undefined : seen(slot, asked.ConsistentRead ?? false)
         return item === undefined ? [] : [project(item)]
       })
+
       const left = keys.filter((_, n) => isLeft[n])
       if (left.length > 0) UnprocessedKeys[name] = { ...asked, Keys: left }
     }
+
     return { Responses, UnprocessedKeys }
   }
 
@@ -85,10 +89,12 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
     const source = sourceOf(input)
     const expressions = createExpressions(input)
     const { partition, range, matches, endsAt } = readKeyCondition(input, table, source, expressions)
+
     const order = compareItems(source, table.keyNames)
     const all = slotsOf(table, source, valueText(partition))
     const slots = source === table.base && range?.operator === 'BETWEEN' ? within(all, range) : all
     const isAfter: FoundItems['isAfter'] = (item, start) => (ScanIndexForward ? 1 : -1) * order(item, start) > 0
+
     const matching = function* (): Generator<DynamoItem> {
       for (let n = 0; n < slots.length; n += 1) {
         const slot = slots[ScanIndexForward ? n : slots.length - 1 - n]
@@ -96,6 +102,7 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
         if (item !== undefined && isIn(source, item) && matches(item)) yield item
       }
     }
+
     // Sort index results after reading them, because the index may return a stale version of an item, with an older
     // sort key.
     const inDirection: typeof order = ScanIndexForward ? order : (one, other) => order(other, one)
@@ -118,6 +125,7 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
       throw validationError(
         'Segment and TotalSegments must be given together, and Segment must be from 0 to TotalSegments - 1',
       )
+
     const table = tableOf(TableName)
     const source = sourceOf(input)
     const withinPartition = compareItems(source, table.keyNames)
@@ -127,6 +135,7 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
     }
     const order = (one: ScanItem, other: ScanItem): number =>
       compareTexts(one.place, other.place) || withinPartition(one.item, other.item)
+
     const all = [...table.slots.values()].map((slot) => seen(slot, ConsistentRead)).filter((item) => item !== undefined)
     const mine = all
       .filter((item) => isIn(source, item))
@@ -134,10 +143,12 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
       .filter(({ place }) => Number.parseInt(place, 16) % TotalSegments === Segment)
       .sort(order)
     const isAfter: FoundItems['isAfter'] = (item, start) => order(placed(item), placed(start)) > 0
+
     // DynamoDB may end a Scan page at any item. To simulate that, a test can pass a random number generator as the
     // option `luck`, and pages then have 1–6 items. The default `luck` always returns 0, which turns this off.
     const whim = luck('page', count)
     const pageSize = whim === 0 ? undefined : 1 + Math.floor(whim * 6)
+
     const found = { table, source, items: mine.map(({ item }) => item), isAfter, pageSize }
     return readPage(input, createExpressions(input), found)
   }
@@ -145,6 +156,7 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
   const transactGet = ({ TransactItems = [] }: TransactGetItemsInput): object => {
     if (TransactItems.length === 0 || TransactItems.length > MAX_KEYS)
       throw validationError(`1–${MAX_KEYS} items are allowed`)
+
     const reads = TransactItems.map(({ Get = { TableName: '', Key: {} } }) => {
       const project = projectionOf(Get)
       return { slot: tableOf(Get.TableName).slotAt(Get.Key), project }
@@ -155,6 +167,7 @@ export function createReads({ now, luck, tableOf }: DynamoState) {
       throw cancellationError(
         reads.map(({ slot }) => ({ Code: slot.pending === undefined ? 'None' : 'TransactionConflict' })),
       )
+
     return {
       Responses: reads.map(({ slot, project }) => (slot.item === undefined ? {} : { Item: project(slot.item) })),
     }
@@ -186,6 +199,7 @@ function within(slots: readonly Slot[], { value, high }: Comparison): readonly S
     }
     return from
   }
+
   return slots.slice(
     placeOf(({ sort }) => orderOf(sort, value) < 0),
     placeOf(({ sort }) => orderOf(sort, high) <= 0),

@@ -110,6 +110,7 @@ export function createStoredTable(input: CreateTableInput, now: () => number): S
       sourceOf(KeySchema, { tableKeys: keyNames, Projection, isGlobal: n < globals.length }),
     ]),
   )
+
   const keyType = (name: string): string => types.get(name) ?? 'S'
   const checkKey = (item: DynamoItem, source: TableOrIndex): void => {
     for (const name of source.keyNames) {
@@ -123,12 +124,15 @@ export function createStoredTable(input: CreateTableInput, now: () => number): S
       if (size === 0 || size > most) throw validationError(`The key ${name} must have 1–${most} bytes`)
     }
   }
+
   const slotOf = (item: DynamoItem): Slot => {
     if (keyNames.some((name) => item[name] === undefined))
       throw validationError('One of the required keys was not given a value')
+
     const key = keyText(item, keyNames)
     const known = slots.get(key)
     if (known !== undefined) return known
+
     checkKey(item, base)
     const slot = {
       key,
@@ -142,6 +146,7 @@ export function createStoredTable(input: CreateTableInput, now: () => number): S
     place(base, slot, item)
     return slot
   }
+
   return {
     input,
     now,
@@ -188,6 +193,7 @@ function sourceOf(schema: readonly KeySchemaElement[] = [], index?: IndexSetting
   const partitionNames = namesOf('HASH')
   const keys = { partition: partitionNames[0] ?? '', partitionNames, sort: namesOf('RANGE')[0] }
   const keyNames = [...partitionNames, ...namesOf('RANGE')]
+
   const { tableKeys = [], Projection, isGlobal = false } = index ?? {}
   const isWhole = index === undefined || Projection?.ProjectionType === 'ALL'
   const shows = new Set([...tableKeys, ...keyNames, ...(Projection?.NonKeyAttributes ?? [])])
@@ -222,6 +228,7 @@ export function slotsOf({ base, now }: StoredTable, source: TableOrIndex, partit
     }
     return [...slots]
   }
+
   const sorted =
     source.sorted.get(partition) ??
     [...slots].sort((one, other) => orderOf(one.sort, other.sort) || compareTexts(one.key, other.key))

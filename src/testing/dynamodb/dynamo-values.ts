@@ -26,6 +26,7 @@ export function normalizeValue(value: AttributeValue, levels = Number.POSITIVE_I
     if (definedNames(value).length !== 1) throw validationError('An AttributeValue must contain exactly one data type')
     return normalizeValue(omitUndefined(value) as AttributeValue, levels)
   }
+
   if (value.S !== undefined) return value
   if (value.N !== undefined) {
     const N = normalizeNumber(value.N)
@@ -34,6 +35,7 @@ export function normalizeValue(value: AttributeValue, levels = Number.POSITIVE_I
   if (value.L !== undefined) return { L: value.L.map((element) => normalizeValue(element, levels - 1)) }
   if (value.M !== undefined) return { M: normalizeItem(value.M, levels - 1) }
   if (value.NULL === false) throw validationError('Null attribute value types must have the value of true')
+
   const members = membersOf(value)?.map(valueText)
   if (members?.length === 0) throw validationError('A set may not be empty')
   if (members !== undefined && new Set(members).size < members.length)

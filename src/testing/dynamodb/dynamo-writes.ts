@@ -52,15 +52,18 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
     const { returns = 'NONE', ...given } = input
     const allowed = given.Update === undefined ? RETURN_VALUES : UPDATE_RETURN_VALUES
     if (!allowed.includes(returns)) throw validationError(`ReturnValues must be one of ${allowed.join(', ')}`)
+
     const { table, slot, holds, change, showsItem, updates } = actionOf(given, tableOf)
     if (slot.pending !== undefined) throw dynamoError('TransactionConflictException')
     if (!holds(slot.item)) {
       const message = 'The conditional request failed'
       throw dynamoError('ConditionalCheckFailedException', message, showsItem && slot.item ? { Item: slot.item } : {})
     }
+
     const old = slot.item
     const item = change(old)
     put(table, slot, item)
+
     if (returns === 'NONE') return {}
     const whole = (returns.endsWith('_OLD') ? old : item) ?? {}
     const Attributes = returns.startsWith('UPDATED_') ? pickAttributes(whole, new Set(updates)) : whole
@@ -79,6 +82,7 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
     )
     if (all.length === 0 || all.length > MAX_BATCH) throw validationError(`1–${MAX_BATCH} requests are allowed`)
     refuseTwice(all.map(({ action }) => action))
+
     const UnprocessedItems: Record<string, object[]> = {}
     for (const [n, { TableName, request, action }] of all.entries()) {
       if (failPart(n) === undefined) put(action.table, action.slot, action.change(action.slot.item))
@@ -99,6 +103,7 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
     if (name === '' || (name?.length ?? 0) > MAX_TOKEN_LENGTH)
       throw validationError(`ClientRequestToken must have 1–${MAX_TOKEN_LENGTH} characters`)
     const actions = actionsOf(TransactItems)
+
     const content = JSON.stringify(TransactItems)
     const known = name === undefined ? undefined : tokens.get(name)
     if (known !== undefined && known.until > now()) {
@@ -106,6 +111,7 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
       if (known.state === 'running') throw dynamoError('TransactionInProgressException')
       if (known.state === 'applied') return {}
     }
+
     const token: Token = { content, until: Number.POSITIVE_INFINITY, state: 'refused' }
     if (name !== undefined) tokens.set(name, token)
     try {
@@ -135,6 +141,7 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
       throw cancellationError(
         actions.map(({ slot }) => ({ Code: slot.pending === undefined ? 'None' : 'TransactionConflict' })),
       )
+
     const failed = actions.filter(({ holds, slot }) => !holds(slot.item))
     count += 1
     // DynamoDB does not always list every failed condition in `CancellationReasons`, so sometimes report only the
@@ -149,6 +156,7 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
       })
       throw cancellationError(reasons)
     }
+
     const results = actions.map((action) => ({ table: action.table, slot: action.slot, ...attempt(action) }))
     if (results.some(({ reason }) => reason))
       throw cancellationError(results.map(({ reason }) => reason ?? { Code: 'None' }))
@@ -167,6 +175,7 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
       for (const { table, slot, item } of results) if (slot.item !== item) put(table, slot, item)
       return
     }
+
     const done = results.map(({ table, slot, item }, n) =>
       putSlowly({ table, slot, item }, { ms: lasts, visibleIn: Math.floor(luck('visible', count, n) * lasts) }),
     )
@@ -192,12 +201,14 @@ export function createWrites({ now, sleep, luck, tableOf }: DynamoState) {
       throw validationError(`1–${MAX_BATCH} statements are allowed`)
     const actions = Statements.map((statement) => parseStatement(statement, tableOf))
     refuseTwice(actions.filter((action) => 'slot' in action))
+
     const answer = (action: StatementAction | Reason, fault: PartFault | undefined): object => {
       const failed = fault && { Error: { Code: fault.code, Message: fault.message } }
       if (failed !== undefined && !fault?.applied) return failed
       const reason = 'slot' in action ? runStatement(action) : action
       return failed ?? (reason === undefined ? {} : { Error: reason })
     }
+
     return { Responses: actions.map((action, n) => answer(action, failPart(n))) }
   }
 

@@ -111,6 +111,7 @@ export type FakeDynamo = {
 export function createFakeDynamo(options: FakeDynamoOptions = {}): FakeDynamo {
   checkOptions('createFakeDynamo', options, OPTIONS)
   const { clock = createManualClock(), luck = () => 0, failRequest, failPart } = options
+
   const tables = new Map<string, StoredTable>()
   const requests: { action: string; input: object }[] = []
   const tableOf: DynamoState['tableOf'] = (name = '') => {
@@ -118,6 +119,7 @@ export function createFakeDynamo(options: FakeDynamoOptions = {}): FakeDynamo {
     if (table === undefined) throw dynamoError('ResourceNotFoundException', 'Requested resource not found')
     return table
   }
+
   const state: DynamoState = { now: clock.now, sleep: clock.sleep, luck, tableOf }
   const reads = createReads(state)
   const writes = createWrites(state)
@@ -136,6 +138,7 @@ export function createFakeDynamo(options: FakeDynamoOptions = {}): FakeDynamo {
     BatchExecuteStatement: writes.statements,
     ...definitions,
   }
+
   const warnOfIgnored = createParameterWarnings()
   const execute: FakeDynamo['execute'] = async (action, input, fail = () => undefined) => {
     const run = actions[action]
@@ -143,10 +146,12 @@ export function createFakeDynamo(options: FakeDynamoOptions = {}): FakeDynamo {
     warnOfIgnored(input)
     return run(input as never, fail)
   }
+
   const answer = async (action: string, input: object): Promise<ServiceFault | object> => {
     requests.push({ action, input })
     const failure = failRequest?.(action, input)
     if (failure !== undefined) return failure
+
     try {
       const { Statements = [] } = input as Partial<BatchExecuteStatementInput>
       return await execute(action, input, (part) => failPart?.(action, part, Statements[part]))
@@ -156,6 +161,7 @@ export function createFakeDynamo(options: FakeDynamoOptions = {}): FakeDynamo {
     }
   }
   const client = new DynamoDBClient(inMemory('dynamodb', answer))
+
   const table: FakeDynamo['table'] = (name) => {
     const stored = tableOf(name)
     const slotAt = (...values: Parameters<FakeTable['get']>) =>
@@ -183,14 +189,17 @@ export function createFakeDynamo(options: FakeDynamoOptions = {}): FakeDynamo {
       },
     }
   }
+
   const createTable: FakeDynamo['createTable'] = (input) => {
     definitions.CreateTable(input)
     return table(input.TableName ?? '')
   }
+
   const outboxTable = 'outbox'
   const ledgerTable = 'ledger'
   createTable(createTableInput(outboxTable, OUTBOX_TABLE))
   createTable(createTableInput(ledgerTable, LEDGER_TABLE))
+
   return { client, outboxTable, ledgerTable, createTable, table, execute, requests }
 }
 
@@ -213,6 +222,7 @@ const INDEX_STATUS = {
 function createDefinitions(tables: Map<string, StoredTable>, { now, tableOf }: DynamoState) {
   type Named = { readonly TableName?: string | undefined }
   const expiries = new Map<string, string | undefined>()
+
   const describe = ({ TableName: name }: Named): { readonly Table: TableDescription } => {
     const { input, slots, indexStates } = tableOf(name)
     const { KeySchema, AttributeDefinitions, LocalSecondaryIndexes, StreamSpecification } = input
@@ -238,6 +248,7 @@ function createDefinitions(tables: Map<string, StoredTable>, { now, tableOf }: D
       },
     }
   }
+
   return {
     CreateTable: (input: CreateTableInput) => {
       const { TableName = '' } = input

@@ -22,6 +22,7 @@ export function createParameterWarnings(): (input: object) => void {
       process.emitWarning(`createFakeDynamo does not support ${name}, and ignores it. Use ${IGNORED[name]} instead.`)
     }
   }
+
   return (input: { readonly RequestItems?: Readonly<Record<string, object>> }) => {
     check(input)
     if (input.RequestItems) Object.values(input.RequestItems).forEach(check)

@@ -22,6 +22,7 @@ export async function createOwnTables(client: DynamoDBClient, tables: OwnTables)
   const inputs = tableInputs(appTables)
   const created = [outboxTable, ledgerTable]
   const existing = new Map<string, Error>()
+
   // Wait for every request, because one that is still in flight would create its table after the cleanup.
   const results = await Promise.allSettled([
     createTables({ client, outboxTable }),
@@ -36,12 +37,15 @@ export async function createOwnTables(client: DynamoDBClient, tables: OwnTables)
       }
     }),
   ])
+
   const failure = results.find((result) => result.status === 'rejected')
   if (failure === undefined) return created
+
   // Ignore cleanup errors, for example if the database is down, so that they do not hide the original error.
   await deleteTables(client, created).catch(() => {})
   const [inUse] = existing.values()
   if (inUse === undefined) throw failure.reason
+
   // Rethrow the SDK's own error with a more helpful message. A new error would break callers that check for
   // `ResourceInUseException` by name or class.
   const message =

@@ -44,6 +44,7 @@ export function repeatHandlersOf(ledgerTable: string): () => void {
   return setRepeater(ledgerTable, async (dependencies, attempt, call) => {
     if (!hasExplained) console.info(EXPLANATION)
     hasExplained = true
+
     const { id, name, row } = attempt.claim
     const page = JSON.stringify([id, name, cursorOf(row)])
     // If every attempt ran twice, a provider that throttles every second call would never let the handler finish.
@@ -58,6 +59,7 @@ export function repeatHandlersOf(ledgerTable: string): () => void {
       if (decision !== 'repeat') return run.end
       await realSleep(BETWEEN_RUNS_MS)
     }
+
     return call(dependencies, attempt)
   })
 }
@@ -94,6 +96,7 @@ async function runFrom(
       return outcome
     },
   }
+
   // A handler without an outbox must not get one here, or it could commit events that fail on AWS.
   const replaced = outbox
     ? { outbox: committer }
@@ -101,6 +104,7 @@ async function runFrom(
   const onFinishing = (): void => {
     if (phase !== 'armed') attempt.onFinishing?.()
   }
+
   const end = await call({ ...dependencies, ...replaced }, { ...attempt, onFinishing })
   return { end, phase }
 }

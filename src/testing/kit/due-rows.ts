@@ -17,6 +17,7 @@ export function sendDueRows(
 ): Source {
   const { client, tableName, clock } = options
   const relay = createRelay(options)
+
   const remaining = async (): Promise<string[]> => {
     const scan = {
       TableName: tableName,
@@ -25,6 +26,7 @@ export function sendDueRows(
       ExpressionAttributeNames: { '#shard': 'shard', '#due': 'due' },
       ExpressionAttributeValues: { ':pending': { S: 'p#' }, ':now': { N: String(clock.now()) } },
     }
+
     for await (const { Items = [] } of paginateScan({ client }, scan)) {
       if (Items.length === 0) continue
       const Records = Items.map((Keys, n) => ({
@@ -36,5 +38,6 @@ export function sendDueRows(
     }
     return []
   }
+
   return { pending: () => [], catchUp: async () => {}, remaining, stop: async () => {} }
 }

@@ -170,8 +170,10 @@ const OPTIONS = {
 export async function startLocalAws(options: LocalAwsOptions = {}): Promise<LocalAws> {
   checkOptions('startLocalAws', options, OPTIONS)
   checkType('alwaysRetry', options.alwaysRetry, 'boolean')
+
   const scale = { speed: options.speed ?? 1, origin: systemClock.now() }
   const clock = skippingClock(withRealTimers(scaledClock(scale), scale.speed))
+
   const engine = await startDynamoEngine(options.dynamoEndpoint)
   let sqsServer: SqsServer | undefined
   try {
@@ -197,6 +199,7 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
   const endpoints = { dynamoEndpoint: engine.endpoint, sqsEndpoint: sqsServer.endpoint }
   const connection = { ...connectLocalAws({ ...endpoints, ...tables, scale }), clock }
   const { address, dynamo, sqs } = connection
+
   const { tables: appTables = {} } = options
   const setting = options.dynamoEndpoint === undefined ? 'DYNAMODB_ENDPOINT' : 'dynamoEndpoint'
   await createQueue(sqs, DEAD_LETTER_QUEUE)
@@ -215,10 +218,12 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     if (found === undefined) throw invalidSetting('queue', `must exist, but there is no queue ${urlOrName}`)
     return found
   }
+
   const keep = <Kind extends Source>(source: Kind): Kind => {
     sources.push(source)
     return source
   }
+
   const gaps = createGapWatch(
     'kit',
     (line) => console.warn(line),
@@ -236,6 +241,7 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     reporter: () => progress.watch(gaps.reporter()),
     keep,
   })
+
   let relay: RelayOptions | undefined
   let advice: readonly string[] = []
   const ledger = { client: dynamo, tableName: tables.ledgerTable, clock }
@@ -244,6 +250,7 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     ...(await describeOtherRegions(connection, relay).catch(() => [])),
     ...(lack === undefined ? [...(await describeFailingHandlers(ledger, retryAdvice)), ...advice] : [lack]),
   ]
+
   const watched = { sources: () => sources, activity: () => activity }
   const idle = (wait?: WaitOptions): Promise<void> =>
     waitUntilIdle({ ...watched, explain: () => explain(SKIP_THE_WAIT) }, wait)
@@ -256,9 +263,11 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     relay: () => relay,
     isStopped: () => stopped !== undefined,
   })
+
   const profile = createEmptyProfile()
   const unwatchKeys = watchKeysOf(tables.outboxTable)
   const stopRepeating = options.alwaysRetry ? repeatHandlersOf(tables.ledgerTable) : undefined
+
   const stop = async (): Promise<void> => {
     profile.remove()
     unwatchKeys()
@@ -268,6 +277,7 @@ async function assemble({ options, scale, clock, engine, sqsServer }: Parts): Pr
     connection.close()
     await Promise.all([sqsServer.stop(), engine.stop()])
   }
+
   const stopOnce = (): Promise<void> => {
     stopped ??= stop().finally(time.stop)
     return stopped

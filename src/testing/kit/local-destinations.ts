@@ -91,9 +91,11 @@ export function createLocalDestinations(
         return { status: 'accepted' }
       },
     })
+
     received.set(name, messages)
     publishers.set(name, publisher)
   }
+
   return {
     routes: routes.map((route) => ({ ...route, to: route.to.flatMap(({ name }) => publishers.get(name) ?? []) })),
     sent: (name) => {

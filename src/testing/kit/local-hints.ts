@@ -68,6 +68,7 @@ export function createRelayHints(
     wakeUp: async (message, signal) => {
       const hint = readHint(message.body)
       if (hint?.retry === undefined) return hasSkipped() ? undefined : hints.wakeUp?.(message, signal)
+
       const queue = findQueue(urls.wakeUpQueueUrl)
       if (hint.retry.isLast && hint.retry.hop === STREAM_HOP) {
         const MessageBody = JSON.stringify({ ...hint, retry: { ...hint.retry, isLast: false } })

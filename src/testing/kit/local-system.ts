@@ -25,6 +25,7 @@ export function describeSystem(
 ): OutboxSystem {
   if (started === undefined)
     throw new OutboxError('INVALID_USE', 'system returns what deliverTo has started. First call and await deliverTo.')
+
   const consumers: ConsumerResources[] = []
   for (const { queue, deadLetterUrl, takes } of started) {
     const outline = takes === 'everything' ? undefined : takes
@@ -41,6 +42,7 @@ export function describeSystem(
       }),
     })
   }
+
   return { dynamo, sqs: withoutLongPolls(sqs), clock, outboxTable, consumers }
 }
 

@@ -58,13 +58,16 @@ export function createLocalTime(kit: Kit): LocalTime {
 
   const nextTimer = async (): Promise<number> =>
     Math.min(...(await readDueTimes(dynamo, outboxTable, SCHEDULED_PREFIX)))
+
   const shiftBy = (ms: number): void => {
     shift.add(ms)
     clock.wake()
   }
+
   const checkRunning = (): void => {
     if (kit.isStopped()) throw new OutboxError('INVALID_USE', STOPPED)
   }
+
   const relayFor = (method: string): RelayOptions => {
     const relay = kit.relay()
     if (relay === undefined) throw new OutboxError('INVALID_USE', `${method} ${NEEDS_RELAY}`)
@@ -94,6 +97,7 @@ export function createLocalTime(kit: Kit): LocalTime {
         return []
       },
     }
+
     // Let the sources that a skip has woken begin their invocations.
     await nextImmediate()
     const sources = () => [...kit.sources().map(withoutWaits), timers]
@@ -111,11 +115,13 @@ export function createLocalTime(kit: Kit): LocalTime {
     const isDue = gap <= left
     if (isDue && timeLeft(call) === 0) throw new OutboxError('TIMED_OUT', 'More timers or retries are due.')
     const relay = isDue && timer === next ? relayFor('advanceTime') : undefined
+
     const ms = Math.min(gap, left)
     shiftBy(ms)
     call.skipped += ms
     call.steps += 1
     if (ms > 0) call.lastSkipAt = performance.now()
+
     if (relay !== undefined) await fireUntil(relay, timer)
     return isDue
   }
@@ -125,6 +131,7 @@ export function createLocalTime(kit: Kit): LocalTime {
       const call = beginAdvance(ms, options)
       if (speed !== 1) throw new OutboxError('INVALID_USE', WITH_SPEED)
       if (clock.hasSkipped()) throw new OutboxError('INVALID_USE', AFTER_SKIP)
+
       const endTurn = await waitFor(shift.takeTurn, {
         timeoutMs: call.timeoutMs,
         describe: () => 'another call of advanceTime to end',
@@ -147,9 +154,11 @@ export function createLocalTime(kit: Kit): LocalTime {
       await kit.idle(wait)
       const next = await nextTimer()
       if (next === NEVER) return false
+
       const relay = relayFor('skipToNextEvent')
       if (shift.isHeld()) shiftBy(Math.max(0, next - clock.now()))
       else clock.skipTo(next)
+
       await waitFor(async () => (await fireUntil(relay, next)) && (await nextTimer()) > next, {
         ...omitUndefined({ timeoutMs: wait?.timeoutMs }),
         describe: () => 'the next event to be sent',
@@ -171,6 +180,7 @@ function beginAdvance(ms: number, options: WaitOptions): Advance {
   const { timeoutMs = defaultTimeoutMs() } = options
   if (typeof timeoutMs !== 'number' || !(timeoutMs >= 0))
     throw invalidSetting('timeoutMs', 'must be a number of milliseconds, at least 0')
+
   const now = performance.now()
   return { ms, timeoutMs, deadline: now + timeoutMs, skipped: 0, steps: 0, lastSkipAt: now }
 }

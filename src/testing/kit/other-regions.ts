@@ -10,6 +10,7 @@ export async function describeOtherRegions(
   relay: Partial<RelayOptions> = {},
 ): Promise<readonly string[]> {
   if (EVERY_REGION in relay) return []
+
   const scan = {
     TableName: outboxTable,
     FilterExpression: 'begins_with(#shard, :pending) OR begins_with(#shard, :scheduled)',
@@ -19,6 +20,7 @@ export async function describeOtherRegions(
   const others = new Set<string>()
   for await (const { Items = [] } of paginateScan({ client: dynamo }, scan))
     for (const { region } of Items) if (region?.S && region.S !== LOCAL_REGION) others.add(region.S)
+
   if (others.size === 0) return []
   return [
     `Some unsent rows were written in the Region ${[...others].join(' or ')}, but startRelay and startSweeper take only those of ${LOCAL_REGION} by default. Use deliverTo, which takes all, or give the producer the Region ${LOCAL_REGION}.`,

@@ -84,12 +84,14 @@ export async function runOneHandler(
   const { lambdaContext } = options
   if (lambdaContext !== undefined && !isObject(lambdaContext))
     throw invalidSetting('lambdaContext', 'must be an object')
+
   const { dynamo, outboxTable, ledgerTable } = aws
   const clock = skippingClock(aws.clock)
   const id = clock.id()
   const { source = 'test', timer } = { ...event }
   const fired = timer === undefined ? {} : { deliverAt: clock.now() }
   const body = bodyOf(id, { type: handler.types[0], ...fired, ...event, source }, handler, clock.now())
+
   const documentClient = nativeClient(dynamo)
   const outbox = createOutbox({ documentClient, tableName: outboxTable, clock: aws.clock })
   if (timer !== undefined) {
@@ -110,10 +112,12 @@ export async function runOneHandler(
     // With `alwaysRetry`, only the last run of each page counts.
     if (idempotencyKey === page?.key) thrown = page.thrownBefore
     page = { key: idempotencyKey, thrownBefore: [...thrown] }
+
     const ended = new AbortController()
     if (limitMs > 0) skipToLimit(clock, limitMs, hangsAfterMs, ended.signal).catch(() => {})
     const timedOut = (): void => void (limitMs > 0 && thrown.push(signal.reason))
     signal.addEventListener('abort', timedOut)
+
     // `runHandler` rethrows the first error in `thrown`. If the handler reacts to its timeout by throwing `RetryLater`,
     // put that error first, so that the test sees it instead of the timeout.
     await next().catch((error: unknown) =>
@@ -122,6 +126,7 @@ export async function runOneHandler(
     signal.removeEventListener('abort', timedOut)
     ended.abort()
   }
+
   const when = async (own: Event): Promise<boolean> => {
     try {
       return (await handler.when?.(own)) as boolean
@@ -132,11 +137,13 @@ export async function runOneHandler(
   }
   const run: Handler['run'] = (own, context) => handler.run(own, { ...context, ...omitUndefined({ lambdaContext }) })
   const handlers = [handler.when || lambdaContext ? { ...handler, run, ...(handler.when && { when }) } : handler]
+
   // Use a unique consumer name for each `runHandler` call. The ledger remembers pauses and blocked groups by consumer
   // name, so with a shared name, one call could block the next.
   const name = `test-${id}`
   const ledger = withoutWaits(createLedger({ documentClient, tableName: ledgerTable, clock }), clock)
   const consumer = createConsumer({ name, handlers, around, clock, queue: NO_QUEUE, ledger, outbox })
+
   const pages: Committed[] = []
   const context = {
     ...contextFields('consumer', clock.id()),
@@ -145,6 +152,7 @@ export async function runOneHandler(
       void ('committed' in report ? pages.push(report.committed) : aws.report(report)),
     [Symbol.for(EXIT_HOOK_KEY)]: () => {},
   }
+
   let row: LedgerRow | undefined
   do {
     await consumer({ Records: [sqsRecord({ body, groupId: id, sentAt: clock.now() })] }, context)
@@ -153,6 +161,7 @@ export async function runOneHandler(
       { id, name: `${name}/${handler.name}` },
     ])
   } while (isBetweenPages(row))
+
   if (isDone(row))
     return {
       items: pages.flatMap(({ items }) => items),

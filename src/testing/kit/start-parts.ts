@@ -245,6 +245,7 @@ export function createStarters(
   ) => {
     const { deadLetterUrl } = queue
     if (deadLetterUrl === undefined) throw invalidSetting('queue', 'must be created with deadLetter: true')
+
     const own = ownPartsOf(options)
     // The consumer's ledger and outbox must both use a low-level client, or both use a DocumentClient.
     const client = Object(options).ledger && options.outbox?.kind === 'client' ? { client: dynamo } : { documentClient }
@@ -256,6 +257,7 @@ export function createStarters(
       ledger: createLedger({ ...client, tableName: ledgerTable, clock }),
       queue: createSqsQueue({ client: sqs, deadLetterQueueUrl: deadLetterUrl }),
     })
+
     gaps.replaceParts(outlineOf(upgradeLegacyOptions(options)), own)
     return consumer
   }
@@ -275,6 +277,7 @@ export function createStarters(
    */
   let hintUrls: HintUrls | undefined
   let relays = 0
+
   const connectRelay = (
     handler: FunctionCode<StreamEvent>,
     filter: FilterPattern,
@@ -293,21 +296,25 @@ export function createStarters(
       handler,
     })
   }
+
   const connectWithHints = async (options: RelayOptions, mapping: RelayStart['mapping']): Promise<StreamSource> => {
     const urls = await createHintQueues(connection, `relay-${++relays}`)
     const withHints = { ...options, hints: createRelayHints(connection, urls, hasSkipped, findQueue) }
     const relay = createRelay(withHints)
     onRelay(withHints)
+
     const stream = await connectRelay(relay, relayFilter(true, EVERY_REGION in options), mapping)
     connectHints(aws, urls, oneRetryAtATime(relay))
     hintUrls = urls
     return stream
   }
+
   const buildSweeper = (options: RelayOptions): FunctionCode<ScheduledEvent> => {
     // Create a sweeper now, so that invalid options throw immediately. This instance is used only if the caller has set
     // the `hints` option. Otherwise each scheduled run creates a new sweeper below.
     const sweeper = createSweeper(options)
     if (options.hints !== undefined) return sweeper
+
     const hints = createSweeperHints(connection, () => hintUrls)
     keep(hints)
     return (event, context) => createSweeper({ ...options, hints: hints.current() })(event, context)
@@ -324,9 +331,11 @@ export function createStarters(
         )
       if (router !== undefined && written.length + local.routes.length > 0)
         throw new OutboxError('INVALID_USE', ONE_CALL)
+
       const checked = written.length === 0 ? NO_ROUTES : readWrittenRoutes('routes', written)
       local = createLocalDestinations(checked, console.warn)
       router = createTypeRouter(console.warn, gaps, local.routes)
+
       const started: StartedConsumer[] = []
       for (const [n, given] of consumers.entries()) {
         const queue = await createQueue(sqs, `consumer-${n + 1}`)
@@ -341,6 +350,7 @@ export function createStarters(
         starters.startConsumer({ queue, consumer, mapping })
       }
       gaps.setConsumers(started.flatMap(({ takes }) => (takes === 'everything' ? [] : takes)))
+
       const relay = { routes: router.routes(), [EVERY_REGION]: true }
       await starters.startRelay(relay)
       keep(sendDueRows({ ...relay, client: dynamo, tableName: outboxTable, clock }))
@@ -357,6 +367,7 @@ export function createStarters(
     startRelay: async ({ handler, mapping, ...destinations } = {}) => {
       checkFor(handler)('startRelay', destinations, { ...RELAY_OPTIONS, queue: true, handler: true, mapping: true })
       if (handler !== undefined) return connectRelay(handler, relayFilter(false), mapping)
+
       const options = relayOptions(destinations)
       logOverlaps(options)
       if (options.hints === undefined) return connectWithHints(options, mapping)
@@ -371,6 +382,7 @@ export function createStarters(
         everyMs: true,
         timeoutMs: true,
       })
+
       return aws.schedule({
         name: 'sweeper',
         everyMs,
@@ -386,6 +398,7 @@ export function createStarters(
         mapping: true,
         documentClient: true,
       })
+
       const { queue, mapping, consumer, ...options } = given
       return aws.connectQueue({
         name: 'consumer',
@@ -397,6 +410,7 @@ export function createStarters(
       })
     },
   }
+
   return starters
 }
 

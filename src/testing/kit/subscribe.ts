@@ -25,6 +25,7 @@ export async function subscribe(
     askConsumer(runner, connection.clock).catch((error: unknown) =>
       isFailedStart(error) && starts < MAX_STARTS ? ask(starts + 1) : Promise.reject(error),
     )
+
   try {
     const takes = await ask(1)
     // A function with its own batch loop is sound. Only a later outline shows that there is a consumer inside.

@@ -15,6 +15,7 @@ export async function readWrittenEvents({
 }: LocalAwsConnection): Promise<readonly Event[]> {
   const streamArn = (await streamArnOf(dynamo, outboxTable)) ?? ''
   const stream = await openStream({ endpoint: address.dynamoEndpoint, streamArn, startingPosition: 'TRIM_HORIZON' })
+
   const events = new Map<string, Event>()
   for (let records = await stream.read(); records.length > 0; records = await stream.read()) {
     for (const { dynamodb } of records) {

@@ -14,6 +14,7 @@ export async function askConsumer(runner: Runner<SqsEvent>, clock: Clock): Promi
   const report = (said: LocalReport): void => {
     if ('outline' in said) takes = said.outline
   }
+
   const outcome = await createFunction({}, { clock, runner, report }).invoke({ Records: [] })
   if (outcome.status !== 'error') return takes
   throw isFailedStart(outcome.error) ? outcome.error : new Error(describeFailedCall(describeFailure(outcome)))

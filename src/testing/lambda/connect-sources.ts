@@ -114,9 +114,11 @@ export function createConnections({
     connectStream: async (settings) => {
       checkOptions('connectStream', settings, STREAM)
       checkFilters(settings.filter)
+
       const { table = connection.outboxTable, startingPosition = 'TRIM_HORIZON' } = settings
       const streamArn = await streamArnOf(dynamo, table)
       if (streamArn === undefined) throw invalidSetting('table', `${table} must have a stream`)
+
       const reader = await openStream({ endpoint: address.dynamoEndpoint, streamArn, startingPosition })
       return keep(
         createStreamSource(settings, {
@@ -132,6 +134,7 @@ export function createConnections({
     connectQueue: (settings) => {
       checkOptions('connectQueue', settings, QUEUE)
       checkFilters(settings.filter)
+
       const target = findQueue(typeof settings.queue === 'string' ? settings.queue : settings.queue.url)
       const built = build(settings)
       if (built.timeoutMs > target.visibilityMs())
@@ -139,6 +142,7 @@ export function createConnections({
           'timeoutMs',
           `must be at most the visibility timeout of the queue, ${target.visibilityMs()} ms`,
         )
+
       return keep(createQueueSource(settings, { clock, queue: target, function: built, onActivity, onFinished }))
     },
     schedule: (settings) => {

@@ -46,11 +46,13 @@ export type LocalAwsConnection = {
 export function connectLocalAws(address: LocalAwsAddress = addressFromEnvironment()): LocalAwsConnection {
   checkOptionsLeniently('connectLocalAws', address, ADDRESS)
   const { dynamoEndpoint, sqsEndpoint, outboxTable, ledgerTable, scale } = address
+
   const credentials = { accessKeyId: 'local', secretAccessKey: 'local' }
   // After `advanceTime`, the SDK would take any error for clock skew, and send the request again.
   const settings = { region: LOCAL_REGION, credentials, disableClockSkewCorrection: true }
   const dynamo = new DynamoDBClient({ endpoint: dynamoEndpoint, ...settings })
   const sqs = new SQSClient({ endpoint: sqsEndpoint, ...settings })
+
   const close = (): void => {
     dynamo.destroy()
     sqs.destroy()

@@ -56,10 +56,12 @@ function matchesRule(value: unknown, rule: FilterRule): boolean {
   if (Array.isArray(value)) return value.some((item) => matchesRule(item, rule))
   if (typeof rule !== 'object' || rule === null) return value === rule
   if ('exists' in rule) return (value !== undefined && (typeof value !== 'object' || value === null)) === rule.exists
+
   if (typeof value !== 'string') return false
   if ('prefix' in rule) return value.startsWith(rule.prefix)
   if ('suffix' in rule) return value.endsWith(rule.suffix)
   if ('equals-ignore-case' in rule) return value.toLowerCase() === rule['equals-ignore-case'].toLowerCase()
+
   const excluded = rule['anything-but']
   if (typeof excluded === 'string') return value !== excluded
   return isTexts(excluded) ? !excluded.includes(value) : !matchesRule(value, excluded)

@@ -94,11 +94,13 @@ export function createFunction<Event>(
       ended: ended.signal,
       report,
     }
+
     const answer = start(invocation).then(
       (response): InvokeOutcome => ({ status: 'ok', response: response === undefined ? null : viaJson(response) }),
     )
     const timeout = clock.sleep(timeoutMs, settled.signal).then((): InvokeOutcome => ({ status: 'timeout' }))
     timeout.catch(() => {})
+
     try {
       return await Promise.race([
         answer.catch((error: unknown): InvokeOutcome => ({ status: 'error', error })),
@@ -124,12 +126,14 @@ export function createFunction<Event>(
         counts.throttled += 1
         return { status: 'throttled' }
       }
+
       running += 1
       counts.invoked += 1
       const outcome = await runner.prepare().then(
         (start) => run(event, start),
         (error: unknown): InvokeOutcome => ({ status: 'error', error }),
       )
+
       running -= 1
       counts[outcome.status] += 1
       if (outcome.status === 'error') onError?.(name, outcome.error)

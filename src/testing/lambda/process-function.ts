@@ -111,6 +111,7 @@ export function createProcessFunction(options: ProcessFunctionOptions, dev?: Dev
         set.add(sandbox)
         void sandbox.gone.then(() => set.delete(sandbox))
       }
+
       const failedBefore = failedStarts
       void sandbox.loaded.then(() => {
         if (!sandbox.hasFailed) failedStarts = 0
@@ -139,6 +140,7 @@ export function createProcessFunction(options: ProcessFunctionOptions, dev?: Dev
       sandbox.requestId = invocation.requestId
       const kill = (): boolean => sandbox.child.kill('SIGKILL')
       invocation.ended.addEventListener('abort', kill, { once: true })
+
       try {
         return await invokeIn(sandbox, invocation, scale)
       } finally {
@@ -185,6 +187,7 @@ function startSandbox(
       stdio: ['ignore', output, output, 'ipc'],
     },
   )
+
   const gone = new Promise<string>((resolve) => {
     child.once('exit', (code, signal) => resolve(signal ?? `exit code ${code}`))
     child.once('error', (error) => resolve(error.message))
@@ -194,6 +197,7 @@ function startSandbox(
   setMaxListeners(0, exit.signal)
   void gone.then((reason) => exit.abort(reason))
   const sandbox: Sandbox = { child, gone, exited: exit.signal, loaded, hasFailed: false, taken: 0, waiting: new Map() }
+
   onScriptMessage(child, (message: Message) => {
     if (message.start !== undefined) {
       sandbox.hasFailed = message.start === 'failed'
@@ -202,12 +206,14 @@ function startSandbox(
     else if (message.output !== undefined) onOutput?.(message.output, message.requestId)
     else sandbox.waiting.get(message.requestId ?? '')?.(message)
   })
+
   for (const stream of [child.stdout, child.stderr]) {
     stream?.setEncoding('utf8').on('data', (text: string) => onOutput?.(text, sandbox.requestId))
     // If the handler spawns a subprocess, that subprocess can keep this pipe open. Unref the pipe, so that the test
     // process can still exit.
     if (stream instanceof Socket) stream.unref()
   }
+
   return sandbox
 }
 
@@ -238,9 +244,11 @@ async function invokeIn<Event>(sandbox: Sandbox, invocation: Invocation<Event>, 
   const answered = new Promise<Answer>((resolve) =>
     waiting.set(requestId, (answer) => (answer.report === undefined ? resolve(answer) : report?.(answer.report))),
   )
+
   const fields = contextFields(functionName, requestId)
   child.send({ event, fields, requestId, deadline, scale, reporting: report !== undefined }, () => {})
   const { response, error } = await unlessGone(sandbox, answered)
+
   if (error === undefined) return response
   const thrown = Object.assign(new Error(error.message), { name: error.name })
   throw sandbox.hasFailed ? asFailedStart(thrown) : thrown
@@ -254,6 +262,7 @@ function unlessGone<Result>({ exited }: Sandbox, work: Promise<Result>): Promise
     const message = `The function's process ended during the invocation: ${reason}.`
     reject(new OutboxError('UNAVAILABLE', message, { details: { reason } }))
   }
+
   if (exited.aborted) fail()
   exited.addEventListener('abort', fail)
   return Promise.race([work, died]).finally(() => exited.removeEventListener('abort', fail))

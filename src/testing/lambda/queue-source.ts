@@ -71,6 +71,7 @@ export function createQueueSource(settings: QueueSettings, deps: QueueSourceDepe
   const { clock, queue, function: target, onActivity, onFinished } = deps
   const { batchSize = 10, windowMs = 0, maxConcurrency = 5, reportBatchItemFailures = false, filter = [] } = settings
   const patterns = (Array.isArray(filter) ? filter : [filter]) as readonly FilterPattern[]
+
   const stopped = new AbortController()
   const waker = createWaker(clock, stopped.signal)
   const unsubscribe = queue.onChange(waker.wake)
@@ -93,6 +94,7 @@ export function createQueueSource(settings: QueueSettings, deps: QueueSourceDepe
     // Capture the receipt handles now. A message that is redelivered while the function runs gets a new handle, which
     // this batch must not use.
     const handles = new Map(event.Records.map(({ messageId, receiptHandle }) => [messageId, receiptHandle]))
+
     const outcome = await invoke(messages, event)
     const response = outcome.status === 'ok' ? outcome.response : undefined
     const done =
@@ -116,6 +118,7 @@ export function createQueueSource(settings: QueueSettings, deps: QueueSourceDepe
         wakeAt = clock.now() + windowMs
         await clock.sleep(windowMs, stopped.signal).catch(() => {})
       }
+
       const since = clock.now()
       for (let room = maxConcurrency - inFlight.size; room > 0; room -= 1) {
         const messages = takeBatch()
@@ -127,10 +130,12 @@ export function createQueueSource(settings: QueueSettings, deps: QueueSourceDepe
         })
         inFlight.add(running)
       }
+
       wakeAt = inFlight.size < maxConcurrency ? queue.nextVisibleAt(since) : undefined
       await waker.wait(wakeAt)
     }
   }
+
   const finished = loop()
   const invocations = (): string[] => (inFlight.size === 0 ? [] : [`${inFlight.size} invocations of ${target.name}`])
 

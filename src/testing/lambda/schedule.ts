@@ -43,6 +43,7 @@ export function createSchedule(
     inFlight.add(running)
     return running
   }
+
   const loop = async (): Promise<void> => {
     for (let next = clock.now() + everyMs; ; next = Math.max(next + everyMs, clock.now())) {
       await clock.sleep(Math.max(0, next - clock.now()), stopped.signal)

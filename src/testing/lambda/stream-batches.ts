@@ -96,6 +96,7 @@ export function createStreamLane(
       clock.now() - dynamodb.ApproximateCreationDateTime * 1000 <= maxAgeMs
     const fresh = attempt.records.filter(isFresh)
     if (fresh.length === attempt.records.length) return attempt
+
     const records = attempt.records.filter((record) => !isFresh(record))
     onFailure({ condition: 'MaximumRecordAgeExceeded', records })
     return { records: fresh, retries: attempt.retries }
@@ -111,6 +112,7 @@ export function createStreamLane(
   const attemptOnce = async (given: BatchTry): Promise<readonly BatchTry[]> => {
     const attempt = dropExpired(given)
     if (attempt.records.length === 0) return []
+
     const outcome = await target.invoke({ Records: [...attempt.records] })
     onActivity()
     const verdict = judge(attempt.records, outcome)
@@ -118,6 +120,7 @@ export function createStreamLane(
       await pause(0)
       return [attempt]
     }
+
     const next = nextStep(attempt, verdict, { maxRetries, bisect })
     if (next.step === 'done') return []
     if (next.step === 'discard') {
@@ -190,6 +193,7 @@ export function judgeStreamResponse(batch: readonly StreamRecord[], response: un
   const items = failureItems(response)
   if (items === undefined) return { status: 'failure' }
   if (items.length === 0) return { status: 'success' }
+
   const known = new Set(batch.map((record) => record.dynamodb.SequenceNumber))
   if (!items.every((item) => known.has(item))) return { status: 'failure' }
   const [from = 0n] = items.map(BigInt).sort((a, b) => (a < b ? -1 : 1))
@@ -203,9 +207,11 @@ export function judgeStreamResponse(batch: readonly StreamRecord[], response: un
 export function failureItems(response: unknown): string[] | undefined {
   if (typeof response !== 'object' || response === null)
     return response === undefined || response === null || response === '' ? [] : undefined
+
   const { batchItemFailures: items } = response as { batchItemFailures?: unknown }
   if (items === undefined || items === null) return []
   if (!Array.isArray(items)) return undefined
+
   const identifiers = items.map((item: unknown) => (item as { itemIdentifier?: unknown } | null)?.itemIdentifier)
   return identifiers.every((identifier) => typeof identifier === 'string' && identifier !== '')
     ? (identifiers as string[])
@@ -244,11 +250,13 @@ type NextStep =
 export function nextStep(attempt: BatchTry, verdict: StreamVerdict, { maxRetries, bisect }: RetryRules): NextStep {
   const { records, retries } = attempt
   if (verdict.status === 'success') return { step: 'done' }
+
   if (verdict.status === 'failure' && bisect && records.length > 1) {
     const middle = Math.ceil(records.length / 2)
     const attempts = [records.slice(0, middle), records.slice(middle)].map((half) => ({ records: half, retries }))
     return { step: 'retry', attempts, split: true }
   }
+
   const rest = verdict.status === 'partial' ? recordsFrom(records, verdict.from) : records
   if (bisect && rest.length < records.length)
     return { step: 'retry', attempts: [{ records: rest, retries }], split: true }

@@ -45,6 +45,7 @@ export function createStreamSource(settings: StreamSettings, deps: StreamSourceD
   const { clock, reader, onActivity } = deps
   const { parallelization = 1, filter = [], faults = (records) => records } = settings
   const patterns = (Array.isArray(filter) ? filter : [filter]) as readonly FilterPattern[]
+
   const stopped = new AbortController()
   const lanes = Array.from({ length: parallelization }, () =>
     createStreamLane(settings, { ...deps, stopped: stopped.signal }),
@@ -84,6 +85,7 @@ export function createStreamSource(settings: StreamSettings, deps: StreamSourceD
       const asked = performance.now()
       const count = await tryRead()
       const took = performance.now() - asked
+
       if (count === 0) emptySince = began + 1
       pause = count ? SHORTEST_POLL_MS : Math.min(LONGEST_POLL_MS, pause + 1)
       await realSleep(count ? pause : Math.max(pause, Math.min(LONGEST_PAUSE_MS, PAUSE_PER_READ * took)))
@@ -222,6 +224,7 @@ export async function openStream({
       const records = pages.flatMap((page) => (page.status === 'fulfilled' ? page.value : []))
       const failed = pages.find((page) => page.status === 'rejected')
       if (failed !== undefined && records.length === 0) throw failed.reason
+
       const closed = open.some(([shardId]) => iterators.get(shardId) === undefined)
       if (records.length === 0 && (closed || open.length === 0)) await findShards('TRIM_HORIZON')
       return records
@@ -242,6 +245,7 @@ async function call<Answer>(endpoint: string, action: string, body: object): Pro
   })
   const answer: unknown = JSON.parse(response.body)
   if (response.ok) return answer as Answer
+
   const { __type = 'Error', message = '' } = answer as { __type?: string; message?: string }
   throw new OutboxError(
     'UNAVAILABLE',

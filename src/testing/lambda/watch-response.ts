@@ -13,6 +13,7 @@ export function watchResponse<Event>(run: Run<Event>): Run<Event> {
     const { event, report } = invocation
     const { Records }: Partial<SqsEvent> = Object(event)
     if (report === undefined || !Array.isArray(Records)) return run(invocation)
+
     const batch = new Set(Records.map((record) => record?.messageId))
     const consumers = new Set<string>()
     let unfinished: { readonly consumer: string; readonly id: string }[] = []
@@ -26,6 +27,7 @@ export function watchResponse<Event>(run: Run<Event>): Run<Event> {
         unfinished = unfinished.filter(({ consumer, id }) => consumer !== said.consumer || !said.deletable.includes(id))
       else report(said)
     }
+
     const result = await run({ ...invocation, report: listen })
     const listed = failureItems(result) ?? []
     for (const { consumer, id } of unfinished) if (!listed.includes(id)) report({ consumer, droppedResponse: true })

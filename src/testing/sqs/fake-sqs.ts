@@ -51,6 +51,7 @@ const ENDPOINT = 'http://sqs.invalid'
 export function createFakeSqs(options: FakeSqsOptions = {}): FakeSqs {
   checkOptions('createFakeSqs', options, OPTIONS)
   const { clock = createManualClock(), queueName = 'queue.fifo', failRequest, refuseEntry } = options
+
   const requests: { action: string; entries: number }[] = []
   const { queues, respond } = createSqsService({
     clock,
@@ -61,6 +62,7 @@ export function createFakeSqs(options: FakeSqsOptions = {}): FakeSqs {
     },
     refuseEntry,
   })
+
   const queue = queues.create(queueName, options.attributes)
   const deadLetters = queues.create(queueName.replace(/(\.fifo)?$/, '-dead$1'))
   return {

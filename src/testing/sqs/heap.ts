@@ -43,6 +43,7 @@ export function createHeap<Item>(rankOf: (item: Item) => number): Heap<Item> {
     delete: (item) => {
       const node = byItem.get(item)
       if (node === undefined) return false
+
       byItem.delete(item)
       const last = nodes.pop()
       if (last === undefined || last === node) return true

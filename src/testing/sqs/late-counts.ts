@@ -16,6 +16,7 @@ export function createLateCounts(now: () => number, depth: () => QueueDepth): La
   let lagMs = 0
   /** Snapshots of the queue's message counts, oldest first. */
   let history: { readonly at: number; readonly depth: QueueDepth }[] = []
+
   return {
     setLag: (ms) => {
       if (!(Number.isFinite(ms) && ms >= 0)) throw invalidSetting('ms', 'must be a number of milliseconds, 0 or more')

@@ -147,6 +147,7 @@ function createLocalQueue({ name, url, arn, attributes: initial, clock, findByAr
     counts.record()
     for (const listener of [...listeners]) listener()
   }
+
   const visibilityMs = (): number => Number(attributes['VisibilityTimeout']) * 1000
 
   /** Deletes the messages whose retention period has ended, and returns the queue's state. */
@@ -157,18 +158,21 @@ function createLocalQueue({ name, url, arn, attributes: initial, clock, findByAr
 
   const accept: LocalQueue['accept'] = (message, moved) => {
     if (!('MessageBody' in message)) return accept(toEntry(message), message)
+
     const { MessageBody: body, MessageGroupId: groupId, MessageAttributes = {} } = message
     const now = clock.now()
     const deduplicationId = fifo ? (message.MessageDeduplicationId ?? sha256(body)) : undefined
     const key = attributes['DeduplicationScope'] === 'messageGroup' ? `${groupId} ${deduplicationId}` : deduplicationId
     const first = key === undefined ? undefined : known.get(key, now)
     if (first !== undefined) return { ...first, isNew: false }
+
     accepted += 1
     const ids = {
       messageId: moved?.messageId ?? clock.id(),
       sequenceNumber: fifo ? String(accepted).padStart(20, '0') : undefined,
     }
     if (key !== undefined) known.set(key, ids, now)
+
     state.add({
       ...ids,
       body,
@@ -321,6 +325,7 @@ export async function createQueue(
   checkOptions('createQueue', settings, OPTIONS)
   if (typeof name !== 'string' || !QUEUE_NAME.test(name))
     throw invalidSetting('name', 'must be 1–70 letters, digits, "-" and "_", with or without ".fifo"')
+
   const base = name.replace(/\.fifo$/, '')
   const full = `${base}${fifo ? '.fifo' : ''}`
   const common = {
@@ -330,7 +335,9 @@ export async function createQueue(
   }
   const send = async (QueueName: string, Attributes: Record<string, string>): Promise<string> =>
     (await sqs.send(new CreateQueueCommand({ QueueName, Attributes }))).QueueUrl ?? ''
+
   if (!deadLetter) return { name: full, url: await send(full, common), arn: queueArn(full) }
+
   const deadName = `${base}-dead${fifo ? '.fifo' : ''}`
   const deadLetterUrl = await send(deadName, common)
   const deadLetterArn = queueArn(deadName)

@@ -105,6 +105,7 @@ export function createQueueState({ fifo }: { readonly fifo: boolean }): QueueSta
   const open = createHeap<Group>(({ number, messages }) =>
     fifo && messages[0]?.receiveCount !== 0 ? AFTER_NEW_GROUPS + number : number,
   )
+
   let begun = 0
   let received = 0
   /** The number of delayed messages, which are not visible yet and have never been received. */
@@ -118,6 +119,7 @@ export function createQueueState({ fifo }: { readonly fifo: boolean }): QueueSta
     groups.set(id, group)
     return group
   }
+
   /**
    * Updates whether the group is available for receiving. Call it whenever the group's first message is removed or
    * changes visibility.
@@ -128,9 +130,11 @@ export function createQueueState({ fifo }: { readonly fifo: boolean }): QueueSta
     if (head === undefined) groups.delete(group.id)
     else if (!hidden.has(head)) open.add(group)
   }
+
   const unhide = (message: StoredMessage): void => {
     if (hidden.delete(message) && message.receiveCount === 0) delayed -= 1
   }
+
   const hide = (message: StoredMessage, until: number): void => {
     unhide(message)
     message.visibleAt = until
@@ -138,6 +142,7 @@ export function createQueueState({ fifo }: { readonly fifo: boolean }): QueueSta
     if (message.receiveCount === 0) delayed += 1
     reopen(groupOf(message))
   }
+
   const showUntil = (now: number): void => {
     for (let next = hidden.first(); next !== undefined && next.visibleAt <= now; next = hidden.first()) {
       shownAt = Math.max(shownAt, next.visibleAt)
@@ -154,11 +159,13 @@ export function createQueueState({ fifo }: { readonly fifo: boolean }): QueueSta
     reopen(group)
     retire(message)
   }
+
   const retire = (message: StoredMessage): void => {
     if (message.handle === undefined) return
     handles.delete(message.handle)
     spent.add(message.handle)
   }
+
   const find = (handle: string): StoredMessage | 'expired' | 'unknown' =>
     handles.get(handle) ?? (spent.has(handle) ? 'expired' : 'unknown')
 
@@ -172,6 +179,7 @@ export function createQueueState({ fifo }: { readonly fifo: boolean }): QueueSta
     hide(message, now + visibilityMs)
     handles.set(message.handle, message)
   }
+
   /**
    * Receives up to `max` messages from the front of a group, and stops at the first in-flight or delayed message. A
    * message that has reached `maxReceiveCount` moves to the dead-letter queue instead.
@@ -189,6 +197,7 @@ export function createQueueState({ fifo }: { readonly fifo: boolean }): QueueSta
     }
     return taken
   }
+
   const expire: QueueState['expire'] = (sentUntil) => {
     for (let next = all.first(); next !== undefined && next.sentAt <= sentUntil; next = all.first()) remove(next)
   }
@@ -254,6 +263,7 @@ export function createDeduplicationWindow<Value>(): DeduplicationWindow<Value> {
     set: (key, value, now) => {
       known.delete(key)
       known.set(key, { value, until: now + DEDUPLICATION_MS })
+
       // Evict expired ids. A Map iterates in insertion order, so we can stop at the first id that has not expired.
       for (const [old, { until }] of known) {
         if (until >= now) break

@@ -87,12 +87,14 @@ export function createQueue(queues: QueueRegistry, { QueueName = '', Attributes 
   }
   const refused = attributesFault(Attributes)
   if (refused !== undefined) return { fault: refused }
+
   const known = queues.find(QueueName)
   const changed = Object.keys(Attributes).find((name) => known && known.attributes()[name] !== Attributes[name])
   if (changed !== undefined) {
     const message = `A queue already exists with the same name and a different value for attribute ${changed}`
     return { fault: fault('QueueNameExists', message) }
   }
+
   return { body: { QueueUrl: (known ?? queues.create(QueueName, Attributes)).url } }
 }
 
@@ -128,6 +130,7 @@ function batch(act: OneMessage, check: typeof sendBatchFault = batchFault): SqsA
     const entries = Entries.map((entry) => ({ MessageBody: '', ...entry }))
     const refused = check(entries, queue.rules())
     if (refused !== undefined) return { fault: refused }
+
     const Successful: object[] = []
     const Failed: object[] = []
     for (const entry of entries) {
@@ -189,6 +192,7 @@ async function receiveMessage(queue: LocalQueue, input: SqsInput, { clock, gone 
   if (!(max >= 1 && max <= 10)) return invalid('MaxNumberOfMessages', 'Must be between 1 and 10.')
   const wait = input.WaitTimeSeconds ?? Number(queue.attributes()['ReceiveMessageWaitTimeSeconds'])
   if (!(wait >= 0 && wait <= 20)) return invalid('WaitTimeSeconds', 'Must be between 0 and 20.')
+
   const until = clock.now() + wait * 1000
   for (;;) {
     if (gone?.aborted) return DONE
@@ -211,6 +215,7 @@ async function nextChange(queue: LocalQueue, clock: Clock, { until, gone }: Wait
   const wake = (): void => woken.abort(new Error('woken'))
   const end = queue.onChange(wake)
   gone?.addEventListener('abort', wake, { once: true })
+
   await clock.sleep(Math.max(1, until - clock.now()), woken.signal).catch(() => {})
   gone?.removeEventListener('abort', wake)
   end()

@@ -65,6 +65,7 @@ const OTHER_ATTRIBUTES = [
 export function attributesFault(attributes: Readonly<Record<string, string>>): SqsFault | undefined {
   const unknown = Object.keys(attributes).find((name) => !(name in RANGES || OTHER_ATTRIBUTES.includes(name)))
   if (unknown !== undefined) return fault('InvalidAttributeName', `Unknown Attribute ${unknown}.`)
+
   const wrong = Object.entries(RANGES).find(([name, [least, most]]) => {
     const value = Number(attributes[name] ?? least)
     return !(Number.isInteger(value) && value >= least && value <= most)
@@ -120,6 +121,7 @@ export function entryFault(entry: WireEntry, rules: QueueRules): SqsFault | unde
 function contentFault(entry: WireEntry, { maxMessageBytes }: QueueRules): SqsFault | undefined {
   const attributes = Object.entries(entry.MessageAttributes ?? {})
   const texts = [entry.MessageBody, ...attributes.map(([, { StringValue = '' }]) => StringValue)]
+
   if (entry.MessageBody === '') return fault('MissingParameter', 'The request must contain the parameter MessageBody.')
   if (texts.some((text) => FORBIDDEN.test(text))) {
     return fault(

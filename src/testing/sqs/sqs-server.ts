@@ -20,6 +20,7 @@ export async function startSqsServer(clock: Clock): Promise<SqsServer> {
   // to reuse.
   const server = createServer({ keepAliveTimeout: 0 })
   const endpoint = `http://127.0.0.1:${await listen(server)}`
+
   let down = false
   const { queues, respond } = createSqsService({
     clock,
@@ -83,8 +84,10 @@ export function createSqsService({ clock, endpoint, refuseRequest, refuseEntry }
   const answer = async (action: string, input: SqsInput, gone?: AbortSignal): Promise<SqsAnswer> => {
     const refused = refuseRequest(action, input)
     if (refused !== undefined) return { fault: refused }
+
     if (action === 'CreateQueue') return createQueue(queues, input)
     if (action === 'ListQueues') return listQueues(queues, input)
+
     const act = SQS_ACTIONS[action]
     if (act === undefined) return { fault: fault('UnsupportedOperation', `The local SQS does not support ${action}.`) }
     const queue = queues.find(input.QueueUrl ?? input.QueueName)
@@ -121,6 +124,7 @@ type WireAnswer = { readonly status: number; readonly headers: Record<string, st
 function wireAnswer(answer: SqsAnswer): WireAnswer {
   const headers = { 'content-type': 'application/x-amz-json-1.0' }
   if ('body' in answer) return { status: 200, headers, body: answer.body }
+
   const { code, message, senderFault } = answer.fault
   // The SDK sets `error.Code` from the `x-amzn-query-error` header, which uses the error names of SQS's legacy query
   // protocol.
