@@ -71,11 +71,14 @@ await exit()
 async function exit(): Promise<void> {
   if (isExiting) return
   isExiting = true
+
   currentLimits()?.close()
   if (!interrupted.signal.aborted) stopListening()
+
   const failure = await out.flush()
   if (failure !== undefined)
     err.write(`error: The output could not be written (${failure}). What was done stays done.\n`)
   if (((await err.flush()) ?? failure) !== undefined) process.exitCode ||= EXIT.incomplete
+
   process.exit()
 }

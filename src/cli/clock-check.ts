@@ -14,15 +14,18 @@ type ClockCheck = (agent: Agent) => void
  */
 export function createClockCheck(io: Io): ClockCheck {
   let hasWarned = false
+
   const check = ({ headers: { date = '' } }: IncomingMessage): void => {
     const aheadMs = systemClock.now() - Date.parse(date)
     if (hasWarned || Number.isNaN(aheadMs) || Math.abs(aheadMs) <= MINUTE_MS) return
+
     hasWarned = true
     const amount = formatDuration(Math.round(Math.abs(aheadMs) / MINUTE_MS) * MINUTE_MS)
     io.err(
       `! The clock of this machine is ${amount} ${aheadMs > 0 ? 'ahead of' : 'behind'} AWS. Until you set it, ages, overdue events and recorded times are wrong.\n`,
     )
   }
+
   return (agent) => {
     const add = Reflect.get(agent, 'addRequest') as (...args: unknown[]) => void
     const addRequest = (request: ClientRequest, ...more: unknown[]): void =>

@@ -21,6 +21,7 @@ export function createCommand<Options extends object>(
     .summary(summary)
     .description(summary)
     .addHelpText('after', `\nExamples:\n${examples.map((line) => `  $ dynamodb-outbox ${line}\n`).join('')}`)
+
   return command.action(async (...given: unknown[]) => {
     // Commander passes the arguments, then the options and the command.
     const args = given
@@ -28,6 +29,7 @@ export function createCommand<Options extends object>(
       .flat()
       .filter((arg): arg is string => typeof arg === 'string')
     const options = command.opts<Options & { readonly json?: boolean; readonly profile?: string }>()
+
     const work = async (): Promise<ExitCode> => {
       const { systemFlags = '', ...report } = await run(options, args)
       printReport(io, report, { ...options, systemFlags })
@@ -83,6 +85,7 @@ export function systemCommand<Options extends object>(
     const options = Array.isArray(handler)
       ? { ...typed, handler: handler.map((name) => resolveDevName(found.system, io, name)) }
       : typed
+
     const report = await run({ ...found, options, args, io }).catch((error: unknown) => {
       // The command may have failed because the CLI skipped a consumer that might belong to another outbox in this
       // account. So list the skipped consumers before the error.
@@ -91,6 +94,7 @@ export function systemCommand<Options extends object>(
     })
     return { ...report, systemFlags: found.systemFlags }
   }
+
   return addSystemOptions(createCommand(use, io, work), use)
 }
 
@@ -109,6 +113,7 @@ export function addSystemOptions(command: Command, { changes, reads = [], ignore
     .addOption(new Option('--pull-source <source...>', 'deprecated: use --worker-source').hideHelp())
     .addOption(byName('--worker-source <source...>', 'also look at events of these sources, which workers handle'))
     .addOption(byName('--ledger-table <name...>', 'the ledger of your workers'))
+
   // Hide the flags that this command does not use. It still accepts them, because scripts and suggested command lines
   // pass the same flags to every command.
   const unused: readonly string[] = [

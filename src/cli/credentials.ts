@@ -24,6 +24,7 @@ export function createCredentials(io: Io, profile: string | undefined, clientCon
     profile === undefined
       ? defaultProvider({ mfaCodeProvider, clientConfig })
       : fromIni({ profile, mfaCodeProvider, clientConfig })
+
   let current: ReturnType<Credentials> | undefined
   let renewAt = Number.POSITIVE_INFINITY
   const load: Credentials = async (caller) => {
@@ -46,6 +47,7 @@ export function createCredentials(io: Io, profile: string | undefined, clientCon
       throw error
     }
   }
+
   return (caller) => {
     if (current === undefined || systemClock.now() >= renewAt) current = load(caller)
     return current
@@ -66,6 +68,7 @@ async function withoutOrphans<Value>(load: () => Promise<Value>): Promise<Value>
       child.kill()
     }
   }
+
   subscribe('child_process', add)
   process.once('exit', stop)
   try {
@@ -81,6 +84,7 @@ async function askForCode({ ask }: Io, serial: string): Promise<string> {
     throw usageError(
       'Your AWS profile needs an MFA code, and there is no terminal to ask for it. Run the command in a terminal, or give it temporary credentials, as `aws configure export-credentials` prints them. They count only after `unset AWS_PROFILE`, and without --profile.',
     )
+
   const code = (await ask(`MFA code for ${serial}: `)).replace(/\s/g, '')
   if (!/^\d{6}$/.test(code)) throw usageError('An MFA code has six digits. Repeat the command.')
   return code

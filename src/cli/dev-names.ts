@@ -15,9 +15,11 @@ import { consumerTitle } from './target.ts'
 export async function withDevNames(found: FoundSystem, { env }: Io): Promise<FoundSystem> {
   const { system, target } = found
   if (!env[DEV_VARIABLE]) return found
+
   const deployed = await readDeployedConsumers(checkSystem('dev', system), new Set())
   const names = deployed.consumers.map(({ name, nextVersion }) => nextVersion?.name ?? name)
   if (new Set(names).size < names.length) return found
+
   const renamed = new Map(system.consumers.map(({ name }, n) => [name, names[n] ?? name]))
   const consumers = system.consumers.map((one) => ({ ...one, name: renamed.get(one.name) ?? one.name }))
   const titles = new Map(Array.from(renamed, ([before, now]) => [consumerTitle(before), consumerTitle(now)]))

@@ -17,15 +17,18 @@ export function loadEnvFiles(files: readonly string[], env: NodeJS.ProcessEnv): 
       throw usageError(`There is no file ${file}. Check --env-file.`)
     const { text, warning } = readTextFile(file)
     if (warning !== undefined) warnings.push(warning)
+
     // Convert CR-only line endings. `parseEnv` drops carriage returns, and would read such a file as one line.
     const variables = parseEnv(text.includes('\n') ? text : text.replaceAll('\r', '\n'))
     const added = Object.entries(variables).filter(([name]) => env[name] === undefined)
     Object.assign(env, Object.fromEntries(added))
+
     const unexpanded = added.filter(([, value = '']) => REFERENCE.test(value)).map(([name]) => name)
     if (unexpanded.length > 0)
       warnings.push(
         `${file}: the $ references in ${unexpanded.join(', ')} are not expanded, as with Node's --env-file. Write out the full value, or set the variable in your shell.`,
       )
   }
+
   return warnings
 }

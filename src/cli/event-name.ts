@@ -34,8 +34,10 @@ export function notFound(
     args.length > 1 || key + group !== ''
       ? `Event not found. ${NOT_IN_SOURCE}${scan ? '' : ' If only a scan finds it, add --scan.'}`
       : `Event not found. It was never written, or it has expired${scan ? '' : ', or only a scan finds it: add --scan'}. To find an event by its key, put its source first: \`${command} <source> <key>\`.`
+
   const names = [...args, key, group]
   if (names.some(isMisencoded)) return `${text} The name ${MISENCODED}.`
+
   const hasComma = names.some((name) => name.includes(','))
   const areIds = args.length > 1 && args.every((arg) => spellingsOf(arg).some(isOwnId))
   if (!hasComma && !areIds) return text
@@ -74,6 +76,7 @@ export function parseEventName(
     throw usageError('Name the event in one way: by a second argument, by --key, or by --group.')
   if ([first, short, key, group].includes('')) throw usageError('An id, source, key or group cannot be empty.')
   if (sequence !== undefined && group === undefined) throw usageError('--sequence needs --group.')
+
   if (group !== undefined)
     return sequence === undefined
       ? { source: first, group }
@@ -93,6 +96,7 @@ export async function readEventName(
 ): Promise<EventRef | GroupRef> {
   const name = parseEventName(args, flags)
   if (!('id' in name)) return name
+
   const resolve = purpose === 'change' ? resolveIdsToChange : resolveIds
   return { id: oneId(await resolve(system, [name.id], search)) }
 }

@@ -10,6 +10,7 @@ export function explainError(error: unknown): string {
   const name = errorName(error)
   const text = error instanceof Error ? error.message : ''
   if (isOutboxError(error) || name === 'UsageError') return text
+
   if (isClockSkew(error))
     return 'AWS rejected the request, because the clock of this machine is wrong. Set the clock, then repeat the command.'
   if (ACCESS_DENIED.has(name)) return missingPermission(text)
@@ -17,14 +18,17 @@ export function explainError(error: unknown): string {
     return 'The AWS credentials have expired. Sign in again (`aws login` or `aws sso login`), then repeat the command.'
   if (NO_CREDENTIALS.has(name) || /credential/i.test(name))
     return 'No AWS credentials were found, or they are invalid. Sign in (`aws login` or `aws sso login`) or set AWS_PROFILE, then repeat the command.'
+
   if (/region/i.test(text) && /missing/i.test(text)) return 'No Region is set. Use --region, or set AWS_REGION.'
   if (/^Region not accepted/.test(text))
     return 'Invalid Region. Set --region or AWS_REGION to a name such as eu-central-1.'
+
   if (NOT_FOUND.has(name))
     return `${name}: a table or queue does not exist. Check --system, the Region and the account (\`aws sts get-caller-identity\`).`
   if (name === 'ValidationException' && /index/i.test(text))
     return 'The table has no index `pending`, so it is not a complete outbox table. Check --outbox-table and --system, or run `doctor` with them.'
   if (name === UNKNOWN_OPERATION) return `${name}. ${explainUnknownOperation('a request of this command')}`
+
   return explainConnection(error) ?? explainFile(error) ?? otherwise(name)
 }
 

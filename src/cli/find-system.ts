@@ -87,12 +87,14 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
   const wanted = options.system ?? io.env['DYNAMODB_OUTBOX_SYSTEM']
   const whole =
     byName?.entry ?? choose(await readSystemParameters(new SSMClient({ ...cliClientConfig(), ...region })), wanted)
+
   const left = purpose === 'change' ? leftAlone(whole, options.withConsumer) : []
   const entry = {
     ...whole,
     ...omitUndefined({ relay: options.relay, sweeper: options.sweeper }),
     consumers: whole.consumers.filter((consumer) => !left.includes(consumer)),
   }
+
   const { outboxTable } = entry
   const consumers = entry.consumers.map(pickOpsFields)
   // Without `--ledger-table`, fall back to the `LEDGER_TABLE` variable. Do so only if `OUTBOX_TABLE` matches the
@@ -107,9 +109,11 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
     ledgerTables,
     readOldestMessage,
   })
+
   const isOnlyVariable = byName !== undefined && options.outboxTable === undefined && consumers.length === 0
   if (isOnlyVariable && ledgerTables === undefined)
     io.err(`OUTBOX_TABLE is set, so only table ${outboxTable} is used. For its consumers too, add --system.\n`)
+
   const target = {
     system: byName?.title ?? entry.name,
     region: await sqs.config.region(),
@@ -120,6 +124,7 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
     })),
   }
   const dynamo = new DynamoDBClient({ ...cliClientConfig(), ...region })
+
   // The CLI suggests follow-up commands for the user to paste. Turn settings that came from environment variables into
   // explicit flags for those commands. If the user typed `AWS_PROFILE=prod dynamodb-outbox ...`, the variable is gone
   // when the next command runs.
@@ -129,6 +134,7 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
     ...omitUndefined({ ledgerTable: ledgerTables, profile }),
     ...(byName?.flags ?? omitUndefined({ system: wanted })),
   }
+
   const system = { dynamo, sqs, consumers, ...optional }
   return {
     system,
@@ -152,9 +158,11 @@ function leftAlone({ consumers }: DeployedOutbox, wanted: readonly string[] = []
     // If every consumer is known to belong to this outbox, `--with-consumer` has nothing to add. Ignore it instead of
     // failing, so that scripts that pass it keep working.
     if (fitting.length > 0 || loose.length === 0) return fitting
+
     const known = loose.map(({ untied }) => untied).join(', ')
     throw usageError(`--with-consumer must be one of: ${known}. For several, repeat the flag.`)
   })
+
   return loose.filter((consumer) => !named.includes(consumer))
 }
 
@@ -171,6 +179,7 @@ async function findByName(
   if (outboxTable === undefined && (relay ?? sweeper) !== undefined)
     throw usageError('--relay and --sweeper need --outbox-table. Name the outbox table too.')
   if (outboxTable === undefined && consumer.length === 0) return undefined
+
   const consumers = await Promise.all(consumer.map((spec) => findConsumer(sqs, spec)))
   const parts = [
     ...(outboxTable === undefined ? [] : [`table ${outboxTable}${table === undefined ? ' (from OUTBOX_TABLE)' : ''}`]),
@@ -210,6 +219,7 @@ function choose(parameters: Parameters<typeof readDeployedOutboxes>[0], wanted: 
     name === own?.name || consumers.some(({ queueUrl }) => queueUrl === own?.consumers[0]?.queueUrl)
   const named = entries.filter((one) => wanted === undefined || selectsHandler(wanted, one.name) || isOwn(one))
   const [only, ...more] = named.length > 0 ? named : entries.filter(({ name }) => parentStackOf(name) === wanted)
+
   const names = entries.map(({ name }) => name).join(', ')
   if (only === undefined)
     throw usageError(

@@ -27,17 +27,21 @@ export async function withResumption<Result>(
     currentLimits()?.follow(step)
     if (io.signal.aborted && step !== 'ended') announce()
   })
+
   const print = (text: string): void => {
     const cure = takesParked ? 'To resume groups later, run the same command again.' : redriveParked(resumption)
     printToStderr(io, [text, cure], systemFlags)
   }
+
   const announce = (): void => {
     const groups = isAnnounced ? 0 : resumption.remaining().length
     if (groups === 0) return
+
     isAnnounced = true
     const text = `${pluralize(groups, 'held group remains', 'held groups remain')} to be resumed first. A second Ctrl-C stops at once.`
     print(text)
   }
+
   io.signal.addEventListener('abort', announce)
   try {
     return await run(resumption)

@@ -48,6 +48,7 @@ type ProgressBar = { readonly seen: (amount: number) => void; readonly end: () =
  */
 export function showProgress(io: Io, what: string, total?: number): ProgressBar {
   if (!io.isTerminal) return { seen: () => {}, end: () => {} }
+
   const format = total === undefined ? `{value} ${what}` : `{bar} {value}/{total} ${what}`
   const bar = new SingleBar({
     format,
@@ -56,6 +57,7 @@ export function showProgress(io: Io, what: string, total?: number): ProgressBar 
     clearOnComplete: true,
     stream: process.stderr,
   })
+
   return {
     seen: (amount) => {
       if (bar.isActive) bar.update(amount)

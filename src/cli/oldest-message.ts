@@ -23,11 +23,14 @@ export function askCloudWatch(
     // CloudWatch has no metrics for a queue on a local emulator.
     const isLocal = queueUrl.startsWith('http:') || Boolean(env['AWS_ENDPOINT_URL_SQS'] || env['AWS_ENDPOINT_URL'])
     if (isLocal && !env['AWS_ENDPOINT_URL_CLOUDWATCH']) return undefined
+
     client ??= new CloudWatchClient({ ...cliClientConfig(), ...region })
     const read = createReader(client, queueUrl)
+
     const ages = await read('ApproximateAgeOfOldestMessage', 'Maximum', { windowMs: WINDOW_MS, periodMs: 60_000 })
     const seconds = ages.get(Math.max(...ages.keys()))
     const ageMs = seconds === undefined ? undefined : seconds * 1000
+
     const stuckMs = isFifo(queueUrl) ? 0 : await readStuckMs(read)
     return stuckMs > (ageMs ?? 0) ? stuckMs : ageMs
   }
@@ -66,9 +69,11 @@ async function readStuckMs(read: Reader): Promise<number> {
     read('ApproximateNumberOfMessagesNotVisible', 'Maximum', range),
     read('NumberOfMessagesDeleted', 'Sum', range),
   ])
+
   const isStuck = (at: number): boolean => (held.get(at) ?? 0) - STUCK.periods * (deleted.get(at) ?? 0) >= 1
   const newest = Math.max(...held.keys())
   if (newest < systemClock.now() - WINDOW_MS - range.periodMs) return 0
+
   let periods = 0
   while (isStuck(newest - periods * range.periodMs)) periods += 1
   return periods > STUCK.periods ? (periods - 1) * range.periodMs : 0

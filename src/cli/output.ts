@@ -14,6 +14,7 @@ export function createOutput(stream: NodeJS.WriteStream & { readonly fd: number 
   const isFile = isKnownFile(stream.fd)
   let failure: string | undefined
   let written: Promise<unknown> = Promise.resolve()
+
   const note = (error: unknown): void => {
     if (!error) return
     const { code = 'unknown error' } = error as NodeJS.ErrnoException
@@ -21,6 +22,7 @@ export function createOutput(stream: NodeJS.WriteStream & { readonly fd: number 
     onEnd?.()
   }
   stream.on('error', note)
+
   return {
     write: (text) => {
       try {

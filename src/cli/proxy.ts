@@ -25,6 +25,7 @@ export function proxyFor(host: string, port: number, env: Environment): URL | un
     return entry === '*' || (domain !== '' && names.some((name) => name.endsWith(`.${domain}`)))
   }
   if (address === '' || exceptions.some(isException)) return undefined
+
   const url = URL.parse(address.includes('://') ? address : `http://${address}`)
   // If `HTTPS_PROXY` has an unsupported protocol such as SOCKS, assume that it is meant for other programs, and connect
   // directly.
@@ -35,11 +36,13 @@ export function proxyFor(host: string, port: number, env: Environment): URL | un
 export function createProxyAgent(options: https.AgentOptions, env: Environment, connectMs = CONNECT_MS): https.Agent {
   const agent = new https.Agent(options)
   const connect = agent.createConnection.bind(agent)
+
   agent.createConnection = (target, done) => {
     const host = target.host ?? ''
     const port = Number(target.port)
     const proxy = proxyFor(host, port, env)
     if (proxy === undefined) return connect(target, done)
+
     openTunnel(proxy, `${host.includes(':') ? `[${host}]` : host}:${port}`, connectMs)
       .then((socket) => connect({ ...target, socket } as typeof target) as Duplex)
       .then(
@@ -48,6 +51,7 @@ export function createProxyAgent(options: https.AgentOptions, env: Environment, 
       )
     return undefined
   }
+
   return agent
 }
 
@@ -57,11 +61,13 @@ function openTunnel(proxy: URL, authority: string, timeout: number): Promise<Dup
     host: authority,
     ...(login !== ':' && { 'proxy-authorization': `Basic ${Buffer.from(login).toString('base64')}` }),
   }
+
   return new Promise((resolve, reject) => {
     // Print only the proxy's host, because its URL may contain a password. Setting `code` lets the SDK retry network
     // errors.
     const fail = (what: string, code?: string): void =>
       reject(Object.assign(usageError(`The proxy ${proxy.host} ${what}. Check HTTPS_PROXY and NO_PROXY.`), { code }))
+
     const request = (proxy.protocol === 'https:' ? https : http)
       .request(proxy.origin, {
         method: 'CONNECT',

@@ -27,6 +27,7 @@ const MIN_FOLDED = 4
 export function describeChain({ events, page, more, earlier }: Chain, own: string): Block {
   const base = Math.min(...events.map(({ depth }) => depth))
   const indentOf = ({ depth }: ChainEvent): string => '  '.repeat(Math.min(depth - base, MAX_INDENT))
+
   const describeOne = (event: ChainEvent): Block => {
     const { id, depth, handlers, forgotten } = event
     const state = stateNameInChain(event)
@@ -35,6 +36,7 @@ export function describeChain({ events, page, more, earlier }: Chain, own: strin
       Boolean,
     )
     const title = `${indent}${depth === 0 ? '●' : '└'} ${namesText(event)}${marks.length === 0 ? '' : ` (${marks.join(', ')})`}`
+
     const missing = handlersWithoutRow(event).map((one): Field => [`${indent}  ${one.name}`, progressText(one)])
     const isUnseen = handlers.length + missing.length === 0
     const where = (state === 'relayed' && !isUnseen) || state === 'forgotten' ? '' : `  ${state ?? 'no row'}`
@@ -49,6 +51,7 @@ export function describeChain({ events, page, more, earlier }: Chain, own: strin
     const unseen = isUnseen && state === 'relayed' ? ', no handler has it' : ''
     return [verbatim(title), verbatim(`${indent}  ${shellQuote(id)}${where}${unseen}`), fields([...states, ...missing])]
   }
+
   const troubled = events.filter(isTroubled)
   return [
     `Causes and effects${page > 1 || more ? `, page ${page}` : ''}:`,
@@ -123,6 +126,7 @@ function groupSimilarNeighbors(
     const isAlone = event.id === own || isTroubled(event) || isPaused(event) || isUnaccounted(event) || mayHaveEffects
     return isAlone ? n : kindOf(event)
   })
+
   const groups: [ChainEvent, ...ChainEvent[]][] = []
   for (const [n, event] of events.entries()) {
     if (kinds[n] === kinds[n - 1]) groups.at(-1)?.push(event)

@@ -40,11 +40,13 @@ export function describeEvent(view: EventView | InternalEventView, { isScanned =
     ...waitsBehind.map((blocker): Field => ['waits behind', blockerText(blocker)]),
     ...pauses.map((pause): Field => ['pause', pauseText(pause, systemClock.now())]),
   ]
+
   const isUnseen =
     handlers.length + owedBy.length + deadLetters.length + waitsBehind.length === 0 && row?.state === 'relayed'
   const unexplained = deadLetters.filter(
     ({ handler }) => !handlers.some(({ name, status }) => name === handler && status !== 'done'),
   )
+
   const parts: readonly Block[] = [
     ...[
       head,
@@ -119,6 +121,7 @@ function handlerFields(row: HandlerState): readonly Field[] {
   const last = errors.at(-1)
   const isLastError = last !== undefined && [last.message, `${last.name}: ${last.message}`].includes(failure ?? '')
   const failed = failureBeforeTurn(row)
+
   return [
     ['handler', name],
     ['  failed', failed],
@@ -148,6 +151,7 @@ function attemptFields(error: FailedAttempt, before: FailedAttempt | undefined):
       ['', `${n === 0 ? '' : 'caused by '}${name}${code === undefined ? '' : ` [${code}]`}: ${message}`],
       ...userFrames({ name, message, frames }).map((frame): Field => ['', `  at ${frame}`, 'exact']),
     ])
+
   const isSame = before !== undefined && String(linesOf(before)) === String(linesOf(error))
   return [
     [`  attempt ${error.attempt}`, `${formatTime(error.at)}${isSame ? ', the same error' : ''}`],

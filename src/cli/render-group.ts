@@ -23,6 +23,7 @@ export function describeGroup(view: GroupView, { isFirst, isScanned, next }: Pag
     events.length === 0
       ? emptyText(view, isFirst)
       : `${pluralize(events.length, 'event')} of ${groupText(view)}${where}.${unfinishedText(events)}`
+
   return [
     eventTable(['sequence', 'event', 'state'], events, ({ sequence, id, state }) => [
       String(sequence),
@@ -64,6 +65,7 @@ function unfinishedText(events: readonly GroupEvent[]): string {
     if (stopped !== undefined) addOne(states, stopped)
     if (stopped !== undefined || owedBy.length > 0) unfinished += 1
   }
+
   if (unfinished === 0) return ''
   const which = states.size === 0 ? '' : ` (${countsText(Object.fromEntries(states))})`
   return ` ${pluralize(unfinished, 'is', 'are')} not finished${which}.`

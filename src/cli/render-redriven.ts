@@ -27,6 +27,7 @@ export function describeVerdict(
     cleared !== undefined && `${pluralize(cleared, 'copy', 'copies')} of resolved ones deleted`,
     aborted && 'stopped before the end',
   ]
+
   return [
     `${parts.filter(Boolean).join('; ')}.`,
     woken !== undefined && `${pluralize(woken, 'held group continues', 'held groups continue')}.`,
@@ -43,6 +44,7 @@ export function describeOutcomes(outcomes: readonly RedriveOutcome[], done: stri
       exact: deadLetterLabel(one),
     }
   }
+
   const sorted = outcomes.toSorted((a, b) => rankOf(a) - rankOf(b))
   return truncatedList(sorted, (first) => {
     const lines = first.map(line)
@@ -98,9 +100,11 @@ export function orderWarnings(outcomes: readonly RedriveOutcome[]): readonly Blo
   const heads = new Set(outcomes.flatMap(({ behind }) => (behind === undefined || sent.has(behind) ? [] : [behind])))
   const stillParked = (id: string): string =>
     `! Parked events do not run before ${shellQuote(id)}. Redrive or discard that dead letter.`
+
   const blocked = new Map(outcomes.flatMap((one) => (one.queuedBehind ? [[one.queuedBehind.id, one] as const] : [])))
   const behindWaiting = ({ queuedBehind, ...one }: RedriveOutcome): string =>
     `! ${shellQuote(one.id)} goes to the end of its group, behind ${shellQuote(queuedBehind?.id ?? '')}, which is waiting in ${queuedBehind?.handler}. If that event waits for this one, neither runs. See "A redrive waits behind a later event" in the runbook.`
+
   return [
     describeOvertaken(outcomes),
     truncatedList([...blocked.values()], (first) => first.map(behindWaiting), NAMED_GROUPS),
@@ -120,6 +124,7 @@ function describeOvertaken(outcomes: readonly RedriveOutcome[]): Block {
     const more = groups.length > NAMED_GROUPS ? ` and ${groups.length - NAMED_GROUPS} more (--json lists all)` : ''
     return groups.length === 0 ? [] : `of ${groups.slice(0, NAMED_GROUPS).join(', ')}${more} ${verb}`
   })
+
   return (
     clauses.length > 0 &&
     `! Later events ${clauses.join(', and those ')}, so this redrive can overwrite a newer state. See "Later events" in the runbook.`

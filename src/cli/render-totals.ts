@@ -11,6 +11,7 @@ export function describeTotals(totals: EffectTotals, id: string): Block {
     unfinished > 0
       ? `${unfinished.toLocaleString('en')} of them ${unfinished === 1 ? 'is' : 'are'} not finished.`
       : !more && writing.length === 0 && 'No known handler still has to run one of them.'
+
   return [
     `${more ? `The first ${amount}` : `${amount} ${writing.length > 0 ? 'so far' : 'in all'}`}: ${countsText(types)}.`,
     indented([

@@ -38,6 +38,7 @@ export function describeVerified(result: VerifyResult, input: ReportInput): Bloc
   const isDone = (noted ?? result.repaired) !== undefined
   const next = describeNext(result, input)
   const purge = describePurge(result, input)
+
   return finalReport({
     verdict: describeVerdict(result, input),
     list: [
@@ -74,9 +75,11 @@ function describeVerdict(result: VerifyResult, { action, horizon }: ReportInput)
 
 function describeEvents(events: readonly UnaccountedEvent[], all: number): Block {
   if (events.length === 0) return ''
+
   const listed = events.slice(0, MAX_LISTED)
   const hasKeys = listed.some(({ key }) => key !== undefined)
   const hasExpired = listed.some(({ expired }) => expired !== undefined)
+
   const columns = [
     { head: 'event' },
     ...(hasKeys ? [{ head: 'key' }] : []),
@@ -89,6 +92,7 @@ function describeEvents(events: readonly UnaccountedEvent[], all: number): Block
     handlersText(event),
     ...(hasExpired ? [event.expired ? expiredText(event.expired) : ''] : []),
   ])
+
   const more = `… and ${(all - rows.length).toLocaleString('en')} more (--json lists ${all > events.length ? `the first ${events.length.toLocaleString('en')}` : 'all'})`
   return [table(columns, rows), all > rows.length && verbatim(more)]
 }
@@ -107,6 +111,7 @@ function describeNext(result: VerifyResult, input: ReportInput): Block {
       ? 'Add --yes to do it.'
       : ['Check again when the handlers have run:', commandBlock(verifyLine(input))]
   }
+
   if (result.unaccounted === 0) return ''
   if (input.action === 'accept') return 'Add --yes to do it.'
   return [
@@ -128,6 +133,7 @@ function describePurge(result: VerifyResult, input: ReportInput): Block {
       'If a queue was purged, start with this dry run:',
       commandBlock(verifyLine(input, { ...all, repair: true })),
     ]
+
   const next = verifyLine(input, { ...all, repair: input.action === 'repair' })
   return young && ['To look up the newest events too, for example after a purge:', commandBlock(next)]
 }

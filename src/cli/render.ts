@@ -59,11 +59,13 @@ export function renderTable(columns: readonly Column[], cells: readonly Row[], w
   // Escape Unicode bidirectional control characters before measuring the columns, because escaping makes a cell wider.
   const rows: readonly Row[] = cells.map((row) => row.map(escapeBidi))
   const head = columns.map((column) => column.head)
+
   const draw = (page: readonly Row[]): string => {
     const table = createTable(head, { colAligns: columns.map(({ right }) => (right ? 'right' : 'left')) })
     table.push(...together(page))
     return `${table.toString()}\n`
   }
+
   if (rows.length === 0) return draw([])
   const wrapped = columns.reduce((all, { wide }, n) => (wide ? fitted(head, all, n, width) : all), rows)
   if (widthOf(head, wrapped) > width) return rows.map((row) => `${renderFields(asFields(head, row), width)}\n`).join('')
@@ -116,6 +118,7 @@ function renderEntryTable(head: Row, entries: readonly TextEntry[], width: numbe
   )
   if (widthOf(kept(head), rows.map(kept)) > width || texts.some((text) => longestLine(text) > width - FRAME))
     return undefined
+
   const table = createTable(kept(head))
   for (let at = 0; at < entries.length; ) {
     const content = texts[at]

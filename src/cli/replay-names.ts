@@ -28,18 +28,21 @@ export async function readReplayNames(system: CheckedSystem, args: readonly stri
     if (isOne) handlers.push(value)
     else names.push(value)
   }
+
   if (handlers.some((name) => name.includes(',')))
     throw usageError('A handler has no comma in its name. For several, repeat the flag: --handler a/b --handler a/c.')
   if (names.length === 0) {
     if (flags.source !== undefined) return { handlers }
     throw usageError('Name the events by their ids, or by a source and keys. To replay a whole source, use --source.')
   }
+
   // If a script could combine the two, an empty list of ids would replay everything that the filter selects.
   const filter = FILTERS.find((flag) => flags[flag] !== undefined)
   if (filter !== undefined)
     throw usageError(
       `Events that you name cannot be combined with --${filter}. Put a source before its keys: replay <source> <key>... A handler is written as consumer/handler.`,
     )
+
   const given = names.filter((name) => spellingsOf(name).length > 0)
   if (given.length === 0) throw usageError('The list of events is empty.')
   return { handlers, events: await readRefs(system, given) }
@@ -64,12 +67,14 @@ async function readRefs(system: CheckedSystem, names: readonly string[]): Promis
   const hasSpelling = (text: string, fits: (id: string) => boolean): boolean =>
     splitIds(text).some((part) => spellingsOf(part).some(fits))
   if (rest.length === 0 || !isName(source, 'source') || hasSpelling(source, isOwnId)) return ids
+
   const lines = rest.flatMap((text) => text.replace(/^\uFEFF/, '').split(/\r\n?|\n/))
   const keys = lines.filter((key) => key.trim() !== '').map((key) => ({ source, key }))
   const mayBeIds =
     names.some((name) => hasSpelling(name, isOwnId)) ||
     hasSpelling(source, isIdPrefix) ||
     (await isInLedger(system, source))
+
   // Keys can be UUIDs, and a source such as `facade` looks like the beginning of one.
   for (const ref of keys.slice(0, PROBED_KEYS)) {
     checkRef('replay', ref)

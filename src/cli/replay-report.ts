@@ -29,6 +29,7 @@ export function describeReplay(
   const { dryRun, missing, again = false } = request
   const isNamed = request.events !== undefined
   const unsaid = (summary.warnings ?? []).filter((warning) => !said.has(warning)).map((warning) => `! ${warning}`)
+
   return finalReport({
     verdict: plan === undefined ? verdictOf(summary, request) : describePlan(plan, request),
     list: [
@@ -118,6 +119,7 @@ function priceOf({ readUnits }: ScanEstimate): string {
 function verdictOf(summary: ReplaySummary, { dryRun }: ReplayOptions): string {
   const { replayed, notTaken = 0, left, leftBecause = {}, events = [], tooOld = 0, ended } = summary
   if (ended !== undefined) return `The same replay ended at ${formatTime(ended)}.`
+
   const reasons = Object.entries(leftBecause).map(([reason, events]) => `${events} ${nameOfReason(reason)}`)
   const skipped = new Set(events.flatMap(({ id, outcome }) => (outcome === 'skipped' ? [id] : []))).size
   const parts = [

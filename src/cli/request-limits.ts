@@ -58,12 +58,14 @@ export function createRequestLimits(signal: AbortSignal): RequestLimits {
   const allow = (ms: number): void => {
     cutOffMs = Math.max(cutOffMs, stoppingMs + ms)
   }
+
   const follow = (step: ResumptionStep): void => {
     resuming = step === 'held' || step === 'ended' ? 'no' : 'sound'
     cutOffMs = step === 'held' ? BEFORE_RESUMING_MS : Math.max(cutOffMs, ENDING_MS - REPORT_MS)
     if (step === 'resumed') allow(STALLED_MS)
     if (resuming === 'sound') unanswered.clear()
   }
+
   const noteResult = (isSuccess: boolean): void => {
     if (resuming !== 'sound') return
     if (isSuccess) allow(STALLED_MS)
@@ -74,20 +76,25 @@ export function createRequestLimits(signal: AbortSignal): RequestLimits {
     isClosed = true
     for (const { fail } of waits) fail(failure('TimeoutError'))
   }
+
   /** Returns whether the command is out of time. */
   const tick = (): boolean => {
     const isAtPrompt = waits.size > 0 && [...waits].every(({ kind }) => kind === 'credentials')
     if (aws === 'silent' && !isAtPrompt) silentMs += TICK_MS
     if (signal.aborted) stoppingMs += TICK_MS
+
     for (const { since, fail } of waits)
       if (stoppingMs - since >= LAST_REQUEST_MS || stoppingMs >= cutOffMs) fail(failure('AbortError'))
+
     const isOver = stoppingMs >= Math.max(ENDING_MS, cutOffMs + REPORT_MS) || silentMs >= SILENCE_MS + ENDING_MS
     if (isOver || silentMs === SILENCE_MS) close()
     return isOver
   }
+
   const keepWaiting = (): void => {
     if (!isClosed) aws = 'awaited'
   }
+
   const begin = (kind: Wait['kind'], fail: Wait['fail'], since: number = stoppingMs): (() => void) => {
     const wait = { kind, since, fail }
     waits.add(wait)
@@ -101,6 +108,7 @@ export function createRequestLimits(signal: AbortSignal): RequestLimits {
     watch: (agent) => {
       const add = Reflect.get(agent, 'addRequest') as (...args: unknown[]) => void
       const connect = agent.createConnection.bind(agent)
+
       const addRequest = (request: ClientRequest, ...more: unknown[]): void => {
         if (aws === 'not asked') aws = 'silent'
         const action = request.getHeader('x-amz-target') ?? request.host
@@ -110,6 +118,7 @@ export function createRequestLimits(signal: AbortSignal): RequestLimits {
         }
         // A retry gets no new time, because three attempts to send would leave none for a replay's checkpoint.
         const end = begin('request', fail, unanswered.has(action) ? 0 : stoppingMs)
+
         const onAnswer = ({ statusCode }: IncomingMessage): void => {
           keepWaiting()
           noteResult(statusCode === 200)
@@ -117,10 +126,12 @@ export function createRequestLimits(signal: AbortSignal): RequestLimits {
         request.once('close', end).once('error', () => noteResult(false))
         // A response that stalls after its headers is not an answer.
         request.once('response', (response: IncomingMessage) => response.once('end', () => onAnswer(response)))
+
         if (stoppingMs >= cutOffMs) process.nextTick(fail, failure('AbortError'))
         if (isClosed) agent.destroy()
         add.call(agent, request, ...more)
       }
+
       const createConnection: Agent['createConnection'] = (target, done) =>
         isClosed ? void done?.(failure('TimeoutError'), undefined as never) : connect(target, done)
       Object.assign(agent, { addRequest, createConnection })
@@ -137,6 +148,7 @@ export function createRequestLimits(signal: AbortSignal): RequestLimits {
           }
           return !hasEnded
         })
+
         void work()
           .then(resolve, reject)
           .finally(() => {

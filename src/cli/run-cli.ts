@@ -41,6 +41,7 @@ export async function runCli(argv: readonly string[], given: Omit<Io, 'finish'>,
     )
     return EXIT.refused
   }
+
   let code: ExitCode = EXIT.ok
   const io: Io = {
     ...given,
@@ -50,6 +51,7 @@ export async function runCli(argv: readonly string[], given: Omit<Io, 'finish'>,
       code = ended
     },
   }
+
   const program = new Command('dynamodb-outbox')
     .description('Shows what a transactional outbox on DynamoDB is doing, and repairs it.')
     .version(version)
@@ -69,6 +71,7 @@ export async function runCli(argv: readonly string[], given: Omit<Io, 'finish'>,
         getErrHelpWidth: () => io.columns,
       })
   }
+
   try {
     await program.parseAsync([...argv], { from: 'user' })
     return code

@@ -136,6 +136,7 @@ export async function readCause(
 ): Promise<string | undefined> {
   if (flags.cause === undefined) return undefined
   if (flags.cause.trim() === '') throw usageError('--cause needs the id of an event.')
+
   const options = { signal: io.signal, scanLedgers: flags.scan ?? false, onEstimate: isSmallTable }
   return oneId(await resolve(system, [flags.cause], options))
 }

@@ -40,10 +40,12 @@ export async function untilInterrupted(
   { io, options, path, remark }: ServeContext,
 ): Promise<Report> {
   currentLimits()?.keepWaiting()
+
   const address = url(path)
   printReport(io, { json: { url: address }, text: verbatim(`${address}\nPress Ctrl-C to stop.`), ok: true }, options)
   if (remark !== undefined) printToStderr(io, verbatim(remark))
   if (options.open && io.isTerminal) openBrowser(address)
+
   if (!io.signal.aborted) await new Promise((resolve) => io.signal.addEventListener('abort', resolve, { once: true }))
   await stop()
   return { ok: true }

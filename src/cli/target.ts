@@ -27,6 +27,7 @@ export function describeTarget(target: TargetSystem, tally: Tally): Block {
   const named = createTally()
   for (const [handler, states] of Object.entries(tally.counts()))
     for (const [state, events] of Object.entries(states)) named.add(handler, stateNameInCounts(handler, state), events)
+
   const handlers = Object.entries(named.counts()).map(([handler, states]) => {
     const counts = Object.entries(states).map(([state, events]) => `${events.toLocaleString('en')} ${state}`)
     return `${handler}: ${counts.join(', ')}`

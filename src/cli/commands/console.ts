@@ -27,6 +27,7 @@ export function consoleCommand(io: Io): Command {
     async (found) => {
       const { system, entry, profile, wholeSystemFlags, options, args } = found
       const { serveConsole } = await import('../../console/serve.ts')
+
       const shown = {
         system,
         about: {
@@ -42,11 +43,13 @@ export function consoleCommand(io: Io): Command {
         declared: declaredTypesOf(entry),
         emits: declaredTypesOf(entry, 'emits'),
       } as const
+
       const path = pathOf(args, options)
       const running = await serveConsole(shown, portOf(options)).catch(rethrowPortError)
       return untilInterrupted(running, { io, options, path })
     },
   )
+
   return addServeOptions(addEventName(command, { first: '[id or source]', onlyReads: true }))
 }
 

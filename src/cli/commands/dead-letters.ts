@@ -30,10 +30,12 @@ export function deadLettersCommand(io: Io): Command {
     ignores: ['--worker-source'] as const,
     examples: ['dead-letters', 'dead-letters --each --handler shop/send-mail', 'dead-letters --limit 20 --json'],
   }
+
   const command = systemCommand<Options>(about, io, async ({ system, options }) => {
     const limit = options.limit === undefined ? undefined : wholeNumber('--limit', options.limit, 1)
     const { after, data, each = (limit ?? after ?? data) !== undefined } = options
     const cause = await readCause(system, options, io)
+
     const progress = showProgress(io, cause === undefined && !data ? 'dead letters seen' : 'rows and messages read')
     let seen = 0
     const found = await listDeadLetters(system, {
@@ -45,6 +47,7 @@ export function deadLettersCommand(io: Io): Command {
         progress.seen(read)
       },
     }).finally(progress.end)
+
     const { items, ...rest } = found
     return {
       json: each ? found : { ...rest, total: items.length },
@@ -53,6 +56,7 @@ export function deadLettersCommand(io: Io): Command {
       ok: items.length + found.hidden === 0,
     }
   })
+
   return addFilter(command.option('--each', 'show each dead letter, not only each kind of failure'))
     .option('--data', 'show each dead letter with its event’s data')
     .addOption(causeOption(command))
@@ -113,6 +117,7 @@ function describeSummary(found: DeadLetters, { each, seen, cause }: SummaryInput
   const parked = items.filter(({ state }) => state === 'parked').length
   const retried = items.filter(({ state = '' }) => ['retrying', 'waiting', 'running'].includes(state)).length
   const redriven = items.filter((item) => item.redriven).length
+
   const nothing =
     cause !== undefined
       ? `No selected dead letter is ${shellQuote(cause)}, or one of its effects.`
@@ -121,6 +126,7 @@ function describeSummary(found: DeadLetters, { each, seen, cause }: SummaryInput
         : `Nothing matches, but ${pluralize(seen, 'other event is', 'other events are')} dead or parked. ${SEE_ALL}`
   const none = hidden > 0 || unchecked || aborted ? 'Found no dead letters, but could not look everywhere.' : nothing
   const some = `${pluralize(items.length - parked, 'dead letter')} with ${pluralize(groups.length, 'kind of failure', 'kinds of failure')}${parked > 0 ? `, and ${pluralize(parked, 'parked event')}` : ''}.`
+
   return [
     items.length === 0 ? none : some,
     retried > 0 && `${pluralize(retried, 'is', 'are')} being tried again.`,

@@ -18,16 +18,19 @@ export function demoCommand(io: Io): Command {
     summary: 'run the sample shop under faults on this machine',
     examples: ['demo', 'demo --orders 2000 --seed 7'],
   }
+
   return createCommand<Options>(about, io, async (options) => {
     const orders = Number(options.orders)
     const seed = Number(options.seed)
     if (!Number.isSafeInteger(orders) || orders < 10 || orders > 20_000)
       throw usageError('--orders must be a whole number from 10 to 20000.')
     if (!Number.isSafeInteger(seed) || seed < 0) throw usageError('--seed must be a whole number from 0.')
+
     // Import the sample shop lazily, so that other commands start faster.
     const { runDemo } = await import('../demo/run-demo.ts')
     const figures = await runDemo({ orders, seed, signal: io.signal, say: (text) => io.err(`${text}\n`) })
     if (figures === undefined) return { ok: false }
+
     const passed = figures.orders === orders && isWhole(figures)
     const verdict = passed
       ? `All ${pluralize(figures.events, 'event')} took effect exactly once, in the order of each customer.`
@@ -42,6 +45,7 @@ export function demoCommand(io: Io): Command {
 function isWhole(figures: DemoFigures): boolean {
   const { orders, handled, events, delivered, lost, doubled, outOfOrder } = figures
   const { deadLettered, redriven, paid, unpaid, canceled } = figures
+
   const isDelivered = handled === orders && delivered === events && lost + doubled + outOfOrder === 0
   const isRepaired = deadLettered === 1 && redriven === 1
   // `verify` also counts the timer that cancels each unpaid order, while `events` does not. So expect one extra event

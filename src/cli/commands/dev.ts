@@ -38,6 +38,7 @@ export function devCommand(io: Io): Command {
       'dev ship.ts --queue jobs --env-file .env',
     ],
   }
+
   const dev: Command = createCommand<DevFlags>(about, io, async (options, args) => {
     // Commander removes the `--` separator, so its position has to be read from the raw arguments.
     const typed: readonly string[] = Reflect.get(dev.parent ?? dev, 'rawArgs')
@@ -52,11 +53,14 @@ export function devCommand(io: Io): Command {
       explain: explainError,
       signal: io.signal,
     }
+
     // Load the env files before `startDev`, which replaces the AWS credentials, profile and endpoints with local ones.
     // That way, an env file cannot point the handlers at a real AWS account.
     for (const warning of loadEnvFiles(options.envFile ?? [], process.env)) io.err(`warning: ${warning}\n`)
+
     const { startDev } = await import('../../console/dev/start-dev.ts')
     const running = await startDev(settings).catch(rethrowPortError).catch(refuseExistingTable)
+
     printToStderr(io, REDIRECTED)
     const remark = process.env['DYNAMODB_ENDPOINT'] ? undefined : `dev: DynamoDB runs at ${running.dynamoEndpoint}`
     return untilInterrupted(running, { io, options, path: '/', remark })
@@ -69,6 +73,7 @@ export function devCommand(io: Io): Command {
     .option('--local-index <table/name=key...>', 'a local secondary index, with its sort key: orders/byTotal=total:N')
     .option('--queue <name...>', 'a queue of your app: jobs, or jobs.fifo. JOBS_QUEUE_URL has its URL')
     .option('--env-file <file>', 'variables for your handlers and your app. Those of your shell win', collect)
+
   return addServeOptions(dev)
 }
 
@@ -118,8 +123,10 @@ export function splitArguments(
   const isModule = (word: string): boolean => /\.[cm]?[jt]sx?$/.test(word)
   const isProgram = (word: string): boolean =>
     !isModule(word) || (isFile(word) && readTextFile(word).text.startsWith('#!'))
+
   const end = args.findIndex((word, n) => n > 0 && (n >= beforeDashes || isProgram(word)))
   const files = end < 0 ? args : args.slice(0, end)
+
   const missing = files.find((file) => !isFile(file))
   const [first = ''] = args
   // `npm run dev -- npx tsx app.ts` passes the command on without the dashes.
@@ -128,6 +135,7 @@ export function splitArguments(
   if (isBareCommand || (beforeDashes === 0 && first !== '' && !mayBeConsumer()))
     throw usageError("The consumer's file is missing. Name it before --, as in: dev ship-order.ts -- npm start")
   if (missing !== undefined) throw usageError(`There is no file ${missing}. Name the module that exports your handler.`)
+
   return { files: [...new Map(files.map((file) => [resolve(file), file])).values()], command: args.slice(files.length) }
 }
 
@@ -141,14 +149,17 @@ function parseTables({ table = [], index = [], localIndex = [] }: DevFlags): App
       )
     tables.set(name, { keys: keys.split(',') })
   }
+
   const addIndex = (text: string, kind: 'indexes' | 'localIndexes', rule: string): void => {
     const [, owner = '', name = '', keys = ''] = /^([\w.-]+)\/([\w.-]{3,255})=([^,]+(?:,[^,]+)?)$/.exec(text) ?? []
     const known = tables.get(owner)
     if (known === undefined) throw usageError(`${rule}, for a table of --table.`)
     tables.set(owner, { ...known, [kind]: { ...known[kind], [name]: keys.split(',') } })
   }
+
   for (const text of index)
     addIndex(text, 'indexes', '--index must be table/name=partitionKey, or table/name=partitionKey,sortKey')
   for (const text of localIndex) addIndex(text, 'localIndexes', '--local-index must be table/name=sortKey')
+
   return Object.fromEntries(tables)
 }

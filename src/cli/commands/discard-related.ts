@@ -43,9 +43,11 @@ export async function stopReport(
   if (args.flatMap(splitIds).length === 0)
     throw usageError(`--${scope} needs at least one event id, or a source and a key. Nothing was discarded.`)
   if (reason === undefined) throw usageError(NEEDS_REASON)
+
   const search = searchOptions(io, options)
   const named = await readArguments(system, args, search)
   if (yes) printTarget(io, target)
+
   const progress = showProgress(io, 'ids' in named ? 'events read' : 'effects read')
   const [handler] = valuesOf(options.handler)
   const request = {
@@ -56,6 +58,7 @@ export async function stopReport(
     onProgress: progress.seen,
     ...omitUndefined({ handler }),
   }
+
   const stopped = await withResumption(io, { systemFlags, takesParked: true }, (resumption) => {
     const stopping: Promise<StopFanOutResult> =
       'ids' in named
@@ -65,6 +68,7 @@ export async function stopReport(
   }).catch((error: unknown) => {
     if (isOutboxError(error, 'INVALID_SETTING') && args.some((text) => text.includes(',')))
       throw usageError(`${error.message} ${ONE_ID_EACH}`)
+
     // Rethrowing makes the CLI exit with code 2, which means "nothing was changed". That is correct for a dry run or
     // invalid input. After any other error with --yes, some events may already be discarded, so print the error here
     // and exit with 1.
@@ -133,6 +137,7 @@ function describeStop(result: StopFanOutResult, scope: StopScope, isDone: boolea
   const { effects, precautions = 0, running, spared = {}, woken, leftover, withoutHandler, problems = [] } = summary
   const rows = summary.rows - precautions
   const would = isDone ? '' : 'would be '
+
   const sentences = [
     scope === 'related' &&
       `The ${events === 1 ? 'event has' : `${pluralize(events, 'event')} have`} ${pluralize(effects, 'effect')}${isDone ? '' : ' so far'}.`,
@@ -142,6 +147,7 @@ function describeStop(result: StopFanOutResult, scope: StopScope, isDone: boolea
     precautions > 0 &&
       `${pluralize(precautions, rows > 0 ? 'more row' : 'row')} ${would}closed only as a precaution, for handlers that could still get these events, for example after a deployment.`,
   ]
+
   return [
     rows > 0 && `Types: ${countsText(work.types)}.`,
     events > 0 && sentences.filter(Boolean).join(' '),

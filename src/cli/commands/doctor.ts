@@ -34,19 +34,23 @@ export function doctorCommand(io: Io): Command {
     async ({ system, entry, target, profile, options }) => {
       if (io.env[DEV_VARIABLE])
         throw usageError('`doctor` checks a deployed outbox, but this shell uses the local one of `dev`.')
+
       const check = async (): Promise<readonly Finding[]> => checkDeployment(await readDeployment(system, entry))
       const deployment = await readDeployment(system, entry)
       const advice = upgradeAdvice(deployment.outboxTable)
       printToStderr(io, advice)
+
       const findings = checkDeployment(deployment)
       const withFlags = (finding: Finding): Finding => withRegionFlags(finding, options.region, profile)
       const shown = findings.map(withFlags)
       const fixes = options.fix && options.yes ? await fixDeployment(system, findings, check) : []
+
       const checked = checkSystem('doctor', system)
       const [routes, versions] = await Promise.all([checkRoutes(checked), readVersions(checked)])
       const tied = entry.consumers.filter(({ untied }) => untied === undefined)
       const notes = [...routes.notes, ...splitLedgerNotes(tied), ...mixedVersionNotes(versions)]
       printToStderr(io, [describeScope(entry), routes.skipped])
+
       const result = {
         findings: shown,
         fixes: fixes.map(({ finding, ...rest }) => ({ ...rest, ...withFlags(finding) })),
@@ -113,11 +117,13 @@ function nextStep(findings: readonly Finding[], { fix, strict }: Options): Block
   const fixable = findings.filter((finding) => finding.fix !== undefined).length
   const advice = findings.filter((finding) => finding.advice && !finding.note).length
   const problems = findings.filter((finding) => !finding.advice).length
+
   const sentences = [
     `${problems === 0 ? 'No problems' : pluralize(problems, 'problem')} found${problems === 0 ? ' in the configuration' : ''}.`,
     advice > 0 && `${pluralize(advice, 'finding is', 'findings are')} advice.`,
     problems === 0 && advice > 0 && !strict && 'To exit with 1 for advice, add --strict.',
   ]
+
   const fixAll = [
     fix && CHANGE_THE_CODE,
     `This fixes ${fixable} of them, and changes nothing else:`,

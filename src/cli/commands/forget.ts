@@ -28,6 +28,7 @@ export function forgetCommand(io: Io): Command {
       'forget shop --group customer-9 --related',
     ],
   }
+
   const command = systemCommand<Options>(
     { ...about, changes: true },
     io,
@@ -36,6 +37,7 @@ export function forgetCommand(io: Io): Command {
       const search = searchOptions(io, options)
       const ref = await readEventName(system, args, options, search, 'change')
       if (yes) printTarget(io, target)
+
       const progress = showProgress(io, 'events and messages read')
       const request = {
         ...search,
@@ -45,17 +47,20 @@ export function forgetCommand(io: Io): Command {
         listEvents: true,
         onProgress: progress.seen,
       }
+
       const { report, unerased, trace, warnings } = await withResumption(
         io,
         { systemFlags, takesParked: undelivered === true },
         (resumption) => forgetAndTrace(system, ref, request, resumption).finally(progress.end),
       )
       const unreachable = await trace()
+
       const tally = tallyOf(report)
       const hasLedger = system.consumers.length + (system.ledgerTables?.length ?? 0) > 0
       const cautions = [describeUnreachable(unreachable), warnings.map((warning) => `! ${warning}`)]
       if (options.json) printToStderr(io, cautions)
       const queued = [hasLedger ? describeQueued(report, unreachable, options) : describeUnstoppable(report), cautions]
+
       if (yes) {
         // The CLI skips consumers that might belong to another outbox (`leftAlone`), and a skipped consumer may still
         // have the data. So report success only if no consumer was skipped, or if the operator chose the consumers with
@@ -74,8 +79,10 @@ export function forgetCommand(io: Io): Command {
           ok: isFound(report) && isWhole,
         }
       }
+
       if (report.events?.length === 0)
         throw usageError([notFound('forget', args, options), ...(report.unchecked ?? [])].join('\nNot checked: '))
+
       const planned = isGroup(ref) ? undefined : await showEvent(system, ref, search)
       const plan = omitUndefined({
         planned,
@@ -94,6 +101,7 @@ export function forgetCommand(io: Io): Command {
       }
     },
   )
+
   addEventName(command)
     .option('--related', 'also erase all its effects: the events that its handlers wrote, and so on')
     .option('--undelivered', 'also erase events that are not finished, or only queued. They are then never handled')
@@ -136,10 +144,12 @@ function describeQueued(
   const cure = yes
     ? 'To prevent that, run this command again with --undelivered.'
     : 'To prevent that, add --undelivered.'
+
   const queued = events.filter(isOnlyQueued)
   const handlers = [...new Set(queued.flatMap(({ queuedFor = [] }) => queuedFor))].sort().join(', ')
   if (queued.length > 0)
     return `! ${pluralize(queued.length, 'event is', 'events are')} sent, but not started. ${handlers} will still run, with the data in the queue. ${cure}`
+
   const elsewhere = new Set(unreachable.flatMap(({ id, mayReachConsumer }) => (mayReachConsumer ? [] : id)))
   const unseen = events.filter(({ id, queuedFor }) => queuedFor?.length === 0 && !elsewhere.has(id)).length
   return (
@@ -170,8 +180,10 @@ function describePlan(report: ForgetReport, options: Options, queued: Block): Bl
   const { undelivered } = options
   const open = events.filter((event) => event.undelivered && (undelivered || !isOnlyQueued(event))).length
   const warning = `! ${pluralize(open, 'event is', 'events are')} not finished, and would never be handled.${undelivered ? '' : ' That needs --undelivered.'}`
+
   const dead = events.filter((event) => event.deadLetter).length
   const deadWarning = `! ${pluralize(dead, 'event is a dead letter', 'events are dead letters')}, and would never be handled. If that work must still be done, redrive first.`
+
   return [
     describeEvents(`The data of ${pluralize(events.length, 'event')} would be deleted for good:`, events),
     describeRelated(report),
@@ -196,6 +208,7 @@ function describeDone(report: ForgetReport, { mayBeMany, none }: ReportInput): B
   const others = `${pluralize(entries, 'ledger row')} and ${pluralize(messages, 'message')} in dead-letter queues`
   const lines = isFound(report) ? [`${what}. Also cleared: ${others}.`, OUT_OF_REACH] : [none]
   const dead = events.filter((event) => event.deadLetter)
+
   return [
     lines,
     describeEvents('These were dead letters, and can no longer be redriven:', dead),
@@ -219,6 +232,7 @@ function describeRelated({ related = [] }: ForgetReport): Block {
     effect = [],
     shared = [],
   } = Object.groupBy(related, (one) => (one.shared ? 'shared' : one.relation))
+
   return [
     describeEvents(
       'Its handlers wrote these events, which may have the same data. Add --related to delete that too:',

@@ -25,12 +25,15 @@ export function installCommand(io: Io): Command {
     summary: 'create an outbox table and a ledger table, or add the ledger’s index',
     examples: ['install --endpoint http://127.0.0.1:8000', 'install --outbox-table shop-outbox --yes'],
   }
+
   return createCommand<Options>(about, io, async (options) => {
     const { ledgerTable } = options
     const outboxTable = options.outboxTable === false ? undefined : options.outboxTable
+
     const client = connect(options, io)
     await createTables({ client, ledgerTable, ...omitUndefined({ outboxTable }) })
     if (!(await waitForIndex(client, ledgerTable, io))) return { ok: false }
+
     const region = await client.config.region()
     const where = options.yes ? ` in ${region}` : ''
     const tables =
@@ -54,9 +57,11 @@ export function installCommand(io: Io): Command {
 async function waitForIndex(client: DynamoDBClient, ledgerTable: string, io: Io): Promise<boolean> {
   const isReady = (): Promise<boolean> => ensureIndex(client, ledgerTable, LEDGER_TABLE)
   if (await isReady()) return true
+
   io.err(
     `Adding an index to ${ledgerTable}. This can take minutes. The table stays in use, and you can press Ctrl-C and run this again.\n`,
   )
+
   const progress = showProgress(io, 'seconds')
   try {
     for (let seconds = 0; !io.signal.aborted; seconds++) {
@@ -84,6 +89,7 @@ function connect({ endpoint: named, region, yes }: Options, { env }: Io): Dynamo
       ...omitUndefined({ credentials }),
     })
   }
+
   if (!yes)
     throw usageError(
       `${endpoint === undefined ? 'This would create the tables in AWS' : `The endpoint ${endpoint} is on another machine`}. Add --yes to do that, or use a DynamoDB on this machine: --endpoint http://127.0.0.1:8000.`,

@@ -68,6 +68,7 @@ export function listCommand(io: Io): Command {
         options.state.filter((name) => name !== 'retrying').map((name) => checkState(system, name, options)),
       )
       if (options.state.includes('waiting')) printToStderr(io, ABOUT_WAITING)
+
       const lists: [RowState, RowList][] = []
       // Only `--state retrying` is paginated. With `--after`, the user asks for a later page, so skip the other states:
       // their events were already printed with the first page.
@@ -77,18 +78,21 @@ export function listCommand(io: Io): Command {
         const request = { state, limit, ...consent, signal: io.signal, onProgress: progress.seen }
         lists.push([state, await listRows(system, request).finally(progress.end)])
       }
+
       const retries = wantsRetries
         ? await listRetries(system, { limit, ...omitUndefined({ handler, after }) })
         : undefined
       const title = (state: string): Block => options.state.length > 1 && `State ${state}:`
       const isWhole = retries !== undefined && (retries.next ?? after) === undefined
       const onlyQueued = isWhole ? await readOnlyQueued(system, handler, retries.items) : []
+
       const pending = lists.find(([state]) => state === 'pending')?.[1].rows ?? []
       // The routes are needed only to warn about pending events that no route matches, so a failure to read the routes
       // is ignored.
       const routes =
         pending.length === 0 ? undefined : await readRoutes(checkSystem('list', system)).catch(() => undefined)
       const unrouted = pending.filter((row) => lacksRoute(row, routes))
+
       const dangers = retries && (await warnOfDeniedCommits(system, retries))
       const unmatched = {
         'worker-source': lists.flatMap(([state, { rows, more }]) =>
@@ -97,6 +101,7 @@ export function listCommand(io: Io): Command {
             : [],
         ),
       }
+
       return {
         json: {
           ...(lists.length > 0 && joinLists(lists.map(([, list]) => list))),
@@ -162,6 +167,7 @@ function checkState({ workerSources, outboxTable }: OutboxSystem, typed: string,
     const hint = typed.includes(',') ? 'For several, repeat the flag.' : ELSEWHERE.get(typed)
     throw usageError(`--state must be one of ${STATES}.${hint === undefined ? '' : ` ${hint}`}`)
   }
+
   const indexed =
     state === 'pending' ||
     state === 'waiting' ||
@@ -171,6 +177,7 @@ function checkState({ workerSources, outboxTable }: OutboxSystem, typed: string,
     throw usageError(
       `No index lists rows in the state ${state}. Add --scan to read the whole table${state === 'worker' ? ', or --worker-source to read the events of one source' : ''}.`,
     )
+
   if (outboxTable === undefined)
     throw usageError(
       'There is no outbox table in this account and Region. Use the account that has it, or name it with --outbox-table.',
@@ -191,17 +198,20 @@ const NAMES = ['type', 'source', 'key', 'group', 'sequence'] as const
 
 export function describeRows({ rows, more }: RowList): Block {
   if (rows.length === 0) return more ? 'Found no rows in this state, but there may be some.' : 'No rows in this state.'
+
   const isScheduled = rows[0]?.state === 'waiting'
   // Normally all listed rows have the requested state, so the output needs no state column. But a row that an operator
   // has discarded or erased with `forget` is stored under an ordinary state, such as `relayed`. If the list has such a
   // row, add the column to mark it.
   const isMixed = rows.some((row) => stateNameInOutbox(row) !== stateNameInOutbox({ state: row.state }))
+
   // Show no event key (the producer's idempotency key) for an event in a group. Its outbox row is keyed by sequence
   // number instead. The event key is only in the row's `body` attribute, which `list` does not read.
   const named = rows.map(
     (row): PartialEventNames => ({ ...row, ...(row.group !== undefined && { key: '', ...rowNames(row) }) }),
   )
   const names = NAMES.filter((name) => named.some((one) => one[name]))
+
   const head = ['event', isScheduled ? 'due' : 'created', ...names, ...(isMixed ? ['state'] : [])]
   const lines = rows.map((row, n) => [
     shellQuote(row.id),
@@ -209,6 +219,7 @@ export function describeRows({ rows, more }: RowList): Block {
     ...names.map((name) => String(named[n]?.[name] ?? '')).map((name) => name && shellQuote(name)),
     ...(isMixed ? [stateNameInOutbox(row)] : []),
   ])
+
   return [
     ({ width }) => renderRows(head, lines, width),
     `${pluralize(rows.length, 'row')}${more ? ', and there are more' : ''}.`,
@@ -228,6 +239,7 @@ function renderRows(head: readonly string[], lines: readonly (readonly string[])
     const columns = head.map((name) => ({ head: name }))
     return renderTable(columns, lines, width)
   }
+
   const listed = lines.map(([event = '', created = '', ...names]) => ({
     cells: [event, created],
     text: names.flatMap((name, n) => (name ? `${head[n + 2]} ${name}` : [])).join(', '),
@@ -251,6 +263,7 @@ function describeRetries(list: RetryList): Block {
       text: retryText(retry),
       exact: namesText(retry),
     }))
+
   const counts = [...Map.groupBy(items, stateNameInListing)]
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([state, { length }]) => `${pluralize(length, 'event is', 'events are')} ${state}`)
@@ -258,5 +271,6 @@ function describeRetries(list: RetryList): Block {
   const failed = items.filter(failedBeforeTurn).length
   const failures =
     failed > 0 && `${pluralize(failed, 'of them has', 'of them have')} failed, and the retry needs a turn.`
+
   return [entries(['event', 'since', 'attempts'], listed), summary, failures, nextPageNote(next), notChecked(list)]
 }

@@ -31,14 +31,17 @@ export function mapCommand(io: Io): Command {
     summary: 'show which consumers and handlers get each type of event',
     examples: ['map', 'map order.placed', "map 'order.*' --source shop", 'map payment.ts shipping.ts --mermaid'],
   }
+
   const command = createCommand<Options>(about, io, async (options, args) => {
     const files = args.filter(isModule)
     const types = [...args.filter((arg) => !isModule(arg)).map(withoutLineEnd), ...(options.type ?? [])]
     if ([...types, options.source].includes('')) throw usageError('A type or source cannot be empty.')
     if (files.length > 0 && (options.system ?? options.outboxTable ?? options.consumer) !== undefined)
       throw usageError('Name the files of consumers, or a deployed system, but not both.')
+
     const facts = await (files.length > 0 ? readFiles(files, io) : readSystem(options, io))
     const map = whoGets(facts, { types, ...omitUndefined({ source: options.source }) })
+
     if (!options.mermaid) return { json: map, text: describeMap(map), ok: true }
     const chart = toMermaid(map)
     return { text: verbatim(chart), remarks: [describeGaps(map), describeLargeChart(chart)], ok: true }
@@ -50,6 +53,7 @@ export function mapCommand(io: Io): Command {
     .option('--type <type>', 'filter by event type. * stands for any text; can be repeated', collect)
     .option('--source <source>', 'show only routes that match this source', withoutLineEnd)
     .addOption(new Option('--mermaid', 'print a Mermaid flowchart').conflicts('json'))
+
   return addSystemOptions(command, { reads: ['--relay'], ignores: ['--worker-source'] })
 }
 
@@ -78,12 +82,14 @@ async function readFiles(files: readonly string[], io: Io): Promise<MapFacts> {
       if (!found.has(content)) found.set(content, { consumer, file })
     }
   }
+
   // Two consumers can have one name, as after a handler has moved. The second is listed under its file.
   const consumers = new Map<string, MappedConsumer>()
   for (const { consumer, file } of found.values()) {
     const name = [consumer.name, file].find((one) => !consumers.has(one)) ?? `${file}#${consumers.size + 1}`
     consumers.set(name, { ...consumer, name })
   }
+
   return { ...deriveMap([...consumers.values()]), unchecked }
 }
 
@@ -101,6 +107,7 @@ async function readSystem(options: Options, io: Io): Promise<MapFacts> {
   const emits = declaredTypesOf(entry, 'emits')
   const facts = await readMapFacts(checkSystem('map', system), deployment, takes, emits)
   if (!io.env[DEV_VARIABLE]) return facts
+
   // Under `dev`, the relay's routes do not show which consumer gets which event: the local relay sends everything to
   // one destination, which then dispatches by event type. So derive the routes from the handlers.
   const note = 'It has had no event yet, so its handlers are not known. To see them, give `map` its file.'

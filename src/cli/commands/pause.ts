@@ -29,6 +29,7 @@ export function pauseCommand(io: Io): Command {
     summary: 'pause a handler or consumer; its events wait (needs --yes)',
     examples: ['pause shop/charge --reason "provider is down" --yes', 'pause shop --until 2h --yes'],
   }
+
   const command = systemCommand<Options>(
     { ...about, ...CHANGES_PAUSE },
     io,
@@ -37,11 +38,13 @@ export function pauseCommand(io: Io): Command {
       const name = nameOf(io, system, args, options)
       const until = options.until === undefined ? undefined : timeOption(io, '--until', options.until, 'future')
       const request = { name, by: operatorName(options.by, io), ...omitUndefined({ reason, until }) }
+
       const isKnown = consumerOf(system, { name }) !== undefined
       // Refuse to pause a consumer that the CLI has skipped because it might belong to another outbox. `pause` does not
       // know that consumer, so it would store the pause in the ledger tables of all the other consumers instead.
       if (!isKnown && isLeftAlone(target, name) && !(await pause(system, { ...request, dryRun: true })).confirmed)
         throw usageError(`${name} was not paused, because its consumer may belong to another outbox.`)
+
       const report = await pause(system, { ...request, dryRun: !yes })
       const { pauses, confirmed, handlers, warnings = [] } = report
       const lines = [
@@ -49,6 +52,7 @@ export function pauseCommand(io: Io): Command {
         ...warnings.map((warning) => `! ${warning}`),
         yes ? 'The pause takes effect within 10 seconds. To end it:' : 'Add --yes to do it.',
       ]
+
       const { tally, open } = await countOpen(system, name)
       // Exit with 1 for an unknown handler name, which is probably a typo. But a consumer records its handler names in
       // the ledger only when it gets its first event. Until then, accept any handler name for that consumer.
@@ -65,6 +69,7 @@ export function pauseCommand(io: Io): Command {
       }
     },
   )
+
   return addConfirmOptions(
     addName(command).option('--until <time>', 'when the pause ends, such as 2h or 2027-03-01T09:00Z'),
   )
@@ -72,16 +77,19 @@ export function pauseCommand(io: Io): Command {
 
 export function resumeCommand(io: Io): Command {
   const about = { name: 'resume', summary: 'end a pause (needs --yes)', examples: ['resume shop/charge --yes'] }
+
   const command = systemCommand<Options>(
     { ...about, ...CHANGES_PAUSE },
     io,
     async ({ system, target, options, args }) => {
       const name = nameOf(io, system, args, options)
       const report = await resume(system, { name, dryRun: !options.yes })
+
       const wasPaused = report.ended.length > 0
       const others = report.pauses.filter(
         (one) => !wasPaused || selectsHandler(one.name, name) || selectsHandler(name, one.name),
       )
+
       const ended = options.yes
         ? `The pause of ${name} has ended. Its events usually run within 5 minutes. If the handler asked for a longer wait, that event and its group wait longer.`
         : `The pause of ${name} would end. Add --yes to do it.`
@@ -90,6 +98,7 @@ export function resumeCommand(io: Io): Command {
         ? `! ${name} is paused in a consumer that may belong to another outbox.`
         : `There is no pause of ${name}.`
       const lines = [wasPaused ? ended : none, ...others.map((one) => `! ${pauseText(one, systemClock.now())}.`)]
+
       const { tally, open } = await countOpen(system, name)
       return {
         json: withTarget({ ...report, ...open }, target, tally),
@@ -98,6 +107,7 @@ export function resumeCommand(io: Io): Command {
       }
     },
   )
+
   return addName(command).option('--yes', 'do it; without this flag, it is a dry run')
 }
 
@@ -122,6 +132,7 @@ async function countOpen(
   } catch (error) {
     unchecked.add(`the unfinished events of ${name}: ${errorName(error)}`)
   }
+
   return { tally, open: omitUndefined({ unchecked: undefinedIfEmpty(unchecked) }) }
 }
 

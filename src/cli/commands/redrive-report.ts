@@ -80,6 +80,7 @@ export function discardReport(context: Context, acted: ActionResult): Report {
     !context.options.retrying && 'For an event that is retrying or waiting, add --retrying.',
     'For an event that is only queued, or to stop its effects, add --related.',
   ]
+
   return report(context, acted, {
     done: 'discarded',
     left: 'not selected',
@@ -96,6 +97,7 @@ function report({ target, options }: Context, acted: ActionResult, own: ReportWo
   const counts = { ...summary, left: ids === undefined ? summary.left - totalOf(summary.spared) : 0 }
   const hints = selectionHints(acted, own.lists)
   const tally = tallyOf(outcomes)
+
   const text = finalReport({
     verdict: describeVerdict(counts, options.yes ? done : `would be ${done}`, left),
     list: [
@@ -117,6 +119,7 @@ function report({ target, options }: Context, acted: ActionResult, own: ReportWo
     ],
     next: !summary.aborted && [outcomes.length === 0 && counts.left > 0 && `Nothing matches. ${SEE_ALL}`, own.next],
   })
+
   return {
     json: { ...withTarget(summary, target, tally), outcomes },
     text,
@@ -161,6 +164,7 @@ export function reportPartialFailure(
 ): undefined {
   const finished = outcomes.filter(({ outcome }) => outcome === 'done')
   if (finished.length === 0) throw error
+
   const letters = lettersText(finished.length, tallyOf(finished).counts())
   io.err(`${describeEarlyEnd(io, error)} Before that: ${letters} ${done}.\n`)
 }

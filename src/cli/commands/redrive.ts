@@ -101,9 +101,11 @@ async function redrive(context: Context): Promise<Report> {
   const filter = filterOf({ ...options, ...omitUndefined({ handler: renamedHandler(context) }) })
   checkSelection(context, filter)
   const perSecond = perSecondOf(options.perSecond)
+
   const selected = await select(context, filter, resolveCausesToRedrive)
   if (options.yes) printTarget(context.io, context.target)
   if (options.as !== undefined) printToStderr(context.io, `! ${NEW_IDEMPOTENCY_KEY}`)
+
   const acted = await act(context, REDRIVE, selected, perSecond)
   return acted === undefined ? { ok: false } : redriveReport(context, acted)
 }
@@ -118,11 +120,13 @@ async function discard(context: Context): Promise<Report> {
   const filter = filterOf(options)
   checkSelection(context, filter)
   if (options.reason === undefined) throw usageError(NEEDS_REASON)
+
   const selected = await select(context, filter, resolveIdsToChange)
   if (options.yes) {
     printTarget(io, context.target)
     printExpandedIds(context, selected)
   }
+
   const acted = await act(context, DISCARD, selected)
   return acted === undefined ? { ok: false } : discardReport(context, acted)
 }
@@ -186,6 +190,7 @@ async function act(
     onProgress: progress.seen,
     onOutcome: (outcome: RedriveOutcome) => outcomes.push(outcome),
   }
+
   const summary = await withResumption(
     io,
     { systemFlags, takesParked: parked === true || ids !== undefined },

@@ -56,6 +56,7 @@ export function replayCommand(io: Io): Command {
       'replay --source shop --missing --handler a/b',
     ],
   }
+
   const command = systemCommand<Options>(
     { ...about, changes: true, ignores: ['--worker-source', '--ledger-table'] },
     io,
@@ -64,8 +65,10 @@ export function replayCommand(io: Io): Command {
       const names = await readReplayNames(checkSystem('replay', system), args, options)
       const selection = { ...selectionOf(io, options), ...names }
       const isNamed = names.events !== undefined
+
       const times = yes ? exactTimes(selection) : ''
       if (times !== '') io.err(`If it is interrupted, continue${times}.\n`)
+
       const consent = consentToScan(io)
       let estimate: ScanEstimate | undefined
       const progress = showProgress(io, 'rows read')
@@ -105,8 +108,10 @@ export function replayCommand(io: Io): Command {
           ),
         onSent: ({ handler, state }) => tally.add(handler, state === 'none' ? 'new' : state),
       }
+
       checkReplay(checkSystem('replay', system), request)
       if (yes) printTarget(io, target)
+
       const notices = watchReplay(io, checkSystem('replay', system), request, scan)
       const summary = await observeReplay(system, request, notices.observer)
         .finally(progress.end)
@@ -114,11 +119,13 @@ export function replayCommand(io: Io): Command {
           if (times !== '') io.err(`If you run it again, do so${times}. A relative time would send events twice.\n`)
           throw error
         })
+
       const plan = scan || yes ? undefined : estimate
       const { whole, ended, tooOld, leftBecause, life, before, events } = summary
       const isLeft = leftBecause?.refused || events?.some(({ outcome }) => outcome === 'left')
       const isDone = whole && ended === undefined && !tooOld && !isLeft
       const hints = notices.isPeriodEmpty ? [] : unmatchedHints(summary.unmatched ?? {}, 'repeat')
+
       return {
         json: { ...withTarget(summary, target, tally), life, before, events, estimate: plan },
         text: describeReplay(summary, {
@@ -153,6 +160,7 @@ export function replayCommand(io: Io): Command {
     .option('--with-discarded', 'also send events that you have discarded')
     .option('--again', 'repeat a replay that has ended, or run a named event once more')
     .option('--scan', 'read the table, to count the events or to find ids')
+
   return addConfirmOptions(command)
 }
 

@@ -40,6 +40,7 @@ export function searchCommand(io: Io): Command {
       'search --source shop --type order.paid --data --scan --json',
     ],
   }
+
   return systemCommand<Options>(about, io, async (found) => {
     const { options } = found
     const system = checkSystem('search', found.system)
@@ -47,6 +48,7 @@ export function searchCommand(io: Io): Command {
     if (system.outboxTable === undefined)
       throw usageError('search reads the outbox table. Name it with --outbox-table.')
     await mayScan(system, { onEstimate: options.scan ? consentToScan(io) : requireSmallTable })
+
     const progress = showProgress(io, 'rows read')
     const result = await searchEvents(system, {
       ...request,
@@ -54,6 +56,7 @@ export function searchCommand(io: Io): Command {
       signal: io.signal,
       onProgress: progress.seen,
     }).finally(progress.end)
+
     const { events, cutBy, lacksLedger, unchecked } = result
     const emptyPeriod = events.length === 0 ? emptyPeriodNotice(request, system.clock.now()) : undefined
     return {
@@ -89,12 +92,14 @@ function requireSmallTable(estimate: ScanEstimate): boolean {
 function describeEvents(events: readonly SearchedEvent[]): Block {
   if (events.length === 0)
     return 'Found no events. Names must match exactly, and sent events expire from the outbox table (keepRelayed).'
+
   const states = new Map<string, number>()
   const tally = createTally()
   for (const { state, handlers } of events) {
     addOne(states, state)
     for (const handler of handlers) tally.add(handler.name, handler.state)
   }
+
   const showFirst = (first: readonly SearchedEvent[]): Block => [
     eventTable(['event', 'source', 'state'], first, ({ id, source = '', state }) => [
       shellQuote(id),

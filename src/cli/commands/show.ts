@@ -37,6 +37,7 @@ export function showCommand(io: Io): Command {
       'show shop --group customer-9 --sequence 42 --data',
     ],
   }
+
   const command = systemCommand<Options>(about, io, async (found) => {
     const { system, options, args } = found
     const paging = {
@@ -44,18 +45,21 @@ export function showCommand(io: Io): Command {
       pageSize: wholeNumber('--limit', options.limit, 1, 1000),
     }
     const search = searchOptions(io, options)
+
     const { timer, key, group, sequence } = options
     const [source = '', short] = args
     if (timer !== undefined && (short ?? key ?? group ?? sequence) !== undefined)
       throw usageError('--timer takes only a source, and no key or group.')
     if (options.after !== undefined && (group === undefined || sequence !== undefined))
       throw usageError('--after needs --group without --sequence. For more causes and effects, use --page.')
+
     const ref = await (timer === undefined
       ? readEventName(system, args, options, search)
       : findTimer(system, { source, timer }))
     if (ref === undefined) throw usageError('Timer not found. It was never set, or it ended more than 30 days ago.')
     if (ref === 'expired') throw usageError(TIMER_ENDED)
     if (isGroup(ref)) return reportGroup(system, ref, { ...options, ...paging }, io)
+
     const progress = showProgress(io, 'rows and messages read')
     const request = {
       ...search,
@@ -68,6 +72,7 @@ export function showCommand(io: Io): Command {
     if (view === undefined) throw usageError(timer === undefined ? notFound('show', args, options) : TIMER_ENDED)
     return { json: asEventView(view), text: describeEvent(view, { isScanned: options.scan === true }), ok: true }
   })
+
   return addEventName(command, { onlyReads: true })
     .option('--timer <name>', 'after a source: the last event of this timer', withoutLineEnd)
     .option('--data', 'also show the event’s data')
@@ -87,6 +92,7 @@ async function reportGroup(system: OutboxSystem, ref: GroupRef, flags: GroupFlag
     signal: io.signal,
     ...omitUndefined({ after, data, scanLedgers }),
   })
+
   const { source, group, next } = view
   const kept = { limit: flags.limit !== LIMIT && flags.limit, data, scan: scanLedgers }
   const more = next && commandLine('show', [source], { group, after: next, ...kept })

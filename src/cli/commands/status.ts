@@ -41,7 +41,9 @@ export function statusCommand(io: Io): Command {
         const text = describeStatus(status, system.outboxTable)
         return { json: toPublicStatus(status, systemFlags), text, ok: concerns.length === 0 }
       }
+
       if (options.watch === undefined) return read()
+
       const every = interval(options.watch)
       do {
         printReport(io, await read(), { ...options, systemFlags })
@@ -66,11 +68,13 @@ export function describeStatus(status: InternalStatus, outboxTable: string | und
     ...status.notes.filter(isDanger),
     ...worstFirst(status.concerns).map((concern) => ({ ...concern, text: `${concern.text}.` })),
   ]
+
   const next = problems.find(({ command }) => command !== undefined)?.command
   const describe = ({ text, command }: Warning, n: number): Block => {
     const comesLater = command === next || command === problems[n + 1]?.command
     return [`! ${text}`, command !== undefined && !comesLater && commandBlock(command)]
   }
+
   return finalReport({
     verdict: verdictOf(status),
     list: describeCounts(status, outboxTable),
@@ -101,6 +105,7 @@ function describeCounts(status: InternalStatus, outboxTable: string | undefined)
     ...(verified === undefined ? [] : [['verifier', lastPass(verified, at)] as const]),
   ]
   const head = [['at', formatTime(at)] as const, ...(outboxTable === undefined ? [] : outbox)]
+
   const isShared = (name: string): boolean => consumers.filter((one) => one.name === name).length > 1
   const queues = consumers.map(({ name, queue, deadLetters }) => [
     isShared(name) ? `${name} (${queueName(queue.queueUrl)})` : name,
@@ -111,6 +116,7 @@ function describeCounts(status: InternalStatus, outboxTable: string | undefined)
     { head: 'consumer', wide: true as const },
     ...[COUNT_NAMES.visible, 'in flight', 'dead-letter queue'].map((head) => ({ head, right: true as const })),
   ]
+
   return [fields(head), queues.length > 0 && table(columns, queues), describeLimits(status), describeHandlers(status)]
 }
 

@@ -51,6 +51,7 @@ export function templateCommand(io: Io): Command {
       'template --out infra/',
     ],
   }
+
   return createCommand<Options>(
     about,
     io,
@@ -58,15 +59,18 @@ export function templateCommand(io: Io): Command {
       const path = join(out, 'template.json')
       if (existsSync(path) && !yes)
         throw usageError(`${path} exists. Add --yes to replace it. You lose your changes in this file.`)
+
       const written = routesFiles === undefined ? NO_ROUTES : readRoutes(routesFiles, io)
       const consumers = nameConsumers(await readAll(sources, io), keep)
       checkAgainstConsumers(written, consumers)
       const routes = templateRoutes(consumers, written)
+
       const { stack: generated, archives } = await render(consumers, written, { verify, ownFunctions })
       const stack = edit === undefined ? generated : await runEdit(edit, generated, io)
       const parent = await findParent(path)
       const template = formatTemplate(parent?.uploads ? withLocalCode(stack, Object.keys(archives)) : stack)
       const contents = { 'template.json': template, ...archives }
+
       const warnings = [
         ...(existsSync(path) ? describeLosses(path, JSON.parse(template), routes) : []),
         ...patternsInRoutes(written.routes).map(describePattern),
@@ -76,6 +80,7 @@ export function templateCommand(io: Io): Command {
         ...(parent?.uploads ? describeMissingCode(JSON.parse(template)) : []),
         ...(parent?.warning === undefined ? [] : [parent.warning]),
       ]
+
       await mkdir(out, { recursive: true })
       for (const [name, content] of Object.entries(contents)) await writeFile(join(out, name), content)
 
@@ -85,6 +90,7 @@ export function templateCommand(io: Io): Command {
         name: one.outline.name,
         ...(ownFunctions ? { outputs: outputsOf(one) } : { code: join(out, one.archive) }),
       }))
+
       const next = [
         ...(parent?.uploads
           ? [`${parent.file} nests this template as an asset, so SAM uploads the outbox's code.`]
@@ -158,6 +164,7 @@ async function render(
     await readFile(join(folder, verify ? 'template-verify.json' : 'template.json'), 'utf8'),
   )
   const built = ownFunctions ? withoutFunction(whole) : whole
+
   const codeOf = (name: string) => zipFunction(join(folder, name))
   const withAllPublishers = written.routes.length === 0 ? undefined : await codeOf('all-destinations')
   const code = {
@@ -165,6 +172,7 @@ async function render(
     'sweeper.zip': withAllPublishers ?? (await codeOf('sweeper')),
     ...(verify && { 'verifier.zip': await codeOf('verifier') }),
   }
+
   if (consumers.length + written.routes.length === 0) return { stack: built, archives: code }
   const { template, routesFile } = repeatConsumer(built, consumers, written)
   const layer = routesFile && { [archiveOf(routesFile)]: zip({ [routesFile.name]: Buffer.from(routesFile.text) }) }
@@ -185,6 +193,7 @@ function describe(
   const warnings = consumers.flatMap(({ outline }) => patternsInHandlers(outline).map(describePattern))
   const known = consumers.map((one) => ({ ...one, name: one.outline.name, ledger: one.id }))
   warnings.push(...findGaps({ tool: 'template', consumers: known, routes }).map(({ text }) => text))
+
   const { Resources, Outputs } = JSON.parse(template) as Template
   for (const { id, timeLimit } of consumers) {
     const [, own] = Object.entries(Resources).find(([key]) => key.slice(0, -8) === `${id}Function`) ?? []
@@ -193,9 +202,11 @@ function describe(
     const tooShort = Number.isNaN(seconds) ? undefined : describeShortTimeout(timeLimit, seconds)
     if (tooShort !== undefined) warnings.push(`${tooShort} With --own-functions, you set the timeout yourself.`)
   }
+
   const policies = Object.keys(Outputs).filter((key) => /^OperatorPolicy\d*$/.test(key))
   if (policies.length > 1)
     warnings.push(`One IAM policy is too small for all consumers. Operators need ${policies.join(', ')}.`)
+
   return warnings
 }
 

@@ -37,6 +37,7 @@ export function verifyCommand(io: Io): Command {
     ],
     changes: ({ repair, accept }: Options) => repair === true || accept === true,
   }
+
   const command = systemCommand<Options>(about, io, async ({ system, target, options }) => {
     const { yes = false } = options
     const action = actionOf(options)
@@ -52,14 +53,17 @@ export function verifyCommand(io: Io): Command {
     }
     checkVerify(checkSystem('verify', system), { ...request, ...act })
     if (yes) printTarget(io, target)
+
     const { afterSeconds = AFTER_SECONDS.default } = request
     // The dry run of --accept is a plain check. With `afterSeconds`, it leaves out recent events, as --yes will.
     const asking = action === 'repair' ? { ...act, dryRun: !yes } : action && { afterSeconds, ...(yes && act) }
     const found = await verify(system, { ...request, ...asking }).finally(progress.end)
     const result = { ...found, ok: found.ok && target.leftAlone.length === 0 }
+
     const tally = createTally()
     for (const { consumer, handlers } of result.noted?.events ?? result.events)
       for (const handler of handlers.length === 0 ? [consumer] : handlers) tally.add(handler, 'unaccounted')
+
     const flags = { 'after-seconds': request.afterSeconds, except: request.except }
     // The counts are from before the action, and cover only the listed events.
     const hasCounts = !yes && result.events.length === result.unaccounted
@@ -71,6 +75,7 @@ export function verifyCommand(io: Io): Command {
       flags,
       target: action && describeTarget(target, hasCounts ? tally : createTally()),
     }
+
     return {
       json: action === undefined ? result : withTarget(result, target, tally),
       text: describeVerified(result, input),
@@ -91,6 +96,7 @@ export function verifyCommand(io: Io): Command {
     )
     .option('--except <consumer>', 'do not check this consumer; can be repeated', collect)
     .option('--per-second <events>', 'with --repair: send at most this many events per second; default: 100')
+
   return addConfirmOptions(command)
 }
 

@@ -16,6 +16,7 @@ export async function readFinalState({ aws: { outboxTable, ledgerTable }, docume
       items.push(...Items)
     return items
   }
+
   const events = (await scan(outboxTable)).flatMap((row): StoredEvent[] => {
     const decoded = decodeBody(String(row['body']))
     // Skip the `order.unpaid` timers, which cancel unpaid orders. The audit checks those timers separately, by counting
@@ -23,6 +24,7 @@ export async function readFinalState({ aws: { outboxTable, ledgerTable }, docume
     if (!decoded.ok || decoded.event.type === 'order.unpaid') return []
     return [{ event: decoded.event, created: realTimeOf(Number(row['created'])), relayed: row['shard'] === undefined }]
   })
+
   return { events, shop: await scan(SHOP_TABLE), ledger: await scan(ledgerTable) }
 }
 
@@ -37,6 +39,7 @@ export async function countEffects({ documentClient: client }: Shop): Promise<nu
       ExpressionAttributeNames: { '#at': 'at' },
     },
   )
+
   let effects = 0
   for await (const { Count = 0 } of pages) effects += Count
   return effects
@@ -54,6 +57,7 @@ export function audit({ events, shop, ledger }: FinalState, stocked: number) {
   const reservations = byOrder('RESERVATION')
   const mails = byOrder('MAIL')
   const shipments = byOrder('SHIPMENT')
+
   const effectOf = ({ event: { type, data } }: StoredEvent): Item | undefined => {
     const effects = { 'order.placed': reservations, 'order.confirmation-requested': mails }[type] ?? shipments
     return effects.get((data as { orderId?: unknown }).orderId)
@@ -70,9 +74,11 @@ export function audit({ events, shop, ledger }: FinalState, stocked: number) {
   const atOnce = handled.filter(({ event }) => !redriven.has(event.id))
   const latencies = atOnce.map((stored) => handledAt(stored) - stored.created).sort((a, b) => a - b)
   const latency = (share: number): number => Math.round(latencies[Math.floor(latencies.length * share)] ?? 0)
+
   const reserved = [...reservations.values()].filter(({ outcome }) => outcome === 'reserved').length
   const orders = items('ORDER').length
   const having = (mark: string) => items('ORDER').filter((order) => order[mark] !== undefined).length
+
   return {
     orders,
     handled: reservations.size,

@@ -40,6 +40,7 @@ const mailer: Mailer = {
       new GetCommand({ TableName: shopTable, Key: { pk: `BLOCKED#${orderId}` } }),
     )
     if (blocked.Item !== undefined) throw new Error('the mail service refuses this address')
+
     const { Attributes } = await documentClient.send(
       new UpdateCommand({
         TableName: shopTable,
@@ -50,6 +51,7 @@ const mailer: Mailer = {
         ReturnValues: 'UPDATED_NEW',
       }),
     )
+
     if (Attributes?.['asked'] === 1 && killAfterMail.includes(orderId)) process.kill(process.pid, 'SIGKILL')
   },
 }

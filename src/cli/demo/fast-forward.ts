@@ -28,6 +28,7 @@ export function startFastForward(aws: Pick<LocalAws, 'clock' | 'dynamo' | 'sqs'>
   const aheadMs = (): number => clock.now() - systemClock.now()
   const skips: { readonly to: number; readonly aheadMs: number }[] = []
   let working = 0
+
   const inRealTime =
     <Input extends unknown[], Output>(work: (...input: Input) => Promise<Output>) =>
     async (...input: Input): Promise<Output> => {
@@ -38,8 +39,10 @@ export function startFastForward(aws: Pick<LocalAws, 'clock' | 'dynamo' | 'sqs'>
         working -= 1
       }
     }
+
   aws.dynamo.middlewareStack.add((next) => inRealTime(next), { step: 'initialize' })
   aws.sqs.middlewareStack.add((next) => inRealTime(next), { step: 'initialize' })
+
   repeatInBackground(TICK_MS, () => {
     if (working === 0) {
       clock.skipTo(clock.now() + SKIP_MS)
@@ -56,6 +59,7 @@ export function startFastForward(aws: Pick<LocalAws, 'clock' | 'dynamo' | 'sqs'>
         run({ ...rest, event: { event, aheadMs: aheadMs() }, deadline: deadline - aheadMs() })
     },
   })
+
   return {
     include: (code) => ({ ...code, createRunner: (scale, env) => timed(code.createRunner(scale, env)) }),
     realTimeOf: (time) => time - (skips.findLast(({ to }) => to <= time)?.aheadMs ?? 0),

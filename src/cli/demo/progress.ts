@@ -19,10 +19,12 @@ export async function waitWhileMoving<Value>(
       return await wait({ timeoutMs: PROGRESS_MS })
     } catch (error) {
       if (!isOutboxError(error, 'TIMED_OUT')) throw error
+
       const progress = await describe()
       if (progress !== last) say(progress)
       stalledMs = progress === last ? stalledMs + PROGRESS_MS : 0
       last = progress
+
       if (stalledMs >= STALLED_MINUTES * 60_000)
         throw new OutboxError('TIMED_OUT', `No event was handled for ${STALLED_MINUTES} minutes. ${error.message}`)
     }

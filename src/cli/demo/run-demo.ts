@@ -43,6 +43,7 @@ export async function runDemo({ orders: length, seed, signal, say }: DemoOptions
     quantity: 1,
   }))
   const killAfterMail = [0.2, 0.5, 0.7].map((share) => idAt(orders, share))
+
   const ended = new AbortController()
   const restoreSettings = hideUserSettings()
   try {
@@ -67,6 +68,7 @@ async function play(shop: Shop, orders: readonly Order[], say: Say): Promise<Dem
   const describe = async (): Promise<string> =>
     `  ${await countEffects(shop)} of ${3 * orders.length + unpaid} events and timers handled`
   const progress = { describe, say }
+
   // Stock only about 90 % of what will be ordered, so that the demo also has rejected orders.
   const available = Math.ceil((orders.length / SKUS) * 0.9)
   for (let n = 0; n < SKUS; n++)
@@ -92,6 +94,7 @@ async function play(shop: Shop, orders: readonly Order[], say: Say): Promise<Dem
   say('Running `verify`, which checks every event in the outbox against the idempotency ledger.')
   const found = await verify(shop.system, { afterSeconds: 0, onEstimate: () => true })
   for (const what of found.unchecked ?? []) say(`Not checked: ${what}.`)
+
   return {
     ...audit(await readFinalState(shop), available * SKUS),
     dropped: shop.dropped(),
@@ -114,6 +117,7 @@ async function placeAll(
 ): Promise<void> {
   let outage: Promise<void> | undefined
   let reportedAt = systemClock.now()
+
   await forEachConcurrently(orders.entries(), WRITERS, async ([n, order]) => {
     if (order.orderId === idAt(orders, 0.4)) {
       say(`SQS is down for ${OUTAGE_SECONDS} simulated seconds.`)
@@ -126,10 +130,12 @@ async function placeAll(
     // The clock skips nothing while producers write, so the outage would otherwise outlast them.
     if (n >= orders.length * 0.6) await outage
     if (order.orderId === idAt(orders, 0.8)) repeatInBackground(10, () => !ended.aborted && consumer.kill() === 0)
+
     if (systemClock.now() - reportedAt >= PROGRESS_MS) {
       say(`  placing order ${n + 1} of ${orders.length}`)
       reportedAt = systemClock.now()
     }
+
     await withRetries(() => placeOrder(order))
     if (n % UNPAID > 0) await withRetries(() => payOrder(order))
   })

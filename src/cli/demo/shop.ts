@@ -51,6 +51,7 @@ export async function openShop(aws: LocalAws, { random, killAfterMail, ended }: 
     dropped += records.length - new Set(spoiled).size
     return spoiled
   }
+
   await aws.startRelay({ routes, logger, mapping: { parallelization: 4, faults } })
   aws.startSweeper({ routes, logger })
 
@@ -63,6 +64,7 @@ export async function openShop(aws: LocalAws, { random, killAfterMail, ended }: 
   })
   const mapping = { timeoutMs: FUNCTION_MS, maxConcurrency: 3 }
   aws.startConsumer({ queue: orders, consumer: include(consumer), mapping })
+
   aws.startConsumer({
     queue: shipping,
     mapping,
@@ -72,6 +74,7 @@ export async function openShop(aws: LocalAws, { random, killAfterMail, ended }: 
       on(type, 'count-shipment', (event, ctx) => ctx.commit([countShipment(event.data.orderId, systemClock.now())])),
     ),
   })
+
   const outbox = createOutbox({ documentClient, tableName: aws.outboxTable, clock })
   return {
     aws,

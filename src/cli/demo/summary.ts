@@ -6,6 +6,7 @@ import type { DemoFigures } from './run-demo.ts'
 export function summarize(figures: DemoFigures): Block {
   const n = (name: keyof DemoFigures): string => figures[name].toLocaleString('en-US')
   const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`
+
   return [
     section('Written', [`${n('orders')} orders (${n('paid')} paid, ${n('unpaid')} unpaid) with ${n('events')} events`]),
     section('Faults injected', [

@@ -14,6 +14,7 @@ export function hideUserSettings(): () => void {
   const noFiles = { AWS_CONFIG_FILE: devNull, AWS_SHARED_CREDENTIALS_FILE: devNull, AWS_EC2_METADATA_DISABLED: 'true' }
   for (const [name] of hidden) delete process.env[name]
   Object.assign(process.env, noFiles)
+
   return () => {
     for (const name of Object.keys(noFiles)) delete process.env[name]
     Object.assign(process.env, Object.fromEntries(hidden))

@@ -27,6 +27,7 @@ export async function fixDeployment(
 ): Promise<readonly AppliedFix[]> {
   const fixable = findings.flatMap((finding) => (finding.fix === undefined ? [] : { finding, fix: finding.fix }))
   if (fixable.length === 0) return []
+
   const refusals = new Map<Finding, string>()
   // Merge all fixes for one event source mapping into one request, because Lambda rejects an update while another is in
   // progress.
@@ -34,10 +35,12 @@ export async function fixDeployment(
     await apply(system, together.map(({ fix }) => fix).reduce(merge)).catch((error: unknown) => {
       for (const { finding } of together) refusals.set(finding, errorName(error))
     })
+
   const left = await check().catch(() => findings)
   return fixable.map(({ finding }): AppliedFix => {
     const reason = refusals.get(finding)
     if (reason !== undefined) return { finding, outcome: 'refused', reason }
+
     const remains = left.some(
       ({ resource, property }) => resource === finding.resource && property === finding.property,
     )

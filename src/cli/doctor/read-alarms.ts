@@ -19,12 +19,14 @@ import { cliClientConfig } from '../client-settings.ts'
 export async function readAlarms(region: string, watched: readonly string[]): Promise<readonly AlarmFacts[]> {
   const client = new CloudWatchClient({ ...cliClientConfig(), region })
   const isWatched = (metric: Metric): boolean => dimensionsOf(metric).some((of) => watched.includes(of))
+
   const alarms: MetricAlarm[] = []
   const composites: CompositeAlarm[] = []
   for await (const page of paginateDescribeAlarms({ client }, { AlarmTypes: ['MetricAlarm', 'CompositeAlarm'] })) {
     alarms.push(...(page.MetricAlarms ?? []).filter((alarm) => metricsOf(alarm).some(isWatched)))
     composites.push(...(page.CompositeAlarms ?? []))
   }
+
   return alarms.flatMap((alarm) =>
     metricsOf(alarm)
       .filter(isWatched)

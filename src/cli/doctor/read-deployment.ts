@@ -57,6 +57,7 @@ export async function readResources(system: OutboxSystem, names: DeployedOutbox)
     readAlarms(region, watchedNames(names)),
   ])
   const sweepers = outboxTable === undefined ? [] : (await readPulse({ ...system, consumers: [] })).sweepers
+
   return {
     now: systemClock.now(),
     region,
@@ -82,6 +83,7 @@ async function readReservations(deployment: Deployment): Promise<NonNullable<Dep
   // A function whose configuration may not be read is known only from its mapping. `deniedFunctions` reports it.
   const names = [relay, sweeper, ...consumers.map(({ handler }) => handler)].flatMap((facts) => facts?.name ?? [])
   names.push(...alarms.flatMap(({ verifier }) => verifier ?? []))
+
   const read = (name: string) =>
     lambda.send(new GetFunctionConcurrencyCommand({ FunctionName: withoutQualifier(name) })).then(
       ({ ReservedConcurrentExecutions: reserved }) => ({ name, ...omitUndefined({ reserved }) }),
@@ -151,6 +153,7 @@ async function readConsumer(
     readTable(dynamo, ledgerName),
   ])
   const found = await (ownFunction ? findFunction(lambda, queue) : readNamedFunction(lambda, names.handler))
+
   return {
     name,
     ownFunction,
@@ -184,6 +187,7 @@ async function findFunction(lambda: LambdaClient, queue: QueueFacts | undefined)
   const all = queue === undefined ? [] : await listMappings(lambda, { EventSourceArn: queue.arn })
   const mappings = all.toSorted((a, b) => Number(isEnabled(b)) - Number(isEnabled(a)))
   const handlerName = mappings[0]?.functionName
+
   try {
     return { handlerName, handler: await readFunction(lambda, handlerName), mappings }
   } catch (error) {
@@ -224,6 +228,7 @@ async function readFunction(
   FunctionName: string | undefined,
 ): Promise<FunctionFacts | undefined> {
   if (FunctionName === undefined) return undefined
+
   return ifExists(async () => {
     const command = new GetFunctionConfigurationCommand({ FunctionName })
     const {
@@ -233,6 +238,7 @@ async function readFunction(
       Environment,
       CapacityProviderConfig,
     } = await client.send(command)
+
     const instances = CapacityProviderConfig?.LambdaManagedInstancesCapacityProviderConfig
     const variables = expandSettings(Environment?.Variables ?? {})
     return {
@@ -294,6 +300,7 @@ function readQueue(client: SQSClient, url: string): Promise<QueueFacts | undefin
     const { Attributes = {} } = await client.send(
       new GetQueueAttributesCommand({ QueueUrl: url, AttributeNames: ['All'] }),
     )
+
     return {
       url,
       arn: Attributes.QueueArn ?? '',
@@ -324,6 +331,7 @@ function readTable(client: DynamoDBClient, TableName: string): Promise<TableFact
     const { Table = {} } = await client.send(new DescribeTableCommand({ TableName }))
     const { TimeToLiveDescription: expiry } = await client.send(new DescribeTimeToLiveCommand({ TableName }))
     const region = await client.config.region()
+
     const isOn = expiry?.TimeToLiveStatus === 'ENABLED' || expiry?.TimeToLiveStatus === 'ENABLING'
     return {
       name: TableName,

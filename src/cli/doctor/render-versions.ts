@@ -19,12 +19,14 @@ export function describeVersions(versions: readonly PartVersion[], now: number):
     const what = part === 'command' ? 'this command' : [part, name].filter(Boolean).join(' ')
     return detail === undefined ? what : `${what} (${detail})`
   }
+
   const isKnown = (one: PartVersion): boolean => one.version !== undefined && !isOld(one)
   if (!isMixed(versions) && versions.every(({ unknown }) => unknown !== 'unread')) {
     const doubted = versions.filter((one) => !isKnown(one)).map(partText)
     const but = doubted.length === 0 ? '' : ` No recent record: ${doubted.join(', ')}.`
     return `All recorded package versions are ${versions[0]?.version}.${but}`
   }
+
   const groups = Map.groupBy(versions, ({ version, unknown = 'no-record' }) => version ?? UNKNOWN[unknown])
   const lines = Array.from(groups, ([version, parts]): Field => [`  ${version}`, parts.map(partText).join(', ')])
   const consumers = versions.filter(({ part }) => part === 'consumer')

@@ -7,6 +7,7 @@ export function toMermaid(map: EventMap): string {
   const nodes: string[] = []
   const inConsumer = new Map<string, string[]>()
   const arrows = new Set<string>()
+
   /**
    * Adds a node if it is new, and returns its id. Ids are numbered, because a user's name could be a Mermaid keyword
    * such as `end`.
@@ -15,16 +16,19 @@ export function toMermaid(map: EventMap): string {
     const key = JSON.stringify([shape, consumer])
     const id = ids.get(key) ?? `n${ids.size + 1}`
     if (ids.has(key)) return id
+
     ids.set(key, id)
     if (consumer === undefined) nodes.push(id + shape)
     else inConsumer.set(consumer, [...(inConsumer.get(consumer) ?? []), id + shape])
     return id
   }
+
   /** Two consumers can have a handler with one name, so `consumer` says which one is meant. */
   const handler = (name: string, consumer?: string): string => {
     const owners = map.consumers.filter(({ handlers }) => handlers.some((one) => one.name === name))
     return node(`["${label(name)}"]`, (owners.find((one) => one.name === consumer) ?? owners[0])?.name)
   }
+
   const link = (from: string, receiver: Receiver): void => {
     const { name, status, handlers, routes } = receiver
     const without = WITHOUT_HANDLER[status]
@@ -33,16 +37,19 @@ export function toMermaid(map: EventMap): string {
       without === undefined
         ? handlers.map((one) => handler(one, name))
         : [node(`[/"${label(name)}: ${without}"/]`, consumer)]
+
     const isSure = status === 'worker' || (routes.length > 0 && status !== 'indirect')
     const text = isRoutedByTypeOnly(map, receiver) ? '' : `|"${label(routingText(map, receiver))}"|`
     for (const to of targets) arrows.add(`${from} ${isSure ? '-->' : '-.->'}${text} ${to}`)
   }
+
   for (const { type, receivers, writtenBy } of map.types) {
     const id = node(`(["${label(type)}"])`)
     for (const writer of writtenBy) arrows.add(`${handler(writer)} -->|"writes"| ${id}`)
     for (const receiver of receivers) link(id, receiver)
   }
   for (const receiver of map.otherTypes) link(node('(["(any other type)"])'), receiver)
+
   const subgraphs = [...inConsumer].flatMap(([name, own], n) => [
     `subgraph c${n + 1}["${label(name)}"]`,
     ...own.map((line) => `  ${line}`),

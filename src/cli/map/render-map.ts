@@ -15,6 +15,7 @@ export function describeMap(map: EventMap): Block {
   const writers = map.types.flatMap(({ type, writtenBy }) =>
     writtenBy.length === 0 ? [] : `${shellQuote(type)} is written by ${writtenBy.map(shellQuote).join(', ')}.`,
   )
+
   return [
     rows.length > 0 && table(COLUMNS, rows),
     isEmpty && 'No route or handler is known.',
@@ -30,6 +31,7 @@ export function describeGaps(map: EventMap): Block {
     ({ gap }) => gap,
   )
   const from = map.source === undefined ? '' : ` from ${shellQuote(map.source)}`
+
   return [
     Array.from(gaps, ([gap, same]) =>
       gap.replace(TYPES, () => same.map(({ type }) => shellQuote(type)).join(', ') + from),
@@ -55,6 +57,7 @@ function gapsOf({ handled, receivers, routes }: Entry): readonly string[] {
       return `! ${shellQuote(name)} gets ${TYPES}, but has no handler for such events. They become dead letters, unless it ignores them.`
     return []
   })
+
   if (handled === 'unknown') return [...gaps, `It is not known whether a handler gets ${TYPES}.`]
   if (handled === 'yes') return gaps
   const fate = 'Without a route or a worker, such an event becomes a dead letter after an hour.'

@@ -13,13 +13,16 @@ export function* findMistakes(generated: Template, edited: Template): Generator<
   for (const [path, value] of valuesIn(edited)) {
     const isEmpty = value === null || (value === '' && SECURITY_SETTINGS.some((name) => path.endsWith(`.${name}`)))
     if (!isEmpty && original.has(value)) continue
+
     const unset = isEmpty ? 'no value' : UNSET.exec(String(value))?.[0]
     if (unset) yield `${path} has ${unset}. Is an environment variable unset? To remove a property, use delete.`
     const object = NOT_JSON.exec(String(value))?.[0]
     if (object) yield `${path} has ${object}, which is not JSON. Is an await, an index or an Fn::Join missing?`
   }
+
   for (const section of ['Parameters', 'Resources', 'Outputs'] as const)
     if (typeof edited[section] !== 'object') yield `The template has lost its ${section}.`
+
   for (const [id, resource] of Object.entries(generated.Resources)) {
     const kept = edited.Resources[id]
     if (kept?.Type === resource.Type) yield* findLosses(id, resource, kept)

@@ -19,6 +19,7 @@ export function findLostRoutes(
   const lost = Object.values(before).flatMap((resource) => {
     const variable: unknown = Object(resource?.Properties?.['Environment']).Variables?.[VARIABLES.routes]
     if (variable === undefined) return []
+
     try {
       const previous = parseJoined<readonly RouteSetting[] | { readonly file: string }>(variable)
       return 'file' in previous ? [] : previous.flatMap((route) => lostIn(route, before, routes, inFile))
@@ -40,6 +41,7 @@ function lostIn(
     return route.to
       .filter((to) => !inFile.includes(to.name) && !isDerived(route, to, before))
       .map(({ name }) => `your route to ${name}`)
+
   // A template does not show whether such a route came from `ignore`. Without it, the events become dead letters.
   return [route.type ?? 'other types']
     .flat()
@@ -55,6 +57,7 @@ function isDerived(
 ): boolean {
   const [, parameter] = Object.entries(before).find(([id]) => id.slice(0, -8) === `Outbox${name}Parameter`) ?? []
   if (parameter === undefined || source !== undefined || attributes !== undefined) return false
+
   const { takes } = parseJoined<ConsumerParameter>(parameter.Properties['Value'])
   return takes === undefined || [type].flat().every((one) => Object.values(takes).flat().includes(one))
 }

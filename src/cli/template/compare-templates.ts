@@ -29,17 +29,20 @@ export function describeLosses(path: string, template: Template, routes: readonl
     return [
       `The previous ${path} could not be read as a JSON template, so it was not compared with the new one. Before you deploy, check in a change set that no queue or table is removed.`,
     ]
+
   const before = previous.Resources
   const after = template.Resources
   const formerDestinations = destinationsIn(previous)
   const destinations = destinationsIn(template)
   const hasConsumers = Object.keys(after).some((id) => /Ledger[0-9A-F]{8}$/.test(id))
+
   const loses = (json: string): boolean =>
     JSON.stringify(before).includes(json) && !JSON.stringify(after).includes(json)
   const settings = SECURITY_SETTINGS.filter((name) => loses(`"${name}":`))
   const inFile = [...formerDestinations.values(), ...destinations.values()]
   const changes = [...findLostRoutes(before, routes, inFile), ...settings.map((name) => `your ${name}`)]
   const edit = template.Metadata?.[EDITED_BY] ? undefined : previous.Metadata?.[EDITED_BY]
+
   return [
     ...(edit ? [`The new template lacks the changes of ${edit}. To keep them, add --edit with that file.`] : []),
     ...describeLostStores(before, after),
@@ -67,6 +70,7 @@ function describeLostDestinations(
 ): readonly string[] {
   const lost = [...before].filter(([parameter, name]) => after.get(parameter) !== name)
   if (lost.length === 0) return []
+
   const names = lost.map(([parameter, name]) => `the destination ${name} (${parameter})`)
   const advice =
     after.size === 0
@@ -79,11 +83,13 @@ function describeLostDestinations(
 function describeReplacedStores(before: Resources, after: Resources): readonly string[] {
   return Object.entries(after).flatMap(([id, { Type, Properties }]) => {
     if (!STORE.test(Type) || !before[id]) return []
+
     const isUsedIn = (resources: Resources): boolean => JSON.stringify(resources).includes(`{"Ref":"${id}"}`)
     if (Type.endsWith('GlobalTable') && !isUsedIn(before) && isUsedIn(after))
       return [
         `The new template uses ${id} again. If you have restored that table, keep the call of restore in your edit.`,
       ]
+
     return ['TableName', 'QueueName', 'FifoQueue']
       .filter((name) => !isDeepStrictEqual(before[id]?.Properties?.[name], Properties?.[name]))
       .map((name) => `The ${name} of ${id} has changed. ${IF_DEPLOYED}, CloudFormation replaces it with an empty one.`)
@@ -98,6 +104,7 @@ function describeLostStores(before: Resources, after: Resources): readonly strin
   const isStore = (id: string): boolean => STORE.test(before[id]?.Type ?? '')
   const lost = Object.keys(before).filter((id) => isStore(id) && !Object.hasOwn(after, id))
   if (lost.length === 0) return []
+
   const wasBuilt = lost.some((id) => id.startsWith('OutboxConsumerQueue'))
   const advice = wasBuilt
     ? 'In that case, run this again with --keep and the name of their consumer.'

@@ -33,12 +33,14 @@ export function nameConsumers(declared: readonly DeclaredConsumer[], keep: strin
   const names = declared.map(({ outline }) => outline.name)
   if (keep !== undefined && !names.includes(keep))
     throw usageError(`--keep must be the name of a consumer in your files: ${names.join(', ') || 'name them first'}.`)
+
   const consumers = declared.map((one) => {
     const { name } = one.outline
     const id =
       name === keep ? SAMPLE_CONSUMER_ID : name.replace(/(?:^|[._-]+)(.?)/g, (_, first: string) => first.toUpperCase())
     return { ...one, id, archive: /^(relay|sweeper|verifier)$/i.test(name) ? `${name}.consumer.zip` : `${name}.zip` }
   })
+
   for (const same of Map.groupBy(consumers, ({ id }) => id.toLowerCase()).values()) {
     if (same.length === 1) continue
     if (new Set(same.map(({ outline }) => outline.name)).size === 1)
@@ -50,6 +52,7 @@ export function nameConsumers(declared: readonly DeclaredConsumer[], keep: strin
       `The consumers ${both} would share their resources. Their names must differ in a letter or digit. Rename the one that is not deployed yet.`,
     )
   }
+
   return consumers
 }
 

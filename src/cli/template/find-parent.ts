@@ -39,12 +39,14 @@ export async function findParent(path: string): Promise<Parent | undefined> {
 async function readParent(file: string, path: string): Promise<Parent | undefined> {
   const found = await stat(file)
   if (!found.isFile() || found.size > MAX_TEMPLATE_BYTES) return undefined
+
   const text = (await readFile(file, 'utf8')).replace(STRING_OR_COMMENT, '$1')
   const paths = Array.from(text.matchAll(LOCAL_PATH), ([, key, value = '']) => ({ key, value: value.trim() }))
   const mentions = paths.filter(({ value }) => resolve(dirname(file), value) === resolve(path))
   // The output of `sam package` keeps the asset's path, but nests a URL.
   const nested = mentions.find(({ key }) => key !== 'aws:asset:path')
   if (nested === undefined) return undefined
+
   if (mentions.some(({ key }) => key === 'aws:asset:path')) return { file, uploads: true }
   if (/\bCodeBucket\b/.test(text)) return { file, uploads: false }
   const metadata = JSON.stringify({ 'aws:asset:path': nested.value, 'aws:asset:property': nested.key })

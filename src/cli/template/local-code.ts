@@ -16,6 +16,7 @@ export function withLocalCode(template: Template, archives: readonly string[]): 
   const local = structuredClone(template)
   for (const [name, Default] of Object.entries(DEFAULTS))
     local.Parameters[name] = { ...local.Parameters[name], Default: Object(local.Parameters[name]).Default ?? Default }
+
   for (const resource of Object.values(local.Resources)) {
     const property = resource.Type === 'AWS::Lambda::LayerVersion' ? 'Content' : 'Code'
     const location = JSON.stringify(resource.Properties?.[property] ?? {})
@@ -23,6 +24,7 @@ export function withLocalCode(template: Template, archives: readonly string[]): 
     if (archive !== undefined)
       resource.Metadata = { ...resource.Metadata, 'aws:asset:path': archive, 'aws:asset:property': property }
   }
+
   return local
 }
 

@@ -106,6 +106,7 @@ function parameterFor({ kind, name }: NamedDestination): Template['Parameters'][
   // because a deployed name must never change.
   const mustBeFifo = canBeFifo && isFifo(name)
   const ending = mustBeFifo ? String.raw`\.fifo` : canBeFifo ? String.raw`(\.fifo)?` : ''
+
   return {
     Type: 'String',
     Description: `${what} in this Region, for the destination ${name}`,

@@ -32,6 +32,7 @@ export function withoutFunction(built: Template): Template {
       delete Resources[id]
     } else if (isLeftOut(resource)) detach(id, resource)
   }
+
   Resources[POLICY] = {
     Type: 'AWS::IAM::ManagedPolicy',
     Properties: {
@@ -42,10 +43,12 @@ export function withoutFunction(built: Template): Template {
 
   const { Variables } = Object(taken.get('AWS::Lambda::Function')?.['Environment'])
   const settings = Object.fromEntries(Object.entries(Variables).map(([name, value]) => [name, placeholder(value)]))
+
   const output = (name: string, Description: string, Value: unknown): void => {
     const Name = { 'Fn::Join': ['', [{ Ref: 'AWS::StackName' }, `-${SAMPLE_CONSUMER_ID}${name}`]] }
     Outputs[SAMPLE_CONSUMER_ID + name] = { Description, Value, Export: { Name } }
   }
+
   delete Outputs[`${SAMPLE_CONSUMER_ID}Role`]
   output(
     'QueueArn',
@@ -54,6 +57,7 @@ export function withoutFunction(built: Template): Template {
   )
   output('Policy', 'Add this policy to the role of its function', { Ref: POLICY })
   output('Settings', `Set ${VARIABLES.consumer} of its function to this value`, joinText(JSON.stringify(settings)))
+
   const { CodeBucket } = template.Parameters
   template.Parameters['CodeBucket'] = { ...CodeBucket, Description: 'S3 bucket with the zip files' }
   return template

@@ -119,12 +119,14 @@ type Exports = 'options' | 'options-or-handler'
 async function read(file: string, io: Io, wanted: Exports): Promise<Answer> {
   if (statSync(file, { throwIfNoEntry: false })?.isFile() !== true)
     throw usageError(`There is no file ${file}. Name the modules that export the options of your consumers.`)
+
   const answer = await load(file, io, wanted)
   const { declarations = [], hasOwnLoop, error, wasCalled, stderr } = answer
   if (error !== undefined) {
     const describe = wasCalled ? describeCallError : describeLoadError
     throw usageError(describe(file, error.trim(), stderr?.trim()))
   }
+
   if (declarations.length === 0 && !hasOwnLoop)
     throw usageError(
       `${file} does not export the options of createConsumer. Add: export const shipping = { name: 'shipping', handlers: [ship] }`,
@@ -146,6 +148,7 @@ const describeCallError = (file: string, error: string, stderr?: string): string
 
 function describeLoadError(file: string, error: string, stderr?: string): string {
   if (/\.json$/i.test(file)) return `${file} is not a module. If it has your routes, put --routes before it.`
+
   const cause = describeCause(error, stderr)
   const advice = loadAdvice(file, error, [
     'If it has start-up code, set the variables that this needs, or export the options from a file of their own.',
@@ -175,6 +178,7 @@ async function load(file: string, io: Io, wanted: Exports): Promise<Answer> {
   const [loader] = loaders
   const first = await loadWith(loader, file, io.signal, wanted)
   if (first.error === undefined || first.isKilled) return first
+
   let answer = first
   const working = await findWorkingLoader(loaders, async (one) => {
     const next = await loadWith(one, file, io.signal, wanted)
@@ -201,6 +205,7 @@ async function loadWith(
     killSignal: 'SIGKILL',
     signal,
   })
+
   let stderr = ''
   child.stderr?.setEncoding('utf8').on('data', (text: string) => {
     stderr = (stderr + text).slice(-MAX_STDERR_LENGTH)
@@ -208,10 +213,12 @@ async function loadWith(
   // Close stderr shortly after the child exits. A grandchild process could otherwise keep the pipe open, and 'close'
   // would never fire.
   child.once('exit', () => AbortSignal.timeout(DRAIN_MS).addEventListener('abort', () => child.stderr?.destroy()))
+
   let answer: Answer | undefined
   onScriptMessage(child, (message: Answer) => {
     answer ??= message
   })
+
   const [code] = await once(child, 'close')
   const error = code === null ? `it took more than ${LOAD_MS / 1000} s` : `it ended with exit code ${code}`
   return { ...(answer ?? { error, isKilled: code === null }), stderr }

@@ -10,8 +10,10 @@ export function readRoutes([file = '', ...more]: readonly string[], io: Io): Che
   if (more.length > 0) throw usageError('--routes takes one file. Put all routes into one list.')
   if (statSync(file, { throwIfNoEntry: false })?.isFile() !== true)
     throw usageError(`There is no file ${JSON.stringify(file)}. Give --routes a JSON file with a list of routes.`)
+
   const { text, warning } = readTextFile(file)
   if (warning !== undefined) io.err(`warning: ${warning}\n`)
+
   const written = parse(file, text)
   checkKeys(file, text)
   return readWrittenRoutes(file, written)
@@ -46,6 +48,7 @@ function checkKeys(file: string, json: string): void {
     if (token === '{') objects.push(new Set())
     if (token === '}') objects.pop()
     if (key === undefined || colon === undefined) continue
+
     if (objects.at(-1)?.has(key))
       throw usageError(
         `${file} has the key ${key} twice in one object (line ${lineAt(json, match.index)}). Remove one, or give each route its own braces.`,

@@ -37,6 +37,7 @@ export function repeatConsumer(
   const { Resources, Outputs } = template
   const own = take(Resources, isAboutConsumer)
   const outputs = take(Outputs, (key) => key.startsWith(SAMPLE_CONSUMER_ID))
+
   const shared = Object.entries(Resources).filter(([, resource]) => isAboutConsumer(resource))
   const senders = shared.filter(([, { Type }]) => Type === 'AWS::Lambda::Function')
   const ownRoutes = withAddresses(written)
@@ -44,6 +45,7 @@ export function repeatConsumer(
   const functions = senders.map(([, sender]) => sender)
   const routesFile = setRoutes(template, functions, consumers, ownRoutes)
   if (ownRoutes.length > 0) connectDestinations(template, functions, written.destinations)
+
   for (const consumer of consumers) {
     for (const [id, resource] of copyForConsumer(consumer, own))
       Resources[id] = declare(
@@ -54,6 +56,7 @@ export function repeatConsumer(
     for (const [key, output] of outputs)
       addOutput(template, key, outputKey(consumer, key), copyForConsumer(consumer, output))
   }
+
   template.Description = `Transactional outbox${consumers.length === 0 ? '' : ' with its consumers'}, made by dynamodb-outbox`
   template.Parameters['CodeBucket'] = {
     ...template.Parameters['CodeBucket'],
@@ -92,6 +95,7 @@ function declare(resource: Resource, { outline, timeLimit }: TemplateConsumer, s
   // Deploy the consumer after the relay and sweeper, so that routes exist for the events that its handlers write.
   if (Type === 'AWS::Lambda::Function') return { ...resource, DependsOn: [...DependsOn, ...senders] }
   if (Type !== 'AWS::SSM::Parameter') return resource
+
   const content = {
     ...parseJoined<object>(Properties['Value']),
     name: outline.name,
@@ -190,10 +194,12 @@ function setRoutes(
     }),
     ...ownRoutes,
   ]
+
   const bytes = (): number => Math.max(...environments.map(environmentBytes))
   const set = (text: string): void => {
     for (const variables of environments) variables[VARIABLES.routes] = joinText(text)
   }
+
   set(JSON.stringify(routesWith((url) => url)))
   if (bytes() <= MAX_ENVIRONMENT_BYTES) return undefined
 
@@ -205,6 +211,7 @@ function setRoutes(
     throw usageError(
       `The addresses of your destinations need about ${bytes()} bytes of environment variables, but Lambda allows ${MAX_ENVIRONMENT_BYTES}. Send the events to one topic or event bus and filter them there, or create a second outbox.`,
     )
+
   const S3Key = { 'Fn::Join': ['/', [{ Ref: 'CodeFolder' }, archiveOf(file)]] }
   const Content = { S3Bucket: { Ref: 'CodeBucket' }, S3Key }
   Resources[LAYER] = {

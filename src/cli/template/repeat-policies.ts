@@ -35,6 +35,7 @@ export function splitPolicy(document: PolicyDocument, consumers: readonly Templa
     fitting -= 1
   const first = repeatInPolicy(document, consumers.slice(0, fitting))
   if (fitting === consumers.length) return [first]
+
   const Statement = document.Statement.filter(isAboutConsumer).map((one) => ({
     ...one,
     Resource: [one.Resource].flat().filter(isAboutConsumer),

@@ -62,6 +62,7 @@ export async function runEdit([file = '', ...more]: readonly string[], generated
   if (more.length > 0) throw usageError('--edit takes one file. Import your other edits there, and call them.')
   if (statSync(file, { throwIfNoEntry: false })?.isFile() !== true)
     throw usageError(`There is no file ${JSON.stringify(file)}. Give --edit an .mjs file that changes the template.`)
+
   const path = realpathSync(file)
   const answer = await runInChild(path, generated, io)
   if ('error' in answer) {
@@ -70,12 +71,15 @@ export async function runEdit([file = '', ...more]: readonly string[], generated
     const advice = /\.[cm]?[jt]s$/.test(file) ? loadAdvice(file, answer.error) : ['Give --edit an .mjs file.']
     throw usageError([`${file}${line}: ${answer.error.replace(/\.$/, '')}. Nothing was written.`, ...advice].join('\n'))
   }
+
   const edited: Template = JSON.parse(answer.json)
   const [mistake] = findMistakes(generated, edited)
   if (mistake !== undefined) throw usageError(`${file}: ${mistake} Nothing was written.`)
+
   if (answer.json === JSON.stringify(generated)) io.err(`warning: ${file} has not changed the template.\n`)
   const lost = Object.keys(generated.Outputs).filter((key) => !(key in edited.Outputs))
   if (lost.length > 0) io.err(`warning: ${file} has removed the outputs ${lost.join(', ')}.\n`)
+
   return { ...edited, Metadata: { ...edited.Metadata, [EDITED_BY]: basename(file) } }
 }
 
@@ -94,11 +98,13 @@ async function runInChild(path: string, template: Template, { err, signal }: Io)
     output?.setEncoding('utf8').on('data', err)
     child.once('exit', () => AbortSignal.timeout(DRAIN_MS).addEventListener('abort', () => output?.destroy()))
   }
+
   let answer: Answer | undefined
   onScriptMessage(child, (message: Answer) => {
     answer = message
   })
   child.send({ url: pathToFileURL(path).href, template })
+
   const [code] = await once(child, 'close')
   if (child.killed) return { error: `It took more than ${EDIT_MS / 1000} s` }
   return answer ?? { error: `It ended with exit code ${code} before the edit had finished` }
