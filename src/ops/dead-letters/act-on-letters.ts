@@ -374,6 +374,7 @@ async function findOnlyQueued(
   stored: StoredLetters,
 ): Promise<readonly OnlyQueued[]> {
   if (!(retrying || parked) || select.ids !== undefined) return []
+
   const queued = stored.letters.filter(({ item }) => !['dead', 'parked', 'unknown'].includes(itemState(item)))
   return readOnlyQueued(
     system,
@@ -394,6 +395,7 @@ function wakeSelected(
 ): Promise<void> {
   const waking = { resumption, left, unremoved, warnings }
   if (select.ids === undefined) return resumeHolds(system, { ...waking, stalled: stalledHolds(letters, select) })
+
   const scope = omitUndefined({ handler: select.handler })
   return resumeHolds(system, {
     ...waking,
@@ -414,10 +416,12 @@ type PendingLetters = {
 function createPendingLetters(letters: readonly DeadLetter[]): PendingLetters {
   const sorted = letters.toSorted((a, b) => (a.order < b.order ? -1 : Number(a.order > b.order)))
   const groups = Map.groupBy(sorted, ({ groupHash }) => groupHash)
+
   const isBefore = ({ item: a }: DeadLetter, { item: b }: DeadLetter): boolean =>
     a.sequence === undefined || b.sequence === undefined ? a.since < b.since : a.sequence < b.sequence
   const take = (group: DeadLetter[], count: number): LetterTarget[] =>
     group.splice(0, count).map((letter) => ({ letter }))
+
   return {
     takeUpTo: (letter) => {
       const group = groups.get(letter.groupHash) ?? []

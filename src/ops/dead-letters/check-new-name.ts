@@ -29,6 +29,7 @@ export async function checkNewName(
   const named = consumersNamed(consumers, as)
   // If the consumer itself was renamed, its old name may no longer be recorded.
   if (receivers.length === 0) return checkReceiver(named, as, unchecked)
+
   const known = receivers.flatMap(handlersOf)
   const isElsewhere = named.some((one) => !receivers.includes(one))
   if (known.includes(as) || (named.length > 0 && !isElsewhere)) return checkReceiver(receivers, as, unchecked)
@@ -39,6 +40,7 @@ export async function checkNewName(
       'INVALID_SETTING',
       `${reason}${isElsewhere ? '' : suggestHandler(as, known)} Nothing was sent.`,
     )
+
   const warnings = checkReceiver(receivers, as, unchecked)
   return isElsewhere
     ? [`${reason} Each event waits 10 minutes, holds up its group, and becomes a dead letter again.`]
@@ -56,9 +58,11 @@ export function checkStillDeclared(
 ): string | undefined {
   const handler = as ?? name
   if (consumer?.handlers === undefined || !handler.includes('/') || isConsumerWide(handler)) return undefined
+
   const isTaken = (wanted?: string): boolean =>
     runsHandler(receiverOf(consumers, consumer, handler, wanted), handler, wanted)
   if (isTaken(type)) return undefined
+
   const flags = `--handler ${shellQuote(name)} --as CONSUMER/HANDLER`
   return isTaken()
     ? `The deployed ${handler} does not take ${shellQuote(type ?? '')}, so it cannot handle these events. If another handler has taken its place, redrive them with ${flags}. ${NEW_IDEMPOTENCY_KEY}`

@@ -32,6 +32,7 @@ export function createSelector(choice: SelectorOptions, stored: StoredLetters): 
     const moving = choice.as === undefined ? new Set() : movingHolds(select, stored)
     return ({ item, hold }) => (isSelected(select, item) || moving.has(hold) ? 'chosen' : 'other')
   }
+
   const failed = failedEvents(choice, stored)
   return ({ item }) => {
     if (!isSelected(select, item)) return 'other'

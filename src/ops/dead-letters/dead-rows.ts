@@ -24,6 +24,7 @@ export async function eachDeadRow(
     }
   })
   keys.sort(byGroupAndNumber)
+
   for (const page of chunksOf(keys, KEYS_PER_READ)) {
     if (signal?.aborted) return
     const rows = await readSummaries(system, page)

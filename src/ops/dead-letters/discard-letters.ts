@@ -72,6 +72,7 @@ export function createDiscard(
     // A `discarded` ledger row keeps a replay from running the event. A message that is not an event cannot be
     // replayed, so it needs no such row.
     if (event === undefined && !hasId) return
+
     const names = handlers.length > 0 ? handlers : await allHandlers(letter, event?.type)
     for (const name of names.filter((wanted) => !ledgerEntries.some((one) => one.name === wanted))) {
       const none = { ...emptyLedgerEntry(letter.ledger, { id: letter.id, name }), ...omitUndefined({ event }) }
@@ -92,12 +93,14 @@ export function createDiscard(
       one.name === letter.name || (!isDead(one.row) && consumerOf(system, one) === letter.consumer)
     for (const one of copy.ledgerEntries.filter((found) => found.parts === 0 && isForIt(found)))
       if ((await close(one, takes)) === 'refused') return { outcome: 'left' }
+
     await closeUnstarted(letter, copy)
     return { outcome: 'done' }
   }
 
   const discardOne = async ({ letter, copy }: LetterTarget): Promise<Resolution> => {
     if (copy !== undefined) return discardCopy(letter, copy)
+
     const found = await readLedgerEntry(letter.ledger, letter)
     rememberBody(letter, found)
 
@@ -112,10 +115,12 @@ export function createDiscard(
       outcome: found !== undefined && (await close(found, takes)) === 'closed' ? 'done' : 'left',
     }
   }
+
   const leave = (error: unknown): Resolution => {
     onError(error)
     return { outcome: 'left' }
   }
+
   return (targets) => Promise.all(targets.map((target) => discardOne(target).catch(leave)))
 }
 

@@ -31,6 +31,7 @@ export async function stopListed(
 ): Promise<StopFanOutResult> {
   const { system, act, search } = checkStop(outbox, options)
   const request = { ...options, system, act, resumption, scope }
+
   const named = pair && (await findEvent(system, pair, search))
   options.signal?.throwIfAborted()
   if (named !== undefined && isStored(named)) {
@@ -52,6 +53,7 @@ export async function stopListed(
 
   const hasKeys = beginsWithSource(ids, found)
   const result = await stopEvents(hasKeys ? [] : events, request)
+
   const { problems = [], ...rest } = result.summary
   const notFound = `${pluralize(missing.length, 'id was', 'ids were')} not found. A list needs whole ids, of events that have not expired.`
   const summary = {

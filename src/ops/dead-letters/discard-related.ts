@@ -63,10 +63,12 @@ export async function stopFanOut(
 ): Promise<StopFanOutResult & { readonly summary: DiscardRelatedSummary }> {
   const { system, act, search } = checkStop(outbox, options)
   checkRef('discardRelated', ref)
+
   const event = await findEvent(system, await readPastedRef(system, ref, options), search)
   options.signal?.throwIfAborted()
   if (event === undefined || !isStored(event))
     throw new OutboxError('INVALID_SETTING', 'id' in ref ? notFound(scope) : `Event not found. ${NOT_IN_SOURCE}`)
+
   const result = await stopEvents([event], { ...options, system, act, resumption, scope })
   return { ...result, summary: { id: event.id, ...result.summary } }
 }
@@ -83,6 +85,7 @@ export function checkStop(
   if (reason === undefined) throw invalidSetting('reason', 'must be set: say why you discard these events')
   if (handler !== undefined && !isText(handler))
     throw invalidSetting('handler', 'must be the name of one handler, as "consumer/handler"')
+
   const act = historyEntry('discard', { by, reason, at: system.clock.now() })
   return { system, act, search: { ...options, unchecked: new Set() } }
 }

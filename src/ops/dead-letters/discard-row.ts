@@ -23,12 +23,15 @@ export async function discardRow(
   keepSeconds: number,
 ): Promise<RowChange> {
   if (row.origin === undefined) return discardDeadRow(system, row, entry, keepSeconds)
+
   for (let tries = 1; tries <= TRIES; tries += 1) {
     const found = await readRow(system, row)
     if (found === undefined || !isSameDeadRow(found.summary, row)) break
+
     const { ledgerEntries } = await readFromAllLedgers(system, eventIdOf(found))
     const dead = ledgerEntries.filter((one) => one.parts === 0 && isGivenUp(one.row))
     if (dead.length === 0) return discardDeadRow(system, row, entry, keepSeconds)
+
     for (const one of dead.slice(MAX_TOGETHER)) await discardLedgerEntry(one, entry, (now) => isGivenUp(now.row))
     if (await discardTogether(dead.slice(0, MAX_TOGETHER), entry, discardUpdate(system, found, entry, keepSeconds)))
       return 'written'

@@ -34,12 +34,14 @@ export async function identifyDeadRow(
   const { ids } = select
   const id = ids === undefined || ids.includes(row.id) ? row.id : await readEventId(system, row)
   const item = { ...rowItem(row), id }
+
   const [stated = ''] = item.reason.split(HANDLER_SEPARATOR, 1)
   const [consumer = ''] = stated.split('/', 1)
   const named = valuesOf(select.handler).filter((name) => selectsHandler(consumer, name))
   if (item.handler !== 'worker' || !HANDLER_NAME_PATTERN.test(stated) || named.length === 0)
     return { item, isShared: false }
   if (named.includes(consumer)) return { item: { ...item, handlers: [stated] }, isShared: false }
+
   const { ledgerEntries } = await readFromAllLedgers(system, await readEventId(system, row))
   const dead = ledgerEntries.filter((one) => isGivenUp(one.row)).map(({ name }) => name)
   if (dead.length === 0 && !named.includes(stated))

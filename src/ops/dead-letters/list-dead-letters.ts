@@ -99,6 +99,7 @@ export async function listDeadLetters(system: OutboxSystem, options: DeadLetterO
   const { select: typed = { all: true }, limit, after, signal, onProgress } = options
   checkSelection('listDeadLetters.select', typed)
   checkBooleans(options, ['data'])
+
   const unchecked: SkippedChecks = new Set()
   let seen = 0
   const onEffects = (read: number): void => {
@@ -110,11 +111,13 @@ export async function listDeadLetters(system: OutboxSystem, options: DeadLetterO
     unchecked,
     onProgress: onEffects,
   })
+
   const wants = (item: DeadItem): boolean => {
     seen += 1
     onProgress?.(seen)
     return isSelected(select, item)
   }
+
   let routes: ReturnType<typeof readRoutes> | undefined
   const listing: ListContext = {
     // The routes only add names to the list, so a failure to read them is ignored.
@@ -126,6 +129,7 @@ export async function listDeadLetters(system: OutboxSystem, options: DeadLetterO
     unchecked,
     bodies: options.data ? new Map() : undefined,
   }
+
   const isPaged = limit !== undefined || after !== undefined
   const { leftover, ...found } = await (isPaged ? listPage(listing, options) : listAll(listing))
   return {
@@ -160,6 +164,7 @@ async function withBodies(
   onRead: () => void,
 ): Promise<DeadLetters['items']> {
   if (bodies === undefined) return items
+
   const read = new Map<DeadItem, string | undefined>()
   await forEachConcurrently(items, CONCURRENT_BODIES, async (item) => {
     if (signal?.aborted) return
@@ -170,6 +175,7 @@ async function withBodies(
     read.set(item, await bodies.get(item)?.().catch(damaged))
     onRead()
   })
+
   return items.map((item) => ({ ...item, ...omitUndefined({ body: read.get(item) }) }))
 }
 
@@ -195,10 +201,12 @@ async function listAll(listing: ListContext): Promise<UngroupedLetters> {
     rows.push(...(await Promise.all(page.map((row) => itemOfRow(listing, row)))).filter(wants))
   }
   await eachDeadRow(system, addRows, signal)
+
   const stored = await readStoredLetters(system, listing)
   const chosen = stored.letters.filter(({ item }) => wants(item))
   const held = new Set(chosen.map(({ hold }) => hold))
   const holds = undefinedIfEmpty(heldGroups(stored.letters.filter(({ hold }) => held.has(hold))))
+
   const copies = await listCopies(listing, stored)
   return {
     ...copies,
@@ -234,6 +242,7 @@ async function listPage(
 ): Promise<UngroupedLetters> {
   const { system, wants, signal, unchecked } = listing
   let queues: UngroupedLetters = { items: [], hidden: 0 }
+
   const rowsOf = (shard: string): ListPart<DeadItem> =>
     async function* (start) {
       for await (const [row, position] of deadRowsOf(system, shard, limit + 1, start)) {
@@ -241,6 +250,7 @@ async function listPage(
         if (wants(item)) yield [item, position]
       }
     }
+
   const lettersOf = (ledger: LedgerTable, handler: string | undefined): ListPart<DeadItem> =>
     async function* (start) {
       const range = { list: 'dead', handler, after: start, pageSize: 2 * (limit + 1), signal } as const
@@ -249,11 +259,13 @@ async function listPage(
         if (entry.parts > 0 && entry.state !== 'done' && wants(item)) yield [item, entry.cursor]
       }
     }
+
   const copies: ListPart<DeadItem> = async function* (start = '') {
     queues = await listCopies(listing, await readStoredLetters(system, listing))
     const placed = queues.items.map((item) => [item, `${item.since} ${item.id} ${item.handler}`] as const)
     yield* placed.filter(([, position]) => position > start).sort(([, a], [, b]) => (a < b ? -1 : 1))
   }
+
   const letters = ledgers(system).flatMap((ledger) =>
     handlerRanges(select?.handler).map((name) => lettersOf(ledger, name)),
   )
@@ -286,6 +298,7 @@ export function groupDeadLetters(items: readonly DeadItem[]): readonly DeadGroup
       groups.set(name, { handler, failure, count: 1, firstSince: since, lastSince: since, example: id })
       continue
     }
+
     const first = since < known.firstSince
     groups.set(name, {
       ...known,
@@ -295,5 +308,6 @@ export function groupDeadLetters(items: readonly DeadItem[]): readonly DeadGroup
       example: first ? id : known.example,
     })
   }
+
   return [...groups.values()].sort((a, b) => b.count - a.count || a.firstSince - b.firstSince)
 }

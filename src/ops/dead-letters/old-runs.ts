@@ -36,6 +36,7 @@ function firstRunOf(row: LedgerRow): FirstRun | undefined {
   const { name: handler, errors = [], changed, since = changed } = row
   if (isDone(row)) return undefined
   if (wasHandledBefore(row)) return { handler, kind: 'handled' }
+
   const [first] = errors
   const failedRuns = countFailedRuns(row)
   if (failedRuns === 0 || (failedRuns === 1 && first?.code === 'PERMANENT')) return undefined

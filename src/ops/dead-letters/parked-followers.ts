@@ -12,6 +12,7 @@ export function createParkedCounter(): {
 } {
   const parked = new Map<string, number>()
   const sent = new Set<string>()
+
   return {
     add: ({ id, handler, state, behind }, isSent) => {
       if (state !== 'parked' && isSent) sent.add(`${handler} ${id}`)
@@ -21,6 +22,7 @@ export function createParkedCounter(): {
       const holds = [...parked].filter(([head]) => sent.has(head))
       const events = holds.reduce((sum, [, amount]) => sum + amount, 0)
       if (events === 0) return []
+
       const after = holds.length === 1 ? 'the dead letter of the group is' : 'the dead letters of their groups are'
       return [`${pluralize(events, 'parked event follows', 'parked events follow')} in order, once ${after} handled.`]
     },

@@ -20,6 +20,7 @@ export function createRedriveTracker(as?: string): RedriveTracker {
   // fails again after a redrive, it comes back with a handler's name.
   const namesOf = (message: Message): string[] =>
     [readDeadLetter(message).handlers, []].map((handlers) => nameOf(handlers, message))
+
   return {
     has: (message) => {
       const sent = Number(message.Attributes?.SentTimestamp)

@@ -177,6 +177,7 @@ export async function redrive(system: OutboxSystem, options: RedriveOptions & Re
   checkOptions('redrive', options, { ...OPTIONS, as: true })
   const { as } = options
   if (as === undefined) return actOnSelection('redrive', system, options)
+
   if (!HANDLER_NAME_PATTERN.test(as))
     throw invalidSetting('as', 'must be the new name of a handler, as "consumer/handler"')
   const [handler = '', ...more] = valuesOf(options.select?.handler)
@@ -185,6 +186,7 @@ export async function redrive(system: OutboxSystem, options: RedriveOptions & Re
       'select.handler',
       'must be the old name of the handler, as "consumer/handler", if you set `as`',
     )
+
   return actOnSelection('redrive', system, options)
 }
 
@@ -230,6 +232,7 @@ export async function actOnSelection(
   checkRange('perSecond', perSecond, PER_SECOND)
   checkBooleans(options, ['dryRun', 'retrying', 'parked'])
   const entry = historyEntry(action, { by, reason, at: system.clock.now() })
+
   const unchecked = new Set<string>()
   let effects = 0
   const onEffects = (read: number): void => {
@@ -240,6 +243,7 @@ export async function actOnSelection(
   const select: ExpandedSelection = tree
     ? { ...options.select, tree }
     : await readPastedSelection(system, options.select, reading)
+
   const counts = { done: 0, kept: 0, planned: 0, left: 0 }
   const taken = createCounts()
   const spared = createCounts()
@@ -247,6 +251,7 @@ export async function actOnSelection(
   const followers = action === 'redrive' ? createParkedCounter() : undefined
   const calls =
     action === 'redrive' ? createCallCheck(system, unchecked, omitUndefined({ dryRun, onUncertain })) : undefined
+
   const report: ActionRun['report'] = (items, { outcome, ...more }) => {
     counts[outcome === 'spared' ? 'left' : outcome] += 1
     for (const item of items) {
@@ -259,6 +264,7 @@ export async function actOnSelection(
     }
     onProgress?.(effects + counts.done + counts.kept + counts.planned + counts.left)
   }
+
   const pace = createPace(system.clock, dryRun ? undefined : perSecond, signal)
   const checkWaits = createWaitCheck(system, select.ids !== undefined)
   const [from = ''] = valuesOf(select.handler)
@@ -278,6 +284,7 @@ export async function actOnSelection(
     unchecked,
     warnings,
   }
+
   let rest: RunTotals = { hidden: 0, leftover: 0 }
   try {
     // Skip the DLQs if only outbox rows are selected, because receiving messages makes them invisible to other readers.
@@ -287,10 +294,12 @@ export async function actOnSelection(
     if (!wasCutOff(error, signal)) throw error
     if (!dryRun) unchecked.add('whether the last requests took effect: they got no response in time')
   }
+
   const { hidden, leftover, cleared, onlyQueued = [] } = rest
   const stillHeld = resumption.remaining().length
   if (stillHeld > 0) unchecked.add(`whether ${pluralize(stillHeld, 'held group goes', 'held groups go')} on`)
   if ([...missing].some(isMisencoded)) unchecked.add(`an id that ${MISENCODED}`)
+
   return {
     ...counts,
     hidden,
@@ -327,22 +336,27 @@ async function actOnRows(
   const change = async (row: RowSummary): Promise<RowChange> =>
     action === 'redrive' ? redriveDeadRow(system, row, entry) : discardRow(system, row, entry, await retention())
   const checkOrder = createOrderCheck(system, [])
+
   const doRow = async (row: RowSummary): Promise<void> => {
     if (signal?.aborted) return
     const { item, isShared } = await identifyDeadRow({ system, select, unchecked }, row)
     if (!isSelected(select, item)) return report([item], { outcome: 'left' })
     if (action === 'discard' && isShared) return report([item], SHARED)
+
     const warning =
       action === 'redrive' && omitUndefined({ overtaken: await checkOrder(item), queuedBehind: await checkWaits(item) })
     const doubt = omitUndefined({ note: await calls?.ofRow(item) })
+
     await pace()
     if (signal?.aborted) return
     if (dryRun) return report([item], { outcome: 'planned', ...warning, ...doubt })
     report([item], (await change(row)) === 'written' ? { outcome: 'done', ...warning, ...doubt } : CHANGED)
   }
+
   const doGroup = async (rows: readonly RowSummary[]): Promise<void> => {
     for (const row of rows) await doRow(row)
   }
+
   await eachDeadRow(
     system,
     (rows) => forEachConcurrently(Map.groupBy(rows, ({ pk }) => pk).values(), CONCURRENT_GROUPS, doGroup),

@@ -58,6 +58,7 @@ export function createStopPlanner(system: CheckedSystem, recipients: Recipients)
       .owedBy.filter(({ state }) => state === 'not started')
       .map(({ name, ledgerTable }) => ({ name, ledger: ledgerNamed(system, ledgerTable) }))
     if (row === undefined) uncertainties.push(...uncertaintiesWithoutRow(recipients, event, known))
+
     // `forget` may have erased the record of which queues the event was sent to, while its message is still queued. So
     // assume that any consumer could receive it.
     const isInDoubt = uncertainties.length > 0 || event.forgotten || row?.summary.forgotten !== undefined
@@ -80,6 +81,7 @@ export function createStopPlanner(system: CheckedSystem, recipients: Recipients)
       ...emptyLedgerEntry(ledger, { id, name }),
       ...omitUndefined({ event: names }),
     })
+
     // Keep a handler in the plan even if it has a finished ledger row with this event id. Ids in the legacy format can
     // be reused, so the row may belong to an earlier event. The command then reports that it could not stop this event.
     const notStarted = owed.filter((one) => !open.some((other) => handlerKey(other) === handlerKey(one)))

@@ -73,12 +73,14 @@ function firstUncertainRun(row: LedgerRow): UncertainRun | 'unknown' | undefined
     const how = howOf(textOf(error))
     return how === undefined ? [] : [{ how, at: error.at, mayBeOlder }]
   })
+
   const [first] = errors
   // With pages, `since` is when the first page ended, and says nothing about the failed one.
   const begun = paged === undefined ? since : (first?.at ?? changed)
   // The time of a crash is not stored, so take the earliest that is possible.
   const last = isCrashReason(failure) ? fromReason(failure, begun, false) : fromReason(failure, changed, mayBeOlder)
   if (first === undefined) return last
+
   // A crash stores no error, and a later failure overwrites its reason. It is then visible only as a run that no error
   // accounts for, and `retryLater` leaves the same trace. Runs of earlier rounds can be counted only if their errors
   // are all there.
@@ -95,6 +97,7 @@ function firstServerError({ reason }: DeadItem, rows: readonly LedgerRow[]): Unc
     const how = serverFaultOf(reason)
     return how && { how }
   }
+
   const runs = rows.flatMap((row) =>
     (row.errors ?? []).flatMap((error) => {
       const how = serverFaultOf(textOf(error))
@@ -130,13 +133,16 @@ export function createCallCheck(
   const found = new Map<string, UncertainRun[]>()
   /** `listedAs` is the key in `found`, which is `worker` for all handlers of workers. */
   const old: (FirstRun & { readonly listedAs: string })[] = []
+
   /** These reads only add warnings, so their failure must not fail the redrive. */
   const skip = (error: unknown): undefined => void unchecked.add(whyUnread(error))
   const ago = (at: number, mayBeOlder = false): string =>
     `${mayBeOlder ? 'at least ' : ''}${formatDuration(system.clock.now() - at)} ago`
+
   const judge = (item: DeadItem, read: readonly (LedgerRow | undefined)[]): string | undefined => {
     const rows = read.filter((row) => row !== undefined)
     old.push(...findOldRuns(item, rows, system.clock.now()).map((run) => ({ ...run, listedAs: item.handler })))
+
     const unfinished = rows.filter((row) => !isDone(row))
     const all = unfinished.flatMap((row) => firstUncertainRun(row) ?? [])
     const unanswered =
@@ -147,12 +153,14 @@ export function createCallCheck(
       unchecked.add(`whether the first attempts of ${item.handler} timed out: the ledger keeps only the last errors`)
     const run = unanswered ?? firstServerError(item, unfinished)
     if (run === undefined) return undefined
+
     const runs = found.get(item.handler) ?? []
     runs.push(run)
     onUncertain?.(item)
     found.set(item.handler, runs)
     return `An attempt ${run.how}${run.at === undefined ? '' : ` ${ago(run.at, run.mayBeOlder)}`}, so its call may have succeeded`
   }
+
   const step = dryRun
     ? 'Before you redrive, check with the called service which calls took effect, and whether it still keeps their idempotency keys.'
     : 'Check with the called service which calls took effect twice.'
@@ -161,6 +169,7 @@ export function createCallCheck(
     [...Map.groupBy(runs, ({ handler }) => handler)].map(([handler, own]) =>
       describeOldRuns(handler, own, system.clock.now()),
     )
+
   const warning = ([handler, runs]: readonly [string, readonly UncertainRun[]]): string => {
     const hows = [...new Set(runs.map(({ how }) => how))].join(', or ')
     const { at } = earliest(runs) ?? {}
@@ -172,6 +181,7 @@ export function createCallCheck(
     const marked = `In ${handler}, ${pluralize(runs.length, 'event has', 'events have')} an attempt that ${hows}.${when} Its call may have succeeded, and a redrive repeats it. ${advice}`
     return [marked, ...describeAges(old.filter(({ listedAs }) => listedAs === handler))].join(' ')
   }
+
   return {
     ofLetters: async (targets) => {
       const rows = new Map<LetterTarget, LedgerRow | undefined>()
@@ -181,6 +191,7 @@ export function createCallCheck(
         const read = letters[0] && (await readRows(letters[0].ledger, letters).catch(skip))
         for (const [n, target] of some.entries()) rows.set(target, read?.[n])
       }
+
       return targets.map((target) =>
         judge(target.letter.item, target.copy?.ledgerEntries.map(({ row }) => row) ?? [rows.get(target)]),
       )

@@ -15,12 +15,14 @@ export function filterWarnings(consumer: WiredConsumer, { all }: Relays, options
   const routedTypes = routes.flatMap(({ type = [''] }) => type)
   const handledTypes = (options.handlers ?? []).flatMap((name) => typesOfHandler(consumer, name) ?? routedTypes)
   const types = [options.type ?? handledTypes].flat()
+
   const isIndirect = (source: string, type: string): boolean => {
     const destinations = matchingRoutes({ source, type }, routes).flatMap(({ to }) => to)
     const isDirect = destinations.some((destination) => isQueueOf(consumer, destination))
     return !isDirect && destinations.some(({ queueUrl, forwardsTo }) => (queueUrl ?? forwardsTo) === undefined)
   }
   if (!valuesOf(options.source).some((source) => types.some((type) => isIndirect(source, type)))) return []
+
   return [
     `${consumer.name} seems to get these events through a bus or topic. A replay sends straight to its queue, and bypasses all rules and subscription filters. If there is a filter, name the events that it would pass: replay <id>...${options.missing ? ' Those that it has dropped always look missing.' : ''}`,
   ]

@@ -21,11 +21,13 @@ export async function checkNoHeldGroups(
 ): Promise<void> {
   const { handlers = [], source, signal } = options
   if (source === undefined && groups.length === 0) return
+
   const isSelected = (event: EventNames): boolean =>
     groups.length === 0
       ? anyOf(source, (name) => name === event.source)
       : groups.some((one) => one.source === event.source && one.group === event.group)
   const range = { list: 'dead', group: groups.length === 1 ? groups[0] : undefined, signal } as const
+
   for (const handler of handlers) {
     for await (const { row, event, state } of openEntries(
       ledgerNamed(system, ledgerTable),

@@ -71,10 +71,12 @@ export function chooseUndiscarded(
   // denied, the replay continues with this warning.
   const denied = `which events were discarded, so none is left out: that needs dynamodb:BatchGetItem on table ${ledgerTable}`
   let isDenied = false
+
   return async (row) => {
     const rows = isDenied ? undefined : await ifAllowed(readHandlers(ledger, names, row), denied, unchecked)
     isDenied ||= rows === undefined
     if (rows === undefined) return { subscribers: names.map((name) => ({ name, state: 'unknown' })), discarded: [] }
+
     const discarded = withDiscarded ? [] : rows.filter(staysDiscarded)
     const subscribers = rows.filter((one) => !discarded.includes(one)).map(subscriberOf)
     return {

@@ -46,6 +46,7 @@ export function chooseNamed(
       const because = subscribed.length === 0 ? 'other-type' : 'not-selected'
       return { subscribers: [], discarded: [], passedOver: handlers.map((name) => ({ name, because })) }
     }
+
     const rows = await readHandlers(consumer.ledger, subscribed, event)
     const missing = (await chooseMissing?.(event))?.subscribers.map(({ name }) => name)
     const namedRound = roundFrom(eventIn(event.body)?.life, NAMED_ROUND)
@@ -58,16 +59,19 @@ export function chooseNamed(
       if (state === 'discarded') return withDiscarded ? undefined : state
       if (isGivenUp(row) || placeInHold(row) !== undefined) return 'dead'
       if (missing !== undefined) return isDone(own) ? 'finished' : 'too-old'
+
       const hasStarted = hasReached(own, again ? round : namedRound)
       if (!isActive(own)) return hasStarted ? 'replayed' : undefined
       // The queued message of an unfinished event would finish it, and ours would run it again. Within one round ours
       // is only a duplicate, which helps if the other one was purged.
       return hasStarted && state !== 'retrying' ? undefined : 'retrying'
     }
+
     const decided = rows.map((one) => ({ ...one, because: whyNot(one) }))
     const chosen = decided.filter(({ because }) => because === undefined)
     for (const one of chosen)
       notice?.({ ...one, event, wasReplayed: isDone(one.own) && hasReached(one.own, namedRound) })
+
     // A discard can raise the row's round, in order to stop messages that are still queued.
     const roundOf = ({ own }: HandlerRow): number =>
       Math.max((again && round) || NAMED_ROUND, own && stateOf(own) === 'discarded' ? own.round + 1 : 0)

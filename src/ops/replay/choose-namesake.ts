@@ -20,6 +20,7 @@ export function chooseNamesake(
 ): WiredConsumer {
   const all = [named, ...(named.namesakes ?? [])]
   if (all.length === 1) return named
+
   const typesOf = (name: string): readonly (string | undefined)[] => {
     const taken = types.length > 0 ? types : all.flatMap((one) => typesOfHandler(one, name) ?? [])
     return isChosen && runsHandler(named, name) ? [undefined] : [undefined, ...taken]
@@ -27,10 +28,12 @@ export function chooseNamesake(
   const wanted = handlers
     .flatMap((name) => typesOf(name).map((type) => ({ name, type })))
     .filter(({ name, type }) => all.some((one) => runsHandler(one, name, type)))
+
   const chosen =
     all.find((one) => wanted.every(({ name, type }) => runsHandler(one, name, type))) ??
     [named].find((one) => wanted.every(({ name }) => runsHandler(one, name)))
   if (chosen === undefined) throw spreadError(all, handlers)
+
   const manifests = chosen.manifests && [...new Set(all.flatMap((one) => one.manifests ?? []))]
   manifests?.sort((one, other) => other.lastSeen - one.lastSeen)
   return {

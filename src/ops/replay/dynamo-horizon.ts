@@ -40,8 +40,10 @@ export async function readHorizon(
   const keepSeconds = (await ifAllowed(readKeepSeconds(system), 'keep', new Set())) ?? KEEP_RELAYED_SECONDS
   const keepMs = keepSeconds * 1000
   const at = clock.now() - keepMs
+
   if (from >= at) return { at, keepMs, hidesEvents: false }
   if (knownSince(consumer) < at) return { at, keepMs, hidesEvents: true }
+
   // The consumer's first recorded run is recent, which suggests that there are no expired events for it. But it may
   // have been deployed earlier and failed to start. So also check when the outbox table was created.
   const described = await ifAllowed(dynamo.send(new DescribeTableCommand({ TableName })), 'its age', new Set())

@@ -17,9 +17,11 @@ export function watchLedgerAge(consumer: WiredConsumer): {
   const since = knownSince(consumer)
   let reading: Promise<number | undefined> | undefined
   let older: { readonly events: number; readonly createdAt: number } | undefined
+
   return {
     notice: async (deliveredAt) => {
       if (deliveredAt >= since) return
+
       reading ??= readCreationTime(consumer)
       const createdAt = await reading
       // A restored table is new too, but it has manifests from before its creation.

@@ -73,6 +73,7 @@ export async function beginReplay(
   }
   const condition = `attribute_not_exists(#round) OR #expires <= :now${again ? ' OR attribute_exists(#ended)' : ''}`
   const remove = ['afterPk', 'afterSk', 'position', ...(ended === undefined ? ['ended'] : [])]
+
   const found = await update(system, name, {
     set,
     remove,
@@ -94,6 +95,7 @@ export async function findFormerReplay(
   const { Item = {} } = await dynamo.send(
     new GetItemCommand({ TableName: outboxTable, Key: itemKey({ pk: REPLAY_PK, sk: name }) }),
   )
+
   const { life, expires } = Item
   return life !== undefined && Number(expires?.N) * 1000 > clock.now()
     ? recordOf(name, { ...Item, round: life })
@@ -133,6 +135,7 @@ export type ListedReplay = Omit<ReplayRecord, 'position'> & {
  */
 export async function listReplays({ dynamo, outboxTable, clock }: CheckedSystem): Promise<readonly ListedReplay[]> {
   if (outboxTable === undefined) return []
+
   const query = { KeyConditionExpression: 'pk = :pk', ExpressionAttributeValues: { ':pk': { S: REPLAY_PK } } }
   const replays: ListedReplay[] = []
   let from: Attributes | undefined
@@ -141,6 +144,7 @@ export async function listReplays({ dynamo, outboxTable, clock }: CheckedSystem)
     for (const { sk, round, ended, expires, by, changed, command, named } of page.Items ?? []) {
       const began = numberOf(round)
       if (began === undefined || (numberOf(expires) ?? 0) * 1000 <= clock.now()) continue
+
       const more = omitUndefined({
         ended: numberOf(ended),
         changed: numberOf(changed),
@@ -151,6 +155,7 @@ export async function listReplays({ dynamo, outboxTable, clock }: CheckedSystem)
     }
     from = page.LastEvaluatedKey
   } while (from !== undefined)
+
   return replays
 }
 

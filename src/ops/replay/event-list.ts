@@ -11,11 +11,13 @@ export const MAX_EVENTS = 1000
  */
 export function readEventList(events: readonly EventRef[]): readonly EventRef[] {
   if (!Array.isArray(events)) throw invalidSetting('events', 'must be a list such as [{ id }] or [{ source, key }]')
+
   const refs = events.flatMap((ref: EventRef): readonly EventRef[] => {
     checkRef('events', ref)
     return 'id' in ref && isText(ref.id) ? splitIds(ref.id).map((id) => ({ id })) : [ref]
   })
   const distinct = [...new Map(refs.map((ref) => [textOfRef(ref), ref])).values()]
+
   if (distinct.length === 0) throw invalidSetting('events', 'must name at least one event')
   if (distinct.length > MAX_EVENTS)
     throw invalidSetting('events', 'must name at most 1,000 events. Split the list, and keep each group in one part')

@@ -26,11 +26,13 @@ export async function findConsumer(
   // ledgers.
   const consumers = system.consumers.filter(({ ledgerTable }) => ledgerTable === (named[0]?.ledgerTable ?? ledgerTable))
   const deployed = await readDeployedConsumers({ ...system, consumers, ledgerTables: [] }, unchecked)
+
   const fitting = deployed.consumers.filter((one) => one.name === (named[0]?.name ?? one.name))
   const { consumers: same } = matchConsumer(fitting, { name: named[0]?.name ?? name })
   const [first] = same
   const isApart = ({ queueUrl }: ConsumerResources): boolean =>
     first !== undefined && ![first, ...(first.namesakes ?? [])].some((one) => one.queueUrl === queueUrl)
+
   // During a move, two namesakes have the handler. Only the listed name says which of them is the old one.
   const types = valuesOf(type)
   const isTaker = (one: WiredConsumer): boolean =>
@@ -41,6 +43,7 @@ export async function findConsumer(
     throw invalidSetting('consumer', `must name one consumer, but several are called ${name}${choice}`)
   }
   if (first !== undefined) return chooseNamesake(first, handlers, types, into !== undefined && named.length === 1)
+
   const hint =
     (into === undefined && didYouMean(handler, deployed.consumers.flatMap(handlersOf))) ||
     didYouMean(

@@ -46,6 +46,7 @@ export async function chooseMissing(
       'INVALID_USE',
       `The ledger table ${consumer.ledgerTable} is empty, so it does not show which handlers have finished. Replay without --missing to run all of them. Finished events then run again. A handler that is not idempotent, such as one that charges a card, applies its change twice. If the consumer had another ledger before, deploy it with that one instead.`,
     )
+
   const handlers = [...new Set(options.handlers)]
   const types = new Map(handlers.map((name) => [name, typesOfHandler(consumer, name)]))
   if (consumer.lastRun === undefined) {
@@ -54,19 +55,23 @@ export async function chooseMissing(
       : 'whether a handler'
     unchecked.add(`${aboutTypes} was renamed: ${WHY_UNKNOWN}`)
   }
+
   const formers = handlers.flatMap((name) => formerNames(consumer, name))
   const watch = collectLossWarnings(consumer, await readHorizon(system, consumer, options), unchecked)
   const ledgerAge = watchLedgerAge(consumer)
+
   const choose: ChooseHandlers = async (row) => {
     const { id, type } = identityOf(row)
     const subscribers = handlers.filter(
       (name) => options.type !== undefined || (types.get(name)?.includes(type) ?? true),
     )
     if (subscribers.length === 0) return { subscribers: [], discarded: [], because: 'other-type' }
+
     const read = await readHandlers(consumer.ledger, [...subscribers, ...formers.map(({ former }) => former)], row)
     const rows = read.slice(0, subscribers.length)
     const at = row.first
     const choice = decideMissing(rows, isForgotten(at))
+
     const handledBy = formers.filter(
       ({ name }, n) =>
         choice.subscribers.some((one) => one.name === name) && wasHandled(read[subscribers.length + n]?.own),
@@ -76,10 +81,12 @@ export async function chooseMissing(
     if (choice.subscribers.length > 0) await ledgerAge.notice(at)
     return choice
   }
+
   const doubts = (): LossWarnings => {
     const { warnings, mayBeLost } = watch.doubts()
     return { warnings: [...ledgerAge.warnings(), ...warnings], mayBeLost }
   }
+
   return { choose, doubts }
 }
 
@@ -91,6 +98,7 @@ function decideMissing(handlers: readonly HandlerRow[], isOld: boolean): Handler
     if (isGivenUp(row) || placeInHold(row) !== undefined) return 'dead'
     return own === undefined && isOld ? 'too-old' : 'missing'
   })
+
   const { missing = [], discarded = [] } = groups
   const because =
     missing.length > 0 ? undefined : (['too-old', 'dead', 'discarded'] as const).find((why) => groups[why])

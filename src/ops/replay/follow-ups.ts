@@ -39,6 +39,7 @@ export function withEventsAdvice(
   return [...Map.groupBy(planned, ({ name }) => name)].flatMap(([handler, events]) => {
     const silent = events.filter(({ own }) => followUpStateOf(own) === 'none')
     if (silent.length === 0 || !declaresEmits(consumer, handler)) return []
+
     const alone = writers.some(({ name }) => name !== handler) ? ' for this handler' : ''
     const cure = alone || silent.length < events.length ? `replay such events${alone} separately, with` : 'add'
     return `${handler} wrote no follow-up event for ${exampleEventsText(silent)}. If it lacks \`eventsAgain\`, a replay writes none either, unless you ${cure} ${DECIDE_NOW}`

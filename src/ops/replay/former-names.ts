@@ -18,6 +18,7 @@ export function formerNames(consumer: WiredConsumer, name: string): readonly For
   const { manifests = [], namesakes = [] } = consumer
   const present = handlersOf(consumer)
   if (!present.includes(name)) return []
+
   const types = typesOfHandler(consumer, name)
   const beside = new Set([
     ...present,
@@ -30,6 +31,7 @@ export function formerNames(consumer: WiredConsumer, name: string): readonly For
     const sharesType = typesIn(last, former)?.some((type) => types?.includes(type) ?? true) ?? true
     return sharesType ? [{ name, former, until: ranUntil(last) }] : []
   })
+
   // Handlers of several types can share a name. If only one of them was renamed, that name still exists.
   const remaining = (types ?? []).flatMap((type) => {
     const { handlers } = historyOf({ manifests }).ofType(type)
@@ -38,6 +40,7 @@ export function formerNames(consumer: WiredConsumer, name: string): readonly For
     return handlers.filter((one) => hasLeftType(one.name) && !one.beside.has(name))
   })
   const lastRuns = new Map(remaining.sort((a, b) => a.until - b.until).map((one) => [one.name, one.until]))
+
   return [...removed, ...Array.from(lastRuns, ([former, until]) => ({ name, former, until }))]
 }
 

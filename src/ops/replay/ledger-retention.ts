@@ -33,6 +33,7 @@ export async function readLedgerRetention(consumer: WiredConsumer): Promise<MayH
   const { manifests = [], lastRun, ledger } = consumer
   const ofRows = await sampleRetention(ledger.client, ledger.tableName)
   if (lastRun === undefined && ofRows === undefined) return undefined
+
   const since = knownSince(consumer)
   return (at) => {
     const beforeManifests = at < since && ofRows !== undefined ? [ofRows] : []

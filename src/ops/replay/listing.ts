@@ -27,6 +27,7 @@ export function createListing({ events: named, dryRun, handlers: all = [] }: Rep
   const notSent = (row: Row, handlers: readonly string[], because: NotSent): void => {
     if (named) events.push({ ...identify(row), handlers, outcome: isLeftOut(because) ? 'left' : 'skipped', because })
   }
+
   return {
     sent: (row, handlers, noFollowUp) => {
       if (dryRun && noFollowUp && marked.length < MAX_EVENTS)

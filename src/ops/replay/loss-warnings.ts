@@ -56,17 +56,20 @@ export function collectLossWarnings(
       unchecked.add(
         `whether events before ${formatTime(since)} were handled under another name: no handlers are known for that time`,
       )
+
     if (event.redriven.length === 0) return
     redriven.events += 1
     redriven.example = event.id
     redriven.isLate ||= event.redriven.some((row) => (redrivenAt(row) ?? 0) + REDRIVEN_LATE_MS < clock.now())
   }
+
   const doubts = (): LossWarnings => {
     const waited = oldest === undefined ? 0 : waitOf(consumer, oldest)
     // Detect a long consumer outage that may have lost events. When a message expires in SQS, its outbox row has
     // expired too, so nothing records the loss. The only sign is that the oldest event that still has an outbox row
     // waited a long time for the consumer.
     const wasBehind = horizon.hidesEvents && waited > (clock.now() - horizon.at) / 2
+
     const warnings = [
       ...Array.from(repeated, ([former, events]) => `${former} has already handled ${events} of these events.`),
       declined > 0 &&
@@ -78,6 +81,7 @@ export function collectLossWarnings(
     ]
     return { warnings: warnings.filter((text) => text !== false), mayBeLost: wasBehind || redriven.isLate }
   }
+
   return { notice, doubts }
 }
 
@@ -91,6 +95,7 @@ function waitOf({ manifests = [], ledger }: WiredConsumer, { type, at, rows }: S
   // `version`, which rows created by a redrive or replay lack.
   if (stored.length > 0)
     return Math.min(...stored.map((row) => (row.round === 0 && row.version ? (row.since ?? row.changed) - at : 0)))
+
   const wasOwed = manifests.some(
     (one) => one.firstSeen <= at && rows.some(({ name }) => typesIn(one, name)?.includes(type)),
   )

@@ -26,12 +26,14 @@ export function watchRetention(isNamed: boolean): {
       const keepMs = expiresAt - sent.at
       // Workers ignore `keepRelayed`. Their rows have the default retention, and no destinations.
       if (sent.to.length === 0 && keepMs === KEEP_RELAYED_SECONDS * 1000) return
+
       const name = `${region} ${keepMs}`
       const { from = sent.at, until = sent.at } = periods.get(name) ?? {}
       periods.set(name, { region, keepMs, from: Math.min(from, sent.at), until: Math.max(until, sent.at) })
     },
     warning: async (readRelays, now) => {
       if (periods.size === 0) return undefined
+
       const { all: relays } = await readRelays()
       const seen = [...periods.values()]
       const current = relays.flatMap(({ region, keepSeconds }): Period[] =>
@@ -39,6 +41,7 @@ export function watchRetention(isNamed: boolean): {
       )
       const lowered = [...seen, ...current].filter((later) => seen.some((old) => hasOutlived(old, later, now)))
       if (lowered.length === 0) return undefined
+
       const keepMs = Math.min(...lowered.map((one) => one.keepMs))
       return `keepRelayed was lowered to ${formatDuration(keepMs)}, and this replay includes older events. Newer rows may be gone, so a handler can end with an old state. To leave the older events out, ${isNamed ? 'name only events' : 'set --from'} later than ${formatTime(now - keepMs)}.`
     },

@@ -39,12 +39,14 @@ export async function namedWarnings(
   const { missing, again } = options
   const since = system.clock.now() - QUEUED_MS
   const warnings: (string | false)[] = []
+
   for (const [handler, events] of Map.groupBy(planned, ({ name }) => name)) {
     // With `again`, an event of an earlier list runs once more, and then in its place.
     const recent = again ? [] : others.filter(({ round, named }) => round > since && named?.handlers.includes(handler))
     const sentBefore = new Set(recent.flatMap(({ named }) => named?.marks ?? []))
     const unseen = missing ? [] : events.filter(({ own, first }) => own === undefined && first > since)
     const replayed = again ? events.filter(({ wasReplayed }) => wasReplayed) : []
+
     warnings.push(
       unseen.length > 0 &&
         `${handler} has not started ${exampleEventsText(unseen)}. If the first delivery is still queued, the handler runs twice. Take such events off the list, and replay them separately with --missing.`,
@@ -54,6 +56,7 @@ export async function namedWarnings(
       ...(await orderWarnings(system, consumer, events, sentBefore)),
     )
   }
+
   return warnings.filter((text) => text !== false)
 }
 
@@ -75,6 +78,7 @@ async function orderWarnings(
     const fresh = group.filter(({ key }) => !sentBefore.has(rowKeyHash(key)))
     return (fresh.length > 0 ? fresh : group).map(itemOf)
   })
+
   const ownLedger = { ...system, consumers: [consumer], ledgerTables: [] }
   const check = createOrderCheck(ownLedger, groups.flat(), undefined, typesOfHandler(consumer, handler))
   const late = { yes: [] as string[], unknown: [] as string[] }
@@ -82,6 +86,7 @@ async function orderWarnings(
     const overtaken = first && (await check(first))
     if (first && overtaken) late[overtaken].push(groupText(first))
   })
+
   return (['yes', 'unknown'] as const)
     .filter((kind) => late[kind].length > 0)
     .map(

@@ -10,10 +10,12 @@ import type { Relays } from './read-relays.ts'
  */
 export function wasSentElsewhere(row: DeliveredRow, { region, all }: Relays, { queueUrls }: WiredConsumer): boolean {
   if (region === undefined) return false
+
   const sentTo = row.sent?.to ?? []
   // The relay hashes a URL without a Region, such as a local one, with the row's. With several relays, that is ambiguous.
   const queueRegion = all.length > 1 ? region : (row.region ?? region)
   if (queueUrls.some((url) => sentTo.includes(queueHash(url, queueRegion)))) return false
+
   const senders = all.filter(({ routes = [] }) =>
     routes.some(({ to }) => to.some((one) => sentTo.includes(destinationHash(one, row.region)))),
   )

@@ -31,6 +31,7 @@ export async function readHandlers(
         names.map((name) => ({ id, name })),
       )
     ).filter((one) => one !== undefined)
+
   const event = eventIn(row.body)
   const found = await read(identityOf(row).id)
   // If an event from another source already uses the same id, the ledger stores this event under an id that includes
@@ -38,6 +39,7 @@ export async function readHandlers(
   const own = found.filter((one) => event === undefined || (one.event ?? event).source === event.source)
   const rows =
     event === undefined || own.length === found.length ? own : [...own, ...(await read(sourceQualifiedId(event)))]
+
   const rowOf = (name: string): LedgerRow | undefined => rows.find((one) => one.name === name)
   return handlers.map((name) => ({ name, own: rowOf(name), row: rowOf(name) ?? rowOf(consumerWideName(name)) }))
 }

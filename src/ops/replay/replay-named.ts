@@ -38,6 +38,7 @@ export async function replayNamed(
   const { consumer, unchecked } = target
   const { handlers = [], missing, again, dryRun, signal, by, reason } = options
   const entry = dryRun ? undefined : historyEntry('replay', { by, reason, at: system.clock.now() })
+
   const refs = readEventList(options.events ?? [])
   const places = await findRows(system, refs, { ...options, unchecked }, consumer && { consumer, handlers })
   if (signal?.aborted) return { replayed: 0, left: 0, whole: false }
@@ -62,6 +63,7 @@ export async function replayNamed(
     consumer && chooseNamed(consumer, options, { round: interrupted?.round, chooseMissing: repair?.choose, notice })
   const planning = dryRun ? options : { ...options, dryRun: true, onSent: () => {} }
   const plan = await sendAll(system, planning, { ...target, choose, walk })
+
   const others = records.filter((one) => one.name !== name)
   const doubts = repair?.doubts()
   const warnings = [
@@ -70,11 +72,13 @@ export async function replayNamed(
     ...(doubts?.warnings ?? []),
     ...(consumer && plan.whole ? await namedWarnings(system, consumer, options, { planned, others }) : []),
   ]
+
   const finish = (summary: ReplaySummary): ReplaySummary => ({
     ...withAbsent(summary, refs, places, handlers),
     ...omitUndefined({ warnings: undefinedIfEmpty(warnings) }),
     ...(doubts?.mayBeLost && { mayBeLost: true }),
   })
+
   if (entry === undefined) return finish(plan)
   for (const warning of warnings) options.onWarning?.(warning)
   if (consumer && !missing && !signal?.aborted) options.onCounted?.(plan.repeated ?? 0)
@@ -88,12 +92,14 @@ export async function replayNamed(
     { name, entry, again: true, command: commandOf(options), named: { handlers, marks } },
     { round: Math.max(system.clock.now(), least) },
   )
+
   const chooseNow: ChooseHandlers | undefined =
     consumer && chooseNamed(consumer, options, { round: record.round, chooseMissing: (await startRepair())?.choose })
   // The name is part of the SQS deduplication id. It must be new, or SQS would drop a resend just after a purge.
   const thisRun = { ...record, name: `${name} ${system.clock.id()}` }
   const summary = await sendAll(system, options, { ...target, choose: chooseNow, walk, record: thisRun })
   if (summary.whole) await endReplay(system, record)
+
   const result = finish({ ...summary, round: record.round })
   const isPartial = result.whole && result.replayed > 0 && result.events?.some(({ outcome }) => outcome === 'left')
   return again && isPartial ? { ...result, warnings: [ONLY_THE_REST, ...warnings] } : result
@@ -119,6 +125,7 @@ function withAbsent(
     leftBecause[because] = (leftBecause[because] ?? 0) + 1
     return [{ ...('id' in ref ? { id: ref.id } : namesOf(ref)), handlers, outcome: 'left', because }]
   })
+
   const left = summary.left + absent.length
   return { ...summary, left, ...(left > 0 && { leftBecause }), events: [...(summary.events ?? []), ...absent] }
 }

@@ -149,6 +149,7 @@ export function checkpointKey(options: ReplayOptions): string {
     const switches = [withEvents, withDiscarded, options.again, options.missing].map(Boolean)
     return sha256(JSON.stringify([names, stored(type), handlers.toSorted(), consumer ?? '', switches]))
   }
+
   const isPlain = group === undefined && !withEvents && !withDiscarded
   const more = isPlain ? [] : [stored(group), withEvents === true, ...(withDiscarded ? ['discarded'] : [])]
   return sha256(
@@ -185,6 +186,7 @@ export function checkReplay({ outboxTable }: CheckedSystem, options: ReplayOptio
   checkOptions('replay', options, OPTIONS)
   checkBooleans(options, ['missing', 'withEvents', 'withDiscarded', 'dryRun', 'again'])
   if (outboxTable === undefined) throw invalidSetting('outboxTable', 'must be set: a replay reads events from it')
+
   const { source, type, group, from, to, handle } = options
   if (options.events === undefined)
     checkOneOrMany('source', [source as OneOrMany].flat(), (name) => checkName('source', name, 'source'))
@@ -193,17 +195,20 @@ export function checkReplay({ outboxTable }: CheckedSystem, options: ReplayOptio
   else readEventList(options.events)
   checkOneOrMany('type', type, (name) => checkName('type', name, 'type'))
   checkOneOrMany('group', group, (name) => checkName('group', name))
+
   if (options.withDiscarded && options.missing)
     throw invalidSetting(
       'withDiscarded',
       'cannot be combined with `missing`, which only sends events that are not finished',
     )
   checkRange('perSecond', options.perSecond, PER_SECOND)
+
   for (const [path, time] of Object.entries({ from, to })) {
     if (time !== undefined && !(Number.isSafeInteger(time) && time >= 0))
       throw invalidSetting(path, 'must be a whole number of milliseconds since 1970')
   }
   if (from !== undefined && to !== undefined && from > to) throw invalidSetting('from', 'must not be later than `to`')
+
   if (handle !== undefined) {
     const { handlers, consumer, missing, withEvents } = options
     if (typeof handle === 'function' && [handlers, consumer, missing, withEvents].every((other) => other === undefined))
@@ -213,6 +218,7 @@ export function checkReplay({ outboxTable }: CheckedSystem, options: ReplayOptio
       'must be a function, and cannot be combined with handlers, consumer, missing or withEvents',
     )
   }
+
   const { handlers = [] } = options
   const named =
     Array.isArray(handlers) && handlers.every((name) => typeof name === 'string' && HANDLER_NAME_PATTERN.test(name))

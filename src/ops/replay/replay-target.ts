@@ -25,6 +25,7 @@ export function createCallbackSender({ handle }: ReplayOptions, stop: AbortContr
   return async ({ body }) => {
     const event = eventIn(body)
     if (event === undefined) return false
+
     try {
       await handle?.(event)
       return true
@@ -47,6 +48,7 @@ export function createQueueSender(
   const logger = { info: () => {}, warn: () => {}, error: () => {} }
   const breaker = createBreaker(clock)
   const sender = createSender({ publisher, breaker, clock, budget, logger, telemetry: silentTelemetry })
+
   return async (row, handlers, round = record.round) => {
     // The message's `round` tells a replay from a duplicate: a handler runs an event once per round, and the original
     // delivery has round 0. `replay --missing` sends round 0 again, so a handler that has finished the event in the
@@ -57,6 +59,7 @@ export function createQueueSender(
       deduplicationId: sha256(`${record.name} ${round} ${keyText(row)}`),
       rerun,
     }
+
     const outcome = await sender.send(message, Number.POSITIVE_INFINITY)
     if (outcome.status === 'accepted' || outcome.status === 'refused') return outcome.status === 'accepted'
     throw new OutboxError(

@@ -78,27 +78,33 @@ async function runReplay(
 ): Promise<ReplaySummary> {
   const checked = checkSystem('replay', system)
   checkReplay(checked, options)
+
   const { handlers = [], handle, missing, onWarning } = options
   const unchecked: SkippedChecks = new Set()
   const consumer = handle ? undefined : await findConsumer(checked, options, unchecked)
+
   const warnings = consumer ? [...new Set(handlers)].flatMap((name) => checkReceiver([consumer], name, unchecked)) : []
   if (consumer) warnings.push(...leftToNamesakes(consumer, handlers, valuesOf(options.type)))
   if (consumer && missing) warnings.push(...renameWarnings(consumer, options))
   const relays = consumer && (await readRelays(checked))
   if (consumer && relays) warnings.push(...filterWarnings(consumer, relays, options))
   for (const warning of warnings) onWarning?.(warning)
+
   if (options.events !== undefined) {
     const named = await replayNamed(checked, options, { consumer, relays, unchecked, observer })
     return { ...named, ...omitUndefined({ warnings: undefinedIfEmpty([...warnings, ...(named.warnings ?? [])]) }) }
   }
+
   if (consumer) await observer?.onStart(consumer)
   if (!(await mayRead(checked, options)))
     return { replayed: 0, left: 0, whole: false, ...omitUndefined({ warnings: undefinedIfEmpty(warnings) }) }
   if (consumer && !missing) await checkNoHeldGroups(checked, consumer, options)
+
   const repair = consumer && missing ? await chooseMissing(checked, consumer, options, unchecked) : undefined
   const choose = repair?.choose ?? (consumer && chooseUndiscarded(checked, consumer, options, unchecked))
   const sending = { consumer, relays, choose, unchecked, observer }
   const summary = await (options.dryRun ? sendAll : sendRecorded)(checked, options, sending)
+
   const doubts = repair?.doubts()
   warnings.push(...(summary.warnings ?? []), ...(doubts?.warnings ?? []))
   return {
@@ -121,6 +127,7 @@ async function sendRecorded(
   const record = await beginReplay(system, { name, entry, again, command: commandOf(options) }, former)
   const { round, ended } = record
   if (ended !== undefined) return { round, replayed: 0, left: 0, whole: true, ended }
+
   const start = record.position
   if (countsFirst(options)) {
     const dry = { ...options, dryRun: true, onSent: () => {} }
@@ -128,6 +135,7 @@ async function sendRecorded(
     for (const warning of warnings) options.onWarning?.(warning)
     if (!options.signal?.aborted) options.onCounted?.(repeated)
   }
+
   const summary = await sendAll(system, options, { ...sending, record, start })
   if (summary.whole) await endReplay(system, record)
   return { ...summary, round }

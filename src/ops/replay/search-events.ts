@@ -75,6 +75,7 @@ export async function searchEvents(system: CheckedSystem, request: SearchRequest
   await noteExpiredEvents(system, request, unchecked)
   const recipients = await readRecipients(system)
   for (const consumer of deniedAmong(recipients)) unchecked.add(deniedText(consumer))
+
   const reading: Reading = {
     system,
     unchecked,
@@ -84,6 +85,7 @@ export async function searchEvents(system: CheckedSystem, request: SearchRequest
     deniedLedgers: new Set(deniedAmong(recipients).map(({ ledgerTable }) => ledgerTable)),
     undecoded: [],
   }
+
   const matches = watchMatches(request)
   const filterGaps = watchFilterGaps(request)
   const pool = createPool(CONCURRENCY)
@@ -95,6 +97,7 @@ export async function searchEvents(system: CheckedSystem, request: SearchRequest
     filterGaps.notice(item)
     const [row] = isEvent(item) && fitsFilter(item, request) ? foundRow(item) : []
     if (row === undefined || stopped.aborted) return []
+
     matches.notice(item)
     const event = await readEvent(reading, row, createdOf(item))
     bytes += Buffer.byteLength(JSON.stringify(event))
@@ -102,6 +105,7 @@ export async function searchEvents(system: CheckedSystem, request: SearchRequest
     stop.abort()
     return []
   }
+
   const { rows, more } = await scanTable(system, {
     ...omitUndefined({ onProgress }),
     limit,
@@ -125,6 +129,7 @@ export async function searchEvents(system: CheckedSystem, request: SearchRequest
     unchecked.add(
       `the body of ${pluralize(reading.undecoded.length, 'event')}, such as ${shellQuote(example)}: it is damaged, or is not a CloudEvent. See \`show --data\``,
     )
+
   const cutBy = stop.signal.aborted ? 'size' : more ? 'limit' : undefined
   return {
     events: rows.toSorted((one, other) => one.created - other.created || (one.id < other.id ? -1 : 1)),
@@ -166,8 +171,10 @@ async function readEvent(reading: Reading, row: FoundRow, created: number): Prom
   const content = eventIn(row.body)
   const stored = await lookUp(reading, eventIdOf(row), content && eventNamesOf(content), row)
   for (const table of stored.unread) reading.deniedLedgers.add(table)
+
   const state = stateNameInOutbox(summary)
   if (content === undefined && state !== 'forgotten' && state !== 'canceled') reading.undecoded.push(stored.id)
+
   const names: Partial<EventNames> = { ...rowNames(summary), ...stored.names }
   const { source, type = summary.type, key, group, sequence, cause } = names
   const { handlers } = reading.findProgress(stored, stored.unread)
@@ -175,6 +182,7 @@ async function readEvent(reading: Reading, row: FoundRow, created: number): Prom
     reading.unchecked.add(
       `the handlers of workers for the source ${shellQuote(source ?? '')}: no known ledger has some of its events. Name the ledger of each worker with --ledger-table`,
     )
+
   return {
     id: stored.id,
     // The row of an event without a key is stored under the event's id.

@@ -64,6 +64,7 @@ export async function sendAll(
     record &&
     (consumer ? createQueueSender(system, consumer.queueUrl, record, options) : createCallbackSender(options, stop))
   const isForgotten = consumer && !missing ? await readRetentionOrMinimum(consumer) : undefined
+
   const counts = { replayed: 0, left: 0, tooOld: 0, mayRepeatEvents: 0, notTaken: 0, repeated: 0, resumed: 0 }
   const leftBecause: Partial<Record<LeftOut, number>> = {}
   const otherTypes = new Set<string>()
@@ -87,10 +88,12 @@ export async function sendAll(
   }
   const isTaken = (type: string): boolean => options.handlers?.some((name) => mayTake(name, type)) ?? true
   const filterGaps = observer && !isNamed && start === undefined ? watchFilterGaps(options, isTaken) : undefined
+
   const leave = (reason: LeftOut): void => {
     counts.left += 1
     leftBecause[reason] = (leftBecause[reason] ?? 0) + 1
   }
+
   /** A message has one round, so handlers with different rounds need a message each. `handle` has no subscribers. */
   const isAccepted = async (row: DeliveredRow, subscribers: HandlerChoice['subscribers']): Promise<boolean> => {
     for (const round of new Set(subscribers.length === 0 ? [undefined] : subscribers.map((one) => one.round))) {
@@ -99,6 +102,7 @@ export async function sendAll(
     }
     return true
   }
+
   const sendRow = async (row: DeliveredRow, { subscribers }: HandlerChoice): Promise<boolean> => {
     const { id, type } = identityOf(row)
     const running = subscribers.filter(({ name }) => mayTake(name, type))
@@ -108,6 +112,7 @@ export async function sendAll(
 
     await pace()
     if (signal.aborted) return false
+
     const handlers = subscribers.map(({ name }) => name)
     if (!(await isAccepted(row, subscribers))) {
       leave('refused')
@@ -123,6 +128,7 @@ export async function sendAll(
           running.some(({ name, followUps }) => followUps === 'none' && consumer && declaresEmits(consumer, name)),
         )
       }
+
       if (consumer && relays && running.length > 0 && wasSentElsewhere(row, relays, consumer)) sentElsewhere += 1
       if (!missing && (isUnknown || running.some(({ hasFinished }) => hasFinished))) counts.repeated += 1
       if (running.some(({ hasCursor }) => hasCursor)) counts.resumed += 1
@@ -134,14 +140,18 @@ export async function sendAll(
     }
     return true
   }
+
   const visit = async (row: DeliveredRow): Promise<boolean> => {
     if (choose === undefined) return sendRow(row, { subscribers: [], discarded: [] })
+
     const choice = await choose(row)
     if (choice.subscribers.length > 0 && !(await sendRow(row, choice))) return false
+
     for (const name of choice.discarded) discarded[name] = (discarded[name] ?? 0) + 1
     if (choice.because === 'too-old') counts.tooOld += 1
     else if (choice.because === 'other-type') otherTypes.add(identityOf(row).type)
     else if (choice.because !== undefined) leave(choice.because)
+
     const reasons = Map.groupBy(choice.passedOver ?? [], ({ because }) => because)
     for (const [because, handlers] of reasons)
       listing.notSent(
@@ -174,6 +184,7 @@ export async function sendAll(
     sentElsewhere > 0 ? otherRegionWarning(sentElsewhere, isNamed) : undefined,
     await retention.warning(async () => relays ?? readRelays(system), system.clock.now()),
   ]
+
   const details = omitUndefined({
     warnings: undefinedIfEmpty(warnings.filter((text) => text !== undefined)),
     resumed: resumed || undefined,

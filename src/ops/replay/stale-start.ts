@@ -15,9 +15,11 @@ export function createStaleCheck(system: CheckedSystem): (image: RowImage) => Pr
   return async (image) => {
     const now = system.clock.now()
     if ((numberOf(image['expires']) ?? Number.POSITIVE_INFINITY) * 1000 <= now) return true
+
     const wasDead =
       rowState(textOf(image['shard'])) === 'dead' || (numberOf(image['redrives']) ?? 0) > 0 || isDiscarded(image)
     if (!wasDead) return false
+
     keepSeconds ??= readKeepSeconds(system)
     return (numberOf(image['created']) ?? now) + (await keepSeconds) * 1000 <= now
   }

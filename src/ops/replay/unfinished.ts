@@ -28,6 +28,7 @@ export function commandOf(options: ReplayOptions): string {
   const values = { source, type, group, handler: handlers, into: consumer, from: start, to: end, 'per-second': pace }
   const switches = { missing, 'with-events': withEvents, 'with-discarded': withDiscarded, yes: true }
   const names = events === undefined ? [] : argumentsOf(readEventList(events))
+
   const command = commandLine('replay', names, { ...values, again: events && options.again, ...switches })
   return handlers === undefined || names === undefined || command.length > MAX_CHARACTERS ? '' : command
 }

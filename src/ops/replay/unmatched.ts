@@ -26,6 +26,7 @@ export function watchMatches(
     const names = valuesOf(options[field])
     return isWatched(names) ? names.map((name) => ({ field, name })) : []
   })
+
   return {
     notice: (image) => {
       if (unseen.length === 0) return

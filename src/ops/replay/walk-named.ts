@@ -32,6 +32,7 @@ export async function walkNamed(
     const images = await batchRead({ client, tableName, clock }, some.map(itemKey), { ConsistentRead: true })
     return new Map(images.map((image) => [keyText(keyOf(image) ?? { pk: '', sk: '' }), image]))
   }
+
   const rowOf = async (image: RowImage | undefined): Promise<DeliveredRow | SkipReason> => {
     if (image === undefined) return 'expired'
     const row = deliveredRow(image, options)
@@ -42,20 +43,24 @@ export async function walkNamed(
 
   for (const chunk of chunksOf(keys.toSorted(inGroupOrder), ROWS_PER_READ)) {
     if (isStopped()) break
+
     const readAt = clock.now()
     const images = await read(chunk)
+
     const walkGroup = async (group: readonly RowKey[]): Promise<void> => {
       for (const key of group) {
         const isFresh = dryRun || clock.now() - readAt <= FRESH_MS
         const image = (isFresh ? images : await read([key])).get(keyText(key))
         const row = await rowOf(image)
         if (isStopped()) return
+
         if (typeof row === 'string') leave?.(row, image ?? itemKey(key))
         else if (!(await visit(row))) return
         seen += 1
         onProgress?.(seen)
       }
     }
+
     await forEachConcurrently(Map.groupBy(chunk, orderingKeyOf).values(), CONCURRENT_GROUPS, (group) =>
       walkGroup(group).catch((error: unknown) => {
         stop.abort()
@@ -63,6 +68,7 @@ export async function walkNamed(
       }),
     )
   }
+
   return seen === keys.length
 }
 

@@ -89,6 +89,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
   // Also replay events that are added to a group during the replay. The consumer may handle such a new event before the
   // old, replayed ones. Sending it again makes sure that the newest event runs last.
   const follows = !dryRun && !missing && to === undefined
+
   let after = walk.start?.after
   let isPatient = !dryRun && !missing
   let savedAt = clock.now()
@@ -96,12 +97,15 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
   let seen = 0
 
   const isStopped = (): boolean => stop.signal.aborted || signal?.aborted === true
+
   const savePosition = async (): Promise<void> => {
     savedAt = clock.now()
     await save?.({ after, open: [...open.values()] })
   }
+
   const readOne = (key: RowKey): Promise<readonly RowImage[]> =>
     batchRead({ client, tableName, clock }, [itemKey(key)], { ConsistentRead: true })
+
   const readFrom = async (key: RowKey): Promise<Rows> => {
     const readAt = clock.now()
     if (!isOrderedKey(key)) return { images: await readOne(key), readAt, more: false }
@@ -131,6 +135,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
       if (group !== undefined) for (const image of rows.images) onRead?.(image)
       const selected = rows.images.filter((image) => fitsReplay(image, options))
       for (const image of selected) yield [image, rows.readAt]
+
       const last = rows.images.at(-1)
       if (last === undefined || !isOrderedKey(key) || !(rows.more || (follows && selected.length > 0))) return
       rows = await readFrom(nextKey(keyIn(last)))
@@ -145,18 +150,22 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
     // rerunning the old ones could leave outdated data. `replay --missing` never reruns a handled event, so it need not
     // skip any.
     let leading = key.leading === true && !missing
+
     for await (const [image, readAt] of rowsOf(key, scanned)) {
       notice?.(image)
       let row: DeliveredRow | SkipReason = isBlocked ? 'pending' : await currentRow(image, readAt)
       if (leading && typeof row !== 'string' && (await isStale(image))) row = 'expired'
       if (isStopped() || isBehind(image)) return false
+
       if (typeof row === 'string') leave?.(row, image)
       else if (await visit(row)) leading = false
       else return false
+
       // A row that the relay has not sent yet blocks the replay of the rest of its group, to keep the order. `replay
       // --missing` just skips such a row, because the relay will still deliver it.
       isBlocked = row === 'pending' && !missing
       if (isBlocked) continue
+
       if (isOrderedKey(key)) open.set(orderingKeyOf(key), { ...nextKey(keyIn(image)), ...(leading && { leading }) })
       else open.delete(orderingKeyOf(key))
       if (group !== undefined) onProgress?.(++seen)
@@ -169,6 +178,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
     if (isStopped()) return
     open.set(orderingKeyOf(key), key)
     if (scanned !== undefined) after = isOrderedKey(key) ? { pk: key.pk, sk: END_OF_GROUP } : key
+
     try {
       if ((await walkGroup(key, scanned)) || dryRun) open.delete(orderingKeyOf(key))
       else openBytes += Buffer.byteLength(JSON.stringify(key))
@@ -183,10 +193,12 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
     // When the scan finds the first row of a group, the replay reads the rest of that group with `Query`. So ignore the
     // group's other rows when the scan reaches them.
     const hasBegun = (key: RowKey): boolean => isOrderedKey(key) && key.pk === after?.pk && key.sk <= after.sk
+
     for await (const items of scanItems(system, { index: 0, total: 1, after })) {
       const readAt = clock.now()
       const last = keyOf(items.at(-1))
       for (const item of items) onRead?.(item)
+
       const selected = items.filter((item) => !hasBegun(keyIn(item)) && fitsReplay(item, options))
       const groups = Map.groupBy(selected, (item) => orderingKeyOf(keyIn(item)))
       await forEachConcurrently(groups.values(), CONCURRENT_GROUPS, (images) => {
@@ -197,6 +209,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
           more: key.pk === last?.pk,
         })
       })
+
       if (isStopped()) return
       if (last !== undefined && !hasBegun(last)) after = last
       seen += items.length
@@ -214,6 +227,7 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
     await savePosition().catch(() => {})
     throw error
   }
+
   await savePosition()
   return open.size === 0 && !isStopped()
 }
@@ -222,9 +236,11 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
 function watchLag({ clock }: CheckedSystem): (image: RowImage) => boolean {
   const begun = clock.now()
   let least = Number.POSITIVE_INFINITY
+
   return (image) => {
     const created = numberOf(image['created']) ?? 0
     if (created <= begun) return false
+
     const lag = clock.now() - created
     least = Math.min(least, lag)
     return lag > least + BEHIND_MS
