@@ -88,7 +88,7 @@ export function withinPolicyLimits(grantee: IGrantable): IGrantable {
 }
 
 function createFiller(identity: IIdentity): IPrincipal['addToPrincipalPolicy'] {
-  const kind: Kind = 'groupName' in identity ? 'group' : 'userName' in identity ? 'user' : 'role'
+  const kind = kindOf(identity)
   const usage = usageOf(identity, kind)
   const granted = new Map<string, AddToPrincipalPolicyResult>()
   let managed = 0
@@ -143,6 +143,11 @@ function createFiller(identity: IIdentity): IPrincipal['addToPrincipalPolicy'] {
     const policyDependable = new DependencyGroup(...results.flatMap((added) => added.policyDependable ?? []))
     return { statementAdded: results.every(({ statementAdded }) => statementAdded), policyDependable }
   }
+}
+
+function kindOf(identity: IIdentity): Kind {
+  if ('groupName' in identity) return 'group'
+  return 'userName' in identity ? 'user' : 'role'
 }
 
 function createManagedPolicy(identity: IIdentity, kind: Kind, count: number): FilledPolicy {

@@ -30,10 +30,11 @@ export function reportConsumerGaps(consumer: Consumer, all: readonly Consumer[])
   const peers = peersOf(consumer, all)
   const isGranted = outboxTableOf(consumer.handler) !== undefined
   const isDenied = consumer.node.metadata.some(({ type }) => type === DENIED)
+  const denyingProp = isDenied ? 'emitsEvents' : 'outbox'
   const own: Partial<KnownConsumer> = {
     ...consumer.ownParts,
     isGranted,
-    deniedBy: isGranted ? undefined : isDenied ? 'emitsEvents' : 'outbox',
+    deniedBy: isGranted ? undefined : denyingProp,
     lacksTimeout: lacksTimeout(consumer.handler),
   }
 

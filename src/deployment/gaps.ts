@@ -252,11 +252,7 @@ function undeclared({ handler, declared, isGranted, types, cancels }: KnownCommi
   if (missing.length === 0 && (declared !== undefined || !cancels)) return []
 
   const what = missing.length === 0 ? 'a cancel' : listed(missing.map(quote))
-  const effect = !isGranted
-    ? `${FAILS}, unless its function may already write events, as with \`emitsEvents\`, its own outbox or \`template\``
-    : missing.length === 0
-      ? 'Deployed, that works only while another handler of its consumer has `emits`'
-      : `${UNROUTED_EFFECT_TEXT}, unless a route takes it. \`cdk synth\` checks that only for declared types`
+  const effect = undeclaredEffect(isGranted, missing)
   const emits = `\`emits: [${[...(declared ?? []), ...missing].map(quote).join(', ')}]\``
   const cure = `Give the handler the option ${emits}${isGranted ? '' : ', and pass `consumer` to addConsumer'}`
 
@@ -267,6 +263,13 @@ function undeclared({ handler, declared, isGranted, types, cancels }: KnownCommi
       text: `${handler} commits ${what} without declaring it. ${effect}. ${cure}.`,
     },
   ]
+}
+
+function undeclaredEffect(isGranted: KnownCommits['isGranted'], missing: readonly string[]): string {
+  if (!isGranted)
+    return `${FAILS}, unless its function may already write events, as with \`emitsEvents\`, its own outbox or \`template\``
+  if (missing.length === 0) return 'Deployed, that works only while another handler of its consumer has `emits`'
+  return `${UNROUTED_EFFECT_TEXT}, unless a route takes it. \`cdk synth\` checks that only for declared types`
 }
 
 function usedTable({ name, handler, actions, variable }: KnownTable): Gap {

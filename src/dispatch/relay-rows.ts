@@ -308,8 +308,8 @@ async function deadLetterInOrder(
 ): Promise<boolean> {
   const { parsed, answers } = open
   const destinations = open.kind === 'sendable' ? open.destinations : []
-  const row = parsed.kind === 'pending' ? parsed.row : parsed.kind === 'malformed' ? parsed : undefined
-  if (row === undefined) return false
+  if (parsed.kind !== 'pending' && parsed.kind !== 'malformed') return false
+  const row = parsed.kind === 'pending' ? parsed.row : parsed
 
   if (sendState.marked.length > 0) await run.marker.flush()
   const isMarked = !sendState.marked.some(run.marker.failed)

@@ -89,8 +89,7 @@ function write(given: unknown, position: Position): string | undefined {
     const { toJSON } = given as { toJSON?: unknown }
     if (typeof toJSON === 'function') value = toJSON.call(given, key)
     if (!Array.isArray(given)) {
-      const isLossy = typeof toJSON !== 'function' && hidesContent(given)
-      const kind = types.isDate(given) ? 'date' : isLossy ? 'lossy' : 'instance'
+      const kind = conversionKind(given, toJSON)
       position.converted.push({ path, kind, className: Object.getPrototypeOf(given)?.constructor?.name ?? 'Object' })
     }
     if (types.isBoxedPrimitive(value)) value = (value as object).valueOf()
@@ -116,6 +115,12 @@ function write(given: unknown, position: Position): string | undefined {
         typeof value === 'bigint' ? 'text, such as String(value)' : 'a JSON value, or leave it out',
       )
   }
+}
+
+function conversionKind(instance: object, toJSON: unknown): Conversion['kind'] {
+  const isLossy = typeof toJSON !== 'function' && hidesContent(instance)
+  if (types.isDate(instance)) return 'date'
+  return isLossy ? 'lossy' : 'instance'
 }
 
 function writeObject(value: object, { path, ancestors, room, converted }: Position): string {

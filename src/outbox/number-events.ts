@@ -69,7 +69,8 @@ export function assignPositions(
     const { next = Number.NaN, highest } = numberings.get(group) ?? {}
     const before = last.get(group)
     const { sequence: given } = draft.event
-    const sequence = typeof given === 'number' ? given : before === undefined ? next : before + 1
+    const automatic = before === undefined ? next : before + 1
+    const sequence = typeof given === 'number' ? given : automatic
     if (!Number.isSafeInteger(sequence))
       throw invalidEvent(
         'events',

@@ -260,11 +260,15 @@ export function eventIdentityOf(
 ): Pick<PendingRow, 'id' | 'derivedId' | 'source' | 'group'> {
   const own = textOf(image['id']) ?? hashedIdOf(image, names)
   return {
-    id: own ? (ID.test(own) ? own : sha256(own)) : derivedId(key),
+    id: own ? usableId(own) : derivedId(key),
     derivedId: !own,
     source: names?.source,
     group: isOrderedKey(key) ? key.pk.slice(2) : undefined,
   }
+}
+
+function usableId(id: string): string {
+  return ID.test(id) ? id : sha256(id)
 }
 
 /**

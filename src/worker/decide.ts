@@ -73,10 +73,14 @@ export function decideRow(facts: RowFacts): { readonly status: 'accepted' | 'ref
 
 /** Decides who writes a wait that no fault has caused, such as a backoff or another process's lease. */
 export function decideWait(facts: WaitFacts, due: number): Wait {
+  return { status: 'waits', due, write: decideWrite(facts, due), isStall: false }
+}
+
+function decideWrite(facts: WaitFacts, due: number): Wait['write'] {
   const { now, isOwner } = facts
   const isStored = (postponedUntil(facts) ?? Number.POSITIVE_INFINITY) <= due
-  const write = isOwner ? 'always' : isStored || due <= now + SHORT_WAIT_MS ? 'never' : 'if-unchanged'
-  return { status: 'waits', due, write, isStall: false }
+  if (isOwner) return 'always'
+  return isStored || due <= now + SHORT_WAIT_MS ? 'never' : 'if-unchanged'
 }
 
 /**
