@@ -47,7 +47,7 @@ export async function runBatch(
   const { queue, clock, ledger, registry, logger } = dependencies
   const jobs = messages.flatMap((message) => planJobs(message, registry))
   const [lost] = await Promise.all([
-    hideUntilLeaseEnds(queue, messages, invocation.lease - clock.now()),
+    hideUntilLeaseEnds(queue, messages, invocation.lease, clock.now()),
     ledger.pauses.refresh([...new Set(jobs.map(({ name }) => name))]),
   ])
   if (lost.size > 0) logger.warn(REFUSED_HANDLE, { messages: lost.size })
@@ -94,9 +94,8 @@ async function findSuspect(
   if (asked.length === 0) return { checkedForSuspects: true }
 
   const requestOf = async ({ message, job }: { message: Message; job: Job }): Promise<ClaimRequest> => {
-    const own = claimRequest(
-      taskOf({ message, invocation, alone: false, groupState: { hasProgressed: false, hasUsedTime: false } }, job),
-    )
+    const groupState = { hasProgressed: false, hasUsedTime: false }
+    const own = claimRequest(taskOf({ message, invocation, alone: false, groupState }, job))
     // With `onDeadLetter: 'hold'`, older events of the group may be waiting in the ledger, and they run before this
     // message's own event. If a process crashed, it was running the oldest of those events. So check the ledger row of
     // that event instead.

@@ -42,8 +42,8 @@ export async function deadLetter(
     // IAM denied storing the message in the ledger, so the fallback is to send it only to the DLQ. But an event that an
     // operator has erased with `forget` must not be copied there. Keep the message in the queue if the event is erased,
     // or if that check failed. If IAM denied the check too, send the message anyway.
-    if (typeof forgotten === 'object' ? !wasDenied(forgotten) : forgotten)
-      return outcomeOfFailedWrite(dependencies, task, exhausted, stored)
+    const mustStay = typeof forgotten === 'object' ? !wasDenied(forgotten) : forgotten
+    if (mustStay) return outcomeOfFailedWrite(dependencies, task, exhausted, stored)
     const warning =
       'the dead letter is only in the dead-letter queue; allow dynamodb:UpdateItem on the ledger to store it'
     logger.warn(warning, { eventId, handler, table: ledger.tableName })
@@ -106,8 +106,8 @@ async function continueWithoutDlqCopy(
 ): Promise<boolean> {
   const { ledger, clock, logger } = dependencies
   const mustEnd = isExpiring(dependencies, letter)
-  if (!mustEnd && clock.now() - givenUpAt < (PERMANENT_ERRORS.test(reason) ? COPY_REFUSED_MS : COPY_OUTAGE_MS))
-    return false
+  const retryForMs = PERMANENT_ERRORS.test(reason) ? COPY_REFUSED_MS : COPY_OUTAGE_MS
+  if (!mustEnd && clock.now() - givenUpAt < retryForMs) return false
 
   const failed = await ledger.letters.raiseAlarm(exhausted).catch(unavailable)
   if (!failed) return true

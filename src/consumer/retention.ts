@@ -101,7 +101,11 @@ export async function runBeforeRetention(
   // dead-lettering, provided that SQS keeps the message long enough for another run of the same length.
   if (outcome.due <= now && timeLeft(dependencies, message) > now - begun) return outcome
 
-  if (now - begun >= HUNG_MS)
-    skipping.set(registry, (skipping.get(registry) ?? new Map()).set(name, now + (now - begun) * SKIP_FACTOR))
+  const ranMs = now - begun
+  if (ranMs >= HUNG_MS) {
+    const skippedUntil = skipping.get(registry) ?? new Map<string, number>()
+    skippedUntil.set(name, now + ranMs * SKIP_FACTOR)
+    skipping.set(registry, skippedUntil)
+  }
   return giveUp()
 }

@@ -41,14 +41,11 @@ const AFTER_LEASE_MS = 2000
 export async function hideUntilLeaseEnds(
   queue: ConsumerQueue,
   messages: readonly Message[],
-  leaseLeftMs: number,
+  leaseEnd: number,
+  now: number,
 ): Promise<ReadonlySet<Message>> {
-  const due = leaseLeftMs + AFTER_LEASE_MS
-  const outcomes = await setVisibility(
-    queue,
-    messages.map((message) => ({ message, due })),
-    0,
-  )
+  const hidden = messages.map((message) => ({ message, due: leaseEnd + AFTER_LEASE_MS }))
+  const outcomes = await setVisibility(queue, hidden, now)
   return new Set(messages.filter(({ messageId }, n) => messageId === '' || outcomes[n] === 'lost'))
 }
 

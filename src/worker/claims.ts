@@ -257,8 +257,9 @@ export function createClaimer(options: ClaimerOptions): Claimer {
 
       const found: ClaimedRow[] = []
       for (const [token, lease] of open) if (lease <= clock.now()) open.delete(token)
-      const isFull = (): boolean =>
-        found.length >= limit || (single !== undefined && open.has(single)) || (suspect !== undefined && open.size > 0)
+      const isSingleRunning = (): boolean => single !== undefined && open.has(single)
+      const isSuspectWaiting = (): boolean => suspect !== undefined && open.size > 0
+      const isFull = (): boolean => found.length >= limit || isSingleRunning() || isSuspectWaiting()
 
       nameCheck ??= table.checkName(name)
       await Promise.all([ledger.pauses.refresh([name]), nameCheck])

@@ -104,7 +104,8 @@ export function createPoller({ source, clock, stalls, schedule }: PollerOptions)
     const untried = work.filter((one) => !stalls.hasStalled(one))
     const newest = (time: 'created' | 'due'): WorkUnit[] =>
       untried.toSorted(([one], [other]) => (other[time] ?? 0) - (one[time] ?? 0)).slice(0, NEWEST_WORK[time])
-    const chosen = new Set([...new Set([...newest('created'), ...newest('due'), ...work])].slice(0, MAX_WORK))
+    const ranked = new Set([...newest('created'), ...newest('due'), ...work])
+    const chosen = new Set([...ranked].slice(0, MAX_WORK))
     // Keep the shuffle. Rows that return under a rate limit must be spread out, or the limit would go partly unused.
     return [...work.filter((one) => chosen.has(one)), ...work.filter((one) => !chosen.has(one))]
   }

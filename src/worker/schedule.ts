@@ -154,7 +154,8 @@ export function createSchedule({ store, budget, clock, logger, leaseMs }: Schedu
       if (!isDueAt(first.due, now) && isFirm(first.due)) return true
 
       const { until = 0, sk = '', laterRowsUntil = 0 } = skipped.get(workName(first)) ?? {}
-      return until > now || (laterRowsUntil > now && (first.sk > sk || !isDueAt(first.due, now)))
+      if (until > now) return true
+      return laterRowsUntil > now && (first.sk > sk || !isDueAt(first.due, now))
     },
     resume: (key) => void skipped.delete(workName(key)),
   }

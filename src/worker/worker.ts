@@ -198,7 +198,8 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
     if (moving >= MANY) continue
 
     const longest = hasTurns() ? TURN_PAUSE_MS : idleMs
-    const pause = Math.min(longest, FIRST_PAUSE_MS * 2 ** Math.min(Math.max(0, quiet - 1), MAX_DOUBLINGS))
+    const doublings = Math.min(Math.max(0, quiet - 1), MAX_DOUBLINGS)
+    const pause = Math.min(longest, FIRST_PAUSE_MS * 2 ** doublings)
     await clock.sleep(pause, signal).catch(() => {})
   }
 

@@ -92,11 +92,16 @@ function saysFailure(value: unknown): boolean {
   const status = member('statusCode') ?? member('status')
   return (
     (member('ok') ?? member('success')) === false ||
-    (typeof status === 'number' ? status >= 400 && status < 600 : status === 'rejected' && 'reason' in Object(value)) ||
+    isFailureStatus(status, value) ||
     member('_tag') === 'Left' ||
     member('_tag') === 'Failure' ||
     FAILURES.some((name) => hasContent(member(name)))
   )
+}
+
+function isFailureStatus(status: unknown, result: unknown): boolean {
+  if (typeof status === 'number') return status >= 400 && status < 600
+  return status === 'rejected' && 'reason' in Object(result)
 }
 
 function hasContent(value: unknown): boolean {

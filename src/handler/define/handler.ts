@@ -170,13 +170,14 @@ export function on<const What extends Handled>(
     },
   }
 
+  const ownLimit = rateLimit && { ...rate, ...(key && { key: keyOf }) }
   return {
     types,
     type: types[0],
     name,
     onDeadLetter,
     ...checked,
-    ...omitUndefined({ timeoutSeconds, eventsAgain, rateLimit: rateLimit && { ...rate, ...(key && { key: keyOf }) } }),
+    ...omitUndefined({ timeoutSeconds, eventsAgain, rateLimit: ownLimit }),
     ...(when && { when: async (event: Event) => checkWhenResult(when(typed(event, await validated(kinds, event)))) }),
     run: named.runOutboxHandler,
   }

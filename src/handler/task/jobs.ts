@@ -122,8 +122,8 @@ function chooseJobs(message: JobInput, registry: Registry): readonly Job[] {
   const isReplay = isReplayed(message)
   if (isReplay) {
     const known = new Set(handlers.map(nameOf))
-    for (const name of names)
-      if (!name.startsWith(`${consumer}/`) || (known.has(name) && !takers.has(name))) names.delete(name)
+    const takesOtherTypes = (name: string): boolean => known.has(name) && !takers.has(name)
+    for (const name of names) if (!name.startsWith(`${consumer}/`) || takesOtherTypes(name)) names.delete(name)
   }
 
   if (names.size === 0 && (isReplay || ignore.includes(event.type))) return []
@@ -164,8 +164,9 @@ export function planJob(
   const { maxAttempts, backoff, onDeadLetter, timeoutSeconds, rateLimit, when } = taker
   const run = async (common: HandlerContext, isRepeated = false): Promise<void> => {
     // Give each handler its own copy of a shared event, so that one handler's mutations do not affect the next.
-    const [own, wrappers] =
-      isShared || isRepeated ? [copyEvent(event, decodeAgain), envelope && cloneInRealm(envelope)] : [event, envelope]
+    const needsCopy = isShared || isRepeated
+    const own = needsCopy ? copyEvent(event, decodeAgain) : event
+    const wrappers = needsCopy && envelope ? cloneInRealm(envelope) : envelope
     const context = { ...common, ...omitUndefined({ envelope: wrappers }) }
     const handle = async () => checkResult(await taker.run(own, context), context.logger)
     if (around === undefined) return handle()

@@ -107,7 +107,8 @@ function versioned(row: LedgerRow | undefined, { version, life = 0 }: ClaimReque
  */
 function claimedAgain(row: LedgerRow, { about, life }: ClaimRequest, now: number): Item {
   const changes = reopened(row, now, life)
-  if ((isDone(row) || isExpired(row, now)) && !isText({ ...row, ...changes }.cursor)) return changes
+  const hasEnded = isDone(row) || isExpired(row, now)
+  if (hasEnded && !isText({ ...row, ...changes }.cursor)) return changes
 
   return {
     ...changes,

@@ -195,10 +195,10 @@ export function createLetters(table: LedgerTable, keepSeconds: number): Letters 
       // gives the list [2, 1], so the handler would end with outdated data.
       // So event 2 gets a second position: [2, 1, 2]. The handler then sees the newest event last.
       const again = { position: hold.tail, openKey: row?.openKey ?? indexSortKey({ ...found, ...found.about }) }
-      const [next, changes] =
-        isReplay && position !== undefined && position < hold.tail - 1
-          ? holding(found, letter, { ...set, position, again })
-          : holding(found, letter, set, position)
+      const needsSecondPosition = isReplay && position !== undefined && position < hold.tail - 1
+      const [next, changes] = needsSecondPosition
+        ? holding(found, letter, { ...set, position, again })
+        : holding(found, letter, set, position)
       return [{ status: 'held', hold: next }, changes]
     })
 

@@ -204,12 +204,8 @@ function prefixOf(handler: string | undefined, group = ''): string {
  * row is then read from the table, to find out whether the event is being retried, is finished, or has no row.
  */
 async function entriesOf(table: LedgerTable, items: readonly Item[], shard: number): Promise<readonly OpenEntry[]> {
-  const rows = (
-    await readRows(
-      table,
-      items.flatMap((item) => parsePartKey(item) ?? []),
-    )
-  ).values()
+  const partOwners = items.flatMap((item) => parsePartKey(item) ?? [])
+  const rows = (await readRows(table, partOwners)).values()
 
   return items.flatMap((item): OpenEntry[] => {
     const part = parsePartKey(item)

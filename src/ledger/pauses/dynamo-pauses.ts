@@ -166,7 +166,9 @@ export function createPauses(table: LedgerTable): Pauses {
     for (const [n, one] of stale.entries()) {
       const { operator, until = 0 } = parsePause(items?.[n] ?? {}, clock.now()) ?? {}
       const isCurrent = items !== undefined && one.extensions === before[n]
-      learn(one, Math.max(until, operator ? (operator.until ?? NEVER_DUE) : 0, isCurrent ? 0 : one.until))
+      const operatorUntil = operator ? (operator.until ?? NEVER_DUE) : 0
+      const cachedUntil = isCurrent ? 0 : one.until
+      learn(one, Math.max(until, operatorUntil, cachedUntil))
       if (isCurrent) one.spans = ownSpans(items[n] ?? {})
       if (failure === undefined) one.trustedUntil = askedAt + TRUSTED_MS
       else one.readAgainAt = clock.now()

@@ -211,7 +211,8 @@ export function createLimits(table: LedgerTable): Limits {
       const wrong = Math.min(Number.MAX_SAFE_INTEGER, end + MAX_SKEW_MS * MICRO)
 
       const isIdle = schedule.last < oldest || schedule.last > wrong
-      const room = Math.floor((end - (isIdle ? earliest : schedule.last + step)) / step) + 1
+      const firstFree = isIdle ? earliest : schedule.last + step
+      const room = Math.floor((end - firstFree) / step) + 1
       const length = Math.min(count, room)
       if (length <= 0) break
 

@@ -72,7 +72,7 @@ describe('updating the visibility timeout of an SQS batch', () => {
       requests.push(entries)
       return entries.map(({ receiptHandle }) => (receiptHandle === 'h12' ? 'lost' : 'changed'))
     })
-    expect([...(await hideUntilLeaseEnds(queue, messages, 30_000))]).toEqual([messages[12]])
+    expect([...(await hideUntilLeaseEnds(queue, messages, 130_000, 100_000))]).toEqual([messages[12]])
     expect(requests.map((entries) => entries.length)).toEqual([10, 10, 5])
     expect(requests.flat()).toEqual(messages.map(({ receiptHandle }) => ({ receiptHandle, seconds: 32 })))
   })
@@ -83,7 +83,8 @@ describe('updating the visibility timeout of an SQS batch', () => {
     ['throws', () => Promise.reject(new Error('down'))],
   ])('ignores the failure if the SQS call %s', async (_, setVisibility) => {
     const nameless = readMessage(sqsRecord({ body: '{}', messageId: '', receiptHandle: 'h' }))
-    expect([...(await hideUntilLeaseEnds(queueOf(setVisibility), [...messages, nameless], 1000))]).toEqual([nameless])
+    const lost = await hideUntilLeaseEnds(queueOf(setVisibility), [...messages, nameless], 101_000, 100_000)
+    expect([...lost]).toEqual([nameless])
   })
 
   it('hides each message for its retry delay, rounded up to whole seconds', async () => {
