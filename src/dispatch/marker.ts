@@ -119,12 +119,8 @@ export function createMarker(options: MarkerOptions): Marker {
     if (refused.length > 0) {
       // Retry without the attribute `sent`, which only records when and where the event was sent. A row that cannot be
       // marked as relayed is sent over and over, so this optional attribute must not block the write.
-      const again = await budget.call((signal) =>
-        store.markRelayed(
-          refused.map(({ plain }) => plain),
-          signal,
-        ),
-      )
+      const plainMarks = refused.map(({ plain }) => plain)
+      const again = await budget.call((signal) => store.markRelayed(plainMarks, signal))
       for (const [k, { n }] of refused.entries()) answers[n] = again[k] ?? 'failed'
       if (again.includes('written')) {
         telemetry.count('untraced', again.filter((answer) => answer === 'written').length)

@@ -91,10 +91,8 @@ export async function relayRows(
   }
 
   if (open.length > 0 && !(await sendAhead(run, sendState, open, notAfter))) return false
-  return (
-    !run.over() &&
-    (run.destinations.size === 0 || run.namesByFifoResource.some((names) => !isHeldBack(sendState, names)))
-  )
+  if (run.over()) return false
+  return run.destinations.size === 0 || run.namesByFifoResource.some((names) => !isHeldBack(sendState, names))
 }
 
 /**

@@ -95,7 +95,10 @@ export function timerActions(call: Call, timer: StoredTimer, others: readonly Ro
   const moving: RowAction = { path, key, holds: 'pointer', expected: pointer?.call, write: { Put } }
 
   const old = eventOf(timer)
-  if (old === undefined || state !== 'waiting' || others.some((other) => other.key.pk === old.key.pk)) return [moving]
+  if (old === undefined || state !== 'waiting') return [moving]
+
+  const isAlreadyTargeted = others.some((other) => other.key.pk === old.key.pk)
+  if (isAlreadyTargeted) return [moving]
   return [moving, { path, key: old.key, holds: 'replaced', expected: old.id, write: cancelById(call, old.key, old.id) }]
 }
 

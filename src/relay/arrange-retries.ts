@@ -22,7 +22,8 @@ export async function arrangeRetries<Row extends UnsettledRow>(
     )
 
   const maySend = run.hints.wakeUp !== undefined && retryDelays(hop).length > 0
-  const plan = decide(maySend && rows.some(({ pendingReason }) => pendingReason === 'brief-fault') ? 'usable' : 'none')
+  const usesWakeUps = maySend && rows.some(({ pendingReason }) => pendingReason === 'brief-fault')
+  const plan = decide(usesWakeUps ? 'usable' : 'none')
   if (plan['wake-up'] === undefined) return plan
 
   const keys = endsOfGroups(plan['wake-up'].map(({ key }) => key))

@@ -103,7 +103,10 @@ async function findQuietest(run: RelayRun, groups: readonly KnownRows[]): Promis
   const found: { readonly rows: KnownRows; readonly due: number }[] = []
   const look = async (page: readonly KnownRows[]): Promise<void> => {
     const images = await readImages(run, page.map(earlierKey), 'bare')
-    for (const rows of page) found.push({ rows, due: numberOf(images.get(keyText(earlierKey(rows)))?.['due']) ?? 0 })
+    for (const rows of page) {
+      const earlier = images.get(keyText(earlierKey(rows)))
+      found.push({ rows, due: numberOf(earlier?.['due']) ?? 0 })
+    }
   }
   await Promise.allSettled(chunksOf(groups, KEYS_PER_READ).map(look))
 

@@ -73,9 +73,8 @@ function dueTimer({ regions, clock }: RelayRun, image: RowImage): Timer | undefi
   const due = numberOf(image['due']) ?? 0
 
   if (key === undefined || rowState(shard) !== 'waiting' || due > clock.now() + EARLY_MS) return undefined
-  return region === undefined || regions.has(region)
-    ? { ...key, shard, storedId: storedIdOf(image), due, image }
-    : undefined
+  if (region !== undefined && !regions.has(region)) return undefined
+  return { ...key, shard, storedId: storedIdOf(image), due, image }
 }
 
 async function fire(run: RelayRun, timers: readonly Timer[], readAt: number): Promise<void> {

@@ -28,7 +28,11 @@ export async function retryRows(run: RelayRun, keys: readonly RetriedKey[], hop:
     if (isNearlyDue(row, readAt) || isStopped(run, row)) return countIfLast(run, key)
 
     const until = Math.min(key.until, (row.due ?? 0) - LONGEST_CALL_MS)
-    if (isOrderedKey(key)) return void groups.set(key.pk, [...(groups.get(key.pk) ?? []), { ...key, until }])
+    if (isOrderedKey(key)) {
+      const earlier = groups.get(key.pk) ?? []
+      groups.set(key.pk, [...earlier, { ...key, until }])
+      return
+    }
 
     const { isSettled } = await relayUngrouped({ ...run, sendsUntil: until }, parsed, readAt)
     if (!isSettled) countIfLast(run, key)

@@ -98,13 +98,8 @@ export function createPuller(table: PullTable, options: PullOptions): Puller {
       { ...row.key, shard: row.shard },
       { shard: deadShard(row.key), reason: failureReason(reason), at: clock.now(), accepted: [] },
     )
-    if (
-      !(await changeRow(table, row, {
-        ...dead,
-        set: { ...dead.set, ...(note && { note: { S: JSON.stringify(note) } }) },
-      }))
-    )
-      return false
+    const set = { ...dead.set, ...(note && { note: { S: JSON.stringify(note) } }) }
+    if (!(await changeRow(table, row, { ...dead, set }))) return false
 
     telemetry.count('deadRows')
     logger.error('event became a dead letter', { workerId })

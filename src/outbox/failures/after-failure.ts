@@ -211,7 +211,8 @@ function describe({ call, attempt, maybeApplied }: FailedSend, failure?: SendFai
   const reasons = failure?.reasons
   const codeAt = (n: number) => reasons?.[n]?.code ?? 'None'
   const rows = attempt.actions.map((action, n): ClassifiedAction => {
-    const { code = failure === undefined ? 'None' : FAILED, item } = reasons?.[writes.length + guards.length + n] ?? {}
+    const defaultCode = failure === undefined ? 'None' : FAILED
+    const { code = defaultCode, item } = reasons?.[writes.length + guards.length + n] ?? {}
     return { ...action, code, ...(item && classifyRow(call, action, item)) }
   })
 

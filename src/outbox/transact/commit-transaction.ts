@@ -347,7 +347,8 @@ function createWait(clock: Clock, deadline: number | undefined): Wait {
 
   return async (pace) => {
     const count = ++tries[pace]
-    if (count >= MAX_TRIES[pace] && !(pace === 'busy' && deadline !== undefined)) return false
+    const retriesUntilDeadline = pace === 'busy' && deadline !== undefined
+    if (count >= MAX_TRIES[pace] && !retriesUntilDeadline) return false
 
     const wait =
       pace === 'busy' ? jitter(count, clock.random, { firstMs: 10, capMs: 500 }) : steadyWait(count, clock.random)
