@@ -45,12 +45,9 @@ export function withFunctions(
 ): Grant {
   // Skip these permissions if the grantee is the role of one of the functions. A function depends on its role's policy,
   // so referencing the function in that policy would be a circular dependency.
-  if (
-    functions.some(
-      (handler) => withinPolicyLimits(handler).grantPrincipal === withinPolicyLimits(grantee).grantPrincipal,
-    )
-  )
-    return grant
+  const runsAsGrantee = (handler: IFunction): boolean =>
+    withinPolicyLimits(handler).grantPrincipal === withinPolicyLimits(grantee).grantPrincipal
+  if (functions.some(runsAsGrantee)) return grant
 
   return grant
     .combine(grantActions(grantee, ACTIONS.operateFunction, ...functions.map(({ functionArn }) => functionArn)))

@@ -39,9 +39,11 @@ export function reportConsumerGaps(consumer: Consumer, all: readonly Consumer[])
   }
 
   const tables = peers.map((peer) => withNamesakes(peer, all).flatMap(({ ledgerTable }) => namesOfTable(ledgerTable)))
+  const firstWithSameLedger = (n: number): number =>
+    tables.findIndex((names) => names.some((name) => tables[n]?.includes(name)))
   const consumers = peers.map((peer, n) => ({
     ...toKnownConsumer(peer),
-    ledger: String(tables.findIndex((names) => names.some((name) => tables[n]?.includes(name)))),
+    ledger: String(firstWithSameLedger(n)),
     ...(peer === consumer && own),
   }))
 

@@ -47,7 +47,8 @@ export function createLedgerGrants(
 
     // Do not make the policy a child construct of the verifier's Lambda function. The verifier's schedule depends on
     // that function and all its children, so it would also wait for the consumer's ledger table to be deployed.
-    const [scope, id] = isApart ? [consumer, suffix] : [verifier.node.scope ?? stack, consumer.node.addr.slice(-8)]
+    const scope = isApart ? consumer : (verifier.node.scope ?? stack)
+    const id = isApart ? suffix : consumer.node.addr.slice(-8)
     const policy = new ManagedPolicy(scope, `VerifierLedgers${id}`, { roles: [role] })
     newest.set(stack, policy)
     return policy

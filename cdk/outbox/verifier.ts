@@ -58,7 +58,11 @@ export function createVerifier(
     conditions: { 'ForAllValues:StringEquals': { 'dynamodb:LeadingKeys': [VERIFIER_PK] } },
   })
   const grantLedgers = createLedgerGrants(handler, table)
-  Aspects.of(outbox).add({ visit: (node) => void (node === outbox && grantLedgers(consumers())) })
+  Aspects.of(outbox).add({
+    visit: (node) => {
+      if (node === outbox) grantLedgers(consumers())
+    },
+  })
 
   const schedule = createSchedule(outbox, 'VerifierSchedule', {
     target: handler,

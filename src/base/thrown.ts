@@ -130,8 +130,10 @@ function framesOf(error: unknown): readonly string[] {
   if (typeof stack !== 'string') return []
 
   // Remove a multi-line message from the stack trace first, because its lines could look like stack frames.
-  const lines = (typeof message === 'string' && message.includes('\n') ? stack.replace(message, '') : stack).split('\n')
-  return lines
+  const isMultiLine = typeof message === 'string' && message.includes('\n')
+  const trace = isMultiLine ? stack.replace(message, '') : stack
+  return trace
+    .split('\n')
     .slice(1)
     .flatMap((line) => /^ {4}at (\P{Cc}+:\d+:\d+\)?)$/u.exec(line)?.[1] ?? [])
     .filter((frame) => !frame.includes('node:internal/'))

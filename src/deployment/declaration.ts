@@ -88,10 +88,11 @@ export function outlineOf({ name, handlers, ignore = [], decodeFirst }: Consumer
 export function parseOutline(text: unknown): ConsumerOutline | undefined {
   try {
     const stored = JSON.parse(String(text)) as ConsumerOutline
-    const isSound = [stored.name, ...stored.handlers.map(({ name }) => name)].every(isText)
-    return isSound && [stored.ignore, ...stored.handlers.map(({ types }) => types)].every(isTextList)
-      ? outlineOf(stored)
-      : undefined
+    const names = [stored.name, ...stored.handlers.map(({ name }) => name)]
+    if (!names.every(isText)) return undefined
+
+    const typeLists = [stored.ignore, ...stored.handlers.map(({ types }) => types)]
+    return typeLists.every(isTextList) ? outlineOf(stored) : undefined
   } catch {
     return undefined
   }

@@ -104,9 +104,8 @@ export function readDeployedOutboxes(parameters: readonly Parameter[]): readonly
     const { outboxTable, relay, sweeper } = outbox.content
     const mine = consumers.flatMap((consumer) => {
       const { owners, isTied } = ownersOf(consumer, outboxes)
-      return owners.includes(outbox)
-        ? [{ ...namesOf(consumer.content), ...(!isTied && { untied: consumer.path }) }]
-        : []
+      if (!owners.includes(outbox)) return []
+      return [{ ...namesOf(consumer.content), ...(!isTied && { untied: consumer.path }) }]
     })
     return { name: outbox.path, outboxTable, relay, sweeper, consumers: mine }
   })

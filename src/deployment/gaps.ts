@@ -170,13 +170,8 @@ function unroutedTypes(consumer: KnownConsumer, routes: readonly RouteFilter[], 
 function missingTimeout({ name, outline, lacksTimeout }: KnownConsumer): Gap[] {
   if (!lacksTimeout) return []
 
-  const who =
-    outline === undefined
-      ? `a handler of ${name}`
-      : listed(
-          namesOf(outline, () => true),
-          'or',
-        )
+  const handlers = outline && namesOf(outline, () => true)
+  const who = handlers === undefined ? `a handler of ${name}` : listed(handlers, 'or')
   const text = `The function of ${name} has no \`timeout\`. Deployed, Lambda ends ${who} after 3 seconds, where \`dev\` and the test kit allow 60. Give the function \`timeout: Duration.seconds(60)\`.`
   return [{ id: 'missing-timeout', level: 'info', text }]
 }

@@ -30,7 +30,11 @@ export type RoutesFile = {
  */
 export function splitRoutes(routes: readonly object[], placeholder: RegExp): RoutesFile {
   const values = new Map<string, number>()
-  const numberOf = (value: string): number => values.get(value) ?? values.set(value, values.size).size - 1
+  const numberOf = (value: string): number => {
+    const number = values.get(value) ?? values.size
+    values.set(value, number)
+    return number
+  }
   const text = JSON.stringify(routes, (_, member: unknown) => {
     const parts = typeof member === 'string' ? member.split(placeholder) : []
     if (parts.length <= 1) return member

@@ -48,7 +48,8 @@ export async function findIgnored(
     const ignored = [...unreadMembers(watched, result.value, 'data', reads)]
     if (ignored.length === 0) for (const path of missing) known.add(path)
     used.set(schema, known)
-    return [...new Map(ignored.reverse().map((path) => [withoutIndexes(path), path])).values()].reverse()
+    const firstOfEach = new Map(ignored.reverse().map((path) => [withoutIndexes(path), path]))
+    return [...firstOfEach.values()].reverse()
   } catch {
     return []
   }
@@ -80,7 +81,10 @@ function watch(data: unknown, reads: Map<object, Set<string>>): unknown {
   const read = new Set<string>()
   for (const name of Object.keys(data)) {
     let member = watch(data[name], reads)
-    const get = (): unknown => read.add(name) && member
+    const get = (): unknown => {
+      read.add(name)
+      return member
+    }
     const set = (value: unknown): void => {
       member = value
     }

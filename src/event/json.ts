@@ -191,14 +191,15 @@ function hidesContent(instance: object): boolean {
   for (let owner = instance; Object.getPrototypeOf(owner) !== null; owner = Object.getPrototypeOf(owner))
     for (const [name, { get, value, enumerable }] of Object.entries(Object.getOwnPropertyDescriptors(owner))) {
       if ((owner === instance && enumerable) || name === 'constructor') continue
-      if (
-        isEmpty
-          ? get || READS_PRIVATE.test(typeof value === 'function' ? String(value) : '')
-          : READS_PRIVATE.test(String(get))
-      )
-        return true
+      if (suggestsHiddenContent(get, value, isEmpty)) return true
     }
   return false
+}
+
+function suggestsHiddenContent(getter: unknown, value: unknown, isInstanceEmpty: boolean): boolean {
+  if (!isInstanceEmpty) return READS_PRIVATE.test(String(getter))
+  if (getter !== undefined) return true
+  return typeof value === 'function' && READS_PRIVATE.test(String(value))
 }
 
 function refused(path: string, got: string, allowed: string): OutboxError {
