@@ -18,9 +18,10 @@ const MANY = 1000
 export function FanOut({ id, refreshes }: { readonly id: string; readonly refreshes: number }) {
   const { isDev } = useAbout()
   const effects = useRef(0)
+  const pollMs = effects.current > MANY ? 15_000 : 3000
   const { data, error } = useApi('totals', {
     query: { id, refreshes: String(refreshes) },
-    every: isDev ? (effects.current > MANY ? 15_000 : 3000) : undefined,
+    every: isDev ? pollMs : undefined,
   })
 
   const { totals, unchecked } = data.value ?? {}

@@ -199,7 +199,7 @@ function aboutFailures({ at, handlers, holds, pauses }: Status): readonly Ranked
     const who = some.length > 2 ? pluralize(some.length, 'handler') : some.map(({ name }) => name).join(' and ')
 
     return {
-      rank: held.length > 0 ? 'held' : isDead ? 'dead' : isYoung ? 'young' : 'retrying',
+      rank: rankOfFailure({ isHeld: held.length > 0, isDead, isYoung }),
       events: sum(some.map((one) => openOf(one) + one.dead + one.parked)),
       delays: some.filter((one) => openOf(one) > 0).map(({ name }) => name),
       mood: isYoung ? 'warning' : 'bad',
@@ -214,6 +214,12 @@ function aboutFailures({ at, handlers, holds, pauses }: Status): readonly Ranked
       ...earliest([...some, ...running.flatMap(({ only, ofDead }) => (only ? [] : (ofDead ?? []))), ...held]),
     }
   })
+}
+
+function rankOfFailure(failure: Record<'isHeld' | 'isDead' | 'isYoung', boolean>): RankedCause['rank'] {
+  if (failure.isHeld) return 'held'
+  if (failure.isDead) return 'dead'
+  return failure.isYoung ? 'young' : 'retrying'
 }
 
 /**

@@ -57,11 +57,12 @@ export function timelineEventOf(event: ChainEvent, own: readonly Step[], dev: De
     }))
 
   const isDead = own.some(({ state }) => state === 'dead')
-  const worst = dev?.unhandled().some(({ id }) => id === event.id)
-    ? UNHANDLED
-    : isDead
-      ? statesOf('dead')
-      : worstState(isUntouched && event.state !== 'relayed' ? [] : handlers)
+  const findWorst = (): typeof UNHANDLED | ReturnType<typeof worstState> => {
+    if (dev?.unhandled().some(({ id }) => id === event.id)) return UNHANDLED
+    if (isDead) return statesOf('dead')
+    return worstState(isUntouched && event.state !== 'relayed' ? [] : handlers)
+  }
+  const worst = findWorst()
 
   return {
     ...event,
@@ -114,7 +115,8 @@ function handlerStory(row: HandlerState, runs: readonly HandlerRun[]): TimelineH
   const provenRuns = hasUnprovenRun(row) ? row.runs - 1 : row.runs
   // Check whether the timeline lacks some of the handler's runs. That can happen because `dev` remembers only recent
   // invocations, and the ledger stores only recent errors.
-  const isCut = (seen.length > 0 ? seen.length : row.errors === undefined ? row.runs : attempts.length) < provenRuns
+  const listsRuns = seen.length > 0 || row.errors !== undefined
+  const isCut = listsRuns && attempts.length < provenRuns
 
   return {
     name,

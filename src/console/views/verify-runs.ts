@@ -106,10 +106,19 @@ export function createVerifyRuns(
       const afterSeconds = checkRange('afterSeconds', request.afterSeconds, AFTER_SECONDS)
 
       const signed = { by, ...omitUndefined({ reason }) }
-      const act = action === 'repair' ? { repair: signed, dryRun } : dryRun ? {} : { accept: signed }
+      const act = optionsFor(action, signed, dryRun)
       // Validate first, so that an invalid request does not replace the result that the console shows.
       checkVerify(system, act)
       return run(afterSeconds, act)
     },
   }
+}
+
+function optionsFor(
+  action: 'repair' | 'accept',
+  signed: NonNullable<VerifyOptions['accept']>,
+  dryRun: boolean,
+): VerifyOptions {
+  if (action === 'repair') return { repair: signed, dryRun }
+  return dryRun ? {} : { accept: signed }
 }

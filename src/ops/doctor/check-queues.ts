@@ -137,12 +137,7 @@ function checkRedrivePolicy({ url, redrive }: QueueFacts, dead: QueueFacts): rea
   if (redrive?.targetArn === dead.arn && redrive.maxReceiveCount >= FEW_RECEIVES) return []
 
   const policy = { deadLetterTargetArn: dead.arn, maxReceiveCount: MAX_RECEIVES }
-  const wrong =
-    redrive === undefined
-      ? 'has no redrive policy'
-      : redrive.targetArn === dead.arn
-        ? `moves a message to the dead-letter queue after only ${redrive.maxReceiveCount} receives`
-        : 'moves failed messages to another dead-letter queue'
+  const wrong = describeWrongPolicy(redrive, dead)
   return [
     queueFinding(url, {
       severity: redrive === undefined ? 'warning' : 'error',
@@ -155,6 +150,12 @@ function checkRedrivePolicy({ url, redrive }: QueueFacts, dead: QueueFacts): rea
       attributes: { RedrivePolicy: JSON.stringify(policy) },
     }),
   ]
+}
+
+function describeWrongPolicy(redrive: QueueFacts['redrive'], dead: QueueFacts): string {
+  if (redrive === undefined) return 'has no redrive policy'
+  if (redrive.targetArn !== dead.arn) return 'moves failed messages to another dead-letter queue'
+  return `moves a message to the dead-letter queue after only ${redrive.maxReceiveCount} receives`
 }
 
 /**

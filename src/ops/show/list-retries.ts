@@ -129,7 +129,7 @@ export const NO_LEDGER = 'what handlers did: no consumer or ledger table is know
 export function retryOf(entry: OpenEntry, row = entry.row): Retry {
   const { id, name, since, event } = entry
   const { attempts = 0, failure = CLAIM_LAPSED } = row ?? {}
-  const state = row === undefined ? entry.state : turnOf(row) === undefined ? openState(row) : 'waiting'
+  const state = retryState(entry, row)
   const planned = row && errorBeforeTurn(row) === undefined ? plannedWait(row) : undefined
 
   return {
@@ -145,4 +145,9 @@ export function retryOf(entry: OpenEntry, row = entry.row): Retry {
     ...headwayOf(row),
     ...namesOf(event),
   }
+}
+
+function retryState(entry: OpenEntry, row: OpenEntry['row']): Retry['state'] {
+  if (row === undefined) return entry.state
+  return turnOf(row) === undefined ? openState(row) : 'waiting'
 }

@@ -223,7 +223,7 @@ async function describePlace(
   )
 
   return [...older, ...(own === undefined ? [] : [own])].map((event): GroupEvent => {
-    const { id, names, ledgerEntries, forgotten, unread } = event
+    const { id, names, ledgerEntries, unread } = event
     const { summary, body: stored } = event.row ?? {}
     const is = (state: RowState): boolean => summary?.state === state
     const body = data ? (stored ?? ledgerEntries.find(({ parts }) => parts > 0)?.letter()?.body) : undefined
@@ -232,13 +232,18 @@ async function describePlace(
       id,
       sequence,
       ...omitUndefined({ type: names?.type ?? summary?.type, key: names?.key }),
-      state: summary === undefined ? (forgotten ? 'forgotten' : 'no row') : stateNameInOutbox(summary),
+      state: outboxStateOf(event),
       ...omitUndefined({ created: summary?.created, due: is('waiting') ? summary?.due : undefined }),
       ...omitUndefined({ failure: is('dead') ? summary?.failure : undefined }),
       ...findProgress(event, unread),
       ...omitUndefined({ body }),
     }
   })
+}
+
+function outboxStateOf({ row, forgotten }: FoundEvent): GroupEvent['state'] {
+  if (row !== undefined) return stateNameInOutbox(row.summary)
+  return forgotten ? 'forgotten' : 'no row'
 }
 
 /** Reads an event from every ledger. Tables that deny access are returned in `unread`. */

@@ -90,7 +90,7 @@ async function readLimitStatus(
 
   const starvedSince = faster && ledger && (await readStarvedSince(ledger, limit, waiting))
   const isPaused = facts.pauses.some((pause) => selectsHandler(pause.name, name))
-  const stopped: Backlog['stopped'] = isPaused ? 'paused' : waits?.late || starvedSince ? 'late' : undefined
+  const stopped = whyStopped({ isPaused, isLate: Boolean(waits?.late || starvedSince) })
 
   const sharing = backlogs.filter((other) => sharesTurns(limitBacklog, other))
   const endAt = estimateEnd(limitBacklog, sharing, facts.at)
@@ -117,6 +117,11 @@ async function readLimitStatus(
       starvedSince,
     }),
   }
+}
+
+function whyStopped({ isPaused, isLate }: Record<'isPaused' | 'isLate', boolean>): Backlog['stopped'] {
+  if (isPaused) return 'paused'
+  return isLate ? 'late' : undefined
 }
 
 /** How long a waiting event takes at most to pick up a changed rate limit. */

@@ -232,9 +232,10 @@ export function createRedrive(
     for (const { plan } of plans)
       if ('message' in plan) await (accepted.includes(plan.message) ? plan.sent : plan.unsent)?.()
 
-    return plans.map(({ plan }) =>
-      'outcome' in plan ? plan : accepted.includes(plan.message) ? { outcome: 'done' } : REFUSED,
-    )
+    return plans.map(({ plan }): Resolution => {
+      if ('outcome' in plan) return plan
+      return accepted.includes(plan.message) ? { outcome: 'done' } : REFUSED
+    })
   }
 }
 

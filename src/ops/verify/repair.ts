@@ -153,12 +153,17 @@ export function createRepair(
     return outcomes.find((one) => one !== 'sent') ?? (isWhole ? 'sent' : 'removed')
   }
 
+  const whySkipped = (orderingKey: string): Outcome | undefined => {
+    if (signal?.aborted) return 'stopped'
+    return stuck.has(orderingKey) ? 'refused' : undefined
+  }
+
   return async (losses) => {
     const groups = Map.groupBy(losses, ({ recipient, orderingKey }) => `${recipient.queueUrl} ${orderingKey}`)
     await forEachConcurrently(groups, CONCURRENT_READS, async ([orderingKey, some]) => {
       for (const loss of some) {
         if (!signal?.aborted) await pace()
-        const outcome = signal?.aborted ? 'stopped' : stuck.has(orderingKey) ? 'refused' : await repair(loss)
+        const outcome = whySkipped(orderingKey) ?? (await repair(loss))
         if (outcome === 'refused') stuck.add(orderingKey)
         report(outcome, loss)
       }

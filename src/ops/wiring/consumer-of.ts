@@ -53,7 +53,8 @@ export function matchConsumer<Consumer extends ConsumerResources | WiredConsumer
   const consumers = rule === rules[0] ? matches : [...new Set(matches.flatMap(withHandler))]
 
   const queues = new Set(consumers.map(({ queueUrl }) => queueUrl)).size
-  return { status: queues === 0 ? 'unknown' : queues === 1 ? 'found' : 'ambiguous', consumers }
+  if (queues === 0) return { status: 'unknown', consumers }
+  return { status: queues === 1 ? 'found' : 'ambiguous', consumers }
 }
 
 /** Returns the consumer that a handler belongs to, or the first one if several match. */

@@ -58,7 +58,7 @@ export async function readRecipients(system: CheckedSystem, except: readonly str
     const share = shareOf(consumer)
     const owns: Recipient['owns'] = (handler, event) => isNamed(handler) && !share?.isLeft(handler, event)
 
-    const unknown = isExcepted ? 'except' : pauseEnds === undefined ? 'denied' : undefined
+    const unknown = whyNotFollowed({ isExcepted, isDenied: pauseEnds === undefined })
     const shared = share && { share, lastRun: consumer.lastRun ?? beforeFirstRun(consumer) }
     return { ...consumer, ...shared, manifests: manifests ?? [], names, pauseEnds: pauseEnds ?? [], unknown, owns }
   }
@@ -75,6 +75,11 @@ export async function readRecipients(system: CheckedSystem, except: readonly str
       return regions.get(region)?.get(hash) ?? []
     },
   }
+}
+
+function whyNotFollowed({ isExcepted, isDenied }: Record<'isExcepted' | 'isDenied', boolean>): Recipient['unknown'] {
+  if (isExcepted) return 'except'
+  return isDenied ? 'denied' : undefined
 }
 
 /**

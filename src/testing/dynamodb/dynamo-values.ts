@@ -102,5 +102,6 @@ export function orderOf(one: Value, other: Value): number {
 /** Compares the UTF-8 bytes, as DynamoDB does. JavaScript's `<` sorts an emoji differently. */
 export function compareTexts(one: string, other: string): number {
   if (SURROGATE.test(one) || SURROGATE.test(other)) return Buffer.compare(Buffer.from(one), Buffer.from(other))
-  return one < other ? -1 : one > other ? 1 : 0
+  if (one < other) return -1
+  return one > other ? 1 : 0
 }

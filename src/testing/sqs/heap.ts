@@ -16,13 +16,19 @@ export function createHeap<Item>(rankOf: (item: Item) => number): Heap<Item> {
   const byItem = new Map<Item, Node>()
   const rankAt = (at: number): number => nodes[at]?.rank ?? Number.POSITIVE_INFINITY
 
+  const neighborOutOfOrder = (node: Node): Node | undefined => {
+    const left = 2 * node.at + 1
+    const parent = nodes[(node.at - 1) >> 1]
+    const child = nodes[rankAt(left + 1) < rankAt(left) ? left + 1 : left]
+
+    if (parent && parent.rank > node.rank) return parent
+    return child && child.rank < node.rank ? child : undefined
+  }
+
   /** Sifts a node up or down until the heap property holds again. */
   const settle = (node: Node): void => {
     for (;;) {
-      const left = 2 * node.at + 1
-      const parent = nodes[(node.at - 1) >> 1]
-      const child = nodes[rankAt(left + 1) < rankAt(left) ? left + 1 : left]
-      const other = parent && parent.rank > node.rank ? parent : child && child.rank < node.rank ? child : undefined
+      const other = neighborOutOfOrder(node)
       if (other === undefined) return
       ;[node.at, other.at] = [other.at, node.at]
       nodes[node.at] = node

@@ -81,12 +81,11 @@ function Counts({ result, run }: { readonly result: VerifyResult; readonly run: 
 /** Shows the stored result of the verifier, which has fewer details than a manual run. */
 export function StoredResult({ verified }: { readonly verified: Verified }) {
   const { at, checked, lookedUp, unaccounted, unknown, unchecked, isLate } = verified
-  const isWhole = at !== undefined && !isLate && lookedUp !== 0 && unchecked.length === 0
   const outcome = lookedUp === 0 ? 'nothing was looked up' : 'no loss was found'
   const found = at === undefined ? 'it has not finished yet' : outcome
 
   return (
-    <section class={`verdict ${unaccounted > 0 ? 'bad' : isWhole ? 'good' : 'warning'}`}>
+    <section class={`verdict ${moodOf(verified)}`}>
       <div class="line">
         <h2>The daily check: {unaccounted > 0 ? `${deliveriesText(unaccounted)} unaccounted` : found}</h2>
         {at !== undefined && (
@@ -113,6 +112,12 @@ export function StoredResult({ verified }: { readonly verified: Verified }) {
       {unaccounted > 0 && <RepairButtons />}
     </section>
   )
+}
+
+function moodOf({ at, lookedUp, unaccounted, unchecked, isLate }: Verified): 'good' | 'warning' | 'bad' {
+  if (unaccounted > 0) return 'bad'
+  const isWhole = at !== undefined && !isLate && lookedUp !== 0 && unchecked.length === 0
+  return isWhole ? 'good' : 'warning'
 }
 
 function Losses({ unaccounted, events }: Pick<Verified, 'unaccounted' | 'events'>) {
