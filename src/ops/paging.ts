@@ -20,7 +20,8 @@ export async function readPage<Item>(
   after?: string,
 ): Promise<{ readonly items: readonly Item[]; readonly next?: string }> {
   if (!Number.isInteger(limit) || limit < 1) throw invalidSetting('limit', 'must be a whole number, at least 1')
-  const [, first = '0', start] = /^(\d+) (.+)$/s.exec(Buffer.from(String(after), 'base64url').toString()) ?? []
+  const cursor = Buffer.from(String(after), 'base64url').toString()
+  const [, first = '0', start] = /^(\d+) (.+)$/s.exec(cursor) ?? []
   if (after !== undefined && (start === undefined || Number(first) >= parts.length)) throw wrongCursor()
 
   const items: Item[] = []

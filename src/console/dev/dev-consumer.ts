@@ -103,7 +103,9 @@ export async function startDevConsumer(
     const due = await Promise.all(ledgerEntries.map((handling) => makeDue(ledger, handling)))
 
     const ReceiptHandle = journal.receiptHandle(id)
-    if (ReceiptHandle === undefined || !(due.includes(true) || journal.crashed().includes(id))) return
+    if (ReceiptHandle === undefined) return
+    const canRunNow = due.includes(true) || journal.crashed().includes(id)
+    if (!canRunNow) return
     await aws.sqs.send(new ChangeMessageVisibilityCommand({ QueueUrl: queue.url, ReceiptHandle, VisibilityTimeout: 0 }))
   }
 

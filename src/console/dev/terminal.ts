@@ -65,8 +65,8 @@ export function createTerminal(clock: Clock, write: (text: string) => void, fold
       const cause = failure === undefined ? '' : `: ${failureKind(failure.split('\n')[0] ?? '')}`
       const stack = stackOf(thrown).map((frame) => `  ${frame}\n`)
       const isPlanned = stateName === 'waiting' && failure === undefined
-      if (stack.length > 0 && isNew(`${name}${cause}${stackOf(thrown && withoutIds(thrown))}`))
-        print(printable(line + stack.join('')))
+      const hasNewStack = stack.length > 0 && isNew(`${name}${cause}${stackOf(thrown && withoutIds(thrown))}`)
+      if (hasNewStack) print(printable(line + stack.join('')))
       else if (folds || isPlanned)
         repeats.print(printable(`${name}: ${printed(textWithoutPages)}${cause}`), printable(line))
       else print(printable(line))

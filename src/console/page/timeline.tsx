@@ -134,10 +134,9 @@ function OlderSteps({ steps }: { readonly steps: readonly (Step | FoldedStep)[] 
 function OneStep({ step, isLast = false }: { readonly step: Step & Partial<FoldedStep>; readonly isLast?: boolean }) {
   const { at, ms, text, failure, stack = [], output, committed, earlier = [] } = step
   const isSame = earlier.every((one) => one.failure === failure)
-  const how =
-    failure === undefined
-      ? 'like this'
-      : `with ${isSame ? 'the same' : 'a similar'} ${step.state === 'waits' ? 'reason' : 'error'}`
+  const likeness = isSame ? 'the same' : 'a similar'
+  const noun = step.state === 'waits' ? 'reason' : 'error'
+  const how = failure === undefined ? 'like this' : `with ${likeness} ${noun}`
 
   return (
     <li>

@@ -102,7 +102,10 @@ async function listOpenEvents(system: CheckedSystem): Promise<EventList> {
     ...(['pending', 'waiting', 'dead'] as const).map((state) => listRows(system, { state, limit })),
   ])
 
-  const failed = [...retries.items, ...dead.items].map(
+  const items = [...retries.items, ...dead.items]
+  const hasFailed = (item: (typeof items)[number]): boolean =>
+    isFailed(stateNameInListing(item)) || ('nextAt' in item && failedBeforeTurn(item))
+  const failed = items.map(
     (item): EventLine => ({
       ...namesOf(item),
       id: item.id,
@@ -110,9 +113,7 @@ async function listOpenEvents(system: CheckedSystem): Promise<EventList> {
       handled: item.state ?? 'dead',
       stateName: stateNameInListing(item),
       created: item.since,
-      ...((isFailed(stateNameInListing(item)) || ('nextAt' in item && failedBeforeTurn(item))) && {
-        failure: item.reason,
-      }),
+      ...(hasFailed(item) && { failure: item.reason }),
     }),
   )
 

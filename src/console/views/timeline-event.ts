@@ -105,8 +105,8 @@ function handlerStory(row: HandlerState, runs: readonly HandlerRun[]): TimelineH
   const stored = describeState(row)
   // If the ledger still says `running`, prefer the result that `dev` recorded for that run, which may show that the
   // process crashed.
-  const { name, state, stateName, text } =
-    (stored.state === 'running' && seen.findLast(({ token }) => token === row.token)) || stored
+  const recorded = stored.state === 'running' ? seen.findLast(({ token }) => token === row.token) : undefined
+  const { name, state, stateName, text } = recorded ?? stored
 
   const attempts =
     seen.length > 0 ? seen.map(({ thrown, ...step }) => ({ ...step, stack: stackOf(thrown) })) : storedSteps(row)

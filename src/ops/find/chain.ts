@@ -138,11 +138,9 @@ async function linksAhead(path: readonly FoundEvent[], near: number): Promise<Re
     if (cause === undefined || pager === undefined || (await hasEffect(cause, id, near))) continue
 
     const last = cause.ledgerEntries.find(({ row }) => row?.wrote?.some((one) => one.id === id))
-    links.set(cause.id, {
-      id,
-      names,
-      ...omitUndefined({ writtenBy: (last ?? (others.length === 0 ? pager : undefined))?.name }),
-    })
+    const onlyPager = others.length === 0 ? pager : undefined
+    const writer = last ?? onlyPager
+    links.set(cause.id, { id, names, ...omitUndefined({ writtenBy: writer?.name }) })
   }
 
   return links

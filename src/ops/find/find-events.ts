@@ -101,7 +101,9 @@ async function searchRowKeys(
   if (ids.size === 0 || system.outboxTable === undefined) return { keys: new Map(), needsScan: false, sources }
 
   const matches: (readonly [id: string, key: RowKey])[] = []
-  const add = (id: string, { pk, sk }: RowKey): void => void (ids.has(id) && matches.push([id, { pk, sk }]))
+  const add = (id: string, { pk, sk }: RowKey): void => {
+    if (ids.has(id)) matches.push([id, { pk, sk }])
+  }
   const noteKey = (row: FoundRow): false => {
     for (const id of idsOfRow(row)) add(id, row.summary)
     const { source = '' } = row.summary

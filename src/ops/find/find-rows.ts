@@ -147,7 +147,10 @@ async function searchIds(
 
     const { id, key, row } = begun[0]
     if (keys.isKeyOfOther(text, id)) return 'ambiguous'
-    return row && isShortNumber(text) && (await isFinished(system, await eventOfRow(system, row))) ? 'ambiguous' : key
+    if (row === undefined || !isShortNumber(text)) return key
+
+    const event = await eventOfRow(system, row)
+    return (await isFinished(system, event)) ? 'ambiguous' : key
   }
 
   const places = new Map<string, RowLocation | undefined>()

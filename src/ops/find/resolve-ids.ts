@@ -222,7 +222,8 @@ async function resolveId(
     if (keys.isKeyOfOther(text, id)) return true
     if (matches.some(({ isOpen }) => isOpen)) return false
     const row = matches[0]?.row
-    if (!(await isFinished(system, await (row ? eventOfRow(system, row) : readEventById(system, id))))) return false
+    const event = await (row ? eventOfRow(system, row) : readEventById(system, id))
+    if (!(await isFinished(system, event))) return false
 
     // The remaining places may have the key, or a dead letter of this event that is only in a DLQ.
     for (const place of unsearched) {

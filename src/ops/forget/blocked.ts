@@ -45,8 +45,8 @@ export function createBlockCheck(system: CheckedSystem, queue: Queue): BlockChec
     const blockers = known.get(key) ?? (await readBlockers(system, queue, { source, group }, closed.name))
     known.set(key, blockers)
 
-    if (blockers.events.some((one) => one.id !== closed.id && (one.sequence < sequence || mayBeRedriven(closed))))
-      return 'blocked'
+    const others = blockers.events.filter((one) => one.id !== closed.id)
+    if (others.some((one) => one.sequence < sequence || mayBeRedriven(closed))) return 'blocked'
     const hasMovedOn = sequence > 0 && blockers.lastHandled > sequence && !mayBeRedriven(closed)
     return blockers.isWhole || hasMovedOn ? 'free' : 'unknown'
   }

@@ -98,9 +98,8 @@ export function maySubscribe(
   if (hasUnknownTypes) return true
 
   const versions = [...manifests, ...(nextVersion ? [nextVersion] : [])].filter((one) => hasHandler(one, name))
-  return (
-    type === undefined || versions.length === 0 || versions.some((one) => typesIn(one, name)?.includes(type) ?? true)
-  )
+  if (type === undefined || versions.length === 0) return true
+  return versions.some((one) => typesIn(one, name)?.includes(type) ?? true)
 }
 
 /**

@@ -281,7 +281,9 @@ async function inQueue(
 
     const ended = rows.find((one) => {
       const due = messageDue(one)
-      return due !== undefined && now < (isFlowing ? due + visibilityMs : one.changed + retentionMs)
+      if (due === undefined) return false
+      const goneAt = isFlowing ? due + visibilityMs : one.changed + retentionMs
+      return now < goneAt
     })
     if (ended !== undefined)
       return [
@@ -318,7 +320,8 @@ async function inQueue(
       created = ledgerEntries[0]?.row?.changed ?? 0,
       due = created,
     } = row?.summary ?? {}
-    const until = Math.max(created, due, ...rows.map(({ movedTo, changed }) => (movedTo ? changed : 0))) + retentionMs
+    const moveTimes = rows.map(({ movedTo, changed }) => (movedTo ? changed : 0))
+    const until = Math.max(created, due, ...moveTimes) + retentionMs
     // A pending row may already have been sent, because the relay marks a row as relayed only after sending it.
     const mayBeSent = state === 'relayed' || state === 'pending' || accepted.length > 0
     if (isReached || until < now || !mayBeSent) return []

@@ -15,9 +15,10 @@ export async function withPages<Row extends LedgerRow>(
   if (row.paged === undefined) return row
 
   const earlier: WrittenEvent[] = []
-  for await (const { names } of readEffects([
-    { ...emptyLedgerEntry(ledger, row), row: { ...row, wrote: [], history: [] } },
-  ]))
-    if (earlier.push(names) >= most) break
+  const withoutLastPage = { ...emptyLedgerEntry(ledger, row), row: { ...row, wrote: [], history: [] } }
+  for await (const { names } of readEffects([withoutLastPage])) {
+    earlier.push(names)
+    if (earlier.length >= most) break
+  }
   return { ...row, wrote: [...earlier, ...(row.wrote ?? [])] }
 }

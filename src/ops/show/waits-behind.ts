@@ -91,13 +91,13 @@ async function inQueues(
           selectsHandler(name.split('/', 1)[0] ?? '', one.name) &&
           queueOf(one.name) === queueUrl,
       )
-      if (isReached || (event?.sequence ?? sequence) >= sequence || (queueUrl !== undefined && !isFifo(queueUrl)))
-        continue
+      if (isReached) continue
+      if ((event?.sequence ?? sequence) >= sequence) continue
+      if (queueUrl !== undefined && !isFifo(queueUrl)) continue
 
-      const [whole] =
-        row !== undefined && hasWaited(row)
-          ? ((await ifAllowed(readRows(ledger, [row]), NEEDS_ROWS, unchecked)) ?? [])
-          : []
+      const needsWholeRow = row !== undefined && hasWaited(row)
+      const rows = needsWholeRow ? await ifAllowed(readRows(ledger, [row]), NEEDS_ROWS, unchecked) : undefined
+      const whole = rows?.[0]
       const { state, reason, turn, pages } = retryOf(entry, isActive(whole) ? whole : row)
       const facts = omitUndefined({ reason: row?.failure && reason, turn, pages })
       found.push({ id, handler: name, state, ...namesOf(event), ...facts })

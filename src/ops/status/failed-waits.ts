@@ -98,9 +98,11 @@ function mostAttemptsFail(handler: LimitedHandler, now: number): boolean {
     .filter(isFailed)
     .map(failedAt)
     .sort((a, b) => b - a)
-  return newestFirst.some(
-    (at, n) => n + 1 >= MIN_FAILED_ATTEMPTS && n + 1 > (Math.max(FAILING_TOO_LONG_MS, now - at) * perMs) / 2,
-  )
+  return newestFirst.some((at, n) => {
+    const failures = n + 1
+    const calls = Math.max(FAILING_TOO_LONG_MS, now - at) * perMs
+    return failures >= MIN_FAILED_ATTEMPTS && failures > calls / 2
+  })
 }
 
 function mostCallsAreDeferred(handler: LimitedHandler, now: number): boolean {
@@ -122,7 +124,9 @@ function hasFailureStreak(handler: LimitedHandler, now: number): boolean {
     // its last failure is recent. If the rate limit keeps the handler's next call far away, a failure up to `OUTAGE_MS`
     // ago still counts as recent.
     const quietMs = Math.max(FAILING_TOO_LONG_MS, 3 * meanGap(streak))
-    const isCurrent = now - streak.at <= quietMs || (nextCallAt - now > quietMs && now - streak.at <= OUTAGE_MS)
+    const ageMs = now - streak.at
+    const isNextCallFar = nextCallAt - now > quietMs
+    const isCurrent = ageMs <= quietMs || (isNextCallFar && ageMs <= OUTAGE_MS)
     return isCurrent && streak.at - streak.since > FAILING_TOO_LONG_MS
   })
 }

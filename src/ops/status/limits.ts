@@ -141,7 +141,8 @@ function estimateEnd(limitBacklog: CountedBacklog, sharing: readonly CountedBack
   if (queued + stale.length === 0 && !waits?.capped) return lastTurn([limitBacklog], now)
 
   const sum = (of: (one: CountedBacklog) => number): number => sharing.reduce((all, one) => all + of(one), 0)
-  const [reserved, returning] = [sum(({ waiting }) => waiting.length), sum((one) => one.stale.length)]
+  const reserved = sum(({ waiting }) => waiting.length)
+  const returning = sum((one) => one.stale.length)
   const lastAt = lastTurn(sharing, now)
   // If only a sample of the waiting events was read (`capped`), the queued events include some with a reserved time.
   // Adding those after `lastAt` would count them twice, so estimate the whole backlog from now instead.
@@ -198,7 +199,8 @@ async function countTooLate(
 ): Promise<number> {
   const { waiting, queued } = limitBacklog
   // The best case is that no other handler uses the limit.
-  const [lastAt, endAt] = [lastTurn([limitBacklog], at), estimateEnd(limitBacklog, [limitBacklog], at)]
+  const lastAt = lastTurn([limitBacklog], at)
+  const endAt = estimateEnd(limitBacklog, [limitBacklog], at)
   const withTurn = waiting.filter((one) => lastDue(one.row) > sentAt(one) + givenUpAfterMs).length
   const now = system.clock.now()
   // Checking the events that are still queued is costly, so skip it if the backlog ends soon: within 5% of the time
@@ -214,7 +216,10 @@ async function countTooLate(
   // The result must be a lower bound, so assume the best case: the events closest to expiry, the oldest, run first.
   const sent = [...found.sort((a, b) => a - b).slice(-queued), ...Array<number>(others).fill(now)]
   let inTime = 0
-  for (const at of sent) if (lastAt + (inTime + 1) * intervalOf(limitBacklog.limit) <= at + givenUpAfterMs) inTime += 1
+  for (const at of sent) {
+    const turnAt = lastAt + (inTime + 1) * intervalOf(limitBacklog.limit)
+    if (turnAt <= at + givenUpAfterMs) inTime += 1
+  }
   return withTurn + sent.length - inTime
 }
 

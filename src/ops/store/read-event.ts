@@ -43,5 +43,6 @@ export async function readByIdAndSource(
   const longer = sourceQualifiedId({ id, ...names })
   const beside = await readFromAllLedgers(system, longer)
   const ledgerEntries = [...found.ledgerEntries.filter(isOwn), ...beside.ledgerEntries]
-  return { ...beside, id: beside.ledgerEntries.length === 0 && ledgerEntries.length > 0 ? id : longer, ledgerEntries }
+  const usesOnlyShortId = beside.ledgerEntries.length === 0 && ledgerEntries.length > 0
+  return { ...beside, id: usesOnlyShortId ? id : longer, ledgerEntries }
 }

@@ -174,8 +174,9 @@ export async function readQueueTimes(client: SQSClient, QueueUrl: string): Promi
     QueueUrl,
     AttributeNames: ['MessageRetentionPeriod', 'VisibilityTimeout'],
   })
-  const { MessageRetentionPeriod, VisibilityTimeout = 0 } =
-    (await client.send(command).catch(() => undefined))?.Attributes ?? {}
+  const response = await client.send(command).catch(() => undefined)
+
+  const { MessageRetentionPeriod, VisibilityTimeout = 0 } = response?.Attributes ?? {}
   if (MessageRetentionPeriod === undefined) return undefined
   return { retentionMs: Number(MessageRetentionPeriod) * 1000, visibilityMs: Number(VisibilityTimeout) * 1000 }
 }

@@ -138,12 +138,8 @@ async function readQueue(
     const copies = await Promise.all(messages.filter(matters).map(match))
     const gone: Message[] = []
     await visit(copies, async (chosen) => {
-      gone.push(
-        ...(await deleteFromDlq(
-          queue,
-          chosen.map(({ message }) => message),
-        )),
-      )
+      const toDelete = chosen.map(({ message }) => message)
+      gone.push(...(await deleteFromDlq(queue, toDelete)))
       return chosen.filter(({ message }) => gone.includes(message))
     })
 
@@ -274,7 +270,8 @@ function createMatcher(
 
     const hash = name === undefined && !dead.has(deduplicationId) ? largeHash(message.Body) : ''
     const stated = name === undefined ? deduplicationId : copyId({ id: facts.id, name, round: round - 1 })
-    const id = (hash && (await byBody(hash, since))) || stated
+    const foundByBody = hash ? await byBody(hash, since) : undefined
+    const id = foundByBody || stated
     const letter = dead.get(id)
     if (letter !== undefined)
       return { kind: 'stored', message, letter, items: [letter.item], ledgerEntries: [], copyId: id }

@@ -83,7 +83,8 @@ export function createOrderCheck(
     // the dead letter to the DLQ, and may have moved the later events there too.
     if (isHeld || handler === 'sqs') return false
     if (own.length > 0) return own.some((one) => isActive(one.row))
-    return types?.includes(row.type ?? '') ?? (row.type === type || 'unknown')
+    if (types) return types.includes(row.type ?? '')
+    return row.type === type ? true : 'unknown'
   }
 
   const readProgress = async (
@@ -128,8 +129,9 @@ export function createOrderCheck(
     }
 
     const progress = await known.get(name)
-    if (progress !== undefined && progress.handled > sequence) return 'yes'
-    return progress !== undefined && progress.checked <= sequence && progress.doubted <= sequence ? undefined : unknown
+    if (progress === undefined) return unknown
+    if (progress.handled > sequence) return 'yes'
+    return progress.checked <= sequence && progress.doubted <= sequence ? undefined : unknown
   }
 }
 

@@ -108,7 +108,8 @@ export function createRedrive(
   const keepCursor = async (found: LedgerEntry, copy?: DlqCopy): Promise<Resolution | undefined> => {
     const note = whyCannotResumePages(found, copy, as)
     if (note !== undefined) return { outcome: 'kept', note }
-    return as === undefined || !hasCursor(found) || (await moveCursor(found, as)) ? undefined : { outcome: 'left' }
+    if (as === undefined || !hasCursor(found)) return undefined
+    return (await moveCursor(found, as)) ? undefined : { outcome: 'left' }
   }
 
   const prepareCopy = async (letter: DeadLetter, copy: DlqCopy): Promise<PreparedMessage | Resolution> => {
@@ -117,8 +118,8 @@ export function createRedrive(
     const moved = as === undefined ? undefined : named.find(({ name }) => name === letter.name)
 
     const [note] = ledgerEntries.flatMap((one) => whyCannotResumePages(one, copy, undefined) ?? [])
-    const refusal: Resolution | undefined =
-      note === undefined ? moved && (await keepCursor(moved, copy)) : { outcome: 'kept', note }
+    if (note !== undefined) return { outcome: 'kept', note }
+    const refusal = moved && (await keepCursor(moved, copy))
     if (refusal !== undefined) return refusal
 
     const marks = await Promise.all(named.filter((one) => one !== moved).map((one) => markRedriven(one, act)))
@@ -229,8 +230,11 @@ export function createRedrive(
     }
 
     const accepted = await (failed ? giveUp(failed.reason) : sendAll(plans, mayHave).catch(giveUp))
-    for (const { plan } of plans)
-      if ('message' in plan) await (accepted.includes(plan.message) ? plan.sent : plan.unsent)?.()
+    for (const { plan } of plans) {
+      if (!('message' in plan)) continue
+      const recordOutcome = accepted.includes(plan.message) ? plan.sent : plan.unsent
+      await recordOutcome?.()
+    }
 
     return plans.map(({ plan }): Resolution => {
       if ('outcome' in plan) return plan

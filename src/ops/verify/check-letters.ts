@@ -57,8 +57,10 @@ export function createLetterCheck(
     if (scanned?.status === 'young') return NOTHING
     const kept = scanned?.status === 'due' ? scanned.event : undefined
     const checker = scanned?.recipient ?? recipient
-    if (kept && !isProvenFinished(checker, kept, (await batchReadRecords(checker, [kept])).get(kept), check.times()))
-      return NOTHING
+    if (kept) {
+      const records = await batchReadRecords(checker, [kept])
+      if (!isProvenFinished(checker, kept, records.get(kept), check.times())) return NOTHING
+    }
 
     const isExcused =
       !check.wasLost?.(recipient, { id }) && (status === 'waiting' || (await check.isBehind(recipient, event)))

@@ -97,10 +97,8 @@ export function createRowCheck(check: VerifyContext): (images: readonly RowImage
       // we would see event 2 as handled and wrongly report event 1.
       const handled = await lookAhead(recipient, new Set(open.map(({ event }) => event.key.pk)), rows, prefetched)
       await forEachConcurrently(open, CONCURRENT_READS, async (delivery) => {
-        looked.set(
-          delivery,
-          await lookUpConsistently(check, reader, delivery, times, handled.get(delivery.event.key.pk)),
-        )
+        const last = handled.get(delivery.event.key.pk)
+        looked.set(delivery, await lookUpConsistently(check, reader, delivery, times, last))
       })
     }
 

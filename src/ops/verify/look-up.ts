@@ -207,7 +207,8 @@ export function createQueueCheck(timesNow: () => AgeThreshold, unchecked: Skippe
       // After a crash, the ledger row stays claimed while its retry waits for a rate limit. The GSI item does not show
       // that wait, so the event looks overdue. Read the full row to tell the difference.
       const mayWait = isClaimed(row) && !classifyUnfinished([{ name, row }], recipient, timesNow()).blocks
-      const [whole = row] = (mayWait && (await ifAllowed(readRows(recipient.ledger, [entry]), '', new Set()))) || []
+      const rows = mayWait ? await ifAllowed(readRows(recipient.ledger, [entry]), '', new Set()) : undefined
+      const whole = rows?.[0] ?? row
       const handlerRecords = [{ name, row: whole }]
       if (classifyUnfinished(handlerRecords, recipient, timesNow()).blocks)
         waiting.push({ groupHash: entry.groupHash, sequence, handlerRecords })

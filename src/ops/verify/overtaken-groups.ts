@@ -144,7 +144,8 @@ async function findBlockers(named: readonly WatchedGroup[]): Promise<Blockers> {
     const byHash = new Map(own.map((one) => [groupHash(one), one]))
     for await (const entry of allOpen(ledger)) {
       const one = byHash.get(entry.groupHash)
-      const state = one !== undefined && owns(entry.name) && !blockers.has(one) && blockingState(entry, one)
+      if (one === undefined || !owns(entry.name) || blockers.has(one)) continue
+      const state = blockingState(entry, one)
       if (state) blockers.set(one, { id: entry.id, handler: entry.name, state })
     }
   }

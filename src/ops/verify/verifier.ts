@@ -61,7 +61,9 @@ export async function runVerifier(outbox: OutboxSystem, { until, queueUrls }: Ve
 
   while (stored?.state.running !== undefined && clock.now() < until)
     stored = await advance(check, stored, stored.state.running, Math.min(until, clock.now() + STORE_EVERY_MS))
-  return reportOf((stored ?? (await readVerifierState(system)) ?? read).state, clock.now())
+
+  const latest = stored ?? (await readVerifierState(system)) ?? read
+  return reportOf(latest.state, clock.now())
 }
 
 export function isLate({ since, last }: VerifierState, now: number): boolean {
@@ -140,7 +142,8 @@ async function conclude(
 ): Promise<VerifierState> {
   const findings = findingsOf(pass.tally)
   const { checked, waiting, unknown, unknownBecause, unchecked = [] } = findings
-  const { listed, counted } = mergeLosses(check, state.losses, found, unchecked.length > 0 && !!unknownBecause?.denied)
+  const wasDenied = unchecked.length > 0 && Boolean(unknownBecause?.denied)
+  const { listed, counted } = mergeLosses(check, state.losses, found, wasDenied)
   const consumers = check.recipients.all.map(({ name }) => name)
   const times = { began: pass.began, ended: check.times().now }
 

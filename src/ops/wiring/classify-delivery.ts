@@ -215,7 +215,8 @@ export function classifyUnfinished(
   // The event blocks its FIFO group if it is paused or has a retry on schedule. A redriven event that has not run yet
   // does not, because its message is at the end of the queue.
   const blocks = isPaused || onTime.some(({ row }) => isActive(row))
-  return { status: blocks || onTime.length > 0 || times.isBehind ? 'waiting' : 'unaccounted', handlers, blocks }
+  const isWaiting = blocks || onTime.length > 0 || times.isBehind
+  return { status: isWaiting ? 'waiting' : 'unaccounted', handlers, blocks }
 }
 
 /**
@@ -273,7 +274,8 @@ export function expectedAt({
       // the two. After a crash, the lease can expire long before the reserved time.
       const turn = turnOf(row)
       const due = Math.max(nextTry(row) ?? 0, turn?.at ?? 0)
-      return Math.max(turn || isBetweenPages(row) ? due + POLLING_MS : due, headSince, sentAgainAt)
+      const pollingMs = turn || isBetweenPages(row) ? POLLING_MS : 0
+      return Math.max(due + pollingMs, headSince, sentAgainAt)
     }
   }
 }

@@ -235,7 +235,9 @@ export function createParser(text: string, { isStatement, nameOf, boundTo }: Sco
     operators,
     /** The attributes that were named so far. */
     names,
-    end: () => void (at < tokens.length && unsupported(`unexpected "${tokens[at]}" in: ${text}`)),
+    end: (): void => {
+      if (at < tokens.length) unsupported(`unexpected "${tokens[at]}" in: ${text}`)
+    },
   }
 }
 

@@ -115,7 +115,9 @@ export async function runOneHandler(
 
     const ended = new AbortController()
     if (limitMs > 0) skipToLimit(clock, limitMs, hangsAfterMs, ended.signal).catch(() => {})
-    const timedOut = (): void => void (limitMs > 0 && thrown.push(signal.reason))
+    const timedOut = (): void => {
+      if (limitMs > 0) thrown.push(signal.reason)
+    }
     signal.addEventListener('abort', timedOut)
 
     // `runHandler` rethrows the first error in `thrown`. If the handler reacts to its timeout by throwing `RetryLater`,
@@ -148,8 +150,10 @@ export async function runOneHandler(
   const context = {
     ...contextFields('consumer', clock.id()),
     getRemainingTimeInMillis: () => TIMEOUT_MS + limitMs,
-    [Symbol.for(REPORT_HOOK_KEY)]: (report: LocalReport) =>
-      void ('committed' in report ? pages.push(report.committed) : aws.report(report)),
+    [Symbol.for(REPORT_HOOK_KEY)]: (report: LocalReport): void => {
+      if ('committed' in report) pages.push(report.committed)
+      else aws.report(report)
+    },
     [Symbol.for(EXIT_HOOK_KEY)]: () => {},
   }
 

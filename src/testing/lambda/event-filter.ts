@@ -55,7 +55,10 @@ function matchesPattern(value: unknown, pattern: FilterPattern): boolean {
 function matchesRule(value: unknown, rule: FilterRule): boolean {
   if (Array.isArray(value)) return value.some((item) => matchesRule(item, rule))
   if (typeof rule !== 'object' || rule === null) return value === rule
-  if ('exists' in rule) return (value !== undefined && (typeof value !== 'object' || value === null)) === rule.exists
+  if ('exists' in rule) {
+    const isLeaf = value !== undefined && (typeof value !== 'object' || value === null)
+    return isLeaf === rule.exists
+  }
 
   if (typeof value !== 'string') return false
   if ('prefix' in rule) return value.startsWith(rule.prefix)

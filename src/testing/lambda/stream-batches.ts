@@ -205,8 +205,8 @@ export function judgeStreamResponse(batch: readonly StreamRecord[], response: un
  * response is invalid.
  */
 export function failureItems(response: unknown): string[] | undefined {
-  if (typeof response !== 'object' || response === null)
-    return response === undefined || response === null || response === '' ? [] : undefined
+  if (response === undefined || response === null || response === '') return []
+  if (typeof response !== 'object') return undefined
 
   const { batchItemFailures: items } = response as { batchItemFailures?: unknown }
   if (items === undefined || items === null) return []

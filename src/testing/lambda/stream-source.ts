@@ -88,7 +88,8 @@ export function createStreamSource(settings: StreamSettings, deps: StreamSourceD
 
       if (count === 0) emptySince = began + 1
       pause = count ? SHORTEST_POLL_MS : Math.min(LONGEST_POLL_MS, pause + 1)
-      await realSleep(count ? pause : Math.max(pause, Math.min(LONGEST_PAUSE_MS, PAUSE_PER_READ * took)))
+      const idlePause = Math.min(LONGEST_PAUSE_MS, PAUSE_PER_READ * took)
+      await realSleep(count ? pause : Math.max(pause, idlePause))
     }
   }
   const finished = loop()
