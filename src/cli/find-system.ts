@@ -100,8 +100,8 @@ export async function findSystem(options: SystemOptions, io: Io, purpose: 'read'
   // Without `--ledger-table`, fall back to the `LEDGER_TABLE` variable. Do so only if `OUTBOX_TABLE` matches the
   // selected outbox, because otherwise the variables describe another deployment.
   const { OUTBOX_TABLE, LEDGER_TABLE } = io.env
-  const ledgerTables =
-    options.ledgerTable ?? (LEDGER_TABLE && OUTBOX_TABLE && OUTBOX_TABLE === outboxTable ? [LEDGER_TABLE] : undefined)
+  const hasLedgerVariable = LEDGER_TABLE && OUTBOX_TABLE && OUTBOX_TABLE === outboxTable
+  const ledgerTables = options.ledgerTable ?? (hasLedgerVariable ? [LEDGER_TABLE] : undefined)
   const readOldestMessage = askCloudWatch(region, io.env)
   const optional = omitUndefined({
     outboxTable,
@@ -181,8 +181,9 @@ async function findByName(
   if (outboxTable === undefined && consumer.length === 0) return undefined
 
   const consumers = await Promise.all(consumer.map((spec) => findConsumer(sqs, spec)))
+  const origin = table === undefined ? ' (from OUTBOX_TABLE)' : ''
   const parts = [
-    ...(outboxTable === undefined ? [] : [`table ${outboxTable}${table === undefined ? ' (from OUTBOX_TABLE)' : ''}`]),
+    ...(outboxTable === undefined ? [] : [`table ${outboxTable}${origin}`]),
     ...consumers.map(({ name }) => consumerTitle(name)),
   ]
   const named = omitUndefined({ outboxTable })

@@ -64,7 +64,9 @@ function reasonOf(event: ListedEvent, again: boolean): string | undefined {
   if (because === 'replayed' && !again) return `${REASONS.replayed}. To run them once more, add --again`
   if (because !== 'not-found') return because && REASONS[because]
   if (isMisencoded(nameOf(event))) return `these were not found. A name ${MISENCODED}`
-  if (mayBeKey(event) ? PASTED.test(id ?? '') : PASTED.test(key)) return EXPECTED_FORM
+
+  const typed = mayBeKey(event) ? (id ?? '') : key
+  if (PASTED.test(typed)) return EXPECTED_FORM
   return mayBeKey(event)
     ? 'these were not found as ids. A key needs its source: `replay <source> <key>...`'
     : REASONS[because]

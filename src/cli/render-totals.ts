@@ -7,13 +7,15 @@ export function describeTotals(totals: EffectTotals, id: string): Block {
   const { effects, unfinished, dead, handlers, outbox, types, writing = [], more } = totals
   const { relayed: _, ...unusual } = outbox
   const amount = pluralize(effects, 'effect')
+  const total = `${amount} ${writing.length > 0 ? 'so far' : 'in all'}`
+  const counted = more ? `The first ${amount}` : total
   const verdict =
     unfinished > 0
       ? `${unfinished.toLocaleString('en')} of them ${unfinished === 1 ? 'is' : 'are'} not finished.`
       : !more && writing.length === 0 && 'No known handler still has to run one of them.'
 
   return [
-    `${more ? `The first ${amount}` : `${amount} ${writing.length > 0 ? 'so far' : 'in all'}`}: ${countsText(types)}.`,
+    `${counted}: ${countsText(types)}.`,
     indented([
       Object.entries(handlers).map(([name, states]) => `${name}: ${countsText(states)}`),
       Object.keys(unusual).length > 0 && `in the outbox table: ${countsText(unusual)}`,

@@ -86,14 +86,17 @@ function describeEvents(events: readonly UnaccountedEvent[], all: number): Block
     { head: 'not finished by', wide: true as const },
     ...(hasExpired ? [{ head: 'row has expired', wide: true as const }] : []),
   ]
-  const rows = listed.map((event) => [
-    event.id,
-    ...(hasKeys ? [event.key === undefined ? '' : shellQuote(event.key)] : []),
-    handlersText(event),
-    ...(hasExpired ? [event.expired ? expiredText(event.expired) : ''] : []),
-  ])
+  const rows = listed.map((event) => {
+    const cells = [event.id]
+    if (hasKeys) cells.push(event.key === undefined ? '' : shellQuote(event.key))
+    cells.push(handlersText(event))
+    if (hasExpired) cells.push(event.expired ? expiredText(event.expired) : '')
+    return cells
+  })
 
-  const more = `… and ${(all - rows.length).toLocaleString('en')} more (--json lists ${all > events.length ? `the first ${events.length.toLocaleString('en')}` : 'all'})`
+  const notShown = (all - rows.length).toLocaleString('en')
+  const inJson = all > events.length ? `the first ${events.length.toLocaleString('en')}` : 'all'
+  const more = `… and ${notShown} more (--json lists ${inJson})`
   return [table(columns, rows), all > rows.length && verbatim(more)]
 }
 

@@ -118,14 +118,12 @@ function describeSummary(found: DeadLetters, { each, seen, cause }: SummaryInput
   const retried = items.filter(({ state = '' }) => ['retrying', 'waiting', 'running'].includes(state)).length
   const redriven = items.filter((item) => item.redriven).length
 
-  const nothing =
-    cause !== undefined
-      ? `No selected dead letter is ${shellQuote(cause)}, or one of its effects.`
-      : seen === 0
-        ? 'No dead letters.'
-        : `Nothing matches, but ${pluralize(seen, 'other event is', 'other events are')} dead or parked. ${SEE_ALL}`
+  const nothing = noMatchText(seen, cause)
   const none = hidden > 0 || unchecked || aborted ? 'Found no dead letters, but could not look everywhere.' : nothing
-  const some = `${pluralize(items.length - parked, 'dead letter')} with ${pluralize(groups.length, 'kind of failure', 'kinds of failure')}${parked > 0 ? `, and ${pluralize(parked, 'parked event')}` : ''}.`
+  const letters = pluralize(items.length - parked, 'dead letter')
+  const kinds = pluralize(groups.length, 'kind of failure', 'kinds of failure')
+  const andParked = parked > 0 ? `, and ${pluralize(parked, 'parked event')}` : ''
+  const some = `${letters} with ${kinds}${andParked}.`
 
   return [
     items.length === 0 ? none : some,
@@ -143,6 +141,12 @@ function describeSummary(found: DeadLetters, { each, seen, cause }: SummaryInput
     nextPageNote(next),
     !each && groups[0] && commandBlock(commandLine('show', [groups[0].example]), 'Next: '),
   ]
+}
+
+function noMatchText(seen: number, cause: string | undefined): string {
+  if (cause !== undefined) return `No selected dead letter is ${shellQuote(cause)}, or one of its effects.`
+  if (seen === 0) return 'No dead letters.'
+  return `Nothing matches, but ${pluralize(seen, 'other event is', 'other events are')} dead or parked. ${SEE_ALL}`
 }
 
 /**

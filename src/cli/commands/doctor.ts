@@ -85,10 +85,10 @@ function describeScope({ outboxTable, consumers }: DeployedOutbox): string {
 }
 
 function describeFinding(finding: Finding): Block {
-  const { severity, advice, note, resource, wrong, effect, property, shell, fix, ownFunction } = finding
+  const { severity, resource, wrong, effect, property, shell, fix, ownFunction } = finding
   const sentence = [fix && '`doctor` with --fix, or:', fixTextOf(finding)].filter(Boolean).join(' ')
   return [
-    `${severity === 'error' ? '✗' : '!'} ${finding.label ?? resource} ${wrong}${note ? ' (note)' : advice ? ' (advice)' : ''}`,
+    `${severity === 'error' ? '✗' : '!'} ${finding.label ?? resource} ${wrong}${suffixOf(finding)}`,
     fields([
       ['  effect', effect],
       [ownFunction ? '  setting' : '  in CDK ', property],
@@ -97,6 +97,11 @@ function describeFinding(finding: Finding): Block {
     ]),
     verbatim(''),
   ]
+}
+
+function suffixOf({ note, advice }: Finding): string {
+  if (note) return ' (note)'
+  return advice ? ' (advice)' : ''
 }
 
 function describeFix({ finding: { resource, wrong, ownFunction }, outcome, reason }: AppliedFix): string {
@@ -119,7 +124,7 @@ function nextStep(findings: readonly Finding[], { fix, strict }: Options): Block
   const problems = findings.filter((finding) => !finding.advice).length
 
   const sentences = [
-    `${problems === 0 ? 'No problems' : pluralize(problems, 'problem')} found${problems === 0 ? ' in the configuration' : ''}.`,
+    problems === 0 ? 'No problems found in the configuration.' : `${pluralize(problems, 'problem')} found.`,
     advice > 0 && `${pluralize(advice, 'finding is', 'findings are')} advice.`,
     problems === 0 && advice > 0 && !strict && 'To exit with 1 for advice, add --strict.',
   ]

@@ -179,7 +179,8 @@ function describePlan(report: ForgetReport, options: Options, queued: Block): Bl
   const { events = [] } = report
   const { undelivered } = options
   const open = events.filter((event) => event.undelivered && (undelivered || !isOnlyQueued(event))).length
-  const warning = `! ${pluralize(open, 'event is', 'events are')} not finished, and would never be handled.${undelivered ? '' : ' That needs --undelivered.'}`
+  const needsFlag = undelivered ? '' : ' That needs --undelivered.'
+  const warning = `! ${pluralize(open, 'event is', 'events are')} not finished, and would never be handled.${needsFlag}`
 
   const dead = events.filter((event) => event.deadLetter).length
   const deadWarning = `! ${pluralize(dead, 'event is a dead letter', 'events are dead letters')}, and would never be handled. If that work must still be done, redrive first.`

@@ -105,7 +105,8 @@ function parameterFor({ kind, name }: NamedDestination): Template['Parameters'][
   // The test kit treats such a name as FIFO, so the deployment must too. Another name can have either kind of address,
   // because a deployed name must never change.
   const mustBeFifo = canBeFifo && isFifo(name)
-  const ending = mustBeFifo ? String.raw`\.fifo` : canBeFifo ? String.raw`(\.fifo)?` : ''
+  const optionalEnding = canBeFifo ? String.raw`(\.fifo)?` : ''
+  const ending = mustBeFifo ? String.raw`\.fifo` : optionalEnding
 
   return {
     Type: 'String',
