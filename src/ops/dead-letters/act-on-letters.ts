@@ -309,8 +309,8 @@ function createCopyVisitor(run: LetterRun, action: Action): CopyVisitor {
     const item = chosenOf(copy)[0]
     const isNew = !listed.has(letter.tag)
     listed.add(letter.tag)
-    if (isNew ? hasReturned || item === undefined : diedAgain(copy))
-      report(items, isNew && judge(letter) === 'spared' ? SPARED : LEFT)
+    const isPassedOver = isNew ? hasReturned || item === undefined : diedAgain(copy)
+    if (isPassedOver) report(items, isNew && judge(letter) === 'spared' ? SPARED : LEFT)
     if (item === undefined || (isNew && hasReturned)) return []
 
     if (!hasReturned) returns.add(message)

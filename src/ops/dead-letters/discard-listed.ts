@@ -56,14 +56,14 @@ export async function stopListed(
 
   const { problems = [], ...rest } = result.summary
   const notFound = `${pluralize(missing.length, 'id was', 'ids were')} not found. A list needs whole ids, of events that have not expired.`
+  const whyMissing = hasKeys ? SOURCE_WITH_KEYS : notFound
+  const allProblems = missing.length === 0 ? problems : [...problems, whyMissing]
   const summary = {
     ...(events.length === 1 && missing.length === 0 && omitUndefined({ id: events[0]?.id })),
     ...rest,
     stopped: rest.stopped && missing.length === 0,
     ...omitUndefined({
-      problems: undefinedIfEmpty(
-        missing.length === 0 ? problems : [...problems, hasKeys ? SOURCE_WITH_KEYS : notFound],
-      ),
+      problems: undefinedIfEmpty(allProblems),
       handled: undefinedIfEmpty(result.handled),
       missing: undefinedIfEmpty(missing),
     }),

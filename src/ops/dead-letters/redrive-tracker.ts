@@ -26,13 +26,10 @@ export function createRedriveTracker(as?: string): RedriveTracker {
       const sent = Number(message.Attributes?.SentTimestamp)
       return namesOf(message).some((name) => sent >= (received.get(name) ?? Number.POSITIVE_INFINITY))
     },
-    add: (message) =>
-      received.set(
-        nameOf(
-          as === undefined ? readDeadLetter(message).handlers.filter((name) => !isConsumerWide(name)) : [as],
-          message,
-        ),
-        Number(message.Attributes?.ApproximateFirstReceiveTimestamp),
-      ),
+    add: (message) => {
+      const handlers =
+        as === undefined ? readDeadLetter(message).handlers.filter((name) => !isConsumerWide(name)) : [as]
+      return received.set(nameOf(handlers, message), Number(message.Attributes?.ApproximateFirstReceiveTimestamp))
+    },
   }
 }

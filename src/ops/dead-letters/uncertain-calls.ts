@@ -88,7 +88,9 @@ function firstUncertainRun(row: LedgerRow): UncertainRun | 'unknown' | undefined
   const canCount = attempts > 0 && (round === 0 || !(isCut || wasHandledBefore(row)))
   const unexplained = canCount && countFailedRuns(row) > errors.length + first.attempt - 1
   const postponed: UncertainRun | undefined = unexplained ? { how: 'crashed or was postponed', at: begun } : undefined
-  return earliest([...thrown, ...(last ? [last] : [])]) ?? postponed ?? (isCut ? 'unknown' : undefined)
+  const uncertain = earliest(last ? [...thrown, last] : thrown) ?? postponed
+  if (uncertain !== undefined) return uncertain
+  return isCut ? 'unknown' : undefined
 }
 
 /** Returns the earliest run that got a `ServerFault`. Without stored errors, it judges by the dead letter's reason. */
@@ -158,7 +160,9 @@ export function createCallCheck(
     runs.push(run)
     onUncertain?.(item)
     found.set(item.handler, runs)
-    return `An attempt ${run.how}${run.at === undefined ? '' : ` ${ago(run.at, run.mayBeOlder)}`}, so its call may have succeeded`
+
+    const when = run.at === undefined ? '' : ` ${ago(run.at, run.mayBeOlder)}`
+    return `An attempt ${run.how}${when}, so its call may have succeeded`
   }
 
   const step = dryRun
@@ -174,10 +178,8 @@ export function createCallCheck(
     const hows = [...new Set(runs.map(({ how }) => how))].join(', or ')
     const { at } = earliest(runs) ?? {}
     const mayBeOlder = runs.some((run) => run.mayBeOlder)
-    const when =
-      at === undefined
-        ? ''
-        : ` The first was ${ago(at, mayBeOlder)}, at ${formatTime(at)}${mayBeOlder ? ' or earlier' : ''}.`
+    const orEarlier = mayBeOlder ? ' or earlier' : ''
+    const when = at === undefined ? '' : ` The first was ${ago(at, mayBeOlder)}, at ${formatTime(at)}${orEarlier}.`
     const marked = `In ${handler}, ${pluralize(runs.length, 'event has', 'events have')} an attempt that ${hows}.${when} Its call may have succeeded, and a redrive repeats it. ${advice}`
     return [marked, ...describeAges(old.filter(({ listedAs }) => listedAs === handler))].join(' ')
   }

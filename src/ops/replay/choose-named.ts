@@ -73,8 +73,11 @@ export function chooseNamed(
       notice?.({ ...one, event, wasReplayed: isDone(one.own) && hasReached(one.own, namedRound) })
 
     // A discard can raise the row's round, in order to stop messages that are still queued.
-    const roundOf = ({ own }: HandlerRow): number =>
-      Math.max((again && round) || NAMED_ROUND, own && stateOf(own) === 'discarded' ? own.round + 1 : 0)
+    const roundOf = ({ own }: HandlerRow): number => {
+      const wanted = again && round ? round : NAMED_ROUND
+      const afterDiscard = own && stateOf(own) === 'discarded' ? own.round + 1 : 0
+      return Math.max(wanted, afterDiscard)
+    }
     const passedOver = decided.flatMap(({ name, because }) => (because === undefined ? [] : { name, because }))
     return {
       subscribers: chosen.map((one) => ({ ...subscriberOf(one), round: roundOf(one) })),

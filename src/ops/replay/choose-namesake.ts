@@ -63,7 +63,10 @@ export function leftToNamesakes(
       const selected = types.length > 0 ? types : (typesOfHandler(other, handler) ?? [])
       const left = selected.filter((type) => runsHandler(other, handler, type) && !runsHandler(consumer, handler, type))
       if (left.length === 0) return []
-      return `Left out: ${left.map(shellQuote).join(', ')}, which ${handler} takes in the consumer ${other.name}. To replay these too, run another replay with --into ${shellQuote(other.name)} ${left.map((type) => `--type ${shellQuote(type)}`).join(' ')}.`
+
+      const names = left.map(shellQuote).join(', ')
+      const flags = [`--into ${shellQuote(other.name)}`, ...left.map((type) => `--type ${shellQuote(type)}`)].join(' ')
+      return `Left out: ${names}, which ${handler} takes in the consumer ${other.name}. To replay these too, run another replay with ${flags}.`
     }),
   )
 }

@@ -52,7 +52,9 @@ export function collectLossWarnings(
     if (event.at < (oldest?.at ?? Number.POSITIVE_INFINITY)) oldest = event
     if (event.rows.some(({ own }) => isDeclined(own))) declined += 1
     for (const { former } of event.handledBy) repeated.set(former, (repeated.get(former) ?? 0) + 1)
-    if (Number.isFinite(since) && event.at < since && event.at > horizon.at && event.rows.some(({ row }) => !row))
+
+    const isBeforeManifests = Number.isFinite(since) && event.at < since
+    if (isBeforeManifests && event.at > horizon.at && event.rows.some(({ row }) => !row))
       unchecked.add(
         `whether events before ${formatTime(since)} were handled under another name: no handlers are known for that time`,
       )
@@ -93,8 +95,8 @@ function waitOf({ manifests = [], ledger }: WiredConsumer, { type, at, rows }: S
   const stored = rows.flatMap(({ row }) => row ?? [])
   // Only a ledger row from the original delivery shows how long the event waited. Such a row has a round of 0, and a
   // `version`, which rows created by a redrive or replay lack.
-  if (stored.length > 0)
-    return Math.min(...stored.map((row) => (row.round === 0 && row.version ? (row.since ?? row.changed) - at : 0)))
+  const waitIn = (row: LedgerRow): number => (row.round === 0 && row.version ? (row.since ?? row.changed) - at : 0)
+  if (stored.length > 0) return Math.min(...stored.map(waitIn))
 
   const wasOwed = manifests.some(
     (one) => one.firstSeen <= at && rows.some(({ name }) => typesIn(one, name)?.includes(type)),

@@ -24,13 +24,11 @@ export async function readHandlers(
   row: PendingRow,
 ): Promise<readonly HandlerRow[]> {
   const names = [...new Set([...handlers, ...handlers.map(consumerWideName)])]
-  const read = async (id: string): Promise<readonly LedgerRow[]> =>
-    (
-      await readRows(
-        ledger,
-        names.map((name) => ({ id, name })),
-      )
-    ).filter((one) => one !== undefined)
+  const read = async (id: string): Promise<readonly LedgerRow[]> => {
+    const keys = names.map((name) => ({ id, name }))
+    const stored = await readRows(ledger, keys)
+    return stored.filter((one) => one !== undefined)
+  }
 
   const event = eventIn(row.body)
   const found = await read(identityOf(row).id)

@@ -42,7 +42,8 @@ export async function replayNamed(
   const refs = readEventList(options.events ?? [])
   const places = await findRows(system, refs, { ...options, unchecked }, consumer && { consumer, handlers })
   if (signal?.aborted) return { replayed: 0, left: 0, whole: false }
-  const keys = [...new Map(places.flatMap((key) => (typeof key === 'string' ? [] : [[keyText(key), key]]))).values()]
+  const found = places.filter((place) => typeof place !== 'string')
+  const keys = [...new Map(found.map((key) => [keyText(key), key])).values()]
   if (consumer && !missing) await checkNoHeldGroups(system, consumer, options, groupsAmong(keys))
 
   const name = checkpointKey(options)

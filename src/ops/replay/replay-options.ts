@@ -151,7 +151,8 @@ export function checkpointKey(options: ReplayOptions): string {
   }
 
   const isPlain = group === undefined && !withEvents && !withDiscarded
-  const more = isPlain ? [] : [stored(group), withEvents === true, ...(withDiscarded ? ['discarded'] : [])]
+  const discarded = withDiscarded ? ['discarded'] : []
+  const more = isPlain ? [] : [stored(group), withEvents === true, ...discarded]
   return sha256(
     JSON.stringify([stored(source), stored(type), from ?? 0, to ?? 0, handlers.toSorted(), consumer ?? '', ...more]),
   )

@@ -130,7 +130,7 @@ export async function searchEvents(system: CheckedSystem, request: SearchRequest
       `the body of ${pluralize(reading.undecoded.length, 'event')}, such as ${shellQuote(example)}: it is damaged, or is not a CloudEvent. See \`show --data\``,
     )
 
-  const cutBy = stop.signal.aborted ? 'size' : more ? 'limit' : undefined
+  const cutBy = whyCut(stop.signal.aborted, more)
   return {
     events: rows.toSorted((one, other) => one.created - other.created || (one.id < other.id ? -1 : 1)),
     lacksLedger: reading.deniedLedgers.size > 0,
@@ -140,6 +140,11 @@ export async function searchEvents(system: CheckedSystem, request: SearchRequest
       gaps: cutBy ? undefined : filterGaps.gaps(),
     }),
   }
+}
+
+function whyCut(isTooLarge: boolean, hasMore: boolean): SearchResult['cutBy'] {
+  if (isTooLarge) return 'size'
+  return hasMore ? 'limit' : undefined
 }
 
 /** A canceled event has lost its body. A cancellation that came before its event has no id either. */

@@ -137,7 +137,9 @@ export async function walkTable(system: CheckedSystem, options: ReplayOptions, w
       for (const image of selected) yield [image, rows.readAt]
 
       const last = rows.images.at(-1)
-      if (last === undefined || !isOrderedKey(key) || !(rows.more || (follows && selected.length > 0))) return
+      if (last === undefined || !isOrderedKey(key)) return
+      const mayHaveMore = rows.more || (follows && selected.length > 0)
+      if (!mayHaveMore) return
       rows = await readFrom(nextKey(keyIn(last)))
     }
   }
