@@ -1,11 +1,11 @@
 /** The sizes of the bundles in the last release, in bytes. */
 const RELEASED = {
-  relay: 517_962,
-  sweeper: 514_123,
-  'all-destinations': 589_099,
-  verifier: 581_938,
-  relayAboveClients: 50_425,
-  consumerAboveClients: 209_283,
+  relay: 536_389,
+  sweeper: 532_553,
+  'all-destinations': 607_662,
+  verifier: 600_864,
+  relayAboveClients: 50_719,
+  consumerAboveClients: 211_783,
 }
 
 /** Formats a bundle's size and its change, such as `155.1 kB (+1.2 kB since the last release)`. */
