@@ -22,7 +22,7 @@ import { decoratorWarnings, loadAdvice } from '../loader/loader.ts'
 import type { DevFile } from '../views/api.ts'
 import { createDevCode } from './dev-code.ts'
 import { CONCURRENCY, isolateSuspects } from './dev-function.ts'
-import { withAdvice } from './error-advice.ts'
+import { adviceForLog, withAdvice } from './error-advice.ts'
 import { createJournal, type Journal } from './journal.ts'
 import type { Terminal } from './terminal.ts'
 
@@ -86,8 +86,14 @@ export async function startDevConsumer(
   }
   const journal = createJournal(ledger, terminal, { onReport, isShared })
 
+  const onOutput = (text: string, requestId?: string): void => {
+    journal.addOutput(text, requestId)
+    const advice = adviceForLog(text)
+    if (advice !== undefined) gaps.sayOnce(`${resources.name}: ${advice}`)
+  }
+
   for (const warning of decoratorWarnings(file)) print(`dev: ${warning}\n`)
-  const code = createDevCode(aws, { file, env, onLoad, onOutput: journal.addOutput, print })
+  const code = createDevCode(aws, { file, env, onLoad, onOutput, print })
 
   const observe = (one: Runner<SqsEvent>): Runner<SqsEvent> => ({
     ...one,

@@ -48,6 +48,13 @@ const MISTAKES = [
     consumer(SAVE),
     '(table shipments), after the handler has run\nA table is missing. Start this command with --table',
   ],
+  [
+    'the ledger has the name of a deployed table',
+    consumer(FAIL)
+      .replace('on }', 'createLedger, on }')
+      .replace('[ship]', "[ship], ledger: createLedger({ tableName: 'deployed' })"),
+    '`process.env.LEDGER_TABLE ?? <name>` for the ledger',
+  ],
   ['a handler lacks an await', consumer(FAIL_LATER), 'Is an await missing in your handler?'],
   [
     'a handler crashes the process',
