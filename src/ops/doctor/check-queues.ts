@@ -16,14 +16,16 @@ const SHORTEST_VISIBILITY_SECONDS = 300
 const DAY_SECONDS = 86_400
 const LEDGER_DAYS = 30
 
+const NO_QUEUE =
+  'New events stay in the outbox table. A deleted queue loses its messages: once it is back, follow "After a queue was purged" in docs/operate/lost-events.md.'
+
 /**
  * Checks the settings of a consumer's queue and DLQ against each other, the function's timeout, and the ledger's
  * retention.
  */
 export function checkQueues(consumer: ConsumerFacts): readonly Finding[] {
   const { queue, deadLetterQueue, queueUrl, deadLetterQueueUrl } = consumer
-  if (queue === undefined)
-    return [missingFinding(`queue ${nameOf(queueUrl)}`, 'Events stay in the outbox table.', 'OutboxConsumer.queue')]
+  if (queue === undefined) return [missingFinding(`queue ${nameOf(queueUrl)}`, NO_QUEUE, 'OutboxConsumer.queue')]
   if (deadLetterQueue === undefined) {
     const resource = `dead-letter queue ${nameOf(deadLetterQueueUrl)}`
     return [

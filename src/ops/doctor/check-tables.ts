@@ -24,7 +24,10 @@ export function checkOutboxTable(name: string, facts: TableFacts | undefined): r
       severity: 'error',
       effect: 'The sweeper finds no events. Those that the relay misses are not delivered.',
       property: 'TransactionalOutbox adds it. To a `table` of your own, add OUTBOX_TABLE.index',
-      ...shellFix(addIndexCommand(name)),
+      ...shellFix(
+        addIndexCommand(name),
+        'if your stack does not declare the index, add it there. Otherwise run this, with `ProvisionedThroughput` in `Create` if the table is provisioned',
+      ),
     }),
     ...(facts.hasReplicas && facts.streamView === 'NEW_IMAGE' ? [noOldImages(table)] : []),
     ...(facts.stronglyConsistentReplicas ? [strongReplicas(table)] : []),
@@ -35,6 +38,8 @@ export function checkLedgerTable(name: string, facts: TableFacts | undefined): r
   const table = { name, title: `ledger table ${name}`, facts }
   if (facts === undefined) return [missingTable(table, 'The consumer handles no event.', 'OutboxConsumer.ledgerTable')]
 
+  const hasTimeToLive = facts.timeToLive === LEDGER_TABLE.timeToLiveAttribute
+  const first = hasTimeToLive ? '' : ', first resolve the finding about its time to live, which this command turns on'
   return [
     ...checkShape(table, facts, LEDGER_TABLE, 'ledgerTable'),
     // `doctor --fix` does not create a missing GSI. If a CloudFormation stack owns the table, its next deployment would
@@ -46,7 +51,7 @@ export function checkLedgerTable(name: string, facts: TableFacts | undefined): r
       property: 'OutboxConsumer adds it. To a `ledgerTable` of your own, add LEDGER_TABLE.index',
       ...shellFix(
         `dynamodb-outbox install --no-outbox-table --ledger-table ${name} --yes`,
-        'deploy the stack with this version. If no stack owns the table',
+        `deploy the stack with this version. If no stack owns the table${first}`,
       ),
     }),
   ]
@@ -75,7 +80,8 @@ function checkShape(
       wrong: `has the keys ${facts.keys.join(', ')} instead of ${keys.join(', ')}`,
       effect: 'Every read and write fails.',
       property: `leave out \`${prop}\`, and the construct creates an empty table. The items of this one stay behind`,
-      command: 'the keys of a table cannot be changed: create a new table with the command `install`',
+      command:
+        'the keys of a table cannot be changed. Create a table with another name, in your stack or with the command `install`, and deploy your functions with that name',
     })
 
   if (facts.timeToLive !== timeToLiveAttribute)
@@ -87,6 +93,7 @@ function checkShape(
       property: 'timeToLiveAttribute of the table',
       ...shellFix(
         `aws dynamodb update-time-to-live --table-name ${name} --time-to-live-specification Enabled=true,AttributeName=${timeToLiveAttribute}`,
+        facts.timeToLive && `first turn off the time to live on \`${facts.timeToLive}\`, and wait an hour. Then`,
       ),
       // Offer an automatic fix only if TTL is off. Switching the TTL attribute takes two changes, and DynamoDB allows
       // only one per hour.

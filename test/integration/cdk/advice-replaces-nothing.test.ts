@@ -55,7 +55,7 @@ const STREAM = { stream: StreamViewType.NEW_AND_OLD_IMAGES }
 const HOUR = { visibilityTimeout: Duration.hours(1) }
 
 const CASES: Readonly<Record<string, Case>> = {
-  "moving to a FIFO queue for `onDeadLetter: 'hold'`": {
+  "starting the move to a FIFO queue for `onDeadLetter: 'hold'`": {
     deployed: (stack) => shop(stack, { ...named('shop'), fifo: false }),
     mistaken: (stack) => shop(stack, { ...named('shop', { onDeadLetter: 'hold' }), fifo: false }),
     advice: /Remove that option.* "Replace a consumer or its queue"/,
@@ -77,6 +77,12 @@ const CASES: Readonly<Record<string, Case>> = {
     mistaken: (stack) => shop(stack, named('shop')).add('Mail', named('shop')),
     advice: /give the new consumer the deployed one's `ledgerTable`/,
     fixed: sharingLedger(named('shop'), named('shop')),
+  },
+  'renaming a namesake that is not deployed yet': {
+    deployed: (stack) => shop(stack, named('shop')),
+    mistaken: (stack) => shop(stack, named('shop')).add('Mail', named('shop')),
+    advice: /rename the one that is not deployed yet/,
+    fixed: (stack) => shop(stack, named('shop')).add('Mail', named('mail')),
   },
   'fixing the props beside an existing queue': {
     deployed: (stack) => shop(stack, ownQueues(stack)),

@@ -147,6 +147,26 @@ it("`template --keep` preserves an existing consumer's CloudFormation resources 
   )
 })
 
+it("`template` restores the deployed resources when you follow its warning about a consumer's ids", async () => {
+  const file = (name: string) => source(`advised-${name}.mjs`, `export default ${options(name)}`)
+  const [shop, store, mail] = await Promise.all([file('shop'), file('store'), file('mail')])
+  const { target, resources: deployed } = await write([shop, mail, '--keep', 'mail'])
+
+  for (const [mistake, advice] of [
+    [[shop, mail], 'run this again with --keep'],
+    [[store, mail, '--keep', 'mail'], 'change the name of a deployed consumer'],
+  ] as const) {
+    expect((await write(mistake, target)).err).toContain(advice)
+
+    const corrected = await write([shop, mail, '--keep', 'mail'], target)
+
+    expect(corrected.resources).toEqual(deployed)
+    expect(corrected.err).toContain('If the previous template is the deployed one')
+  }
+
+  expect((await write([shop, mail, '--keep', 'mail'], target)).err).not.toContain('lacks')
+})
+
 const sortKeys = (_: string, value: unknown): unknown =>
   value?.constructor === Object ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))) : value
 
