@@ -112,7 +112,9 @@ describe('the warning about undeclared payload properties', () => {
     for (const way of WAYS)
       expect(await write([typed(schema, data)], way)).toEqual({
         stored: data,
-        warnings: [[expect.stringContaining('loose schema'), { type: 't', paths: ['data.passwordHash', 'data[…][1].cvc'] }]],
+        warnings: [
+          [expect.stringContaining('loose schema'), { type: 't', paths: ['data.passwordHash', 'data[…][1].cvc'] }],
+        ],
       })
   })
 
