@@ -28,6 +28,7 @@ const REFERENCED: readonly string[] = [
   'docs/own-resources.md',
   'docs/reference.md',
   'docs/upgrading.md',
+  'docs/operate/lost-events.md#after-a-queue-was-purged',
   'docs/operate/lost-events.md#after-a-rename',
   'docs/operate/lost-events.md#events-that-verify-cannot-follow',
   'docs/operate/restore.md',
