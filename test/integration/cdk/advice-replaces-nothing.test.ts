@@ -2,6 +2,7 @@ import { Duration, Stack } from 'aws-cdk-lib'
 import { Template } from 'aws-cdk-lib/assertions'
 import { AttributeType, type ITable, StreamViewType, Table, type TableProps } from 'aws-cdk-lib/aws-dynamodb'
 import { Key } from 'aws-cdk-lib/aws-kms'
+import type { IFunction } from 'aws-cdk-lib/aws-lambda'
 import { type ITopic, Topic } from 'aws-cdk-lib/aws-sns'
 import { Queue, type QueueProps } from 'aws-cdk-lib/aws-sqs'
 import { expect, it } from 'vitest'
@@ -10,7 +11,7 @@ import { type HandlerOptions, on } from '../../../src/consumer/index.ts'
 import { createApp, type Resource, someFunction } from '../../support/cdk.ts'
 
 type Build = (stack: Stack) => unknown
-type ConsumerProps = Omit<AddConsumerProps, 'handler'>
+type ConsumerProps = Partial<AddConsumerProps>
 type Case = {
   readonly deployed: Build
   /** The change that causes the message. Default: the deployed app has it. */
@@ -49,6 +50,13 @@ const sharingLedger =
     const { add, ledgerTable } = shop(stack, first)
     add('Mail', { ...second, ledgerTable })
   }
+
+const reserving = (stack: Stack) => someFunction(stack, 'Reserving', { reservedConcurrentExecutions: 5 })
+
+function aliased(stack: Stack) {
+  const latest = someFunction(stack, 'Aliased')
+  return { latest, alias: latest.addAlias('live') as IFunction }
+}
 
 const withKey: Build = (stack) => shop(stack, {}, { encryptionKey: new Key(stack, 'Key') })
 const STREAM = { stream: StreamViewType.NEW_AND_OLD_IMAGES }
@@ -102,6 +110,16 @@ const CASES: Readonly<Record<string, Case>> = {
     advice: /Set `env: { region }` on the stack\. Only if the stack is not deployed yet/,
     fixed: withKey,
     region: 'eu-central-1',
+  },
+  'invoking the alias': {
+    deployed: (stack) => shop(stack, { handler: aliased(stack).latest }),
+    advice: /To use the alias, pass it as `handler`/,
+    fixed: (stack) => shop(stack, { handler: aliased(stack).alias }),
+  },
+  'limiting the mapping to the reserved concurrency': {
+    deployed: (stack) => shop(stack, { handler: reserving(stack) }),
+    advice: /The prop for the maximum is `maxConcurrency`/,
+    fixed: (stack) => shop(stack, { handler: reserving(stack), maxConcurrency: 5 }),
   },
   'giving the alarms a topic': {
     deployed: (stack) => shop(stack, {}, { alarms: {} }),
