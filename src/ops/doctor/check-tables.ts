@@ -26,7 +26,7 @@ export function checkOutboxTable(name: string, facts: TableFacts | undefined): r
       property: 'TransactionalOutbox adds it. To a `table` of your own, add OUTBOX_TABLE.index',
       ...shellFix(
         addIndexCommand(name),
-        'if your stack does not declare the index, add it there. Otherwise run this, with `ProvisionedThroughput` in `Create` if the table is provisioned',
+        'if a stack owns the table but does not declare the index, add it there. Otherwise run this, with `ProvisionedThroughput` in `Create` if the table is provisioned',
       ),
     }),
     ...(facts.hasReplicas && facts.streamView === 'NEW_IMAGE' ? [noOldImages(table)] : []),
