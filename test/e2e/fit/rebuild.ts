@@ -4,7 +4,7 @@ import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { strFromU8, unzipSync } from 'fflate'
-import { readCommands, readSection } from '../../support/pages.ts'
+import { readSection } from '../../support/pages.ts'
 import { pinVersions } from '../../support/pinned.ts'
 import { writeFiles } from '../deploy/pages.ts'
 import { ROOT, type } from '../deploy/shell.ts'
@@ -30,7 +30,7 @@ pinVersions()
 try {
   await Promise.all([mkdir(clone), mkdir(project)])
   await type(`git ls-files -z --cached --others --exclude-standard | xargs -0 cp --parents -t ${clone}`)
-  await type('npm init -y', project)
+  await type('npm init -y && npm install @aws-sdk/client-dynamodb @aws-sdk/client-sqs tsx', project)
   await writeFiles('README.md#dynamodb-outbox', project)
 
   await typeStep('npm ci')
@@ -56,11 +56,15 @@ try {
   await rm(folder, { recursive: true, force: true })
 }
 
-/** Types the command of the steps that begins with `start`. */
-async function typeStep(start: string, fix?: Fix): Promise<void> {
+/** The command of the steps that begins with `start`. */
+function findCommand(start: string): string {
   const printed = steps.split('`').find((part) => part.startsWith(start))
   assert(printed, `No step has ${start}`)
+  return printed
+}
 
+async function typeStep(start: string, fix?: Fix): Promise<void> {
+  const printed = findCommand(start)
   const command = fix ? printed.replaceAll('<name>', fix.name).replaceAll('<fixed version>', fix.version) : printed
   console.log(command)
   await type(command, clone)
@@ -73,9 +77,8 @@ async function noticedVersions({ name }: Fix): Promise<readonly string[]> {
 
 /** Installs the clone's tarball, whose name never changes. Returns the packages that the relay's zip file lists. */
 async function installAndListRelay(): Promise<Record<string, { readonly version: string }>> {
-  const OUTBOX_PACKAGE = await type('printf %s "$PWD"/*.tgz', clone)
-  for (const line of await readCommands('docs/start/install.md#with-npm'))
-    await type(line, project, { ...process.env, OUTBOX_PACKAGE })
+  const tarball = await type(`cp *.tgz ${project} && printf %s *.tgz`, clone)
+  await type(findCommand('npm install ./').replace('<tarball>', tarball), project)
 
   await type('npx dynamodb-outbox template shop.ts --out infra --yes', project)
   const list = unzipSync(await readFile(join(project, 'infra/relay.zip')))['package-lock.json']
