@@ -109,6 +109,11 @@ export async function type(commands: string, cwd = ROOT, env = process.env): Pro
   throw new Error(`${commands}\nended with ${signal ?? code}:\n${(out + err).slice(-LAST_CHARACTERS)}`)
 }
 
+/** Copies the files of the repository into `folder`, also those that are not committed yet. */
+export async function copyRepository(folder: string): Promise<void> {
+  await type(`git ls-files -z --cached --others --exclude-standard | xargs -0 cp --parents -t ${folder}`)
+}
+
 /** Types a command that runs until Ctrl-C, and presses that when it has printed `wanted`. */
 export async function typeUntil(command: string, wanted: RegExp, cwd: string): Promise<void> {
   const { out } = await run('bash', ['-c', `exec ${command} 2>&1`], {

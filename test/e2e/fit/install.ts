@@ -9,7 +9,7 @@ import { readCommands } from '../../support/pages.ts'
 import { pinVersions } from '../../support/pinned.ts'
 import { IS_PUBLISHED } from '../../support/tarball.ts'
 import { follow, writeFiles } from '../deploy/pages.ts'
-import { ROOT, type } from '../deploy/shell.ts'
+import { copyRepository, ROOT, type } from '../deploy/shell.ts'
 
 /**
  * `npm run test:install [-- --only <part of a title>]` types the commands of README and docs/start/install.md in empty folders,
@@ -78,7 +78,7 @@ async function useSystem(name: Trial['system']): Promise<void> {
 
 /** Types both `export` lines in a repository with the files of this one, also those that are not committed yet. */
 async function choosePackages(clone: string): Promise<Record<Trial['from'], string>> {
-  await type(`git ls-files -z --cached --others --exclude-standard | xargs -0 cp --parents -t ${clone}`)
+  await copyRepository(clone)
   await type('git init && git add . && git -c user.name=test -c user.email=test@example.com commit -m test', clone)
   // What `npm ci` would leave there.
   await type(`npm run prepare && cp -r dist ${clone} && ln -s "$PWD/node_modules" ${clone}`)

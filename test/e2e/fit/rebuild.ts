@@ -7,7 +7,7 @@ import { strFromU8, unzipSync } from 'fflate'
 import { readSection } from '../../support/pages.ts'
 import { pinVersions } from '../../support/pinned.ts'
 import { writeFiles } from '../deploy/pages.ts'
-import { ROOT, type } from '../deploy/shell.ts'
+import { copyRepository, ROOT, type } from '../deploy/shell.ts'
 
 /**
  * `npm run test:rebuild` types the steps of SECURITY.md that replace a bundled package, and installs the result over the
@@ -29,7 +29,7 @@ const project = join(folder, 'project')
 pinVersions()
 try {
   await Promise.all([mkdir(clone), mkdir(project)])
-  await type(`git ls-files -z --cached --others --exclude-standard | xargs -0 cp --parents -t ${clone}`)
+  await copyRepository(clone)
   await type('npm init -y && npm install @aws-sdk/client-dynamodb @aws-sdk/client-sqs tsx', project)
   await writeFiles('README.md#dynamodb-outbox', project)
 

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict'
 import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
-import { ROOT, type } from '../deploy/shell.ts'
+import { copyRepository, ROOT, type } from '../deploy/shell.ts'
 
 /** `npm run test:recipes` follows the recipes and release steps of CONTRIBUTING.md, in a copy of this repository. */
 
 const folder = await mkdtemp(join(tmpdir(), 'outbox-recipes-'))
 try {
-  await type(`git ls-files -z --cached --others --exclude-standard | xargs -0 cp --parents -t ${folder}`)
+  await copyRepository(folder)
   await symlink(join(ROOT, 'node_modules'), join(folder, 'node_modules'))
   const guide = await readFile(join(ROOT, 'CONTRIBUTING.md'), 'utf8')
   const recipes = guide.split(/^## /m).filter((part) => part.startsWith('Add '))
