@@ -1,10 +1,12 @@
 import { OutboxError } from '../../base/errors.ts'
 import type { EventNames } from '../../ledger/format/ledger-row.ts'
-import { groupText } from '../format.ts'
+import { groupText, pluralize } from '../format.ts'
 import { anyOf } from '../one-or-many.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../system.ts'
 import { groupsOf, type ReplayOptions } from './replay-options.ts'
+
+const NAMED_GROUPS = 5
 
 /**
  * Throws `INVALID_USE` if a selected group is blocked by a dead letter. The replayed events would have to wait behind
@@ -28,6 +30,7 @@ export async function checkNoHeldGroups(
       : groups.some((one) => one.source === event.source && one.group === event.group)
   const range = { list: 'dead', group: groups.length === 1 ? groups[0] : undefined, signal } as const
 
+  const holders = new Map<string, Set<string>>()
   for (const handler of handlers) {
     for await (const { row, event, state } of openEntries(
       ledgerNamed(system, ledgerTable),
@@ -36,10 +39,22 @@ export async function checkNoHeldGroups(
     )) {
       if (row?.hold === undefined || state === 'done' || event === undefined) continue
       if (!isSelected(event)) continue
-      throw new OutboxError(
-        'INVALID_USE',
-        `${handler} holds ${groupText(event)}, so a replay would run old events after newer ones. Redrive or discard its dead letter, and replay when the parked events are handled.`,
-      )
+
+      const group = groupText(event)
+      holders.set(group, (holders.get(group) ?? new Set<string>()).add(handler))
     }
   }
+
+  if (holders.size > 0) throw new OutboxError('INVALID_USE', refusalText(holders))
+}
+
+/** `holders` has the handlers that hold each group. */
+function refusalText(holders: ReadonlyMap<string, ReadonlySet<string>>): string {
+  const named = [...holders].slice(0, NAMED_GROUPS).map(([group, [first, ...others]]) => {
+    const also = others.length > 0 ? ` (also held by ${others.join(' and ')})` : ''
+    return `${first} holds ${group}${also}`
+  })
+  const more = holders.size > NAMED_GROUPS ? ' `dead-letters` lists the others.' : ''
+
+  return `${pluralize(holders.size, 'group is', 'groups are')} held, so a replay would run old events after newer ones: ${named.join(', ')}.${more} If the dead letters can succeed now, redrive them, and replay when the parked events are handled. Otherwise, follow "If waiting events need it first" in docs/operate/bad-release.md.`
 }

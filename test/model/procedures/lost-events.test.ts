@@ -101,7 +101,7 @@ describe.each(FEW_SEEDS)('lost events (seed %i)', (seed) => {
     const shop = openShop(seed)
     await shop.start()
     const page = await shop.read('operate/replay.md', { 'shipping/prepare-parcel': 'shop/charge' })
-    expect((await page.peek('replay', 'any')).words).toContain('Redrive or discard its dead letter')
+    expect((await page.peek('replay', 'any')).words).toContain('can succeed now, redrive them')
     shop.fix()
     await shop.type('redrive --handler shop/charge --yes')
     await shop.pass(6 * MINUTE)
