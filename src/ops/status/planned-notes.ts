@@ -4,6 +4,7 @@ import { formatDuration, formatTime, pluralize } from '../format.ts'
 import { rateText } from '../format-limits.ts'
 import type { InternalConcern, Notice } from '../notice.ts'
 import { selectsHandler } from '../system.ts'
+import { consumerPart } from '../wiring/handler-names.ts'
 import { joinWaits, limitBacklogOf } from './limit-backlogs.ts'
 import type { LimitStatus } from './limits.ts'
 import type { PlannedWaits } from './planned.ts'
@@ -30,6 +31,8 @@ export function judgePlanned({ at, pauses, planned = [], limits = [] }: StatusFa
   const concerns: InternalConcern[] = []
   const notes: Notice[] = []
   const isPaused = ({ name }: PlannedWaits): boolean => pauses.some((pause) => selectsHandler(pause.name, name))
+  const sharesQueueWithPause = ({ name }: PlannedWaits): boolean =>
+    pauses.some((pause) => consumerPart(pause.name) === consumerPart(name))
 
   for (const waits of planned) {
     const { failed, putOff } = waits
@@ -56,7 +59,7 @@ export function judgePlanned({ at, pauses, planned = [], limits = [] }: StatusFa
     else if (limitStatus?.starvedSince !== undefined) concerns.push(aboutStarved(limitStatus, at))
     else if (waits.late > 0) concerns.push(aboutLate(waits, at))
     else if (limitStatus?.tooLate !== undefined) concerns.push(aboutTooLate(waits, limitStatus, at))
-    else notes.push(aboutPlan(waits, limitStatus, at))
+    else notes.push(aboutPlan(waits, limitStatus, at, sharesQueueWithPause(waits)))
   }
 
   for (const limitStatus of limits.filter(({ faster, starvedSince }) => faster && starvedSince === undefined))
@@ -90,9 +93,12 @@ function waitText({ name, limit, capped, count: events }: PlannedWaits): string 
   return `${name} has ${many} waiting for a turn under ${which} (${rateText(limit)})`
 }
 
-function aboutPlan(waits: PlannedWaits, limitStatus: LimitStatus | undefined, now: number): Notice {
+function aboutPlan(waits: PlannedWaits, limitStatus: LimitStatus | undefined, now: number, hasPause: boolean): Notice {
   const { pages, example } = waits
-  const text = [`${waitText(waits)}.`, ...(limitStatus === undefined ? [] : [endOf(waits, limitStatus, now)])].join(' ')
+  const text = [
+    `${waitText(waits)}.`,
+    ...(limitStatus === undefined ? [] : [endOf(waits, limitStatus, now, hasPause)]),
+  ].join(' ')
   if (pages === undefined) return { kind: 'planned', text }
   const command = commandLine('show', [example])
   return { kind: 'planned', text: `${text} This one has written ${pluralize(pages, 'page')}:`, command }
@@ -102,6 +108,7 @@ function endOf(
   waits: PlannedWaits,
   { backlog, pending, bound, endAt = 0, givenUpAfterMs }: LimitStatus,
   now: number,
+  hasPause: boolean,
 ): string {
   const end = `at about ${formatTime(endAt)}, in ${formatDuration(endAt - now)}.`
   if (backlog === waits.count) return `The last turn is ${end}`
@@ -111,7 +118,9 @@ function endOf(
       ? `In all, ${pluralize(backlog, 'event')} wait`
       : `Its queue has ${pluralize(backlog, 'message')}${bound === 'at most' ? ' that may be for it' : ''}`
   if (bound === undefined) return `${all}, so the backlog ends ${end}`
-  const risk = endAt - now > (givenUpAfterMs ?? endAt) ? ' The last ones would then become dead letters.' : ''
+  // The messages of a paused handler fill the same queue, and need no turn.
+  const risk =
+    !hasPause && endAt - now > (givenUpAfterMs ?? endAt) ? ' The last ones would then become dead letters.' : ''
   return `${all}. If all of them need a turn with the same key, the backlog ends ${end}${risk}`
 }
 

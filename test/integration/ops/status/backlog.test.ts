@@ -209,6 +209,18 @@ describe('the `status` warning that a backlog will outlast SQS retention', () =>
     await shop.order(upTo(30), 'g')
     expect(await statusOf(shop)).toMatchObject({ concerns: [], text: expect.stringMatching(/would then become dead/) })
   })
+
+  test('is not predicted from the messages of a paused handler', async () => {
+    const pay = on('order.placed', 'pay', () => {}, { rateLimit: { runs: 1, perSeconds: 3600 } })
+    const shop = openWiredShop({ handlers: [pay, on('order.seen', 'log', () => {})] })
+    await pause(shop.system, { name: 'c/log', ...WHY })
+    for (const _ of upTo(400)) await shop.write({ type: 'order.seen', group: 'g' })
+    await shop.order(upTo(3))
+
+    const { text } = await statusOf(shop)
+    expect(text).toMatch(/c\/pay has 2 events waiting .* Its queue has 402 messages/)
+    expect(text).not.toMatch(/become dead letters/)
+  })
 })
 
 describe('the table of rate limits that `status` prints', () => {
