@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import type { EventRef } from '../ops/find/find-event.ts'
-import { isMisencoded, isOwnId, MISENCODED, spellingsOf } from '../ops/find/pasted-id.ts'
+import { isMisencoded, isOwnId, MISENCODED, separatorIn, spellingsOf } from '../ops/find/pasted-id.ts'
 import { oneId, resolveIds, resolveIdsToChange } from '../ops/find/resolve-ids.ts'
 import { isSmallTable, type SearchOptions } from '../ops/find/search.ts'
 import type { GroupRef } from '../ops/forget/forget.ts'
@@ -30,18 +30,20 @@ export function notFound(
   args: readonly string[],
   { key = '', group = '', scan }: NameFlags,
 ): string {
-  const text =
-    args.length > 1 || key + group !== ''
-      ? `Event not found. ${NOT_IN_SOURCE}${scan ? '' : ' If only a scan finds it, add --scan.'}`
-      : `Event not found. It was never written, or it has expired${scan ? '' : ', or only a scan finds it: add --scan'}. To find an event by its key, put its source first: \`${command} <source> <key>\`.`
+  const hasSource = args.length > 1 || key + group !== ''
+  const text = hasSource
+    ? `Event not found. ${NOT_IN_SOURCE}${scan ? '' : ' If only a scan finds it, add --scan.'}`
+    : `Event not found. It was never written, or it has expired${scan ? '' : ', or only a scan finds it: add --scan'}. To find an event by its key, put its source first: \`${command} <source> <key>\`.`
 
   const names = [...args, key, group]
   if (names.some(isMisencoded)) return `${text} The name ${MISENCODED}.`
 
-  const hasComma = names.some((name) => name.includes(','))
+  const eachAlone = 'For several, run the command once for each.'
+  const separator = names.map(separatorIn).find(Boolean)
+  if (separator) return `${hasSource ? text : 'Event not found.'} A ${separator} is part of a name. ${eachAlone}`
+
   const areIds = args.length > 1 && args.every((arg) => spellingsOf(arg).some(isOwnId))
-  if (!hasComma && !areIds) return text
-  return `${text}${hasComma ? ' A comma is part of a name.' : ''} For several, run the command once for each.`
+  return areIds ? `${text} ${eachAlone}` : text
 }
 
 type NameSettings = {

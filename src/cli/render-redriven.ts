@@ -74,8 +74,9 @@ function outcomeText({ reason, outcome, note, pages }: RedriveOutcome): string {
  * the operator could miss that the filter matches more than intended.
  */
 export function describeTypes(outcomes: readonly RedriveOutcome[]): Block {
+  const planned = outcomes.filter(({ outcome }) => outcome === 'planned')
   const types = new Map<string, number>()
-  for (const { type = 'unknown', outcome } of outcomes) if (outcome === 'planned') addOne(types, type)
+  for (const type of new Map(planned.map(({ id, type = 'unknown' }) => [id, type])).values()) addOne(types, type)
   return types.size > 0 && `Types: ${countsText(Object.fromEntries(types))}.`
 }
 

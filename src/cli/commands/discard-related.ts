@@ -5,7 +5,7 @@ import { stopFanOut } from '../../ops/dead-letters/discard-related.ts'
 import type { StopScope } from '../../ops/dead-letters/stop-pass.ts'
 import type { DiscardRelatedSummary, StopFanOutResult } from '../../ops/dead-letters/stop-summary.ts'
 import { type EventRef, isTooLong } from '../../ops/find/find-event.ts'
-import { splitIds } from '../../ops/find/pasted-id.ts'
+import { separatorIn, splitIds } from '../../ops/find/pasted-id.ts'
 import { isInLedger, oneId, resolveIdsToChange } from '../../ops/find/resolve-ids.ts'
 import type { SearchOptions } from '../../ops/find/search.ts'
 import { countsText, pluralize, shellQuote } from '../../ops/format.ts'
@@ -66,7 +66,7 @@ export async function stopReport(
         : stopFanOut(system, named, request, resumption, scope)
     return stopping.finally(progress.end)
   }).catch((error: unknown) => {
-    if (isOutboxError(error, 'INVALID_SETTING') && args.some((text) => text.includes(',')))
+    if (isOutboxError(error, 'INVALID_SETTING') && args.flatMap(splitIds).some(separatorIn))
       throw usageError(`${error.message} ${ONE_ID_EACH}`)
 
     // Rethrowing makes the CLI exit with code 2, which means "nothing was changed". That is correct for a dry run or
@@ -86,7 +86,7 @@ export async function stopReport(
     text: [describeTarget(target, yes ? createTally() : tallyOf(work)), describeStop(stopped, scope, yes)],
     hints: [
       options.json && followUpWarning(stopped, yes),
-      summary.missing?.some((id) => id.includes(',')) && ONE_ID_EACH,
+      summary.missing?.some(separatorIn) && ONE_ID_EACH,
       handler?.includes(',') && 'A handler has no comma in its name. For several, run the command once for each.',
     ],
     ok: summary.stopped,

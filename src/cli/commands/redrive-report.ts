@@ -1,4 +1,5 @@
 import type { RedriveOutcome, RedriveSummary } from '../../ops/dead-letters/redrive.ts'
+import { separatorIn, separatorText } from '../../ops/find/pasted-id.ts'
 import { ambiguousText } from '../../ops/find/short-prefix.ts'
 import { lettersText, shellQuote } from '../../ops/format.ts'
 import { valuesOf } from '../../ops/one-or-many.ts'
@@ -58,7 +59,6 @@ type ReportWording = {
 }
 
 const ADD_YES = 'Add --yes to do it.'
-const IDS_WITH_COMMA = 'A comma is part of an id. For several, put spaces between them.'
 
 export async function redriveReport(context: Context, acted: ActionResult): Promise<Report> {
   const { filter, ids, cause, summary, outcomes } = acted
@@ -85,7 +85,7 @@ export function discardReport(context: Context, acted: ActionResult): Report {
     done: 'discarded',
     left: 'not selected',
     lists: 'one-by-one',
-    next: [!spared && missing.length > 0 && otherFlags, planned > 0 && ADD_YES],
+    next: [!spared && !missing.every(separatorIn) && otherFlags, planned > 0 && ADD_YES],
   })
 }
 
@@ -137,18 +137,19 @@ function isComplete({ filter, ids, ambiguous, summary, outcomes }: ActionResult,
 }
 
 function selectionHints({ filter, ambiguous, summary, outcomes }: ActionResult, lists: MultiValueMode): Block {
+  const separator = summary.missing?.map(separatorText).find(Boolean)
   return [
     ...ambiguous.map((text) => `! ${ambiguousText(text)}`),
     !summary.aborted && filterHints(filter, outcomes, lists),
-    summary.missing?.some((id) => id.includes(',')) && IDS_WITH_COMMA,
+    separator && `${separator} For several, put spaces between them.`,
   ]
 }
 
 function missingNotes({ missing = [], aborted }: RedriveSummary): readonly string[] {
   if (aborted) return missing.map((id) => `! Stopped before ${shellQuote(id)}.`)
   const notes = missing.map((id) => `! No selected dead letter has the id ${shellQuote(id)}.`)
-  return notes.length === 0
-    ? []
+  return missing.every(separatorIn)
+    ? notes
     : [...notes, 'Such an event may be handled, or only queued. `show` with its id says which.']
 }
 

@@ -2,7 +2,7 @@ import { OutboxError } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
 import { type EventRef, findEvent, isStored, mayHaveOtherId } from '../find/find-event.ts'
 import { type FoundEvents, findEvents } from '../find/find-events.ts'
-import { spellingsOf, splitIds } from '../find/pasted-id.ts'
+import { separatorText, spellingsOf, splitIds } from '../find/pasted-id.ts'
 import { NOT_IN_SOURCE, pluralize } from '../format.ts'
 import type { Resumption } from '../stored-messages/resumption.ts'
 import type { OutboxSystem } from '../system.ts'
@@ -43,8 +43,11 @@ export async function stopListed(
   const { events, missing, needsScan } = found
   if (ids.length === 2 && !areIds(ids, found)) {
     const advice = needsScan ? ' If these are two ids, add --scan.' : ' The two arguments were also tried as ids.'
-    throw new OutboxError('INVALID_SETTING', `Event not found. ${NOT_IN_SOURCE}${advice}`)
+    const why = separatorText(ids[0] ?? '') ?? NOT_IN_SOURCE + advice
+    throw new OutboxError('INVALID_SETTING', `Event not found. ${why}`)
   }
+  const separator = missing.map(separatorText).find(Boolean)
+  if (needsScan && separator) throw new OutboxError('INVALID_SETTING', `Nothing was discarded. ${separator}`)
   if (needsScan)
     throw new OutboxError(
       'INVALID_SETTING',

@@ -2,6 +2,7 @@ import { OutboxError } from '../../base/errors.ts'
 import { checkOptions, invalidSetting, isText } from '../../base/options.ts'
 import { checkBooleans } from '../check-booleans.ts'
 import { checkRef, type EventRef, findEvent, isStored } from '../find/find-event.ts'
+import { separatorText } from '../find/pasted-id.ts'
 import { readPastedRef } from '../find/resolve-ids.ts'
 import type { Search, SearchOptions } from '../find/search.ts'
 import { NOT_IN_SOURCE } from '../format.ts'
@@ -67,7 +68,10 @@ export async function stopFanOut(
   const event = await findEvent(system, await readPastedRef(system, ref, options), search)
   options.signal?.throwIfAborted()
   if (event === undefined || !isStored(event))
-    throw new OutboxError('INVALID_SETTING', 'id' in ref ? notFound(scope) : `Event not found. ${NOT_IN_SOURCE}`)
+    throw new OutboxError(
+      'INVALID_SETTING',
+      `Event not found. ${'id' in ref ? whyNotFound(ref.id, scope) : NOT_IN_SOURCE}`,
+    )
 
   const result = await stopEvents([event], { ...options, system, act, resumption, scope })
   return { ...result, summary: { id: event.id, ...result.summary } }
@@ -90,5 +94,6 @@ export function checkStop(
   return { system, act, search: { ...options, unchecked: new Set() } }
 }
 
-const notFound = (scope: StopScope): string =>
-  `Event not found. It was never written, or it has expired, or only a scan finds it: add --scan, or use its source and key, as in \`discard <source> <key> --${scope}\`.`
+const whyNotFound = (id: string, scope: StopScope): string =>
+  separatorText(id) ??
+  `It was never written, or it has expired, or only a scan finds it: add --scan, or use its source and key, as in \`discard <source> <key> --${scope}\`.`

@@ -57,7 +57,7 @@ export type StopFanOutResult = {
     readonly handled?: readonly string[]
     readonly missing?: readonly string[]
   }
-  /** The discarded rows without the precautions. */
+  /** The discarded work without the precautions. `counts` counts its rows, and `types` its events. */
   readonly work: Pick<DiscardRelatedSummary, 'counts' | 'types'>
   /** The number of named events. */
   readonly events: number
@@ -87,32 +87,37 @@ export type StopCounter = {
 /** `roots` has the ids of the named events. All others count as follow-up events. */
 export function createStopCounter(roots: ReadonlySet<string>): StopCounter {
   const all = { tally: createTally(), types: new Map<string, number>() }
-  const work = { tally: createTally(), types: new Map<string, number>() }
-  const followUps = new Map<string, string>()
+  const work = { tally: createTally(), rows: 0, typeById: new Map<string, string>() }
 
   const add: StopCounter['add'] = ({ id, handler, state, type = 'unknown', isPrecaution }) => {
-    if (!isPrecaution && !roots.has(id)) followUps.set(id, type)
-    for (const { tally, types } of isPrecaution ? [all] : [all, work]) {
-      tally.add(handler, state)
-      addOne(types, type)
-    }
+    all.tally.add(handler, state)
+    addOne(all.types, type)
+    if (isPrecaution) return
+
+    work.tally.add(handler, state)
+    work.rows += 1
+    work.typeById.set(id, type)
   }
 
   const read: StopCounter['read'] = () => {
     const counts = all.tally.counts()
     const rows = sum(all.types.values())
+    const types = new Map<string, number>()
     const followUpTypes = new Map<string, number>()
-    for (const type of followUps.values()) addOne(followUpTypes, type)
+    for (const [id, type] of work.typeById) {
+      addOne(types, type)
+      if (!roots.has(id)) addOne(followUpTypes, type)
+    }
 
     return {
       totals: {
         rows,
         counts,
-        ...omitUndefined({ precautions: rows - sum(work.types.values()) || undefined }),
+        ...omitUndefined({ precautions: rows - work.rows || undefined }),
         types: Object.fromEntries(all.types),
         running: sum(Object.values(counts).map((states) => states['running'] ?? 0)),
       },
-      work: { counts: work.tally.counts(), types: Object.fromEntries(work.types) },
+      work: { counts: work.tally.counts(), types: Object.fromEntries(types) },
       followUps: Object.fromEntries(followUpTypes),
     }
   }

@@ -49,6 +49,19 @@ export function splitIds(text: string): readonly string[] {
   return areUuids ? words : text.split(/\r\n?|\n/).filter(isId)
 }
 
+/** Names the first comma or semicolon in text that may be meant as a list. Ids and keys can contain both. */
+export function separatorIn(text: string): 'comma' | 'semicolon' | undefined {
+  const [separator] = spellingsOf(text).at(-1)?.match(/[,;]/) ?? []
+  if (separator === undefined) return undefined
+  return separator === ',' ? 'comma' : 'semicolon'
+}
+
+/** Says why an id that looks like a list was not found. Undefined for any other id. */
+export function separatorText(id: string): string | undefined {
+  const separator = separatorIn(id)
+  return separator && `A ${separator} is part of an id.`
+}
+
 /** Whether text was decoded as UTF-8 although it had another encoding. */
 export const isMisencoded = (text: string): boolean => text.includes('\uFFFD')
 

@@ -319,6 +319,40 @@ describe.for(['--related', '--unfinished'])('`discard %s`', (flag) => {
     expect(await shop.scan(shop.ledger.tableName)).toEqual(before)
   })
 
+  it.each([
+    [',', 'comma'],
+    [';', 'semicolon'],
+  ])('names only the separator if `%s` joins the ids', async (separator, name) => {
+    const shop = await openShop()
+    const [a, b, c] = await shop.queued('a', 'b', 'c')
+    const joined = [a, b].join(separator)
+    const expectOnlySeparator = async (code: number, ...args: readonly string[]): Promise<void> => {
+      const ran = await shop.cli(...args)
+      expect(ran).toMatchObject({ code, words: expect.stringContaining(`A ${name} is part of an id.`) })
+      expect(ran.words).not.toMatch(/expired|--scan|--retrying|may be handled/)
+    }
+
+    await expectOnlySeparator(EXIT.incomplete, joined)
+    await expectOnlySeparator(EXIT.refused, flag, joined)
+    await expectOnlySeparator(EXIT.refused, flag, joined, c)
+    enlargeTable()
+    await expectOnlySeparator(EXIT.refused, flag, joined)
+    await expectOnlySeparator(EXIT.refused, flag, joined, c, c)
+
+    expect((await shop.cli(flag, `"${UNKNOWN}"${separator}`)).words).toMatch(/expired.*add --scan[^.]*\. $/)
+    expect((await shop.cli(flag, a, b, '--scan', '--yes')).code).toBe(EXIT.ok)
+    expect(await shop.ran()).toEqual(['pay c', 'send c'])
+  })
+
+  it('counts an event with two handlers once among the types, and twice in the JSON', async () => {
+    const shop = await openShop()
+    const [id] = await shop.queued('a')
+
+    expect((await shop.cli(flag, id)).words).toMatch(/Types: 1 order\.placed\..* 2 rows would be discarded/)
+    expect((await shop.cli(flag, id, '--json')).json.types).toEqual({ 'order.placed': 2 })
+    expect((await shop.cli(flag, id, '--yes')).words).toContain('Types: 1 order.placed.')
+  })
+
   it('explains commas between ids or handlers', async () => {
     const shop = await openShop()
     const [a, b, c] = await shop.queued('a', 'b', 'c')

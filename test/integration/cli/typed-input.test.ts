@@ -169,6 +169,21 @@ describe('a comma in an argument', () => {
     ] as const)
       expect((await type(line)).said, line).toContain(hint)
   })
+
+  it('is the only reason that is given for a missing id, like a semicolon', async () => {
+    const { type, ids } = await openShop(refused)
+    for (const command of ['show', 'forget', 'redrive'])
+      for (const [separator, name] of Object.entries({ ',': 'comma', ';': 'semicolon' })) {
+        const { said } = await type(command, ids.slice(0, 2).join(separator))
+        expect(said).toContain(`A ${name} is part of`)
+        expect(said).not.toMatch(/expired|--scan|may be handled/)
+      }
+  })
+})
+
+it.each(['redrive', 'discard --reason test'])('`%s` counts an event with three dead letters once', async (command) => {
+  const { type } = await openShop(refused)
+  expect((await type(`${command} --group a`)).said).toMatch(/3 dead letters would be .* Types: 1 a\./)
 })
 
 describe('a pasted event id', () => {
