@@ -3,6 +3,7 @@ import { permanentError } from '../../../src/base/errors.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { EXIT, runCommand } from '../../support/command-line.ts'
 import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
+import { readSection } from '../../support/pages.ts'
 import { startSystemWithCli } from '../../support/system-with-cli.ts'
 
 let engine: TestDynamo
@@ -31,6 +32,10 @@ it('`redrive --as` warns of the new idempotency key, and its advice charges each
   const dryRun = await redrive('--as', 'shop/charge')
   expect(dryRun).toMatchObject({ code: EXIT.ok, err: expect.stringContaining('a new idempotency key') })
 
+  // The provider still has the old key, but the runbook's first step does not apply. Its second leaves only `unpaid`.
+  expect(await readSection('docs/operate/runbook.md#a-call-may-have-succeeded')).toMatch(
+    /^1\. If the handler has kept its name, .* all events can run again/m,
+  )
   const sent = await redrive('--as', 'shop/charge', unpaid, '--yes', '--json')
   expect(sent).toMatchObject({ code: EXIT.ok, err: expect.stringContaining('a new idempotency key') })
   expect(sent.out).not.toContain('idempotency key')
