@@ -1,4 +1,4 @@
-import { asFlags } from '../ops/command-line.ts'
+import { asFlags, commandLine } from '../ops/command-line.ts'
 import { formatTime, pluralize, shellQuote } from '../ops/format.ts'
 import type { DelayedEvents, FilterGaps } from '../ops/replay/filter-gaps.ts'
 import type { ReplayOptions } from '../ops/replay/replay.ts'
@@ -23,20 +23,21 @@ export function describeSearchGaps({ absent, writtenBefore }: FilterGaps): Block
 
 export function describeReplayGaps(
   { absent, writtenBefore, sentAfter }: FilterGaps,
-  { group, missing, withEvents, withDiscarded }: ReplayOptions,
+  { source, type, group, missing, withEvents, withDiscarded }: ReplayOptions,
 ): Block {
   // Only the selected groups were read, so their names may be the mistake.
   const absentInGroups = Object.keys(absent).length > 0 && `! Nothing matches${asFlags({ ...absent, group })}.`
   const flags = asFlags({ missing, 'with-events': withEvents, 'with-discarded': withDiscarded })
   const byId = flags === '' ? 'by id' : `by id, with${flags}`
+  const search = commandLine('search', [], { source, type })
 
   return [
     group === undefined ? unmatchedHints(absent, 'repeat') : absentInGroups,
     writtenBefore &&
-      `${leftOutText(writtenBefore)} Use \`search ${fromOldest(writtenBefore)}\`, and replay the affected events ${byId}. An earlier --from can repeat correct work.`,
+      `${leftOutText(writtenBefore)} Use \`${search} ${fromOldest(writtenBefore)}\`, and replay the affected events ${byId}. An earlier --from can repeat correct work.`,
     sentAfter &&
       !missing &&
-      `! Included: ${pluralize(sentAfter.count, 'event')} written in the period but sent after it, whose work may be correct. ${oldestText(sentAfter)} To leave such events out, use \`search\`, and replay only the affected events ${byId}.`,
+      `! Included: ${pluralize(sentAfter.count, 'event')} written in the period but sent after it, whose work may be correct. ${oldestText(sentAfter)} To leave such events out, use \`${search}\`, and replay only the affected events ${byId}.`,
   ]
 }
 

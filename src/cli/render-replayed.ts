@@ -1,6 +1,7 @@
 import { isIdPrefix, isMisencoded, isOwnId, MISENCODED, spellingsOf } from '../ops/find/pasted-id.ts'
 import { shortPrefixIn } from '../ops/find/short-prefix.ts'
 import { shellQuote } from '../ops/format.ts'
+import type { ReplayOptions } from '../ops/replay/replay.ts'
 import type { ListedEvent, NotSent } from '../ops/replay/replay-summary.ts'
 import { stateNameInCounts } from '../ops/state-names.ts'
 import { type Block, truncatedList, verbatim } from './report.ts'
@@ -34,9 +35,9 @@ const REASONS: Readonly<Record<NotSent, string>> = {
   forgotten: 'the data of these was erased with `forget`',
   expired: 'the outbox rows of these have expired, or another program sent them',
   refused: 'these cannot be read, or the queue rejected them',
-  retrying: 'these are still running, retrying or waiting, and would run twice. After a purge, add --missing',
+  retrying: 'these are still running, retrying or waiting, and would run twice',
   dead: 'these are dead letters, or parked behind one. Use `redrive`',
-  discarded: 'these were discarded. To send them, replay with --with-discarded',
+  discarded: 'these were discarded',
   'other-type': 'the types of these are not among those that it took when it last ran. If it takes one now, add --type',
   'too-old': 'ledger rows may have expired for these, so --missing cannot tell whether they are finished',
 }
@@ -45,9 +46,9 @@ const EXPECTED_FORM =
   'these were not found. Give ids, or a source and then its keys, each as one argument or line, without quotes, commas or other columns'
 
 /** Lists the named events that were skipped or left out, by their reason. */
-export function describeNotSent(events: readonly ListedEvent[], { again }: { readonly again: boolean }): Block {
+export function describeNotSent(events: readonly ListedEvent[], request: ReplayOptions): Block {
   const headingOf = (event: ListedEvent): string =>
-    `${event.outcome === 'left' ? '! Left out' : 'Skipped'} for ${event.handlers.join(', ')}: ${reasonOf(event, again)}.`
+    `${event.outcome === 'left' ? '! Left out' : 'Skipped'} for ${event.handlers.join(', ')}: ${reasonOf(event, request)}.`
   const notSent = events.filter(({ because }) => because !== undefined)
   return Array.from(Map.groupBy(notSent, headingOf), ([heading, same]) => [
     heading,
@@ -59,9 +60,12 @@ export function describeNotSent(events: readonly ListedEvent[], { again }: { rea
   ])
 }
 
-function reasonOf(event: ListedEvent, again: boolean): string | undefined {
+function reasonOf(event: ListedEvent, { again, missing, withDiscarded }: ReplayOptions): string | undefined {
   const { because, id, key = '' } = event
   if (because === 'replayed' && !again) return `${REASONS.replayed}. To run them once more, add --again`
+  if (because === 'discarded' && !missing) return `${REASONS.discarded}. To send them, replay with --with-discarded`
+  if (because === 'retrying')
+    return `${REASONS.retrying}. After a purge, ${withDiscarded ? 'replace --with-discarded by' : 'add'} --missing`
   if (because !== 'not-found') return because && REASONS[because]
   if (isMisencoded(nameOf(event))) return `these were not found. A name ${MISENCODED}`
 

@@ -1,6 +1,7 @@
 import { formatTime, shellQuote } from '../ops/format.ts'
 import { expiredEventsText, HORIZON_SLACK_MS, readHorizon } from '../ops/replay/dynamo-horizon.ts'
 import type { ListedReplay } from '../ops/replay/dynamo-replay-record.ts'
+import { type FormerName, findRenames } from '../ops/replay/former-names.ts'
 import type { ReplayOptions } from '../ops/replay/replay.ts'
 import type { ReplayObserver } from '../ops/replay/send-all.ts'
 import { readRelatedReplays } from '../ops/replay/unfinished.ts'
@@ -15,6 +16,8 @@ type ReplayNotices = {
   readonly observer: ReplayObserver
   /** The notices of a dry run, for its final report. */
   readonly unsaid: readonly Block[]
+  /** In a dry run, whether it continues an unfinished replay. The report ends with this, because it changes what `--yes` does. */
+  readonly continuation: readonly Block[]
   readonly isPeriodEmpty: boolean
   readonly hasMissing: () => boolean
 }
@@ -24,21 +27,26 @@ type ReplayNotices = {
  * operator can still press Ctrl-C. If a read for a notice fails, the replay continues without that notice.
  */
 export function watchReplay(io: Io, system: CheckedSystem, request: ReplayOptions, scan: boolean): ReplayNotices {
-  const { dryRun, group, missing, withEvents } = request
+  const { dryRun, events, group, missing, withEvents, withDiscarded } = request
   const isEstimate = dryRun && !scan && group === undefined
   const emptyPeriod = emptyPeriodNotice(request, system.clock.now())
   const unsaid: Block[] = []
+  const continuation: Block[] = []
   const seen = { finished: false, missing: false, gaps: false }
 
-  const say = (notice: Block): void => {
-    if (dryRun) unsaid.push(notice)
+  const say = (notice: Block, section = unsaid): void => {
+    if (dryRun) section.push(notice)
     else printToStderr(io, notice)
   }
 
   const onStart = async (consumer: WiredConsumer): Promise<void> => {
     if (emptyPeriod) return say(emptyPeriod)
 
-    printToStderr(io, await readContinuationNotices(system, request))
+    // With `--missing`, a rename is among the library's warnings.
+    if (!missing) say(findRenames(consumer, request).map((rename) => renameNotice(rename, request)))
+    if (events !== undefined) return
+
+    say(await readContinuationNotice(system, request), continuation)
     // Once `--missing` reads events, its result has the horizon under "Not checked".
     if (isEstimate || !missing) say(await readHorizonNotice(system, consumer, request))
   }
@@ -59,22 +67,27 @@ export function watchReplay(io: Io, system: CheckedSystem, request: ReplayOption
   return {
     observer: { onStart, onChosen, onGaps },
     unsaid,
+    continuation,
     isPeriodEmpty: emptyPeriod !== undefined,
-    hasMissing: () => seen.missing,
+    // `--missing` cannot be combined with `--with-discarded`.
+    hasMissing: () => seen.missing && !withDiscarded,
   }
 }
 
-/** Says whether this replay continues an unfinished one. */
-async function readContinuationNotices(system: CheckedSystem, request: ReplayOptions): Promise<Block> {
-  const { continued, other } = (await readRelatedReplays(system, request).catch(() => undefined)) ?? {}
-  const repeats = request.missing ? '' : ' Events that both select can run twice.'
+function renameNotice({ name, former }: FormerName, { events }: ReplayOptions): string {
+  const cure = events === undefined ? 'set --from to the end of that deployment' : 'take them off the list'
+  return `! ${name} may be the new name of ${former}. Events that ${former} has handled count as new, so a replay repeats their calls with new idempotency keys, and writes their follow-up events again. If that does harm, ${cure}.`
+}
 
-  return [
-    continued &&
-      `! This continues ${nameOf(continued)}. A dry run counts all events, but --yes sends only the rest, even with --again. To start over and run all of them again, ${howToStartOver(request)}.`,
-    // The other replay may have been stopped because it was too wide, so do not advise finishing it.
-    other && `! This does not continue ${nameOf(other)}, which has other options or times.${repeats}`,
-  ]
+/** Says whether this replay continues an unfinished one. */
+async function readContinuationNotice(system: CheckedSystem, request: ReplayOptions): Promise<Block> {
+  const { continued, other } = (await readRelatedReplays(system, request).catch(() => undefined)) ?? {}
+  if (continued !== undefined)
+    return `! This continues ${nameOf(continued)}. A dry run counts all events, but --yes sends only the rest, even with --again. To start over and run all of them again, ${howToStartOver(request)}.`
+
+  // The other replay may have been stopped because it was too wide, so do not advise finishing it.
+  const repeats = request.missing ? '' : ' Events that both select can run twice.'
+  return other && `! This does not continue ${nameOf(other)}, which has other options or times.${repeats}`
 }
 
 function nameOf({ by, round }: ListedReplay): string {

@@ -16,6 +16,7 @@ type Run = {
   readonly hints: readonly string[]
   /** The notices about what the replay leaves out, unless they were already printed. */
   readonly notices: Block
+  readonly continuation: Block
   readonly hasMissing: boolean
   readonly target: Block
 }
@@ -23,10 +24,10 @@ type Run = {
 /** The final report of `replay`. */
 export function describeReplay(
   summary: ReplaySummary,
-  { request, plan, said, hints, notices, hasMissing, target }: Run,
+  { request, plan, said, hints, notices, continuation, hasMissing, target }: Run,
 ): Block {
   const { replayed, notTaken = 0, repeated, events = [], mayRepeatEvents } = summary
-  const { dryRun, missing, again = false } = request
+  const { dryRun, missing } = request
   const isNamed = request.events !== undefined
   const unsaid = (summary.warnings ?? []).filter((warning) => !said.has(warning)).map((warning) => `! ${warning}`)
 
@@ -34,7 +35,7 @@ export function describeReplay(
     verdict: plan === undefined ? verdictOf(summary, request) : describePlan(plan, request),
     list: [
       describePlanned(events, replayed - notTaken),
-      isNamed ? describeNotSent(events, { again }) : adviseOnLeft(summary),
+      isNamed ? describeNotSent(events, request) : adviseOnLeft(summary, request),
       target,
     ],
     dangers: [
@@ -59,8 +60,9 @@ export function describeReplay(
         '`ctx.idempotencyKey` stays the same, so a provider that still remembers the key returns its old response.',
       ...notesOn(summary),
       notChecked(summary),
+      continuation,
     ],
-    next: plan === undefined ? nextStep(summary, request) : AFTER_PLAN,
+    next: plan === undefined ? nextStep(summary, request) : afterPlan(request),
   })
 }
 
@@ -73,11 +75,14 @@ function describePlan(estimate: ScanEstimate, { missing }: ReplayOptions): Block
   ]
 }
 
-const AFTER_PLAN: Block = [
-  'Next, add:',
-  verbatim('  --scan   to read the table and count the events'),
-  verbatim('  --yes    to read the table and send the events'),
-]
+/** `--missing` does not count before it sends, so with `--yes` some of its warnings would come too late. */
+function afterPlan({ missing }: ReplayOptions): Block {
+  return [
+    'Next, add:',
+    verbatim('  --scan   to read the table and count the events'),
+    !missing && verbatim('  --yes    to read the table and send the events'),
+  ]
+}
 
 const COUNTS_TWICE = 'A handler that is not idempotent, such as one that charges a card, applies its change twice.'
 
@@ -148,12 +153,12 @@ function nextStep({ replayed, notTaken = 0, whole, ended }: ReplaySummary, reque
   return request.dryRun && replayed > notTaken && 'Add --yes to do it.'
 }
 
-function adviseOnLeft({ discarded, leftBecause = {} }: ReplaySummary): Block {
+function adviseOnLeft({ discarded, leftBecause = {} }: ReplaySummary, { missing }: ReplayOptions): Block {
   return [
     Object.entries(discarded ?? {}).map(
       ([name, events]) => `${name} does not get ${pluralize(events, 'discarded event')}.`,
     ),
-    (discarded ?? leftBecause.discarded) && 'To send discarded events too, replay with --with-discarded.',
+    !missing && (discarded ?? leftBecause.discarded) && 'To send discarded events too, replay with --with-discarded.',
     leftBecause.expired &&
       'Expired events are left out at the start of a group: later ones may be deleted already, and the handler would end with an old state.',
     leftBecause.dead && 'Send dead letters with `redrive`.',

@@ -134,6 +134,7 @@ export function replayCommand(io: Io): Command {
           said,
           hints: options.json ? [] : hints,
           notices: notices.unsaid,
+          continuation: notices.continuation,
           hasMissing: notices.hasMissing(),
           target: describeTarget(target, yes ? createTally() : tally),
         }),
@@ -141,6 +142,7 @@ export function replayCommand(io: Io): Command {
           notices.unsaid,
           hints,
           !yes && skipWarning(request, { ...summary, warnings: [] }, plan !== undefined),
+          notices.continuation,
         ],
         ok: isDone || plan !== undefined,
       }

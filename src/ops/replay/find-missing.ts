@@ -9,22 +9,11 @@ import type { WiredConsumer } from '../wiring/wiring.ts'
 import { type ChooseHandlers, type HandlerChoice, subscriberOf } from './choose-handlers.ts'
 import { readHorizon } from './dynamo-horizon.ts'
 import { watchLedgerAge } from './dynamo-ledger-age.ts'
-import { formerNames, renameWarning } from './former-names.ts'
+import { formerNames } from './former-names.ts'
 import { readLedgerRetention } from './ledger-retention.ts'
 import { collectLossWarnings, type LossWarnings } from './loss-warnings.ts'
 import { type HandlerRow, readHandlers, staysDiscarded } from './read-handlers.ts'
 import type { ReplayOptions } from './replay-options.ts'
-
-/**
- * Warns about handlers that may have been renamed during the replayed period. The ledger records events per handler
- * name, so `replay --missing` would run the events that were handled under the old name again.
- */
-export function renameWarnings(consumer: WiredConsumer, { handlers = [], from = 0 }: ReplayOptions): readonly string[] {
-  const keepMs = (consumer.lastRun?.keepSeconds ?? 0) * 1000
-  const since = Math.max(from, consumer.ledger.clock.now() - keepMs)
-  const formers = [...new Set(handlers)].flatMap((name) => formerNames(consumer, name))
-  return formers.filter(({ until }) => until > since).map(renameWarning)
-}
 
 /**
  * Prepares `replay --missing`, and returns two functions:

@@ -3,6 +3,7 @@ import { handlersOf, hasHandler, lastManifestWith, typesIn, typesOfHandler } fro
 import { historyOf } from '../wiring/version-history.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import { ranUntil } from './ledger-retention.ts'
+import type { ReplayOptions } from './replay-options.ts'
 
 /**
  * A possible rename of the handler `former` to `name`. `until` is the latest time at which `former` may have run, in
@@ -42,6 +43,20 @@ export function formerNames(consumer: WiredConsumer, name: string): readonly For
   const lastRuns = new Map(remaining.sort((a, b) => a.until - b.until).map((one) => [one.name, one.until]))
 
   return [...removed, ...Array.from(lastRuns, ([former, until]) => ({ name, former, until }))]
+}
+
+/**
+ * Finds the handlers that may have been renamed during the replayed period. The ledger records events per handler name,
+ * so a replay runs the events that were handled under the old name as new ones.
+ */
+export function findRenames(
+  consumer: WiredConsumer,
+  { handlers = [], from = 0 }: ReplayOptions,
+): readonly FormerName[] {
+  const keepMs = (consumer.lastRun?.keepSeconds ?? 0) * 1000
+  const since = Math.max(from, consumer.ledger.clock.now() - keepMs)
+  const formers = [...new Set(handlers)].flatMap((name) => formerNames(consumer, name))
+  return formers.filter(({ until }) => until > since)
 }
 
 export function renameWarning({ name, former }: FormerName): string {

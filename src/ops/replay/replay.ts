@@ -14,7 +14,8 @@ import { chooseUndiscarded } from './choose-handlers.ts'
 import { leftToNamesakes } from './choose-namesake.ts'
 import { beginReplay, endReplay, findFormerReplay } from './dynamo-replay-record.ts'
 import { findConsumer } from './find-consumer.ts'
-import { chooseMissing, renameWarnings } from './find-missing.ts'
+import { chooseMissing } from './find-missing.ts'
+import { findRenames, renameWarning } from './former-names.ts'
 import { readRelays } from './read-relays.ts'
 import { replayNamed } from './replay-named.ts'
 import {
@@ -85,17 +86,17 @@ async function runReplay(
 
   const warnings = consumer ? [...new Set(handlers)].flatMap((name) => checkReceiver([consumer], name, unchecked)) : []
   if (consumer) warnings.push(...leftToNamesakes(consumer, handlers, valuesOf(options.type)))
-  if (consumer && missing) warnings.push(...renameWarnings(consumer, options))
+  if (consumer && missing) warnings.push(...findRenames(consumer, options).map(renameWarning))
   const relays = consumer && (await readRelays(checked))
   if (consumer && relays) warnings.push(...filterWarnings(consumer, relays, options))
   for (const warning of warnings) onWarning?.(warning)
+  if (consumer) await observer?.onStart(consumer)
 
   if (options.events !== undefined) {
     const named = await replayNamed(checked, options, { consumer, relays, unchecked, observer })
     return { ...named, ...omitUndefined({ warnings: undefinedIfEmpty([...warnings, ...(named.warnings ?? [])]) }) }
   }
 
-  if (consumer) await observer?.onStart(consumer)
   if (!(await mayRead(checked, options)))
     return { replayed: 0, left: 0, whole: false, ...omitUndefined({ warnings: undefinedIfEmpty(warnings) }) }
   if (consumer && !missing) await checkNoHeldGroups(checked, consumer, options)

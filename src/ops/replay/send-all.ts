@@ -26,7 +26,7 @@ import { type Position, type Walk, walkTable } from './walk-table.ts'
  * replay that counts before it sends reports both passes.
  */
 export type ReplayObserver = {
-  /** Called before the replay of a source reads its first event, also for an estimate. */
+  /** Called before the replay reads its first event, also for an estimate. */
   readonly onStart: (consumer: WiredConsumer) => Promise<void>
   /** Called before an event is sent or counted, with the handlers that will run it, if all their states are known. */
   readonly onChosen: (handlers: HandlerChoice['subscribers']) => void

@@ -1,7 +1,8 @@
 import { omitUndefined } from '../../base/options.ts'
-import { asFlags, commandLine } from '../command-line.ts'
+import { asFlags, commandLine, type Flags } from '../command-line.ts'
 import { formatDuration, formatTime, shellQuote } from '../format.ts'
 import type { Notice } from '../notice.ts'
+import { valuesOf } from '../one-or-many.ts'
 import { PER_SECOND } from '../pace.ts'
 import type { CheckedSystem } from '../system.ts'
 import { type ListedReplay, listReplays } from './dynamo-replay-record.ts'
@@ -15,6 +16,7 @@ import { checkpointKey, type ReplayOptions } from './replay-options.ts'
 const MAX_CHARACTERS = 2000
 /** The id of the run, which ends the record's name if a source is replayed with `missing`. */
 const MISSING_RUN = / .*/
+const HANDLER_IN_COMMAND = /(?<= --handler )\S+/g
 const DAY_MS = 86_400_000
 
 /**
@@ -34,7 +36,10 @@ export function commandOf(options: ReplayOptions): string {
 }
 
 /** A replay that has started but not finished. Times are in epoch milliseconds. */
-export type UnfinishedReplay = Pick<ListedReplay, 'round' | 'by' | 'changed' | 'command'>
+export type UnfinishedReplay = Pick<ListedReplay, 'round' | 'by' | 'changed' | 'command'> & {
+  /** True if a later replay of one of its handlers has ended. */
+  readonly isOvertaken: boolean
+}
 
 /** Lists the running or interrupted replays of the last 30 days, newest first, with one query. */
 export async function readUnfinished(system: CheckedSystem): Promise<readonly UnfinishedReplay[]> {
@@ -45,13 +50,20 @@ export async function readUnfinished(system: CheckedSystem): Promise<readonly Un
   return [...bySelection.values()].flatMap(([last]) => {
     if (last === undefined || last.ended !== undefined) return []
     const { name: _, named: __, ...replay } = last
-    return [replay]
+    return [{ ...replay, isOvertaken: all.some((other) => overtakes(other, last)) }]
   })
+}
+
+/** A replay that began earlier also counts as later, if it was continued and ended after `replay` had stopped. */
+function overtakes(other: ListedReplay, replay: ListedReplay): boolean {
+  const { round, changed = round } = replay
+  const isLater = other.ended !== undefined && (other.round > round || other.ended > changed)
+  return isLater && handlersOf(replay).some((handler) => replaysTo(other, handler))
 }
 
 /**
  * Finds the unfinished replay that these options continue, and the newest other one of the last day that has one of
- * their handlers. A replay with `missing` always starts over, so it neither continues one nor is continued.
+ * their handlers and groups. A replay with `missing` always starts over, so it neither continues one nor is continued.
  */
 export async function readRelatedReplays(
   system: CheckedSystem,
@@ -64,19 +76,43 @@ export async function readRelatedReplays(
   const [other] = open
     .filter((one) => one !== continued && (one.changed ?? one.round) > since)
     .filter((one) => options.handlers?.some((handler) => replaysTo(one, handler)))
+    .filter((one) => !hasOtherGroups(one, options))
     .toSorted((a, b) => b.round - a.round)
 
   return { continued, other }
 }
 
-/** Whether a replay's record names this handler. The record of a source has its handlers only in its command. */
-export function replaysTo({ named, command = '' }: ListedReplay, handler: string): boolean {
-  return named?.handlers.includes(handler) ?? `${command} `.includes(`${asFlags({ handler })} `)
+/** Whether a replay's record names this handler. */
+export function replaysTo(replay: ListedReplay, handler: string): boolean {
+  return handlersOf(replay).includes(handler)
 }
 
-export function unfinishedNote({ round, by, changed, command }: UnfinishedReplay, now: number): Notice {
+/** The record of a source has its handlers only in its command. */
+function handlersOf({ named, command = '' }: ListedReplay): readonly string[] {
+  return named?.handlers ?? command.match(HANDLER_IN_COMMAND) ?? []
+}
+
+/** Whether the command of a replay shows that it shares no group with these options. A group belongs to one source. */
+function hasOtherGroups({ command = '' }: ListedReplay, options: ReplayOptions): boolean {
+  const hasFlag = (flag: Flags): boolean => `${command} `.includes(`${asFlags(flag)} `)
+  return (['source', 'group'] as const).some((filter) => {
+    const values = valuesOf(options[filter])
+    const isInBoth = values.length > 0 && new RegExp(` --${filter}[ =]`).test(command)
+    return isInBoth && !values.some((value) => hasFlag({ [filter]: value }))
+  })
+}
+
+export function unfinishedNote({ round, by, changed, command, isOvertaken }: UnfinishedReplay, now: number): Notice {
+  const kind = 'unfinished-replay'
   const progress = changed === undefined ? '' : ` It last stored its position ${formatDuration(now - changed)} ago.`
+  const state = `The replay that ${shellQuote(by)} began at ${formatTime(round)} is not finished.${progress} If it has stopped, a handler may be left with an old state.`
+  if (isOvertaken)
+    return {
+      kind,
+      text: `${state} A later replay of the same handler has ended, so continuing this one can run old events after newer ones. If you still need it, see "Continue or start over" in docs/operate/replay.md.`,
+    }
+
   const how = command === undefined ? 'run it with the same options.' : 'read this dry run, then add --yes:'
-  const text = `The replay that ${shellQuote(by)} began at ${formatTime(round)} is not finished.${progress} If it has stopped, a handler may be left with an old state. A replay can run finished events again. To continue it, ${how}`
-  return { kind: 'unfinished-replay', text, ...omitUndefined({ command: command?.replace(/ --yes$/, '') }) }
+  const text = `${state} A replay can run finished events again. To continue it, ${how}`
+  return { kind, text, ...omitUndefined({ command: command?.replace(/ --yes$/, '') }) }
 }

@@ -3,9 +3,9 @@ import { afterAll, afterEach, describe, expect, it, vi } from 'vitest'
 import { systemClock } from '../../../src/base/clock.ts'
 import { on, permanentError } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
-import { type ReplayOptions, replay } from '../../../src/ops/index.ts'
+import { replay } from '../../../src/ops/index.ts'
 import { readHorizonText } from '../../../src/ops/replay/dynamo-horizon.ts'
-import { observeReplay } from '../../../src/ops/replay/replay.ts'
+import { observeReplay, type ReplayOptions } from '../../../src/ops/replay/replay.ts'
 import { checkSystem } from '../../../src/ops/system.ts'
 import { createSweeper } from '../../../src/relay/index.ts'
 import { heartbeatUpdate } from '../../../src/table/heartbeat.ts'
@@ -112,12 +112,12 @@ describe('an unfinished replay', () => {
       const line = hasFrom ? `${REPLAY} --from ${iso(from)}` : REPLAY
       const continues = /! This continues the unfinished replay that ann began .* only the rest, even with --again/
 
-      const { err } = await shop.type(`${line} --scan`)
-      expect(err).toMatch(continues)
-      expect((await shop.type(line)).err).toMatch(continues)
+      const { said } = await shop.type(`${line} --scan`)
+      expect(said).toMatch(continues)
+      expect((await shop.type(line)).said).toMatch(continues)
       expect((await shop.type(`${line} --missing --scan`)).said).not.toContain('unfinished')
 
-      const advised = /To start over.*--from (\S+)\. /.exec(err)?.[1]
+      const advised = /To start over.*--from (\S+)\. /.exec(said)?.[1]
       expect(advised).toBe(hasFrom ? iso(from - 1000) : '2000-01-01')
       await shop.type(`${REPLAY} --from ${advised} --yes`)
       await shop.run()
@@ -127,8 +127,73 @@ describe('an unfinished replay', () => {
       expect(rest).toMatchObject({ code: EXIT.ok, out: expect.stringMatching(/^13 events replayed/) })
       expect(rest.err).toMatch(new RegExp(`${continues.source}.* may commit again`))
       expect((await shop.type(`${line} --scan`)).said).not.toContain('unfinished')
+
+      await shop.run()
+      expect(shop.runs).toHaveLength(7 + 20)
     },
   )
+
+  it('is the last notice of a dry run, and the only one that is named', async () => {
+    const shop = await openShop()
+    await shop.order(20)
+    await shop.interrupt(3, { type: 'order.placed' })
+    await shop.interrupt(7)
+
+    const { out, err } = await shop.type(`${REPLAY} --scan`)
+    expect(flat(out)).toMatch(/may commit again.*! This continues [^!]* Add --yes to do it\. $/)
+    expect(out + err).not.toContain('does not continue')
+    expect(err).not.toContain('continues')
+    expect((await shop.type(`${REPLAY} --scan --json`)).err).toMatch(/! This continues [^!]*$/)
+    expect((await shop.type(`${REPLAY} --yes`)).err.match(/! This (continues|does not)/g)).toEqual(['! This continues'])
+  })
+
+  it('is not named for another group or source', async () => {
+    const shop = await openShop()
+    await shop.order(3)
+    await shop.interrupt(1, { group: ['ann', '-eve'] })
+
+    for (const flags of ['--group bob', '--group an', '--group bob --yes'])
+      expect((await shop.type(`${REPLAY} ${flags}`)).said).not.toContain('unfinished')
+    expect((await shop.type('replay --source other --handler shop/pay')).said).not.toContain('unfinished')
+    for (const flags of ['--group ann', '--group bob --group=-eve', '--source other'])
+      expect((await shop.type(`${REPLAY} ${flags}`)).said).toContain('This does not continue')
+  })
+
+  describe('has no command in `status` once a later replay of its handler has ended', () => {
+    const offered = async ({ type }: Awaited<ReturnType<typeof openShop>>): Promise<boolean> => {
+      const { said } = await type('status')
+      expect(said).toContain('is not finished')
+      expect(said.includes('A later replay of the same handler has ended')).toBe(!said.includes('To continue it'))
+      return said.includes('dynamodb-outbox replay')
+    }
+
+    it.each([`${REPLAY} --group ann --from 1h`, 'replay shop late --handler shop/pay'])('%s', async (narrower) => {
+      const shop = await openShop()
+      await shop.order(20)
+      await shop.type(`${REPLAY} --type order.seen --yes`)
+      shop.skip(DAY)
+      await shop.write({ key: 'late', group: 'ann' })
+      await shop.run()
+      await shop.interrupt(7, { handlers: ['shop/pay-later', 'shop/pay'] })
+      await shop.type(`${REPLAY}-late --yes`)
+      await shop.type(`${narrower} --scan`)
+      expect(await offered(shop)).toBe(true)
+
+      await shop.type(`${narrower} --yes`)
+      expect(await offered(shop)).toBe(false)
+    })
+
+    it('also if that one began first', async () => {
+      const shop = await openShop()
+      await shop.order(20)
+      await shop.interrupt(1, { group: 'ann' })
+      await shop.interrupt(7)
+      expect(await offered(shop)).toBe(true)
+
+      await shop.type(`${REPLAY} --group ann --yes`)
+      expect(await offered(shop)).toBe(false)
+    })
+  })
 
   it('blames no name that only its earlier part had', async () => {
     const shop = await openShop()
@@ -150,7 +215,7 @@ describe('an unfinished replay', () => {
 
     await shop.interrupt(1, { handlers: ['shop/pay-later', 'shop/pay'], by: '$(ann)' })
     for (const line of [REPLAY, `${REPLAY}-later --json`])
-      expect((await shop.type(line)).err).toContain("not continue the unfinished replay that '$(ann)' began")
+      expect((await shop.type(line)).said).toContain("not continue the unfinished replay that '$(ann)' began")
   })
 
   it('is not continued by the same relative time, which its handler is told for a day', async () => {
@@ -160,9 +225,9 @@ describe('an unfinished replay', () => {
     shop.skip(MINUTE)
 
     for (const flag of ['--scan', '--yes']) {
-      const { code, err } = await shop.type(`${REPLAY} --from 2h ${flag}`)
+      const { code, said } = await shop.type(`${REPLAY} --from 2h ${flag}`)
       expect(code).toBe(EXIT.ok)
-      expect(err).toMatch(/! This does not continue the unfinished replay that ann began .* can run twice/)
+      expect(said).toMatch(/! This does not continue the unfinished replay that ann began .* can run twice/)
     }
     await shop.run()
     expect(shop.runs).toHaveLength(27)
@@ -170,6 +235,50 @@ describe('an unfinished replay', () => {
 
     shop.skip(DAY)
     expect((await shop.type(`${REPLAY} --from 2d`)).said).not.toContain('unfinished')
+  })
+})
+
+describe('a replay to a renamed handler', () => {
+  const LINE = 'replay --source shop --handler shop/charge'
+  const RENAMED = /! shop\/charge may be the new name of shop\/pay\./g
+
+  async function openRenamed() {
+    const shop = await openShop()
+    await shop.order(3)
+    await shop.run(DAY)
+    shop.deploy({ handlers: [on('order.placed', 'charge', ({ key = '' }) => void shop.runs.push(key))] })
+    await shop.write({ key: 'new' })
+    await shop.run()
+    shop.runs.length = 0
+    return shop
+  }
+
+  it('warns once of the new idempotency keys, and its advice repeats no call of the old name', async () => {
+    const { type, run, runs } = await openRenamed()
+
+    for (const line of [LINE, `${LINE} --scan`, `${LINE} --group ann`, 'replay shop 1 --handler shop/charge']) {
+      const { code, said } = await type(line)
+      expect(code).toBe(EXIT.ok)
+      expect(said.match(RENAMED), line).toHaveLength(1)
+      expect(said).toMatch(/new idempotency keys[^!]*, (set --from to the end|take them off the list)/)
+      expect(said.includes('take them off')).toBe(!line.includes('--source'))
+    }
+    expect((await type(`${LINE} --missing --scan`)).said.match(RENAMED)).toHaveLength(1)
+
+    expect((await type(`${LINE} --from 1h --yes`)).said).not.toMatch(RENAMED)
+    await run()
+    expect(runs).toEqual(['new'])
+  })
+
+  it('warns on stderr with --yes, and keeps that out of the JSON and of the library', async () => {
+    const { type, system } = await openRenamed()
+
+    for (const flag of ['--scan', '--yes']) {
+      const { out, err } = await type(`${LINE} ${flag} --json`)
+      expect(err.match(RENAMED)).toHaveLength(1)
+      expect(JSON.parse(out)).not.toHaveProperty('warnings')
+    }
+    expect(await replay(system, { ...OPTIONS, handlers: ['shop/charge'], dryRun: true })).not.toHaveProperty('warnings')
   })
 })
 
@@ -314,6 +423,16 @@ describe('an event that was sent long after it was written', () => {
     )
   })
 
+  it('is searched for with the sources and types of the replay', async () => {
+    const { type } = await openPayday()
+
+    for (const period of ['--from 1d', '--to 1d']) {
+      const [, search] = /`(search.*?)`/.exec((await type(`${REPLAY} --type order.placed ${period} --scan`)).said) ?? []
+      const { events } = JSON.parse((await type(`${search} --json`)).out)
+      expect(events).toMatchObject(upTo(4).map(() => ({ source: 'shop', type: 'order.placed' })))
+    }
+  })
+
   it('is counted for several sources, types and handlers', async () => {
     const { type } = await openPayday()
     const all = `${REPLAY} --handler shop/pay-later --source other --from 1d --scan`
@@ -442,6 +561,56 @@ describe('--missing', () => {
     const result = await observeReplay(shop.system, { ...OPTIONS, missing: true, signal: stop.signal }, observer)
     expect(result).toMatchObject({ replayed: 0, whole: false })
     expect(observer.onGaps).not.toHaveBeenCalled()
+  })
+
+  it('is estimated without an offer of --yes, which would warn only after it has sent the events', async () => {
+    const shop = await openShop()
+    await shop.order(1)
+
+    expect((await shop.type(REPLAY)).out).toMatch(/Next, add:\n {2}--scan .*\n {2}--yes .*\n$/)
+    expect((await shop.type(`${REPLAY} --missing`)).out).toMatch(/Next, add:\n {2}--scan .*\n$/)
+  })
+
+  it('is never advised together with --with-discarded, which it refuses', async () => {
+    const shop = await openShop()
+    await shop.order(1)
+    const id = await shop.write({ key: 'discarded' })
+    await shop.type(`discard ${id} --unfinished --reason test --yes`)
+    shop.errors.set('retrying', new Error('down'))
+    await shop.write({ key: 'retrying' })
+    await shop.run()
+
+    for (const line of [`${REPLAY} --scan`, `replay ${id} --handler shop/pay`]) {
+      expect((await shop.type(line)).said).toContain('replay with --with-discarded')
+      const { said } = await shop.type(`${line} --missing`)
+      expect(said).toContain('discarded')
+      expect(said).not.toContain('--with-discarded')
+    }
+
+    expect((await shop.type(`${REPLAY} --scan --with-discarded`)).said).not.toContain('--missing')
+    const named = 'replay shop retrying --handler shop/pay'
+    expect((await shop.type(named)).said).toContain('After a purge, add --missing')
+    expect((await shop.type(`${named} --with-discarded`)).said).toContain('replace --with-discarded by --missing')
+  })
+
+  it('advises a replay by id for an event that `when` declined, which runs no other event', async () => {
+    const shop = await openShop()
+    const deploy = (skipped: string) =>
+      shop.deploy({
+        handlers: [
+          on('order.placed', 'pay', ({ key = '' }) => void shop.runs.push(key), { when: ({ key }) => key !== skipped }),
+        ],
+      })
+    deploy('2')
+    await shop.order(4)
+    deploy('')
+
+    expect((await shop.type(`${REPLAY} --missing --scan`)).said).toMatch(/replay by id, without --missing.*`declined`/)
+    const { events } = JSON.parse((await shop.type('search --json')).out)
+    const declined = events.filter(({ handlers }: { handlers: { declined?: true }[] }) => handlers[0]?.declined)
+    await shop.type(`replay ${declined.map(({ id }: { id: string }) => id).join(' ')} --handler shop/pay --yes`)
+    await shop.run()
+    expect(shop.runs).toEqual(['2'])
   })
 
   it('is advised only if it would send an event', async () => {
