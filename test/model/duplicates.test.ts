@@ -8,7 +8,7 @@ import { createResumption } from '../../src/ops/stored-messages/resumption.ts'
 import { checkSystem } from '../../src/ops/system.ts'
 import { addOne } from '../../src/ops/tally.ts'
 import { listDuplicates } from '../support/list-duplicates.ts'
-import { HOUR, openWiredShop, WHY } from '../support/wired-shop.ts'
+import { HOUR, MINUTE, openWiredShop, WHY } from '../support/wired-shop.ts'
 import { openWiredWorkers } from '../support/wired-workers.ts'
 import { seeds } from './runs.ts'
 
@@ -148,6 +148,39 @@ it('the repair stops queued copies with `--gets-all`, if they were not sent stra
   await shop.run(HOUR)
 
   expect(paid).toEqual(['b'])
+})
+
+it.for([
+  ['has called and timed out', 90, new Error('timed out'), 'copy'],
+  ['has called and asked to retry later', 90, retryLater({ seconds: 1 }), 'copy'],
+  ['has only waited for its turn', 10, undefined, 'original'],
+] as const)('under a rate limit, the repair charges once if a copy %s', async ([, minutes, error, kept]) => {
+  const shop = openWiredShop({ handler: { maxAttempts: 5, rateLimit: { runs: 1, perSeconds: 3600 } } })
+  const faults = new Map([
+    ['ahead', retryLater({ seconds: 5 * 3600 })],
+    ['copy', error],
+  ])
+  /** The provider charges once for each idempotency key, also if its response is lost. */
+  const charges = new Map<string, string>()
+  shop.handle = ({ event: { key = '' }, ctx }) => {
+    charges.set(ctx.idempotencyKey, key)
+    const fault = faults.get(key)
+    if (fault) throw fault
+  }
+  await shop.order(['ahead'], 'g')
+  await shop.write({ key: 'original', data: 'a', group: 'g' })
+  shop.skip(1)
+  await shop.write({ key: 'copy', data: 'a', group: 'h' })
+  await shop.run(minutes * MINUTE)
+  faults.clear()
+
+  const { events } = await searchEvents(checkSystem('search', shop.direct), { data: false, limit: 10 })
+  expect(events.at(-1)).toMatchObject({ key: 'copy', handlers: [{ state: 'waiting', turn: { runs: 1 } }] })
+  await discardCopies(shop.direct, 0, ['order.placed'], '--ignore', 'subject')
+  await shop.run(12 * HOUR)
+
+  expect([...charges.values()]).toEqual(['ahead', kept])
+  expect(shop.done.sort()).toEqual(['pay ahead', `pay ${kept}`])
 })
 
 it('the repair keeps one of two dead letters that had no handler', async () => {

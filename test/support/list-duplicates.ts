@@ -7,14 +7,14 @@ const SCRIPT = join(import.meta.dirname, '../../examples/list-duplicates.mjs')
 
 type Listing = { readonly code: number | null; readonly lines: readonly string[]; readonly err: string }
 
-/** Runs the example script on the result of a search. The period is in epoch milliseconds. */
+/** Runs the example script on the result of a search, or on a file's bytes. The period is in epoch milliseconds. */
 export function listDuplicates(
-  { events, more = false }: { readonly events: readonly object[]; readonly more?: boolean },
+  found: { readonly events: readonly object[]; readonly more?: boolean } | Buffer,
   { from, to }: { readonly from: number; readonly to: number },
   ...flags: readonly string[]
 ): Listing {
   const cwd = mkdtempSync(join(inject('testFiles'), 'duplicates-'))
-  writeFileSync(join(cwd, 'events.json'), JSON.stringify({ events, more }))
+  writeFileSync(join(cwd, 'events.json'), Buffer.isBuffer(found) ? found : JSON.stringify({ more: false, ...found }))
 
   const args = [SCRIPT, '--from', new Date(from).toJSON(), '--to', new Date(to).toJSON(), ...flags]
   const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd, encoding: 'utf8' })

@@ -1,5 +1,5 @@
 import { isText, omitUndefined } from '../../base/options.ts'
-import { LEASE_ENDED } from '../../base/stored-texts.ts'
+import { LEASE_ENDED, TURN_REASON_PREFIX } from '../../base/stored-texts.ts'
 import { sha256 } from '../../event/event.ts'
 import { hashedId } from '../../event/legacy-id.ts'
 import { type HistoryEntry, withEntry } from '../../table/history.ts'
@@ -185,7 +185,7 @@ const LONGEST_LEASE_MS = 3_600_000
  * a poison message would otherwise be retried forever.
  */
 export function toAwaitingTurn(claim: Claim, turn: Omit<Turn, 'token'>, due: number, times: WriteTimes): LedgerWrite {
-  const reason = `waits for its turn under the rate limit ${turn.name}: ${turn.runs} runs in ${turn.perSeconds} s`
+  const reason = `${TURN_REASON_PREFIX}${turn.name}: ${turn.runs} runs in ${turn.perSeconds} s`
   const suspect = claim.status === 'alone' && { status: 'running', lease: Math.min(due, times.now + LONGEST_LEASE_MS) }
   const more = { waits: true, runs: claim.runs - 1, turn: { ...turn, token: claim.token }, ...suspect }
   return toReleased(claim, { due, reason }, more, times)

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { beforeAll, expect, it } from 'vitest'
+import { TURN_REASON_PREFIX } from '../../../src/base/stored-texts.ts'
 import { type Event, on, permanentError, retryLater } from '../../../src/consumer/index.ts'
 import { createOutbox } from '../../../src/index.ts'
 import type { SearchedEvent } from '../../../src/ops/replay/search-events.ts'
@@ -453,16 +454,18 @@ it('keeps the right one of two copies in each state, and never takes a timer or 
   const inState = (state: string, more = {}) => ({
     handlers: [{ name: 'shop/send-invoice', state, changed: 1, ...more }],
   })
-  const [queued, turn] = [inState('not started', { changed: undefined }), { at: 1 }]
+  const queued = inState('not started', { changed: undefined })
+  const forTurn = { turn: { at: 1 }, reason: `${TURN_REASON_PREFIX}invoices: 1 runs in 60 s` }
   const cases: [older: object, newer: object, listed: 'older' | 'newer' | 'neither'][] = [
     [queued, queued, 'newer'],
     [inState('skipped'), queued, 'neither'],
     [inState('discarded'), queued, 'neither'],
     [inState('handled', { declined: true }), queued, 'neither'],
     [inState('parked'), inState('retrying'), 'older'],
-    [inState('waiting', { turn }), inState('retrying'), 'older'],
-    [queued, inState('waiting', { turn, pages: 1 }), 'older'],
-    [inState('retrying'), inState('waiting', { turn, pages: 1 }), 'older'],
+    [inState('waiting', forTurn), inState('retrying'), 'older'],
+    [inState('waiting', forTurn), inState('waiting', { ...forTurn, reason: 'Error: timed out' }), 'older'],
+    [queued, inState('waiting', { ...forTurn, pages: 1 }), 'older'],
+    [inState('retrying'), inState('waiting', { ...forTurn, pages: 1 }), 'older'],
     [inState('retrying'), inState('handled'), 'older'],
     [inState('handled'), inState('handled'), 'newer'],
     [{ handlers: [] }, inState('retrying'), 'neither'],

@@ -35,6 +35,42 @@ it('compares whole events, except for the order of keys and the ignored fields',
   )
 })
 
+it('compares long numbers as text, and short ones by their value', () => {
+  const numbers = [
+    ...['1', '1.0', '1.000000000000000001', '1.000000000000000002', '1.000000000000000002'],
+    ...['-0.10000000000000000001', '-0.10000000000000000002', '12345678.123456789', '12345678.123456788'],
+    ...['1e400', '2E+400', '1e-400', '2e-400', '250', '2.5e2'],
+  ]
+  const events = numbers.map((number, n) => event(`${n}:${number}`, null, { body: `{"data":[${number}]}` }))
+
+  expect(list(events).lines).toEqual(queued('1:1.0', '4:1.000000000000000002', '14:2.5e2'))
+})
+
+const FILE = JSON.stringify({ events: [event('a', 'é'), event('b', 'è'), event('c', 'é')], more: false })
+
+it.for<[string, Buffer]>([
+  ['UTF-8 with a BOM', Buffer.from(`\ufeff${FILE}`)],
+  ['UTF-16LE with a BOM', Buffer.from(`\ufeff${FILE}\r\n`, 'utf16le')],
+  ['UTF-16BE with a BOM', Buffer.from(`\ufeff${FILE}`, 'utf16le').swap16()],
+  ['UTF-16LE', Buffer.from(FILE, 'utf16le')],
+  ['UTF-16BE', Buffer.from(FILE, 'utf16le').swap16()],
+])('reads a file in %s', ([, bytes]) => {
+  expect(listDuplicates(bytes, PERIOD)).toMatchObject({ code: 0, lines: queued('c') })
+})
+
+it.for([
+  ['nothing', '', 'is empty'],
+  ['only a BOM and a line break', '\ufeff\r\n', 'is empty'],
+  ['text', '3 events match.', 'is not JSON, or is cut off'],
+  ['half a list', FILE.slice(0, 200), 'is not JSON, or is cut off'],
+  ['null', 'null', 'has no list of events'],
+  ['other JSON', '{"more":false}', 'has no list of events'],
+] as const)('names the file and the cause, and quotes no content, if it contains %s', ([, text, cause]) => {
+  const err = `error: events.json ${cause}. Search again, with --data --json.\n`
+
+  expect(listDuplicates(Buffer.from(text), PERIOD)).toEqual({ code: 2, lines: [], err })
+})
+
 it('counts a copy only for the handlers that are listed on it, or that get all events', () => {
   const events = [event('original', 1, { handlers: [] }), event('first', 1), event('second', 1)]
 
