@@ -28,6 +28,10 @@ it('the drills know every block of the page', () => {
   expect(printed).toHaveLength(BLOCKS.length)
 })
 
+/** The text in backticks that begins with these words, such as a command inside a sentence. */
+const quoted = (start: string): string =>
+  page.split('`').find((text) => text.startsWith(start)) ?? expect.unreachable(`The page lacks \`${start}…\``)
+
 /** Holds the unpacked tarball, from which the page runs its script. */
 let unpacked: string
 beforeAll(() => {
@@ -40,7 +44,12 @@ beforeAll(() => {
 /** `paid` gives each event a group of its own, unless a drill names one. */
 const ANY_GROUP = '--ignore partitionkey'
 
-type Order = { readonly orderId: string; readonly currency?: string; readonly cents?: number }
+type Order = {
+  readonly orderId: string
+  readonly currency?: string
+  readonly cents?: number
+  readonly wrongCents?: number
+}
 const orderOf = ({ data }: Event): Order => data as Order
 
 /** Begins two hours before the bad release. The page's times are replaced with those of the drill. */
@@ -86,8 +95,16 @@ async function openIncident(services: Record<string, Service>) {
     type,
     follow,
     paste,
+    /** Runs a command that stands inside a sentence, with `--yes`. */
+    followQuoted: async (start: string, ...ids: readonly string[]) => {
+      const { code, words } = await paste(`npx dynamodb-outbox ${quoted(start).replace(/<ids?>/, ids.join(' '))} --yes`)
+      expect(code, words).toBe(0)
+    },
+    /** Reads the state of an event in the outbox table, as `show` prints it. */
+    isRelayed: async (id: string) => /\brelayed\b/.test((await paste(`npx dynamodb-outbox show ${id}`)).words),
     has: (file: string) => existsSync(join(folder, file)),
     ids: () => read('ids.txt').split('\n').slice(0, -1),
+    saveIds: (ids: readonly string[]) => writeFileSync(join(folder, 'ids.txt'), `${ids.join('\n')}\n`),
     events: (): SearchedEvent[] => JSON.parse(read('events.json')).events,
     save: (events: readonly object[]) =>
       writeFileSync(join(folder, 'events.json'), JSON.stringify({ events, more: false })),
@@ -133,6 +150,41 @@ const fanOut = (stalls: (event: Event, page: number) => boolean) =>
     await ctx.commit([], { events, next: n < 2 && n + 1 })
   })
 const mailsOf = (order: string) => ['0a', '0b', '1a', '1b', '2a', '2b'].map((mail) => `${order} ${mail}`)
+
+/** A handler that moves money, under the name that the page uses. While `swallows` says so, it charges nothing. */
+function createPayments(options: { readonly onDeadLetter?: 'hold' }, swallows = () => false) {
+  /** What the provider has done, by order. A refund is negative. */
+  const moved: Record<string, number[]> = {}
+  const handler = on(
+    ['order.paid', 'order.corrected', 'order.refunded'],
+    'send-invoice',
+    async (event, ctx) => {
+      const { orderId, cents = 0 } = orderOf(event)
+      const earlier = moved[orderId] ?? []
+      const charged = earlier.reduce((sum, one) => sum + one, 0)
+      if (event.type === 'order.paid' && swallows()) return
+      if (event.type === 'order.refunded' && charged < cents) throw permanentError('not enough was charged')
+
+      const change = { 'order.paid': cents, 'order.corrected': cents - charged, 'order.refunded': -cents }[event.type]
+      moved[orderId] = [...earlier, change]
+      await ctx.commit([], { events: [{ source: 'shop', type: 'payment.made', data: { orderId, cents: change } }] })
+    },
+    options,
+  )
+  return { handler, moved }
+}
+
+/** Step 2 of "If waiting events need it first": the later events of the group that the handler has not finished. */
+function waitingBehind(events: readonly SearchedEvent[], missingId: string): readonly string[] {
+  const { group, sequence: missing = 0 } = events.find(({ id }) => id === missingId) ?? {}
+  const isUnfinished = ({ handlers }: SearchedEvent) =>
+    handlers.some(({ name, state }) => name === 'shop/send-invoice' && state !== 'handled' && state !== 'discarded')
+  return events
+    .filter((event) => event.group === group && Number(event.sequence) > missing && isUnfinished(event))
+    .map(({ id }) => id)
+}
+
+const WITH_REFUNDS = { 'order.paid': 'order.paid --type order.refunded' }
 
 it('stops unwanted events in two consumers, a held group and a begun fan-out, and loses no wanted one', async () => {
   const [invoices, mails]: [string[], string[]] = [[], []]
@@ -430,10 +482,7 @@ it.each([
     const [original, duplicate = ''] = incident.events().map(({ id }) => id)
     await incident.follow('list duplicates')
     expect(incident.copies()).toEqual([])
-    const command = page.match(/`(discard <id> .*?)`/)?.[1] ?? ''
-    expect(await incident.paste(`npx dynamodb-outbox ${command.replace('<id>', duplicate)} --yes`)).toMatchObject({
-      code: 0,
-    })
+    await incident.followQuoted('discard <id> ', duplicate)
     if (cancels)
       expect(await incident.outbox.transact({ cancels: [name] })).toMatchObject({ cancels: [{ status: 'canceled' }] })
     const again = recurs ? (await incident.outbox.transact({ events: [timer()] })).events : []
@@ -446,6 +495,45 @@ it.each([
     }
     expect(fired).toEqual([original, ...again.flatMap(({ id }) => [id, expect.any(String)])])
     expect(fired).not.toContain(duplicate)
+  },
+)
+
+it.each(['has run to its end', 'was stopped'])(
+  'ends with current items after an import ran again and %s, although its first copies have overwritten them',
+  async (second) => {
+    const steps = ['order.placed', 'order.paid', 'order.shipped']
+    const own = { first: 'order.shipped', second: 'order.shipped' }
+    const [items, mails]: [Record<string, string>, string[]] = [{}, []]
+    const view = on(steps, 'view', (event) => {
+      items[orderOf(event).orderId] = event.type
+    })
+    const send = on('order.shipped', 'send', (event) => void mails.push(orderOf(event).orderId))
+    const incident = await openIncident({ shop: { handlers: [view] }, mail: { handlers: [send] } })
+    const importAll = async (...types: string[]): Promise<void> => {
+      for (const type of types)
+        for (const orderId of Object.keys(own)) await incident.write({ type, group: orderId, data: { orderId } })
+      await incident.run()
+    }
+    await importAll(...steps)
+    incident.skipTo(incident.from)
+    await importAll('order.placed')
+    await incident.each('pause', 'shop/view', 'mail/send')
+    await importAll(...(second === 'was stopped' ? ['order.paid'] : ['order.paid', 'order.shipped']))
+    expect(items).toEqual({ first: 'order.placed', second: 'order.placed' })
+
+    await incident.follow('search', { 'order.paid': steps.join(' --type ') })
+    await incident.follow('list duplicates')
+    if (second === 'has run to its end') await incident.paste("sed -i.old '/^shop\\/view /d' copies.txt")
+    await incident.discardCopies()
+    await incident.each('resume', 'shop/view', 'mail/send')
+    await incident.run(HOUR)
+
+    const handled = incident.copies().flatMap((line) => /^shop\/view (\S+) handled$/.exec(line)?.[1] ?? [])
+    for (const { group } of incident.events().filter(({ id }) => handled.includes(id)))
+      items[String(group)] = own[group as keyof typeof own]
+    expect(handled).toHaveLength(second === 'was stopped' ? 2 : 0)
+    expect(items).toEqual(own)
+    expect(mails.sort()).toEqual(['first', 'second'])
   },
 )
 
@@ -597,6 +685,180 @@ it('replays the skipped events of one transaction in order, although `xargs` spl
   expect(runs).toEqual(steps)
 })
 
+it('replays the source to a read model that did nothing, so that its newer items stay', async () => {
+  const items: Record<string, unknown> = {}
+  let isBad = true
+  const view = on('order.paid', 'view', (event) => {
+    if (!isBad) items[orderOf(event).orderId] = orderOf(event).cents
+  })
+  const incident = await openIncident({ shop: { handlers: [view] } })
+  for (const order of ['changed', 'unchanged']) await incident.paid(order, { group: order, cents: 1 })
+  await incident.run()
+  isBad = false
+  await incident.paid('changed', { group: 'changed', cents: 2 })
+  await incident.run()
+
+  await incident.follow('resume', { 'resume shop/send-invoice': 'replay --source shop --handler shop/view' })
+  await incident.run()
+  expect(items).toEqual({ changed: 2, unchanged: 1 })
+})
+
+it('runs a swallowed charge before the dead, parked and queued events of its held group', async () => {
+  let isBad = true
+  const { handler, moved } = createPayments({ onDeadLetter: 'hold' }, () => isBad)
+  const receipts: unknown[] = []
+  const send = on('payment.made', 'send', (event) => void receipts.push(orderOf(event).cents))
+  const incident = await openIncident({ shop: { handlers: [handler] }, mail: { handlers: [send] } })
+  const refund = (cents: number) =>
+    incident.write({ type: 'order.refunded', group: 'ann', data: { orderId: 'ann', cents } })
+  incident.skipTo(incident.from + MINUTE)
+  await incident.paid('ann', { group: 'ann', cents: 1000 })
+  await refund(100)
+  const unwanted = await refund(1)
+  await refund(200)
+  await incident.run()
+  await incident.each('pause', 'shop/send-invoice')
+  await refund(300)
+  await incident.relayPending()
+  isBad = false
+  incident.saveIds([unwanted])
+  await incident.confirm('discard unwanted')
+
+  await incident.follow('search', WITH_REFUNDS)
+  const states = incident.events().map(({ handlers }) => handlers[0]?.state)
+  expect(states.sort()).toEqual(['dead', 'discarded', 'handled', 'not started', 'parked'])
+  await incident.follow('select skipped')
+  const waiting = incident.ids().flatMap((id) => waitingBehind(incident.events(), id))
+  await incident.followQuoted('discard <ids> ', ...waiting)
+  await incident.confirm('replay')
+  await incident.followQuoted('replay <ids> ', ...waiting)
+  await refund(400)
+  await incident.each('resume', 'shop/send-invoice')
+  await incident.run(HOUR)
+
+  expect(moved).toEqual({ ann: [1000, -100, -200, -300, -400] })
+  expect(receipts).toHaveLength(5)
+  expect((await incident.type('check')).words).not.toMatch(/paused|dead letter|parked|held/)
+})
+
+it('sends two swallowed charges of a group and their dead refunds in the original order', async () => {
+  let isBad = true
+  const { handler, moved } = createPayments({}, () => isBad)
+  const incident = await openIncident({
+    shop: { handlers: [handler] },
+    mail: { handlers: [on('payment.made', 'send', () => {})] },
+  })
+  incident.skipTo(incident.from + MINUTE)
+  for (const cents of [100, 200]) {
+    await incident.paid('ann', { group: 'ann', cents })
+    await incident.write({ type: 'order.refunded', group: 'ann', data: { orderId: 'ann', cents } })
+  }
+  await incident.run()
+  await incident.each('pause', 'shop/send-invoice')
+  isBad = false
+
+  await incident.follow('search', WITH_REFUNDS)
+  await incident.follow('select skipped')
+  const missing = incident.ids()
+  const waiting = waitingBehind(incident.events(), missing[0] ?? '')
+  await incident.followQuoted('discard <ids> ', ...waiting)
+  for (const [n, id] of missing.entries()) {
+    incident.saveIds([id])
+    await incident.confirm('replay')
+    await incident.followQuoted('replay <ids> ', ...waiting.slice(n, n + 1))
+  }
+  await incident.each('resume', 'shop/send-invoice')
+  await incident.run(HOUR)
+
+  expect(moved).toEqual({ ann: [100, -100, 200, -200] })
+})
+
+it('charges no wrong amount that the totals have already run, and lets a refund wait for its correction', async () => {
+  const { handler, moved } = createPayments({ onDeadLetter: 'hold' })
+  const own: Record<string, number> = { right: 500, wrong: 700, refunded: 900 }
+  /** Adds up the orders, and corrects those that it has added before. */
+  const total = (name: string, most: number) => {
+    const books = { sum: 0, added: new Set<string>() }
+    const add = on(['order.paid', 'order.corrected'], name, (event) => {
+      const { orderId, cents = 0, wrongCents = 0 } = orderOf(event)
+      if (cents > most) throw permanentError('too much')
+      books.sum += books.added.has(orderId) ? cents - wrongCents : cents
+      books.added.add(orderId)
+    })
+    return { books, add }
+  }
+  const [revenue, tax] = [total('revenue', Number.POSITIVE_INFINITY), total('tax', 1000)]
+  const incident = await openIncident({
+    shop: { handlers: [handler] },
+    books: { handlers: [revenue.add, tax.add, on('payment.made', 'note', () => {})] },
+  })
+  await incident.paid('right', { group: 'right', cents: 500 })
+  await incident.run()
+  await incident.each('pause', 'shop/send-invoice')
+  await incident.paid('wrong', { group: 'wrong', cents: 70_000 })
+  await incident.paid('refunded', { group: 'refunded', cents: 90_000 })
+  await incident.write({ type: 'order.refunded', group: 'refunded', data: { orderId: 'refunded', cents: 300 } })
+  await incident.run()
+  expect([revenue.books.sum, tax.books.sum]).toEqual([160_500, 500])
+
+  await incident.follow('search', WITH_REFUNDS)
+  const wrong = incident
+    .events()
+    .map((event) => ({ ...event, order: JSON.parse(event.body ?? '').data as Order }))
+    .filter(({ type, order }) => type === 'order.paid' && order.cents !== own[order.orderId])
+  incident.saveIds(wrong.map(({ id }) => id))
+  for (const name of ['shop/send-invoice', 'books/tax']) {
+    const alone = quoted('--unfinished --handler ').replace('shop/send-invoice', name)
+    await incident.follow('discard unwanted', { '--related': alone, ' < ids.txt': ' --yes < ids.txt' })
+  }
+  const waiting = wrong.flatMap(({ id }) => waitingBehind(incident.events(), id))
+  await incident.followQuoted('discard <ids> ', ...waiting)
+  await incident.each('resume', 'shop/send-invoice')
+  await incident.run(10 * MINUTE)
+  expect(moved).toEqual({ right: [500] })
+
+  for (const { id, group, order } of [...wrong, ...wrong]) {
+    const data = { ...order, cents: own[order.orderId], wrongCents: order.cents }
+    await incident.write({ group, type: 'order.corrected', key: `corrected/${id}`, data })
+  }
+  await incident.relayPending()
+  await incident.followQuoted('replay <ids> ', ...waiting)
+  await incident.run(HOUR)
+
+  expect(moved).toEqual({ right: [500], wrong: [700], refunded: [900, -300] })
+  expect([revenue.books.sum, tax.books.sum]).toEqual([2100, 2100])
+  expect((await incident.type('check')).words).not.toMatch(/paused|dead letter|parked|held/)
+})
+
+it('publishes a wrong event again that no handler has run, ahead of the refund that waits for it', async () => {
+  const { handler, moved } = createPayments({ onDeadLetter: 'hold' })
+  const incident = await openIncident({
+    shop: { handlers: [handler] },
+    mail: { handlers: [on('payment.made', 'send', () => {})] },
+  })
+  await incident.paid('other', { cents: 500 })
+  await incident.run()
+  await incident.each('pause', 'shop/send-invoice')
+  const wrong = await incident.paid('ann', { group: 'ann', cents: 70_000 })
+  await incident.write({ type: 'order.refunded', group: 'ann', data: { orderId: 'ann', cents: 300 } })
+  await incident.run()
+
+  incident.saveIds([wrong])
+  await incident.confirm('discard unwanted')
+  await incident.follow('search', WITH_REFUNDS)
+  const waiting = waitingBehind(incident.events(), wrong)
+  await incident.followQuoted('discard <ids> ', ...waiting)
+  const again = await incident.paid('ann', { group: 'ann', cents: 700 })
+  expect(await incident.isRelayed(again)).toBe(false)
+  await incident.relayPending()
+  expect(await incident.isRelayed(again)).toBe(true)
+  await incident.followQuoted('replay <ids> ', ...waiting)
+  await incident.each('resume', 'shop/send-invoice')
+  await incident.run(HOUR)
+
+  expect(moved).toEqual({ other: [500], ann: [700, -300] })
+})
+
 it('corrects wrong data once for each subscriber, and a replay of the wrong event alone brings it back', async () => {
   const amounts = { shop: new Map<string, unknown>(), books: new Map<string, unknown>() }
   let corrections = 0
@@ -725,8 +987,7 @@ it('restores the keyed follow-up event of a wrong timer that one handler had run
   await incident.follow('search', { 'order.paid': 'mail.requested' })
   const keyed = incident.events().filter(({ key }) => key !== undefined)
   expect(keyed).toMatchObject([{ handlers: [{ name: 'mail/send', state: 'discarded' }] }])
-  const command = page.match(/`(replay <id> .*?)`/)?.[1]?.replace('<id>', keyed[0]?.id ?? '')
-  expect(await incident.paste(`npx dynamodb-outbox ${command} --yes`)).toMatchObject({ code: 0 })
+  await incident.followQuoted('replay <id> ', keyed[0]?.id ?? '')
   await incident.run(HOUR)
   expect(sent).toEqual(['without a key', 'with a key'])
 })

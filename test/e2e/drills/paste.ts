@@ -29,6 +29,7 @@ export async function openShell({ env, clock, system }: Awaited<ReturnType<typeo
     const own = {
       PATH: `${folder}:${env['PATH']}`,
       TZ: ALWAYS_SUMMER,
+      NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'],
       DRILL_SKIPPED_MS: String(clock.now() - Date.now()),
     }
     const options = { cwd: folder, env: { ...env, ...own } }
