@@ -6,6 +6,9 @@ import { usageError } from './io.ts'
 /** `${NAME}`, `$(command)` or `$NAME`, which a shell or dotenv-expand would replace. */
 const REFERENCE = /(?<!\\)\$(\{\w.*\}|\(.+\)|[A-Z_][A-Z\d_]+\b)/
 
+/** A name and its `=`, followed by a quoted value of one or more lines, or by no value. */
+const QUOTED_OR_BLANK = /^([ \t]*[^\s#=][^=\n]*=)(?:\s*(["'`]).*?\2|[ \t]*$)/gms
+
 /**
  * Adds the variables of these files to `env`. As with Node's `--env-file`, a variable that is already set is kept, and a
  * later file overrides an earlier one. Returns warnings, which never contain a value.
@@ -18,8 +21,7 @@ export function loadEnvFiles(files: readonly string[], env: NodeJS.ProcessEnv): 
     const { text, warning } = readTextFile(file)
     if (warning !== undefined) warnings.push(warning)
 
-    // Convert CR-only line endings. `parseEnv` drops carriage returns, and would read such a file as one line.
-    const variables = parseEnv(text.includes('\n') ? text : text.replaceAll('\r', '\n'))
+    const variables = parseEnv(normalize(text))
     const added = Object.entries(variables).filter(([name]) => env[name] === undefined)
     Object.assign(env, Object.fromEntries(added))
 
@@ -31,4 +33,12 @@ export function loadEnvFiles(files: readonly string[], env: NodeJS.ProcessEnv): 
   }
 
   return warnings
+}
+
+/** Removes what `parseEnv` would misread. */
+function normalize(text: string): string {
+  // It drops carriage returns, and would read a file with CR-only line endings as one line.
+  const lines = text.replaceAll('\r', text.includes('\n') ? '' : '\n')
+  // After a value of only blanks, it takes the next line as the value. After no value, it keeps `export` in the name.
+  return lines.replace(QUOTED_OR_BLANK, (entry, name: string, quote?: string) => (quote ? entry : `${name}""`))
 }

@@ -48,3 +48,21 @@ it('the CLI warns that references such as $HOST in an env file are not expanded'
 it('the CLI omits the warning about an unexpanded $HOST if the variable that contains it is overridden', () => {
   expect(load(['A=$HOST\nB=$HOST', '', 'B=later'], { A: '' })).toEqual({ env: { A: '', B: 'later' }, warnings: [] })
 })
+
+it.each([
+  'MAIL_KEY= \n',
+  'MAIL_KEY=\t \r\n',
+  'MAIL_KEY= \r',
+  'export MAIL_KEY=\n',
+  '  export MAIL_KEY = \n\n',
+  'MAIL_KEY= \n# a comment\n',
+  '# MAIL_KEY="old\nMAIL_KEY= \n',
+])('the blank value in %j does not swallow the next variable', (blank) => {
+  expect(load([`${blank}ORDERS_TABLE="orders"`]).env).toEqual({ MAIL_KEY: '', ORDERS_TABLE: 'orders' })
+})
+
+it.each(['"', "'", '`'])('a value of several lines in %s quotes keeps its trailing blanks', (quote) => {
+  const value = 'first= \nsecond= \nthird'
+  const { env } = load([`A= \nB=\t\nPEM= ${quote}${value}${quote}\nOWNER=it's me\nC= \nD='d'`])
+  expect(env).toEqual({ A: '', B: '', PEM: value, OWNER: "it's me", C: '', D: 'd' })
+})
