@@ -11,7 +11,7 @@ import { consoleLogger } from './telemetry.ts'
 function call(owner: object, ownerName: string, name: string, args: readonly unknown[]): unknown {
   const builtIn: unknown = Reflect.get(owner, name)
   if (typeof builtIn === 'function') return Reflect.apply(builtIn, owner, args)
-  const message = `dynamodb-outbox needs Node.js 22 or newer, but this is ${process.version}, which lacks ${ownerName}.${name}. On Lambda, change the function's runtime.`
+  const message = `dynamodb-outbox needs Node.js 22 or newer, but this is ${process.version}, which lacks ${ownerName}.${name}. Upgrade Node.js on your server or in your container image. On Lambda, change the function's runtime.`
   // Some callers, such as `claim`, survive any error, and log only its name.
   consoleLogger.error(message, {})
   throw new OutboxError('INVALID_SETTING', message)

@@ -10,7 +10,7 @@ it('a missing built-in throws with the Node.js version that is needed, logs that
   })
   const group = () => mapGroupBy([1, 2, 3], (n: number) => n % 2)
   Reflect.set(Map, 'groupBy', undefined)
-  expect(group).toThrow(/needs Node\.js 22 or newer, .* lacks Map\.groupBy/)
+  expect(group).toThrow(/needs Node\.js 22 or newer, .* lacks Map\.groupBy.* server .* container .* Lambda/)
   expect(log.mock.calls).toEqual([[expect.stringContaining('needs Node.js 22 or newer')]])
 
   Map.groupBy = groupBy
