@@ -3,7 +3,7 @@ import type { Clock } from '../../base/clock.ts'
 import { checkOptions } from '../../base/options.ts'
 import { createManualClock } from '../clocks.ts'
 import { clientSettings } from '../fake-client.ts'
-import type { LocalQueue } from './local-queue.ts'
+import { KIT_DEFAULTS, type LocalQueue } from './local-queue.ts'
 import type { SqsFault, WireEntry } from './sqs-rules.ts'
 import { createSqsService, type SqsService } from './sqs-server.ts'
 
@@ -63,8 +63,8 @@ export function createFakeSqs(options: FakeSqsOptions = {}): FakeSqs {
     refuseEntry,
   })
 
-  const queue = queues.create(queueName, options.attributes)
-  const deadLetters = queues.create(queueName.replace(/(\.fifo)?$/, '-dead$1'))
+  const queue = queues.create(queueName, options.attributes, KIT_DEFAULTS)
+  const deadLetters = queues.create(queueName.replace(/(\.fifo)?$/, '-dead$1'), {}, KIT_DEFAULTS)
   return {
     client: clientOf(respond),
     queueUrl: queue.url,

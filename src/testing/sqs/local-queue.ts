@@ -104,6 +104,7 @@ type QueueOptions = {
   readonly url: string
   readonly arn: string
   readonly attributes: Readonly<Record<string, string>>
+  readonly defaults: Readonly<Record<string, string>>
   readonly clock: Clock
   /** Finds another local queue by its ARN. Used to find this queue's dead-letter queue. */
   readonly findByArn: (arn: string) => LocalQueue | undefined
@@ -124,7 +125,13 @@ const FIFO_DEFAULTS = {
   FifoThroughputLimit: 'perQueue',
 }
 
-function createLocalQueue({ name, url, arn, attributes: initial, clock, findByArn }: QueueOptions): LocalQueue {
+/** The queues that the kit creates stand in for deployed ones, so they report the same retention: 14 days. */
+export const KIT_DEFAULTS = { MessageRetentionPeriod: '1209600' }
+/** The tag with which a `CreateQueue` request asks for {@link KIT_DEFAULTS}. */
+export const KIT_TAG = 'dynamodb-outbox:kit'
+
+function createLocalQueue(options: QueueOptions): LocalQueue {
+  const { name, url, arn, attributes: initial, defaults, clock, findByArn } = options
   const fifo = name.endsWith('.fifo')
   const state = createQueueState({ fifo })
   const known = createDeduplicationWindow<MessageIds>()
@@ -133,11 +140,12 @@ function createLocalQueue({ name, url, arn, attributes: initial, clock, findByAr
     QueueArn: arn,
     ...DEFAULTS,
     ...(fifo ? FIFO_DEFAULTS : {}),
+    ...defaults,
     ...initial,
   }
   let accepted = 0
   let isDown = false
-  // Messages expire only if a retention period was set explicitly. SQS's default of 4 days would delete them when a
+  // Messages expire only if a retention period was set explicitly. A default would delete them when a
   // test skips the clock weeks ahead to fire a timer.
   let retention = initial['MessageRetentionPeriod']
 
@@ -267,7 +275,11 @@ function createLocalQueue({ name, url, arn, attributes: initial, clock, findByAr
 
 /** All queues of one local SQS server. `find` accepts a queue's name, URL or ARN. */
 export type QueueRegistry = {
-  readonly create: (name: string, attributes?: Readonly<Record<string, string>>) => LocalQueue
+  readonly create: (
+    name: string,
+    attributes?: QueueOptions['attributes'],
+    defaults?: QueueOptions['defaults'],
+  ) => LocalQueue
   readonly find: (urlOrArn: string | undefined) => LocalQueue | undefined
   readonly all: () => readonly LocalQueue[]
   readonly remove: (name: string) => void
@@ -280,9 +292,9 @@ export function createQueueRegistry(clock: Clock, endpoint = 'http://sqs.invalid
   return {
     find,
     all: () => [...queues.values()],
-    create: (name, attributes = {}) => {
+    create: (name, attributes = {}, defaults = {}) => {
       const url = `${endpoint}/${LOCAL_ACCOUNT}/${name}`
-      const queue = createLocalQueue({ name, url, arn: queueArn(name), attributes, clock, findByArn: find })
+      const queue = createLocalQueue({ name, url, arn: queueArn(name), attributes, defaults, clock, findByArn: find })
       queues.set(name, queue)
       return queue
     },
@@ -334,7 +346,7 @@ export async function createQueue(
     ...attributes,
   }
   const send = async (QueueName: string, Attributes: Record<string, string>): Promise<string> =>
-    (await sqs.send(new CreateQueueCommand({ QueueName, Attributes }))).QueueUrl ?? ''
+    (await sqs.send(new CreateQueueCommand({ QueueName, Attributes, tags: { [KIT_TAG]: '' } }))).QueueUrl ?? ''
 
   if (!deadLetter) return { name: full, url: await send(full, common), arn: queueArn(full) }
 

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import type { Clock } from '../../base/clock.ts'
 import { omitUndefined } from '../../base/options.ts'
 import { LOCAL_ACCOUNT } from '../lambda-events.ts'
-import type { LocalQueue, QueueRegistry } from './local-queue.ts'
+import { KIT_DEFAULTS, KIT_TAG, type LocalQueue, type QueueRegistry } from './local-queue.ts'
 import type { HandleResult, StoredMessage } from './queue-state.ts'
 import {
   attributesFault,
@@ -37,6 +37,7 @@ export type SqsInput = Partial<SqsEntry> & {
   readonly QueueName?: string
   readonly QueueNamePrefix?: string
   readonly Attributes?: Readonly<Record<string, string>>
+  readonly tags?: Readonly<Record<string, string>>
   readonly AttributeNames?: readonly string[]
   readonly MaxNumberOfMessages?: number
   readonly WaitTimeSeconds?: number
@@ -75,7 +76,10 @@ export const SQS_ACTIONS: Readonly<Record<string, SqsAction>> = {
 const DONE: SqsAnswer = { body: {} }
 
 /** Implements `CreateQueue`. If the queue already exists with the same attributes, returns its URL. */
-export function createQueue(queues: QueueRegistry, { QueueName = '', Attributes = {} }: SqsInput): SqsAnswer {
+export function createQueue(
+  queues: QueueRegistry,
+  { QueueName = '', Attributes = {}, tags = {} }: SqsInput,
+): SqsAnswer {
   const fifo = Attributes['FifoQueue'] === 'true'
   if (!(fifo ? /^[\w-]{1,75}\.fifo$/ : /^[\w-]{1,80}$/).test(QueueName)) {
     return {
@@ -95,7 +99,8 @@ export function createQueue(queues: QueueRegistry, { QueueName = '', Attributes 
     return { fault: fault('QueueNameExists', message) }
   }
 
-  return { body: { QueueUrl: (known ?? queues.create(QueueName, Attributes)).url } }
+  const defaults = KIT_TAG in tags ? KIT_DEFAULTS : {}
+  return { body: { QueueUrl: (known ?? queues.create(QueueName, Attributes, defaults)).url } }
 }
 
 /** Implements `ListQueues`, without pagination. */
