@@ -9,6 +9,7 @@ import { CONSUMERS_VARIABLE } from '../deployment/settings.ts'
 import { asFlags } from '../ops/command-line.ts'
 import { type OutboxSystem, selectsHandler } from '../ops/system.ts'
 import { cliClientConfig } from './client-settings.ts'
+import { chooseRegion } from './default-variables.ts'
 import { type Io, usageError } from './io.ts'
 import { askCloudWatch } from './oldest-message.ts'
 import { consumerTitle, type TargetSystem } from './target.ts'
@@ -79,14 +80,13 @@ type DeployedConsumer = DeployedOutbox['consumers'][number]
  * Throws a usage error unless exactly one outbox matches.
  */
 export async function findSystem(options: SystemOptions, io: Io, purpose: 'read' | 'change'): Promise<FoundSystem> {
-  const region = omitUndefined({ region: options.region })
+  const region = await chooseRegion(options, io)
   const sqs = new SQSClient({ ...cliClientConfig(), ...region })
   const byName = await findByName(options, { env: options.system === undefined ? io.env : {}, sqs })
   if (byName !== undefined && options.system !== undefined)
     io.err('--system is ignored, because --outbox-table or --consumer names the resources.\n')
   const wanted = options.system ?? io.env['DYNAMODB_OUTBOX_SYSTEM']
-  const whole =
-    byName?.entry ?? choose(await readSystemParameters(new SSMClient({ ...cliClientConfig(), ...region })), wanted)
+  const whole = byName?.entry ?? (await discover(new SSMClient({ ...cliClientConfig(), ...region }), wanted))
 
   const left = purpose === 'change' ? leftAlone(whole, options.withConsumer) : []
   const entry = {
@@ -213,7 +213,8 @@ function consumerIn(env: Io['env']): readonly string[] {
  * an SSM parameter that describes the outbox or one of its consumers. If neither matches, it can name the stack in
  * which the outbox is nested. Without a value, every outbox matches. Throws a usage error unless exactly one does.
  */
-function choose(parameters: Parameters<typeof readDeployedOutboxes>[0], wanted: string | undefined): DeployedOutbox {
+async function discover(ssm: SSMClient, wanted: string | undefined): Promise<DeployedOutbox> {
+  const parameters = await readSystemParameters(ssm)
   const entries = readDeployedOutboxes(parameters)
   const [own] = readDeployedOutboxes(parameters.filter(({ name }) => name === wanted))
   const isOwn = ({ name, consumers }: DeployedOutbox): boolean =>
@@ -222,11 +223,12 @@ function choose(parameters: Parameters<typeof readDeployedOutboxes>[0], wanted: 
   const [only, ...more] = named.length > 0 ? named : entries.filter(({ name }) => parentStackOf(name) === wanted)
 
   const names = entries.map(({ name }) => name).join(', ')
+  const region = await ssm.config.region()
   if (only === undefined)
     throw usageError(
       entries.length === 0
-        ? 'No outbox is deployed in this account and Region. Check both (`aws sts get-caller-identity`, --region), or name your tables and queues with --outbox-table and --consumer.'
-        : `There is no outbox ${wanted} in this account and Region. Set --system to one of: ${names}.`,
+        ? `No outbox is deployed in this account and Region (${region}). Check both (\`aws sts get-caller-identity\`, --region), or name your tables and queues with --outbox-table and --consumer.`
+        : `There is no outbox ${wanted} in this account and Region (${region}). Set --system to one of: ${names}.`,
     )
   if (more.length > 0) throw usageError(`There are several outboxes. Set --system to one of: ${names}.`)
   return only

@@ -7,6 +7,7 @@ import { ensureIndex } from '../../table/dynamo-add-index.ts'
 import { createTables } from '../../table/dynamo-create-tables.ts'
 import { cliClientConfig } from '../client-settings.ts'
 import { createCommand, JSON_HELP, PROFILE_HELP } from '../command.ts'
+import { chooseRegion } from '../default-variables.ts'
 import { type Io, showProgress, usageError } from '../io.ts'
 import { verbatim } from '../report.ts'
 
@@ -15,6 +16,7 @@ type Options = {
   readonly ledgerTable: string
   readonly endpoint?: string
   readonly region?: string
+  readonly profile?: string
   readonly yes?: boolean
   readonly json?: boolean
 }
@@ -30,7 +32,7 @@ export function installCommand(io: Io): Command {
     const { ledgerTable } = options
     const outboxTable = options.outboxTable === false ? undefined : options.outboxTable
 
-    const client = connect(options, io)
+    const client = await connect(options, io)
     await createTables({ client, ledgerTable, ...omitUndefined({ outboxTable }) })
     if (!(await waitForIndex(client, ledgerTable, io))) return { ok: false }
 
@@ -78,7 +80,9 @@ async function waitForIndex(client: DynamoDBClient, ledgerTable: string, io: Io)
 /** Dummy credentials for a local DynamoDB emulator, which requires credentials but does not check them. */
 const LOCAL = { accessKeyId: 'local', secretAccessKey: 'local' }
 
-function connect({ endpoint: named, region, yes }: Options, { env }: Io): DynamoDBClient {
+async function connect(options: Options, io: Io): Promise<DynamoDBClient> {
+  const { endpoint: named, region, yes } = options
+  const { env } = io
   const endpoint = named ?? env['AWS_ENDPOINT_URL_DYNAMODB'] ?? env['AWS_ENDPOINT_URL']
   if (endpoint !== undefined && isLoopback(endpoint)) {
     const credentials = env['AWS_ACCESS_KEY_ID'] ? undefined : LOCAL
@@ -94,7 +98,11 @@ function connect({ endpoint: named, region, yes }: Options, { env }: Io): Dynamo
     throw usageError(
       `${endpoint === undefined ? 'This would create the tables in AWS' : `The endpoint ${endpoint} is on another machine`}. Add --yes to do that, or use a DynamoDB on this machine: --endpoint http://127.0.0.1:8000.`,
     )
-  return new DynamoDBClient({ ...cliClientConfig(), ...omitUndefined({ endpoint, region }) })
+  return new DynamoDBClient({
+    ...cliClientConfig(),
+    ...omitUndefined({ endpoint }),
+    ...(await chooseRegion(options, io)),
+  })
 }
 
 /** Whether an endpoint is on this machine. Throws a usage error if it is not a URL. */

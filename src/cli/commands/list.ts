@@ -58,14 +58,16 @@ export function listCommand(io: Io): Command {
       examples: ['list --state pending', 'list --state retrying --limit 20', 'list --state relayed --scan --json'],
     },
     io,
-    async ({ system, options }) => {
+    async ({ system, target, options }) => {
       const limit = wholeNumber('--limit', options.limit, 1)
       const { handler, after } = options
       const wantsRetries = options.state.includes('retrying')
       if (!wantsRetries && (handler ?? after) !== undefined)
         throw usageError('--handler and --after need --state retrying.')
       const states = new Set(
-        options.state.filter((name) => name !== 'retrying').map((name) => checkState(system, name, options)),
+        options.state
+          .filter((name) => name !== 'retrying')
+          .map((name) => checkState(system, name, options, target.region)),
       )
       if (options.state.includes('waiting')) printToStderr(io, ABOUT_WAITING)
 
@@ -161,7 +163,12 @@ function flagValue(state: RowState): string {
 }
 
 /** Throws a usage error if the rows of this state cannot be listed. */
-function checkState({ workerSources, outboxTable }: OutboxSystem, typed: string, { scan }: Options): RowState {
+function checkState(
+  { workerSources, outboxTable }: OutboxSystem,
+  typed: string,
+  { scan }: Options,
+  region: string,
+): RowState {
   const state = ROW_STATES.find((name) => name === (STORED_AS.get(typed) ?? typed))
   if (state === undefined) {
     const hint = typed.includes(',') ? 'For several, repeat the flag.' : ELSEWHERE.get(typed)
@@ -180,7 +187,7 @@ function checkState({ workerSources, outboxTable }: OutboxSystem, typed: string,
 
   if (outboxTable === undefined)
     throw usageError(
-      'There is no outbox table in this account and Region. Use the account that has it, or name it with --outbox-table.',
+      `There is no outbox table in this account and Region (${region}). Use the account that has it, or name it with --outbox-table.`,
     )
   return state
 }

@@ -156,6 +156,24 @@ it('the CLI lists the deployed outboxes if --system is missing or matches none o
   expect(await said('doctor', '--relay', 'relay')).toContain('Name the outbox table too')
 })
 
+it.each([
+  ['No outbox is deployed', [], ['status']],
+  [
+    'There is no outbox Show',
+    [{ kind: 'outbox', outboxTable: 'table', relay: 'r', sweeper: 's' }],
+    ['status', '--system', 'Show'],
+  ],
+  [
+    'There is no outbox table',
+    [],
+    ['list', '--state', 'dead', '--consumer', 'c=ledger,http://127.0.0.1/q,http://127.0.0.1/d'],
+  ],
+])('"%s" names the Region', async (message, outboxes, argv) => {
+  const Parameters = outboxes.map((one) => ({ Name: `${SYSTEMS_PATH}Shop/Outbox`, Value: JSON.stringify(one) }))
+  answer = { status: 200, body: { Parameters } }
+  expect(await said(...argv, '--region', 'eu-north-1')).toContain(`${message} in this account and Region (eu-north-1).`)
+})
+
 it('`status` explains why a queue could not be read', () => {
   const depth = (name: string, unread: string) => {
     return { queueUrl: `https://sqs.eu-west-1.amazonaws.com/1/${name.repeat(9)}.fifo`, visible: 0, inFlight: 0, unread }
