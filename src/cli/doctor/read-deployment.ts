@@ -1,4 +1,9 @@
-import { DescribeTableCommand, DescribeTimeToLiveCommand, type DynamoDBClient } from '@aws-sdk/client-dynamodb'
+import {
+  DescribeTableCommand,
+  DescribeTimeToLiveCommand,
+  DynamoDBClient,
+  type TimeToLiveDescription,
+} from '@aws-sdk/client-dynamodb'
 import {
   type EventSourceMappingConfiguration,
   GetFunctionConcurrencyCommand,
@@ -17,6 +22,7 @@ import { expandSettings, NO_METRICS_VARIABLE, VARIABLES } from '../../deployment
 import { loadOf } from '../../deployment/verifier-pace.ts'
 import { withoutQualifier } from '../../ops/doctor/check-concurrency.ts'
 import { isEnabled } from '../../ops/doctor/check-mappings.ts'
+import { hasRightKeys } from '../../ops/doctor/check-tables.ts'
 import type {
   ConsumerFacts,
   Deployment,
@@ -31,7 +37,8 @@ import { checkSystem, type OutboxSystem } from '../../ops/system.ts'
 import { isDenied } from '../../ops/unchecked.ts'
 import { readVerifierState } from '../../ops/verify/dynamo-verifier-state.ts'
 import { isLate } from '../../ops/verify/verifier.ts'
-import { describeIndex, describeKeys } from '../../table/definition.ts'
+import { describeIndex, describeKeys, OUTBOX_TABLE } from '../../table/definition.ts'
+import { cliClientConfig } from '../client-settings.ts'
 import { createLambdaClient } from './lambda-client.ts'
 import { readAlarms, readTopics } from './read-alarms.ts'
 
@@ -56,7 +63,8 @@ export async function readResources(system: OutboxSystem, names: DeployedOutbox)
     readConsumers(system, lambda, names),
     readAlarms(region, watchedNames(names)),
   ])
-  const sweepers = outboxTable === undefined ? [] : (await readPulse({ ...system, consumers: [] })).sweepers
+  const isReadable = hasRightKeys(outboxTable, OUTBOX_TABLE)
+  const sweepers = isReadable ? (await readPulse({ ...system, consumers: [] })).sweepers : []
 
   return {
     now: systemClock.now(),
@@ -329,8 +337,8 @@ function redriveOf(text: string | undefined): QueueFacts['redrive'] {
 function readTable(client: DynamoDBClient, TableName: string): Promise<TableFacts | undefined> {
   return ifExists(async () => {
     const { Table = {} } = await client.send(new DescribeTableCommand({ TableName }))
-    const { TimeToLiveDescription: expiry } = await client.send(new DescribeTimeToLiveCommand({ TableName }))
     const region = await client.config.region()
+    const expiry = await readTimeToLive(region, TableName)
 
     const isOn = expiry?.TimeToLiveStatus === 'ENABLED' || expiry?.TimeToLiveStatus === 'ENABLING'
     return {
@@ -345,6 +353,19 @@ function readTable(client: DynamoDBClient, TableName: string): Promise<TableFact
       load: loadOf(Table),
     }
   })
+}
+
+/** After a burst of four, DynamoDB may answer only one `DescribeTimeToLive` every two seconds. */
+const TIME_TO_LIVE_ATTEMPTS = 10
+
+/** Uses a client of its own, because the SDK limits the retries of a client, and many tables would use them up. */
+async function readTimeToLive(region: string, TableName: string): Promise<TimeToLiveDescription | undefined> {
+  const client = new DynamoDBClient({ ...cliClientConfig(), region, maxAttempts: TIME_TO_LIVE_ATTEMPTS })
+  try {
+    return (await client.send(new DescribeTimeToLiveCommand({ TableName }))).TimeToLiveDescription
+  } finally {
+    client.destroy()
+  }
 }
 
 const NOT_THERE: ReadonlySet<string> = new Set([

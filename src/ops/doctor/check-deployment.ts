@@ -1,11 +1,12 @@
 import { VARIABLES } from '../../deployment/settings.ts'
+import { OUTBOX_TABLE } from '../../table/definition.ts'
 import { checkAlarms } from './check-alarms.ts'
 import { checkConcurrency, checkReservation } from './check-concurrency.ts'
 import { checkConsumerFunction } from './check-consumer-function.ts'
 import { checkHints } from './check-hints.ts'
 import { checkQueueMappings, checkRelayMapping } from './check-mappings.ts'
 import { checkQueues } from './check-queues.ts'
-import { checkLedgerTable, checkOutboxTable } from './check-tables.ts'
+import { checkLedgerTable, checkOutboxTable, hasRightKeys } from './check-tables.ts'
 import { checkVerifier } from './check-verifier.ts'
 import {
   type ConsumerFacts,
@@ -177,7 +178,9 @@ function checkRuntime(resource: string, { name, runtime }: FunctionFacts, now: n
   ]
 }
 
-function checkSweeps({ names, sweptAt, now }: Deployment): readonly Finding[] {
+function checkSweeps({ names, outboxTable, sweptAt, now }: Deployment): readonly Finding[] {
+  // The sweeper records its runs in the outbox table, so they are unknown if that table is unusable.
+  if (!hasRightKeys(outboxTable, OUTBOX_TABLE)) return []
   if (sweptAt !== undefined && now - sweptAt <= SWEEPER_LATE_MS) return []
 
   return [

@@ -63,6 +63,11 @@ function missingTable({ title }: TitledTable, effect: string, property: string):
   return { ...missingFinding(title, effect, property), command }
 }
 
+/** Whether a table exists and has the keys of its definition. Otherwise, its rows cannot be read. */
+export function hasRightKeys(facts: TableFacts | undefined, definition: TableDefinition): boolean {
+  return facts?.keys.join() === wantedKeys(definition).join()
+}
+
 function checkShape(
   { title, name }: TitledTable,
   facts: TableFacts,
@@ -73,7 +78,7 @@ function checkShape(
   const keys = wantedKeys(definition)
   const findings: Finding[] = []
 
-  if (facts.keys.join() !== keys.join())
+  if (!hasRightKeys(facts, definition))
     findings.push({
       severity: 'error',
       resource: title,
@@ -110,25 +115,37 @@ function describeTimeToLiveRisk(current: string | undefined, wanted: string): st
   return `If the table also has items of your app, check them before you fix this: DynamoDB then deletes those whose \`${wanted}\` has passed${stops}.`
 }
 
-function checkStream({ title, name }: TitledTable, { streamArn, streamView }: TableFacts): readonly Finding[] {
+function checkStream({ title, name }: TitledTable, facts: TableFacts): readonly Finding[] {
+  const { streamArn, streamView } = facts
   const images = ['NEW_IMAGE', 'NEW_AND_OLD_IMAGES']
   if (streamArn !== undefined && images.includes(streamView ?? '')) return []
 
+  // Other readers of the stream may need its old images.
+  const view = streamArn !== undefined && streamView === 'OLD_IMAGE' ? 'NEW_AND_OLD_IMAGES' : 'NEW_IMAGE'
   return [
     {
       severity: 'error',
       resource: title,
       wrong: streamArn === undefined ? 'has no stream' : `has a stream without new images (${streamView})`,
       effect: 'The relay gets no events. The sweeper delivers them, up to 3 minutes late.',
-      property: 'dynamoStream: StreamViewType.NEW_IMAGE of the table',
+      property: `dynamoStream: StreamViewType.${view} of the table`,
       // The user must also redeploy the stack, to recreate the relay's event source mapping. The new stream has a new
       // ARN, and an existing mapping cannot change its source.
       ...shellFix(
-        `aws dynamodb update-table --table-name ${name} --stream-specification StreamEnabled=true,StreamViewType=NEW_IMAGE`,
-        'run this, then deploy the stack again, which connects the relay to the new stream',
+        `aws dynamodb update-table --table-name ${name} --stream-specification StreamEnabled=true,StreamViewType=${view}`,
+        `${describeTurningOff(facts)}run this, then deploy the stack again, which connects the relay to the new stream`,
       ),
     },
   ]
+}
+
+/** DynamoDB refuses to change the view type of an enabled stream. */
+function describeTurningOff({ streamArn, hasReplicas }: TableFacts): string {
+  if (streamArn === undefined) return ''
+  const replicas = hasReplicas
+    ? 'a table with replicas cannot turn off its stream, so move to a new table. If it no longer has any, '
+    : ''
+  return `${replicas}first turn off the stream. Its other readers then get no new records until you connect them to the new stream, and they miss the changes made while it is off. When the table is active again, `
 }
 
 function checkIndex(

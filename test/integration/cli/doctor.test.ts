@@ -4,8 +4,9 @@ import { type ClientRequest, createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { CloudWatchClient } from '@aws-sdk/client-cloudwatch'
-import { UpdateItemCommand } from '@aws-sdk/client-dynamodb'
+import { CreateTableCommand, UpdateItemCommand } from '@aws-sdk/client-dynamodb'
 import { PurgeQueueCommand, SendMessageCommand, SetQueueAttributesCommand } from '@aws-sdk/client-sqs'
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { TransactionalOutbox } from '../../../cdk/index.ts'
@@ -22,7 +23,9 @@ import { writeVerifierState } from '../../../src/ops/verify/dynamo-verifier-stat
 import { noLosses } from '../../../src/ops/verify/recorded-losses.ts'
 import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
+import { createTableInput, OUTBOX_TABLE, type TableDefinition } from '../../../src/table/definition.ts'
 import { type Heartbeat, heartbeatUpdate } from '../../../src/table/heartbeat.ts'
+import { listen } from '../../../src/testing/dynamodb/dynamo-engine.ts'
 import { someFunction, synthesise, textOf } from '../../support/cdk.ts'
 import { connectCommand, EXIT, runCommand } from '../../support/command-line.ts'
 import { serveParameters } from '../../support/system-with-cli.ts'
@@ -526,4 +529,54 @@ it('readDeployment returns the duration of the last scheduled `verify` scan, unl
     await writeVerifierState(system, { state, revision }, state)
     expect((await read()).verifier).toEqual({ passDays })
   }
+})
+
+it.each([
+  ['PK', 'S', 'SK'],
+  ['pk', 'N', 'sk'],
+  ['pk', 'S', 'id'],
+] as const)(
+  '`doctor` reports an outbox table with the keys %s:%s and %s, and does not blame the sweeper',
+  async (name, type, sort) => {
+    const outboxTable = `keys-${name}-${type}-${sort}`
+    const definition = { ...OUTBOX_TABLE, partitionKey: { name, type }, sortKey: { name: sort, type: 'S' } }
+    await world.system.dynamo.send(new CreateTableCommand(createTableInput(outboxTable, definition as TableDefinition)))
+    await deploy(1, { 'Shop/Outbox': { kind: 'outbox', outboxTable, relay: 'relay', sweeper: 'sweeper' } })
+
+    const { code, out } = await doctor()
+
+    expect(code).toBe(EXIT.incomplete)
+    expect(out.replace(/\s+/g, ' ')).toContain(`has the keys ${name}:${type}, ${sort}:S instead of pk:S, sk:S`)
+    expect(out).not.toContain('✗ sweeper')
+  },
+)
+
+it('`doctor` finishes for 25 consumers although DescribeTimeToLive succeeds only at each tenth attempt', async () => {
+  const { consumers } = await deploy(25)
+  const flags = await connectCommand({ ...world.system, consumers })
+  const unthrottled = await doctor('--json', ...flags)
+
+  const engine = process.env['AWS_ENDPOINT_URL_DYNAMODB'] ?? expect.fail()
+  let throttled = 0
+  const server = createServer(async (request, response) => {
+    const headers = request.headers as Record<string, string>
+    const body = await text(request)
+    if (
+      headers['x-amz-target']?.endsWith('.DescribeTimeToLive') &&
+      !headers['amz-sdk-request']?.includes('attempt=10')
+    ) {
+      throttled += 1
+      return response.writeHead(400).end('{"__type":"ThrottlingException"}')
+    }
+    const answer = await fetch(engine, { method: 'POST', headers, body })
+    return response.writeHead(answer.status).end(await answer.text())
+  })
+  onTestFinished(() => server.close().closeAllConnections())
+  vi.stubEnv('AWS_ENDPOINT_URL_DYNAMODB', `http://127.0.0.1:${await listen(server)}`)
+  // The SDK multiplies its backoff by a random number.
+  vi.spyOn(Math, 'random').mockReturnValue(0)
+
+  expect(await doctor('--json', ...flags)).toEqual(unthrottled)
+  expect(unthrottled.out).toContain('"findings"')
+  expect(throttled).toBe(9 * (consumers.length + 1))
 })

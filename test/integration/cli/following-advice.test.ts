@@ -4,6 +4,7 @@ import {
   CreateTableCommand,
   DescribeTimeToLiveCommand,
   DynamoDBClient,
+  type StreamSpecification,
   UpdateTableCommand,
   UpdateTimeToLiveCommand,
 } from '@aws-sdk/client-dynamodb'
@@ -90,6 +91,29 @@ it('the command for a missing outbox index makes the earlier events visible to t
   await expect.poll(() => finding(/index/), { timeout: HANG_MS }).toBeUndefined()
   expect((await db.scan({ TableName, IndexName: 'pending' })).Items).toMatchObject([{ type: 'placed' }])
   expect(await items()).toEqual(before)
+})
+
+it.each([
+  ['KEYS_ONLY', 'NEW_IMAGE'],
+  ['OLD_IMAGE', 'NEW_AND_OLD_IMAGES'],
+] as const)('the command for a stream with %s works after the stream is turned off', async (current, wanted) => {
+  const { aws, finding, useAppTable } = await openShop()
+  const { stream: _, ...withoutStream } = OUTBOX_TABLE
+  const { TableName, items } = await useAppTable('outboxTable', withoutStream)
+  const setStream = (StreamSpecification: StreamSpecification) =>
+    aws.dynamo.send(new UpdateTableCommand({ TableName, StreamSpecification }))
+  expect((await finding(/has no stream/))?.command).toMatch(/^run this/)
+  await setStream({ StreamEnabled: true, StreamViewType: current })
+
+  const { command, shell } = (await finding(/without new images/)) ?? expect.fail()
+  expect(command).toMatch(/^first turn off the stream\. Its other readers/)
+  expect(shell).toContain(`StreamEnabled=true,StreamViewType=${wanted}`)
+
+  await setStream({ StreamEnabled: false })
+  await setStream({ StreamEnabled: true, StreamViewType: wanted })
+
+  expect(await finding(/stream/)).toBeUndefined()
+  expect(await items()).toEqual([ITEM])
 })
 
 it('the advice for a missing ledger index says that its command also turns on TTL', async () => {

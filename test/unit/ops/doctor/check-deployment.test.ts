@@ -129,6 +129,16 @@ describe('the `doctor` command', () => {
     expect(checkDeployment(sound)).toEqual([])
   })
 
+  it('does not say that the sweeper has never run if the table that records its runs is missing', () => {
+    const findings = checkDeployment({ ...sound, outboxTable: undefined, sweptAt: undefined })
+    expect(findings).toMatchObject([{ resource: 'outbox table orders', wrong: 'does not exist' }])
+  })
+
+  it('says that a table with replicas cannot turn off a stream without new images', () => {
+    const [finding] = checkDeployment({ ...sound, ...withTable({ streamView: 'KEYS_ONLY', hasReplicas: true }) })
+    expect(finding?.command).toMatch(/^a table with replicas cannot turn off/)
+  })
+
   const findingOf = (drift: Partial<Deployment>) => {
     const [finding, ...others] = checkDeployment({ ...sound, ...drift })
     expect(others).toEqual([])
