@@ -64,8 +64,7 @@ export const ACTIONS = {
   topics: ['sns:GetTopicAttributes'],
   logs: ['logs:FilterLogEvents'],
   schedule: ['scheduler:GetSchedule'],
-  stream: ['dynamodb:DescribeStream', 'dynamodb:GetRecords', 'dynamodb:GetShardIterator'],
-  streams: ['dynamodb:ListStreams'],
+  stream: ['dynamodb:DescribeStream', 'dynamodb:GetRecords', 'dynamodb:GetShardIterator', 'dynamodb:ListStreams'],
   // `GetItem` is the IAM action for `TransactGetItems`. If the consumer cannot send to the DLQ, it makes that call as a
   // signal: the `NewDeadLetters` alarm watches DynamoDB's metric for it.
   ledger: [
@@ -116,11 +115,9 @@ export function grantOnTable(table: ITable, grantee: IGrantable, { actions, inde
   return withKey(withIndex, grantee, { key: table.encryptionKey, actions: key })
 }
 
-/** Grants what an event source mapping needs to read a stream. `ListStreams` applies to all streams of a table. */
-export function grantStream(table: ITable, grantee: IGrantable, streamArn: string): Grant {
-  return grantActions(grantee, ACTIONS.stream, streamArn).combine(
-    grantActions(grantee, ACTIONS.streams, `${table.tableArn}/stream/*`),
-  )
+/** Grants what an event source mapping needs to read any stream of a table. Each new stream has a new ARN. */
+export function grantStream(table: ITable, grantee: IGrantable): Grant {
+  return grantActions(grantee, ACTIONS.stream, `${table.tableArn}/stream/*`)
 }
 
 /** Grants actions on a queue, and on its customer-managed key. Only for a grantee in the queue's account. */

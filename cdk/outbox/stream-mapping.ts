@@ -55,9 +55,9 @@ export function createStreamMapping(scope: Construct, id: string, props: StreamM
   })
 
   // Lambda checks the role's permissions when the mapping is created.
-  grantStream(table, target, streamArn).applyBefore(mapping)
+  grantStream(table, target).applyBefore(mapping)
   const streams = `Resource::${flat(Stack.of(scope).resolve(table.tableArn))}/stream/*`
-  acknowledgeWildcard(scope, streams, 'dynamodb:ListStreams is for all streams of a table.')
+  acknowledgeWildcard(scope, streams, 'A stream that is turned off and on gets a new ARN.')
   return mapping
 }
 

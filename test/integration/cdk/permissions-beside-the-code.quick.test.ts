@@ -27,10 +27,10 @@ function polling(name: string): readonly string[] {
     .map(({ Properties }) => resourceName(Properties['EventSourceArn']))
     .flatMap((source) =>
       source.endsWith('.StreamArn')
-        ? [
-            ...each('dynamodb:DescribeStream dynamodb:GetRecords dynamodb:GetShardIterator', source),
-            `dynamodb:ListStreams on ${source.replace('.StreamArn', '/stream/*')}`,
-          ]
+        ? each(
+            'dynamodb:DescribeStream dynamodb:GetRecords dynamodb:GetShardIterator dynamodb:ListStreams',
+            source.replace('.StreamArn', '/stream/*'),
+          )
         : each('sqs:DeleteMessage sqs:GetQueueAttributes sqs:ReceiveMessage', source),
     )
 }

@@ -3,7 +3,7 @@ import { EventBus, type IEventBus } from 'aws-cdk-lib/aws-events'
 import { User } from 'aws-cdk-lib/aws-iam'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { EventBridgeDestination, OutboxConsumer, TransactionalOutbox } from '../../../cdk/index.ts'
-import { permissionsOf, resourcesOf, someFunction, statementsIn, synthesise } from '../../support/cdk.ts'
+import { permissionsOf, resourcesOf, someFunction, statementsIn, synthesise, textOf } from '../../support/cdk.ts'
 
 let template: Template
 beforeAll(() => {
@@ -34,8 +34,7 @@ const CONSUME = 'sqs:ChangeMessageVisibility, sqs:DeleteMessage, sqs:GetQueueAtt
 describe('permissions', () => {
   it('the relay and the sweeper get exactly the expected IAM statements', () => {
     const stream = [
-      'Allow dynamodb:DescribeStream, dynamodb:GetRecords, dynamodb:GetShardIterator on OutboxTable.StreamArn',
-      'Allow dynamodb:ListStreams on OutboxTable.Arn/stream/*',
+      'Allow dynamodb:DescribeStream, dynamodb:GetRecords, dynamodb:GetShardIterator, dynamodb:ListStreams on OutboxTable.Arn/stream/*',
     ]
     const send = 'Allow sqs:SendMessage on OutboxOrdersQueue.Arn'
     const hints =
@@ -79,11 +78,11 @@ describe('permissions', () => {
     expect(may('Sender')).toEqual(['Allow sqs:SendMessage on OutboxOrdersQueue.Arn'])
   })
 
-  it('no IAM policy contains a wildcard, except in the resource of dynamodb:ListStreams', () => {
+  it('no IAM policy contains a wildcard, except for the streams of the outbox table', () => {
     const statements = Object.values(resourcesOf(template, 'AWS::IAM::Policy')).flatMap(statementsIn)
     expect(statements.flatMap(({ Action }) => Action).filter((action) => action.includes('*'))).toEqual([])
     const wild = statements.filter(({ Resource }) => JSON.stringify(Resource).includes('*'))
-    expect(wild.map(({ Action }) => Action)).toEqual(['dynamodb:ListStreams'])
+    expect(wild.map(({ Resource }) => textOf(Resource))).toEqual(['OutboxTable.Arn/stream/*'])
   })
 
   it('all queues require TLS', () => {

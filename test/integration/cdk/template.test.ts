@@ -1,12 +1,13 @@
 import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { Template } from 'aws-cdk-lib/assertions'
 import { unzipSync } from 'fflate'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { formatTemplate, MAX_BODY_BYTES } from '../../../cdk/template/format-template.ts'
 import { connectRoutes } from '../../../functions/runtime/destinations.ts'
 import { readRelaySettings, VARIABLES } from '../../../src/deployment/settings.ts'
-import { ensureTemplates } from '../../support/cdk.ts'
+import { ensureTemplates, permissionsOf } from '../../support/cdk.ts'
 import { runCommand } from '../../support/command-line.ts'
 
 const OUTPUTS = ['OutboxTable', 'WriterPolicy', 'OperatorPolicy', 'ConsumerRole', 'ConsumerQueue', 'AlarmTopic']
@@ -37,6 +38,15 @@ it('the `template` command overwrites previously generated files only with --yes
   const refused = { code: 2, out: '', err: expect.stringMatching(/template\.json exists\. Add --yes/) }
   expect(await runCommand(['template', '--out', out])).toEqual(refused)
   expect(await runCommand(['template', '--out', out, '--yes'])).toEqual(written)
+})
+
+it("the template's relay may read every stream of the outbox table, so also one that was turned off and on", async () => {
+  const out = join(parent, 'streams')
+  await runCommand(['template', '--out', out])
+  const template = Template.fromString(await readFile(join(out, 'template.json'), 'utf8'))
+  expect(permissionsOf(template, 'OutboxRelayRoleDefaultPolicy')).toContain(
+    'Allow dynamodb:DescribeStream, dynamodb:GetRecords, dynamodb:GetShardIterator, dynamodb:ListStreams on OutboxTable.Arn/stream/*',
+  )
 })
 
 it('a template loses its indentation only if that lets it deploy without S3', () => {
