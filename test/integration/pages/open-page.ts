@@ -18,13 +18,17 @@ export async function writePage(page: string): Promise<string> {
   const folder = await mkdtemp(join(inject('testFiles'), 'page-'))
   for (const block of await readProject(page)) {
     if (block.kind !== 'file') continue
-    const code = block.text
-      .replace(/'(dynamodb-outbox[\w/-]*)'/g, (_, name) => `'${ENTRIES[name]}'`)
-      .replace(/(?<=from |import\()'(\.\/[\w-]+)(?:\.(m?)js)?'/g, "'$1.$2ts'")
     await mkdir(dirname(join(folder, block.name)), { recursive: true })
-    await writeFile(join(folder, block.name), code)
+    await writeFile(join(folder, block.name), withLocalImports(block.text))
   }
   return folder
+}
+
+/** Makes a sample import the sources of this package, and the other samples. */
+export function withLocalImports(code: string): string {
+  return code
+    .replace(/'(dynamodb-outbox[\w/-]*)'/g, (_, name) => `'${ENTRIES[name]}'`)
+    .replace(/(?<=from |import\()'(\.\/[\w-]+)(?:\.(m?)js)?'/g, "'$1.$2ts'")
 }
 
 /** Calls a producer as a client that retries does: twice concurrently, and then once more. Returns the three results. */
