@@ -83,9 +83,7 @@ export function warnIfRoleIsFull(outbox: IConstruct, role: IRole): string[] {
     )
 
   if (managed > MAX_MANAGED)
-    warn(
-      `${managed} managed policies, but IAM allows ${MAX_MANAGED} by default. Raise that quota, put several consumers into one stack`,
-    )
+    warn(`${managed} managed policies, but IAM allows ${MAX_MANAGED} by default. Raise that quota`)
   else if (inline > INLINE_LIMITS.role)
     warn(
       `about ${inline} characters of inline policies, but IAM allows ${INLINE_LIMITS.role}. Leave out \`role\`, use one key for all queues`,

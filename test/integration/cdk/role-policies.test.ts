@@ -102,7 +102,9 @@ it("the scheduled `verify` function's inline policies leave room for one more co
 it('synthesis warns when a role needs more than 10 managed policies', () => {
   const crowded = synthesize({ apart: 22, keys: 'own', role: 'imported' })
   expect(crowded.managed.length).toBeGreaterThan(10)
-  expect(crowded.warnings).toEqual([expect.stringMatching(/needs \d+ managed policies.*Raise that quota/)])
+  expect(crowded.warnings).toEqual([
+    expect.stringMatching(/needs \d+ managed policies.*Raise that quota, or create a second outbox/),
+  ])
   expect(synthesize({ apart: 1, near: 1, role: 'immutable' })).toMatchObject({ inline: '', managed: [], warnings: [] })
 })
 
