@@ -26,7 +26,7 @@ console.log('Changed package.json')
 rewrite('.github/ISSUE_TEMPLATE/config.yml', (text) => text.replace(/https:\/\/github\.com\/[\w-]+\/[\w.-]+/g, url))
 copyVersion()
 
-rewrite(['README.md', 'docs/**/*.md', 'examples/README.md', 'examples/*/README.md'], (text) =>
+rewrite(['README.md', 'CHANGELOG.md', 'docs/**/*.md', 'examples/README.md', 'examples/*/README.md'], (text) =>
   text
     .replace(/^<!-- until published -->\n.*?^<!-- end -->\n\n/gms, '')
     .replace(/"\$\{OUTBOX_PACKAGE:\?\}"/g, 'dynamodb-outbox'),
