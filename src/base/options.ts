@@ -38,6 +38,37 @@ export function checkOptions(owner: string, options: object, allowed: Readonly<R
   if (clock !== undefined && typeof clock?.now !== 'function') throw invalidSetting('clock', 'must be a Clock')
 }
 
+/** Validates options with {@link checkOptions}, and returns them {@link withInherited}. */
+export function readOptions<Options extends object>(
+  owner: string,
+  options: Options,
+  allowed: Readonly<Record<string, true>>,
+): Options {
+  checkOptions(owner, options, allowed)
+  return withInherited(options, allowed)
+}
+
+/**
+ * Returns options that are safe to spread. A spread copies only own, enumerable properties, so it would drop a class's
+ * getters and methods, and the defaults of `Object.create(defaults)`. If any of the `allowed` options has that form,
+ * the result is a plain copy that includes it. Other inherited members are ignored.
+ */
+export function withInherited<Options>(options: Options, allowed: Readonly<Record<string, true>>): Options {
+  if (!isObject(options)) return options
+  const inherited = Object.keys(allowed)
+    .filter((name) => !Object.prototype.propertyIsEnumerable.call(options, name))
+    .map((name): [string, unknown] => [name, Reflect.get(options, name)])
+    .filter(([, value]) => value !== undefined)
+  if (inherited.length === 0) return options
+
+  const copy: Record<string, unknown> = { ...options, ...Object.fromEntries(inherited) }
+  // A method needs the original as `this`, for its private fields. `bind` would drop the function's own properties.
+  for (const [name, value] of Object.entries(copy))
+    if (typeof value === 'function')
+      copy[name] = new Proxy(value, { apply: (method, _, args) => Reflect.apply(method, options, args) })
+  return copy as Options
+}
+
 /**
  * Throws `INVALID_SETTING` unless `client` is an AWS SDK v3 client for `service`. It does not distinguish
  * `DynamoDBClient` from `DynamoDBDocumentClient`.

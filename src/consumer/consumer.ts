@@ -2,12 +2,12 @@ import { type Clock, systemClock } from '../base/clock.ts'
 import { keepAlive } from '../base/keep-alive.ts'
 import { timeLeftIn } from '../base/lambda-context.ts'
 import {
-  checkOptions,
   checkRange,
   checkRecords,
   invalidSetting,
   omitUndefined,
   RANGES,
+  readOptions,
   wrongInvoker,
 } from '../base/options.ts'
 import { type Logger, safeInstruments, type Telemetry } from '../base/telemetry.ts'
@@ -158,8 +158,7 @@ export type Consumer = (event: SqsEvent, context: LambdaContext) => Promise<Batc
  */
 export function createConsumer(given: ConsumerOptions): Consumer {
   markConsumer()
-  checkOptions('createConsumer', given, CONSUMER_OPTIONS)
-  const options = upgradeLegacyOptions(given)
+  const options = upgradeLegacyOptions(readOptions('createConsumer', given, CONSUMER_OPTIONS))
   let parts = connect(options)
   let isConnected = !lacksVariable(parts.ledger, parts.queue, parts.outbox)
   const leaseSeconds = checkRange('leaseSeconds', options.leaseSeconds, { ...RANGES.leaseSeconds, default: 0 })

@@ -8,7 +8,7 @@ import {
 } from '@aws-sdk/client-sqs'
 import { createSqsClient } from '../aws/sqs-client.ts'
 import { errorName } from '../base/errors.ts'
-import { checkClient, checkOptions, checkQueuePair, checkQueueUrl, isFifo } from '../base/options.ts'
+import { checkClient, checkQueuePair, checkQueueUrl, isFifo, readOptions } from '../base/options.ts'
 import { withVariable } from '../deployment/first-use.ts'
 import { VARIABLES } from '../deployment/settings.ts'
 import type { ConsumerQueue, SqsAttribute, VisibilityOutcome } from './queue.ts'
@@ -38,8 +38,8 @@ const DEAD_LETTERS = {
 type BatchInput<Entry> = { readonly QueueUrl: string; readonly Entries: (Entry & { readonly Id: string })[] }
 
 /** Connects a consumer to its SQS queue and its dead-letter queue. */
-export function createSqsQueue(options: SqsQueueOptions = {}): ConsumerQueue {
-  checkOptions('createSqsQueue', options, OPTIONS)
+export function createSqsQueue(given: SqsQueueOptions = {}): ConsumerQueue {
+  const options = readOptions('createSqsQueue', given, OPTIONS)
   const { deadLetterQueueUrl, queueUrl } = options
   if (deadLetterQueueUrl == null) {
     const missing = { ...DEAD_LETTERS, example: DEAD_LETTERS.example + (isFifo(String(queueUrl)) ? '.fifo' : '') }

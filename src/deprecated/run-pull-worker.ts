@@ -1,7 +1,7 @@
-import { invalidSetting } from '../base/options.ts'
+import { invalidSetting, withInherited } from '../base/options.ts'
 import { upgradeLegacyOptions } from '../handler/define/former-options.ts'
 import type { Puller } from '../old-formats/pull/puller.ts'
-import { runWorker, type WorkerOptions } from '../worker/worker.ts'
+import { runWorker, WORKER_OPTIONS, type WorkerOptions } from '../worker/worker.ts'
 
 /** @deprecated Use `WorkerOptions`. */
 export type PullWorkerOptions = Omit<
@@ -12,6 +12,6 @@ export type PullWorkerOptions = Omit<
 /** @deprecated Use `runWorker` of `dynamodb-outbox/worker`. */
 export async function runPullWorker(options: PullWorkerOptions): Promise<void> {
   if (options?.pull?.table === undefined) throw invalidSetting('pull', 'must be made by outbox.pull')
-  const { pull, ...rest } = upgradeLegacyOptions(options)
+  const { pull, ...rest } = upgradeLegacyOptions(withInherited(options, { ...WORKER_OPTIONS, pull: true }))
   return runWorker({ ...options.pull.table, source: pull.source, leaseSeconds: pull.leaseSeconds, ...rest })
 }

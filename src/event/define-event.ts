@@ -1,8 +1,8 @@
-import { checkOptions } from '../base/options.ts'
+import { checkOptions, withInherited } from '../base/options.ts'
 import type { NewEvent } from './event.ts'
 import { memberPath } from './json.ts'
 import type { SchemaIssue, StandardSchema } from './standard-schema.ts'
-import { checkName, invalidEvent } from './validate.ts'
+import { checkName, EVENT_MEMBERS, invalidEvent } from './validate.ts'
 
 export type { SchemaIssue, StandardSchema }
 
@@ -76,7 +76,8 @@ export function defineEvent(definition: { readonly type: string; readonly schema
   checkOptions('defineEvent', definition, { type: true, schema: true } satisfies Record<keyof typeof definition, true>)
   const { type, schema } = definition
   checkName('type', type, 'type')
-  if (!('schema' in definition)) return { type, schema: ACCEPTS_ALL, create: (event) => ({ ...event, type }) }
+  if (!('schema' in definition))
+    return { type, schema: ACCEPTS_ALL, create: (event) => ({ ...withInherited(event, EVENT_MEMBERS), type }) }
 
   if (typeof schema?.['~standard']?.validate !== 'function')
     throw invalidEvent(
@@ -87,7 +88,7 @@ export function defineEvent(definition: { readonly type: string; readonly schema
   return {
     type,
     schema,
-    create: (event) => Object.assign({}, event, { type, [SCHEMA]: schema }),
+    create: (event) => Object.assign({}, withInherited(event, EVENT_MEMBERS), { type, [SCHEMA]: schema }),
   }
 }
 

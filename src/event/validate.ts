@@ -181,7 +181,7 @@ export type ValidEvent = {
   readonly sequence?: 'auto' | number
 }
 
-const MEMBERS = {
+export const EVENT_MEMBERS = {
   source: true,
   type: true,
   data: true,
@@ -201,12 +201,12 @@ const MEMBERS = {
 export function validateEvent(given: unknown, path: string): ValidEvent {
   if (!isObject(given)) throw invalidEvent(path, `must be an event; got ${describe(given)}`)
   const event = given as Readonly<Record<string, unknown>>
-  const unknown = Object.keys(event).find((name) => !Object.hasOwn(MEMBERS, name))
+  const unknown = Object.keys(event).find((name) => !Object.hasOwn(EVENT_MEMBERS, name))
   if (unknown !== undefined) {
     // Include the property name in the error only if it looks like an identifier. Any other name could be customer
     // data.
     const name = /^[A-Za-z]\w{0,30}$/.test(unknown) ? `the unknown member ${unknown}` : 'an unknown member'
-    throw invalidEvent(path, `has ${name}; allowed are ${Object.keys(MEMBERS).join(', ')}`)
+    throw invalidEvent(path, `has ${name}; allowed are ${Object.keys(EVENT_MEMBERS).join(', ')}`)
   }
 
   if (event.timer !== undefined && event.deliverAt === undefined)

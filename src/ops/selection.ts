@@ -1,4 +1,4 @@
-import { checkOptions, invalidSetting, isText } from '../base/options.ts'
+import { invalidSetting, isText, readOptions } from '../base/options.ts'
 import type { EventNames } from '../ledger/format/ledger-row.ts'
 import { failureKind, kindWithLetterIds, maskValues } from './failure-kind.ts'
 import { anyOf, checkOneOrMany, valuesOf } from './one-or-many.ts'
@@ -81,8 +81,8 @@ const SELECTION = Object.fromEntries(['ids', 'cause', ...FILTER_NAMES, 'all'].ma
  * Validates a selection of dead letters, and throws `INVALID_SETTING` if it is invalid or empty. An empty selection is
  * rejected so that a caller's unset variable cannot select every dead letter.
  */
-export function checkSelection(owner: string, selection: Selection): void {
-  checkOptions(owner, selection, SELECTION)
+export function checkSelection(owner: string, given: Selection): Selection {
+  const selection = readOptions(owner, given, SELECTION)
   const { ids, cause, all } = selection
   if (cause !== undefined && !isText(cause)) throw invalidSetting(`${owner}.cause`, 'must be the id of one event')
   if (ids !== undefined && !(Array.isArray(ids) && ids.length > 0 && ids.every(isText)))
@@ -95,6 +95,7 @@ export function checkSelection(owner: string, selection: Selection): void {
   if (all !== undefined && all !== true) throw invalidSetting(`${owner}.all`, 'must be true, or left out')
   if (Object.values(selection).every((value) => value === undefined))
     throw invalidSetting(owner, 'must have ids, a cause, a handler, a failure, a source, a group, or all: true')
+  return selection
 }
 
 /** Whether an item, such as a dead letter or a retrying event, matches all filters of the selection. */

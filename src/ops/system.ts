@@ -1,7 +1,7 @@
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import type { SQSClient } from '@aws-sdk/client-sqs'
 import { type Clock, systemClock } from '../base/clock.ts'
-import { checkClient, checkOptions, checkQueuePair, invalidSetting, isText } from '../base/options.ts'
+import { checkClient, checkQueuePair, invalidSetting, isText, readOptions } from '../base/options.ts'
 import { isHandlerList } from '../deployment/declaration.ts'
 import { isDeclaredTypes } from '../deployment/declared-types.ts'
 import { checkName } from '../event/validate.ts'
@@ -85,8 +85,8 @@ const SYSTEM = {
 export type CheckedSystem = OutboxSystem & { readonly clock: Clock }
 
 /** Validates the system's configuration without calling AWS, and fills in defaults. Throws `INVALID_SETTING`. */
-export function checkSystem(owner: string, system: OutboxSystem): CheckedSystem {
-  checkOptions(owner, system, SYSTEM)
+export function checkSystem(owner: string, given: OutboxSystem): CheckedSystem {
+  const system = readOptions(owner, given, SYSTEM)
   const { dynamo, sqs, outboxTable, consumers, clock = systemClock } = system
   checkClient('dynamo', dynamo, 'DynamoDB')
   checkClient('sqs', sqs, 'SQS')
@@ -101,13 +101,13 @@ export function checkSystem(owner: string, system: OutboxSystem): CheckedSystem 
     throw invalidSetting('ledgerTables', 'must be a list of table names')
   if (readOldestMessage !== undefined && typeof readOldestMessage !== 'function')
     throw invalidSetting('readOldestMessage', 'must be a function')
-  for (const [n, consumer] of consumers.entries()) checkConsumer(`consumers[${n}]`, consumer)
+  const checked = Array.from(consumers, (consumer, n) => checkConsumer(`consumers[${n}]`, consumer))
 
-  return { ...system, clock, ...(workerSources && { workerSources }) }
+  return { ...system, consumers: checked, clock, ...(workerSources && { workerSources }) }
 }
 
-function checkConsumer(path: string, consumer: ConsumerResources): void {
-  checkOptions(path, consumer, CONSUMER)
+function checkConsumer(path: string, given: ConsumerResources): ConsumerResources {
+  const consumer = readOptions(path, given, CONSUMER)
   for (const field of ['name', 'ledgerTable'] as const) {
     if (!isText(consumer[field])) throw invalidSetting(`${path}.${field}`, 'must be a name')
   }
@@ -119,6 +119,7 @@ function checkConsumer(path: string, consumer: ConsumerResources): void {
       `${path}.takes`,
       'must list the types for the names in `handlers`, such as { "shipping/ship": ["order.paid"] }',
     )
+  return consumer
 }
 
 /** Returns the GSI shards that hold the pending rows of `workerSources`. */

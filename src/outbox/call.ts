@@ -60,9 +60,9 @@ export async function openCall(
   { session, clock, outbox }: CommitDeps,
   given: CommitRequest,
 ): Promise<Call | undefined> {
-  checkRequest(given)
+  const checked = checkRequest(given)
   // Everything is copied before the first await, because the caller may change its objects from then on.
-  const request = { ...given, writes: snapshot(given.writes.map(plainWrite)) }
+  const request = { ...checked, writes: snapshot(checked.writes.map(plainWrite)) }
   checkWrites(request, session.kind)
   const hasEvents = request.events.length > 0
   const cancels = (request.cancels ?? []).map((one, n) => checkCancel(one, `cancels[${n}]`))

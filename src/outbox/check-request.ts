@@ -1,4 +1,4 @@
-import { checkOptions, checkType, invalidSetting, isText } from '../base/options.ts'
+import { checkType, invalidSetting, isText, readOptions } from '../base/options.ts'
 import { checkForm } from './check-transaction.ts'
 import type { CommitRequest } from './commit.ts'
 import type { ClientKind } from './item-forms.ts'
@@ -16,8 +16,8 @@ const OPTIONS = {
   token: true,
 } satisfies Record<keyof CommitRequest, true>
 
-export function checkRequest(request: CommitRequest): void {
-  checkOptions('transaction', request, OPTIONS)
+export function checkRequest(given: CommitRequest): CommitRequest {
+  const request = readOptions('transaction', given, OPTIONS)
   const { writes, events, cancels = [], onExisting, send, token } = request
   if (!Array.isArray(writes)) throw invalidSetting('writes', 'must be an array of actions')
   if (!Array.isArray(events)) throw invalidSetting('events', 'must be an array of events')
@@ -28,6 +28,7 @@ export function checkRequest(request: CommitRequest): void {
   checkType('send', send, 'function')
   if (token !== undefined && !(isText(token) && token.length <= 36))
     throw invalidSetting('token', 'must be text of 1–36 characters')
+  return request
 }
 
 export function checkWrites({ writes, guards, send }: CommitRequest, kind: ClientKind): void {

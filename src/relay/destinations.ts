@@ -1,5 +1,5 @@
 import { checkOptionsLeniently } from '../base/lenient-options.ts'
-import { checkOptions, invalidSetting, isFifo, isText, omitUndefined } from '../base/options.ts'
+import { checkOptions, invalidSetting, isFifo, isText, omitUndefined, withInherited } from '../base/options.ts'
 import { sha256 } from '../event/event.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { destinationHash, queueHash } from '../table/sent.ts'
@@ -129,7 +129,7 @@ const OPTIONS = { name: true, maxBytes: true, send: true } satisfies Record<keyo
  */
 export function createPublisher(options: PublisherOptions): Publisher {
   checkOptionsLeniently('createPublisher', options, OPTIONS)
-  const { name, maxBytes = Number.POSITIVE_INFINITY, send } = options
+  const { name, maxBytes = Number.POSITIVE_INFINITY, send } = withInherited(options, OPTIONS)
   if (typeof send !== 'function') throw invalidSetting('send', 'must be a function')
 
   const sizeOf = ({ body }: OutgoingMessage): number => Buffer.byteLength(body)

@@ -1,7 +1,7 @@
 import { isClockSkew } from '../aws/clock-skew.ts'
 import type { Backoff } from '../base/backoff.ts'
 import { errorName, failureReason } from '../base/errors.ts'
-import { checkBackoff, checkOptions, checkRange, checkShortName, RANGES } from '../base/options.ts'
+import { checkBackoff, checkOptions, checkRange, checkShortName, RANGES, readOptions } from '../base/options.ts'
 import { readVariables, withVariable } from '../deployment/first-use.ts'
 import { logPatterns, patternsInRoutes } from '../deployment/patterns.ts'
 import { VARIABLES } from '../deployment/settings.ts'
@@ -101,8 +101,8 @@ const PERMANENT =
  *   )
  * }
  */
-export function createClaimer(options: ClaimerOptions): Claimer {
-  checkOptions('createClaimer', options, OPTIONS)
+export function createClaimer(given: ClaimerOptions): Claimer {
+  const options = readOptions('createClaimer', given, OPTIONS)
   if (options.tableName == null) return withVariable(TABLE, (tableName) => createClaimer({ ...options, tableName }))
   const { consumer, handler } = options
   const name = `${checkShortName('consumer', consumer)}/${checkShortName('handler', handler)}`

@@ -1,6 +1,6 @@
 import { chunksOf } from '../base/chunks.ts'
 import { errorName } from '../base/errors.ts'
-import { checkOptions, checkRange, invalidSetting, omitUndefined } from '../base/options.ts'
+import { checkRange, invalidSetting, omitUndefined, readOptions } from '../base/options.ts'
 import { createPool } from '../base/pool.ts'
 import { readVariables } from '../deployment/first-use.ts'
 import { logPatterns, patternsInHandlers, patternsInRoutes } from '../deployment/patterns.ts'
@@ -51,7 +51,7 @@ export type WorkerOptions = TableOptions & {
   readonly idleSeconds?: number
 }
 
-const OPTIONS = {
+export const WORKER_OPTIONS = {
   ...TABLE_OPTIONS,
   name: true,
   handlers: true,
@@ -96,8 +96,8 @@ const MAX_DOUBLINGS = 14
  * const sendReceipt = on('order.placed', 'send-receipt', (_event, ctx) => ctx.logger.info('sent'))
  * await runWorker({ name: 'mail', source: 'shop', handlers: [sendReceipt], signal: stop.signal })
  */
-export async function runWorker(options: WorkerOptions): Promise<void> {
-  checkOptions('runWorker', options, OPTIONS)
+export async function runWorker(given: WorkerOptions): Promise<void> {
+  const options = readOptions('runWorker', given, WORKER_OPTIONS)
   const concurrency = checkRange('concurrency', options.concurrency, CONCURRENCY)
   const idleMs = checkRange('idleSeconds', options.idleSeconds, IDLE_SECONDS) * 1000
   const { outbox, logErrorMessages = false, signal = new AbortController().signal } = options
@@ -131,7 +131,6 @@ export async function runWorker(options: WorkerOptions): Promise<void> {
   let slotsWanted = 0
   const isWanted = (): boolean => slotsWanted > concurrency
 
-  // A spread would miss the getters and methods of options that are a class instance.
   const { name, handlers, ignore, around, maxDepth } = options
   const handle = createRowHandler({
     ...table,

@@ -2,7 +2,6 @@ import type { Backoff } from '../../base/backoff.ts'
 import { isOutboxError, OutboxError, permanentError } from '../../base/errors.ts'
 import {
   checkBackoff,
-  checkOptions,
   checkRange,
   checkShortName,
   checkType,
@@ -10,6 +9,8 @@ import {
   isText,
   omitUndefined,
   RANGES,
+  readOptions,
+  withInherited,
 } from '../../base/options.ts'
 import { type StandardSchema, validateData } from '../../event/define-event.ts'
 import type { Cancel, Event, NewEvent } from '../../event/event.ts'
@@ -19,7 +20,7 @@ import type { ClientWrite, Untyped } from '../../outbox/item-forms.ts'
 import { checkResult, checkWhenResult } from './check-result.ts'
 import type { Envelope } from './envelope.ts'
 import type { HandlerLogger } from './handler-logger.ts'
-import { checkRateLimit, type RateLimit } from './rate-limit-option.ts'
+import { checkRateLimit, RATE_LIMIT_OPTIONS, type RateLimit } from './rate-limit-option.ts'
 
 /** One handler, made by `on`. Pass it in `handlers` of `createConsumer` or `runWorker`. @opaque */
 export type Handler = {
@@ -154,11 +155,16 @@ export function on<const What extends Handled>(
 
   checkShortName('handler name', name)
   if (typeof handle !== 'function') throw invalidSetting('handle', 'must be a function')
-  checkOptions(`on("${name}")`, options, OPTIONS)
-  const { onDeadLetter = 'continue', timeoutSeconds, rateLimit, when, eventsAgain } = options
+  const {
+    onDeadLetter = 'continue',
+    timeoutSeconds,
+    rateLimit,
+    when,
+    eventsAgain,
+  } = readOptions(`on("${name}")`, options, OPTIONS)
   const checked = checkHandlerOptions(name, options)
 
-  const { key, ...rate } = rateLimit ?? { runs: 0, perSeconds: 0 }
+  const { key, ...rate } = withInherited(rateLimit, RATE_LIMIT_OPTIONS) ?? { runs: 0, perSeconds: 0 }
   const typed = (event: Event, data: unknown) => ({ ...event, data }) as HandledEvent<What>
   const hasSchema = kinds.some(({ schema }) => schema)
   const keyOf = async (event: Event): Promise<unknown> => key?.(typed(event, await validated(kinds, event)))

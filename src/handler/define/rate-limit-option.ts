@@ -27,7 +27,10 @@ export type RateLimit<Limited extends Event = Event> = {
   readonly key?: (event: Limited) => string | number | bigint | null | undefined
 }
 
-const OPTIONS = { runs: true, perSeconds: true, name: true, key: true } satisfies Record<keyof RateLimit, true>
+export const RATE_LIMIT_OPTIONS = { runs: true, perSeconds: true, name: true, key: true } satisfies Record<
+  keyof RateLimit,
+  true
+>
 const PERIOD = { min: 1, max: 86_400, default: 0, unit: 'seconds' }
 /**
  * The highest rate allowed. Every handler call updates the same counter item, and DynamoDB supports at most 1,000
@@ -42,7 +45,7 @@ export function rateNamed(handler: string, { name = handler, runs, perSeconds }:
 
 /** Throws `INVALID_SETTING` if the `rateLimit` option is invalid. */
 export function checkRateLimit(limit: RateLimit<never>): void {
-  checkOptions('rateLimit', limit, OPTIONS)
+  checkOptions('rateLimit', limit, RATE_LIMIT_OPTIONS)
   const { runs = 0, perSeconds = 0, name, key } = limit
   checkRange('rateLimit.perSeconds', perSeconds, PERIOD)
   checkRange('rateLimit.runs', runs, { min: 1, max: MAX_PER_SECOND * perSeconds, default: 0, unit: 'runs' })

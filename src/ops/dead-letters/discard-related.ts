@@ -1,5 +1,5 @@
 import { OutboxError } from '../../base/errors.ts'
-import { checkOptions, invalidSetting, isText } from '../../base/options.ts'
+import { checkOptions, invalidSetting, isText, withInherited } from '../../base/options.ts'
 import { checkBooleans } from '../check-booleans.ts'
 import { checkRef, type EventRef, findEvent, isStored } from '../find/find-event.ts'
 import { separatorText } from '../find/pasted-id.ts'
@@ -51,19 +51,19 @@ export async function discardRelated(
   ref: EventRef,
   options: DiscardRelatedOptions,
 ): Promise<DiscardRelatedSummary> {
-  return (await stopFanOut(outbox, ref, options)).summary
+  return (await stopFanOut(outbox, ref, withInherited(options, OPTIONS))).summary
 }
 
 /** Like {@link discardRelated}, but also tells the stopped work apart from the precautions. */
 export async function stopFanOut(
   outbox: OutboxSystem,
-  ref: EventRef,
+  target: EventRef,
   options: DiscardRelatedOptions,
   resumption: Resumption = createResumption(),
   scope: StopScope = 'related',
 ): Promise<StopFanOutResult & { readonly summary: DiscardRelatedSummary }> {
   const { system, act, search } = checkStop(outbox, options)
-  checkRef('discardRelated', ref)
+  const ref = checkRef('discardRelated', target)
 
   const event = await findEvent(system, await readPastedRef(system, ref, options), search)
   options.signal?.throwIfAborted()

@@ -1,6 +1,6 @@
 import { isOutboxError } from '../../base/errors.ts'
 import { checkOptionsLeniently } from '../../base/lenient-options.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined, withInherited } from '../../base/options.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import { readLedgerEntry } from '../../ledger/store/ledger-entries.ts'
@@ -93,11 +93,12 @@ const DEFAULT_PAGE = 100
  * declare const system: OutboxSystem
  * console.log(await listDeadLetters(system, { select: { handler: 'shipping/ship' } }))
  */
-export async function listDeadLetters(system: OutboxSystem, options: DeadLetterOptions = {}): Promise<DeadLetters> {
+export async function listDeadLetters(system: OutboxSystem, given: DeadLetterOptions = {}): Promise<DeadLetters> {
   const checked = checkSystem('listDeadLetters', system)
-  checkOptionsLeniently('listDeadLetters', options, OPTIONS)
-  const { select: typed = { all: true }, limit, after, signal, onProgress } = options
-  checkSelection('listDeadLetters.select', typed)
+  checkOptionsLeniently('listDeadLetters', given, OPTIONS)
+  const options = withInherited(given, OPTIONS)
+  const { select: selection = { all: true }, limit, after, signal, onProgress } = options
+  const typed = checkSelection('listDeadLetters.select', selection)
   checkBooleans(options, ['data'])
 
   const unchecked: SkippedChecks = new Set()

@@ -1,4 +1,4 @@
-import { checkOptions, checkRange, HANDLER_NAME_PATTERN, invalidSetting, omitUndefined } from '../../base/options.ts'
+import { checkRange, HANDLER_NAME_PATTERN, invalidSetting, omitUndefined, readOptions } from '../../base/options.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import { checkBooleans } from '../check-booleans.ts'
 import { isMisencoded, MISENCODED } from '../find/pasted-id.ts'
@@ -173,8 +173,8 @@ export type RedriveSummary = WithSkippedChecks &
  * const { done, kept } = await redrive(system, { select: { handler: 'shipping/ship' }, by: 'night-job' })
  * console.log(`${done} sent again, ${kept} left`)
  */
-export async function redrive(system: OutboxSystem, options: RedriveOptions & RenameOptions): Promise<RedriveSummary> {
-  checkOptions('redrive', options, { ...OPTIONS, as: true })
+export async function redrive(system: OutboxSystem, given: RedriveOptions & RenameOptions): Promise<RedriveSummary> {
+  const options = readOptions('redrive', given, { ...OPTIONS, as: true })
   const { as } = options
   if (as === undefined) return actOnSelection('redrive', system, options)
 
@@ -201,8 +201,8 @@ export async function redrive(system: OutboxSystem, options: RedriveOptions & Re
  * You can interrupt the call at any time and run it again. Throws `INVALID_SETTING`, `UNAVAILABLE`, and AWS SDK errors
  * unchanged.
  */
-export async function discard(system: OutboxSystem, options: RedriveOptions & DiscardOptions): Promise<RedriveSummary> {
-  checkOptions('discard', options, { ...OPTIONS, retrying: true, parked: true })
+export async function discard(system: OutboxSystem, given: RedriveOptions & DiscardOptions): Promise<RedriveSummary> {
+  const options = readOptions('discard', given, { ...OPTIONS, retrying: true, parked: true })
   if (options.reason === undefined) throw invalidSetting('reason', 'must be set: say why you discard these events')
   return actOnSelection('discard', system, options)
 }
@@ -225,9 +225,9 @@ export async function actOnSelection(
 ): Promise<RedriveSummary> {
   const system = checkSystem(action, outbox)
   const { by, reason, dryRun, perSecond, signal, onOutcome, onProgress } = options
-  checkSelection(`${action}.select`, options.select)
-  if (action === 'discard') checkSingleValues('discard.select', options.select)
-  else if (options.select.type !== undefined)
+  const typed = checkSelection(`${action}.select`, options.select)
+  if (action === 'discard') checkSingleValues('discard.select', typed)
+  else if (typed.type !== undefined)
     throw invalidSetting('redrive.select.type', 'is not supported, because it would reorder the events of a group')
   checkRange('perSecond', perSecond, PER_SECOND)
   checkBooleans(options, ['dryRun', 'retrying', 'parked'])
@@ -240,9 +240,7 @@ export async function actOnSelection(
     onProgress?.(read)
   }
   const reading = { ...omitUndefined({ signal }), unchecked, onProgress: onEffects }
-  const select: ExpandedSelection = tree
-    ? { ...options.select, tree }
-    : await readPastedSelection(system, options.select, reading)
+  const select: ExpandedSelection = tree ? { ...typed, tree } : await readPastedSelection(system, typed, reading)
 
   const counts = { done: 0, kept: 0, planned: 0, left: 0 }
   const taken = createCounts()

@@ -1,5 +1,5 @@
 import { OutboxError } from '../../base/errors.ts'
-import { checkOptions, invalidSetting, isText } from '../../base/options.ts'
+import { invalidSetting, isText, readOptions } from '../../base/options.ts'
 import { readContent } from '../../consumer/message.ts'
 import { uniqueId } from '../../event/event.ts'
 import { type EventNames, eventNamesOf } from '../../ledger/format/ledger-row.ts'
@@ -50,19 +50,20 @@ export function isStored({ row, ledgerEntries, names }: FoundEvent): boolean {
 }
 
 /** Throws `INVALID_SETTING` if the reference is incomplete. */
-export function checkRef(owner: string, ref: EventRef): void {
+export function checkRef(owner: string, ref: EventRef): EventRef {
   const { id, source, key, group, sequence } = Object(ref)
   const named =
     group === undefined
       ? ({ source: true, key: true, exact: true } as const)
       : ({ source: true, group: true, sequence: true } as const)
-  checkOptions(owner, ref, id === undefined ? named : { id: true })
+  const checked = readOptions(owner, ref, id === undefined ? named : { id: true })
 
   const isPlace = isText(group) && Number.isSafeInteger(sequence) && sequence >= 0
   if (!isText(id) && !(isText(source) && (isText(key) || isPlace)))
     throw invalidSetting(owner, 'must be an event id, a source and a key, or a source, a group and a sequence')
   if (isTooLong(source, key ?? group))
     throw invalidSetting(owner, 'must name an event with a shorter source, key or group')
+  return checked
 }
 
 const MAX_NAME_BYTES = 1536

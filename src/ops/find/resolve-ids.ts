@@ -1,5 +1,5 @@
 import { OutboxError } from '../../base/errors.ts'
-import { invalidSetting, isText, omitUndefined } from '../../base/options.ts'
+import { invalidSetting, isText, omitUndefined, withInherited } from '../../base/options.ts'
 import { checkBooleans } from '../check-booleans.ts'
 import type { ProgressOptions } from '../progress.ts'
 import type { ExpandedSelection, Selection } from '../selection.ts'
@@ -21,6 +21,11 @@ import {
 } from './search.ts'
 import { ambiguousText, isFinished, isShortNumber, shortPrefixIn, trackKeyClashes } from './short-prefix.ts'
 
+const SEARCH_OPTIONS = { scanLedgers: true, onEstimate: true, signal: true, onProgress: true } satisfies Record<
+  keyof SearchOptions,
+  true
+>
+
 /**
  * Resolves typed or pasted text to full event ids. It accepts an id prefix of at least 6 characters, an event or row id
  * assigned by another program, an id with quotes, line endings or uppercase letters, and several ids in one string.
@@ -31,9 +36,10 @@ import { ambiguousText, isFinished, isShortNumber, shortPrefixIn, trackKeyClashe
 export async function resolveIds(
   system: OutboxSystem,
   typed: readonly string[],
-  options: SearchOptions = {},
+  given: SearchOptions = {},
 ): Promise<readonly string[]> {
   const checked = checkSystem('resolveIds', system)
+  const options = withInherited(given, SEARCH_OPTIONS)
   checkBooleans(options, ['scanLedgers'])
   if (!Array.isArray(typed) || !typed.every(isText))
     throw invalidSetting('resolveIds', 'must be given a list of event ids, or of their first characters')

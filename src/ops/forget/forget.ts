@@ -1,4 +1,4 @@
-import { checkOptions, omitUndefined } from '../../base/options.ts'
+import { omitUndefined, readOptions, withInherited } from '../../base/options.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import { checkBooleans } from '../check-booleans.ts'
 import { checkRef, type EventRef, type FoundEvent, type GroupRef } from '../find/find-event.ts'
@@ -135,13 +135,14 @@ type TracedReport = {
 /** Like {@link forget}, but also returns what only the CLI prints. */
 export async function forgetAndTrace(
   system: OutboxSystem,
-  ref: EventRef | GroupRef,
-  options: ForgetOptions,
+  target: EventRef | GroupRef,
+  given: ForgetOptions,
   resumption: Resumption = createResumption(),
 ): Promise<TracedReport> {
-  checkOptions('forget', options, OPTIONS)
+  const options = readOptions('forget', given, OPTIONS)
   checkBooleans(options, ['undelivered', 'related', 'dryRun', 'listEvents', 'scanLedgers'])
-  checkRef('forget', isGroup(ref) ? { ...ref, sequence: 0 } : ref)
+  const ref = isGroup(target) ? withInherited(target, { source: true, group: true }) : checkRef('forget', target)
+  if (isGroup(ref)) checkRef('forget', { ...ref, sequence: 0 })
   const checked = checkSystem('forget', system)
 
   const { by, reason, undelivered = false, dryRun, signal } = options

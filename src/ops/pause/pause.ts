@@ -1,4 +1,4 @@
-import { checkOptions, HANDLER_NAME_PATTERN, invalidSetting, omitUndefined } from '../../base/options.ts'
+import { checkOptions, HANDLER_NAME_PATTERN, invalidSetting, omitUndefined, readOptions } from '../../base/options.ts'
 import type { LedgerTable } from '../../ledger/format/items.ts'
 import { endPause, listPauses, type Pause, setPause } from '../../ledger/pauses/dynamo-pauses.ts'
 import { checkBooleans } from '../check-booleans.ts'
@@ -61,8 +61,8 @@ export type PauseReport = KnownNames & {
  * declare const system: OutboxSystem
  * await pause(system, { name: 'billing/charge-card', by: 'on-call' })
  */
-export async function pause(system: OutboxSystem, options: PauseOptions): Promise<PauseReport> {
-  checkOptions('pause', options, PAUSE)
+export async function pause(system: OutboxSystem, given: PauseOptions): Promise<PauseReport> {
+  const options = readOptions('pause', given, PAUSE)
   checkBooleans(options, ['dryRun'])
   const checked = checkTarget('pause', system, options)
   const { name, until, dryRun } = options

@@ -12,8 +12,8 @@ export const MAX_EVENTS = 1000
 export function readEventList(events: readonly EventRef[]): readonly EventRef[] {
   if (!Array.isArray(events)) throw invalidSetting('events', 'must be a list such as [{ id }] or [{ source, key }]')
 
-  const refs = events.flatMap((ref: EventRef): readonly EventRef[] => {
-    checkRef('events', ref)
+  const refs = events.flatMap((given: EventRef): readonly EventRef[] => {
+    const ref = checkRef('events', given)
     return 'id' in ref && isText(ref.id) ? splitIds(ref.id).map((id) => ({ id })) : [ref]
   })
   const distinct = [...new Map(refs.map((ref) => [textOfRef(ref), ref])).values()]

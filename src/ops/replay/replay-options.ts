@@ -110,7 +110,7 @@ export type ReplayedEvent = {
   readonly state: string
 }
 
-const OPTIONS = {
+export const REPLAY_OPTIONS = {
   source: true,
   events: true,
   type: true,
@@ -184,7 +184,7 @@ export function groupsOf({
 
 /** Throws `INVALID_SETTING` for wrong options, before the first request. */
 export function checkReplay({ outboxTable }: CheckedSystem, options: ReplayOptions): void {
-  checkOptions('replay', options, OPTIONS)
+  checkOptions('replay', options, REPLAY_OPTIONS)
   checkBooleans(options, ['missing', 'withEvents', 'withDiscarded', 'dryRun', 'again'])
   if (outboxTable === undefined) throw invalidSetting('outboxTable', 'must be set: a replay reads events from it')
 

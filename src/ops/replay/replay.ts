@@ -1,6 +1,6 @@
 import { OutboxError } from '../../base/errors.ts'
 import { withNonEnumerable } from '../../base/hidden-members.ts'
-import { omitUndefined } from '../../base/options.ts'
+import { omitUndefined, withInherited } from '../../base/options.ts'
 import { valuesOf } from '../one-or-many.ts'
 import { historyEntry } from '../row-summary.ts'
 import { readTableSize } from '../store/dynamo-outbox-rows.ts'
@@ -22,6 +22,7 @@ import {
   checkpointKey,
   checkReplay,
   legacyCheckpointKey,
+  REPLAY_OPTIONS,
   type ReplayedEvent,
   type ReplayOptions,
 } from './replay-options.ts'
@@ -55,7 +56,7 @@ export async function replay(
   system: OutboxSystem,
   options: ReplayOptions,
 ): Promise<ReplaySummary & { readonly before: number }> {
-  return observeReplay(system, options)
+  return observeReplay(system, withInherited(options, REPLAY_OPTIONS))
 }
 
 /** Runs {@link replay} with an observer. */

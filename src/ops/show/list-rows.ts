@@ -1,5 +1,5 @@
 import { OutboxError } from '../../base/errors.ts'
-import { checkOptions, invalidSetting } from '../../base/options.ts'
+import { invalidSetting, readOptions } from '../../base/options.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import {
   ALL_DEAD_SHARDS,
@@ -60,8 +60,8 @@ const NEEDS_SCAN =
  * Throws `INVALID_SETTING`, `INVALID_USE` if a scan is needed and `onEstimate` is missing, and AWS SDK errors
  * unchanged.
  */
-export async function listRows(system: OutboxSystem, options: ListOptions): Promise<RowList> {
-  checkOptions('listRows', options, OPTIONS)
+export async function listRows(system: OutboxSystem, given: ListOptions): Promise<RowList> {
+  const options = readOptions('listRows', given, OPTIONS)
   const { state, limit = DEFAULT_LIMIT } = options
   if (state === 'pull') return listRows(system, { ...options, state: 'worker' })
   if (state === 'scheduled') return listRows(system, { ...options, state: 'waiting' })

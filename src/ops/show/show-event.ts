@@ -1,4 +1,4 @@
-import { checkOptions, checkRange, omitUndefined } from '../../base/options.ts'
+import { checkRange, omitUndefined, readOptions } from '../../base/options.ts'
 import type { EventNames } from '../../ledger/format/ledger-row.ts'
 import { isDead, isDone, nextTry } from '../../ledger/format/state.ts'
 import type { HandlerState } from '../../ledger/store/ledger-entries.ts'
@@ -143,13 +143,13 @@ export function asEventView({ notes, ...view }: InternalEventView): EventView {
 /** Like {@link showEvent}. Only the CLI knows the consumers' functions, so the library prints a placeholder. */
 export async function readInternalEventView(
   system: OutboxSystem,
-  ref: EventRef,
-  options: ShowOptions,
+  target: EventRef,
+  given: ShowOptions,
   findFunction: FindFunction = () => ({}),
 ): Promise<InternalEventView | undefined> {
-  checkOptions('showEvent', options, OPTIONS)
+  const options = readOptions('showEvent', given, OPTIONS)
   checkBooleans(options, ['data', 'scanLedgers', 'totals'])
-  checkRef('showEvent', ref)
+  const ref = checkRef('showEvent', target)
   const checked = checkSystem('showEvent', system)
   const paging = {
     page: checkRange('page', options.page, PAGE),

@@ -1,5 +1,12 @@
 import { OutboxError } from '../../base/errors.ts'
-import { checkOptions, checkRange, invalidSetting, omitUndefined } from '../../base/options.ts'
+import {
+  checkOptions,
+  checkRange,
+  invalidSetting,
+  omitUndefined,
+  readOptions,
+  withInherited,
+} from '../../base/options.ts'
 import { forEachConcurrently } from '../../base/pool.ts'
 import { checkBooleans } from '../check-booleans.ts'
 import { PER_SECOND } from '../pace.ts'
@@ -109,8 +116,9 @@ const NEEDS_SCAN = '`verify` reads the whole table. Set `onEstimate`: it gets th
  * const { ok } = await verify(system, { onEstimate: ({ readUnits }) => readUnits < 100_000 })
  * if (!ok) process.exitCode = 1
  */
-export async function verify(outbox: OutboxSystem, options: VerifyOptions): Promise<VerifyResult> {
+export async function verify(outbox: OutboxSystem, given: VerifyOptions): Promise<VerifyResult> {
   const system = checkSystem('verify', outbox)
+  const options = withInherited(given, OPTIONS)
   checkVerify(system, options)
 
   const { accept, onEstimate } = options
@@ -187,7 +195,7 @@ async function findAndRepair(run: Run): Promise<VerifyResult> {
   const order = createOrderWatch(check)
   const messages = new Map<Recipient, number>()
   const warnings = new Set<string>()
-  const signed = repair && !dryRun && auditFields({ ...repair, at: pass.began })
+  const signed = repair && !dryRun && auditFields({ ...withInherited(repair, SIGNED), at: pass.began })
   const send = signed && createRepair(check, { act: signed, perSecond, signal, report: outcomes.add })
 
   const onLosses = async (losses: readonly Loss[]): Promise<void> => {
@@ -241,7 +249,7 @@ async function findAndRepair(run: Run): Promise<VerifyResult> {
 
 async function acceptAll(run: Run, who: Signed): Promise<VerifyResult> {
   const { check, pass, earlier } = run
-  const sign = () => auditFields({ ...who, at: check.times().now })
+  const sign = () => auditFields({ ...withInherited(who, SIGNED), at: check.times().now })
   const onLosses = (losses: readonly Loss[]): Promise<void> =>
     forEachConcurrently(
       losses.filter(({ isExcused }) => !isExcused),
@@ -274,8 +282,7 @@ export function checkVerify({ consumers }: CheckedSystem, options: VerifyOptions
     throw invalidSetting('accept', 'cannot be combined with `repair`. Repair first, and accept what is left')
   for (const [path, who] of Object.entries({ repair, accept })) {
     if (who === undefined) continue
-    checkOptions(path, who, SIGNED)
-    auditFields({ ...who, at: 0 })
+    auditFields({ ...readOptions(path, who, SIGNED), at: 0 })
   }
   if (accept !== undefined && accept.reason === undefined)
     throw invalidSetting('accept.reason', 'must be set: say why you accept these events as they are')

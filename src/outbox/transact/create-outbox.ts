@@ -3,7 +3,7 @@ import { type Clock, systemClock } from '../../base/clock.ts'
 import { OutboxError } from '../../base/errors.ts'
 import { keepAlive } from '../../base/keep-alive.ts'
 import { isObject } from '../../base/members.ts'
-import { checkOptions, invalidSetting, isText, omitUndefined } from '../../base/options.ts'
+import { checkOptions, invalidSetting, isText, omitUndefined, readOptions } from '../../base/options.ts'
 import { type Logger, safeInstruments } from '../../base/telemetry.ts'
 import { withVariable } from '../../deployment/first-use.ts'
 import { VARIABLES } from '../../deployment/settings.ts'
@@ -190,8 +190,8 @@ export function createOutbox(
 export function createOutbox(
   options?: OutboxOptions & { readonly client?: never },
 ): Outbox<DocumentWrite> & LegacyPullApi
-export function createOutbox(options: OutboxOptions = {}): Outbox {
-  checkOptions('createOutbox', options, OPTIONS)
+export function createOutbox(given: OutboxOptions = {}): Outbox {
+  const options = readOptions('createOutbox', given, OPTIONS)
   const { tableName, region, clock = systemClock, traceparent, logger } = options
   if (tableName === undefined)
     return withVariable({ ...TABLE, variable: VARIABLES.outboxTable }, (name) =>
@@ -213,8 +213,8 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
   const watchedCommit = withLocalWatch(tableName, commit)
   const log = safeInstruments({ logger }).logger
 
-  const transact: Outbox['transact'] = async (transaction, ...[second]: unknown[]) => {
-    checkOptions('transact', transaction, TRANSACTION)
+  const transact: Outbox['transact'] = async (request, ...[second]: unknown[]) => {
+    const transaction = readOptions('transact', request, TRANSACTION)
     // `calls.map(outbox.transact)` passes an index, which is harmless.
     if (isObject(second)) log.warn(SECOND_ARGUMENT, {})
 
@@ -240,9 +240,9 @@ export function createOutbox(options: OutboxOptions = {}): Outbox {
       )
     },
     collect: async (work, transactOptions = {}) => {
-      checkOptions('collect', transactOptions, TRANSACT_OPTIONS)
+      const settings = readOptions('collect', transactOptions, TRANSACT_OPTIONS)
       const { result, ...gathered } = await keepAlive(runWithCollector(work))
-      return { ...(await transact({ ...transactOptions, ...gathered })), result }
+      return { ...(await transact({ ...settings, ...gathered })), result }
     },
   }
 }

@@ -1,4 +1,4 @@
-import { checkOptions, invalidSetting, isText } from '../../base/options.ts'
+import { checkOptions, invalidSetting, isText, withInherited } from '../../base/options.ts'
 import { keyText, type RowKey } from '../../table/row.ts'
 
 /**
@@ -58,7 +58,7 @@ export function openHints(queues: HintQueues = {}): Hints {
     throw invalidSetting('hints', 'must be made by createSqsHints')
 
   return {
-    ...queues,
+    ...withInherited(queues, QUEUES),
     pausedUntil: { 'hand-over': 0, 'wake-up': 0, retry: 0, 'retry-hand-over': 0 },
     nearUntil: new Map(),
     failedAt: new Map(),

@@ -8,7 +8,7 @@ import {
   type UpdateTimeToLiveInput,
 } from '@aws-sdk/client-dynamodb'
 import type { Clock } from '../../base/clock.ts'
-import { checkOptions, invalidSetting } from '../../base/options.ts'
+import { invalidSetting, readOptions } from '../../base/options.ts'
 import { createTableInput, LEDGER_TABLE, OUTBOX_TABLE } from '../../table/definition.ts'
 import { createManualClock } from '../clocks.ts'
 import { inMemory, type ServiceFault } from '../fake-client.ts'
@@ -109,8 +109,12 @@ export type FakeDynamo = {
  * docs/reference/local-aws.md lists the syntax that it does not support.
  */
 export function createFakeDynamo(options: FakeDynamoOptions = {}): FakeDynamo {
-  checkOptions('createFakeDynamo', options, OPTIONS)
-  const { clock = createManualClock(), luck = () => 0, failRequest, failPart } = options
+  const {
+    clock = createManualClock(),
+    luck = () => 0,
+    failRequest,
+    failPart,
+  } = readOptions('createFakeDynamo', options, OPTIONS)
 
   const tables = new Map<string, StoredTable>()
   const requests: { action: string; input: object }[] = []

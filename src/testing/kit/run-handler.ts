@@ -3,14 +3,14 @@ import { marshalItem } from '../../aws/marshal.ts'
 import type { Clock } from '../../base/clock.ts'
 import { errorName, OutboxError } from '../../base/errors.ts'
 import { isObject } from '../../base/members.ts'
-import { checkOptions, checkRange, invalidSetting, omitUndefined } from '../../base/options.ts'
+import { checkOptions, checkRange, invalidSetting, omitUndefined, withInherited } from '../../base/options.ts'
 import { createConsumer } from '../../consumer/consumer.ts'
 import { EXIT_HOOK_KEY } from '../../consumer/exit.ts'
 import type { ConsumerQueue } from '../../consumer/queue.ts'
 import { encodeBody } from '../../event/codec.ts'
 import type { Event, NewEvent } from '../../event/event.ts'
 import { jsonText } from '../../event/json.ts'
-import { validateEvent } from '../../event/validate.ts'
+import { EVENT_MEMBERS, validateEvent } from '../../event/validate.ts'
 import type { Around, Handler } from '../../handler/define/handler.ts'
 import { type Committed, type LocalReport, REPORT_HOOK_KEY, type Reporter } from '../../handler/task/local-report.ts'
 import { createLedger } from '../../ledger/dynamo-ledger.ts'
@@ -75,7 +75,7 @@ export const isOfRunHandler = (name: string): boolean => /^test-[0-9a-f-]{36}\//
 export async function runOneHandler(
   aws: LocalAwsConnection & { readonly report: Reporter },
   handler: Handler,
-  event: TestEvent,
+  given: TestEvent,
   options: RunHandlerOptions = {},
 ): Promise<Committed & { readonly declined?: true }> {
   checkOptions('runHandler', options, OPTIONS)
@@ -88,6 +88,7 @@ export async function runOneHandler(
   const { dynamo, outboxTable, ledgerTable } = aws
   const clock = skippingClock(aws.clock)
   const id = clock.id()
+  const event = withInherited(given, EVENT_MEMBERS)
   const { source = 'test', timer } = { ...event }
   const fired = timer === undefined ? {} : { deliverAt: clock.now() }
   const body = bodyOf(id, { type: handler.types[0], ...fired, ...event, source }, handler, clock.now())

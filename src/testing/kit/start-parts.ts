@@ -1,7 +1,7 @@
 import { type DynamoDBClient, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { OutboxError } from '../../base/errors.ts'
 import { checkOptionsLeniently } from '../../base/lenient-options.ts'
-import { checkOptions, invalidSetting } from '../../base/options.ts'
+import { checkOptions, invalidSetting, withInherited } from '../../base/options.ts'
 import { CONSUMER_OPTIONS, type ConsumerOptions, createConsumer } from '../../consumer/consumer.ts'
 import { createSqsQueue } from '../../consumer/sqs-queue.ts'
 import { outlineOf } from '../../deployment/declaration.ts'
@@ -27,7 +27,7 @@ import { createSweeper } from '../../relay/sweep/sweeper.ts'
 import { OUTBOX_TABLE } from '../../table/definition.ts'
 import { streamFilters } from '../../table/stream-filters.ts'
 import type { GapWatch } from '../gap-watch.ts'
-import type { Connections, FunctionCode } from '../lambda/connect-sources.ts'
+import { type Connections, type FunctionCode, QUEUE_CONNECTION, STREAM_CONNECTION } from '../lambda/connect-sources.ts'
 import { DEAD_LETTER_QUEUE, type LocalAwsConnection } from '../lambda/connection.ts'
 import type { FilterPattern } from '../lambda/event-filter.ts'
 import type { FunctionOptions } from '../lambda/function.ts'
@@ -88,6 +88,10 @@ type HandlersStart = Omit<ConsumerOptions, 'ledger' | 'queue' | 'clock'> & {
   /** @deprecated Omit this option. `ctx.commit` accepts plain JavaScript values by default. */
   readonly documentClient?: DocumentClient
 }
+
+const RELAY_START = { ...RELAY_OPTIONS, queue: true, handler: true, mapping: true } as const
+const SWEEPER_START = { ...RELAY_OPTIONS, queue: true, handler: true, everyMs: true, timeoutMs: true } as const
+const CONSUMER_START = { ...CONSUMER_OPTIONS, consumer: true, mapping: true, documentClient: true } as const
 
 export type Starters = {
   /**
@@ -292,7 +296,7 @@ export function createStarters(
       reportBatchItemFailures: true,
       filter,
       timeoutMs: RELAY_TIMEOUT_MS,
-      ...mapping,
+      ...withInherited(mapping, STREAM_CONNECTION),
       handler,
     })
   }
@@ -340,7 +344,9 @@ export function createStarters(
       for (const [n, given] of consumers.entries()) {
         const queue = await createQueue(sqs, `consumer-${n + 1}`)
         const { url: deadLetterUrl } = await createQueue(sqs, DEAD_LETTER_QUEUE)
-        const consumer = isOptions(given) ? buildConsumer({ ...queue, deadLetterUrl }, given) : given
+        const consumer = isOptions(given)
+          ? buildConsumer({ ...queue, deadLetterUrl }, withInherited(given, CONSUMER_START))
+          : given
         if (consumer === given) onFunction()
         const setTakes = router.add(createSqsPublisher({ client: sqs, queueUrl: queue.url }))
         const warn = (text: string): void => gaps.sayOnce(`Consumer ${n + 1} of deliverTo: ${text}`)
@@ -364,8 +370,9 @@ export function createStarters(
       if (lack !== undefined) throw new OutboxError('ENGINE_MISSING', lack)
       return runOneHandler({ ...connection, report: gaps.reporterOf(handler) }, handler, event, options)
     },
-    startRelay: async ({ handler, mapping, ...destinations } = {}) => {
-      checkFor(handler)('startRelay', destinations, { ...RELAY_OPTIONS, queue: true, handler: true, mapping: true })
+    startRelay: async (given = {}) => {
+      const { handler, mapping, ...destinations } = withInherited(given, RELAY_START)
+      checkFor(handler)('startRelay', destinations, RELAY_START)
       if (handler !== undefined) return connectRelay(handler, relayFilter(false), mapping)
 
       const options = relayOptions(destinations)
@@ -374,14 +381,14 @@ export function createStarters(
       onRelay(options)
       return connectRelay(createRelay(options), relayFilter(options.hints.wakeUp !== undefined), mapping)
     },
-    startSweeper: ({ handler, everyMs = SWEEP_MS, timeoutMs = SWEEPER_TIMEOUT_MS, ...destinations } = {}) => {
-      checkFor(handler)('startSweeper', destinations, {
-        ...RELAY_OPTIONS,
-        queue: true,
-        handler: true,
-        everyMs: true,
-        timeoutMs: true,
-      })
+    startSweeper: (given = {}) => {
+      const {
+        handler,
+        everyMs = SWEEP_MS,
+        timeoutMs = SWEEPER_TIMEOUT_MS,
+        ...destinations
+      } = withInherited(given, SWEEPER_START)
+      checkFor(handler)('startSweeper', destinations, SWEEPER_START)
 
       return aws.schedule({
         name: 'sweeper',
@@ -392,19 +399,14 @@ export function createStarters(
     },
     startConsumer: (given) => {
       if (!given?.queue) throw invalidSetting('queue', 'must be a queue that createQueue has returned')
-      checkFor(given.consumer)('startConsumer', given, {
-        ...CONSUMER_OPTIONS,
-        consumer: true,
-        mapping: true,
-        documentClient: true,
-      })
+      checkFor(given.consumer)('startConsumer', given, CONSUMER_START)
 
-      const { queue, mapping, consumer, ...options } = given
+      const { queue, mapping, consumer, ...options } = withInherited(given, CONSUMER_START)
       return aws.connectQueue({
         name: 'consumer',
         reportBatchItemFailures: true,
         timeoutMs: CONSUMER_TIMEOUT_MS,
-        ...mapping,
+        ...withInherited(mapping, QUEUE_CONNECTION),
         queue,
         handler: consumer ?? buildConsumer(queue, options as HandlersStart),
       })

@@ -1,4 +1,4 @@
-import { checkOptions, invalidSetting } from '../../base/options.ts'
+import { invalidSetting, readOptions } from '../../base/options.ts'
 import type { Reporter } from '../../handler/task/local-report.ts'
 import { type LambdaHandler, LOCAL_REGION, type SqsEvent, type StreamEvent } from '../lambda-events.ts'
 import type { LocalQueue, LocalQueueInfo } from '../sqs/local-queue.ts'
@@ -44,7 +44,7 @@ const FUNCTION = {
   concurrency: true,
   handler: true,
 } satisfies Record<keyof FunctionOptions | 'handler', true>
-const STREAM = {
+export const STREAM_CONNECTION = {
   batchSize: true,
   windowMs: true,
   filter: true,
@@ -59,7 +59,7 @@ const STREAM = {
   ...FUNCTION,
   table: true,
 } satisfies Record<keyof StreamConnection, true>
-const QUEUE = {
+export const QUEUE_CONNECTION = {
   batchSize: true,
   windowMs: true,
   maxConcurrency: true,
@@ -111,8 +111,8 @@ export function createConnections({
   }
 
   return {
-    connectStream: async (settings) => {
-      checkOptions('connectStream', settings, STREAM)
+    connectStream: async (given) => {
+      const settings = readOptions('connectStream', given, STREAM_CONNECTION)
       checkFilters(settings.filter)
 
       const { table = connection.outboxTable, startingPosition = 'TRIM_HORIZON' } = settings
@@ -131,8 +131,8 @@ export function createConnections({
         }),
       )
     },
-    connectQueue: (settings) => {
-      checkOptions('connectQueue', settings, QUEUE)
+    connectQueue: (given) => {
+      const settings = readOptions('connectQueue', given, QUEUE_CONNECTION)
       checkFilters(settings.filter)
 
       const target = findQueue(typeof settings.queue === 'string' ? settings.queue : settings.queue.url)
@@ -145,8 +145,8 @@ export function createConnections({
 
       return keep(createQueueSource(settings, { clock, queue: target, function: built, onActivity, onFinished }))
     },
-    schedule: (settings) => {
-      checkOptions('schedule', settings, SCHEDULE)
+    schedule: (given) => {
+      const settings = readOptions('schedule', given, SCHEDULE)
       return keep(createSchedule(settings.everyMs, { clock, function: build(settings), onActivity }))
     },
   }

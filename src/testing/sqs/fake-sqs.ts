@@ -1,6 +1,6 @@
 import { SQSClient } from '@aws-sdk/client-sqs'
 import type { Clock } from '../../base/clock.ts'
-import { checkOptions } from '../../base/options.ts'
+import { readOptions } from '../../base/options.ts'
 import { createManualClock } from '../clocks.ts'
 import { clientSettings } from '../fake-client.ts'
 import { KIT_DEFAULTS, type LocalQueue } from './local-queue.ts'
@@ -49,8 +49,12 @@ const ENDPOINT = 'http://sqs.invalid'
  * of `startLocalAws`. You can also inject failures with `failRequest` and `refuseEntry`.
  */
 export function createFakeSqs(options: FakeSqsOptions = {}): FakeSqs {
-  checkOptions('createFakeSqs', options, OPTIONS)
-  const { clock = createManualClock(), queueName = 'queue.fifo', failRequest, refuseEntry } = options
+  const {
+    clock = createManualClock(),
+    queueName = 'queue.fifo',
+    failRequest,
+    refuseEntry,
+  } = readOptions('createFakeSqs', options, OPTIONS)
 
   const requests: { action: string; entries: number }[] = []
   const { queues, respond } = createSqsService({
