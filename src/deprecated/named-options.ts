@@ -1,6 +1,6 @@
 import type * as lists from '../ops/dead-letters/list-dead-letters.ts'
 import type * as redrives from '../ops/dead-letters/redrive.ts'
-import type * as replays from '../ops/replay/replay-options.ts'
+import type * as replays from '../ops/replay/selection/replay-options.ts'
 import type * as selections from '../ops/selection.ts'
 import type * as retries from '../ops/show/list-retries.ts'
 

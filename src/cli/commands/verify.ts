@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import { omitUndefined } from '../../base/options.ts'
-import { readHorizonText } from '../../ops/replay/dynamo-horizon.ts'
+import { readHorizonText } from '../../ops/replay/warnings/dynamo-horizon.ts'
 import { checkSystem } from '../../ops/system.ts'
 import { createTally } from '../../ops/tally.ts'
 import { AFTER_SECONDS } from '../../ops/verify/context.ts'

@@ -1,5 +1,5 @@
 import { checkOptions, checkRange, invalidSetting, omitUndefined } from '../../base/options.ts'
-import { readHorizonText } from '../../ops/replay/dynamo-horizon.ts'
+import { readHorizonText } from '../../ops/replay/warnings/dynamo-horizon.ts'
 import type { ScanEstimate } from '../../ops/store/scan.ts'
 import type { CheckedSystem } from '../../ops/system.ts'
 import { AFTER_SECONDS } from '../../ops/verify/context.ts'

@@ -4,7 +4,7 @@ import { groupText, pluralize } from '../format.ts'
 import { anyOf } from '../one-or-many.ts'
 import { openEntries } from '../store/open-lists.ts'
 import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../system.ts'
-import { groupsOf, type ReplayOptions } from './replay-options.ts'
+import { groupsOf, type ReplayOptions } from './selection/replay-options.ts'
 
 const NAMED_GROUPS = 5
 

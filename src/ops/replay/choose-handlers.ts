@@ -10,10 +10,10 @@ import {
 import type { DeliveredRow } from '../store/row-event.ts'
 import { type CheckedSystem, type ConsumerResources, ledgerNamed } from '../system.ts'
 import { ifAllowed, type SkippedChecks } from '../unchecked.ts'
-import { type FollowUpState, followUpStateOf } from './follow-ups.ts'
-import { type HandlerRow, readHandlers, staysDiscarded } from './read-handlers.ts'
-import type { ReplayOptions } from './replay-options.ts'
 import type { NotSent } from './replay-summary.ts'
+import { type HandlerRow, readHandlers, staysDiscarded } from './selection/read-handlers.ts'
+import type { ReplayOptions } from './selection/replay-options.ts'
+import { type FollowUpState, followUpStateOf } from './warnings/follow-ups.ts'
 
 /** Which handlers a replay sends one event to, or why it skips the event. */
 export type HandlerChoice = {

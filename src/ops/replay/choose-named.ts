@@ -6,9 +6,9 @@ import { type DeliveredRow, eventIn, identityOf } from '../store/row-event.ts'
 import { typesOfHandler } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import { type ChooseHandlers, subscriberOf } from './choose-handlers.ts'
-import { type HandlerRow, readHandlers } from './read-handlers.ts'
-import type { ReplayOptions } from './replay-options.ts'
 import type { NotSent } from './replay-summary.ts'
+import { type HandlerRow, readHandlers } from './selection/read-handlers.ts'
+import type { ReplayOptions } from './selection/replay-options.ts'
 
 /**
  * The round of every replay of named events, except with `again`. It is above any count of redrives, and below the

@@ -8,7 +8,7 @@ import { consumerPart, didYouMean, handlersOf } from '../wiring/handler-names.ts
 import { runsHandler } from '../wiring/namesakes.ts'
 import { readDeployedConsumers, type WiredConsumer } from '../wiring/wiring.ts'
 import { chooseNamesake } from './choose-namesake.ts'
-import type { ReplayOptions } from './replay-options.ts'
+import type { ReplayOptions } from './selection/replay-options.ts'
 
 /**
  * Finds the consumer to replay into. It matches the names in `system.consumers` first, then the names passed to

@@ -5,9 +5,9 @@ import { type RowKey, rowNames } from '../../table/row.ts'
 import { type DeliveredRow, eventIn } from '../store/row-event.ts'
 import { namesOf } from '../stored-messages/dead-item.ts'
 import { undefinedIfEmpty } from '../unchecked.ts'
-import { MAX_EVENTS } from './event-list.ts'
-import type { ReplayOptions } from './replay-options.ts'
 import { isLeftOut, type ListedEvent, type NotSent } from './replay-summary.ts'
+import { MAX_EVENTS } from './selection/event-list.ts'
+import type { ReplayOptions } from './selection/replay-options.ts'
 
 type Listing = {
   readonly sent: (row: DeliveredRow, handlers: readonly string[], noFollowUp: boolean) => void

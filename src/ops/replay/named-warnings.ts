@@ -9,10 +9,10 @@ import { typesOfHandler } from '../wiring/handler-names.ts'
 import type { WiredConsumer } from '../wiring/wiring.ts'
 import type { ChosenDelivery } from './choose-named.ts'
 import type { ListedReplay } from './dynamo-replay-record.ts'
-import { exampleEventsText } from './follow-ups.ts'
-import type { ReplayOptions } from './replay-options.ts'
+import type { ReplayOptions } from './selection/replay-options.ts'
 import { replaysTo } from './unfinished.ts'
 import { CONCURRENT_GROUPS } from './walk-table.ts'
+import { exampleEventsText } from './warnings/follow-ups.ts'
 
 /** An event that a handler will get, without its data. */
 export type PlannedDelivery = Omit<ChosenDelivery, 'event'> & {

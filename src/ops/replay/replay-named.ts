@@ -11,15 +11,15 @@ import { checkNoHeldGroups } from './check-held-groups.ts'
 import type { ChooseHandlers } from './choose-handlers.ts'
 import { type ChosenDelivery, chooseNamed } from './choose-named.ts'
 import { beginReplay, endReplay, listReplays } from './dynamo-replay-record.ts'
-import { readEventList } from './event-list.ts'
 import { chooseMissing } from './find-missing.ts'
-import { withEventsAdvice } from './follow-ups.ts'
 import { namedWarnings, type PlannedDelivery, rowKeyHash } from './named-warnings.ts'
-import { checkpointKey, type ReplayOptions } from './replay-options.ts'
 import type { ListedEvent, ReplaySummary } from './replay-summary.ts'
+import { readEventList } from './selection/event-list.ts'
+import { checkpointKey, type ReplayOptions } from './selection/replay-options.ts'
 import { type SendContext, sendAll } from './send-all.ts'
 import { commandOf } from './unfinished.ts'
 import { walkNamed } from './walk-named.ts'
+import { withEventsAdvice } from './warnings/follow-ups.ts'
 
 type Target = Pick<SendContext, 'consumer' | 'relays' | 'unchecked' | 'observer'>
 

@@ -2,7 +2,7 @@ import type { SkipReason } from '../store/row-event.ts'
 import type { PartialEventNames } from '../stored-messages/dead-item.ts'
 import type { WithSkippedChecks } from '../unchecked.ts'
 import type { WithWarnings } from '../wiring/handler-names.ts'
-import type { Unmatched } from './unmatched.ts'
+import type { Unmatched } from './warnings/unmatched.ts'
 
 export type ReplaySummary = WithSkippedChecks &
   WithWarnings & {

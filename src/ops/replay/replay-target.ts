@@ -12,7 +12,7 @@ import { keyText } from '../../table/row.ts'
 import { eventIn } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
 import type { ReplayRecord } from './dynamo-replay-record.ts'
-import type { ReplayOptions } from './replay-options.ts'
+import type { ReplayOptions } from './selection/replay-options.ts'
 
 /** Sends one event of a replay. Resolves to false if the event is rejected. */
 export type Send = (row: PendingRow, handlers: readonly string[], round?: number) => Promise<boolean>

@@ -8,16 +8,14 @@ import { estimateScan, type ScanEstimate } from '../store/scan.ts'
 import { type CheckedSystem, checkSystem, type OutboxSystem } from '../system.ts'
 import { type SkippedChecks, undefinedIfEmpty } from '../unchecked.ts'
 import { checkReceiver } from '../wiring/handler-names.ts'
-import { filterWarnings } from './bypassed-filters.ts'
 import { checkNoHeldGroups } from './check-held-groups.ts'
 import { chooseUndiscarded } from './choose-handlers.ts'
 import { leftToNamesakes } from './choose-namesake.ts'
 import { beginReplay, endReplay, findFormerReplay } from './dynamo-replay-record.ts'
 import { findConsumer } from './find-consumer.ts'
 import { chooseMissing } from './find-missing.ts'
-import { findRenames, renameWarning } from './former-names.ts'
-import { readRelays } from './read-relays.ts'
 import { replayNamed } from './replay-named.ts'
+import type { ReplaySummary } from './replay-summary.ts'
 import {
   checkpointKey,
   checkReplay,
@@ -25,10 +23,12 @@ import {
   REPLAY_OPTIONS,
   type ReplayedEvent,
   type ReplayOptions,
-} from './replay-options.ts'
-import type { ReplaySummary } from './replay-summary.ts'
+} from './selection/replay-options.ts'
 import { type ReplayObserver, type SendContext, sendAll } from './send-all.ts'
 import { commandOf } from './unfinished.ts'
+import { filterWarnings } from './warnings/bypassed-filters.ts'
+import { findRenames, renameWarning } from './warnings/former-names.ts'
+import { readRelays } from './warnings/read-relays.ts'
 
 export type { ReplayedEvent, ReplayOptions, ReplaySummary }
 

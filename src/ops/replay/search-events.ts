@@ -20,11 +20,11 @@ import { ifAllowed, type SkippedChecks, undefinedIfEmpty, type WithSkippedChecks
 import { type FindProgress, type HandlerProgress, progressAmong } from '../wiring/handler-progress.ts'
 import { deniedAmong, deniedText, type Recipients, readRecipients } from '../wiring/recipients.ts'
 import { addUncertaintyTo } from '../wiring/uncertainty.ts'
-import { expiredEventsText, HORIZON_SLACK_MS } from './dynamo-horizon.ts'
-import { type FilterGaps, watchFilterGaps } from './filter-gaps.ts'
-import { createdOf, fitsFilter, type RowFilter } from './select-row.ts'
-import { readKeepSeconds } from './stale-start.ts'
-import { type Unmatched, watchMatches } from './unmatched.ts'
+import { createdOf, fitsFilter, type RowFilter } from './selection/select-row.ts'
+import { readKeepSeconds } from './selection/stale-start.ts'
+import { expiredEventsText, HORIZON_SLACK_MS } from './warnings/dynamo-horizon.ts'
+import { type FilterGaps, watchFilterGaps } from './warnings/filter-gaps.ts'
+import { type Unmatched, watchMatches } from './warnings/unmatched.ts'
 
 type SearchedHandler = HandlerProgress & Partial<Pick<LedgerRow, 'changed' | 'wrote'>> & { readonly declined?: true }
 

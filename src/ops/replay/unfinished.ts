@@ -6,8 +6,8 @@ import { valuesOf } from '../one-or-many.ts'
 import { PER_SECOND } from '../pace.ts'
 import type { CheckedSystem } from '../system.ts'
 import { type ListedReplay, listReplays } from './dynamo-replay-record.ts'
-import { argumentsOf, readEventList } from './event-list.ts'
-import { checkpointKey, type ReplayOptions } from './replay-options.ts'
+import { argumentsOf, readEventList } from './selection/event-list.ts'
+import { checkpointKey, type ReplayOptions } from './selection/replay-options.ts'
 
 /**
  * The maximum length of the CLI command that is stored for resuming a replay. The command shares one DynamoDB item with

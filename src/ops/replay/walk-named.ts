@@ -5,8 +5,8 @@ import { keyOf, type RowImage } from '../../table/read-row.ts'
 import { isOrderedKey, itemKey, keyText, type RowKey } from '../../table/row.ts'
 import { type DeliveredRow, deliveredRow, type SkipReason } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
-import type { ReplayOptions } from './replay-options.ts'
-import { createStaleCheck } from './stale-start.ts'
+import type { ReplayOptions } from './selection/replay-options.ts'
+import { createStaleCheck } from './selection/stale-start.ts'
 import { CONCURRENT_GROUPS, FRESH_MS, orderingKeyOf, type Walk } from './walk-table.ts'
 
 /** Rows that are read with one request. Even the largest ones fit into its 16 MB. */

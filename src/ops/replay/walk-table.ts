@@ -7,9 +7,9 @@ import { groupKey, isOrderedKey, itemKey, keyText, type RowKey } from '../../tab
 import { scanItems } from '../store/dynamo-outbox-rows.ts'
 import { type DeliveredRow, deliveredRow, type SkipReason } from '../store/row-event.ts'
 import type { CheckedSystem } from '../system.ts'
-import { groupsOf, type ReplayOptions } from './replay-options.ts'
-import { fitsReplay } from './select-row.ts'
-import { createStaleCheck } from './stale-start.ts'
+import { groupsOf, type ReplayOptions } from './selection/replay-options.ts'
+import { fitsReplay } from './selection/select-row.ts'
+import { createStaleCheck } from './selection/stale-start.ts'
 
 /** The checkpoint from which an interrupted replay resumes: the scan's position, and the rows to continue with. */
 export type Position = {

@@ -1,10 +1,10 @@
-import { sourceQualifiedId } from '../../event/event.ts'
-import type { LedgerTable } from '../../ledger/format/items.ts'
-import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
-import { stateOf, wasHandled } from '../../ledger/format/state.ts'
-import { readRows } from '../../ledger/store/dynamo-reads.ts'
-import type { PendingRow } from '../../table/read-row.ts'
-import { eventIn, identityOf } from '../store/row-event.ts'
+import { sourceQualifiedId } from '../../../event/event.ts'
+import type { LedgerTable } from '../../../ledger/format/items.ts'
+import type { LedgerRow } from '../../../ledger/format/ledger-row.ts'
+import { stateOf, wasHandled } from '../../../ledger/format/state.ts'
+import { readRows } from '../../../ledger/store/dynamo-reads.ts'
+import type { PendingRow } from '../../../table/read-row.ts'
+import { eventIn, identityOf } from '../../store/row-event.ts'
 
 /** The ledger row of one event for one handler. */
 export type HandlerRow = {

@@ -1,7 +1,7 @@
-import { destinationHash, queueHash } from '../../table/sent.ts'
-import { pluralize } from '../format.ts'
-import type { DeliveredRow } from '../store/row-event.ts'
-import type { WiredConsumer } from '../wiring/wiring.ts'
+import { destinationHash, queueHash } from '../../../table/sent.ts'
+import { pluralize } from '../../format.ts'
+import type { DeliveredRow } from '../../store/row-event.ts'
+import type { WiredConsumer } from '../../wiring/wiring.ts'
 import type { Relays } from './read-relays.ts'
 
 /**

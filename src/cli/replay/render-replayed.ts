@@ -1,10 +1,10 @@
-import { isIdPrefix, isMisencoded, isOwnId, MISENCODED, spellingsOf } from '../ops/find/pasted-id.ts'
-import { shortPrefixIn } from '../ops/find/short-prefix.ts'
-import { shellQuote } from '../ops/format.ts'
-import type { ReplayOptions } from '../ops/replay/replay.ts'
-import type { ListedEvent, NotSent } from '../ops/replay/replay-summary.ts'
-import { stateNameInCounts } from '../ops/state-names.ts'
-import { type Block, truncatedList, verbatim } from './report.ts'
+import { isIdPrefix, isMisencoded, isOwnId, MISENCODED, spellingsOf } from '../../ops/find/pasted-id.ts'
+import { shortPrefixIn } from '../../ops/find/short-prefix.ts'
+import { shellQuote } from '../../ops/format.ts'
+import type { ReplayOptions } from '../../ops/replay/replay.ts'
+import type { ListedEvent, NotSent } from '../../ops/replay/replay-summary.ts'
+import { stateNameInCounts } from '../../ops/state-names.ts'
+import { type Block, truncatedList, verbatim } from '../report.ts'
 
 /* Prints the events of a replay, one on a line, so that their ids can be copied. */
 

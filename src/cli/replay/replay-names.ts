@@ -1,11 +1,11 @@
-import { HANDLER_NAME_PATTERN } from '../base/options.ts'
-import { isName } from '../event/validate.ts'
-import { checkRef, type EventRef, findRow } from '../ops/find/find-event.ts'
-import { isIdPrefix, isOwnId, spellingsOf, splitIds } from '../ops/find/pasted-id.ts'
-import { isInLedger } from '../ops/find/resolve-ids.ts'
-import type { CheckedSystem } from '../ops/system.ts'
-import { consumerPart } from '../ops/wiring/handler-names.ts'
-import { usageError } from './io.ts'
+import { HANDLER_NAME_PATTERN } from '../../base/options.ts'
+import { isName } from '../../event/validate.ts'
+import { checkRef, type EventRef, findRow } from '../../ops/find/find-event.ts'
+import { isIdPrefix, isOwnId, spellingsOf, splitIds } from '../../ops/find/pasted-id.ts'
+import { isInLedger } from '../../ops/find/resolve-ids.ts'
+import type { CheckedSystem } from '../../ops/system.ts'
+import { consumerPart } from '../../ops/wiring/handler-names.ts'
+import { usageError } from '../io.ts'
 
 /* Tells the arguments of `replay` apart: handlers, event ids, and a source with keys. */
 

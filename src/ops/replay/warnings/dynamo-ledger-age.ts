@@ -1,7 +1,7 @@
 import { DescribeTableCommand } from '@aws-sdk/client-dynamodb'
-import { formatTime, pluralize } from '../format.ts'
-import type { WiredConsumer } from '../wiring/wiring.ts'
-import { knownSince } from './ledger-retention.ts'
+import { formatTime, pluralize } from '../../format.ts'
+import type { WiredConsumer } from '../../wiring/wiring.ts'
+import { knownSince } from '../selection/ledger-retention.ts'
 
 /**
  * Detects missing events that are older than the ledger table. A consumer that is removed and deployed again gets an

@@ -1,12 +1,12 @@
 import { DescribeTableCommand } from '@aws-sdk/client-dynamodb'
-import { KEEP_RELAYED_SECONDS } from '../../table/row.ts'
-import { formatDuration, formatTime } from '../format.ts'
-import type { CheckedSystem } from '../system.ts'
-import { ifAllowed } from '../unchecked.ts'
-import type { WiredConsumer } from '../wiring/wiring.ts'
-import { knownSince } from './ledger-retention.ts'
-import type { ReplayOptions } from './replay-options.ts'
-import { readKeepSeconds } from './stale-start.ts'
+import { KEEP_RELAYED_SECONDS } from '../../../table/row.ts'
+import { formatDuration, formatTime } from '../../format.ts'
+import type { CheckedSystem } from '../../system.ts'
+import { ifAllowed } from '../../unchecked.ts'
+import type { WiredConsumer } from '../../wiring/wiring.ts'
+import { knownSince } from '../selection/ledger-retention.ts'
+import type { ReplayOptions } from '../selection/replay-options.ts'
+import { readKeepSeconds } from '../selection/stale-start.ts'
 
 /**
  * TTL may have deleted outbox rows older than `at` (epoch milliseconds). `hidesEvents` is true if the replay could miss

@@ -1,8 +1,8 @@
-import { regionOf } from '../../aws/region.ts'
-import type { RouteOutline } from '../../table/stored-routes.ts'
-import { readHeartbeats } from '../store/dynamo-outbox-rows.ts'
-import { readStoredRoutes } from '../store/dynamo-routes.ts'
-import type { CheckedSystem } from '../system.ts'
+import { regionOf } from '../../../aws/region.ts'
+import type { RouteOutline } from '../../../table/stored-routes.ts'
+import { readHeartbeats } from '../../store/dynamo-outbox-rows.ts'
+import { readStoredRoutes } from '../../store/dynamo-routes.ts'
+import type { CheckedSystem } from '../../system.ts'
 
 /** The settings of one Region's relay, as its sweeper last stored them. */
 type RelaySettings = {

@@ -1,9 +1,9 @@
-import { numberOf, type RowImage } from '../../table/read-row.ts'
-import { GRACE_MS } from '../../table/row.ts'
-import { readSent } from '../../table/sent.ts'
-import { deliveredRow, identityOf } from '../store/row-event.ts'
-import type { ReplayOptions } from './replay-options.ts'
-import { createdOf, fitsFilter, type RowFilter } from './select-row.ts'
+import { numberOf, type RowImage } from '../../../table/read-row.ts'
+import { GRACE_MS } from '../../../table/row.ts'
+import { readSent } from '../../../table/sent.ts'
+import { deliveredRow, identityOf } from '../../store/row-event.ts'
+import type { ReplayOptions } from '../selection/replay-options.ts'
+import { createdOf, fitsFilter, type RowFilter } from '../selection/select-row.ts'
 import { looksLikeList, type Unmatched, watchMatches } from './unmatched.ts'
 
 /** Events that were sent well after they were written, such as timers. `created` is in epoch milliseconds. */

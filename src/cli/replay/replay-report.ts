@@ -1,11 +1,11 @@
-import { omitUndefined } from '../base/options.ts'
-import { isSmallTable } from '../ops/find/search.ts'
-import { formatTime, pluralize, scanText } from '../ops/format.ts'
-import { isWithEventsAdvice, WRITTEN_AGAIN } from '../ops/replay/follow-ups.ts'
-import type { ReplayOptions, ReplaySummary } from '../ops/replay/replay.ts'
-import type { ScanEstimate } from '../ops/store/scan.ts'
+import { omitUndefined } from '../../base/options.ts'
+import { isSmallTable } from '../../ops/find/search.ts'
+import { formatTime, pluralize, scanText } from '../../ops/format.ts'
+import type { ReplayOptions, ReplaySummary } from '../../ops/replay/replay.ts'
+import { isWithEventsAdvice, WRITTEN_AGAIN } from '../../ops/replay/warnings/follow-ups.ts'
+import type { ScanEstimate } from '../../ops/store/scan.ts'
+import { type Block, finalReport, notChecked, verbatim } from '../report.ts'
 import { describeNotSent, describePlanned, nameOfReason } from './render-replayed.ts'
-import { type Block, finalReport, notChecked, verbatim } from './report.ts'
 
 type Run = {
   readonly request: ReplayOptions

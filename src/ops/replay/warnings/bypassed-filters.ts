@@ -1,9 +1,9 @@
-import { valuesOf } from '../one-or-many.ts'
-import { typesOfHandler } from '../wiring/handler-names.ts'
-import { isQueueOf, matchingRoutes } from '../wiring/unrouted.ts'
-import type { WiredConsumer } from '../wiring/wiring.ts'
+import { valuesOf } from '../../one-or-many.ts'
+import { typesOfHandler } from '../../wiring/handler-names.ts'
+import { isQueueOf, matchingRoutes } from '../../wiring/unrouted.ts'
+import type { WiredConsumer } from '../../wiring/wiring.ts'
+import type { ReplayOptions } from '../selection/replay-options.ts'
 import type { Relays } from './read-relays.ts'
-import type { ReplayOptions } from './replay-options.ts'
 
 /**
  * Warns if the selected events normally reach the consumer through a bus or topic, whose filters a replay bypasses.

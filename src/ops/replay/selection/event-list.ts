@@ -1,6 +1,6 @@
-import { invalidSetting, isText } from '../../base/options.ts'
-import { checkRef, type EventRef } from '../find/find-event.ts'
-import { spellingsOf, splitIds } from '../find/pasted-id.ts'
+import { invalidSetting, isText } from '../../../base/options.ts'
+import { checkRef, type EventRef } from '../../find/find-event.ts'
+import { spellingsOf, splitIds } from '../../find/pasted-id.ts'
 
 /** The most events that one replay takes by name, and that a dry run lists. */
 export const MAX_EVENTS = 1000

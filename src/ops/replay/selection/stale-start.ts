@@ -1,8 +1,8 @@
-import { numberOf, type RowImage, textOf } from '../../table/read-row.ts'
-import { KEEP_RELAYED_SECONDS, rowState } from '../../table/row.ts'
-import { readHeartbeats } from '../store/dynamo-outbox-rows.ts'
-import { isDiscarded } from '../store/row-event.ts'
-import type { CheckedSystem } from '../system.ts'
+import { numberOf, type RowImage, textOf } from '../../../table/read-row.ts'
+import { KEEP_RELAYED_SECONDS, rowState } from '../../../table/row.ts'
+import { readHeartbeats } from '../../store/dynamo-outbox-rows.ts'
+import { isDiscarded } from '../../store/row-event.ts'
+import type { CheckedSystem } from '../../system.ts'
 
 /**
  * Returns a function that tells whether TTL may have deleted newer outbox rows of a group, while this older row still

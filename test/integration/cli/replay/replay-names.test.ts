@@ -1,11 +1,11 @@
 import { DescribeTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { permanentError } from '../../../src/base/errors.ts'
-import { on } from '../../../src/handler/define/handler.ts'
-import { EXIT, runCommand } from '../../support/command-line.ts'
-import { startDynamo, type TestDynamo } from '../../support/dynamo.ts'
-import { startSystemWithCli } from '../../support/system-with-cli.ts'
-import { upTo } from '../../support/up-to.ts'
+import { permanentError } from '../../../../src/base/errors.ts'
+import { on } from '../../../../src/handler/define/handler.ts'
+import { EXIT, runCommand } from '../../../support/command-line.ts'
+import { startDynamo, type TestDynamo } from '../../../support/dynamo.ts'
+import { startSystemWithCli } from '../../../support/system-with-cli.ts'
+import { upTo } from '../../../support/up-to.ts'
 
 let engine: TestDynamo
 beforeAll(async () => {

@@ -1,13 +1,13 @@
-import type { LedgerRow } from '../../ledger/format/ledger-row.ts'
-import { isDeclined, redrivenAt } from '../../ledger/format/state.ts'
-import { formatDuration, formatTime, pluralize, shellQuote } from '../format.ts'
-import type { SkippedChecks } from '../unchecked.ts'
-import { typesIn } from '../wiring/handler-names.ts'
-import type { WiredConsumer } from '../wiring/wiring.ts'
+import type { LedgerRow } from '../../../ledger/format/ledger-row.ts'
+import { isDeclined, redrivenAt } from '../../../ledger/format/state.ts'
+import { formatDuration, formatTime, pluralize, shellQuote } from '../../format.ts'
+import type { SkippedChecks } from '../../unchecked.ts'
+import { typesIn } from '../../wiring/handler-names.ts'
+import type { WiredConsumer } from '../../wiring/wiring.ts'
+import { knownSince } from '../selection/ledger-retention.ts'
+import type { HandlerRow } from '../selection/read-handlers.ts'
 import type { TtlHorizon } from './dynamo-horizon.ts'
 import type { FormerName } from './former-names.ts'
-import { knownSince } from './ledger-retention.ts'
-import type { HandlerRow } from './read-handlers.ts'
 
 /** Warnings about problems that `replay --missing` noticed but cannot repair. */
 export type LossWarnings = { readonly warnings: readonly string[]; readonly mayBeLost: boolean }

@@ -1,8 +1,8 @@
-import type { Event } from '../../event/event.ts'
-import { bodyOf, keyOf, numberOf, type RowImage, textOf } from '../../table/read-row.ts'
-import { GRACE_MS, rowNames } from '../../table/row.ts'
-import { anyOf } from '../one-or-many.ts'
-import { eventIn } from '../store/row-event.ts'
+import type { Event } from '../../../event/event.ts'
+import { bodyOf, keyOf, numberOf, type RowImage, textOf } from '../../../table/read-row.ts'
+import { GRACE_MS, rowNames } from '../../../table/row.ts'
+import { anyOf } from '../../one-or-many.ts'
+import { eventIn } from '../../store/row-event.ts'
 import type { ReplayOptions } from './replay-options.ts'
 
 /**

@@ -1,9 +1,9 @@
-import { handlerNames } from '../../deployment/declaration.ts'
-import { handlersOf, hasHandler, lastManifestWith, typesIn, typesOfHandler } from '../wiring/handler-names.ts'
-import { historyOf } from '../wiring/version-history.ts'
-import type { WiredConsumer } from '../wiring/wiring.ts'
-import { ranUntil } from './ledger-retention.ts'
-import type { ReplayOptions } from './replay-options.ts'
+import { handlerNames } from '../../../deployment/declaration.ts'
+import { handlersOf, hasHandler, lastManifestWith, typesIn, typesOfHandler } from '../../wiring/handler-names.ts'
+import { historyOf } from '../../wiring/version-history.ts'
+import type { WiredConsumer } from '../../wiring/wiring.ts'
+import { ranUntil } from '../selection/ledger-retention.ts'
+import type { ReplayOptions } from '../selection/replay-options.ts'
 
 /**
  * A possible rename of the handler `former` to `name`. `until` is the latest time at which `former` may have run, in

@@ -1,7 +1,7 @@
-import type { RowImage } from '../../table/read-row.ts'
-import { valuesOf } from '../one-or-many.ts'
-import type { ReplayOptions } from './replay-options.ts'
-import { namesIn } from './select-row.ts'
+import type { RowImage } from '../../../table/read-row.ts'
+import { valuesOf } from '../../one-or-many.ts'
+import type { ReplayOptions } from '../selection/replay-options.ts'
+import { namesIn } from '../selection/select-row.ts'
 
 const FIELDS = ['source', 'type', 'group'] as const
 

@@ -1,7 +1,7 @@
-import { MANIFEST_EVERY_MS, type Manifest } from '../../ledger/manifests/dynamo-manifests.ts'
-import { sampleRetention } from '../../ledger/store/dynamo-reads.ts'
-import { retentionSince } from '../wiring/version-history.ts'
-import type { WiredConsumer } from '../wiring/wiring.ts'
+import { MANIFEST_EVERY_MS, type Manifest } from '../../../ledger/manifests/dynamo-manifests.ts'
+import { sampleRetention } from '../../../ledger/store/dynamo-reads.ts'
+import { retentionSince } from '../../wiring/version-history.ts'
+import type { WiredConsumer } from '../../wiring/wiring.ts'
 
 /**
  * Tells whether an event's ledger rows may have expired, given the time of its first delivery in epoch milliseconds.

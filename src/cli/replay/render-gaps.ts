@@ -1,10 +1,10 @@
-import { asFlags, commandLine } from '../ops/command-line.ts'
-import { formatTime, pluralize, shellQuote } from '../ops/format.ts'
-import type { DelayedEvents, FilterGaps } from '../ops/replay/filter-gaps.ts'
-import type { ReplayOptions } from '../ops/replay/replay.ts'
-import type { RowFilter } from '../ops/replay/select-row.ts'
-import type { Block } from './report.ts'
-import { unmatchedHints } from './selections.ts'
+import { asFlags, commandLine } from '../../ops/command-line.ts'
+import { formatTime, pluralize, shellQuote } from '../../ops/format.ts'
+import type { ReplayOptions } from '../../ops/replay/replay.ts'
+import type { RowFilter } from '../../ops/replay/selection/select-row.ts'
+import type { DelayedEvents, FilterGaps } from '../../ops/replay/warnings/filter-gaps.ts'
+import type { Block } from '../report.ts'
+import { unmatchedHints } from '../selections.ts'
 
 /* Says what the filters of `search` and `replay` leave out. */
 

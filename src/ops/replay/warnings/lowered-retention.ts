@@ -1,6 +1,6 @@
-import { KEEP_RELAYED_SECONDS } from '../../table/row.ts'
-import { formatDuration, formatTime } from '../format.ts'
-import type { DeliveredRow } from '../store/row-event.ts'
+import { KEEP_RELAYED_SECONDS } from '../../../table/row.ts'
+import { formatDuration, formatTime } from '../../format.ts'
+import type { DeliveredRow } from '../../store/row-event.ts'
 import type { Relays } from './read-relays.ts'
 
 /** The replayed rows that got one value of `keepRelayed`, and when the first and the last of them were sent. */
