@@ -8,6 +8,23 @@ const LOOKS_FAILED =
   'the result looks like a failure, but the event counts as handled; throw to retry, and return nothing only if it is not a failure'
 const NEVER_RUNS =
   'the result is an Observable or an Effect that nothing runs, but the event counts as handled; return lastValueFrom(observable) or Effect.runPromise(effect)'
+const NO_CALLBACK =
+  'the handler declares a third parameter, but gets no callback, and the event counts as handled when it returns; return a promise that ends with its work'
+
+/**
+ * Returns a check for the direct result of `handle`. It warns once if that function is written for a callback, as in
+ * `(event, ctx, done) => …`.
+ */
+export function createCallbackCheck(handle: {
+  readonly length: number
+}): (result: unknown, logger?: HandlerLogger) => void {
+  let mayWarn = handle.length > 2
+  return (result, logger) => {
+    if (!mayWarn || typeof propertyOf(result, 'then') === 'function') return
+    mayWarn = false
+    logger?.warn(NO_CALLBACK)
+  }
+}
 
 /**
  * Checks a handler's return value. If the handler wrote `return retryLater(…)` or `return permanentError(…)` instead of

@@ -34,6 +34,25 @@ const WAYS: Record<string, (result: () => unknown) => KitOptions> = {
   },
 }
 
+describe('a handler with a third parameter', () => {
+  const withHandler = (handle: unknown): KitOptions => ({ handlers: [on('order.placed', 'h', handle as never)] })
+
+  it('succeeds with one warning if it returns no promise', async () => {
+    const options = withHandler((_event: unknown, _ctx: unknown, _done: unknown) => {})
+    const kit = await consume(options)
+    expect(kit.row(EVENT, 'h')?.status).toBe('done')
+    expect(kit.lines).toMatchObject([{ level: 'warn', message: expect.stringContaining('gets no callback') }])
+    expect((await consume(options)).lines).toEqual([])
+  })
+
+  it.each([
+    ['returns a promise', async (_event: unknown, _ctx: unknown, _more: unknown) => {}],
+    ['gives it a default', (_event: unknown, _ctx: unknown, _more = 1) => {}],
+  ])('causes no warning if it %s', async (_, handle) => {
+    expect((await consume(withHandler(handle))).lines).toEqual([])
+  })
+})
+
 describe.each(Object.entries(WAYS))('%s', (_, optionsOf) => {
   it.each([
     ['`retryLater()`', later],
