@@ -4,6 +4,7 @@ import {
   type BatchStatementResponse,
   type DynamoDBClient,
 } from '@aws-sdk/client-dynamodb'
+import { keyReasonOf } from './unusable-key.ts'
 
 /**
  * The SDK clients that seem to be connected to a DynamoDB emulator, whose PartiQL syntax differs from DynamoDB's. For
@@ -63,7 +64,7 @@ function toLocal(statement: BatchStatementRequest): BatchStatementRequest {
 }
 
 function isInvalid(response: BatchStatementResponse | undefined): boolean {
-  return response?.Error?.Code === 'ValidationError'
+  return response?.Error?.Code === 'ValidationError' && keyReasonOf(response.Error) === undefined
 }
 
 function wasParsed(response: BatchStatementResponse | undefined): boolean {

@@ -1,5 +1,6 @@
 import type { AttributeValue, BatchStatementError, BatchStatementRequest } from '@aws-sdk/client-dynamodb'
 import { errorName, failureReason } from '../base/errors.ts'
+import { keyReasonOf } from './unusable-key.ts'
 
 /** Matches a word: a run of characters other than whitespace and ASCII punctuation. */
 const WORD = /[^\s!-/:-@[-`{-~]+/g
@@ -25,6 +26,8 @@ const HIDDEN = '…'
 export function refusalReason({ Code, Message }: BatchStatementError, statement?: BatchStatementRequest): string {
   const code = errorName({ name: Code })
   if (!Message) return code
+  const keyReason = keyReasonOf({ Code, Message })
+  if (keyReason !== undefined) return keyReason
 
   const { Statement = '', Parameters = [] } = statement ?? {}
   const values = Parameters.flatMap(textsIn).flatMap((text) => text.match(WORD) ?? [])

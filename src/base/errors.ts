@@ -55,8 +55,8 @@ export const RETRYABLE = {
   /** `ctx.commit` came too late: another process has taken over the event. Nothing was written. You need not do anything. */
   CLAIM_LOST: false,
   /**
-   * AWS rejected a call or did not respond, because of an outage, throttling, or a missing permission or table. The
-   * message says what to check.
+   * AWS rejected a call or did not respond, because of an outage, throttling, a missing permission or table, or a
+   * disabled KMS key. The message says what to check.
    */
   UNAVAILABLE: true,
   /** Only in tests: a wait timed out. The message says what did not happen in time. */

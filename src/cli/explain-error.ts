@@ -1,6 +1,8 @@
 import { isClockSkew } from '../aws/clock-skew.ts'
 import { explainUnknownOperation, UNKNOWN_OPERATION } from '../aws/unknown-operation.ts'
+import { isKeyReason, UNUSABLE_KEY } from '../aws/unusable-key.ts'
 import { errorName, isOutboxError, OutboxError } from '../base/errors.ts'
+import { classifyError, TOO_LARGE } from '../outbox/failures/classify-error.ts'
 
 /**
  * Describes an error in one line: what is wrong, and what to do. The message of an AWS error can contain credentials,
@@ -25,6 +27,10 @@ export function explainError(error: unknown): string {
 
   if (NOT_FOUND.has(name))
     return `${name}: a table or queue does not exist. Check --system, the Region and the account (\`aws sts get-caller-identity\`).`
+  const { name: reason } = classifyError(error, 0)
+  if (isKeyReason(reason)) return `${UNUSABLE_KEY} Then repeat the command.`
+  if (reason === TOO_LARGE)
+    return `AWS or a proxy refused a request as too large (${reason}). What was done stays done.`
   if (name === 'ValidationException' && /index/i.test(text))
     return 'The table has no index `pending`, so it is not a complete outbox table. Check --outbox-table and --system, or run `doctor` with them.'
   if (name === UNKNOWN_OPERATION) return `${name}. ${explainUnknownOperation('a request of this command')}`

@@ -1,3 +1,4 @@
+import { dynamoReason } from '../aws/unusable-key.ts'
 import { type Clock, nextImmediate } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
 import { createPool } from '../base/pool.ts'
@@ -106,7 +107,7 @@ export function createMarker(options: MarkerOptions): Marker {
     // DynamoDB can reject individual statements or the whole request. Treat a rejected request as if each of its
     // statements had been rejected.
     const refuseAll = (error: unknown): readonly MarkAnswer[] => {
-      if (!INVALID.test(errorName(error))) throw error
+      if (!INVALID.test(dynamoReason(error))) throw error
       for (const n of marks.keys()) reasons.set(n, errorName(error))
       return marks.map(() => 'failed')
     }

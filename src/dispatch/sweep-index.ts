@@ -1,4 +1,4 @@
-import { errorName } from '../base/errors.ts'
+import { dynamoReason } from '../aws/unusable-key.ts'
 import type { IndexEntry } from '../table/queries.ts'
 import type { PendingRow } from '../table/read-row.ts'
 import { ALL_PENDING_SHARDS, DUE_HORIZON_MS, GRACE_MS, isDueAt, isOrderedKey, keyText, rowNames } from '../table/row.ts'
@@ -70,7 +70,7 @@ async function queryShard(
     const next = last.due <= run.clock.now() ? [{ shard, after: last }] : []
     return { entries: [...entries, ...far], next, unread: 0 }
   } catch (error) {
-    reasons.add(errorName(error))
+    reasons.add(dynamoReason(error))
     return { entries: [], next: [], unread: 1, error }
   }
 }

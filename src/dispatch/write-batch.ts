@@ -1,4 +1,5 @@
 import { THROTTLING_CODES } from '../aws/throttling.ts'
+import { dynamoReason } from '../aws/unusable-key.ts'
 import { jitter } from '../base/backoff.ts'
 import type { Clock } from '../base/clock.ts'
 import { errorName } from '../base/errors.ts'
@@ -40,7 +41,7 @@ export async function writeBatch<Row>(
   const answersTo = (error: unknown): readonly MarkAnswer[] => {
     const isThrottled = THROTTLING_CODES.includes(errorName(error))
     // Report throttling only once, because it can last for hundreds of attempts.
-    if (!(isThrottled && isReported)) report(errorName(error), open.length)
+    if (!(isThrottled && isReported)) report(dynamoReason(error), open.length)
     isReported ||= isThrottled
     return open.map(() => (isThrottled ? 'throttled' : 'busy'))
   }

@@ -3,6 +3,7 @@ import { executeStatements } from '../aws/execute-statements.ts'
 import { marshalItem, plainItem } from '../aws/marshal.ts'
 import { refusalReason } from '../aws/refused-statement.ts'
 import { BUSY_CODES, THROTTLING_CODES } from '../aws/throttling.ts'
+import { keyReasonOf } from '../aws/unusable-key.ts'
 import { asStatement, RETURN_STORED } from '../aws/update.ts'
 import { type Clock, systemClock } from '../base/clock.ts'
 import { watchProperties } from '../base/members.ts'
@@ -195,7 +196,8 @@ function toAnswer(
   if (response === undefined) return { status: 'failed', reason: 'NoAnswer', retryable: true }
   if (response.Error === undefined) return { status: 'applied' }
 
-  const { Code: reason = 'Error', Item: shown } = response.Error
+  const { Code = 'Error', Item: shown } = response.Error
+  const reason = keyReasonOf(response.Error) ?? Code
   const item = shown === undefined ? read : plainItem(shown)
   if (!REFUSED.has(reason)) {
     const detail = response.Error.Message ? refusalReason(response.Error, statement) : undefined

@@ -1,5 +1,5 @@
+import { dynamoReason } from '../aws/unusable-key.ts'
 import { chunksOf } from '../base/chunks.ts'
-import { errorName } from '../base/errors.ts'
 import { createPool } from '../base/pool.ts'
 import { CHUNK_ROWS, type ParsedGroupRow, precedingSequence, sortKeyAfter } from '../dispatch/groups/read-group.ts'
 import { type GroupResult, relayGroup } from '../dispatch/groups/relay-group.ts'
@@ -191,7 +191,7 @@ function planGroup(pk: string, inserts: readonly InsertedRow[], readAt: number):
 }
 
 function afterFailedRead(run: RelayRun, inserts: readonly InsertedRow[], error: unknown): UnsettledRecord[] {
-  run.logger.warn('table could not be read', { records: inserts.length, reason: errorName(error) })
+  run.logger.warn('table could not be read', { records: inserts.length, reason: dynamoReason(error) })
   return inserts.map((insert) => unsettledRecord(insert, 'unread'))
 }
 

@@ -1,6 +1,7 @@
 import { isClockSkew } from '../aws/clock-skew.ts'
+import { dynamoReason } from '../aws/unusable-key.ts'
 import type { Backoff } from '../base/backoff.ts'
-import { errorName, failureReason } from '../base/errors.ts'
+import { failureReason } from '../base/errors.ts'
 import { checkBackoff, checkOptions, checkRange, checkShortName, RANGES, readOptions } from '../base/options.ts'
 import { readVariables, withVariable } from '../deployment/first-use.ts'
 import { logPatterns, patternsInRoutes } from '../deployment/patterns.ts'
@@ -289,8 +290,8 @@ export function createClaimer(given: ClaimerOptions): Claimer {
       } catch (error) {
         // If some events are already claimed, return them instead of throwing. Otherwise nobody would handle them,
         // their leases would expire, and the ledger would take that for a crash.
-        if (found.length === 0 && PERMANENT.test(errorName(error)) && !isClockSkew(error)) throw error
-        table.logger.warn('events could not be read', { reason: errorName(error) })
+        if (found.length === 0 && PERMANENT.test(dynamoReason(error)) && !isClockSkew(error)) throw error
+        table.logger.warn('events could not be read', { reason: dynamoReason(error) })
       }
 
       // Without this wait, a loop of empty claims could queue marks faster than a throttled table takes them.

@@ -1,5 +1,5 @@
+import { dynamoReason } from '../aws/unusable-key.ts'
 import type { Clock } from '../base/clock.ts'
-import { errorName } from '../base/errors.ts'
 import type { DispatchRun } from '../dispatch/run.ts'
 import { ENTRIES_PER_QUERY, queryShards, type ShardCursor } from '../dispatch/sweep-index.ts'
 import type { IndexEntry, IndexRange } from '../table/queries.ts'
@@ -125,7 +125,7 @@ export function createPoller({ source, clock, stalls, schedule }: PollerOptions)
       })
 
       const warn = (error: unknown): boolean => {
-        run.logger.warn('events could not be read', { reason: errorName(error) })
+        run.logger.warn('events could not be read', { reason: dynamoReason(error) })
         return false
       }
       const long = readsAhead ? page.next : []

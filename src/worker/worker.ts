@@ -1,5 +1,5 @@
+import { dynamoReason } from '../aws/unusable-key.ts'
 import { chunksOf } from '../base/chunks.ts'
-import { errorName } from '../base/errors.ts'
 import { checkRange, invalidSetting, omitUndefined, readOptions } from '../base/options.ts'
 import { createPool } from '../base/pool.ts'
 import { readVariables } from '../deployment/first-use.ts'
@@ -144,7 +144,7 @@ export async function runWorker(given: WorkerOptions): Promise<void> {
   const run = await table.begin(() => signal.aborted, signal)
   const pool = createPool(concurrency)
 
-  const warn = (error: unknown): void => logger.warn('events could not be read', { reason: errorName(error) })
+  const warn = (error: unknown): void => logger.warn('events could not be read', { reason: dynamoReason(error) })
 
   /** Visits work in the concurrency pool. Resolves when the visit starts, not when it ends. */
   const start = async (work: WorkUnit, rows?: Promise<Rows>): Promise<void> => {

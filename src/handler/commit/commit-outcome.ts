@@ -1,10 +1,12 @@
 import { explainUnknownOperation, UNKNOWN_OPERATION } from '../../aws/unknown-operation.ts'
-import { type ErrorDetails, errorName, OutboxError, propertyOf } from '../../base/errors.ts'
+import { dynamoReason, isKeyReason, UNUSABLE_KEY } from '../../aws/unusable-key.ts'
+import { type ErrorDetails, OutboxError, propertyOf } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
 import type { Claim } from '../../ledger/claim/decide-claim.ts'
 import { parseDetails } from '../../ledger/format/ledger-row.ts'
 import { committedBy } from '../../ledger/format/state.ts'
 import type { CommitOutcome, CommitResult } from '../../outbox/commit.ts'
+import { gotNoResponse } from '../../outbox/failures/classify-error.ts'
 import type { ClientWrite } from '../../outbox/item-forms.ts'
 
 /* Converts the outcome of a transaction into the result that `ctx.commit` returns, or the error that it throws. */
@@ -68,19 +70,25 @@ export function commitError(outcome: CommitOutcome, items: readonly ClientWrite[
     case 'unavailable': {
       const { reason, cause } = outcome
       const code = outcome.status === 'busy' ? 'TRANSACTION_BUSY' : 'UNAVAILABLE'
-      const advice = reason === UNKNOWN_OPERATION ? ` ${explainUnknownOperation('transactions')}` : ''
-      const message = `DynamoDB refused the commit (${reason}). Nothing was written. The event is retried later.${advice}`
+      const what = cause !== undefined && gotNoResponse(cause) ? 'did not answer a request for' : 'refused'
+      const message = `DynamoDB ${what} the commit (${reason}). Nothing was written. The event is retried later.${adviceOn(reason)}`
       return new OutboxError(code, message, { details: errorDetailsOf(reason, cause, items), cause })
     }
     default: {
       const cause = 'cause' in outcome ? outcome.cause : undefined
-      const message = 'DynamoDB did not answer the commit. If it was not written, the event is retried later.'
+      const reason = dynamoReason(cause)
+      const message = `DynamoDB did not answer the commit. If it was not written, the event is retried later.${adviceOn(reason)}`
       return new OutboxError('OUTCOME_UNKNOWN', message, {
-        details: errorDetailsOf(errorName(cause), cause, items),
+        details: errorDetailsOf(reason, cause, items),
         cause,
       })
     }
   }
+}
+
+function adviceOn(reason: string): string {
+  if (isKeyReason(reason)) return ` ${UNUSABLE_KEY}`
+  return reason === UNKNOWN_OPERATION ? ` ${explainUnknownOperation('transactions')}` : ''
 }
 
 /**

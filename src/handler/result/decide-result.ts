@@ -183,7 +183,7 @@ function decideWait(
   return { status: 'waits', due: clock.now(), reason }
 }
 
-const DENIAL = /^(AccessDenied|ResourceNotFound)/
+const DENIAL = /^(AccessDenied|ResourceNotFound|KMS )/
 const REPEATS_CALLS =
   'the handler has run, and each retry repeats its external calls. Stop that with `pause`. Before you fix the cause, save the output of `list --state retrying`, and check the calls of these events'
 

@@ -4,9 +4,9 @@ import type { LedgerRow } from './ledger-row.ts'
 import { deferralOf, hasWaited } from './state.ts'
 
 /*
- * A commit is *denied* if it fails until someone fixes the deployment, as with a missing permission or table. Its event
- * waits without using up an attempt, but every retry runs the handler again. The stored reason is the only record of
- * that, because lists read the GSI, which projects no other attribute that could say it.
+ * A commit is *denied* if it fails until someone fixes the deployment, as with a missing permission or table, or a
+ * disabled KMS key. Its event waits without using up an attempt, but every retry runs the handler again. The stored
+ * reason is the only record of that, because lists read the GSI, which projects no other attribute that could say it.
  */
 
 /** Leaves room for the suffix, however many tables the reason names. */

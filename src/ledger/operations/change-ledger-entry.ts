@@ -1,7 +1,8 @@
 import type { Update } from '@aws-sdk/client-dynamodb'
 import { chunksOf } from '../../base/chunks.ts'
-import { errorName, OutboxError } from '../../base/errors.ts'
+import { OutboxError } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
+import { classifyError } from '../../outbox/failures/classify-error.ts'
 import { type HistoryEntry, withEntry } from '../../table/history.ts'
 import {
   finishLetter,
@@ -112,8 +113,8 @@ export async function discardTogether(
  * same transaction also clears each row's saved SQS message.
  */
 const ROWS_TOGETHER = 25
-/** Errors that mean that the transaction was too large, or kept conflicting with other writes. */
-const TOO_MUCH: ReadonlySet<string> = new Set(['ValidationException', 'TransactionCanceledException'])
+/** The kinds of failure that mean that the transaction was too large, or kept conflicting with other writes. */
+const TOO_MUCH: ReadonlySet<string> = new Set(['invalid', 'aborted'])
 
 /**
  * The result of trying to discard one ledger row. `isClosed` is true if the row is now discarded. `last` is the row as
@@ -150,7 +151,7 @@ export async function stopLedgerEntries(
     const isWritten =
       first !== undefined &&
       (await transact(first.ledger, [], updates).catch((error: unknown) => {
-        if (TOO_MUCH.has(errorName(error))) return false
+        if (TOO_MUCH.has(classifyError(error, 0).kind)) return false
         throw error
       }))
     return isWritten ? some.map((last) => ({ last, isClosed: true })) : allEnded(some.map(stopOne))

@@ -1,4 +1,4 @@
-import { errorName } from '../../base/errors.ts'
+import { dynamoReason } from '../../aws/unusable-key.ts'
 import { omitUndefined } from '../../base/options.ts'
 import { deniedAction } from '../../outbox/failures/explain-refusal.ts'
 
@@ -8,7 +8,7 @@ import { deniedAction } from '../../outbox/failures/explain-refusal.ts'
  */
 export type LedgerUnavailable = {
   readonly status: 'unavailable'
-  /** Name of the AWS error. */
+  /** The name of the AWS error, or the reason for an unusable KMS key. */
   readonly reason: string
   /** The IAM action that was denied, such as `dynamodb:PartiQLInsert`. */
   readonly action?: string
@@ -17,7 +17,7 @@ export type LedgerUnavailable = {
 }
 
 export function unavailable(error: unknown): LedgerUnavailable {
-  return { status: 'unavailable', reason: errorName(error), ...omitUndefined({ action: deniedAction(error) }) }
+  return { status: 'unavailable', reason: dynamoReason(error), ...omitUndefined({ action: deniedAction(error) }) }
 }
 
 /** `Error` is the name of Node's network errors. After `RowNotRead`, the unread row may be the write's own first try. */

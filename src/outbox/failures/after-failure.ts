@@ -1,4 +1,5 @@
 import { plainItem } from '../../aws/marshal.ts'
+import { isKeyReason } from '../../aws/unusable-key.ts'
 import { OutboxError, propertyOf } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
 import type { Call } from '../call.ts'
@@ -6,7 +7,7 @@ import type { CommitOutcome, CommitResult, Session } from '../commit.ts'
 import type { ExistingRows, WriteAttempt } from '../plan-attempt.ts'
 import { committedResult, duplicateResult } from '../result.ts'
 import type { RowAction } from '../row-action.ts'
-import { classifyError, type SendFailure } from './classify-error.ts'
+import { classifyError, type SendFailure, TOO_LARGE } from './classify-error.ts'
 import { classifyRow, type RowClassification } from './classify-row.ts'
 import { type Decision, decideCancellation } from './decide-cancellation.ts'
 import { explainInvalid, explainNoResponse, explainRefusal, tablesOf } from './explain-refusal.ts'
@@ -39,6 +40,7 @@ export type RetryPlan = {
 }
 
 const FAILED = 'ConditionalCheckFailed'
+const OVERSIZED = 'The request is too large. Look for large values in the expressions of your writes.'
 
 /**
  * Interprets a failed transaction, and returns either its final outcome or how to retry it. Throws
@@ -58,7 +60,7 @@ export async function decideAfterFailure(session: Session, given: FailedSend): P
     case 'invalid':
       throw invalid(failed, reason)
     case 'unavailable':
-      return maybeApplied ? resolveUnknownOutcome(session, failed) : explainUnavailable(session, failed, reason)
+      return afterRefusal(session, failed, reason)
     // DynamoDB has seen this `ClientRequestToken` with different content, so the caller's custom `send` must have
     // changed the request. Only reading the rows can show whether the transaction was committed.
     case 'mismatch':
@@ -82,6 +84,11 @@ export async function giveUp(
   return pace === 'refused'
     ? explainUnavailable(session, failed, reason)
     : { status: 'busy', reason, cause: failed.error }
+}
+
+/** Returns the outcome after a refusal that may end later. An earlier request may still have been committed. */
+function afterRefusal(session: Session, failed: FailedSend, reason: string): Promise<CommitOutcome> {
+  return failed.maybeApplied ? resolveUnknownOutcome(session, failed) : explainUnavailable(session, failed, reason)
 }
 
 async function explainUnavailable(session: Session, failed: FailedSend, reason: string): Promise<CommitOutcome> {
@@ -178,6 +185,7 @@ async function afterCancellation(
       return { status: 'condition-failed', index: decision.index, cause, ...shown }
     }
     case 'invalid':
+      if (isKeyReason(failure.name)) return afterRefusal(session, failed, failure.name)
       throw invalid(failed, decision.code, decision.index)
     case 'change':
       return { pace: 'busy', reason: FAILED, maybeApplied: false, findings: addFindings(attempt.findings, rows) }
@@ -282,7 +290,7 @@ function invalid({ call, attempt, error: cause }: FailedSend, reason: string, in
   const hasReasons = index !== undefined && Array.isArray(reasons)
   const place = hasReasons ? `error.cause.CancellationReasons[${index}].Message` : 'error.cause'
   const said = hasReasons ? propertyOf(reasons[index], 'Message') : propertyOf(cause, 'message')
-  const advice = explainInvalid(said) ?? `For the reason, see ${place}.`
+  const advice = reason === TOO_LARGE ? OVERSIZED : (explainInvalid(said) ?? `For the reason, see ${place}.`)
 
   return new OutboxError(
     'INVALID_TRANSACTION',

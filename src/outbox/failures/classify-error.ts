@@ -1,4 +1,5 @@
 import { THROTTLING_CODES } from '../../aws/throttling.ts'
+import { dynamoReason, isKeyReason } from '../../aws/unusable-key.ts'
 import { errorName, propertyOf } from '../../base/errors.ts'
 import { isObject } from '../../base/members.ts'
 import { omitUndefined } from '../../base/options.ts'
@@ -13,17 +14,21 @@ export type SendFailure = {
    * - `in-progress`: a request with the same `ClientRequestToken` is still running.
    * - `mismatch`: the token was already used with different content.
    * - `busy`: not committed, because of a conflict or throttling.
-   * - `invalid`: the request is malformed.
-   * - `unavailable`: rejected, for example by IAM, but it may succeed later.
+   * - `invalid`: the request is malformed, or too large.
+   * - `unavailable`: rejected, for example by IAM or because of an unusable KMS key, but it may succeed later.
    * - `refused`: could not connect to the endpoint.
    * - `unanswered`: it is unknown whether the transaction was committed.
    */
   readonly kind: 'aborted' | 'in-progress' | 'mismatch' | 'busy' | 'invalid' | 'unavailable' | 'refused' | 'unanswered'
+  /** The name of the error, or a better reason if that name would mislead. */
   readonly name: string
   readonly reasons?: readonly CancellationReason[]
   /** The SDK has sent the request more than once, so an earlier one may have been applied. */
   readonly sentBefore: boolean
 }
+
+/** The reason for a request above 16 MB. The name of that error is unknown, and may be the SDK's `SyntaxError`. */
+export const TOO_LARGE = 'HTTP 413'
 
 const KINDS: ReadonlyMap<string, SendFailure['kind']> = new Map(
   Object.entries({
@@ -47,7 +52,7 @@ const KINDS: ReadonlyMap<string, SendFailure['kind']> = new Map(
  */
 export function classifyError(error: unknown, count: number): SendFailure {
   const known = findKnown(error)
-  const name = errorName(known)
+  const name = statusOf(known) === 413 ? TOO_LARGE : dynamoReason(known)
   const kind = kindOf(known, name)
   const attempts = propertyOf(propertyOf(known, '$metadata'), 'attempts')
   const sentBefore = typeof attempts === 'number' && attempts > 1
@@ -58,13 +63,22 @@ export function classifyError(error: unknown, count: number): SendFailure {
 
 const UNREACHABLE_CODES: ReadonlySet<unknown> = new Set(['ECONNREFUSED', 'ENOTFOUND'])
 
-function kindOf(error: unknown, name: string): SendFailure['kind'] {
-  const named = KINDS.get(name)
+function kindOf(error: unknown, reason: string): SendFailure['kind'] {
+  if (reason === TOO_LARGE) return 'invalid'
+  const named = KINDS.get(errorName(error))
+  if (named === 'invalid' && isKeyReason(reason)) return 'unavailable'
   if (named !== undefined) return named
   if (propertyOf(propertyOf(error, '$retryable'), 'throttling') === true) return 'busy'
   if (UNREACHABLE_CODES.has(propertyOf(error, 'code'))) return 'refused'
   const status = statusOf(error)
   return status !== undefined && status >= 400 && status < 500 ? 'unavailable' : 'unanswered'
+}
+
+/** Whether a request timed out or its connection failed, so that DynamoDB has not refused it. */
+export function gotNoResponse(error: unknown): boolean {
+  const known = findKnown(error)
+  const { kind, name } = classifyError(known, 0)
+  return kind === 'refused' || (kind === 'unanswered' && (statusOf(known) === undefined || name.includes('Timeout')))
 }
 
 function statusOf(error: unknown): number | undefined {

@@ -1,11 +1,12 @@
 import { isClockSkew } from '../../aws/clock-skew.ts'
 import { explainUnknownOperation, UNKNOWN_OPERATION } from '../../aws/unknown-operation.ts'
+import { isKeyReason, UNUSABLE_KEY } from '../../aws/unusable-key.ts'
 import { errorName, propertyOf } from '../../base/errors.ts'
 import { DEV_VARIABLE, localOutboxTable } from '../../deployment/settings.ts'
 import type { Call } from '../call.ts'
 import type { Session } from '../commit.ts'
 import { watchedTables } from '../local-tables.ts'
-import { classifyError } from './classify-error.ts'
+import { classifyError, gotNoResponse } from './classify-error.ts'
 
 type RefusalContext = {
   readonly session: Pick<Session, 'region' | 'probe'>
@@ -52,8 +53,13 @@ export async function explainRefusal(
   const address = addressOf(error)
   if (address !== undefined) return noConnection(address)
 
+  const { name: reason } = classifyError(error, 0)
+  if (gotNoResponse(error))
+    return `DynamoDB did not answer a call to ${table} (${name}). Check the network, then try again.`
+  if (isKeyReason(reason)) return `DynamoDB refused a call to ${table} (${reason}). ${UNUSABLE_KEY}`
+
   const refused = `DynamoDB refused a call to ${table} (${name}).`
-  if (classifyError(error, 0).name === UNKNOWN_OPERATION) return `${refused} ${explainUnknownOperation('transactions')}`
+  if (reason === UNKNOWN_OPERATION) return `${refused} ${explainUnknownOperation('transactions')}`
   return `${refused} For the reason, see error.cause.`
 }
 
@@ -148,8 +154,10 @@ const CREDENTIALS: ReadonlySet<string> = new Set([
 
 /**
  * Returns the message for a request that got no response. If the connection failed, the message includes the address.
+ * `error` can also be that of a later retry.
  */
 export function explainNoResponse(error: unknown): string {
+  if (isKeyReason(classifyError(error, 0).name)) return `DynamoDB refused a retry. ${UNUSABLE_KEY}`
   const address = addressOf(error)
   return address === undefined ? 'DynamoDB did not answer.' : noConnection(address)
 }

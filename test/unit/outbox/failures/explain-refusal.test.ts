@@ -39,6 +39,14 @@ it.each([
   expect(await explainRefusal(error, { session, tables: ['outbox'] })).toContain(text)
 })
 
+it.each([networkError(), networkError('Error'), awsError('RequestTimeoutException')])(
+  'a request without an answer is not called refused: %s',
+  async (error) => {
+    const text = await explainRefusal(error, { session, tables: ['outbox'] })
+    expect(text).toContain(`DynamoDB did not answer a call to the table outbox (${error.name}).`)
+  },
+)
+
 it('the error message for ECONNREFUSED includes the DynamoDB endpoint', async () => {
   expect(explainNoResponse(refused({ address: '127.0.0.1', port: 8000 }))).toBe(noConnection('127.0.0.1:8000'))
   expect(explainNoResponse(refused({ hostname: 'dynamo.invalid' }))).toBe(noConnection('dynamo.invalid'))
