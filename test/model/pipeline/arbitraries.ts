@@ -17,6 +17,7 @@ export type Workload = {
    * of DynamoDB, a queue or the external service.
    */
   readonly phaseOutages?: fc.Arbitrary<readonly Outage[]>
+  readonly faultsMs?: Phase['faultsMs']
   readonly skews?: fc.Arbitrary<Plan['skews']>
   readonly stream?: fc.Arbitrary<StreamPlan>
   /** Generates the plan's `refusesFor`: for how many seconds `q2.fifo` rejects events with the trait `refused`. */
@@ -155,6 +156,25 @@ export function outageOf(...targets: readonly string[]): fc.Arbitrary<Outage> {
   })
 }
 
+/** Generates a lasting outage of a part of DynamoDB: one table, or one kind of request. */
+export const partialOutage: fc.Arbitrary<Outage> = fc
+  .tuple(
+    fc.constantFrom<Pick<Outage, 'op' | 'mentions'>>(
+      { mentions: '"TableName":"data"' },
+      { op: 'TransactWriteItems' },
+      { op: 'BatchGetItem' },
+      { op: 'BatchGetItem', mentions: '! forgotten' },
+    ),
+    fc.constantFrom<Pick<Outage, 'kind' | 'takesMs'>>(
+      { kind: 'dropped' },
+      { kind: 'lost' },
+      { kind: 'slow', takesMs: 1900 },
+      { kind: 'throttled', takesMs: 5000 },
+    ),
+    fc.nat({ max: 90 }),
+  )
+  .map(([part, fault, from]) => ({ target: 'dynamo', from, seconds: 600, ...part, ...fault }))
+
 const outages = fc.array(outageOf('dynamo', 'q1.fifo', 'q2.fifo', 'q1-dead.fifo', 'outside'), { maxLength: 2 })
 
 const lossy: fc.Arbitrary<StreamPlan> = fc.record({
@@ -196,6 +216,7 @@ export function planOf(workload: Workload): fc.Arbitrary<Plan> {
     outages: faults === undefined ? phaseOutages : fc.oneof(fc.constant([]), phaseOutages),
     rest: rests,
     keepsDead: fc.boolean(),
+    faultsMs: fc.constant(workload.faultsMs),
   })
   return fc.record({
     seed: fc.nat(),

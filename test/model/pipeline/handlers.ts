@@ -69,7 +69,7 @@ function perform(call: Call): Promise<unknown> | unknown {
     case 'ok':
       return effect(call)
     case 'slow':
-      return process.clock.sleep(12_000).then(() => effect(call))
+      return world.ownTime(process, process.clock.sleep(12_000)).then(() => effect(call))
     case 'throw':
       spend(call)
       throw new Error('broken')
@@ -79,7 +79,7 @@ function perform(call: Call): Promise<unknown> | unknown {
     case 'busy':
       throw new OutboxError('TRANSACTION_BUSY', 'later')
     case 'hang':
-      return new Promise(() => {})
+      return world.ownTime(process, new Promise(() => {}))
     case 'die':
       world.scheduler.in(0, () => process.kill(`in mid-handler, ${name} for ${world.transcript.nameOf(event.id)}`))
       return new Promise(() => {})
@@ -145,12 +145,11 @@ function effect(call: Call): Promise<unknown> {
     }
     const about = (): string => `for ${name}, ${world.transcript.nameOf(event.id)}`
     // The consumer cannot recognize an outage of an external service, so this failure may use up an attempt.
-    return world.wire
-      .call(process, { service: 'sqs', target: 'outside', op: 'Effect', about, apply })
-      .catch((error) => {
-        spend(call)
-        throw error
-      })
+    const calling = world.wire.call(process, { service: 'sqs', target: 'outside', op: 'Effect', about, apply })
+    return world.ownTime(process, calling).catch((error) => {
+      spend(call)
+      throw error
+    })
   }
   const follows = (event.data as { follow?: boolean }).follow === true && name === 'a/commit'
   const followUp = { source: 'shop', key: `after-${event.id}`, type: 'follow', data: {} }

@@ -54,6 +54,9 @@ describe('in a pipeline simulation with random faults,', { timeout: 600_000 }, (
     () => holds(planOf(WORKLOADS.crashes), 150, play),
   )
 
+  it('a lasting outage of one table or one kind of request uses up no attempt', () =>
+    holds(planOf(WORKLOADS.slowOutage), 40, play))
+
   it("a consumer does not change a message's visibility timeout after SQS has redelivered the message elsewhere", () =>
     holds(planOf(WORKLOADS.hidden), 70, play))
 

@@ -41,6 +41,8 @@ export type StreamPlan = {
 export type Phase = {
   readonly steps: readonly Step[]
   readonly outages: readonly Outage[]
+  /** How long faults and outages continue after the last step. Default: four minutes. */
+  readonly faultsMs?: number | undefined
   /** The idle time after the phase's work is done, in seconds. Outbox rows whose TTL has passed are then deleted. */
   readonly rest: number
   /** If true, the operator does not redrive dead outbox rows during recovery. The last phase ignores this. */

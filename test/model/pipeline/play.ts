@@ -11,7 +11,7 @@ import { startSweepers } from './sweepers.ts'
 import { createWorld, type World } from './world.ts'
 import { write } from './writers.ts'
 
-/** How long fault injection continues after the last step of a phase. */
+/** How long fault injection continues after the last step of a phase, by default. */
 const FAULTS_MS = 240_000
 /** How long recovery may take after faults stop. A message can be invisible for 15 minutes several times in a row. */
 const DRAIN_MS = 4 * 3_600_000
@@ -49,7 +49,7 @@ async function playPhase(world: World, { stream, phase, number, isLast }: PhaseP
   for (const [n, step] of phase.steps.entries())
     scheduler.at(begun + step.at * 1000, () => void perform(world, { step, stream, number: `${number}.${n}` }))
   const last = phase.steps.reduce((latest, { at }) => Math.max(latest, at), 0)
-  await scheduler.run(isBroken, begun + last * 1000 + FAULTS_MS)
+  await scheduler.run(isBroken, begun + last * 1000 + (phase.faultsMs ?? FAULTS_MS))
   if (isBroken()) return
   world.stopFaults()
   const keepsDead = phase.keepsDead && !isLast

@@ -1,5 +1,5 @@
 import fc from 'fast-check'
-import { faultsAt, faultsOf, outageOf, STEPS, type Workload } from './arbitraries.ts'
+import { faultsAt, faultsOf, outageOf, partialOutage, STEPS, type Workload } from './arbitraries.ts'
 import type { Act, StreamPlan } from './plan.ts'
 
 const CRASHES: readonly Act[] = ['ok', 'throw', 'permanent', 'busy', 'hang', 'die', 'slow']
@@ -143,6 +143,14 @@ export const WORKLOADS = {
     faults: faultsOf('consumer'),
     acts: CRASHES,
     maxPhases: 1,
+  },
+  slowOutage: {
+    steps: fc.oneof(STEPS.auto, STEPS.keyed),
+    acts: ['ok', 'ok', 'throw', 'die', 'slow', 'commit-swallow', 'commit-unawaited'],
+    maxPhases: 1,
+    phaseOutages: fc.array(partialOutage, { minLength: 1, maxLength: 2 }),
+    faultsMs: 600_000,
+    skews: fc.constant({}),
   },
   hidden: {
     steps: fc.oneof(STEPS.keyed, STEPS.burst, STEPS.auto),

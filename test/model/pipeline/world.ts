@@ -6,6 +6,7 @@ import type { Role } from '../simulator/faults.ts'
 import { HINT_QUEUES } from '../simulator/hints.ts'
 import type { Process } from '../simulator/process.ts'
 import { openSimulator, type Simulator } from '../simulator/simulator.ts'
+import { type Timeouts, watchTimeouts } from '../simulator/timeouts.ts'
 import { watchLedger } from './ledger-rules.ts'
 import { count, createObservations, type Observations, roundKey } from './observations.ts'
 import { CONSUMERS, type Plan } from './plan.ts'
@@ -44,6 +45,7 @@ export type World = Simulator & {
    * lease expires, the ledger counts it as a crash of the handler.
    */
   readonly noteCrashes: (process: Process) => void
+  readonly ownTime: Timeouts['ownTime']
 }
 
 export function createWorld(plan: Plan): World {
@@ -134,7 +136,10 @@ export function createWorld(plan: Plan): World {
       if (entry?.status === 'alone' && process.owns(entry.token)) count(observations.spent, roundKey(entry))
     }
   }
-  simulator.onStop(noteCrashes)
+  const timeouts = watchTimeouts(simulator)
+  simulator.onStop((process, why) => {
+    if (timeouts.mayCount(process, why)) noteCrashes(process)
+  })
   return {
     ...simulator,
     plan,
@@ -147,6 +152,7 @@ export function createWorld(plan: Plan): World {
     runs: new Map(),
     lost,
     noteCrashes,
+    ownTime: timeouts.ownTime,
     ended: requests.ended,
   }
 }

@@ -6,6 +6,7 @@ import { rowOf } from '../simulator/edges.ts'
 import { placesOf } from '../simulator/places.ts'
 import type { Process } from '../simulator/process.ts'
 import type { Site } from '../simulator/site.ts'
+import { watchTimeouts } from '../simulator/timeouts.ts'
 
 /** A handler can still start if an operator has closed its row this recently: docs/internals/early-claims.md. */
 const NOTICE_MS = 400
@@ -41,8 +42,13 @@ export function watchJobs(site: Site, { events, handlers, pages, options }: Jobs
   const [started, failed] = [new Set<string>(), new Set<string>()]
   const interrupted = new Set<Process>()
   const starts: number[] = []
-  site.onStop((process) => interrupted.add(process))
-  const wasInterrupted = ({ token }: LedgerRow): boolean => [...interrupted].some(({ owns }) => owns(token))
+  const crashed = new Set<Process>()
+  const timeouts = watchTimeouts(site)
+  site.onStop((process, why) => {
+    interrupted.add(process)
+    if (timeouts.mayCount(process, why)) crashed.add(process)
+  })
+  const mayHaveCrashed = ({ token }: LedgerRow): boolean => [...crashed].some(({ owns }) => owns(token))
 
   const checkOrder = (job: string): void => {
     const { event, handler } = byName(job)
@@ -105,7 +111,7 @@ export function watchJobs(site: Site, { events, handlers, pages, options }: Jobs
     // Guarantees, "Crashes": a crash counts only in isolation. A handler that was frozen can also time out.
     const maySpend =
       failed.has(from.token) ||
-      (wasInterrupted(from) && (from.status === 'alone' || (started.has(from.token) && by.owns(from.token))))
+      (mayHaveCrashed(from) && (from.status === 'alone' || (started.has(from.token) && by.owns(from.token))))
     const spends = to.attempts > from.attempts || (isGivenUp(to) && !isGivenUp(from))
     if (spends && !maySpend && !told.abandoned.has(job.event.name))
       wrong('deadUnrun: an attempt is spent without a failed run')
@@ -139,7 +145,7 @@ export function watchJobs(site: Site, { events, handlers, pages, options }: Jobs
     site
       .rows()
       .filter(isClaimed)
-      .map((row) => [started.has(row.token), failed.has(row.token), wasInterrupted(row)]),
+      .map((row) => [started.has(row.token), failed.has(row.token), mayHaveCrashed(row)]),
     rateLimit && starts,
   ]
   return { ...told, starts: checkStart, checkEnd, memory }

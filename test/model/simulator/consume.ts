@@ -9,6 +9,8 @@ import { sqsRecord } from './sqs-record.ts'
 
 const FUNCTION_MS = 30_000
 const POLL_MS = 700
+/** The reason with which a process is killed at the end of its function's timeout. */
+export const LAMBDA_TIMEOUT = 'the Lambda function timed out'
 
 export type Mapping = {
   readonly queue: LocalQueue
@@ -80,9 +82,7 @@ export function consume(simulator: Simulator, mapping: Mapping): void {
     }
     // The timeout kills the process, unless it is frozen. A frozen process only stops counting as an invocation, so
     // that it can resume later and race with its successor.
-    const cancel = scheduler.in(functionMs, () =>
-      process.isFrozen() ? finish() : process.kill('the Lambda function timed out'),
-    )
+    const cancel = scheduler.in(functionMs, () => (process.isFrozen() ? finish() : process.kill(LAMBDA_TIMEOUT)))
     process.onEnd(finish)
     const Records = messages.map((message) => sqsRecord(message, queue.arn))
     onReceive?.(process, Records)

@@ -44,14 +44,23 @@ export type Fault = {
   readonly seconds: number
 }
 
-/** A period in which all requests to one target fail. It begins `from` seconds into its phase. */
+/** A period in which the requests to one target fail, or are slow. It begins `from` seconds into its phase. */
 export type Outage = {
   /** `dynamo`, the name of a queue, or `outside` for the external service that handlers call. */
   readonly target: string
   readonly from: number
   readonly seconds: number
-  readonly kind: 'dropped' | 'throttled' | 'denied'
+  readonly kind: Extract<FaultKind, 'dropped' | 'lost' | 'throttled' | 'denied' | 'slow'>
+  /** Limits the outage to one AWS operation. */
+  readonly op?: string
+  /** Limits the outage to requests whose JSON contains this text, such as a table's name or an item's key. */
+  readonly mentions?: string
+  /** How long each request takes, in milliseconds. By default, only a request without an answer is slow. */
+  readonly takesMs?: number
 }
+
+/** How long the package's own client waits in vain for an answer: two HTTP requests, each until its timeout. */
+export const NO_ANSWER_MS = 4500
 
 /** Creates an error in the format of the AWS SDK. */
 export function awsError(name: string, members: object = {}, attempts = 1): Error {

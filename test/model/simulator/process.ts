@@ -32,8 +32,8 @@ export type ProcessOptions = {
   readonly skew: number
   readonly random: () => number
   readonly tell: (who: string, text: string) => void
-  /** Called just before the process crashes or freezes. */
-  readonly stops: (process: Process) => void
+  /** Called just before the process crashes or freezes. `why` is the argument of `kill`. */
+  readonly stops: (process: Process, why?: string) => void
 }
 
 export function createProcess({ scheduler, role, name, skew, random, tell, stops }: ProcessOptions): Process {
@@ -88,7 +88,7 @@ export function createProcess({ scheduler, role, name, skew, random, tell, stops
     resume,
     kill: (why) => {
       if (!alive) return
-      stops(process)
+      stops(process, why)
       alive = false
       tell(name, `† killed: ${why}`)
       for (const listener of listeners) listener()

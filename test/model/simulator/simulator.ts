@@ -50,8 +50,8 @@ export type Simulator = {
   readonly spawn: (role: Role) => Process
   /** The processes that have not crashed. `consume` and the exhaustive search also remove those that have returned. */
   readonly running: Set<Process>
-  /** Calls `listener` just before any process crashes or freezes. */
-  readonly onStop: (listener: (process: Process) => void) => void
+  /** Calls `listener` just before any process crashes or freezes. `why` is the argument of `kill`. */
+  readonly onStop: (listener: (process: Process, why?: string) => void) => void
   /** Returns a random number in [0, 1) that is determined by the seed and these labels. */
   readonly randomAt: (...parts: readonly (string | number)[]) => number
   readonly violations: readonly string[]
@@ -69,7 +69,7 @@ export function openSimulator(options: SimulatorOptions): Simulator {
   const scheduler = createScheduler(START)
   const transcript = createTranscript(scheduler.now)
   const violations: string[] = []
-  const stops: ((process: Process) => void)[] = []
+  const stops: ((process: Process, why?: string) => void)[] = []
   let { outages } = options
   let begun: number | undefined = START
   let processes = 0
@@ -108,8 +108,8 @@ export function openSimulator(options: SimulatorOptions): Simulator {
       skew: skewOf(role, name),
       random: () => randomAt('random', name, ++draws),
       tell: transcript.tell,
-      stops: (process) => {
-        for (const stop of stops) stop(process)
+      stops: (process, why) => {
+        for (const stop of stops) stop(process, why)
       },
     })
     running.add(spawned)

@@ -1,5 +1,5 @@
 import { chance } from './chance.ts'
-import { type Fault, faultOf, noAnswer, type Outage, type Role, refusal } from './faults.ts'
+import { type Fault, faultOf, NO_ANSWER_MS, noAnswer, type Outage, type Role, refusal } from './faults.ts'
 import type { Process } from './process.ts'
 import type { Scheduler } from './scheduler.ts'
 import type { Transcript } from './transcript.ts'
@@ -33,6 +33,8 @@ export type Wire = {
   readonly tried: (process: Process) => Tries
   /** Returns the faults and outages that have hit a process, each as `<kind> <operation>`. */
   readonly met: (process: Process) => readonly string[]
+  /** Records that a fault has hit a request of the process. */
+  readonly meet: (process: Process, kind: string, op: string) => void
   /** Whether the process's latest DynamoDB request timed out, was throttled or was denied. */
   readonly isOutOfReach: (process: Process) => boolean
   readonly call: <Answer>(from: Process, request: Request<Answer>) => Promise<Answer>
@@ -76,6 +78,8 @@ export function createWire({ scheduler, seed, faults, outages, phaseStart, trans
   }
   const tries = new Map<Process, Tries>()
   const met = new Map<Process, string[]>()
+  const meet: Wire['meet'] = (process, kind, op) =>
+    void met.set(process, [...(met.get(process) ?? []), `${kind} ${op}`])
   const cutOff = new Map<Process, number>()
   const outOfReach = new Set<Process>()
   const noteReach = (from: Process, outcome: Outcome<unknown>): void => {
@@ -94,26 +98,27 @@ export function createWire({ scheduler, seed, faults, outages, phaseStart, trans
       answered: answered || isAnswer || isRefusal,
     })
   }
-  const outageOf = (target: string, begun: number): Outage | undefined => {
+  const outageOf = (request: Request<unknown>, begun: number): Outage | undefined => {
     const second = (scheduler.now() - begun) / 1000
-    return outages().find((one) => one.target === target && one.from <= second && second < one.from + one.seconds)
+    return outages().find((one) => one.from <= second && second < one.from + one.seconds && hits(one, request))
   }
 
   let call: Wire['call'] = (from, request) =>
     new Promise((resolve, reject) => {
-      const { op, service, target } = request
+      const { op, service } = request
       const { role } = from
+      const sentAt = scheduler.now()
       const nth = count(role, op)
       const nthOfAny = count(role, 'any')
       const begun = phaseStart()
       const fault = begun === undefined ? undefined : faultOf(faults, { role, op, nth, nthOfAny })
-      if (fault !== undefined) met.set(from, [...(met.get(from) ?? []), `${fault.kind} ${op}`])
+      if (fault !== undefined) meet(from, fault.kind, op)
       const randomAt = (part: string): number => chance(seed, role, op, nth, part)
       const delay = (part: string): number => 1 + Math.floor(randomAt(part) ** 2 * LATENCY_MS)
       const slow = (kind: Fault['kind']): number => (fault?.kind === kind ? fault.seconds * 1000 : 0)
 
-      const deliver = (outcome: Outcome<never> | Outcome<unknown>): void => {
-        const wait = delay('back') + slow('slow-answer')
+      const deliver = (outcome: Outcome<never> | Outcome<unknown>, takesMs = 0): void => {
+        const wait = Math.max(delay('back') + slow('slow-answer'), sentAt + takesMs - scheduler.now())
         scheduler.in(wait, () =>
           from.resume(() => {
             tell(outcome)
@@ -139,25 +144,35 @@ export function createWire({ scheduler, seed, faults, outages, phaseStart, trans
           return { error }
         }
       }
+      const timeOut = (ms = NO_ANSWER_MS): void => deliver({ error: noAnswer() }, ms)
+      const suffer = async ({ kind, takesMs }: Outage): Promise<void> => {
+        meet(from, 'outage', op)
+        if (kind === 'throttled' || kind === 'denied') return deliver({ error: refusal(kind, service) }, takesMs)
+        if (kind === 'slow')
+          return void scheduler.in((takesMs ?? 0) / 2, async () => deliver(await carryOut(), takesMs))
+        if (kind === 'lost') await carryOut()
+        timeOut(takesMs)
+      }
       const arrive = async (): Promise<void> => {
-        if ((cutOff.get(from) ?? 0) > scheduler.now()) return deliver({ error: noAnswer() })
-        const outage = begun === undefined || phaseStart() === undefined ? undefined : outageOf(target, begun)
-        if (outage !== undefined) met.set(from, [...(met.get(from) ?? []), `outage ${op}`])
-        if (outage !== undefined)
-          return deliver({ error: outage.kind === 'dropped' ? noAnswer() : refusal(outage.kind, service) })
+        if ((cutOff.get(from) ?? 0) > scheduler.now()) {
+          meet(from, 'cut-off', op)
+          return timeOut()
+        }
+        const outage = begun === undefined || phaseStart() === undefined ? undefined : outageOf(request, begun)
+        if (outage !== undefined) return suffer(outage)
         switch (fault?.kind) {
           case 'dropped':
-            return deliver({ error: noAnswer() })
+            return timeOut()
           case 'throttled':
           case 'denied':
             return deliver({ error: refusal(fault.kind, service) })
           case 'lost':
             await carryOut()
-            return deliver({ error: noAnswer() })
+            return timeOut()
           case 'cut-off':
             await carryOut()
             cutOff.set(from, scheduler.now() + fault.seconds * 1000)
-            return deliver({ error: noAnswer() })
+            return timeOut()
           case 'retried': {
             await carryOut()
             if (randomAt('second') < 0.3) return deliver({ error: refusal('throttled', service, 2) })
@@ -187,6 +202,12 @@ export function createWire({ scheduler, seed, faults, outages, phaseStart, trans
     },
     tried: (process) => tries.get(process) ?? NO_TRIES,
     met: (process) => met.get(process) ?? [],
+    meet,
     isOutOfReach: (process) => outOfReach.has(process),
   }
+}
+
+function hits({ target, op, mentions }: Outage, request: Request<unknown>): boolean {
+  if (target !== request.target || (op ?? request.op) !== request.op) return false
+  return mentions === undefined || JSON.stringify(request.input ?? {}).includes(mentions)
 }

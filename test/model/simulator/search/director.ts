@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { awsError, noAnswer } from '../faults.ts'
+import { NO_ANSWER_MS, noAnswer } from '../faults.ts'
 import type { Process } from '../process.ts'
 import type { Outcome } from '../wire.ts'
 import {
@@ -199,9 +199,11 @@ export function direct(setting: Setting, { course, onState }: DirectorOptions): 
     return choice !== undefined
   }
 
+  const timeOut = (): Promise<Outcome<unknown>> => wait(NO_ANSWER_MS).then(() => ({ error: noAnswer() }))
+
   const arrive = async (call: Call, tries = 1): Promise<Outcome<unknown>> => {
     const { from, request } = call
-    if (keepsFailing(call)) return { error: awsError('ServiceUnavailable') }
+    if (keepsFailing(call)) return timeOut()
     do {
       while ((goesFirst() ?? from) !== from) await wait(1)
       if (isBookkeeping(request)) return carryOut(call)
@@ -210,17 +212,18 @@ export function direct(setting: Setting, { course, onState }: DirectorOptions): 
     const fault = course()?.decide('fault', () => (failing === undefined ? faultsOf(from, request) : []))
     if (fault === undefined) return carryOut(call)
     faulted.add(from)
+    simulator.wire.meet(from, fault, request.op)
     switch (fault) {
       case 'lost-request':
         lose(call, fault)
-        return { error: noAnswer() }
+        return timeOut()
       case 'all-tries':
         lose(call, fault)
         failing = call
-        return { error: awsError('ServiceUnavailable') }
+        return timeOut()
       case 'lost-response':
         await carryOut(call, fault)
-        return { error: noAnswer() }
+        return timeOut()
       case 'sdk-retry': {
         lose(call, fault)
         const outcome = await arrive(call, tries + 1)

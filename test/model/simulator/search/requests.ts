@@ -79,7 +79,8 @@ export function faultsOf(from: Process, request: AnyRequest): string[] {
   const parts = (Statements ?? Entries)?.map((_, n) => `failed-entry-${n}`)
   const rejections = parts ?? (service === 'dynamo' ? ['conflict'] : [])
   // Transactions and sends are retried more often than a schedule has faults. Only `all-tries` exhausts the retries.
-  const lasting = from.role === 'writer' || (op === 'SendMessageBatch' && from.role !== 'operator') ? ['all-tries'] : []
+  const isRetried = from.role !== 'operator' && (op === 'SendMessageBatch' || op === 'TransactWriteItems')
+  const lasting = from.role === 'writer' || isRetried ? ['all-tries'] : []
   return [
     'lost-request',
     'lost-response',
