@@ -44,10 +44,10 @@ export async function runBatch(
   messages: readonly Message[],
   invocation: Invocation,
 ): Promise<readonly Message[]> {
-  const { queue, clock, ledger, registry, logger } = dependencies
+  const { clock, ledger, registry, logger } = dependencies
   const jobs = messages.flatMap((message) => planJobs(message, registry))
   const [lost] = await Promise.all([
-    hideUntilLeaseEnds(queue, messages, invocation.lease, clock.now()),
+    hideUntilLeaseEnds(dependencies, messages, invocation),
     ledger.pauses.refresh([...new Set(jobs.map(({ name }) => name))]),
   ])
   if (lost.size > 0) logger.warn(REFUSED_HANDLE, { messages: lost.size })

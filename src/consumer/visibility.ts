@@ -1,8 +1,11 @@
-import { jitter } from '../base/backoff.ts'
+import { jitter, yieldSeconds } from '../base/backoff.ts'
 import { chunksOf } from '../base/chunks.ts'
 import { forEachConcurrently } from '../base/pool.ts'
+import type { Invocation } from '../handler/task/invocation.ts'
+import { waitUntil } from '../handler/timeout/request-limit.ts'
 import type { Message } from './message.ts'
 import type { ConsumerQueue, VisibilityOutcome } from './queue.ts'
+import { dueBeforeExpiry } from './retention.ts'
 import type { ConsumerDependencies } from './run-job.ts'
 
 /** A message that stays in the queue. */
@@ -31,21 +34,38 @@ const MAX_VISIBILITY_SECONDS = 12 * 3600 - 6000
  */
 const AFTER_LEASE_MS = 2000
 
+const NOT_HIDDEN =
+  'SQS did not change the visibility timeout of a new batch; check that the function can reach SQS, and is allowed sqs:ChangeMessageVisibility'
+
 /**
  * Sets the visibility timeout of a new batch to end shortly after this invocation's leases in the ledger expire. After
  * a crash, SQS then redelivers the messages as soon as another process can take them over. The queue's own, much longer
  * visibility timeout applies only if the function fails before this call.
  *
+ * A message with many receives also gets its backoff now. If an outage makes each invocation time out, no later call
+ * sets a delay, and the message would reach `maxReceiveCount` within hours.
+ *
  * Returns the messages that this process must not handle, because SQS rejected their receipt handle or they have no id.
  */
 export async function hideUntilLeaseEnds(
-  queue: ConsumerQueue,
+  dependencies: ConsumerDependencies,
   messages: readonly Message[],
-  leaseEnd: number,
-  now: number,
+  { lease, deadline }: Invocation,
 ): Promise<ReadonlySet<Message>> {
-  const hidden = messages.map((message) => ({ message, due: leaseEnd + AFTER_LEASE_MS }))
-  const outcomes = await setVisibility(queue, hidden, now)
+  const { queue, clock, logger, memory } = dependencies
+  const afterLease = lease + AFTER_LEASE_MS
+  const hidden = messages.map((message) => {
+    const afterBackoff = dueBeforeExpiry(dependencies, message, afterLease + yieldSeconds(message.receiveCount) * 1000)
+    return { message, due: Math.max(afterLease, afterBackoff) }
+  })
+
+  const allFailed = (): readonly VisibilityOutcome[] => messages.map(() => 'failed')
+  const outcomes = await waitUntil(clock, deadline, setVisibility(queue, hidden, clock.now()), allFailed)
+  if (outcomes.includes('failed') && !memory.loggedWarnings.has(NOT_HIDDEN)) {
+    memory.loggedWarnings.add(NOT_HIDDEN)
+    logger.warn(NOT_HIDDEN, {})
+  }
+
   return new Set(messages.filter(({ messageId }, n) => messageId === '' || outcomes[n] === 'lost'))
 }
 

@@ -4,8 +4,9 @@ import { callHandler } from './call-handler.ts'
 import { type Slot, waitForSlot } from './rate-limit.ts'
 import { decideResult, failedResult } from './result/decide-result.ts'
 import { endAttempt } from './result/end-attempt.ts'
-import { releaseUnusedClaim } from './result/ledger-writes.ts'
+import { releaseAtDeadline, releaseUnusedClaim } from './result/ledger-writes.ts'
 import type { Attempt, AttemptDependencies, Task, TaskOutcome } from './task/task.ts'
+import { isTooLateToStart } from './timeout/request-limit.ts'
 import { evaluateWhen } from './when.ts'
 
 /**
@@ -26,6 +27,7 @@ export async function runAttempt(dependencies: AttemptDependencies, task: Task):
 
   // Do not await anything between `mayStart` and `callHandler`. The handler could be paused, or miss its start time
   // under the rate limit, during that wait.
+  if (isTooLateToStart(dependencies.clock, attempt)) return releaseAtDeadline(dependencies, attempt, attempt.claim)
   if (!mayStart(dependencies, attempt, slot)) return releaseBeforeStart(dependencies, attempt)
   const end = await callHandler(dependencies, attempt, job)
   return endAttempt(dependencies, attempt, decideResult(dependencies, attempt, end))

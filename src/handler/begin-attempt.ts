@@ -2,7 +2,7 @@ import { waitSeconds, yieldSeconds } from '../base/backoff.ts'
 import type { ClaimRequest } from '../ledger/claim/decide-claim.ts'
 import type { ClaimOutcome } from '../ledger/ledger.ts'
 import { REFRESH_MS } from '../ledger/pauses/dynamo-pauses.ts'
-import type { LedgerUnavailable } from '../ledger/store/unavailable.ts'
+import { type LedgerUnavailable, unavailable } from '../ledger/store/unavailable.ts'
 import { createHandlerLogger } from './define/handler-logger.ts'
 import { dueWithJitter } from './define/retry-later.ts'
 import { readByLongId } from './long-id.ts'
@@ -28,6 +28,7 @@ import {
   type Task,
   type TaskOutcome,
 } from './task/task.ts'
+import { limitBeforeStart, waitUntil } from './timeout/request-limit.ts'
 
 const FORGOTTEN = 'the event was to be forgotten: run `forget` again'
 
@@ -64,11 +65,15 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   const former = mayHaveLongId ? await readByLongId(ledger, event, request) : undefined
   if (former?.status === 'done' || former?.status === 'unavailable') return notClaimed(dependencies, task, former)
 
+  const inTime = <Answer>(reading: Promise<Answer>): Promise<Answer | LedgerUnavailable> =>
+    waitUntil<Answer | LedgerUnavailable>(clock, limitBeforeStart(task), reading, unavailable)
+
   const early = await task.takeEarlyClaim?.()
   const [claimed, read] = await Promise.all([
     early?.outcome ?? claimRow(dependencies, task, request),
-    early?.tombstone ?? readTombstoneBeforeRun(dependencies, task, id),
-    refreshed,
+    inTime(
+      Promise.all([early?.tombstone ?? readTombstoneBeforeRun(dependencies, task, id), refreshed]).then(([one]) => one),
+    ),
   ])
   if (claimed.status !== 'claimed') return notClaimed(dependencies, task, claimed)
 
@@ -79,14 +84,15 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   // We have checked whether `forget` has erased the event by reading its marker item (`tombstone`) under `id`. But if
   // an event from another source already uses that id, the ledger has claimed this event under a different id. Then
   // repeat the check with that id.
-  const tombstone = claim.id === id ? read : await readTombstoneBeforeRun(dependencies, task, claim.id)
+  const tombstone = claim.id === id ? read : await inTime(readTombstoneBeforeRun(dependencies, task, claim.id))
 
-  if (clock.now() - askedAt > REFRESH_MS) await pauses?.refresh([name])
+  const isOutdated = pauses !== undefined && clock.now() - askedAt > REFRESH_MS
+  const cutOff = isOutdated ? await inTime(pauses.refresh([name]).then(() => undefined)) : undefined
   if (isPaused()) {
     await releaseUnusedClaim(dependencies, task, claim, 'the handler is paused')
     return waitForResume(dependencies, task)
   }
-  const unanswered = tombstone.status === 'unavailable' ? tombstone : pauseFailure()
+  const unanswered = tombstone.status === 'unavailable' ? tombstone : (cutOff ?? pauseFailure())
   if (unanswered !== undefined) return releaseAfterFailedRead(dependencies, task, claim, unanswered)
 
   let reason: string | undefined

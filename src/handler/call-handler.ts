@@ -67,6 +67,9 @@ export async function callHandler(
   let isOutOfTime = false
   const unwatch = time.onDeadline?.(() => {
     isOutOfTime = true
+    // The handler is waiting for its commit, which has its own limit. A note in the ledger would delay the release.
+    if (commits.running() !== undefined) return
+
     logger.warn(OUT_OF_TIME, {})
     // Record in the ledger that Lambda is about to time out, so that a later dead letter can give this as its reason.
     // Do that only for an event that is retried in isolation after a crash. For any other event, a Lambda timeout does

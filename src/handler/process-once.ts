@@ -196,7 +196,7 @@ export async function processOnce<Result>(
   const attempt = runAttempt(dependencies, {
     job: { kind: 'run', name, maxAttempts, backoff, run, eventsAgain },
     arrival: { id: eventId, round, receiveCount, redriven: false },
-    time: { lease, deadline, signal },
+    time: { lease, deadline, signal, limitsWaits: true },
     alone,
   })
   const outcome = await keepAlive(attempt)

@@ -11,6 +11,7 @@ import { outcomeOfFailedWrite, releaseAfterFailedRead, retryUntilDeadline } from
 import { endOutage } from './result/waits.ts'
 import type { HandlerJob } from './task/jobs.ts'
 import type { Attempt, AttemptDependencies, Retry, Task, TaskOutcome } from './task/task.ts'
+import { limitBeforeStart, waitUntil } from './timeout/request-limit.ts'
 
 /** Adds the event's rate-limit key to `rate`. Rejects if the user's `key` function throws. */
 async function keyedRate({ rateKey }: HandlerJob, rate: Rate): Promise<KeyedRate> {
@@ -63,7 +64,7 @@ const BRIEF_SLEEP_MS = 300
 
 /**
  * Reserves a start time (slot) under the rate limit and sleeps until then, or postpones the event if none is available
- * soon. Rejects if the ledger is unavailable.
+ * soon. Rejects if the ledger is unavailable, or has not answered by the deadline.
  */
 async function takeSlot(
   dependencies: AttemptDependencies,
@@ -73,13 +74,15 @@ async function takeSlot(
   const { ledger, clock } = dependencies
   const { claim, time } = attempt
   const { sleepMs = 0 } = time
+  const inTime = <Answer>(request: Promise<Answer>): Promise<Answer> =>
+    waitUntil(clock, limitBeforeStart(attempt), request)
   // The latest start time to accept. It leaves the handler half of the invocation's remaining time, even if ledger
   // requests are slow.
   const latest = clock.now() + Math.max(sleepMs, (time.deadline - clock.now()) / 2)
 
   // Every event first reserves a delivery time (`turn`) behind all events that already wait under this rate limit. New
   // events therefore cannot overtake a backlog.
-  const turn = claim.turn?.at ?? (await ledger.limits.takeTurn(rate))
+  const turn = claim.turn?.at ?? (await inTime(ledger.limits.takeTurn(rate)))
   const isCrowded = turn > clock.now() + CROWDED_MS && time.isWanted?.()
   if (isCrowded) time.onTurn?.(turn)
   const newcomerMs = isCrowded ? Math.min(BRIEF_SLEEP_MS, sleepMs / 2) : sleepMs / 2
@@ -87,7 +90,7 @@ async function takeSlot(
     return awaitTurn(dependencies, attempt, rate, { ...claim.turn, at: turn })
 
   for (let slots = 0, slept = 0; slots < MAX_SLOTS && slept <= sleepMs && clock.now() <= latest; slots++) {
-    const slot = await ledger.limits.takeSlot(rate, clock.now() + sleepMs - slept)
+    const slot = await inTime(ledger.limits.takeSlot(rate, clock.now() + sleepMs - slept))
     if (slot === undefined) warnOfFasterLimit(dependencies, attempt, rate)
     if (slot === undefined || slot > latest) break
 
@@ -107,7 +110,7 @@ async function takeSlot(
   // count, so that repeated moves do not push the message to the queue's `maxReceiveCount`.
   const least = Math.max(1, yieldSeconds(attempt.arrival.receiveCount ?? 1)) * 1000
   const missed = ledger.limits.fasterTaker(rate) && extendSeries(claim.turn?.missed, clock.now())
-  const next = { at: await ledger.limits.takeTurn(rate), ...omitUndefined({ missed }) }
+  const next = { at: await inTime(ledger.limits.takeTurn(rate)), ...omitUndefined({ missed }) }
   return awaitTurn(dependencies, attempt, rate, next, least)
 }
 

@@ -150,6 +150,12 @@ const MAX_CLAIM_TRIES = 5
 /** How many times to try a write that fails with throttling, a conflict or a missing response. */
 const MAX_TRIES = 5
 
+const TOO_SLOW: LedgerUnavailable = {
+  status: 'unavailable',
+  reason: 'TimeoutError',
+  detail: "the ledger's answer would come after the deadline",
+}
+
 type StaleWrite = Extract<LedgerWriteOutcome, { status: 'stale' }>
 
 /** These are separate from `Ledger`, so that custom ledgers need not implement them. */
@@ -195,10 +201,18 @@ export function createClaims(options: ClaimsOptions): Claims {
   const times = () => ({ now: clock.now(), keepSeconds })
   /** The writes of claims in isolation that got no response, and so may still arrive. */
   const unanswered = new WeakMap<Claim, LedgerWrite>()
+  let lastRequestMs = 0
+
+  const timed = async <Answer>(request: Promise<Answer>): Promise<Answer> => {
+    const begun = clock.now()
+    const answer = await request
+    lastRequestMs = clock.now() - begun
+    return answer
+  }
 
   const look = async (requests: readonly ClaimRequest[]): Promise<readonly ClaimDecision[] | LedgerUnavailable> => {
     try {
-      const rows = await store.read(requests)
+      const rows = await timed(store.read(requests))
       const keys = requests.map((request, n) => ({
         ...request,
         id: idAfterCollision(rows[n], request, clock.now()) ?? request.id,
@@ -244,7 +258,7 @@ export function createClaims(options: ClaimsOptions): Claims {
 
   const claimRow = async (seen: LedgerRow | undefined, request: ClaimRequest): Promise<ClaimOutcome | StaleWrite> => {
     const now = clock.now()
-    const { id, name, lease, about } = request
+    const { id, name, lease, about, deadline = Number.POSITIVE_INFINITY } = request
     const beside = idAfterCollision(seen, request, now)
     if (seen !== undefined && beside !== undefined) {
       // An event from another source already has this id, so ours is stored under the id `beside`. A later delivery of
@@ -260,6 +274,9 @@ export function createClaims(options: ClaimsOptions): Claims {
     if (decision.status !== 'free') return decision
 
     const { state, takenOver } = decision
+    // A claim in isolation that its process has no time to release would expire, and count as another crash.
+    if (state.status === 'alone' && now + lastRequestMs >= deadline) return TOO_SLOW
+
     // Each try has its own token. An earlier try may have been applied, and then taken over. If its token returned to
     // the row, a late copy of that takeover would fit again.
     const token = clock.id()
@@ -324,7 +341,7 @@ export function createClaims(options: ClaimsOptions): Claims {
   const write = async (change: LedgerWrite): Promise<LedgerWriteOutcome> => {
     const { token = change.expect?.token, status, due } = change.set
     for (let tries = 1; ; tries++) {
-      const answer = await store.write(change)
+      const answer = await timed(store.write(change))
       if (answer.status === 'applied') return { status: 'written' }
       if (answer.status === 'refused') {
         const { entry } = answer

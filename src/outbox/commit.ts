@@ -46,6 +46,12 @@ export type CommitRequest = {
   readonly token?: string
 }
 
+/** A symbol, because the outbox of an earlier release rejects a request with an unknown property. */
+export const RESEND_UNTIL: unique symbol = Symbol.for('dynamodb-outbox.resendUntil')
+
+/** A request that can also say when to stop repeating a transaction that got no response, in epoch milliseconds. */
+export type TimedRequest = CommitRequest & { readonly [RESEND_UNTIL]?: number }
+
 /** An event that a transaction writes, without its data, headers and timestamps. */
 export type WrittenEvent = Pick<Event, 'id' | 'source' | 'type' | 'key' | 'group' | 'sequence'>
 

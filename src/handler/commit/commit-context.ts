@@ -13,6 +13,7 @@ import { commitError, recoveredResult, type UnansweredCommit, writtenBy } from '
 import { type CommitOptions, planRequest } from './commit-request.ts'
 import { logDroppedDeliveries } from './dropped-deliveries.ts'
 import { warnOfPastTimes } from './past-times.ts'
+import { createCommitSender } from './send-commit.ts'
 import { logSkipped, skippedResult } from './skipped-events.ts'
 
 /** The outcome of the `ctx.commit` calls in one handler run. */
@@ -95,9 +96,10 @@ export function createCommitContext(
   attempt: Attempt,
   limit?: TimeLimit,
 ): CommitContext {
-  const { ledger, outbox, report } = dependencies
+  const { report } = dependencies
   const { job, claim, logger } = attempt
   const skipsEvents = wasHandled(claim.row) && !(job.kind === 'run' && job.eventsAgain)
+  const send = createCommitSender(dependencies, attempt, limit)
   const answers: CommitPromise[] = []
   const unanswered: UnansweredCommit[] = []
   let state: CommitState = { status: 'open' }
@@ -146,9 +148,8 @@ export function createCommitContext(
       hadNext ||= cursor !== undefined
       const request = planRequest(dependencies, attempt, items, skipsEvents ? {} : options, cursor)
       await checkOthers()
-      const deadline = limit?.end ?? attempt.time.deadline
       if (cursor === undefined) attempt.onFinishing?.()
-      outcome = await (outbox ?? ledger.committer).commit({ ...request, deadline })
+      outcome = await send(request)
     } catch (error) {
       state = { status: 'refused', error }
       throw withStackOf(caller, error)

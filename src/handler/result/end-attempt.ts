@@ -5,6 +5,7 @@ import { hasLetter } from '../../ledger/format/state.ts'
 import { failureOf } from '../../ledger/ledger.ts'
 import { unavailable } from '../../ledger/store/unavailable.ts'
 import type { Attempt, AttemptDependencies, TaskOutcome } from '../task/task.ts'
+import { limitAfterStart, waitUntil } from '../timeout/request-limit.ts'
 import { countFailedCall, endFailureStreak } from './failure-streak.ts'
 import { endSelfPauses, noteSelfPause } from './handler-outage.ts'
 import {
@@ -116,7 +117,7 @@ async function storeFailure(
   const part = job.backoff.jitter ? 1 - clock.random() / 2 : 1
   const retryAt = isLast ? undefined : clock.now() + Math.ceil(retryBackoff(attempts, job.backoff) * part * 1000)
 
-  const tombstone = await readTombstoneAfterRun(dependencies, attempt)
+  const tombstone = await readTombstoneAfterRun(dependencies, attempt, limitAfterStart(clock, attempt))
   if (tombstone.status === 'unavailable') return releaseAfterFailedRead(dependencies, attempt, claim, tombstone)
 
   const failure = failureOf({
@@ -154,16 +155,19 @@ async function storeSuspect(dependencies: AttemptDependencies, attempt: Attempt)
  * is already done. If the commit arrives after the release, DynamoDB rejects it because the claim is gone.
  */
 async function storeWait(dependencies: AttemptDependencies, attempt: Attempt, wait: WaitResult): Promise<TaskOutcome> {
-  const { ledger, telemetry } = dependencies
+  const { ledger, clock, telemetry } = dependencies
   const { claim, logger, time } = attempt
+  const limit = limitAfterStart(clock, attempt)
   const { due, pauseUntil, mayBePoll = false } = wait
   if (pauseUntil !== undefined) noteSelfPause(dependencies, attempt)
   const call = countFailedCall(dependencies, attempt, { isRequested: wait.status === 'asked', mayBePoll })
   const { reason } =
-    wait.status === 'asked' ? redactIfForgotten(wait, await readTombstoneAfterRun(dependencies, attempt)) : wait
+    wait.status === 'asked' ? redactIfForgotten(wait, await readTombstoneAfterRun(dependencies, attempt, limit)) : wait
 
   const written = await retryUntilDeadline(dependencies, time.deadline, async () => {
-    const failed = pauseUntil && (await ledger.pauses.extend(claim.name, pauseUntil, claim.id).catch(unavailable))
+    const failed =
+      pauseUntil &&
+      (await waitUntil(clock, limit, ledger.pauses.extend(claim.name, pauseUntil, claim.id)).catch(unavailable))
     if (failed)
       logger.warn(
         'the pause was not stored; it only holds in this process',

@@ -1,5 +1,5 @@
 import { explainUnknownOperation, UNKNOWN_OPERATION } from '../../aws/unknown-operation.ts'
-import { jitter, waitSeconds } from '../../base/backoff.ts'
+import { jitter, waitSeconds, yieldSeconds } from '../../base/backoff.ts'
 import { failureReason } from '../../base/errors.ts'
 import { omitUndefined } from '../../base/options.ts'
 import { WAIT_REASON_PREFIX } from '../../base/stored-texts.ts'
@@ -11,6 +11,8 @@ import { committedBy, isDead, isDone, nextTry } from '../../ledger/format/state.
 import type { ClaimOutcome, LedgerWriteOutcome } from '../../ledger/ledger.ts'
 import { isInDoubt, type LedgerUnavailable, unavailable } from '../../ledger/store/unavailable.ts'
 import type { AttemptDependencies, Retry, Task, TaskOutcome } from '../task/task.ts'
+import { isTooLateToStart } from '../timeout/request-limit.ts'
+import { RESULT_LOGS } from './result-logs.ts'
 import { backoffStep, dueAfterOutage } from './waits.ts'
 
 /* Ledger writes that `beginAttempt` and `endAttempt` share, and the handling of outages and failed conditions. */
@@ -86,9 +88,21 @@ export async function releaseAfterFailedRead(
   claim: Claim,
   failure: LedgerUnavailable,
 ): Promise<Retry> {
+  // In a long batch, the deadline can cut off a read although the ledger is healthy.
+  if (task.late && isTooLateToStart(dependencies.clock, task)) return releaseAtDeadline(dependencies, task, claim)
+
   const reason = failureReason(`${WAIT_REASON_PREFIX}${failure.reason} (table ${dependencies.ledger.tableName})`)
   await releaseUnusedClaim(dependencies, task, claim, reason)
   return retryAfterOutage(dependencies, task, failure)
+}
+
+/** Releases a claim because the invocation has no time left for it. The event is retried without using up an attempt. */
+export async function releaseAtDeadline(dependencies: AttemptDependencies, task: Task, claim: Claim): Promise<Retry> {
+  const { clock, logger } = dependencies
+  const reason = "the invocation's deadline"
+  logger.warn(RESULT_LOGS.waits, { eventId: claim.id, handler: claim.name, reason })
+  await releaseUnusedClaim(dependencies, task, claim, WAIT_REASON_PREFIX + reason)
+  return { status: 'retry', due: clock.now() + yieldSeconds(backoffStep(task, claim)) * 1000, because: 'stored' }
 }
 
 /**

@@ -1,6 +1,7 @@
 import type { Failure } from '../../ledger/claim/decide-claim.ts'
 import { type LedgerUnavailable, unavailable, wasDenied } from '../../ledger/store/unavailable.ts'
 import { type AttemptDependencies, isEarlyDeadLetterJob, type Task, type TombstoneLookup } from '../task/task.ts'
+import { waitUntil } from '../timeout/request-limit.ts'
 import { retryUntilDeadline } from './ledger-writes.ts'
 
 /*
@@ -46,17 +47,19 @@ const ASK_AGAIN_MS = 5000
 /**
  * Checks whether `forget` has erased the event, before the handler's error messages are stored. They may quote the
  * event's data. If `forget` runs right after this check, the messages are still not stored: `forget` changes the
- * event's ledger row, which makes their conditional write fail.
+ * event's ledger row, which makes their conditional write fail. It waits until `limit` at most.
  */
 export async function readTombstoneAfterRun(
   dependencies: AttemptDependencies,
   { job, arrival, time }: Task,
+  limit: number,
 ): Promise<TombstoneLookup> {
   const { ledger, clock } = dependencies
   if (isEarlyDeadLetterJob(job)) return NONE
 
   const deadline = Math.min(time.deadline, clock.now() + ASK_AGAIN_MS)
-  const tombstone = await retryUntilDeadline(dependencies, deadline, () => ask(ledger.letters.isForgotten(arrival.id)))
+  const read = (): Promise<TombstoneLookup> => ask(waitUntil(clock, limit, ledger.letters.isForgotten(arrival.id)))
+  const tombstone = await retryUntilDeadline(dependencies, deadline, read)
 
   // If IAM denies this read, we normally assume that the event may be erased, and do not store the failure reason. A
   // user's own batch loop (`createClaimer`) is the exception. Its role needs no read permission, so it would never

@@ -51,7 +51,7 @@ export type Task = {
   readonly job: Job
   readonly arrival: Arrival
   readonly time: Pick<Invocation, 'lease' | 'deadline' | 'signal'> &
-    Partial<Pick<Invocation, 'sleepMs' | 'isStopped' | 'onDeadline'>> & {
+    Partial<Pick<Invocation, 'limitsWaits' | 'sleepMs' | 'isStopped' | 'onDeadline'>> & {
       /** Whether other events are waiting for this task's share of the process's concurrency. */
       readonly isWanted?: () => boolean
       /** Called if this task has to wait for its turn under a rate limit while it `isWanted`. */
@@ -136,7 +136,8 @@ export function claimRequest({ job, arrival, time, alone }: Task): ClaimRequest 
   const { id, round, event, parked, groupId, sentAt, sequenceNumber } = arrival
   const about = { event: event && eventNamesOf(event), groupId, sentAt, sequenceNumber }
   const rules = { maxAttempts, backoff, holds, version, early: isEarlyDeadLetterJob(job), rate: rateOf(job) }
-  return { id, name, round, lease: time.lease, alone, parked, about, life: event?.life, ...rules }
+  const deadline = time.limitsWaits && !rules.early ? time.deadline : undefined
+  return { id, name, round, lease: time.lease, deadline, alone, parked, about, life: event?.life, ...rules }
 }
 
 export const rateOf = (job: Job): ClaimRequest['rate'] => (job.kind === 'run' ? job.rate : undefined)

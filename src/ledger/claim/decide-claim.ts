@@ -63,6 +63,8 @@ export type ClaimRequest = LedgerKey & {
    * applies, and it can be claimed immediately.
    */
   readonly rate?: Rate | undefined
+  /** No claim in isolation is sent if its answer would probably come after this time, in epoch milliseconds. */
+  readonly deadline?: number | undefined
 }
 
 /** The status and counters that a claim writes to the ledger row. */

@@ -8,7 +8,7 @@ import { timerRowKey } from '../../table/timer-row.ts'
 import { type Call, type CommitDeps, groupOf, openCall } from '../call.ts'
 import { type CancelState, cancelStateOf } from '../cancel-row.ts'
 import { checkActionCount, checkTransaction } from '../check-transaction.ts'
-import type { CommitOutcome, CommitRequest, Session } from '../commit.ts'
+import { type CommitOutcome, type CommitRequest, RESEND_UNTIL, type Session, type TimedRequest } from '../commit.ts'
 import { decideAfterFailure, type FailedSend, giveUp, type RetryPlan } from '../failures/after-failure.ts'
 import { classifyError, type SendFailure } from '../failures/classify-error.ts'
 import { explainRefusal } from '../failures/explain-refusal.ts'
@@ -72,7 +72,7 @@ function contendedBy(call: Call): readonly string[] {
 /** Sends a call's transaction until it has an outcome. `nextAttempt` decides what follows each failure. */
 async function sendCall(deps: CommitDeps, call: Call, rejoin?: () => Promise<void>): Promise<CommitOutcome> {
   const { request } = call
-  const wait = createWait(deps.clock, request.deadline)
+  const wait = createWait(deps.clock, request)
   const known = request.token === undefined ? NOTHING_FOUND : await readCanceled(deps.session, call)
   const first = await plan(deps, call, known, wait, request.token)
   if ('status' in first) return first
@@ -341,7 +341,8 @@ type Wait = (pace: RetryPlan['pace']) => Promise<boolean>
  * false immediately. With a `deadline` (epoch milliseconds), retries after conflicts and throttling (`busy`) are
  * limited only by time, not by their count.
  */
-function createWait(clock: Clock, deadline: number | undefined): Wait {
+function createWait(clock: Clock, request: TimedRequest): Wait {
+  const { deadline, [RESEND_UNTIL]: resendUntil = Number.POSITIVE_INFINITY } = request
   const tries = { busy: 0, unanswered: 0, refused: 0 }
   const end = Math.min(deadline ?? Number.POSITIVE_INFINITY, clock.now() + LONGEST_CALL_MS)
 
@@ -352,7 +353,7 @@ function createWait(clock: Clock, deadline: number | undefined): Wait {
 
     const wait =
       pace === 'busy' ? jitter(count, clock.random, { firstMs: 10, capMs: 500 }) : steadyWait(count, clock.random)
-    if (clock.now() + wait >= end) return false
+    if (clock.now() + wait >= (pace === 'unanswered' ? Math.min(end, resendUntil) : end)) return false
     await clock.sleep(wait)
     return true
   }

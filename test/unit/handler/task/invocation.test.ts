@@ -64,6 +64,15 @@ describe('updating the visibility timeout of an SQS batch', () => {
     setVisibility,
     deadLetter: async () => ({ status: 'sent' }),
   })
+  const hide = (queue: ConsumerQueue, batch: typeof messages) => {
+    const clock = createManualClock()
+    const dependencies = { queue, clock, logger: { warn: () => {} }, memory: { loggedWarnings: new Set() } }
+    return hideUntilLeaseEnds(
+      { ...dependencies, retentionSeconds: 86_400 } as never,
+      batch,
+      beginInvocation(clock, 28_000),
+    )
+  }
 
   it("extends the timeout past the handler's lease, ten messages per request", async () => {
     const requests: (readonly unknown[])[] = []
@@ -72,7 +81,7 @@ describe('updating the visibility timeout of an SQS batch', () => {
       requests.push(entries)
       return entries.map(({ receiptHandle }) => (receiptHandle === 'h12' ? 'lost' : 'changed'))
     })
-    expect([...(await hideUntilLeaseEnds(queue, messages, 130_000, 100_000))]).toEqual([messages[12]])
+    expect([...(await hide(queue, messages))]).toEqual([messages[12]])
     expect(requests.map((entries) => entries.length)).toEqual([10, 10, 5])
     expect(requests.flat()).toEqual(messages.map(({ receiptHandle }) => ({ receiptHandle, seconds: 32 })))
   })
@@ -83,7 +92,7 @@ describe('updating the visibility timeout of an SQS batch', () => {
     ['throws', () => Promise.reject(new Error('down'))],
   ])('ignores the failure if the SQS call %s', async (_, setVisibility) => {
     const nameless = readMessage(sqsRecord({ body: '{}', messageId: '', receiptHandle: 'h' }))
-    const lost = await hideUntilLeaseEnds(queueOf(setVisibility), [...messages, nameless], 101_000, 100_000)
+    const lost = await hide(queueOf(setVisibility), [...messages, nameless])
     expect([...lost]).toEqual([nameless])
   })
 

@@ -1,0 +1,269 @@
+import { describe, expect, it } from 'vitest'
+import { stateOf } from '../../../src/ledger/format/state.ts'
+import { DAY, MINUTE } from '../simulator/site.ts'
+import { CLAIMS_AND_RESULTS, COMMITS, never, openShop, PAUSES, type Run, SLOTS, TOMBSTONES } from './shop.ts'
+
+const HOUR = 60 * MINUTE
+const SILENT_TABLE = { mentions: '"TableName":"data"', kind: 'dropped' } as const
+const EVERY_REQUEST = (takesMs: number) =>
+  ['dynamo', 'q.fifo'].map((target) => ({ target, kind: 'slow', takesMs }) as const)
+
+type Shop = ReturnType<typeof openShop>
+const writeFour = (shop: Shop) => [shop.write('g'), shop.write('g'), shop.write(), shop.write()].map(({ name }) => name)
+
+describe('no attempt is used up', () => {
+  it("if the commit's table does not answer for 30 minutes, and the function never times out", async () => {
+    const shop = openShop()
+    shop.trouble([SILENT_TABLE])
+    const names = writeFour(shop)
+    await shop.pass(30 * MINUTE)
+
+    expect(shop.runs.length).toBeGreaterThan(20)
+    expect(shop.runs.filter(({ process }) => !process.isAlive())).toEqual([])
+    expect(shop.rows()[0]?.failure).toBe('waits because of TimeoutError (table data)')
+    expect(shop.logged('the handler still runs')).toEqual([])
+    await shop.expectRecovery(...names)
+  })
+
+  it.each([30_000, 3000])("if each of a client's calls is throttled for 5 s, in %i ms", async (functionMs) => {
+    const shop = openShop({ functionMs, crashesOnce: true })
+    shop.trouble([{ ...SILENT_TABLE, kind: 'throttled', takesMs: 5000 }])
+    const names = writeFour(shop)
+    await shop.pass(30 * MINUTE)
+    await shop.expectRecovery(...names)
+  })
+
+  it.each([
+    ['slot', SLOTS],
+    ['tombstone', TOMBSTONES],
+  ])('if a function of 3 s gets no answer for the %s', async (_, hit) => {
+    const shop = openShop({ functionMs: 3000, crashesOnce: true, options: { rateLimit: { runs: 10, perSeconds: 1 } } })
+    shop.write('g')
+    await shop.crashed()
+    shop.trouble([{ ...hit, kind: 'dropped' }])
+    await shop.pass(30 * MINUTE)
+
+    expect(shop.runs).toEqual([])
+    expect(shop.logged('ledger unavailable')[0]).toContain('TimeoutError')
+    await shop.expectRecovery('g1')
+  })
+
+  it('beyond its own failures, if the tombstone gets no answer after a handler has thrown', async () => {
+    const handle = ({ commit }: Run) => {
+      if (shop.runs.length > 1) return commit()
+      shop.trouble([{ ...TOMBSTONES, kind: 'dropped' }], 3000)
+      throw new Error('broken')
+    }
+    const shop = openShop({ functionMs: 3000, crashesOnce: true, handle })
+    shop.write('g')
+    await shop.settle()
+    expect(shop.runs[0]?.process.isAlive()).toBe(true)
+    await shop.expectRecovery('g1')
+  })
+
+  it('if the pauses are read again after a slow claim, and that read gets no answer', async () => {
+    const shop = openShop({ functionMs: 14_000, crashesOnce: true })
+    shop.write('g')
+    await shop.crashed()
+    shop.trouble([{ ...TOMBSTONES, kind: 'slow', takesMs: 11_000 }])
+    await shop.until(() => shop.seen.isolations === 1, HOUR)
+    await shop.pass(1000)
+    shop.trouble([{ ...PAUSES, kind: 'dropped' }], 14_000)
+    await shop.pass(14_000)
+
+    expect(shop.runs).toEqual([])
+    await shop.expectRecovery('g1')
+  })
+
+  it.each([30_000, 3000])('if a handler repeats its unanswered commit five times, in %i ms', async (functionMs) => {
+    const codes = new Set<unknown>()
+    const handle = async ({ commit }: Run) => {
+      for (let tries = 0; tries < 6; tries++) if (await commit().catch(({ code }) => void codes.add(code))) return
+    }
+    const shop = openShop({ functionMs, handle, crashesOnce: true })
+    shop.trouble([SILENT_TABLE])
+    shop.write('g')
+    await shop.pass(30 * MINUTE)
+
+    expect([...codes]).toEqual(['OUTCOME_UNKNOWN'])
+    expect(shop.runs.filter(({ process }) => !process.isAlive())).toEqual([])
+    await shop.expectRecovery('g1')
+  })
+
+  it.each([1, 6])('if each of up to %i commits stalls, and locks the ledger row for 5 s', async (commits) => {
+    const handle = async ({ commit }: Run) => {
+      for (let tries = 1; tries < commits; tries++) if (await commit().catch(() => undefined)) return
+      await commit()
+    }
+    const shop = openShop({ handle, crashesOnce: true })
+    shop.write('g')
+    await shop.crashed()
+    shop.trouble([SILENT_TABLE])
+    const { call } = shop.wire
+    const lock = { from: 0, kind: 'throttled', target: 'dynamo', ...CLAIMS_AND_RESULTS } as const
+    Object.assign(shop.wire, {
+      call: (...[from, request]: Parameters<typeof call>) => {
+        if (request.op === COMMITS.op && !shop.faultsAreOff())
+          shop.startFaults([
+            { target: 'dynamo', from: 0, seconds: DAY, ...SILENT_TABLE },
+            { ...lock, seconds: 7.25 },
+          ])
+        return call(from, request)
+      },
+    })
+    await shop.pass(30 * MINUTE)
+
+    expect(shop.seen.isolations).toBeGreaterThan(3)
+    await shop.expectRecovery('g1')
+  })
+
+  it('if taking an event over would take longer than a function of 2 s has left', async () => {
+    const shop = openShop({ functionMs: 2000, crashesOnce: true })
+    shop.write('g')
+    await shop.crashed()
+    shop.trouble([{ ...CLAIMS_AND_RESULTS, kind: 'slow', takesMs: 950 }])
+    await shop.pass(DAY)
+
+    expect(shop.seen.isolations).toBe(0)
+    expect(shop.logged('would come after the deadline').length).toBeGreaterThan(5)
+    await shop.expectRecovery('g1')
+  })
+
+  it('and no handler starts, if each claim is answered after the deadline for a day', async () => {
+    const shop = openShop({ functionMs: 3000 })
+    shop.write('g')
+    shop.trouble([{ ...CLAIMS_AND_RESULTS, mentions: 'INSERT', kind: 'slow', takesMs: 2400 }])
+    await shop.pass(DAY)
+
+    expect(shop.runs).toEqual([])
+    expect(shop.logged("the invocation's deadline").length).toBeGreaterThan(100)
+    await shop.expectRecovery('g1')
+  })
+})
+
+describe('a message whose every invocation times out, because DynamoDB is silent,', () => {
+  it('stays in its queue for 13 days', async () => {
+    const shop = openShop({ functionMs: 8000 })
+    shop.trouble([{ kind: 'dropped' }])
+    shop.write('g')
+    await shop.pass(13 * DAY)
+    await shop.expectRecovery('g1')
+  })
+
+  it('is delivered again before its retention period ends', async () => {
+    const shop = openShop({ functionMs: 8000, retentionSeconds: 3600 })
+    shop.write('g')
+    await shop.useUpReceives(500)
+    shop.trouble([{ kind: 'dropped' }], 30 * MINUTE)
+    await shop.pass(HOUR)
+    expect(shop.effects).toEqual(['h g1'])
+  })
+
+  it.each([
+    [98, 40_000],
+    [99, 340_000],
+  ])('returns after %i earlier receives within %i ms of a crash', async (receives, ms) => {
+    const shop = openShop({ crashesOnce: true })
+    shop.write('g')
+    await shop.useUpReceives(receives)
+    await shop.crashed()
+    await shop.pass(ms - 10_000)
+    expect(shop.runs).toEqual([])
+    await shop.pass(10_000)
+    expect(shop.runs).toHaveLength(1)
+  })
+})
+
+describe('a handler that ends late', () => {
+  const commitAt =
+    (ms: number) =>
+    ({ sleepUntil, commit }: Run) =>
+      sleepUntil(ms).then(() => commit())
+
+  it.each([28_950, 29_200])('runs once if it commits at %i ms of 30 s, in 600 ms', async (ms) => {
+    const handle = (run: Run) =>
+      run.sleepUntil(ms).then(() => run.commit({ events: [{ source: 'mail', type: 't', group: 'g', data: null }] }))
+    const shop = openShop({ handle })
+    shop.trouble([
+      { op: 'Query', kind: 'slow', takesMs: 300 },
+      { ...COMMITS, kind: 'slow', takesMs: 300 },
+    ])
+    shop.write('g')
+    await shop.settle()
+
+    expect(shop.runs).toHaveLength(1)
+    await shop.expectRecovery('g1')
+  })
+
+  it('uses up its attempts if it throws just before the deadline, and the tombstone takes 600 ms', async () => {
+    const handle = ({ sleepUntil }: Run) => sleepUntil(28_950).then(() => Promise.reject(new Error('broken')))
+    const shop = openShop({ handle, options: { maxAttempts: 2 } })
+    shop.trouble([{ ...TOMBSTONES, kind: 'slow', takesMs: 600 }])
+    shop.write('g')
+    await shop.settle()
+    expect(shop.runs).toHaveLength(2)
+  })
+
+  const BAD = {
+    hangs: never,
+    crashes: ({ process }: Run) => new Promise(() => process.kill('crashes in its handler')),
+    'commits too late': commitAt(30_100),
+    'commits after the deadline without an answer': commitAt(29_100),
+  }
+  const CONDITIONS = {
+    'on a healthy system': [],
+    'if each request takes 600 ms': EVERY_REQUEST(600),
+    'if each process starts slowly': [{ ...PAUSES, kind: 'slow', takesMs: 4000 }],
+    'without a way to SQS': [{ target: 'q.fifo', kind: 'dropped' }],
+  } as const
+
+  describe.each(Object.entries(CONDITIONS))('%s', (_, troubles) => {
+    it.each(Object.entries(BAD))('becomes a dead letter if it %s', async (__, handle) => {
+      const shop = openShop({ handle, options: { maxAttempts: 3 } })
+      shop.trouble([SILENT_TABLE, ...troubles])
+      shop.write('g')
+      await shop.settle()
+
+      expect(shop.rows().map(stateOf)).toEqual(['dead'])
+      expect(shop.runs).toHaveLength(4)
+    })
+  })
+})
+
+describe('a batch that runs until the deadline', () => {
+  it('does not report the ledger as unavailable for a read that the deadline cuts off', async () => {
+    const handle = async ({ name, sleepUntil, commit }: Run) => {
+      if (name === 'g1') await sleepUntil(1000)
+      await commit()
+      if (name === 'g1') shop.trouble([{ ...SLOTS, kind: 'dropped' }], 1000)
+    }
+    const shop = openShop({ functionMs: 6000, handle, options: { rateLimit: { runs: 100, perSeconds: 1 } } })
+    shop.write('g')
+    shop.write('g')
+    await shop.settle(2)
+
+    expect(shop.logged("the invocation's deadline")).toHaveLength(1)
+    expect(shop.counts.get('ledgerUnavailable')).toBeUndefined()
+    await shop.expectRecovery('g1', 'g2')
+  })
+})
+
+describe('outside Lambda', () => {
+  it('a worker starts its handler although the claim was answered after its deadline', async () => {
+    const shop = openShop({ runner: 'worker', leaseSeconds: 2 })
+    shop.trouble([{ ...CLAIMS_AND_RESULTS, kind: 'slow', takesMs: 1700 }])
+    shop.write('g')
+    await shop.settle()
+    expect(shop.effects).toEqual(['h g1'])
+  })
+})
+
+describe('a consumer without a way to SQS', () => {
+  it.each([30_000, 3000])('says so, also if its function has %i ms', async (functionMs) => {
+    const shop = openShop({ functionMs })
+    shop.trouble([{ target: 'q.fifo', kind: 'dropped' }])
+    shop.write('g')
+    await shop.pass(MINUTE)
+    expect(shop.logged('check that the function can reach SQS')).toHaveLength(1)
+  })
+})
