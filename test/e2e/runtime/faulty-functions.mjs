@@ -33,6 +33,7 @@ const validate = async (value) => (await hangOnSecond(value)) ?? { value }
 const schema = { '~standard': { version: 1, vendor: 'test', validate } }
 const OrderPlaced = defineEvent({ type: 'order.placed', schema })
 
+export const onlyCommits = consumerWith({})
 export const hangsInHandler = consumerWith({ before: hangOnSecond })
 /** middy 5 returns a function that is not declared `async`. */
 export const hangsBehindMiddy5 = middy5(hangsInHandler, { timeoutEarlyInMillis: 0 })

@@ -1,4 +1,6 @@
+import { request } from 'node:http'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { SYSTEMS_PATH } from '../../../src/deployment/deployed-names.ts'
 import { relayEnvironment } from '../../../src/deployment/settings.ts'
@@ -186,5 +188,34 @@ describe.concurrent.for(VARIANTS)('in the Lambda runtime (Node $node, $format, $
       message: 'shipped',
       eventId: events[0]?.id,
     })
+  })
+})
+
+// Not concurrent, because the function has less than a second to release its claim.
+describe.for(VARIANTS.slice(1, 3))('in the Lambda runtime (Node $node, $format), with a timeout of 4 s,', (variant) => {
+  it("no attempt is used up while the commit's table does not answer", async (test) => {
+    const { aws, queue, names, deploy, consume, write, handled } = await openDeployment(variant, test)
+    const dynamo = await listen(async (asked, response) => {
+      const body = await text(asked)
+      if (body.includes('"TableName":"orders"') && consumer.outcomes.length < 3) return
+      const { method, headers } = asked
+      request(aws.env['AWS_ENDPOINT_URL_DYNAMODB'] ?? '', { method, headers }, (answer) =>
+        answer.pipe(response.writeHead(answer.statusCode ?? 500, answer.headers)),
+      ).end(body)
+    })
+    test.onTestFinished(dynamo.close)
+    await write(1, 2)
+    const relay = await aws.startRelay({ queue })
+    await aws.idle()
+    await relay.stop()
+
+    const env = { AWS_ENDPOINT_URL_DYNAMODB: `http://${dynamo.host}` }
+    const consumer = deploy('faulty.onlyCommits', { timeoutSeconds: 4, env })
+    consume(consumer)
+    await aws.idle()
+
+    expect(await handled()).toEqual([1, 2])
+    expect(aws.queue(names.deadLetterQueueUrl).receive(10)).toEqual([])
+    expect(await lineWith(consumer, 'no attempt is used up')).toContain('TimeoutError')
   })
 })

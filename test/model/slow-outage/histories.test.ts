@@ -248,7 +248,37 @@ describe('a batch that runs until the deadline', () => {
   })
 })
 
+describe('in isolation', () => {
+  it('a commit that DynamoDB has canceled is sent again, also in the last 15 s', async () => {
+    const handle = ({ commit }: Run) => commit({ cancels: [{ source: 'mail', key: 'never-scheduled' }] })
+    const shop = openShop({ functionMs: 3000, crashesOnce: true, handle })
+    shop.write('g')
+    await shop.settle()
+
+    expect(shop.runs).toHaveLength(1)
+    await shop.expectRecovery('g1')
+  })
+})
+
 describe('outside Lambda', () => {
+  it('a handler that repeats its commit until it succeeds still finishes after the deadline', async () => {
+    const results: unknown[] = []
+    const handle = async ({ commit }: Run) => {
+      while (results.length === 0)
+        await commit().then(
+          (result) => results.push(result),
+          () => {},
+        )
+    }
+    const shop = openShop({ runner: 'processOnce', functionMs: HOUR, handle })
+    shop.trouble([SILENT_TABLE], MINUTE)
+    shop.write('g')
+    await shop.pass(2 * MINUTE)
+
+    expect(results).toHaveLength(1)
+    await shop.expectRecovery('g1')
+  })
+
   it('a worker starts its handler although the claim was answered after its deadline', async () => {
     const shop = openShop({ runner: 'worker', leaseSeconds: 2 })
     shop.trouble([{ ...CLAIMS_AND_RESULTS, kind: 'slow', takesMs: 1700 }])
