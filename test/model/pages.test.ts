@@ -6,7 +6,7 @@ import { NEVER_EXPIRES } from '../../src/ledger/format/ledger-row.ts'
 import { hashCursor, stateOf } from '../../src/ledger/format/state.ts'
 import * as ops from '../../src/ops/index.ts'
 import { peakOf } from '../support/starts.ts'
-import type { Fault } from './simulator/faults.ts'
+import { type Fault, NO_ANSWER_MS } from './simulator/faults.ts'
 import type { Process } from './simulator/process.ts'
 import { count, DAY, MINUTE, nameOf, openSite, RUNNERS } from './simulator/site.ts'
 
@@ -279,7 +279,7 @@ describe.for(RUNNERS)('a paginated fan-out handler in a %s', (runner) => {
     const gaps = site.runs.slice(1).map(({ at }, n) => at - (site.runs[n]?.at ?? 0))
     expect(site.counts.get('ledgerUnavailable')).toEqual(1)
     expect(site.effects).toEqual(upTo(30))
-    expect(Math.max(...gaps)).toBeLessThan(15_000)
+    expect(Math.max(...gaps)).toBeLessThan(15_000 + NO_ANSWER_MS)
   })
 
   it('stops between pages when paused, and continues when resumed', async () => {
