@@ -11,6 +11,15 @@ export function isPlain(value: object): boolean {
   return Object.getPrototypeOf(value) === Object.prototype
 }
 
+/** Whether the object gets this member as a method from its class, and not from a getter or a plain object. */
+export function isMethod(object: object, name: string): boolean {
+  const parent: object | null = Object.getPrototypeOf(object)
+  if (parent === null) return false
+  const member = Object.getOwnPropertyDescriptor(parent, name)
+  if (member === undefined) return isMethod(parent, name)
+  return typeof member.value === 'function' && Object.hasOwn(parent, 'constructor')
+}
+
 /**
  * Returns a new object with `convert` applied to each property value. Omits the properties for which `convert` returns
  * undefined. It uses a plain loop because it runs several times per event, and `Object.entries` with

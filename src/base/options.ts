@@ -1,6 +1,6 @@
 import { type Backoff, DEFAULT_BACKOFF, DEFAULT_MAX_ATTEMPTS } from './backoff.ts'
 import { OutboxError } from './errors.ts'
-import { isObject, mapProperties } from './members.ts'
+import { isMethod, isObject, mapProperties } from './members.ts'
 
 /** The allowed range of an integer option. `min` and `max` are inclusive. */
 export type Range = { readonly min: number; readonly max: number; readonly default: number; readonly unit: string }
@@ -43,22 +43,31 @@ export function readOptions<Options extends object>(
   owner: string,
   options: Options,
   allowed: Readonly<Record<string, true>>,
+  ignoredMethods?: readonly string[],
 ): Options {
   checkOptions(owner, options, allowed)
-  return withInherited(options, allowed)
+  return withInherited(options, allowed, ignoredMethods)
 }
 
 /**
  * Returns options that are safe to spread. A spread copies only own, enumerable properties, so it would drop a class's
  * getters and methods, and the defaults of `Object.create(defaults)`. If any of the `allowed` options has that form,
  * the result is a plain copy that includes it. Other inherited members are ignored.
+ *
+ * So are a class's methods with a name in `ignoredMethods`. Earlier releases ignored those, so a working program may
+ * have one for another purpose, such as a builder whose `send()` calls `transact(this)`.
  */
-export function withInherited<Options>(options: Options, allowed: Readonly<Record<string, true>>): Options {
+export function withInherited<Options>(
+  options: Options,
+  allowed: Readonly<Record<string, true>>,
+  ignoredMethods: readonly string[] = [],
+): Options {
   if (!isObject(options)) return options
   const inherited = Object.keys(allowed)
     .filter((name) => !Object.prototype.propertyIsEnumerable.call(options, name))
     .map((name): [string, unknown] => [name, Reflect.get(options, name)])
     .filter(([, value]) => value !== undefined)
+    .filter(([name]) => !(ignoredMethods.includes(name) && isMethod(options, name)))
   if (inherited.length === 0) return options
 
   const copy: Record<string, unknown> = { ...options, ...Object.fromEntries(inherited) }

@@ -133,6 +133,8 @@ export const CONSUMER_OPTIONS = {
   maxDepth: true,
   logErrorMessages: true,
 } satisfies Record<keyof ConsumerOptions, true>
+/** The options that are not functions, and whose names a consumer's class may also use for its own methods. */
+export const HELPER_METHODS: readonly string[] = ['queue', 'outbox', 'ignore', 'logger', 'telemetry']
 
 /** A Lambda handler for an SQS mapping with `ReportBatchItemFailures`. @opaque */
 export type Consumer = (event: SqsEvent, context: LambdaContext) => Promise<BatchResponse>
@@ -158,7 +160,7 @@ export type Consumer = (event: SqsEvent, context: LambdaContext) => Promise<Batc
  */
 export function createConsumer(given: ConsumerOptions): Consumer {
   markConsumer()
-  const options = upgradeLegacyOptions(readOptions('createConsumer', given, CONSUMER_OPTIONS))
+  const options = upgradeLegacyOptions(readOptions('createConsumer', given, CONSUMER_OPTIONS, HELPER_METHODS))
   let parts = connect(options)
   let isConnected = !lacksVariable(parts.ledger, parts.queue, parts.outbox)
   const leaseSeconds = checkRange('leaseSeconds', options.leaseSeconds, { ...RANGES.leaseSeconds, default: 0 })

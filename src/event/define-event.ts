@@ -77,7 +77,7 @@ export function defineEvent(definition: { readonly type: string; readonly schema
   const { type, schema } = definition
   checkName('type', type, 'type')
   if (!('schema' in definition))
-    return { type, schema: ACCEPTS_ALL, create: (event) => ({ ...withInherited(event, EVENT_MEMBERS), type }) }
+    return { type, schema: ACCEPTS_ALL, create: (event) => ({ ...withGetters(event), type }) }
 
   if (typeof schema?.['~standard']?.validate !== 'function')
     throw invalidEvent(
@@ -88,8 +88,12 @@ export function defineEvent(definition: { readonly type: string; readonly schema
   return {
     type,
     schema,
-    create: (event) => Object.assign({}, withInherited(event, EVENT_MEMBERS), { type, [SCHEMA]: schema }),
+    create: (event) => Object.assign({}, withGetters(event), { type, [SCHEMA]: schema }),
   }
+}
+
+function withGetters<Given>(event: Given): Given {
+  return withInherited(event, EVENT_MEMBERS, Object.keys(EVENT_MEMBERS))
 }
 
 /** Returns an event's schema, if the event was created through `defineEvent`. */

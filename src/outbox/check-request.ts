@@ -16,8 +16,11 @@ const OPTIONS = {
   token: true,
 } satisfies Record<keyof CommitRequest, true>
 
+/** The options whose names a class that builds a transaction may also use for its own methods. */
+export const BUILDER_METHODS: readonly string[] = ['send', 'cancels', 'token']
+
 export function checkRequest(given: CommitRequest): CommitRequest {
-  const request = readOptions('transaction', given, OPTIONS)
+  const request = readOptions('transaction', given, OPTIONS, BUILDER_METHODS)
   const { writes, events, cancels = [], onExisting, send, token } = request
   if (!Array.isArray(writes)) throw invalidSetting('writes', 'must be an array of actions')
   if (!Array.isArray(events)) throw invalidSetting('events', 'must be an array of events')

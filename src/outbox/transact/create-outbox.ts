@@ -11,6 +11,7 @@ import type { Cancel, NewEvent } from '../../event/event.ts'
 import { createPuller, type Puller, type PullOptions } from '../../old-formats/pull/puller.ts'
 import type { DeliveryKind } from '../call.ts'
 import { callOrderOf } from '../call-order.ts'
+import { BUILDER_METHODS } from '../check-request.ts'
 import type { CommitOutcome, CommitRequest, CommitResult, Committer, OnExisting } from '../commit.ts'
 import { chooseClient, createSession } from '../dynamo-session.ts'
 import type {
@@ -214,7 +215,7 @@ export function createOutbox(given: OutboxOptions = {}): Outbox {
   const log = safeInstruments({ logger }).logger
 
   const transact: Outbox['transact'] = async (request, ...[second]: unknown[]) => {
-    const transaction = readOptions('transact', request, TRANSACTION)
+    const transaction = readOptions('transact', request, TRANSACTION, BUILDER_METHODS)
     // `calls.map(outbox.transact)` passes an index, which is harmless.
     if (isObject(second)) log.warn(SECOND_ARGUMENT, {})
 

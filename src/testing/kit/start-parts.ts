@@ -2,7 +2,7 @@ import { type DynamoDBClient, ScanCommand } from '@aws-sdk/client-dynamodb'
 import { OutboxError } from '../../base/errors.ts'
 import { checkOptionsLeniently } from '../../base/lenient-options.ts'
 import { checkOptions, invalidSetting, withInherited } from '../../base/options.ts'
-import { CONSUMER_OPTIONS, type ConsumerOptions, createConsumer } from '../../consumer/consumer.ts'
+import { CONSUMER_OPTIONS, type ConsumerOptions, createConsumer, HELPER_METHODS } from '../../consumer/consumer.ts'
 import { createSqsQueue } from '../../consumer/sqs-queue.ts'
 import { outlineOf } from '../../deployment/declaration.ts'
 import { RELAY, SWEEPER } from '../../deployment/deployed-settings.ts'
@@ -345,7 +345,7 @@ export function createStarters(
         const queue = await createQueue(sqs, `consumer-${n + 1}`)
         const { url: deadLetterUrl } = await createQueue(sqs, DEAD_LETTER_QUEUE)
         const consumer = isOptions(given)
-          ? buildConsumer({ ...queue, deadLetterUrl }, withInherited(given, CONSUMER_START))
+          ? buildConsumer({ ...queue, deadLetterUrl }, withInherited(given, CONSUMER_START, HELPER_METHODS))
           : given
         if (consumer === given) onFunction()
         const setTakes = router.add(createSqsPublisher({ client: sqs, queueUrl: queue.url }))
@@ -401,7 +401,7 @@ export function createStarters(
       if (!given?.queue) throw invalidSetting('queue', 'must be a queue that createQueue has returned')
       checkFor(given.consumer)('startConsumer', given, CONSUMER_START)
 
-      const { queue, mapping, consumer, ...options } = withInherited(given, CONSUMER_START)
+      const { queue, mapping, consumer, ...options } = withInherited(given, CONSUMER_START, HELPER_METHODS)
       return aws.connectQueue({
         name: 'consumer',
         reportBatchItemFailures: true,

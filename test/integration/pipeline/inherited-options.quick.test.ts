@@ -40,9 +40,11 @@ describe.each(OPTION_FORMS)('with options as %s', (_, form) => {
   it.each(['transact', 'collect', 'commit'] as const)('`%s` uses `send` and `token`', async (name) => {
     const { outbox } = openWiredShop()
     const send = vi.fn(async () => ({}))
-    const options = { send, token: 'mine', onExisting: 'commit' } as const
-    if (name === 'collect') await outbox.collect(({ enqueue }) => enqueue(EVENT), form(options))
-    else await outbox[name](form({ ...options, writes: [], events: [EVENT] }))
+    const options = { token: 'mine', onExisting: 'commit' } as const
+    const request = form({ ...options, writes: [], events: [EVENT] })
+    Object.defineProperty(Object.getPrototypeOf(request), 'send', { get: () => send })
+    if (name === 'collect') await outbox.collect(({ enqueue }) => enqueue(EVENT), form({ ...options, send }))
+    else await outbox[name](request)
     expect(send).toHaveBeenCalledExactlyOnceWith(expect.objectContaining({ ClientRequestToken: 'mine' }))
   })
 
@@ -123,5 +125,42 @@ describe.each(OPTION_FORMS)('with options as %s', (_, form) => {
     expect(await openHints(form({ wakeUp: async () => 'sent' }) as never).wakeUp?.({} as never, {} as never)).toBe(
       'sent',
     )
+  })
+})
+
+describe('a method that only shares the name of an option', () => {
+  it('is not called by `transact`', async () => {
+    const { outbox } = openWiredShop()
+    let calls = 0
+    class Builder {
+      get events() {
+        return [EVENT]
+      }
+      async send(): Promise<unknown> {
+        calls += 1
+        return calls > 1 ? {} : outbox.transact(this)
+      }
+    }
+    expect(await new (class extends Builder {})().send()).toMatchObject({ events: [{ inserted: true }] })
+    expect(calls).toBe(1)
+  })
+
+  it('is left out of an event', () => {
+    class Order {
+      source = 'shop'
+      data = 'a'
+      key(): void {}
+    }
+    expect(defineEvent({ type: 't' }).create(new Order() as never)).toEqual({ source: 'shop', type: 't', data: 'a' })
+  })
+
+  it('is not refused by `createConsumer`', () => {
+    class Shipping {
+      name = 'shipping'
+      handlers = [on('t', 'ship', () => {})]
+      queue(): void {}
+      ignore(): void {}
+    }
+    expect(createConsumer(new Shipping() as never)).toBeTypeOf('function')
   })
 })
