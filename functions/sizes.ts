@@ -1,11 +1,11 @@
 /** The sizes of the bundles in the last release, in bytes. */
 const RELEASED = {
-  relay: 536_389,
-  sweeper: 532_553,
-  'all-destinations': 607_662,
-  verifier: 600_864,
-  relayAboveClients: 50_719,
-  consumerAboveClients: 211_783,
+  relay: 897_544,
+  sweeper: 892_309,
+  'all-destinations': 1_008_958,
+  verifier: 992_958,
+  relayAboveClients: 63_158,
+  consumerAboveClients: 213_388,
 }
 
 /** Formats a bundle's size and its change, such as `155.1 kB (+1.2 kB since the last release)`. */

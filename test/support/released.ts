@@ -25,6 +25,7 @@ const COMMITS = new Map([
   ['3286c19d', '3286c19d43f4a7a9d12c088aedca4fc2d128a8be'],
   ['104a9d31', '104a9d31d9dd74b22788377b82fec42203be290f'],
   ['5e2dbe5b', '5e2dbe5b734b2b0d2590b26e9b9503558dc19ab5'],
+  ['703e9abe', '703e9abec7f4e2566123ada3a2bee8bdec8b41b2'],
 ] as const)
 export const RELEASES = [...COMMITS.keys()]
 export type Release = (typeof RELEASES)[number]

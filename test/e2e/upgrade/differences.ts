@@ -14,6 +14,7 @@ export const DIFFERENCES: Record<Release, string[]> = {
   '3286c19d': [],
   '104a9d31': [],
   '5e2dbe5b': [],
+  '703e9abe': [],
   '4c754112': [],
   fdd27bdf: [],
   '4fcef0a': [],

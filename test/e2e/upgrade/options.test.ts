@@ -60,3 +60,28 @@ it.each(['4fcef0a', 'main'] as const)(
     expect(await show(true)).not.toEqual(await show(false))
   },
 )
+
+// Version 0.14.0 (703e9abe) ignored this getter, and discarded the event.
+it.each(['5e2dbe5b', 'main'] as const)(
+  '`discardRelated` of version %s reads `dryRun` from a getter',
+  async (version) => {
+    const { deploy, system, troubles } = await createWorld(version)
+    const { api, write, deliver, deadLetters } = await deploy(version)
+    troubles.set('a', 'dead')
+    await write(order('a'))
+    await deliver()
+    class Request {
+      by = 'bob'
+      reason = 'test'
+      readonly #isDry = true
+      get dryRun(): boolean {
+        return this.#isDry
+      }
+    }
+
+    await api.discardRelated(system, { source: 'shop', key: 'a' }, new Request())
+    expect(await deadLetters()).toHaveLength(1)
+    await api.discardRelated(system, { source: 'shop', key: 'a' }, { ...new Request() })
+    expect(await deadLetters()).toHaveLength(0)
+  },
+)
