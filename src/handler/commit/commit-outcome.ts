@@ -70,7 +70,7 @@ export function commitError(outcome: CommitOutcome, items: readonly ClientWrite[
     case 'unavailable': {
       const { reason, cause } = outcome
       const code = outcome.status === 'busy' ? 'TRANSACTION_BUSY' : 'UNAVAILABLE'
-      const what = cause !== undefined && gotNoResponse(cause) ? 'did not answer a request for' : 'refused'
+      const what = gotNoResponse(reason) ? 'did not answer a request for' : 'refused'
       const message = `DynamoDB ${what} the commit (${reason}). Nothing was written. The event is retried later.${adviceOn(reason)}`
       return new OutboxError(code, message, { details: errorDetailsOf(reason, cause, items), cause })
     }

@@ -74,11 +74,9 @@ function kindOf(error: unknown, reason: string): SendFailure['kind'] {
   return status !== undefined && status >= 400 && status < 500 ? 'unavailable' : 'unanswered'
 }
 
-/** Whether a request timed out or its connection failed, so that DynamoDB has not refused it. */
-export function gotNoResponse(error: unknown): boolean {
-  const known = findKnown(error)
-  const { kind, name } = classifyError(known, 0)
-  return kind === 'refused' || (kind === 'unanswered' && (statusOf(known) === undefined || name.includes('Timeout')))
+/** Whether the reason of a failure is a timeout or a failed connection. `Error` is the name of Node's network errors. */
+export function gotNoResponse(reason: string): boolean {
+  return /Timeout|^(Abort)?Error$/.test(reason)
 }
 
 function statusOf(error: unknown): number | undefined {

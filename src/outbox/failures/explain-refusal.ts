@@ -54,8 +54,8 @@ export async function explainRefusal(
   if (address !== undefined) return noConnection(address)
 
   const { name: reason } = classifyError(error, 0)
-  if (gotNoResponse(error))
-    return `DynamoDB did not answer a call to ${table} (${name}). Check the network, then try again.`
+  if (gotNoResponse(reason))
+    return `DynamoDB did not answer a call to ${table} (${reason}). For the details, see error.cause.`
   if (isKeyReason(reason)) return `DynamoDB refused a call to ${table} (${reason}). ${UNUSABLE_KEY}`
 
   const refused = `DynamoDB refused a call to ${table} (${name}).`
