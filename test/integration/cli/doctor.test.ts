@@ -23,7 +23,7 @@ import { writeVerifierState } from '../../../src/ops/verify/dynamo-verifier-stat
 import { noLosses } from '../../../src/ops/verify/recorded-losses.ts'
 import { createSqsPublisher } from '../../../src/relay/publishers/sqs-publisher.ts'
 import { createSweeper } from '../../../src/relay/sweep/sweeper.ts'
-import { createTableInput, OUTBOX_TABLE, type TableDefinition } from '../../../src/table/definition.ts'
+import { createTableInput, LEDGER_TABLE, OUTBOX_TABLE, type TableDefinition } from '../../../src/table/definition.ts'
 import { type Heartbeat, heartbeatUpdate } from '../../../src/table/heartbeat.ts'
 import { listen } from '../../../src/testing/dynamodb/dynamo-engine.ts'
 import { someFunction, synthesise, textOf } from '../../support/cdk.ts'
@@ -550,6 +550,18 @@ it.each([
     expect(out).not.toContain('✗ sweeper')
   },
 )
+
+it('`doctor` reports a ledger table with other keys', async () => {
+  const ledgerTable = 'ledger-with-other-keys'
+  const definition = { ...LEDGER_TABLE, partitionKey: { name: 'PK', type: 'S' } }
+  await world.system.dynamo.send(new CreateTableCommand(createTableInput(ledgerTable, definition as TableDefinition)))
+  const consumers = (await deploy(1)).consumers.map((consumer) => ({ ...consumer, ledgerTable }))
+
+  const { code, out } = await doctor(...(await connectCommand({ ...world.system, consumers })))
+
+  expect(code).toBe(EXIT.incomplete)
+  expect(out.replace(/\s+/g, ' ')).toContain('has the keys PK:S')
+})
 
 it('`doctor` finishes for 25 consumers although DescribeTimeToLive succeeds only at each tenth attempt', async () => {
   const { consumers } = await deploy(25)
