@@ -6,8 +6,8 @@ import { usageError } from './io.ts'
 /** `${NAME}`, `$(command)` or `$NAME`, which a shell or dotenv-expand would replace. */
 const REFERENCE = /(?<!\\)\$(\{\w.*\}|\(.+\)|[A-Z_][A-Z\d_]+\b)/
 
-/** A name and its `=`, followed by a quoted value of one or more lines, or by no value. */
-const QUOTED_OR_BLANK = /^([ \t]*[^\s#=][^=\n]*=)(?:\s*(["'`]).*?\2|[ \t]*$)/gms
+/** A comment line, or a name and its `=`, followed by a quoted value of one or more lines, or by no value. */
+const COMMENT_OR_ENTRY = /^[ \t]*(?:#[^\n]*|(?:export )?([^\s=][^=\n]*=)(?:\s*(["'`]).*?\2|[ \t]*$))/gms
 
 /**
  * Adds the variables of these files to `env`. As with Node's `--env-file`, a variable that is already set is kept, and a
@@ -40,5 +40,6 @@ function normalize(text: string): string {
   // It drops carriage returns, and would read a file with CR-only line endings as one line.
   const lines = text.replaceAll('\r', text.includes('\n') ? '' : '\n')
   // After a value of only blanks, it takes the next line as the value. After no value, it keeps `export` in the name.
-  return lines.replace(QUOTED_OR_BLANK, (entry, name: string, quote?: string) => (quote ? entry : `${name}""`))
+  // It can also take an indented comment for a variable.
+  return lines.replace(COMMENT_OR_ENTRY, (entry, name = '', quote?: string) => (quote ? entry : name))
 }

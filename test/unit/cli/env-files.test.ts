@@ -66,3 +66,14 @@ it.each(['"', "'", '`'])('a value of several lines in %s quotes keeps its traili
   const { env } = load([`A= \nB=\t\nPEM= ${quote}${value}${quote}\nOWNER=it's me\nC= \nD='d'`])
   expect(env).toEqual({ A: '', B: '', PEM: value, OWNER: "it's me", C: '', D: 'd' })
 })
+
+it.each(['A="a"\n  # OLD= \n', 'A="a"\n\t# OLD="b\n', 'A=a\n# OLD= \n'])(
+  'the comment in %j is no variable, and does not swallow the next one',
+  (start) => {
+    expect(load([`${start}ORDERS_TABLE="orders"`]).env).toEqual({ A: 'a', ORDERS_TABLE: 'orders' })
+  },
+)
+
+it('a blank value does not close the lone quote of an earlier value', () => {
+  expect(load(['SECRET="a1\nPORT=80\nEMPTY=\nLAST= ']).env).toEqual({ SECRET: '"a1', PORT: '80', EMPTY: '', LAST: '' })
+})
