@@ -156,10 +156,18 @@ const TRANSIENT_CODES: ReadonlySet<string> = new Set([...BUSY_CODES, ...THROTTLI
  * omit it for an UPDATE too. Those rows are fetched with one strongly consistent `BatchGetItem`.
  */
 export function createDynamoStore(options: LedgerTable): LedgerStore {
+  let lastRequestMs = 0
+  const timed = async <Answer>(request: Promise<Answer>): Promise<Answer> => {
+    const begun = options.clock.now()
+    const answer = await request
+    lastRequestMs = options.clock.now() - begun
+    return answer
+  }
+
   const send = async (writes: readonly LedgerWrite[]): Promise<readonly WriteAnswer[]> => {
     try {
       const Statements = writes.map((write) => toStatement(options.tableName, write))
-      const responses = await executeStatements(options.client, Statements)
+      const responses = await timed(executeStatements(options.client, Statements))
 
       const refused = writes.filter((_, n) => {
         const { Code, Item } = responses[n]?.Error ?? {}
@@ -180,7 +188,8 @@ export function createDynamoStore(options: LedgerTable): LedgerStore {
 
   return {
     write: coalesce({ maxJobs: MAX_STATEMENTS, keyOf: keyText, send }),
-    read: (keys) => readRows(options, keys),
+    read: (keys) => timed(readRows(options, keys)),
+    lastRequestMs: () => lastRequestMs,
   }
 }
 

@@ -201,18 +201,10 @@ export function createClaims(options: ClaimsOptions): Claims {
   const times = () => ({ now: clock.now(), keepSeconds })
   /** The writes of claims in isolation that got no response, and so may still arrive. */
   const unanswered = new WeakMap<Claim, LedgerWrite>()
-  let lastRequestMs = 0
-
-  const timed = async <Answer>(request: Promise<Answer>): Promise<Answer> => {
-    const begun = clock.now()
-    const answer = await request
-    lastRequestMs = clock.now() - begun
-    return answer
-  }
 
   const look = async (requests: readonly ClaimRequest[]): Promise<readonly ClaimDecision[] | LedgerUnavailable> => {
     try {
-      const rows = await timed(store.read(requests))
+      const rows = await store.read(requests)
       const keys = requests.map((request, n) => ({
         ...request,
         id: idAfterCollision(rows[n], request, clock.now()) ?? request.id,
@@ -275,7 +267,7 @@ export function createClaims(options: ClaimsOptions): Claims {
 
     const { state, takenOver } = decision
     // A claim in isolation that its process has no time to release would expire, and count as another crash.
-    if (state.status === 'alone' && now + lastRequestMs >= deadline) return TOO_SLOW
+    if (state.status === 'alone' && now + (store.lastRequestMs?.() ?? 0) >= deadline) return TOO_SLOW
 
     // Each try has its own token. An earlier try may have been applied, and then taken over. If its token returned to
     // the row, a late copy of that takeover would fit again.
@@ -341,7 +333,7 @@ export function createClaims(options: ClaimsOptions): Claims {
   const write = async (change: LedgerWrite): Promise<LedgerWriteOutcome> => {
     const { token = change.expect?.token, status, due } = change.set
     for (let tries = 1; ; tries++) {
-      const answer = await timed(store.write(change))
+      const answer = await store.write(change)
       if (answer.status === 'applied') return { status: 'written' }
       if (answer.status === 'refused') {
         const { entry } = answer

@@ -420,4 +420,6 @@ export type LedgerStore = {
   readonly write: (write: LedgerWrite) => Promise<WriteAnswer>
   /** Returns the current rows, in the order of the keys. Rejects if some could not be read. */
   readonly read: (keys: readonly LedgerKey[]) => Promise<readonly (LedgerRow | undefined)[]>
+  /** How long the last write or read took, in ms. The read of the row that follows a refused write does not count. */
+  readonly lastRequestMs?: () => number
 }
