@@ -77,8 +77,8 @@ async function takeSlot(
   const inTime = <Answer>(request: Promise<Answer>): Promise<Answer> =>
     waitUntil(clock, limitBeforeStart(attempt), request)
   // The latest start time to accept. It leaves the handler half of the invocation's remaining time, even if ledger
-  // requests are slow.
-  const latest = clock.now() + Math.max(sleepMs, (time.deadline - clock.now()) / 2)
+  // requests are slow. It is never after the deadline.
+  const latest = Math.min(time.deadline, clock.now() + Math.max(sleepMs, (time.deadline - clock.now()) / 2))
 
   // Every event first reserves a delivery time (`turn`) behind all events that already wait under this rate limit. New
   // events therefore cannot overtake a backlog.

@@ -162,7 +162,7 @@ function decideWait(
       until: new Date(due).toISOString(),
       all: pauseUntil !== undefined,
     })
-    return { status: 'asked', ...asked }
+    return { status: 'asked', ...asked, followsOutage: commit.status === 'undecided' }
   }
 
   const error = commit.status === 'undecided' ? commit.error : (timeout?.error ?? thrown?.error)

@@ -5,7 +5,7 @@ import { hasLetter } from '../../ledger/format/state.ts'
 import { failureOf } from '../../ledger/ledger.ts'
 import { unavailable } from '../../ledger/store/unavailable.ts'
 import type { Attempt, AttemptDependencies, TaskOutcome } from '../task/task.ts'
-import { limitAfterStart, waitUntil } from '../timeout/request-limit.ts'
+import { limitAfterStart, limitBeforeStart, waitUntil } from '../timeout/request-limit.ts'
 import { countFailedCall, endFailureStreak } from './failure-streak.ts'
 import { endSelfPauses, noteSelfPause } from './handler-outage.ts'
 import {
@@ -55,6 +55,8 @@ export type WaitResult = Pick<Failure, 'due' | 'reason'> & {
   /** If set, the handler is paused for all events until this time. */
   readonly pauseUntil?: number | undefined
   readonly mayBePoll?: boolean
+  /** Whether the handler has asked for the retry after its commit had failed through no fault of its own. */
+  readonly followsOutage?: boolean
 }
 
 /**
@@ -157,7 +159,9 @@ async function storeSuspect(dependencies: AttemptDependencies, attempt: Attempt)
 async function storeWait(dependencies: AttemptDependencies, attempt: Attempt, wait: WaitResult): Promise<TaskOutcome> {
   const { ledger, clock, telemetry } = dependencies
   const { claim, logger, time } = attempt
-  const limit = limitAfterStart(clock, attempt)
+  // If the deadline has passed during the commit, AWS has used the time. A timeout must not be blamed on the handler.
+  const limit =
+    wait.followsOutage && claim.status === 'alone' ? limitBeforeStart(attempt) : limitAfterStart(clock, attempt)
   const { due, pauseUntil, mayBePoll = false } = wait
   if (pauseUntil !== undefined) noteSelfPause(dependencies, attempt)
   const call = countFailedCall(dependencies, attempt, { isRequested: wait.status === 'asked', mayBePoll })

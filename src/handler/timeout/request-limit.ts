@@ -44,13 +44,16 @@ export async function waitUntil<Answer>(
   request: Promise<Answer>,
   late: (error: Error) => Answer | Promise<never> = (error) => Promise.reject(error),
 ): Promise<Answer> {
-  if (limit === NO_LIMIT) return request
+  // A test polls the `sleepers` of a manual clock to learn that its handler sleeps, so a timer would mislead it.
+  if (limit === NO_LIMIT || 'sleepers' in clock) return request
   if (clock.sleep !== systemClock.sleep && (await needsNoTimer(clock, request))) return request
 
   const { promise: expired, resolve } = Promise.withResolvers<Answer>()
-  // A timer can fire early.
+  let isWaiting = true
+  // A timer can fire early. On a test's clock, it can also fire after it was canceled.
   const wait = (): (() => void) =>
     startTimer(clock, Math.max(0, limit - clock.now()), () => {
+      if (!isWaiting) return
       if (clock.now() < limit) cancel = wait()
       else resolve(late(Object.assign(new Error('no answer before the deadline'), { name: 'TimeoutError' })))
     })
@@ -59,6 +62,7 @@ export async function waitUntil<Answer>(
   try {
     return await Promise.race([request, expired])
   } finally {
+    isWaiting = false
     cancel()
   }
 }

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { retryLater } from '../../../src/consumer/index.ts'
 import { stateOf } from '../../../src/ledger/format/state.ts'
 import { DAY, MINUTE } from '../simulator/site.ts'
 import { CLAIMS_AND_RESULTS, COMMITS, never, openShop, PAUSES, type Run, SLOTS, TOMBSTONES } from './shop.ts'
@@ -87,6 +88,21 @@ describe('no attempt is used up', () => {
 
     expect([...codes]).toEqual(['OUTCOME_UNKNOWN'])
     expect(shop.runs.filter(({ process }) => !process.isAlive())).toEqual([])
+    await shop.expectRecovery('g1')
+  })
+
+  it.each([
+    ['tombstone', TOMBSTONES],
+    ['write of the pause', { op: 'UpdateItem', mentions: '"pause"' }],
+  ])('if a handler throws retryLater after its unanswered commit, and the %s is slow', async (_, hit) => {
+    const handle = ({ commit }: Run) => commit().catch(() => Promise.reject(retryLater({ seconds: 20, all: true })))
+    const shop = openShop({ functionMs: 3000, handle, crashesOnce: true })
+    shop.write('g')
+    await shop.crashed()
+    shop.trouble([SILENT_TABLE, { ...hit, kind: 'slow', takesMs: 900 }])
+    await shop.pass(10 * MINUTE)
+
+    expect(shop.seen.isolations).toBeGreaterThan(2)
     await shop.expectRecovery('g1')
   })
 
@@ -248,7 +264,42 @@ describe('a batch that runs until the deadline', () => {
   })
 })
 
+describe('a rate limit', () => {
+  it('makes no event sleep for a slot after the deadline', async () => {
+    const shop = openShop({ functionMs: 8000, options: { rateLimit: { runs: 10, perSeconds: 9 } } })
+    shop.write('g')
+    shop.write('h')
+    await shop.useUpReceives(1)
+    shop.trouble([{ ...TOMBSTONES, kind: 'slow', takesMs: 6400 }], 8000)
+    await shop.settle(2)
+
+    expect(shop.logged('ledger unavailable')).toEqual([])
+    await shop.expectRecovery('g1', 'h1')
+  })
+})
+
 describe('in isolation', () => {
+  it.each([
+    ['handled', ({ commit }: Run) => commit()],
+    ['dead', never],
+  ])('an event ends as %s if each request takes 600 ms, and its claim just fits into 4 s', async (state, handle) => {
+    const shop = openShop({ functionMs: 4000, crashesOnce: true, handle, options: { maxAttempts: 2 } })
+    shop.write('g')
+    await shop.crashed()
+    shop.trouble(EVERY_REQUEST(600))
+    await shop.pass(2 * MINUTE)
+    expect(shop.rows().map(stateOf)).toEqual([state])
+  })
+
+  it('a handler that throws retryLater at its deadline still has its reason stored', async () => {
+    const handle = ({ sleepUntil }: Run) =>
+      sleepUntil(29_100).then(() => Promise.reject(retryLater({ seconds: 600, reason: 'mail is down' })))
+    const shop = openShop({ crashesOnce: true, handle })
+    shop.write('g')
+    await shop.pass(2 * MINUTE)
+    expect(shop.rows()[0]?.failure).toContain('mail is down')
+  })
+
   it('a commit that DynamoDB has canceled is sent again, also in the last 15 s', async () => {
     const handle = ({ commit }: Run) => commit({ cancels: [{ source: 'mail', key: 'never-scheduled' }] })
     const shop = openShop({ functionMs: 3000, crashesOnce: true, handle })

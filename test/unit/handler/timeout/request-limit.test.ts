@@ -12,7 +12,7 @@ const answeredSoon = () =>
 
 describe('waiting for a request', () => {
   it('ends at the limit, also if the timer fires early', async () => {
-    const manual = createManualClock(0)
+    const { sleepers: _, ...manual } = createManualClock(0)
     const clock = { ...manual, sleep: (ms: number, signal?: AbortSignal) => manual.sleep(Math.ceil(ms / 2), signal) }
     const ended = waitUntil(clock, 1000, unanswered()).catch(({ name }) => [name, clock.now()])
     await nextImmediate()
@@ -24,8 +24,22 @@ describe('waiting for a request', () => {
     ['answered', answeredSoon],
     ['rejected', () => answeredSoon().then(() => Promise.reject(new Error('down')))],
   ])('leaves no timer behind once it is %s', async (_, request) => {
-    const clock = createManualClock(0)
+    const { sleepers, ...clock } = createManualClock(0)
     await Promise.allSettled([waitUntil(clock, 1000, request())])
+    expect(sleepers()).toBe(0)
+  })
+
+  it('starts no new timer after the answer, on a clock whose sleep ignores its signal', async () => {
+    const { sleepers, ...manual } = createManualClock(0)
+    await waitUntil({ ...manual, now: () => 0, sleep: (ms) => manual.sleep(ms) }, 1000, answeredSoon())
+    await manual.advance(1000)
+    expect(sleepers()).toBe(0)
+  })
+
+  it("is no sleeper of a manual clock, because a test would take it for its handler's", async () => {
+    const clock = createManualClock(0)
+    void waitUntil(clock, 1000, unanswered())
+    await answeredSoon()
     expect(clock.sleepers()).toBe(0)
   })
 
