@@ -106,6 +106,35 @@ describe('no attempt is used up', () => {
     await shop.expectRecovery('g1')
   })
 
+  it('if a commit in isolation begins shortly before the deadline, and gets no answer', async () => {
+    const handle = ({ sleepUntil, commit }: Run) => sleepUntil(28_500).then(() => commit())
+    const shop = openShop({ handle, crashesOnce: true })
+    shop.trouble([SILENT_TABLE])
+    shop.write('g')
+    await shop.pass(10 * MINUTE)
+    await shop.expectRecovery('g1')
+  })
+
+  it.each([
+    ['denied', 2300],
+    ['denied', 2450],
+    ['throttled', 2450],
+  ] as const)('if a %s commit is repeated at %i ms of 3 s, and then gets no answer', async (kind, ms) => {
+    const handle = async ({ sleepUntil, commit }: Run) => {
+      if (shop.runs.length > 1) return commit()
+      shop.trouble([{ ...SILENT_TABLE, kind }])
+      await commit().catch(() => sleepUntil(ms))
+      shop.trouble([SILENT_TABLE], 1000)
+      return commit()
+    }
+    const shop = openShop({ functionMs: 3000, handle })
+    shop.write('g')
+    await shop.settle()
+
+    expect(shop.runs[0]?.process.isAlive()).toBe(true)
+    await shop.expectRecovery('g1')
+  })
+
   it.each([1, 6])('if each of up to %i commits stalls, and locks the ledger row for 5 s', async (commits) => {
     const handle = async ({ commit }: Run) => {
       for (let tries = 1; tries < commits; tries++) if (await commit().catch(() => undefined)) return
@@ -264,6 +293,19 @@ describe('a batch that runs until the deadline', () => {
   })
 })
 
+describe('a message that SQS is about to delete', () => {
+  it('stays hidden while its handler runs', async () => {
+    let isStalled = true
+    const handle = ({ sleepUntil, commit }: Run) => sleepUntil(20_000).then(() => commit())
+    const shop = openShop({ retentionSeconds: 3600, isStalled: () => isStalled, handle })
+    shop.write('g')
+    await shop.pass(58 * MINUTE)
+    isStalled = false
+    await shop.settle()
+    expect(shop.processes).toHaveLength(1)
+  })
+})
+
 describe('a rate limit', () => {
   it('makes no event sleep for a slot after the deadline', async () => {
     const shop = openShop({ functionMs: 8000, options: { rateLimit: { runs: 10, perSeconds: 9 } } })
@@ -312,6 +354,17 @@ describe('in isolation', () => {
 })
 
 describe('outside Lambda', () => {
+  it('processOnce stops waiting for a commit before its lease ends', async () => {
+    const handle = ({ sleepUntil, commit }: Run) => sleepUntil(28_000).then(() => commit())
+    const shop = openShop({ runner: 'processOnce', functionMs: 31_000, crashesOnce: true, handle })
+    shop.trouble([SILENT_TABLE])
+    shop.write('g')
+    await shop.pass(10 * MINUTE)
+
+    expect(shop.seen.isolations).toBeGreaterThan(0)
+    await shop.expectRecovery('g1')
+  })
+
   it('a handler that repeats its commit until it succeeds still finishes after the deadline', async () => {
     const results: unknown[] = []
     const handle = async ({ commit }: Run) => {

@@ -161,6 +161,22 @@ describe('a conditional write to the ledger', () => {
   })
 })
 
+it('a fast read ends the memory of a slow write, so that a parked event can be claimed in isolation again', async () => {
+  const clock = testClock()
+  const durations = [4500, 10]
+  const send = async () => {
+    await Promise.resolve()
+    clock.advance(durations.shift() ?? 0)
+    return {}
+  }
+  const store = createDynamoStore({ client: { send }, tableName: 'ledger', clock })
+
+  await store.write(insert('e1'))
+  expect(store.lastRequestMs?.()).toBe(4500)
+  await store.read([row])
+  expect(store.lastRequestMs?.()).toBe(10)
+})
+
 it(
   "a claim whose DynamoDB response was lost blocks the event until the claim's lease expires",
   proves('ledger-unreachable'),
