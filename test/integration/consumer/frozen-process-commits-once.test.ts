@@ -42,6 +42,8 @@ describe('a frozen consumer that resumes after another process has taken over it
         await shop.run(2 * HOUR)
         await check(shop, where)
       },
+      // The consumer does not wait for the write of its manifest, so delaying that request would not freeze it.
+      asks('UpdateItem', 'manifests'),
     )
   const dying = async (): Promise<WiredShop> => {
     const shop = openWiredShop()
