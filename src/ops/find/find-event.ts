@@ -1,5 +1,5 @@
 import { OutboxError } from '../../base/errors.ts'
-import { invalidSetting, isText, readOptions } from '../../base/options.ts'
+import { checkOptions, invalidSetting, isText, omitUndefined } from '../../base/options.ts'
 import { readContent } from '../../consumer/message.ts'
 import { uniqueId } from '../../event/event.ts'
 import { type EventNames, eventNamesOf } from '../../ledger/format/ledger-row.ts'
@@ -49,21 +49,26 @@ export function isStored({ row, ledgerEntries, names }: FoundEvent): boolean {
   return row !== undefined || ledgerEntries.length > 0 || names !== undefined
 }
 
-/** Throws `INVALID_SETTING` if the reference is incomplete. */
+/**
+ * Returns a plain copy of the reference, with only one kind of name, because a class can have getters for several.
+ * Throws `INVALID_SETTING` if the reference is incomplete.
+ */
 export function checkRef(owner: string, ref: EventRef): EventRef {
-  const { id, source, key, group, sequence } = Object(ref)
+  const { id, source, key, exact, group, sequence } = Object(ref)
   const named =
     group === undefined
       ? ({ source: true, key: true, exact: true } as const)
       : ({ source: true, group: true, sequence: true } as const)
-  const checked = readOptions(owner, ref, id === undefined ? named : { id: true })
+  checkOptions(owner, ref, id === undefined ? named : { id: true })
 
   const isPlace = isText(group) && Number.isSafeInteger(sequence) && sequence >= 0
   if (!isText(id) && !(isText(source) && (isText(key) || isPlace)))
     throw invalidSetting(owner, 'must be an event id, a source and a key, or a source, a group and a sequence')
   if (isTooLong(source, key ?? group))
     throw invalidSetting(owner, 'must name an event with a shorter source, key or group')
-  return checked
+
+  if (isText(id)) return { id }
+  return isText(key) ? { source, key, ...omitUndefined({ exact }) } : { source, group, sequence }
 }
 
 const MAX_NAME_BYTES = 1536

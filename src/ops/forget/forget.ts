@@ -132,6 +132,15 @@ type TracedReport = {
   readonly warnings: readonly string[]
 }
 
+/** Throws `INVALID_SETTING` unless the reference names a group. Returns it with its inherited members. */
+function checkGroup(given: GroupRef): GroupRef {
+  const ref = withInherited(given, { source: true, group: true })
+  // An object with getters for a group and for an id or key is one event of that group, and must not erase the others.
+  const names = ref === given ? ref : withInherited(given, { source: true, group: true, id: true, key: true })
+  checkRef('forget', { ...names, sequence: 0 })
+  return ref
+}
+
 /** Like {@link forget}, but also returns what only the CLI prints. */
 export async function forgetAndTrace(
   system: OutboxSystem,
@@ -141,8 +150,7 @@ export async function forgetAndTrace(
 ): Promise<TracedReport> {
   const options = readOptions('forget', given, OPTIONS)
   checkBooleans(options, ['undelivered', 'related', 'dryRun', 'listEvents', 'scanLedgers'])
-  const ref = isGroup(target) ? withInherited(target, { source: true, group: true }) : checkRef('forget', target)
-  if (isGroup(ref)) checkRef('forget', { ...ref, sequence: 0 })
+  const ref = isGroup(target) ? checkGroup(target) : checkRef('forget', target)
   const checked = checkSystem('forget', system)
 
   const { by, reason, undelivered = false, dryRun, signal } = options

@@ -124,3 +124,29 @@ describe.each(OPTION_FORMS)('with options as %s', (_, form) => {
     expect(await observe(call, form)).toEqual(await observe(call, (options) => ({ ...options })))
   })
 })
+
+describe.each(OPTION_FORMS)('with a reference as %s that has more names than it needs', (_, form) => {
+  it('`showEvent` finds the event by its key', async () => {
+    const { system, a } = await arrange(form)
+    expect(await ops.showEvent(system, form({ ...GROUP, key: 'a' }))).toMatchObject({ id: a })
+  })
+
+  it('`forget` does not take one event for its whole group', async () => {
+    const { system, shop, a } = await arrange(form)
+    const options = { ...WHY, undelivered: true }
+
+    for (const name of [{ key: 'a' }, { id: a }])
+      await expect(ops.forget(system, form({ ...GROUP, ...name }), options)).rejects.toMatchObject({
+        code: 'INVALID_SETTING',
+      })
+    await ops.forget(system, form({ ...GROUP, key: 'a', sequence: undefined }), options)
+    expect(shop.inTables('secret-a!')).toEqual([])
+    expect(shop.inTables('secret-b!')).not.toEqual([])
+  })
+
+  it('`forget` erases a group that its own properties name', async () => {
+    const { system, shop } = await arrange(form)
+    await ops.forget(system, Object.assign(form({ key: 'other' }), GROUP), { ...WHY, undelivered: true })
+    expect(['a', 'b'].flatMap((key) => shop.inTables(`secret-${key}!`))).toEqual([])
+  })
+})
