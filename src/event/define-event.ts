@@ -92,7 +92,8 @@ export function defineEvent(definition: { readonly type: string; readonly schema
   }
 }
 
-function withGetters<Given>(event: Given): Given {
+/** Returns an event that is safe to spread. Its class's methods are left out. */
+export function withGetters<Given>(event: Given): Given {
   return withInherited(event, EVENT_MEMBERS, Object.keys(EVENT_MEMBERS))
 }
 

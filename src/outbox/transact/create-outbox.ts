@@ -241,7 +241,7 @@ export function createOutbox(given: OutboxOptions = {}): Outbox {
       )
     },
     collect: async (work, transactOptions = {}) => {
-      const settings = readOptions('collect', transactOptions, TRANSACT_OPTIONS)
+      const settings = readOptions('collect', transactOptions, TRANSACT_OPTIONS, BUILDER_METHODS)
       const { result, ...gathered } = await keepAlive(runWithCollector(work))
       return { ...(await transact({ ...settings, ...gathered })), result }
     },

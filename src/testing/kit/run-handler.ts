@@ -3,14 +3,15 @@ import { marshalItem } from '../../aws/marshal.ts'
 import type { Clock } from '../../base/clock.ts'
 import { errorName, OutboxError } from '../../base/errors.ts'
 import { isObject } from '../../base/members.ts'
-import { checkOptions, checkRange, invalidSetting, omitUndefined, withInherited } from '../../base/options.ts'
+import { checkOptions, checkRange, invalidSetting, omitUndefined } from '../../base/options.ts'
 import { createConsumer } from '../../consumer/consumer.ts'
 import { EXIT_HOOK_KEY } from '../../consumer/exit.ts'
 import type { ConsumerQueue } from '../../consumer/queue.ts'
 import { encodeBody } from '../../event/codec.ts'
+import { withGetters } from '../../event/define-event.ts'
 import type { Event, NewEvent } from '../../event/event.ts'
 import { jsonText } from '../../event/json.ts'
-import { EVENT_MEMBERS, validateEvent } from '../../event/validate.ts'
+import { validateEvent } from '../../event/validate.ts'
 import type { Around, Handler } from '../../handler/define/handler.ts'
 import { type Committed, type LocalReport, REPORT_HOOK_KEY, type Reporter } from '../../handler/task/local-report.ts'
 import { createLedger } from '../../ledger/dynamo-ledger.ts'
@@ -88,7 +89,7 @@ export async function runOneHandler(
   const { dynamo, outboxTable, ledgerTable } = aws
   const clock = skippingClock(aws.clock)
   const id = clock.id()
-  const event = withInherited(given, EVENT_MEMBERS)
+  const event = withGetters(given)
   const { source = 'test', timer } = { ...event }
   const fired = timer === undefined ? {} : { deliverAt: clock.now() }
   const body = bodyOf(id, { type: handler.types[0], ...fired, ...event, source }, handler, clock.now())

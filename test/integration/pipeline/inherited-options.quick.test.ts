@@ -41,10 +41,10 @@ describe.each(OPTION_FORMS)('with options as %s', (_, form) => {
     const { outbox } = openWiredShop()
     const send = vi.fn(async () => ({}))
     const options = { token: 'mine', onExisting: 'commit' } as const
-    const request = form({ ...options, writes: [], events: [EVENT] })
+    const request = form({ ...options, ...(name !== 'collect' && { writes: [], events: [EVENT] }) })
     Object.defineProperty(Object.getPrototypeOf(request), 'send', { get: () => send })
-    if (name === 'collect') await outbox.collect(({ enqueue }) => enqueue(EVENT), form({ ...options, send }))
-    else await outbox[name](request)
+    if (name === 'collect') await outbox.collect(({ enqueue }) => enqueue(EVENT), request)
+    else await outbox[name](request as never)
     expect(send).toHaveBeenCalledExactlyOnceWith(expect.objectContaining({ ClientRequestToken: 'mine' }))
   })
 
@@ -143,6 +143,19 @@ describe('a method that only shares the name of an option', () => {
     }
     expect(await new (class extends Builder {})().send()).toMatchObject({ events: [{ inserted: true }] })
     expect(calls).toBe(1)
+  })
+
+  it('is not called by `collect`', async () => {
+    const { outbox, outboxRows } = openWiredShop()
+    let calls = 0
+    class Job {
+      async send(): Promise<unknown> {
+        calls += 1
+        return calls > 1 ? {} : outbox.collect(({ enqueue }) => enqueue(EVENT), this)
+      }
+    }
+    await new Job().send()
+    expect([calls, outboxRows.items().length]).toEqual([1, 1])
   })
 
   it('is left out of an event', () => {

@@ -55,3 +55,13 @@ describe.each(OPTION_FORMS)('with options as %s', (_, form) => {
     expect(seen.mock.calls[0]?.[0]).toMatchObject({ source: 'shop', key: 'a', data: 1 })
   })
 })
+
+it('`runHandler` ignores a method of the event that only shares the name of a member', async () => {
+  class Order {
+    data = 1
+    key(): void {}
+  }
+  const seen = vi.fn()
+  await (await start()).runHandler(on('t', 'pay', seen), new Order() as never)
+  expect(seen.mock.calls[0]?.[0]).toMatchObject({ data: 1 })
+})
