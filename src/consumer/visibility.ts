@@ -50,17 +50,17 @@ const NOT_HIDDEN =
 export async function hideUntilLeaseEnds(
   dependencies: ConsumerDependencies,
   messages: readonly Message[],
-  { lease, deadline }: Invocation,
+  time: Invocation,
 ): Promise<ReadonlySet<Message>> {
   const { queue, clock, logger, memory } = dependencies
-  const afterLease = lease + AFTER_LEASE_MS
+  const afterLease = time.lease + AFTER_LEASE_MS
   const hidden = messages.map((message) => {
     const afterBackoff = dueBeforeExpiry(dependencies, message, afterLease + yieldSeconds(message.receiveCount) * 1000)
     return { message, due: Math.max(afterLease, afterBackoff) }
   })
 
   const allFailed = (): readonly VisibilityOutcome[] => messages.map(() => 'failed')
-  const outcomes = await waitUntil(clock, deadline, setVisibility(queue, hidden, clock.now()), allFailed)
+  const outcomes = await waitUntil(clock, { time }, time.deadline, setVisibility(queue, hidden, clock.now()), allFailed)
   if (outcomes.includes('failed') && !memory.loggedWarnings.has(NOT_HIDDEN)) {
     memory.loggedWarnings.add(NOT_HIDDEN)
     logger.warn(NOT_HIDDEN, {})

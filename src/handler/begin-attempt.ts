@@ -66,7 +66,7 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   if (former?.status === 'done' || former?.status === 'unavailable') return notClaimed(dependencies, task, former)
 
   const inTime = <Answer>(reading: Promise<Answer>): Promise<Answer | LedgerUnavailable> =>
-    waitUntil<Answer | LedgerUnavailable>(clock, limitBeforeStart(task), reading, unavailable)
+    waitUntil<Answer | LedgerUnavailable>(clock, task, limitBeforeStart(task), reading, unavailable)
 
   const early = await task.takeEarlyClaim?.()
   const [claimed, read] = await Promise.all([

@@ -20,6 +20,7 @@ import { checkResult } from './define/check-result.ts'
 import { completeLedger } from './define/complete-ledger.ts'
 import type { HandlerContext } from './define/handler.ts'
 import { memoryOf } from './task/memory.ts'
+import { allowsTimers } from './timeout/request-limit.ts'
 
 export type ProcessOnceOptions = {
   /**
@@ -196,7 +197,7 @@ export async function processOnce<Result>(
   const attempt = runAttempt(dependencies, {
     job: { kind: 'run', name, maxAttempts, backoff, run, eventsAgain },
     arrival: { id: eventId, round, receiveCount, redriven: false },
-    time: { lease, deadline, signal, limitsWaits: true },
+    time: { lease, deadline, signal, limitsWaits: await allowsTimers(clock) },
     alone,
   })
   const outcome = await keepAlive(attempt)

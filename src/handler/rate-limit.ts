@@ -75,7 +75,7 @@ async function takeSlot(
   const { claim, time } = attempt
   const { sleepMs = 0 } = time
   const inTime = <Answer>(request: Promise<Answer>): Promise<Answer> =>
-    waitUntil(clock, limitBeforeStart(attempt), request)
+    waitUntil(clock, attempt, limitBeforeStart(attempt), request)
   // The latest start time to accept. It leaves the handler half of the invocation's remaining time, even if ledger
   // requests are slow. It is never after the deadline.
   const latest = Math.min(time.deadline, clock.now() + Math.max(sleepMs, (time.deadline - clock.now()) / 2))

@@ -121,6 +121,8 @@ export function openWiredShop({
     const { names: handlerNames = ['pay'], handler, withoutLetters, each, api = CURRENT, ...options } = deployment
     const crashed = Promise.withResolvers<undefined>()
     let isAlive = true
+    let thawed: Promise<unknown> | undefined
+    const ownClock: Clock = { ...clock, sleep: (...given) => clock.sleep(...given).finally(() => thawed) }
     const client = consumer.tap(dynamo, () => isAlive)
     const handlers = handlerNames.map((name) =>
       api.on(
@@ -139,6 +141,7 @@ export function openWiredShop({
       const { letters: _, ...released } = whole
       return api.createConsumer({
         ...common,
+        clock: ownClock,
         name,
         handlers,
         outbox: api.createOutbox({ client, tableName: outboxTable, clock }),
@@ -152,7 +155,8 @@ export function openWiredShop({
       isAlive = false
       crashed.resolve(undefined)
     }
-    return { deployment, functions, crash, crashed: crashed.promise }
+    const freeze = (meanwhile: () => Promise<unknown>): Promise<unknown> => (thawed = meanwhile())
+    return { deployment, functions, crash, freeze, crashed: crashed.promise }
   }
   let process = start(firstDeployment)
 
@@ -270,6 +274,8 @@ export function openWiredShop({
       process = start(process.deployment)
       return new Promise(() => {})
     },
+    /** Holds back the timers of the consumer's current process until `meanwhile` has ended. */
+    freeze: (meanwhile: () => Promise<unknown>) => process.freeze(meanwhile),
     /** The listed dead letters, as `key state`. */
     listed: async (): Promise<string[]> =>
       (await listDeadLetters(direct)).items.map(({ key, state = 'copy' }) => `${key} ${state}`).sort(),

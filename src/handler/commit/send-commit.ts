@@ -43,7 +43,7 @@ export function createCommitSender(
       ...(claim.status === 'alone' && { [RESEND_UNTIL]: resendUntil }),
     }
     const committing = (outbox ?? ledger.committer).commit(timed)
-    const outcome = await waitUntil<CommitOutcome>(clock, limit, committing, (cause) => ({
+    const outcome = await waitUntil<CommitOutcome>(clock, attempt, limit, committing, (cause) => ({
       status: 'unknown',
       advice: '',
       cause,

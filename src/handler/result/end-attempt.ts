@@ -171,7 +171,9 @@ async function storeWait(dependencies: AttemptDependencies, attempt: Attempt, wa
   const written = await retryUntilDeadline(dependencies, time.deadline, async () => {
     const failed =
       pauseUntil &&
-      (await waitUntil(clock, limit, ledger.pauses.extend(claim.name, pauseUntil, claim.id)).catch(unavailable))
+      (await waitUntil(clock, attempt, limit, ledger.pauses.extend(claim.name, pauseUntil, claim.id)).catch(
+        unavailable,
+      ))
     if (failed)
       logger.warn(
         'the pause was not stored; it only holds in this process',

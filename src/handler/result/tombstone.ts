@@ -58,7 +58,8 @@ export async function readTombstoneAfterRun(
   if (isEarlyDeadLetterJob(job)) return NONE
 
   const deadline = Math.min(time.deadline, clock.now() + ASK_AGAIN_MS)
-  const read = (): Promise<TombstoneLookup> => ask(waitUntil(clock, limit, ledger.letters.isForgotten(arrival.id)))
+  const read = (): Promise<TombstoneLookup> =>
+    ask(waitUntil(clock, { time }, limit, ledger.letters.isForgotten(arrival.id)))
   const tombstone = await retryUntilDeadline(dependencies, deadline, read)
 
   // If IAM denies this read, we normally assume that the event may be erased, and do not store the failure reason. A

@@ -1,4 +1,4 @@
-import { type Clock, nextImmediate, startTimer, systemClock } from '../../base/clock.ts'
+import { type Clock, nextImmediate, SLEEP_CANCELED, startTimer, systemClock } from '../../base/clock.ts'
 import type { Attempt, Task } from '../task/task.ts'
 
 /*
@@ -10,6 +10,8 @@ import type { Attempt, Task } from '../task/task.ts'
 const NO_LIMIT = Number.POSITIVE_INFINITY
 /** The least time for a request after the handler's start, unless the event is retried in isolation. */
 const LEAST_WAIT_MS = 2000
+/** By how much a timer can fire before `now()` has reached its time. */
+const EARLY_MS = 2
 
 /** The limit of a wait before the handler's start. No handler starts after it. */
 export function limitBeforeStart({ time }: Pick<Task, 'time'>): number {
@@ -35,44 +37,50 @@ export function limitAfterStart(clock: Clock, attempt: Attempt): number {
 }
 
 /**
- * Waits for a request until `limit`. It then rejects with a `TimeoutError`, or returns what `late` makes of that error.
- * The request is not canceled, because the claim's fencing token stops a late write.
+ * Waits for a request until `limit`, which is the deadline or later. It then rejects with a `TimeoutError`, or returns
+ * what `late` makes of that error. The request is not canceled, because the claim's fencing token stops a late write.
  */
-export async function waitUntil<Answer>(
+export function waitUntil<Answer>(
   clock: Clock,
+  { time }: Pick<Task, 'time'>,
   limit: number,
   request: Promise<Answer>,
   late: (error: Error) => Answer | Promise<never> = (error) => Promise.reject(error),
 ): Promise<Answer> {
-  // A test polls the `sleepers` of a manual clock to learn that its handler sleeps, so a timer would mislead it.
-  if (limit === NO_LIMIT || 'sleepers' in clock) return request
-  if (clock.sleep !== systemClock.sleep && (await needsNoTimer(clock, request))) return request
+  if (limit === NO_LIMIT) return request
 
   const { promise: expired, resolve } = Promise.withResolvers<Answer>()
-  let isWaiting = true
-  // A timer can fire early. On a test's clock, it can also fire after it was canceled.
-  const wait = (): (() => void) =>
-    startTimer(clock, Math.max(0, limit - clock.now()), () => {
-      if (!isWaiting) return
-      if (clock.now() < limit) cancel = wait()
-      else resolve(late(Object.assign(new Error('no answer before the deadline'), { name: 'TimeoutError' })))
-    })
-  let cancel = wait()
-
-  try {
-    return await Promise.race([request, expired])
-  } finally {
-    isWaiting = false
-    cancel()
+  const expire = (): void => {
+    // A test's clock may end a sleep without moving its time.
+    if (clock.now() < limit) return
+    resolve(late(Object.assign(new Error('no answer before the deadline'), { name: 'TimeoutError' })))
   }
+
+  let cancel: () => void
+  const start = (): void => {
+    cancel = startTimer(clock, Math.max(0, limit + EARLY_MS - clock.now()), expire)
+  }
+  // An invocation already has a timer for its deadline, so most requests need none of their own.
+  if (time.onDeadline === undefined || time.signal.aborted) start()
+  else cancel = time.onDeadline(start)
+
+  return Promise.race([request, expired]).finally(() => cancel())
 }
 
 /**
- * Whether the request is answered at once, or a test's clock skips its sleeps. On such a clock, a timer would move the
- * time to the limit, and cut off every request.
+ * Whether a timer on this clock goes unnoticed. That is not so for some clocks of tests. One that skips its sleeps would
+ * jump to the limit, and one that ignores their signal would keep the timer. A test that polls the `sleepers` of a
+ * manual clock would take the timer for its handler's sleep.
  */
-function needsNoTimer(clock: Clock, request: Promise<unknown>): Promise<boolean> {
-  const { promise: slept, resolve } = Promise.withResolvers<boolean>()
-  const cancel = startTimer(clock, 0, () => resolve(true))
-  return Promise.race([request.then(() => true), slept, nextImmediate().then(() => false)]).finally(cancel)
+export async function allowsTimers(clock: Clock): Promise<boolean> {
+  if (clock.sleep === systemClock.sleep) return true
+  if ('sleepers' in clock || typeof clock.sleep !== 'function') return false
+
+  const timer = new AbortController()
+  const isCanceled = Promise.resolve(clock.sleep(0, timer.signal)).then(
+    () => false,
+    () => true,
+  )
+  timer.abort(SLEEP_CANCELED)
+  return Promise.race([isCanceled, nextImmediate().then(() => false)])
 }

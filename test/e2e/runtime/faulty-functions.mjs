@@ -33,7 +33,8 @@ const validate = async (value) => (await hangOnSecond(value)) ?? { value }
 const schema = { '~standard': { version: 1, vendor: 'test', validate } }
 const OrderPlaced = defineEvent({ type: 'order.placed', schema })
 
-export const onlyCommits = consumerWith({})
+/** Its commit may hang, and the tests enforce the timeout only after this line. */
+export const onlyCommits = consumerWith({ before: () => writeSync(1, 'HANGING\n') })
 export const hangsInHandler = consumerWith({ before: hangOnSecond })
 /** middy 5 returns a function that is not declared `async`. */
 export const hangsBehindMiddy5 = middy5(hangsInHandler, { timeoutEarlyInMillis: 0 })

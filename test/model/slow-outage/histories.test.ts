@@ -1,5 +1,7 @@
 import { describe, expect, it } from 'vitest'
+import { DEFAULT_BACKOFF } from '../../../src/base/backoff.ts'
 import { retryLater } from '../../../src/consumer/index.ts'
+import { createLedger } from '../../../src/ledger/dynamo-ledger.ts'
 import { stateOf } from '../../../src/ledger/format/state.ts'
 import { DAY, MINUTE } from '../simulator/site.ts'
 import { CLAIMS_AND_RESULTS, COMMITS, never, openShop, PAUSES, type Run, SLOTS, TOMBSTONES } from './shop.ts'
@@ -46,6 +48,32 @@ describe('no attempt is used up', () => {
 
     expect(shop.runs).toEqual([])
     expect(shop.logged('ledger unavailable')[0]).toContain('TimeoutError')
+    await shop.expectRecovery('g1')
+  })
+
+  it('if a function of 3 s finds no slot, and its next turn gets no answer in time', async () => {
+    const shop = openShop({ functionMs: 3000, crashesOnce: true, options: { rateLimit: { runs: 10, perSeconds: 1 } } })
+    shop.write('g')
+    await shop.crashed()
+    shop.trouble([{ op: 'UpdateItem', mentions: '"line ', kind: 'slow', takesMs: 1900 }])
+    await shop.pass(10 * MINUTE)
+    await shop.expectRecovery('g1')
+  })
+
+  it("if another source has used the event's id, and the tombstone of its longer id gets no answer", async () => {
+    const shop = openShop({ functionMs: 3000, crashesOnce: true })
+    const { id } = shop.write('g')
+    const event = { source: 'other', type: 't', key: 'k' }
+    const other = shop.spawn('consumer')
+    const ledger = createLedger({ client: shop.dynamo.clientFor(other), clock: other.clock, tableName: 'ledger' })
+    const request = { id, name: 'c/h', round: 0, lease: 0, alone: false, maxAttempts: 1, backoff: DEFAULT_BACKOFF }
+    void ledger.claim({ ...request, about: { event } })
+    await shop.crashed()
+
+    const { id: longer = '' } = shop.rows().find((row) => row.id !== id) ?? {}
+    shop.trouble([{ op: 'BatchGetItem', mentions: `${longer}"},"sk":{"S":"! forgotten`, kind: 'dropped' }])
+    await shop.pass(10 * MINUTE)
+    expect(shop.runs).toEqual([])
     await shop.expectRecovery('g1')
   })
 
@@ -321,6 +349,16 @@ describe('a rate limit', () => {
 })
 
 describe('in isolation', () => {
+  it('a message at its last receive is still stored as a dead letter, although the ledger is slow', async () => {
+    const shop = openShop({ functionMs: 6000, crashesOnce: true })
+    shop.write('g')
+    await shop.useUpReceives(998)
+    await shop.crashed()
+    shop.trouble([{ ...CLAIMS_AND_RESULTS, mentions: 'INSERT', kind: 'slow', takesMs: 2600 }])
+    await shop.settle()
+    expect(shop.rows()[0]?.failure).toContain('received 1000 times')
+  })
+
   it.each([
     ['handled', ({ commit }: Run) => commit()],
     ['dead', never],

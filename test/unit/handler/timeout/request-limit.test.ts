@@ -1,6 +1,7 @@
 import { describe, expect, it, vi } from 'vitest'
-import { nextImmediate, systemClock } from '../../../../src/base/clock.ts'
-import { waitUntil } from '../../../../src/handler/timeout/request-limit.ts'
+import { type Clock, nextImmediate, systemClock } from '../../../../src/base/clock.ts'
+import { beginInvocation } from '../../../../src/handler/task/invocation.ts'
+import { allowsTimers, waitUntil } from '../../../../src/handler/timeout/request-limit.ts'
 import { createManualClock } from '../../../../src/testing/clocks.ts'
 import { testClock } from '../../../support/clock.ts'
 
@@ -10,36 +11,55 @@ const answeredSoon = () =>
     .then(nextImmediate)
     .then(() => 'answer')
 
-describe('waiting for a request', () => {
-  it('ends at the limit, also if the timer fires early', async () => {
-    const { sleepers: _, ...manual } = createManualClock(0)
-    const clock = { ...manual, sleep: (ms: number, signal?: AbortSignal) => manual.sleep(Math.ceil(ms / 2), signal) }
-    const ended = waitUntil(clock, 1000, unanswered()).catch(({ name }) => [name, clock.now()])
-    await nextImmediate()
-    await manual.advance(2000)
-    expect(await ended).toEqual(['TimeoutError', 1000])
+/** A task whose deadline is in nine seconds. */
+const invoked = (clock: Clock) => ({ time: beginInvocation(clock, 10_000) })
+/** The same without a timer for the deadline, as in `processOnce`. */
+const called = () => ({ time: { lease: 10_000, deadline: 9000, signal: new AbortController().signal } })
+
+describe.each([
+  ['an invocation', invoked],
+  ['processOnce', called],
+])('waiting for a request in %s', (_, taskOn) => {
+  it.each([9000, 9500])('ends at the limit of %i ms, also if each timer fires early', async (limit) => {
+    const manual = createManualClock(0)
+    const clock = { ...manual, sleep: (ms: number, signal?: AbortSignal) => manual.sleep(ms - 2, signal) }
+    const ended = waitUntil(clock, taskOn(clock), limit, unanswered()).catch(({ name }) => [name, clock.now()])
+    await manual.advance(10_000)
+    expect(await ended).toEqual(['TimeoutError', limit])
   })
 
-  it.each([
-    ['answered', answeredSoon],
-    ['rejected', () => answeredSoon().then(() => Promise.reject(new Error('down')))],
-  ])('leaves no timer behind once it is %s', async (_, request) => {
-    const { sleepers, ...clock } = createManualClock(0)
-    await Promise.allSettled([waitUntil(clock, 1000, request())])
-    expect(sleepers()).toBe(0)
-  })
-
-  it('starts no new timer after the answer, on a clock whose sleep ignores its signal', async () => {
-    const { sleepers, ...manual } = createManualClock(0)
-    await waitUntil({ ...manual, now: () => 0, sleep: (ms) => manual.sleep(ms) }, 1000, answeredSoon())
-    await manual.advance(1000)
-    expect(sleepers()).toBe(0)
-  })
-
-  it("is no sleeper of a manual clock, because a test would take it for its handler's", async () => {
+  it('ends at once if it begins after the limit', async () => {
     const clock = createManualClock(0)
-    void waitUntil(clock, 1000, unanswered())
-    await answeredSoon()
+    const task = taskOn(clock)
+    await clock.advance(9100)
+    const ended = waitUntil(clock, task, 9000, unanswered(), () => 'late' as never)
+    await clock.advance(0)
+    expect(await ended).toBe('late')
+  })
+
+  it.each(['resolve', 'reject'] as const)('leaves no timer behind after a late %s', async (settle) => {
+    const clock = createManualClock(0)
+    const request = Promise.withResolvers<void>()
+    const ended = Promise.allSettled([waitUntil(clock, taskOn(clock), 11_000, request.promise)])
+    await clock.advance(9500)
+    expect(clock.sleepers()).toBe(1)
+
+    request[settle]()
+    await ended
+    expect(clock.sleepers()).toBe(0)
+  })
+})
+
+describe('waiting for a request', () => {
+  it('needs no timer of its own in an invocation, which a test could take for a sleep of its handler', async () => {
+    const clock = createManualClock(0)
+    await waitUntil(
+      clock,
+      invoked(clock),
+      9000,
+      answeredSoon().then(() => expect(clock.sleepers()).toBe(1)),
+    )
+    await clock.advance(9000)
     expect(clock.sleepers()).toBe(0)
   })
 
@@ -47,7 +67,7 @@ describe('waiting for a request', () => {
     const onUnhandled = vi.fn()
     process.once('unhandledRejection', onUnhandled)
     const { promise, reject } = Promise.withResolvers<string>()
-    expect(await waitUntil(systemClock, 0, promise, () => 'late')).toBe('late')
+    expect(await waitUntil(systemClock, called(), 9000, promise, () => 'late')).toBe('late')
 
     reject(new Error('down'))
     await answeredSoon()
@@ -55,11 +75,34 @@ describe('waiting for a request', () => {
     expect(onUnhandled).not.toHaveBeenCalled()
   })
 
+  it('has no limit on a clock whose sleep returns at once', async () => {
+    const clock = { ...testClock(0), sleep: async () => {} }
+    expect(await waitUntil(clock, invoked(clock), 9000, answeredSoon())).toBe('answer')
+  })
+})
+
+describe('processOnce sets timers', () => {
+  const { sleepers: _, ...virtual } = createManualClock(0)
+
   it.each([
-    ['moves its time at once', testClock(0)],
-    ['returns at once', { ...testClock(0), sleep: async () => {} }],
-  ])('has no limit on a clock whose sleep %s', async (_, clock) => {
-    expect(await waitUntil(clock, 1000, answeredSoon())).toBe('answer')
+    ['the system clock', systemClock],
+    ['a clock that can cancel its sleeps', virtual],
+  ])('on %s', async (__, clock) => {
+    expect(await allowsTimers(clock)).toBe(true)
+  })
+
+  const skipping = testClock(0)
+  it.each<[string, Clock]>([
+    ['a manual clock', createManualClock(0)],
+    ['a clock that skips its sleeps', skipping],
+    [
+      'a clock that skips its sleeps, and yields',
+      { ...skipping, sleep: (ms) => skipping.sleep(ms).then(() => systemClock.sleep(0)) },
+    ],
+    ['a clock that ignores the signal', { ...virtual, sleep: (ms) => virtual.sleep(ms) }],
+    ['a clock that only tells the time', { now: () => 0 } as Clock],
+  ])('but not on %s', async (__, clock) => {
+    expect(await allowsTimers(clock)).toBe(false)
     expect(clock.now()).toBe(0)
   })
 })
