@@ -74,13 +74,18 @@ export function waitUntil<Answer>(
  */
 export async function allowsTimers(clock: Clock): Promise<boolean> {
   if (clock.sleep === systemClock.sleep) return true
-  if ('sleepers' in clock || typeof clock.sleep !== 'function') return false
+  if ('sleepers' in clock) return false
 
-  const timer = new AbortController()
-  const isCanceled = Promise.resolve(clock.sleep(0, timer.signal)).then(
-    () => false,
-    () => true,
-  )
-  timer.abort(SLEEP_CANCELED)
-  return Promise.race([isCanceled, nextImmediate().then(() => false)])
+  try {
+    const timer = new AbortController()
+    const isCanceled = clock.sleep(0, timer.signal).then(
+      () => false,
+      () => true,
+    )
+    timer.abort(SLEEP_CANCELED)
+    return await Promise.race([isCanceled, nextImmediate().then(() => false)])
+  } catch {
+    // A test that expects no sleep may have a clock whose `sleep` is missing, throws, or returns no promise.
+    return false
+  }
 }

@@ -63,6 +63,14 @@ describe('waiting for a request', () => {
     expect(clock.sleepers()).toBe(0)
   })
 
+  it('sets no timer without a limit, and none with a negative delay, of which Node would warn', async () => {
+    const sleep = vi.fn((_ms: number) => unanswered())
+    const clock = { ...testClock(9500), sleep }
+    await waitUntil(clock, called(), Number.POSITIVE_INFINITY, answeredSoon())
+    await waitUntil(clock, called(), 9000, answeredSoon())
+    expect(sleep.mock.calls.map(([ms]) => ms)).toEqual([0])
+  })
+
   it('ignores a rejection that comes after the limit', async () => {
     const onUnhandled = vi.fn()
     process.once('unhandledRejection', onUnhandled)
@@ -92,6 +100,9 @@ describe('processOnce sets timers', () => {
   })
 
   const skipping = testClock(0)
+  const refuse = (): never => {
+    throw new Error('no sleep is expected')
+  }
   it.each<[string, Clock]>([
     ['a manual clock', createManualClock(0)],
     ['a clock that skips its sleeps', skipping],
@@ -101,6 +112,8 @@ describe('processOnce sets timers', () => {
     ],
     ['a clock that ignores the signal', { ...virtual, sleep: (ms) => virtual.sleep(ms) }],
     ['a clock that only tells the time', { now: () => 0 } as Clock],
+    ['a clock whose sleep returns nothing', { ...virtual, sleep: vi.fn() }],
+    ['a clock whose sleep throws', { ...virtual, sleep: refuse }],
   ])('but not on %s', async (__, clock) => {
     expect(await allowsTimers(clock)).toBe(false)
     expect(clock.now()).toBe(0)
