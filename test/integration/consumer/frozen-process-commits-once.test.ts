@@ -38,7 +38,10 @@ describe('a frozen consumer that resumes after another process has taken over it
           await shop.run(HOUR)
           await meanwhile(shop)
         }
-        shop.consumer.once(match, precededBy(() => shop.freeze(others)))
+        shop.consumer.once(
+          match,
+          precededBy(() => shop.freeze(others)),
+        )
         await shop.run(2 * HOUR)
         await check(shop, where)
       },
