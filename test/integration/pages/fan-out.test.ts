@@ -48,8 +48,11 @@ async function openCampaign(recipients: number, { padding = 0, alwaysRetry = fal
     death.promise.catch(() => {})
     let isAlive = true
     const documentClient = nativeClient(wire.tap(aws.dynamo, () => isAlive))
+    // The requests of a dead process time out much later, and its logs would then disturb another test.
+    const log = (...line: readonly unknown[]) => void (isAlive && console.warn(...line))
     const consumer = createConsumer({
       name: 'mail',
+      logger: { info: log, warn: log, error: log },
       handlers: [fanOut, ...fanIn, finish],
       ledger: createLedger({ documentClient }),
       outbox: createOutbox({ documentClient }),

@@ -112,7 +112,7 @@ it('the sample global table can serve as the outbox table in a replica Region', 
   const global = synthesise(createGlobalTable, { env: { region: 'eu-west-1' } })
   expect(tableOf(global)).toEqual(tableOf(own))
   const frankfurt = withConsumer(createOutbox)
-  const stream = /^Allow .*dynamodb:GetRecords.* on arn:.*:table\/outbox\/stream\/2027/
+  const stream = /^Allow .*dynamodb:GetRecords.* on arn:aws:dynamodb:eu-central-1:\d+:table\/outbox\/stream\/\*$/
   expect(relayMay(frankfurt)).toContainEqual(expect.stringMatching(stream))
   expect(triggersOf(frankfurt)).toContainEqual(expect.stringMatching(/^arn:.*\/stream\/2027.* → OutboxRelay$/))
 })
