@@ -49,20 +49,22 @@ export function waitUntil<Answer>(
 ): Promise<Answer> {
   if (limit === NO_LIMIT) return request
 
-  const { promise: expired, resolve } = Promise.withResolvers<Answer>()
-  const expire = (): void => {
-    // A test's clock may end a sleep without moving its time.
-    if (clock.now() < limit) return
-    resolve(late(Object.assign(new Error('no answer before the deadline'), { name: 'TimeoutError' })))
-  }
-
   let cancel: () => void
-  const start = (): void => {
-    cancel = startTimer(clock, Math.max(0, limit + EARLY_MS - clock.now()), expire)
-  }
-  // An invocation already has a timer for its deadline, so most requests need none of their own.
-  if (time.onDeadline === undefined || time.signal.aborted) start()
-  else cancel = time.onDeadline(start)
+  // With `Promise.withResolvers`, `processOnce` would throw on Node.js 20.
+  const expired = new Promise<Answer>((resolve) => {
+    const expire = (): void => {
+      // A test's clock may end a sleep without moving its time.
+      if (clock.now() < limit) return
+      resolve(late(Object.assign(new Error('no answer before the deadline'), { name: 'TimeoutError' })))
+    }
+    const start = (): void => {
+      cancel = startTimer(clock, Math.max(0, limit + EARLY_MS - clock.now()), expire)
+    }
+
+    // An invocation already has a timer for its deadline, so most requests need none of their own.
+    if (time.onDeadline === undefined || time.signal.aborted) start()
+    else cancel = time.onDeadline(start)
+  })
 
   return Promise.race([request, expired]).finally(() => cancel())
 }
