@@ -15,6 +15,7 @@ export const DIFFERENCES: Record<Release, string[]> = {
   '104a9d31': [],
   '5e2dbe5b': [],
   '703e9abe': [],
+  e3b06db5: [],
   '4c754112': [],
   fdd27bdf: [],
   '4fcef0a': [],
