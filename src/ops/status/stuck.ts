@@ -35,7 +35,7 @@ export async function findStuck(
       const consumers = system.consumers.filter((one) => one.queueUrl === queueUrl)
       const check = await createVerifyContext({ ...system, consumers }, { afterSeconds: STUCK_SECONDS })
       const counted = await createRowCheck(check)(page.slice(0, SAMPLE_ROWS))
-      const lost = counted(emptyTally(), newGroupScanState('')).find(isUnfinished)
+      const lost = counted?.(emptyTally(), newGroupScanState('')).find(isUnfinished)
       if (lost === undefined || (await mayIgnore(lost))) continue
 
       const text = `${name} has ${pluralize(inFlight, 'message')} in flight, and has not finished ${shellQuote(lost.found.id)} within 20 minutes. Lambda may be throttling its function. If it cannot use its ledger, its log says "ledger unavailable"`

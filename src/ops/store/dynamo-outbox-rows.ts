@@ -162,20 +162,19 @@ export async function* groupRows(
 }
 
 /**
- * Reads up to `limit` raw items of a group in order, starting at the sort key `from`. Use {@link foundRow} to decode
- * their bodies.
+ * Reads up to `limit` raw items from a range of a group's sort keys. Use {@link foundRow} to decode their bodies.
  */
 export async function readGroupItems(
   { dynamo, outboxTable }: CheckedSystem,
   group: { readonly source: string; readonly group: string },
-  { from, limit }: { readonly from: string; readonly limit: number },
+  { limit, ...range }: Pick<GroupRange, 'from' | 'to' | 'descending'> & { readonly limit: number },
 ): Promise<readonly Item[]> {
   if (outboxTable === undefined) return []
 
   const items: Item[] = []
   let after: Item | undefined
   do {
-    const query = groupQuery(outboxTable, { pk: groupKey(group), from, limit: limit - items.length })
+    const query = groupQuery(outboxTable, { ...range, pk: groupKey(group), limit: limit - items.length })
     const page = await dynamo.send(new QueryCommand({ ...query, ExclusiveStartKey: after }))
     items.push(...(page.Items ?? []).filter((item) => rowNames(keyOf(item) ?? { pk: '', sk: '' }) !== undefined))
     after = page.LastEvaluatedKey

@@ -19,7 +19,7 @@ import { handlerRecordsOf, type Loss, type VerifyContext } from './context.ts'
 import { type Delivery, deliveriesOf, type RelayedEvent } from './deliveries.ts'
 import { addNote, addUnaccounted, addUnknown, type VerifyTally } from './findings.ts'
 import { renameNote } from './format-findings.ts'
-import { createLookAhead } from './look-ahead.ts'
+import { createLookAhead, type GroupSearches } from './look-ahead.ts'
 import {
   batchReadRecords,
   CONCURRENT_READS,
@@ -70,9 +70,13 @@ type AddToTotals = (tally: VerifyTally, scanState: GroupScanState) => readonly L
 
 /**
  * Returns a function that checks one scan page of the outbox table against the ledgers. Pass the pages in scan order.
+ * It returns undefined if the verifier's deadline has interrupted it. That page must then be checked again.
  */
-export function createRowCheck(check: VerifyContext): (images: readonly RowImage[]) => Promise<AddToTotals> {
-  const lookAhead = createLookAhead(check)
+export function createRowCheck(
+  check: VerifyContext,
+  searches: GroupSearches = {},
+): (images: readonly RowImage[]) => Promise<AddToTotals | undefined> {
+  const lookAhead = createLookAhead(check, searches)
   return async (images) => {
     const times = check.times()
     const rows = images.map((image) => ({
@@ -96,6 +100,8 @@ export function createRowCheck(check: VerifyContext): (images: readonly RowImage
       // later events first. In the opposite order, we could see event 1 as unfinished, both events could then run, and
       // we would see event 2 as handled and wrongly report event 1.
       const handled = await lookAhead(recipient, new Set(open.map(({ event }) => event.key.pk)), rows, prefetched)
+      if (handled === undefined) return undefined
+
       await forEachConcurrently(open, CONCURRENT_READS, async (delivery) => {
         const last = handled.get(delivery.event.key.pk)
         looked.set(delivery, await lookUpConsistently(check, reader, delivery, times, last))

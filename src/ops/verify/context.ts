@@ -23,6 +23,8 @@ export type CheckOptions = {
 /** The context shared by all steps of one `verify` run. */
 export type VerifyContext = Scope & {
   readonly times: () => AgeThreshold
+  /** The deadline of the verifier's invocation, in epoch milliseconds. Infinite for all other callers. */
+  readonly until: number
   readonly isBehind: IsBehind
   readonly unchecked: SkippedChecks
 }
@@ -67,7 +69,8 @@ export async function createVerifyContext(
   const times = (): AgeThreshold => ({ now: system.clock.now(), afterMs: afterSeconds * 1000 })
   const recipients = await readRecipients(system, except)
   const unchecked: SkippedChecks = new Set(deniedAmong(recipients).filter(isRequired).map(deniedText))
-  return { system, recipients, times, isBehind: createQueueCheck(times, unchecked), unchecked }
+  const until = Number.POSITIVE_INFINITY
+  return { system, recipients, times, until, isBehind: createQueueCheck(times, unchecked), unchecked }
 }
 
 /** Filters the ledger records to those of the given handlers. */

@@ -15,8 +15,8 @@ import {
   noLosses,
   type RecordedLoss,
   type RecordedLosses,
+  recheckLosses,
   recipientOf,
-  stillOpen,
 } from './recorded-losses.ts'
 
 /** Gives one `verify` call access to the lost events that the daily verifier has recorded. */
@@ -68,13 +68,11 @@ export async function openEarlierLosses(check: VerifyContext): Promise<EarlierLo
       return `The verifier has found ${pluralize(amount, 'unaccounted event')} of ${consumer}, which this call leaves out.`
     }),
     note: collectLosses(check, state.losses, found, again),
-    rest: async () => ({
-      listed: await stillOpen(
-        check,
-        state.losses.listed.filter((loss) => isOwn(loss) && !again.has(loss)),
-      ),
-      counted: countsToCarryOver(check, state.losses, found, false).filter(isOwn),
-    }),
+    rest: async () => {
+      const unseen = state.losses.listed.filter((loss) => isOwn(loss) && !again.has(loss))
+      const { open } = await recheckLosses(check, unseen)
+      return { listed: open, counted: countsToCarryOver(check, state.losses, found, false).filter(isOwn) }
+    },
     accept: (act) => acceptStored(check, state.losses, act),
   }
 }
@@ -108,7 +106,7 @@ async function acceptStored(
     if (stored === undefined) return
 
     const { state } = stored
-    const open = await stillOpen(check, state.losses.listed)
+    const { open } = await recheckLosses(check, state.losses.listed)
     // Accept only the losses that the operator was shown. The verifier may have recorded new ones in the meantime.
     const { own = [], others = [] } = Object.groupBy(open, (loss) =>
       isInScope(check, state, loss) && names.has(nameOf(loss)) ? 'own' : 'others',

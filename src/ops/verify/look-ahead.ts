@@ -1,50 +1,36 @@
 import { isFifo } from '../../base/options.ts'
-import { formatSequence } from '../../event/event.ts'
 import type { RowImage } from '../../table/read-row.ts'
-import { isOrderedKey, type RowKey, rowNames } from '../../table/row.ts'
-import { readGroupItems } from '../store/dynamo-outbox-rows.ts'
-import { ifAllowed } from '../unchecked.ts'
+import { isOrderedKey, type RowKey } from '../../table/row.ts'
 import type { HandlerRecord } from '../wiring/classify-delivery.ts'
 import type { Recipient } from '../wiring/recipients.ts'
 import type { VerifyContext } from './context.ts'
 import { type Delivery, type RelayedEvent, relayedEventOf } from './deliveries.ts'
 import { batchReadRecords, type LastHandledEvent, lastHandled } from './look-up.ts'
+import { beginSearch, continueSearch, type GroupSearch, isSearchOf } from './search-group.ts'
 
 type Row = { readonly image: RowImage; readonly key: RowKey; readonly deliveries: readonly Delivery[] }
 
 /**
  * Finds the last event that a consumer has handled in each of these groups (outbox partitions). `rows` is the current
- * scan page, and `prefetched` contains the ledger records already read for it.
+ * scan page, and `prefetched` contains the ledger records already read for it. Returns undefined if the verifier's
+ * deadline has interrupted the search.
  */
 type LookAhead = (
   recipient: Recipient,
   partitions: ReadonlySet<string>,
   rows: readonly Row[],
   prefetched: ReadonlyMap<RelayedEvent, readonly HandlerRecord[]>,
-) => Promise<ReadonlyMap<string, LastHandledEvent | undefined>>
+) => Promise<ReadonlyMap<string, LastHandledEvent | undefined> | undefined>
 
-/** Rows are read with their payloads of up to 400 KB, and must fit into the verifier's memory. */
-const ROWS_IN_READ = 100
+/** Each consumer's latest search, by its ledger table and queue URL. */
+export type GroupSearches = Record<string, GroupSearch>
 
 /**
  * Creates the lookup for a group's last handled event. If a group extends beyond the current scan page, its remaining
- * rows are queried once, and the result is cached for the following pages.
+ * rows are searched once. `searches` keeps the position and the result for the following pages and invocations.
  */
-export function createLookAhead({ system }: VerifyContext): LookAhead {
-  const rests = new Map<Recipient, { readonly pk: string; readonly last: LastHandledEvent | undefined }>()
-
-  const readRest = async (recipient: Recipient, key: RowKey): Promise<LastHandledEvent | undefined> => {
-    const names = rowNames(key)
-    if (names === undefined || !('group' in names)) return undefined
-
-    let last: LastHandledEvent | undefined
-    for (let after: number | undefined = names.sequence; after !== undefined; ) {
-      const images = await readGroupItems(system, names, { from: formatSequence(after + 1), limit: ROWS_IN_READ })
-      last = lastHandled(recipient, await batchReadRecords(recipient, eventsOf(images)), last)
-      after = images.length < ROWS_IN_READ ? undefined : Number(images.at(-1)?.['sk']?.S)
-    }
-    return last
-  }
+export function createLookAhead(check: VerifyContext, searches: GroupSearches): LookAhead {
+  const unreadable = new Set<GroupSearch>()
 
   return async (recipient, partitions, rows, prefetched) => {
     const own = rows.filter(({ key }) => partitions.has(key.pk) && isOrderedKey(key))
@@ -54,15 +40,23 @@ export function createLookAhead({ system }: VerifyContext): LookAhead {
     const young = eventsOf(own.filter(({ deliveries }) => deliveries.some(isYoung)).map(({ image }) => image))
     const seen = Map.groupBy([...prefetched, ...(await batchReadRecords(recipient, young))], ([{ key }]) => key.pk)
 
+    const consumer = `${recipient.ledgerTable} ${recipient.queueUrl}`
     const end = rows.at(-1)?.key
-    if (end !== undefined && partitions.has(end.pk) && rests.get(recipient)?.pk !== end.pk)
-      rests.set(recipient, { pk: end.pk, last: await ifAllowed(readRest(recipient, end), '', new Set()) })
+    if (end !== undefined && partitions.has(end.pk)) {
+      const stored = searches[consumer]
+      const search = isSearchOf(stored, end.pk) ? stored : beginSearch(end.pk, check.times().now)
+      searches[consumer] = search
 
-    const rest = rests.get(recipient)
+      const status = unreadable.has(search) ? 'unreadable' : await continueSearch(check, recipient, search, end)
+      if (status === 'out-of-time') return undefined
+      if (status === 'unreadable') unreadable.add(search)
+    }
+
+    const rest = searches[consumer]
     return new Map(
       Array.from(partitions, (pk) => [
         pk,
-        lastHandled(recipient, seen.get(pk) ?? [], rest?.pk === pk ? rest.last : undefined),
+        lastHandled(recipient, seen.get(pk) ?? [], isSearchOf(rest, pk) ? rest.last : undefined),
       ]),
     )
   }

@@ -9,6 +9,7 @@ import { createLetterCheck } from './check-letters.ts'
 import { createRowCheck, type GroupScanState, newGroupScanState } from './check-rows.ts'
 import type { Loss, VerifyContext } from './context.ts'
 import { addNote, addUnchecked, emptyTally, type VerifyTally } from './findings.ts'
+import type { GroupSearches } from './look-ahead.ts'
 import { removedHandlers } from './repair-targets.ts'
 
 /**
@@ -27,6 +28,8 @@ export type VerifyPass = {
   /** The last row of the outbox table that was counted. */
   after?: RowKey | undefined
   readonly lane: GroupScanState
+  /** Absent in checkpoints from older releases, which also leave it unchanged when they continue a scan. */
+  searches?: GroupSearches
   /** How many outbox rows and ledger GSI items the run has read. */
   seen: number
   whole: boolean
@@ -57,8 +60,8 @@ export type PassCallbacks = ProgressOptions & {
 const ROWS_IN_STEP = 500
 
 /**
- * Continues a `verify` run until it is complete or the signal aborts. `pass` is updated one whole step at a time, so it
- * can be saved and resumed at any moment, even after an AWS SDK error.
+ * Continues a `verify` run until it is complete, the signal aborts, or the deadline interrupts the search of a group.
+ * `pass` is updated one whole step at a time, so it can be saved and resumed at any moment, even after an AWS SDK error.
  */
 export async function continuePass(check: VerifyContext, pass: VerifyPass, visit: PassCallbacks = {}): Promise<void> {
   const { system, unchecked } = check
@@ -99,10 +102,12 @@ export async function continuePass(check: VerifyContext, pass: VerifyPass, visit
   }
 
   if (system.outboxTable === undefined) unchecked.add('which events were sent: the system has no outbox table')
-  const checkRows = createRowCheck(check)
+  pass.searches ??= {}
+  const checkRows = createRowCheck(check, pass.searches)
   for await (const images of pass.whole ? [] : stepsOf(system, pass.after)) {
     if (signal?.aborted) return
     const count = await checkRows(images)
+    if (count === undefined) return
     pass.after = keyOf(images.at(-1))
     await endStep(images.length, count(pass.tally, pass.lane))
     await onRows?.(images)

@@ -168,8 +168,8 @@ export function countsToCarryOver(
 
 /**
  * Merges the lost events from a complete `verify` run with those recorded earlier. An earlier loss that is listed by id
- * is always kept, even if this run did not find it. Only {@link stillOpen} removes such losses, after checking the
- * ledger.
+ * is always kept, even if this run did not find it. Only {@link recheckLosses} removes such losses, after checking
+ * the ledger.
  */
 export function mergeLosses(
   check: VerifyContext,
@@ -183,28 +183,53 @@ export function mergeLosses(
   return merged
 }
 
+type Recheck = {
+  /** The losses that remain. Those that the deadline has left unchecked come first, so the next recheck begins there. */
+  readonly open: RecordedLoss[]
+  /** True if the deadline came before any loss was confirmed. `open` is then the unchecked end of the list. */
+  readonly isUndecided: boolean
+}
+
 /**
- * Rechecks lost events in the ledgers, and returns those that are still lost. An event is dropped if it has since been
- * handled, discarded, erased or moved, or if an operator has accepted the loss. Once `enough` events are confirmed as
- * still lost, the rest are returned without checking.
+ * Rechecks lost events in the ledgers. An event is dropped if it has since been handled, discarded, erased or moved, or
+ * if an operator has accepted the loss. Once `enough` events are confirmed as still lost, the rest are kept without
+ * checking. The same happens at the deadline, but the first page is always checked.
  */
-export async function stillOpen(
+export async function recheckLosses(
   check: VerifyContext,
   listed: readonly RecordedLoss[],
   enough = MAX_LISTED_LOSSES,
-): Promise<RecordedLoss[]> {
+): Promise<Recheck> {
   const open: RecordedLoss[] = []
-  for (const page of chunksOf(listed, MAX_EVENTS))
-    open.push(...(open.length < enough ? await lookUp(check, page) : page))
-  return open
+  let checked = 0
+  for (const page of chunksOf(listed, MAX_EVENTS)) {
+    if (open.length >= enough) break
+
+    const results = await lookUp(check, page, checked === 0 ? Number.POSITIVE_INFINITY : check.until)
+    open.push(...results.filter((loss) => loss !== undefined))
+    checked += results.length
+    if (results.length < page.length)
+      return { open: listed.slice(checked).concat(open), isUndecided: open.length === 0 }
+  }
+
+  return { open: open.concat(listed.slice(checked)), isUndecided: false }
 }
 
-async function lookUp(check: VerifyContext, listed: readonly RecordedLoss[]): Promise<readonly RecordedLoss[]> {
-  const open: (RecordedLoss | undefined)[] = []
+/** Returns one result for each loss that it reaches before `until`: the loss, or undefined if it is resolved. */
+async function lookUp(
+  check: VerifyContext,
+  listed: readonly RecordedLoss[],
+  until: number,
+): Promise<readonly (RecordedLoss | undefined)[]> {
+  const results: (RecordedLoss | undefined)[] = []
+  let isOver = false
   await forEachConcurrently(listed.entries(), CONCURRENT_READS, async ([n, loss]) => {
-    const recipient = recipientOf(check, loss)
-    const lost = await stillLost(check, recipient, loss)
-    open[n] = lost && { ...loss, ...lost }
+    // Stay stopped if the clock is set back, because a gap in the results would count as resolved.
+    isOver ||= check.times().now >= until
+    if (isOver) return
+
+    const lost = await stillLost(check, recipientOf(check, loss), loss)
+    results[n] = lost && { ...loss, ...lost }
   })
-  return open.filter((loss) => loss !== undefined)
+  return results
 }

@@ -11,11 +11,19 @@ import {
 import { findingsOf, MAX_EVENTS } from './findings.ts'
 import { countLookedUp } from './format-findings.ts'
 import { beginPass, continuePass } from './pass.ts'
-import { collectLosses, hasExpired, mergeLosses, noLosses, stillOpen, totalOf } from './recorded-losses.ts'
+import {
+  collectLosses,
+  hasExpired,
+  mergeLosses,
+  noLosses,
+  type RecordedLosses,
+  recheckLosses,
+  totalOf,
+} from './recorded-losses.ts'
 
 export type VerifierRun = {
   /**
-   * The invocation's deadline, in epoch milliseconds. After it, the scan finishes its current batch of rows and stops.
+   * The invocation's deadline, in epoch milliseconds. After it, the verifier finishes its current step and stops.
    */
   readonly until: number
   /**
@@ -53,7 +61,8 @@ export async function runVerifier(outbox: OutboxSystem, { until, queueUrls }: Ve
   // Warn about a ledger that IAM denies access to only if the outbox sends directly to that consumer's queue. The list
   // of consumers comes from SSM and covers the whole account. A consumer behind an event bus may belong to another
   // team, which has granted no access.
-  const check = await createVerifyContext(system, {}, ({ queueUrl }) => queueUrls.includes(queueUrl))
+  const opened = await createVerifyContext(system, {}, ({ queueUrl }) => queueUrls.includes(queueUrl))
+  const check = { ...opened, until }
 
   const state = await review(check, read.state)
   const isSame = JSON.stringify(state) === JSON.stringify(read.state)
@@ -83,7 +92,11 @@ async function review(check: VerifyContext, state: VerifierState): Promise<Verif
   const isNewDay = last === undefined || now - last.began >= DAY_MS
   // Recheck all recorded lost events once a day. On other invocations, stop once 1,000 are confirmed as still lost. The
   // alarm for lost events then stays on, whatever the rest would show.
-  const listed = await stillOpen(check, losses.listed, isNewDay && !state.running ? undefined : MAX_EVENTS)
+  const { open: listed } = await recheckLosses(
+    check,
+    losses.listed,
+    isNewDay && !state.running ? undefined : MAX_EVENTS,
+  )
 
   // Besides the daily scan, start a scan in two cases:
   // - Some lost events were resolved, which suggests a repair. Others were only counted, without ids to recheck, so
@@ -135,6 +148,7 @@ async function advance(
   return writeVerifierState(system, stored, next)
 }
 
+/** Rechecks the losses of a complete scan, and makes them the verifier's result. */
 async function conclude(
   check: VerifyContext,
   state: VerifierState,
@@ -147,9 +161,20 @@ async function conclude(
   const consumers = check.recipients.all.map(({ name }) => name)
   const times = { began: pass.began, ended: check.times().now }
 
+  const { open, isUndecided } = await recheckLosses(check, listed, MAX_EVENTS)
+  if (isUndecided) {
+    // The scan may have seen only a backlog that has drained since, so its findings must not raise the alarm yet.
+    const resolved = new Set(listed.slice(0, -open.length))
+    const unresolved = (losses: RecordedLosses): RecordedLosses => ({
+      ...losses,
+      listed: losses.listed.filter((loss) => !resolved.has(loss)),
+    })
+    return { ...state, losses: unresolved(state.losses), running: { pass, found: unresolved(found) } }
+  }
+
   return {
     ...state,
-    losses: { listed: await stillOpen(check, listed, MAX_EVENTS), counted },
+    losses: { listed: open, counted },
     last: {
       ...times,
       checked,
