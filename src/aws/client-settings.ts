@@ -11,6 +11,11 @@ import { createTimeLimit } from './time-limit.ts'
  */
 const REQUEST_MS = 2000
 /**
+ * The timeout of a request for credentials, once one has timed out. The SDK sends these through the client's own agent,
+ * and STS can take several seconds. The first has the usual timeout, so that a lost answer is retried just as soon.
+ */
+const SLOW_CREDENTIALS_MS = 10_000
+/**
  * Connections that have been idle this long are closed instead of reused. AWS does not document when Lambda drops an
  * idle connection, and reconnecting is cheaper than waiting for a request to time out.
  */
@@ -69,10 +74,18 @@ function withSocketTimeouts<Agent extends HttpAgent>(agent: Agent, requestMs: nu
       for (const socket of sockets?.filter((free) => (freedAt.get(free) ?? 0) <= since) ?? []) socket.destroy()
   }
 
+  let credentialsMs = requestMs
+  const startTimeout = (request: ClientRequest): (() => void) => {
+    if (!asksForCredentials(request)) return limit((error) => request.destroy(error))
+    return limit((error) => {
+      credentialsMs = Math.max(requestMs, SLOW_CREDENTIALS_MS)
+      request.destroy(error)
+    }, credentialsMs)
+  }
+
   const addRequest: AddRequest = (request, ...more) => {
     closeIdle(systemClock.now() - IDLE_MS)
-    const end = limit((error) => request.destroy(error))
-    request.once('close', end)
+    request.once('close', startTimeout(request))
     // If this connection was dropped, the idle connections probably were too. Close them all, so that the retry opens a
     // new connection.
     request.once('error', () => closeIdle(Number.POSITIVE_INFINITY))
@@ -80,4 +93,10 @@ function withSocketTimeouts<Agent extends HttpAgent>(agent: Agent, requestMs: nu
   }
 
   return Object.assign(agent, { addRequest })
+}
+
+/** Whether a request is unsigned, like `AssumeRoleWithWebIdentity`, or is signed for STS, like `AssumeRole`. */
+function asksForCredentials(request: ClientRequest): boolean {
+  const signature = request.getHeader('authorization')
+  return typeof signature !== 'string' || signature.includes('/sts/aws4_request')
 }

@@ -4,11 +4,16 @@ const TICK_MS = 250
 
 /**
  * Starts the timeout of one request, and returns a function to call when the request has finished. Calls `expire` if
- * the request times out first.
+ * the request times out first. `limitMs` replaces the timer's usual limit.
  */
-export type RequestTimer = (expire: (error: Error) => void) => () => void
+export type RequestTimer = (expire: (error: Error) => void, limitMs?: number) => () => void
 
-type Request = { readonly ticket: number; readonly expire: (error: Error) => void; waitedMs: number }
+type Request = {
+  readonly ticket: number
+  readonly limitMs: number
+  readonly expire: (error: Error) => void
+  waitedMs: number
+}
 
 /**
  * Creates the timer that times out the requests of one SDK client. Two kinds of delay do not count toward the timeout:
@@ -18,7 +23,7 @@ type Request = { readonly ticket: number; readonly expire: (error: Error) => voi
  * - Time during which the process is busy or frozen. Elapsed time is counted in timer ticks, and a tick adds only
  *   `TICK_MS` even if it fires late.
  */
-export function createTimeLimit(limitMs: number): RequestTimer {
+export function createTimeLimit(usualMs: number): RequestTimer {
   const open = new Set<Request>()
   let tickets = 0
   /**
@@ -31,9 +36,9 @@ export function createTimeLimit(limitMs: number): RequestTimer {
   const tick = (): boolean => {
     for (const request of open) {
       request.waitedMs = request.ticket > ended ? TICK_MS : request.waitedMs + TICK_MS
-      if (request.waitedMs <= limitMs) continue
+      if (request.waitedMs <= request.limitMs) continue
       open.delete(request)
-      request.expire(Object.assign(new Error(`no answer within ${limitMs} ms`), { name: 'TimeoutError' }))
+      request.expire(Object.assign(new Error(`no answer within ${request.limitMs} ms`), { name: 'TimeoutError' }))
     }
 
     ended = Number.POSITIVE_INFINITY
@@ -41,8 +46,8 @@ export function createTimeLimit(limitMs: number): RequestTimer {
     return isTicking
   }
 
-  return (expire) => {
-    const request = { ticket: tickets++, expire, waitedMs: 0 }
+  return (expire, limitMs = usualMs) => {
+    const request = { ticket: tickets++, limitMs, expire, waitedMs: 0 }
     open.add(request)
     if (!isTicking) repeatInBackground(TICK_MS, tick)
     isTicking = true

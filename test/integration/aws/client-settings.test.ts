@@ -1,8 +1,12 @@
 import { once } from 'node:events'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer, type ServerResponse } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { DynamoDBClient, ListTablesCommand } from '@aws-sdk/client-dynamodb'
-import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { clientSettings } from '../../../src/aws/client-settings.ts'
 import { createDynamoClient } from '../../../src/aws/dynamo-client.ts'
 import { createSqsClient } from '../../../src/aws/sqs-client.ts'
 import { createOutbox } from '../../../src/index.ts'
@@ -115,4 +119,40 @@ it('a request that gets no response is retried once, then fails with TimeoutErro
     vi.advanceTimersByTime(2250)
   }
   await expect(call).rejects.toMatchObject({ name: 'TimeoutError', $metadata: { attempts: 2 } })
+})
+
+describe.each(['AssumeRoleWithWebIdentity', 'AssumeRole'])('after %s has timed out with the usual limit', (action) => {
+  const CREDENTIALS = `<${action}Response><${action}Result><Credentials><AccessKeyId>role</AccessKeyId><SecretAccessKey>a</SecretAccessKey><SessionToken>a</SessionToken><Expiration>2100-01-01T00:00:00Z</Expiration></Credentials></${action}Result></${action}Response>`
+
+  function useRole(): void {
+    const folder = mkdtempSync(join(tmpdir(), 'role-'))
+    onTestFinished(() => rmSync(folder, { recursive: true }))
+    const token = join(folder, 'token')
+    const source = action === 'AssumeRole' ? 'credential_source = Environment' : `web_identity_token_file = ${token}`
+    writeFileSync(token, 'token')
+    writeFileSync(join(folder, 'config'), `[profile role]\nrole_arn = arn:aws:iam::111111111111:role/r\n${source}\n`)
+    vi.stubEnv('AWS_CONFIG_FILE', join(folder, 'config')).stubEnv('AWS_EC2_METADATA_DISABLED', 'true')
+  }
+
+  it.each([
+    [2000, 9000],
+    [30_000, 29_000],
+  ])('of %i ms, STS may take %i ms, and DynamoDB keeps its limit', async (limitMs, slowMs) => {
+    const { take, answer } = await startEndpoint()
+    useRole()
+    const call = new DynamoDBClient({ ...clientSettings(limitMs), profile: 'role' }).send(new ListTablesCommand())
+    await take()
+    vi.advanceTimersByTime(limitMs + 250)
+
+    const [slow] = await take()
+    expect(new URLSearchParams(slow?.body).get('Action')).toBe(action)
+    vi.advanceTimersByTime(slowMs)
+    slow?.response.end(CREDENTIALS)
+
+    const [lost] = await take()
+    expect(lost?.response.req.headers.authorization).toContain('Credential=role/')
+    vi.advanceTimersByTime(limitMs + 250)
+    await answer()
+    expect(await call).toMatchObject({ $metadata: { attempts: 2 } })
+  })
 })
