@@ -4,6 +4,7 @@ import {
   PutEventsCommand,
   type PutEventsCommandOutput,
 } from '@aws-sdk/client-eventbridge'
+import { withTimeLimit } from '../../aws/time-limit.ts'
 import { type Clock, systemClock } from '../../base/clock.ts'
 import { errorName, propertyOf } from '../../base/errors.ts'
 import { checkClient, checkOptions, invalidSetting, isText, omitUndefined } from '../../base/options.ts'
@@ -76,7 +77,7 @@ export function createEventBridgePublisher(options: EventBridgePublisherOptions)
   const { name = busName.slice(busName.lastIndexOf('/') + 1) } = options
   checkDestinationName('name', name)
 
-  const lookAtBus = createBusCheck(client, busName, clock)
+  const lookAtBus = createBusCheck(withTimeLimit(client), busName, clock)
   const put = (entries: readonly Entry[], abortSignal?: AbortSignal): Promise<readonly PublishOutcome[]> => {
     const send = async (some: readonly Entry[]): Promise<PublishOutcome[]> => {
       const answer = await client.send(
@@ -189,7 +190,8 @@ type BusCheck = () => Promise<string | undefined>
  * EventBridge accepts and silently drops events for a missing bus. If the bus is deleted, events can still be lost for
  * up to a minute after the last check began.
  *
- * Concurrent requests share one check. Failures are not cached, so a newly created bus is found immediately.
+ * Concurrent requests share one check, so `client` needs a timeout. Failures are not cached, so a newly created bus is
+ * found immediately.
  *
  * A bus in another account may allow `PutEvents` but deny `DescribeEventBus`. In that case, it is assumed to exist.
  */

@@ -1,5 +1,5 @@
 import { EventBridgeClient } from '@aws-sdk/client-eventbridge'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { readMessage } from '../../../../src/consumer/message.ts'
 import type { OutgoingMessage } from '../../../../src/relay/destinations.ts'
 import {
@@ -45,6 +45,19 @@ describe('createEventBridgePublisher', () => {
       { EventBusName: 'orders', Source: 'shop', DetailType: 'order.placed', Detail: '{"n":1}' },
       { EventBusName: 'orders', Source: 'shop', DetailType: 'order.placed', Detail: '{"é":  1.50}' },
     ])
+  })
+
+  it('checks the bus again after a check has got no answer for five seconds', async () => {
+    vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] })
+    onTestFinished(() => void vi.useRealTimers())
+    const client = new EventBridgeClient(createFakeEventBridge({ buses: ['orders'] }).config)
+    vi.spyOn(client, 'send').mockImplementationOnce(() => new Promise(() => {}))
+    const { publish } = createEventBridgePublisher({ client, busName: 'orders' })
+
+    const first = publish([message(1)])
+    vi.advanceTimersByTime(5250)
+    expect(await first).toEqual([{ status: 'failed', reason: 'event bus orders could not be checked: TimeoutError' }])
+    expect(await publish([message(1)])).toEqual([{ status: 'accepted' }])
   })
 
   it('accepts a bus ARN as `busName`', async () => {
