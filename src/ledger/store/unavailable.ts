@@ -20,8 +20,12 @@ export function unavailable(error: unknown): LedgerUnavailable {
   return { status: 'unavailable', reason: dynamoReason(error), ...omitUndefined({ action: deniedAction(error) }) }
 }
 
-/** `Error` is the name of Node's network errors. After `RowNotRead`, the unread row may be the write's own first try. */
-const IN_DOUBT = /Timeout|^(Error|AbortError|InternalServerError|ServiceUnavailable|NoAnswer|RowNotRead)$/
+/**
+ * `Error` is the name of Node's network errors. The SDK reports an empty 503 as `Unknown` or by its status, and one
+ * in HTML as `SyntaxError`. After `RowNotRead`, the unread row may be the write's own first try.
+ */
+const IN_DOUBT =
+  /Timeout|^(Internal|ServiceUnavailable)|^(Error|AbortError|Unknown|5\d\d|SyntaxError|NoAnswer|RowNotRead)$/
 
 /** Whether a failed write may have been applied. It was not if DynamoDB has throttled or denied it, for example. */
 export function isInDoubt({ reason }: LedgerUnavailable): boolean {
