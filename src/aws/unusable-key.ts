@@ -7,7 +7,8 @@ import { errorName, propertyOf } from '../base/errors.ts'
 
 const FIRST_WORDS = /^KMS (?:key disabled|validation) error/
 
-export const UNUSABLE_KEY = "A table's KMS key is disabled or unusable. Enable the key, or cancel its deletion."
+export const UNUSABLE_KEY =
+  "A table's KMS key is disabled or unusable. Enable the key. If it is pending deletion, cancel the deletion first."
 
 /** Whether the reason of a failure is an unusable KMS key. */
 export function isKeyReason(reason: string): boolean {

@@ -42,12 +42,10 @@ export async function explainRefusal(
     return `${problem} Locally, the outbox table is ${local}, and the relay reads no other. In createOutbox, set \`tableName: process.env.OUTBOX_TABLE ?? <name>\`. \`dev\` and the test kit's \`aws.env\` set that variable, so do not overwrite it.`
   }
 
+  const aboutCredentials = explainCredentials(error)
+  if (aboutCredentials !== undefined) return aboutCredentials
+
   const table = describe(tables)
-  if (name === 'CredentialsProviderError')
-    return 'No AWS credentials were found. Log in (`aws login` or `aws sso login`), or set AWS_PROFILE or AWS_ACCESS_KEY_ID.'
-  if (isClockSkew(error))
-    return `AWS rejected the time of the request (${name}). Check the clock of this machine, then try again.`
-  if (CREDENTIALS.has(name)) return `AWS does not accept the credentials (${name}). Renew them, then try again.`
   if (name === 'AccessDeniedException') return `AWS denied access to ${table}. ${explainDenial(error, checksNumber)}`
 
   const address = addressOf(error)
@@ -152,14 +150,35 @@ const CREDENTIALS: ReadonlySet<string> = new Set([
   'InvalidSignatureException',
 ])
 
+function explainCredentials(error: unknown): string | undefined {
+  const name = errorName(error)
+  if (name === 'CredentialsProviderError')
+    return 'No AWS credentials were found. Log in (`aws login` or `aws sso login`), or set AWS_PROFILE or AWS_ACCESS_KEY_ID.'
+  if (isClockSkew(error))
+    return `AWS rejected the time of the request (${name}). Check the clock of this machine, then try again.`
+  if (CREDENTIALS.has(name)) return `AWS does not accept the credentials (${name}). Renew them, then try again.`
+  return undefined
+}
+
+/**
+ * Names the refusal that ended a call whose earlier request may have been applied. Returns undefined for other errors.
+ * That request need not have been lost: the SDK itself retries after a role's token has expired.
+ */
+export function explainRefusedRetry(error: unknown): string | undefined {
+  const { kind, name } = classifyError(error, 0)
+  if (isKeyReason(name)) return `DynamoDB refused a retry. ${UNUSABLE_KEY}`
+  if (kind !== 'unavailable' && kind !== 'busy') return undefined
+  return explainCredentials(error) ?? `DynamoDB refused a retry (${name}).`
+}
+
 /**
  * Returns the message for a request that got no response. If the connection failed, the message includes the address.
  * `error` can also be that of a later retry.
  */
 export function explainNoResponse(error: unknown): string {
-  if (isKeyReason(classifyError(error, 0).name)) return `DynamoDB refused a retry. ${UNUSABLE_KEY}`
   const address = addressOf(error)
-  return address === undefined ? 'DynamoDB did not answer.' : noConnection(address)
+  if (address !== undefined) return noConnection(address)
+  return explainRefusedRetry(error) ?? 'DynamoDB did not answer.'
 }
 
 function noConnection(address: string): string {

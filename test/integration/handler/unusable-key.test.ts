@@ -34,7 +34,7 @@ const failsStatements: WireFault = async (_, { input }) => ({
 const COMMITS = asks('TransactWriteItems')
 const STATEMENTS = asks('BatchExecuteStatement')
 const EVENT = { source: 'shop', type: 'order.placed', data: 'a', key: 'a' }
-const NAMES_KEY = expect.stringContaining('Enable the key')
+const NAMES_KEY = expect.stringContaining('Enable the key. If it is pending deletion, cancel the deletion first.')
 
 function openProducer() {
   const shop = openWiredShop()

@@ -83,3 +83,12 @@ it.each([
   expect(explainInvalid(`${before}${rule}`)).toMatch(`DynamoDB says: "${rule}". `)
   expect(explainInvalid('The parameter cannot be converted to a numeric value: secret')).toBeUndefined()
 })
+
+it.each([
+  ['ExpiredTokenException', 'AWS does not accept the credentials (ExpiredTokenException). Renew them'],
+  ['CredentialsProviderError', 'No AWS credentials were found.'],
+  ['AccessDeniedException', 'DynamoDB refused a retry (AccessDeniedException).'],
+  ['ThrottlingException', 'DynamoDB refused a retry (ThrottlingException).'],
+])('a retry that fails with %s is not called unanswered', (name, text) => {
+  expect(explainNoResponse(awsError(name))).toContain(text)
+})
