@@ -64,8 +64,8 @@ export function createDynamoRowStore({ client, tableName, clock }: DynamoRowStor
   }
 
   return {
-    readRows: (keys, signal, mode) =>
-      batchRead({ client, tableName, clock, signal }, keys.map(itemKey), mode && READ_MODES[mode]),
+    readRows: (keys, signal, mode, onResponse) =>
+      batchRead({ client, tableName, clock, signal, onResponse }, keys.map(itemKey), mode && READ_MODES[mode]),
     readGroup: async (range, signal) => {
       const { Items, LastEvaluatedKey } = await client.send(new QueryCommand(groupQuery(tableName, range)), {
         abortSignal: signal,

@@ -1,5 +1,6 @@
 import { chunksOf } from '../base/chunks.ts'
 import { errorName } from '../base/errors.ts'
+import { type AvailableRows, readAvailable } from '../dispatch/read-available.ts'
 import { relayUngrouped } from '../dispatch/relay-rows.ts'
 import { ROWS_PER_WRITE, writeBatch } from '../dispatch/write-batch.ts'
 import type { ExpectedRow } from '../table/guard.ts'
@@ -34,11 +35,11 @@ export async function fireTimers(run: RelayRun, keys: readonly TimerKey[]): Prom
   let overdueMs = 0
   const pages = createRowPages<TimerKey>(async (page) => {
     const readAt = run.clock.now()
-    const images = await readPage(run, page)
-    const timers = (images ?? []).flatMap((image) => dueTimer(run, image) ?? [])
-    for (const { due = readAt } of images === undefined ? page : timers) overdueMs = Math.max(overdueMs, readAt - due)
+    const { images, unread } = await readPage(run, page)
+    const timers = images.flatMap((image) => dueTimer(run, image) ?? [])
+    for (const { due = readAt } of [...unread, ...timers]) overdueMs = Math.max(overdueMs, readAt - due)
     await Promise.all(chunksOf(timers, ROWS_PER_WRITE).map((some) => fire(run, some, readAt)))
-    return images ?? []
+    return images
   })
 
   await pages.add(keys)
@@ -47,16 +48,17 @@ export async function fireTimers(run: RelayRun, keys: readonly TimerKey[]): Prom
 }
 
 /**
- * Reads timer rows with a strongly consistent read, because they may have just been written. Returns undefined if the
- * deadline has passed or the read fails.
+ * Reads timer rows with a strongly consistent read, because they may have just been written. After the deadline, all
+ * of them stay unread.
  */
-async function readPage(run: RelayRun, keys: readonly RowKey[]): Promise<readonly RowImage[] | undefined> {
+async function readPage(run: RelayRun, keys: readonly TimerKey[]): Promise<AvailableRows<TimerKey>> {
   // Check only the deadline, not `run.over()`, which is also true when all destinations are down. A due timer must
   // become pending even during such an outage, so that the alarms on pending events count it.
-  if (run.timeIsUp()) return undefined
-  return run
-    .callStore((store, signal) => store.readRows(keys, signal, 'consistent'))
-    .catch((error: unknown) => void warn(run, keys.length, errorName(error)))
+  if (run.timeIsUp()) return { images: [], unread: keys }
+
+  const page = await readAvailable(run, keys, 'consistent')
+  if (page.unread.length > 0) warn(run, page.unread.length, errorName(page.error))
+  return page
 }
 
 /**

@@ -1,3 +1,4 @@
+import type { OnBatchResponse } from '../aws/batch-read.ts'
 import type { ExpectedRow } from './guard.ts'
 import type { GroupRange, IndexEntry, IndexRange, PairKeys } from './queries.ts'
 import type { RowImage } from './read-row.ts'
@@ -23,6 +24,7 @@ export type RowStore = {
     keys: readonly RowKey[],
     signal: AbortSignal,
     mode?: 'bare' | 'consistent',
+    onResponse?: OnBatchResponse,
   ) => Promise<readonly RowImage[]>
   /**
    * Queries a group's rows in order. The query is strongly consistent, but it is not a snapshot, so it may return only

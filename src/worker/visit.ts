@@ -1,4 +1,5 @@
 import { relayGroup } from '../dispatch/groups/relay-group.ts'
+import { type AvailableRows, readAvailable } from '../dispatch/read-available.ts'
 import { createSendState, relayRows } from '../dispatch/relay-rows.ts'
 import type { DeliveryResult, DispatchRun } from '../dispatch/run.ts'
 import type { ParsedRow, PendingRow } from '../table/read-row.ts'
@@ -27,7 +28,10 @@ export type RowResult =
   | Extract<DeliveryResult, { status: 'refused' }>
   | { readonly status: 'waits'; readonly isStall: boolean }
 
-export type Rows = { readonly parsedRows: readonly ParsedRow[]; readonly readAt: number }
+export type Rows = Omit<AvailableRows, 'images'> & {
+  readonly parsedRows: readonly ParsedRow[]
+  readonly readAt: number
+}
 
 type Visitor = {
   /** Never rejects. */
@@ -35,7 +39,7 @@ type Visitor = {
   /** Whether a group should stop once its time slice is used up. */
   readonly isWanted: () => boolean
   /** The result of `readUngrouped`, if the row was read together with others. */
-  readonly rows?: Promise<Rows> | undefined
+  readonly rows?: Rows | undefined
 }
 
 /** One try at a unit of work. */
@@ -48,20 +52,22 @@ type Visit = {
 
 export type BeginVisit = (run: DispatchRun, work: WorkUnit, visitor: Visitor) => Visit
 
-/** Reads the ungrouped rows of this work with one request. */
+/** Reads the ungrouped rows of this work in one batch. Never rejects. */
 export async function readUngrouped(run: DispatchRun, work: readonly WorkUnit[]): Promise<Rows> {
   const keys = work.map(([key]) => key).filter((key) => !isOrderedKey(key))
   const readAt = run.clock.now()
-  const images = keys.length === 0 ? [] : await run.callStore((store, signal) => store.readRows(keys, signal))
-  return { parsedRows: images.map(run.read), readAt }
+  const { images, ...rest } = keys.length === 0 ? { images: [], unread: [] } : await readAvailable(run, keys)
+  return { ...rest, parsedRows: images.map(run.read), readAt }
 }
 
 export function createVisits(stalls: StallTracker, schedule: Schedule): BeginVisit {
   /** The sequence number at which each group's last visit stopped. The next poll may show only much later rows. */
   const heads = new Map<string, number>()
 
-  const visitRow = async (run: DispatchRun, work: WorkUnit, { handle, rows = readUngrouped(run, [work]) }: Visitor) => {
-    const { parsedRows, readAt } = await rows
+  const visitRow = async (run: DispatchRun, work: WorkUnit, { handle, rows }: Visitor) => {
+    const { parsedRows, readAt, unread, error } = rows ?? (await readUngrouped(run, [work]))
+    if (unread.includes(work[0])) throw error
+
     const own = parsedRows.filter((one) => one.kind !== 'unreadable' && workName(one.key) === workName(work[0]))
     await relayRows(sendingTo(run, handle), createSendState(), { parsedRows: own, readAt })
   }

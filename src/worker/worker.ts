@@ -147,7 +147,7 @@ export async function runWorker(given: WorkerOptions): Promise<void> {
   const warn = (error: unknown): void => logger.warn('events could not be read', { reason: dynamoReason(error) })
 
   /** Visits work in the concurrency pool. Resolves when the visit starts, not when it ends. */
-  const start = async (work: WorkUnit, rows?: Promise<Rows>): Promise<void> => {
+  const start = async (work: WorkUnit, rows?: Rows): Promise<void> => {
     await run.marker.caughtUp()
     busy.add(workName(work[0]))
     slotsWanted += 1
@@ -155,15 +155,15 @@ export async function runWorker(given: WorkerOptions): Promise<void> {
       if (signal.aborted) return
       const { handled, ended } = table.beginVisit(run, work, { handle, isWanted, rows })
       void ended.then(() => busy.delete(workName(work[0])))
-      // If `rows` has failed, that is already logged.
+      // The unread keys of `rows` are already logged.
       await handled.catch((error) => rows === undefined && warn(error))
       slotsWanted -= 1
     })
   }
 
   const startPage = async (page: readonly WorkUnit[]): Promise<void> => {
-    const rows = readUngrouped(run, page)
-    await rows.catch(warn)
+    const rows = await readUngrouped(run, page)
+    if (rows.unread.length > 0) warn(rows.error)
     for (const work of page.filter(([key]) => !isOrderedKey(key))) await start(work, rows)
     for (const work of page.filter(([key]) => isOrderedKey(key))) await start(work)
   }

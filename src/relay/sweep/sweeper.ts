@@ -3,6 +3,7 @@ import { timeLeftIn } from '../../base/lambda-context.ts'
 import { omitUndefined } from '../../base/options.ts'
 import { createPool } from '../../base/pool.ts'
 import { ACTIVE_MS, relayGroup, waitToReadMore } from '../../dispatch/groups/relay-group.ts'
+import { type AvailableRows, readAvailable } from '../../dispatch/read-available.ts'
 import { relayUngrouped } from '../../dispatch/relay-rows.ts'
 import {
   ALL_CURSORS,
@@ -15,7 +16,6 @@ import {
   type SweepWork,
 } from '../../dispatch/sweep-index.ts'
 import type { IndexEntry } from '../../table/queries.ts'
-import type { RowImage } from '../../table/read-row.ts'
 import type { RowKey } from '../../table/row.ts'
 import { classOf, interleaveByClass } from '../interleave.ts'
 import { logOverlaps } from '../log-overlaps.ts'
@@ -124,10 +124,11 @@ export async function sweep(run: RelayRun, region: string, heartbeats: Heartbeat
   const first = await queryShards(run, ALL_CURSORS)
   const now = run.clock.now()
   const gauges = { pending: first.entries.length, oldestPendingMs: oldestAge(first.entries, now) }
-  if (first.unread === 0) run.telemetry.count('pendingRows', gauges.pending)
 
   const drained = await drain(run, first, sendingEnd)
   const timers = await sweptTimers
+  // The alarm SweeperNotRun fires if this metric is missing. No other default alarm sees timers that cannot be listed.
+  if (first.unread === 0 && timers.unread === 0) run.telemetry.count('pendingRows', gauges.pending)
   const overdueTimerMs = timers.overdueMs > TIMER_OVERDUE_MS ? timers.overdueMs : undefined
   if (overdueTimerMs !== undefined) run.telemetry.count('overdueTimerMs', overdueTimerMs)
   // Include overdue timers in this metric, so that a single alarm covers all events that should have been sent by now.
@@ -180,9 +181,9 @@ async function drain(
   const result = { failed: 0, stopped: false }
   const pages = createRowPages(async (keys) => {
     if (!(await waitToReadMore({ ...run, over }))) return []
-    const images = await sweepPage(run, keys)
-    if (images === undefined) result.failed += 1
-    return images ?? []
+    const { images, unread } = await sweepPage(run, keys)
+    if (unread.length > 0) result.failed += 1
+    return images
   })
 
   const lanes = createPool(CONCURRENT_GROUPS)
@@ -231,21 +232,15 @@ function* sendable(run: RelayRun, entries: readonly IndexEntry[]): Generator<Ind
   }
 }
 
-/**
- * Reads a batch of ungrouped rows, and sends those that are still pending. Returns the rows, or undefined if the read
- * failed.
- */
-async function sweepPage(run: RelayRun, keys: readonly RowKey[]): Promise<readonly RowImage[] | undefined> {
+/** Reads a batch of ungrouped rows, and sends those that arrive and are still pending. */
+async function sweepPage(run: RelayRun, keys: readonly RowKey[]): Promise<AvailableRows> {
   const readAt = run.clock.now()
-  try {
-    const images = await run.callStore((store, signal) => store.readRows(keys, signal))
-    const parsedRows = images.map((image) => run.read(image))
-    await Promise.all(parsedRows.map((parsed) => relayUngrouped(run, parsed, readAt)))
-    return images
-  } catch (error) {
-    run.logger.warn('rows could not be read', { rows: keys.length, reason: errorName(error) })
-    return undefined
-  }
+  const page = await readAvailable(run, keys)
+  const { images, unread, error } = page
+  if (unread.length > 0) run.logger.warn('rows could not be read', { rows: unread.length, reason: errorName(error) })
+
+  await Promise.all(images.map((image) => relayUngrouped(run, run.read(image), readAt)))
+  return page
 }
 
 /**

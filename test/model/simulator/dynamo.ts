@@ -2,6 +2,7 @@ import type { AttributeValue, CreateTableInput, DynamoDBClient } from '@aws-sdk/
 import { createTableInput, LEDGER_TABLE } from '../../../src/table/definition.ts'
 import { createFakeDynamo, type FakeDynamoOptions, type FakeTable } from '../../../src/testing/dynamodb/fake-dynamo.ts'
 import { abortable } from '../../../src/testing/fake-client.ts'
+import { createPartitions, type PartitionLimits } from './partitions.ts'
 import type { Process } from './process.ts'
 import type { Wire } from './wire.ts'
 
@@ -32,6 +33,7 @@ export type ModelDynamoOptions = Required<Pick<FakeDynamoOptions, 'clock'>> & {
   readonly randomAt: (...parts: readonly (string | number)[]) => number
   readonly wire: Wire
   readonly region: string
+  readonly partitions?: PartitionLimits
   /** Called with the keys of the outbox rows that a `Query` or `BatchGetItem` returned, and the time it was sent. */
   readonly onRead?: (process: Process, keys: readonly string[], begun: number) => void
   /**
@@ -56,7 +58,7 @@ type Answer = {
 
 /** Creates an in-memory DynamoDB with the tables `outbox`, `ledger` and `data`. The last holds the app's own items. */
 export function createModelDynamo(options: ModelDynamoOptions): ModelDynamo {
-  const { clock, randomAt, wire, describe, region, onRead, onLook, onRefused } = options
+  const { clock, randomAt, wire, describe, region, onRead, onLook, onRefused, partitions } = options
   const fake = createFakeDynamo({ clock, luck: randomAt })
   fake.createTable(createTableInput('data', LEDGER_TABLE))
   /**
@@ -64,6 +66,8 @@ export function createModelDynamo(options: ModelDynamoOptions): ModelDynamo {
    */
   let author: Process | undefined
   let answers = 0
+  let draws = 0
+  const limit = partitions && createPartitions(partitions, fake.table('outbox'), () => randomAt('partition', ++draws))
 
   const table = (name: string): Table => {
     const { onChange, ...rest } = fake.table(name)
@@ -74,8 +78,11 @@ export function createModelDynamo(options: ModelDynamoOptions): ModelDynamo {
     }
   }
   const carryOut = async (process: Process, op: string, { input }: Command, partial?: (part: number) => number) => {
+    const rejected = limit?.(op, input) ?? []
     author = process
-    const answering = fake.execute(op, input, (part) => faultOf(partial?.(part) ?? 1))
+    const answering = fake.execute(op, input, (part) =>
+      rejected[part] ? { code: 'ThrottlingError' } : faultOf(partial?.(part) ?? 1),
+    )
     author = undefined
     const answer = await answering
     if (op !== 'BatchExecuteStatement') return answer

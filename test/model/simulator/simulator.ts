@@ -31,7 +31,7 @@ export type FaultPlan = {
 }
 
 export type SimulatorOptions = FaultPlan &
-  Pick<ModelDynamoOptions, 'onRead' | 'onLook' | 'onRefused'> &
+  Pick<ModelDynamoOptions, 'onRead' | 'onLook' | 'onRefused' | 'partitions'> &
   Pick<ModelSqsOptions, 'refuses' | 'onAccept' | 'onSend' | 'onSpoilt' | 'onTwice' | 'onRefuse'> & {
     /** Returns the clock skew of a new process, in milliseconds. Default: 0. */
     readonly skewOf?: (role: Role, name: string) => number
