@@ -1,8 +1,10 @@
 import { yieldSeconds } from '../base/backoff.ts'
 import { forEachConcurrently } from '../base/pool.ts'
+import { reportUnavailable } from '../handler/result/ledger-writes.ts'
 import type { Invocation } from '../handler/task/invocation.ts'
 import { type Job, planJobs } from '../handler/task/jobs.ts'
 import { claimRequest } from '../handler/task/task.ts'
+import { isTooLateToStart, readInTime } from '../handler/timeout/request-limit.ts'
 import { NO_SIGNAL_HINT } from '../handler/timeout/time-limit.ts'
 import type { ClaimRequest } from '../ledger/claim/decide-claim.ts'
 import { unavailable } from '../ledger/store/unavailable.ts'
@@ -46,11 +48,13 @@ export async function runBatch(
 ): Promise<readonly Message[]> {
   const { clock, ledger, registry, logger } = dependencies
   const jobs = messages.flatMap((message) => planJobs(message, registry))
-  const [lost] = await Promise.all([
+  const names = [...new Set(jobs.map(({ name }) => name))]
+  const [lost, unread] = await Promise.all([
     hideUntilLeaseEnds(dependencies, messages, invocation),
-    ledger.pauses.refresh([...new Set(jobs.map(({ name }) => name))]),
+    readInTime(clock, { time: invocation }, ledger.pauses.refresh(names)),
   ])
   if (lost.size > 0) logger.warn(REFUSED_HANDLE, { messages: lost.size })
+  if (unread?.status === 'unavailable') reportUnavailable(dependencies, unread, {})
 
   const held = messages.filter((message) => !lost.has(message))
   const { suspect, checkedForSuspects } = await findSuspect(dependencies, held, invocation)
@@ -85,13 +89,14 @@ export async function runBatch(
 
 /** Finds the suspect with the highest receive count, so that none starves. */
 async function findSuspect(
-  { ledger, registry, logger }: ConsumerDependencies,
+  { ledger, registry, logger, clock }: ConsumerDependencies,
   messages: readonly Message[],
   invocation: Invocation,
 ): Promise<{ readonly suspect?: Message | undefined; readonly checkedForSuspects: boolean }> {
   const known = messages.filter(({ receiveCount }) => receiveCount > 1)
   const asked = known.flatMap((message) => planJobs(message, registry).map((job) => ({ message, job })))
   if (asked.length === 0) return { checkedForSuspects: true }
+  if (isTooLateToStart(clock, { time: invocation })) return { checkedForSuspects: false }
 
   const requestOf = async ({ message, job }: { message: Message; job: Job }): Promise<ClaimRequest> => {
     const groupState = { hasProgressed: false, hasUsedTime: false }
@@ -104,7 +109,8 @@ async function findSuspect(
     return parked === undefined ? own : { ...own, id: parked.id, round: parked.round, about: undefined, parked }
   }
 
-  const decisions = await Promise.all(asked.map(requestOf)).then((requests) => ledger.look(requests), unavailable)
+  const looking = Promise.all(asked.map(requestOf)).then((requests) => ledger.look(requests), unavailable)
+  const decisions = await readInTime(clock, { time: invocation }, looking)
   if ('status' in decisions) {
     const { status: _, ...failure } = decisions
     logger.warn('ledger unavailable', { ...failure, table: ledger.tableName })

@@ -31,7 +31,7 @@ import { createOutbox } from '../outbox/transact/create-outbox.ts'
 import { watchCallsIn } from '../outbox/transact/local-watch.ts'
 import { runBatch } from './batch.ts'
 import { createResponder } from './dropped-response.ts'
-import { exitOnLambda } from './exit.ts'
+import { endsAtTimeout, exitOnLambda } from './exit.ts'
 import { checkReadingOptions, isFromOtherService, type ReadingOptions, readMessage } from './message.ts'
 import { instrumentsOf, withEarlyTimeout, withTextBody } from './middy.ts'
 import { createPollerCheck } from './own-poller.ts'
@@ -206,8 +206,9 @@ export function createConsumer(given: ConsumerOptions): Consumer {
     const endPolledBatch = isMapped ? undefined : checkPoller(instruments.logger, messages)
 
     const timeLeftMs = timeLeftIn(context)
+    const limitsWaits = endsAtTimeout(context)
     const begun = beginInvocation(clock, timeLeftMs ?? UNKNOWN_TIME_MS, leaseSeconds)
-    const invocation = withEarlyTimeout(begun, context, fromMiddy, instruments)
+    const invocation = withEarlyTimeout({ ...begun, limitsWaits }, context, fromMiddy, instruments)
 
     // The ledger can be modified at any time, such as by a test's spy. The default outbox would bypass its committer.
     const outbox = usesDefaultClient(ledger) ? parts.outbox : options.outbox

@@ -1,5 +1,6 @@
 import { earlyDeadLetterJob, isReplayed, type Job, planJob } from '../handler/task/jobs.ts'
 import { claimRequest, isEarlyDeadLetterJob } from '../handler/task/task.ts'
+import { limitBeforeStart, waitUntil } from '../handler/timeout/request-limit.ts'
 import type { Hold } from '../ledger/format/items.ts'
 import type { LedgerRow } from '../ledger/format/ledger-row.ts'
 import type { Letter } from '../ledger/format/letter.ts'
@@ -42,7 +43,12 @@ export async function runJobWithHold(
 ): Promise<JobOutcome> {
   const { letters } = dependencies.ledger
   const { message, groupState } = received
-  const parking = await letters.park(claimRequest(taskOf(received, job)), message, isReplayed(message))
+  const task = taskOf(received, job)
+  const request = letters.park(claimRequest(task), message, isReplayed(message))
+  // A silent ledger must not make each invocation time out. But if the group has just progressed, the ledger answers,
+  // and an early dead letter may have no next delivery.
+  const mayOverrun = groupState.hasProgressed || isEarlyDeadLetterJob(job)
+  const parking = await (mayOverrun ? request : waitUntil(dependencies.clock, task, limitBeforeStart(task), request))
   if (parking.status === 'deferred') return { status: 'retry', due: parking.until, because: 'row' }
   if (parking.status === 'free') return runJob(dependencies, received, job)
 

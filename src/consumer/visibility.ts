@@ -1,11 +1,10 @@
-import { jitter, yieldSeconds } from '../base/backoff.ts'
+import { jitter } from '../base/backoff.ts'
 import { chunksOf } from '../base/chunks.ts'
 import { forEachConcurrently } from '../base/pool.ts'
 import type { Invocation } from '../handler/task/invocation.ts'
-import { waitUntil } from '../handler/timeout/request-limit.ts'
+import { limitBeforeStart, waitUntil } from '../handler/timeout/request-limit.ts'
 import type { Message } from './message.ts'
 import type { ConsumerQueue, VisibilityOutcome } from './queue.ts'
-import { dueBeforeExpiry } from './retention.ts'
 import type { ConsumerDependencies } from './run-job.ts'
 
 /** A message that stays in the queue. */
@@ -42,25 +41,20 @@ const NOT_HIDDEN =
  * a crash, SQS then redelivers the messages as soon as another process can take them over. The queue's own, much longer
  * visibility timeout applies only if the function fails before this call.
  *
- * A message with many receives also gets its backoff now. If an outage makes each invocation time out, no later call
- * sets a delay, and the message would reach `maxReceiveCount` within hours.
+ * It adds no backoff, because a job that works in pages has many receives without any fault.
  *
  * Returns the messages that this process must not handle, because SQS rejected their receipt handle or they have no id.
  */
 export async function hideUntilLeaseEnds(
-  dependencies: ConsumerDependencies,
+  { queue, clock, logger, memory }: ConsumerDependencies,
   messages: readonly Message[],
   time: Invocation,
 ): Promise<ReadonlySet<Message>> {
-  const { queue, clock, logger, memory } = dependencies
-  const afterLease = time.lease + AFTER_LEASE_MS
-  const hidden = messages.map((message) => {
-    const afterBackoff = dueBeforeExpiry(dependencies, message, afterLease + yieldSeconds(message.receiveCount) * 1000)
-    return { message, due: Math.max(afterLease, afterBackoff) }
-  })
+  const hidden = messages.map((message) => ({ message, due: time.lease + AFTER_LEASE_MS }))
+  const hiding = setVisibility(queue, hidden, clock.now())
 
   const allFailed = (): readonly VisibilityOutcome[] => messages.map(() => 'failed')
-  const outcomes = await waitUntil(clock, { time }, time.deadline, setVisibility(queue, hidden, clock.now()), allFailed)
+  const outcomes = await waitUntil(clock, { time }, limitBeforeStart({ time }), hiding, allFailed)
   if (outcomes.includes('failed') && !memory.loggedWarnings.has(NOT_HIDDEN)) {
     memory.loggedWarnings.add(NOT_HIDDEN)
     logger.warn(NOT_HIDDEN, {})

@@ -2,7 +2,7 @@ import { waitSeconds, yieldSeconds } from '../base/backoff.ts'
 import type { ClaimRequest } from '../ledger/claim/decide-claim.ts'
 import type { ClaimOutcome } from '../ledger/ledger.ts'
 import { REFRESH_MS } from '../ledger/pauses/dynamo-pauses.ts'
-import { type LedgerUnavailable, unavailable } from '../ledger/store/unavailable.ts'
+import type { LedgerUnavailable } from '../ledger/store/unavailable.ts'
 import { createHandlerLogger } from './define/handler-logger.ts'
 import { dueWithJitter } from './define/retry-later.ts'
 import { readByLongId } from './long-id.ts'
@@ -28,7 +28,7 @@ import {
   type Task,
   type TaskOutcome,
 } from './task/task.ts'
-import { limitBeforeStart, waitUntil } from './timeout/request-limit.ts'
+import { readInTime } from './timeout/request-limit.ts'
 
 const FORGOTTEN = 'the event was to be forgotten: run `forget` again'
 
@@ -46,13 +46,15 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   const pauses = isEarlyDeadLetterJob(task.job) ? undefined : ledger.pauses
   const isPaused = (): boolean => (pauses?.until(name) ?? 0) > 0
   const pauseFailure = (): LedgerUnavailable | undefined => pauses?.failure(name)
+  const inTime = <Answer>(reading: Promise<Answer>): Promise<Answer | LedgerUnavailable> =>
+    readInTime(clock, task, reading)
 
   // The process caches which handlers are paused. Normally, refresh that cache while claiming the ledger row, to add no
   // latency. But if the cache says that this handler is paused, or its last refresh failed, refresh it first and claim
   // afterward.
   const askedAt = clock.now()
   const refreshed = pauses?.refresh([name])
-  if (isPaused() || pauseFailure() !== undefined) await refreshed
+  if (refreshed !== undefined && (isPaused() || pauseFailure() !== undefined)) await inTime(refreshed)
   if (isPaused()) return waitForResume(dependencies, task)
   const unread = pauseFailure()
   if (unread !== undefined) return retryAfterOutage(dependencies, task, unread)
@@ -64,9 +66,6 @@ export async function beginAttempt(dependencies: AttemptDependencies, task: Task
   const mayHaveLongId = event?.life !== undefined && task.job.kind !== 'own-loop'
   const former = mayHaveLongId ? await readByLongId(ledger, event, request) : undefined
   if (former?.status === 'done' || former?.status === 'unavailable') return notClaimed(dependencies, task, former)
-
-  const inTime = <Answer>(reading: Promise<Answer>): Promise<Answer | LedgerUnavailable> =>
-    waitUntil<Answer | LedgerUnavailable>(clock, task, limitBeforeStart(task), reading, unavailable)
 
   const early = await task.takeEarlyClaim?.()
   const [claimed, read] = await Promise.all([

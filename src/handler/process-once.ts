@@ -1,6 +1,7 @@
 import type { Backoff } from '../base/backoff.ts'
 import { type Clock, systemClock } from '../base/clock.ts'
 import { keepAlive } from '../base/keep-alive.ts'
+import { isOnLambda } from '../base/lambda-context.ts'
 import {
   checkBackoff,
   checkOptions,
@@ -20,7 +21,6 @@ import { checkResult } from './define/check-result.ts'
 import { completeLedger } from './define/complete-ledger.ts'
 import type { HandlerContext } from './define/handler.ts'
 import { memoryOf } from './task/memory.ts'
-import { allowsTimers } from './timeout/request-limit.ts'
 
 export type ProcessOnceOptions = {
   /**
@@ -54,7 +54,8 @@ export type ProcessOnceOptions = {
   readonly receiveCount?: number
   /**
    * How long the event stays locked before another process may take it over. Your function must finish within this
-   * time. 1–3,600 seconds. Default: 60.
+   * time. On Lambda, `processOnce` stops waiting for DynamoDB shortly before the lease ends. It does not know Lambda's
+   * timeout: if that comes first, a table that does not answer can use up all attempts. 1–3,600 seconds. Default: 60.
    */
   readonly leaseSeconds?: number
   /** The number of failed attempts after which `processOnce` returns `exhausted`. 1–100. Default: 8. */
@@ -197,7 +198,7 @@ export async function processOnce<Result>(
   const attempt = runAttempt(dependencies, {
     job: { kind: 'run', name, maxAttempts, backoff, run, eventsAgain },
     arrival: { id: eventId, round, receiveCount, redriven: false },
-    time: { lease, deadline, signal, limitsWaits: await allowsTimers(clock) },
+    time: { lease, deadline, signal, limitsWaits: isOnLambda() },
     alone,
   })
   const outcome = await keepAlive(attempt)

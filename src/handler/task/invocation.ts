@@ -26,8 +26,8 @@ export type Invocation = {
    * then, and commits are no longer retried.
    */
   readonly deadline: number
-  /** Whether the attempt stops waiting for AWS at the deadline. A worker does not, because nothing ends its process. */
-  readonly limitsWaits: boolean
+  /** Whether to stop waiting for AWS at the deadline. Set only where a timeout ends the process. */
+  readonly limitsWaits?: boolean
   readonly signal: AbortSignal
   /** Aborts {@link signal} before the deadline. */
   readonly abort: (reason: unknown) => void
@@ -71,7 +71,6 @@ export function beginInvocation(clock: Clock, timeLeft: number, leaseSeconds = 0
   return {
     lease: begun + Math.max(whole + LEASE_MARGIN_MS, leaseSeconds * 1000),
     deadline,
-    limitsWaits: true,
     signal: abort.signal,
     abort: (reason) => abort.abort(reason),
     onDeadline: (listener) => {

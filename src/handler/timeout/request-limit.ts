@@ -1,10 +1,11 @@
-import { type Clock, nextImmediate, SLEEP_CANCELED, startTimer, systemClock } from '../../base/clock.ts'
+import { type Clock, startTimer } from '../../base/clock.ts'
+import { type LedgerUnavailable, unavailable } from '../../ledger/store/unavailable.ts'
 import type { Attempt, Task } from '../task/task.ts'
 
 /*
  * One request to AWS can take five seconds, but an invocation has only one second after its deadline to release its
- * claims. If Lambda stopped the function first, the ledger would take that for a crash of the handler. So each wait
- * between a claim and its result has a limit, in epoch milliseconds.
+ * claims. If Lambda stopped the function first, the ledger would take that for a crash of the handler. So the reads
+ * before a claim, and each wait between a claim and its result, have a limit, in epoch milliseconds.
  */
 
 const NO_LIMIT = Number.POSITIVE_INFINITY
@@ -18,7 +19,7 @@ export function limitBeforeStart({ time }: Pick<Task, 'time'>): number {
   return time.limitsWaits ? time.deadline : NO_LIMIT
 }
 
-export function isTooLateToStart(clock: Clock, task: Task): boolean {
+export function isTooLateToStart(clock: Clock, task: Pick<Task, 'time'>): boolean {
   return clock.now() >= limitBeforeStart(task)
 }
 
@@ -69,25 +70,11 @@ export function waitUntil<Answer>(
   return Promise.race([request, expired]).finally(() => cancel())
 }
 
-/**
- * Whether a timer on this clock goes unnoticed. That is not so for some clocks of tests. One that skips its sleeps would
- * jump to the limit, and one that ignores their signal would keep the timer. A test that polls the `sleepers` of a
- * manual clock would take the timer for its handler's sleep.
- */
-export async function allowsTimers(clock: Clock): Promise<boolean> {
-  if (clock.sleep === systemClock.sleep) return true
-  if ('sleepers' in clock) return false
-
-  try {
-    const timer = new AbortController()
-    const isCanceled = clock.sleep(0, timer.signal).then(
-      () => false,
-      () => true,
-    )
-    timer.abort(SLEEP_CANCELED)
-    return await Promise.race([isCanceled, nextImmediate().then(() => false)])
-  } catch {
-    // A test that expects no sleep may have a clock whose `sleep` is missing, throws, or returns no promise.
-    return false
-  }
+/** Waits for a read of the ledger before the handler's start. At the deadline, the ledger counts as unavailable. */
+export function readInTime<Answer>(
+  clock: Clock,
+  task: Pick<Task, 'time'>,
+  reading: Promise<Answer>,
+): Promise<Answer | LedgerUnavailable> {
+  return waitUntil<Answer | LedgerUnavailable>(clock, task, limitBeforeStart(task), reading, unavailable)
 }

@@ -126,7 +126,7 @@ type CachedPause = {
   trustedUntil: number
   /** The error from the last read, if it failed. */
   failure?: LedgerUnavailable | undefined
-  reading?: Promise<void> | undefined
+  reading?: { readonly askedAt: number; readonly done: Promise<void> } | undefined
   extensions: number
   spans: readonly Span[]
 }
@@ -152,6 +152,9 @@ export function createPauses(table: LedgerTable): Pauses {
     one.readAgainAt = Math.min(clock.now() + REFRESH_MS, one.until || NEVER_DUE)
   }
 
+  /** Whether a read is too old to show the current pauses, as after Lambda has frozen the process during it. */
+  const isOutdated = (askedAt: number): boolean => clock.now() - askedAt > REFRESH_MS
+
   const read = async (stale: readonly CachedPause[]): Promise<void> => {
     const before = stale.map(({ extensions }) => extensions)
     const askedAt = clock.now()
@@ -171,7 +174,7 @@ export function createPauses(table: LedgerTable): Pauses {
       learn(one, Math.max(until, operatorUntil, cachedUntil))
       if (isCurrent) one.spans = ownSpans(items[n] ?? {})
       if (failure === undefined) one.trustedUntil = askedAt + TRUSTED_MS
-      else one.readAgainAt = clock.now()
+      if (failure !== undefined || isOutdated(askedAt)) one.readAgainAt = clock.now()
       one.failure = failure
       one.reading = undefined
     }
@@ -179,15 +182,17 @@ export function createPauses(table: LedgerTable): Pauses {
 
   return {
     refresh: async (names) => {
-      const now = clock.now()
-      const isFresh = (one: CachedPause): boolean => !one.reading && one.readAgainAt > now
+      const isFresh = (one: CachedPause): boolean => !one.reading && one.readAgainAt > clock.now()
       if (names.every((name) => knownOf(name).every(isFresh))) return
 
       const wanted = [...new Set(names.flatMap(knownOf))]
+      for (const { reading } of wanted) if (reading && isOutdated(reading.askedAt)) await reading.done
+
+      const now = clock.now()
       const stale = wanted.filter((one) => !one.reading && one.readAgainAt <= now)
-      const reading = stale.length === 0 ? undefined : read(stale)
+      const reading = stale.length === 0 ? undefined : { askedAt: now, done: read(stale) }
       for (const one of stale) one.reading = reading
-      await Promise.all(wanted.map((one) => one.reading))
+      await Promise.all(wanted.map((one) => one.reading?.done))
     },
     until: (name) => Math.max(...knownOf(name).map(({ until }) => until)),
     failure: (name) =>

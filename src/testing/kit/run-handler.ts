@@ -5,7 +5,7 @@ import { errorName, OutboxError } from '../../base/errors.ts'
 import { isObject } from '../../base/members.ts'
 import { checkOptions, checkRange, invalidSetting, omitUndefined } from '../../base/options.ts'
 import { createConsumer } from '../../consumer/consumer.ts'
-import { EXIT_HOOK_KEY } from '../../consumer/exit.ts'
+import { EXIT_HOOK_KEY, KEEP_PROCESS } from '../../consumer/exit.ts'
 import type { ConsumerQueue } from '../../consumer/queue.ts'
 import { encodeBody } from '../../event/codec.ts'
 import { withGetters } from '../../event/define-event.ts'
@@ -156,7 +156,7 @@ export async function runOneHandler(
       if ('committed' in report) pages.push(report.committed)
       else aws.report(report)
     },
-    [Symbol.for(EXIT_HOOK_KEY)]: () => {},
+    [Symbol.for(EXIT_HOOK_KEY)]: KEEP_PROCESS,
   }
 
   let row: LedgerRow | undefined

@@ -1,5 +1,7 @@
 import { TransactWriteItemsCommand } from '@aws-sdk/client-dynamodb'
 import { thrownReason } from '../../../src/base/errors.ts'
+import { timeLeftIn } from '../../../src/base/lambda-context.ts'
+import { endsAtTimeout } from '../../../src/consumer/exit.ts'
 import { type Consumer, type ConsumerOptions, type HandlerContext, processOnce } from '../../../src/consumer/index.ts'
 import { readMessage } from '../../../src/consumer/message.ts'
 import { createClaimer, type WorkerOptions } from '../../../src/worker/index.ts'
@@ -32,18 +34,33 @@ export async function runClaimLoop(options: WorkerOptions & Parts): Promise<void
   }
 }
 
+/** Tells the synchronous start of `call` whether it runs on Lambda. All simulated processes share one environment. */
+function withLambdaVariable<Result>(isOnLambda: boolean, call: () => Result): Result {
+  const { env } = process
+  process.env = { ...env, AWS_LAMBDA_INITIALIZATION_TYPE: isOnLambda ? 'on-demand' : '' }
+  try {
+    return call()
+  } finally {
+    process.env = env
+  }
+}
+
+/** Chooses the lease of a call of `processOnce`. */
+export type LeaseOf = (timeLeftMs: number) => { readonly leaseSeconds?: number }
+
 /** Creates a Lambda function that handles its SQS messages one at a time with `processOnce`. */
-export function createOnceLoop(options: Parts & Required<Pick<ConsumerOptions, 'queue'>>): Consumer {
+export function createOnceLoop(options: Parts & Required<Pick<ConsumerOptions, 'queue'>>, leaseOf: LeaseOf): Consumer {
   const { name: consumer, handlers, ledger, queue, ...shared } = options
-  return async ({ Records }) => {
+  return async ({ Records }, lambda) => {
     const dues = new Map<string, number>()
     const kept: string[] = []
     for (const record of Records) {
       const { id: eventId, content, group, receiveCount, receiptHandle, queueArn } = readMessage(record)
       for (const { name: handler, maxAttempts, backoff, run } of dues.has(group) ? [] : handlers) {
-        const once = { ...shared, consumer, handler, eventId, receiveCount, maxAttempts, backoff, leaseSeconds: 30 }
-        const outcome = await processOnce(ledger, once, (context) =>
-          content.ok ? run(content.event, context) : undefined,
+        const lease = leaseOf(timeLeftIn(lambda) ?? 0)
+        const once = { ...shared, consumer, handler, eventId, receiveCount, maxAttempts, backoff, ...lease }
+        const outcome = await withLambdaVariable(endsAtTimeout(lambda), () =>
+          processOnce(ledger, once, (context) => (content.ok ? run(content.event, context) : undefined)),
         )
         if (outcome.status === 'exhausted') await outcome.markDead()
         if (outcome.status === 'later') dues.set(group, Math.min(outcome.due, dues.get(group) ?? outcome.due))

@@ -12,7 +12,7 @@ import { bodyFor, eventId } from '../../support/identity.ts'
 import { relayedRow, row } from '../../support/outbox-rows.ts'
 import { consume } from './consume.ts'
 import { rowOf } from './edges.ts'
-import { createOnceLoop, runClaimLoop } from './own-loops.ts'
+import { createOnceLoop, type LeaseOf, runClaimLoop } from './own-loops.ts'
 import type { Process } from './process.ts'
 import { openSimulator, REGION, type SimulatorOptions } from './simulator.ts'
 
@@ -31,6 +31,8 @@ type SiteOptions = Partial<SimulatorOptions> & {
   readonly workers?: number
   readonly concurrency?: number
   readonly leaseSeconds?: number
+  /** Default: 30 seconds, like the function's timeout. */
+  readonly onceLease?: LeaseOf
   readonly batch?: number
   /** The maximum number of concurrent Lambda invocations. */
   readonly atOnce?: number
@@ -62,6 +64,7 @@ export function openSite(options: SiteOptions) {
     workers = 1,
     concurrency = 10,
     leaseSeconds = 30,
+    onceLease = () => ({ leaseSeconds: 30 }),
     batch = 10,
     atOnce = 2,
     functionMs,
@@ -122,12 +125,10 @@ export function openSite(options: SiteOptions) {
       simulator.violation(`${process.name} must keep polling after any fault, but its loop threw ${String(error)}`),
     )
   }
-  const consumerOf = (process: Process) =>
-    (runner === 'processOnce' ? createOnceLoop : createConsumer)({
-      ...optionsOf(process),
-      ...(runner === 'Lambda consumer' && { retentionSeconds }),
-      queue: createSqsQueue({ client: sqs.clientFor(process), ...urls }),
-    })
+  const consumerOf = (process: Process) => {
+    const parts = { ...optionsOf(process), queue: createSqsQueue({ client: sqs.clientFor(process), ...urls }) }
+    return runner === 'processOnce' ? createOnceLoop(parts, onceLease) : createConsumer({ ...parts, retentionSeconds })
+  }
   if (!hasQueue) for (let n = 0; n < workers; n += 1) scheduler.in(n * 7, employ)
   else
     consume(simulator, {

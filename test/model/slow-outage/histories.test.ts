@@ -214,7 +214,24 @@ describe('no attempt is used up', () => {
   })
 })
 
-describe('a message whose every invocation times out, because DynamoDB is silent,', () => {
+describe('while DynamoDB is silent, a message', () => {
+  describe.each([
+    ['a plain handler', {}],
+    ['a handler that holds its groups', { onDeadLetter: 'hold' }],
+  ] as const)('of %s', (_, options) => {
+    it.each([1, 3, 6, 8, 11, 14, 30])('makes no function of %i s time out in five hours', async (seconds) => {
+      const shop = openShop({ functionMs: seconds * 1000, options })
+      shop.trouble([{ kind: 'dropped' }])
+      shop.write('g')
+      await shop.pass(5 * HOUR)
+
+      expect(shop.processes.filter(({ isAlive }) => !isAlive())).toHaveLength(0)
+      expect(shop.processes.length).toBeLessThan(200)
+      expect(shop.logged('ledger unavailable').length).toBeGreaterThanOrEqual(shop.processes.length - 1)
+      await shop.expectRecovery('g1')
+    })
+  })
+
   it('stays in its queue for 13 days', async () => {
     const shop = openShop({ functionMs: 8000 })
     shop.trouble([{ kind: 'dropped' }])
@@ -231,19 +248,39 @@ describe('a message whose every invocation times out, because DynamoDB is silent
     await shop.pass(HOUR)
     expect(shop.effects).toEqual(['h g1'])
   })
+})
 
-  it.each([
-    [98, 40_000],
-    [99, 340_000],
-  ])('returns after %i earlier receives within %i ms of a crash', async (receives, ms) => {
+describe('after a crash', () => {
+  it.each([1, 99, 600])('a message with %i earlier receives returns when its lease has ended', async (receives) => {
     const shop = openShop({ crashesOnce: true })
     shop.write('g')
     await shop.useUpReceives(receives)
     await shop.crashed()
-    await shop.pass(ms - 10_000)
+    await shop.pass(30_000)
     expect(shop.runs).toEqual([])
     await shop.pass(10_000)
     expect(shop.runs).toHaveLength(1)
+  })
+
+  it.each([2, 3.4])('a job that has worked in pages for %f hours continues within 40 s', async (hours) => {
+    let isDoomed = false
+    const handle = async ({ process, context }: Run) => {
+      if (isDoomed) {
+        isDoomed = false
+        return new Promise(() => process.kill('crashes in its handler'))
+      }
+      await process.clock.sleep(10_000)
+      return context.commit([], { next: shop.runs.length })
+    }
+    const shop = openShop({ handle })
+    shop.write('g')
+    await shop.pass(hours * HOUR)
+    expect(shop.processes.length).toBeGreaterThan(200)
+
+    isDoomed = true
+    await shop.until(() => !isDoomed, MINUTE)
+    const pages = shop.runs.length
+    expect(await shop.until(() => shop.runs.length > pages, 40_000)).toBe(true)
   })
 })
 
@@ -391,8 +428,8 @@ describe('in isolation', () => {
   })
 })
 
-describe('outside Lambda', () => {
-  it('processOnce stops waiting for a commit before its lease ends', async () => {
+describe('processOnce on Lambda', () => {
+  it('stops waiting for a commit before its lease ends', async () => {
     const handle = ({ sleepUntil, commit }: Run) => sleepUntil(28_000).then(() => commit())
     const shop = openShop({ runner: 'processOnce', functionMs: 31_000, crashesOnce: true, handle })
     shop.trouble([SILENT_TABLE])
@@ -403,7 +440,26 @@ describe('outside Lambda', () => {
     await shop.expectRecovery('g1')
   })
 
-  it('a handler that repeats its commit until it succeeds still finishes after the deadline', async () => {
+  it.each([
+    ['the default lease', () => ({}), 0, 'dead'],
+    ["the lease of the guide's recipe", (ms: number) => ({ leaseSeconds: Math.ceil(ms / 1000) + 2 }), 26_000, 'dead'],
+    [
+      'a lease that ends before the timeout',
+      (ms: number) => ({ leaseSeconds: Math.floor(ms / 1000) }),
+      26_000,
+      'handled',
+    ],
+  ])('with %s, and a table that does not answer for an hour', async (_, onceLease, commitsAt, state) => {
+    const handle = ({ sleepUntil, commit }: Run) => sleepUntil(commitsAt).then(() => commit())
+    const shop = openShop({ runner: 'processOnce', onceLease, handle })
+    shop.trouble([SILENT_TABLE], HOUR)
+    shop.write('g')
+    await shop.settle()
+    expect(shop.rows().map(stateOf)).toEqual([state])
+    expect(shop.seen.attempts).toBe(state === 'dead' ? 8 : 0)
+  })
+
+  it('lets a handler that repeats its commit until it succeeds finish after the deadline', async () => {
     const results: unknown[] = []
     const handle = async ({ commit }: Run) => {
       while (results.length === 0)
@@ -419,6 +475,16 @@ describe('outside Lambda', () => {
 
     expect(results).toHaveLength(1)
     await shop.expectRecovery('g1')
+  })
+})
+
+describe('outside Lambda', () => {
+  it.each(['Lambda consumer', 'processOnce'] as const)('a %s waits for a claim beyond its deadline', async (runner) => {
+    const shop = openShop({ runner, canExit: false, functionMs: 2000, onceLease: () => ({ leaseSeconds: 2 }) })
+    shop.trouble([{ ...CLAIMS_AND_RESULTS, mentions: 'INSERT', kind: 'slow', takesMs: 1700 }])
+    shop.write('g')
+    await shop.settle()
+    expect(shop.effects).toEqual(['h g1'])
   })
 
   it('a worker starts its handler although the claim was answered after its deadline', async () => {
@@ -437,5 +503,15 @@ describe('a consumer without a way to SQS', () => {
     shop.write('g')
     await shop.pass(MINUTE)
     expect(shop.logged('check that the function can reach SQS')).toHaveLength(1)
+  })
+
+  it('does not blame the ledger if no time is left to read it', async () => {
+    const shop = openShop({ functionMs: 3000 })
+    shop.trouble([{ target: 'q.fifo', kind: 'dropped' }])
+    shop.write('g')
+    await shop.pass(10 * MINUTE)
+
+    expect(shop.processes.length).toBeGreaterThan(1)
+    expect(shop.logged('ledger unavailable')).toEqual([])
   })
 })
