@@ -88,7 +88,10 @@ export const METRICS = {
    * by longer (`OverdueTimerMs`), that value is reported instead.
    */
   oldestPendingMs: { name: 'OldestPendingMs', unit: 'Milliseconds', gauge: true },
-  /** Outbox rows that are not yet sent. The count stops at 500 for each partition of the `pending` GSI. */
+  /**
+   * Outbox rows that are not yet sent. The count stops at 500 for each partition of the `pending` GSI.
+   * Missing if a sweep cannot query that GSI for pending rows or timers.
+   */
   pendingRows: { name: 'PendingRows', unit: 'Count', gauge: true },
   /**
    * The total number of dead letters in the outbox table. The sweeper counts them every 15 minutes. It reads at most 1
