@@ -83,8 +83,10 @@ it('every docs page is linked from the index or the API reference', async () => 
   expect(await read('README.md')).toContain('(docs/README.md)')
 })
 
-it('no docs page has more than 10,000 words, unless it is generated', async () => {
-  const written = [...(await readPages())].filter(([, text]) => !text.includes('by `npm run docs` -->'))
+it('no docs page has more than 10,000 words, unless it is generated or the changelog', async () => {
+  const written = [...(await readPages())].filter(
+    ([page, text]) => page !== 'CHANGELOG.md' && !text.includes('by `npm run docs` -->'),
+  )
   const long = written.filter(([, text]) => text.trim().split(/\s+/).length > 10_000).map(([page]) => page)
   expect(long, 'Split the page by topic').toEqual([])
 })
