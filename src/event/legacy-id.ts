@@ -1,7 +1,7 @@
 import { type Event, sha256 } from './event.ts'
 
 /*
- * Supports events from this package's first release (commit cf28da9), whose id is a hash of their source and key. Two
+ * Supports events from this package's first release, whose id is a hash of their source and key. Two
  * such events have the same id if a key is reused. So each also carries its creation time, `life`. The ledger uses that
  * time to tell the newer event from a duplicate of the older one.
  */

@@ -272,8 +272,8 @@ function usableId(id: string): string {
 }
 
 /**
- * Returns the event id of a legacy row, which is a hash of its source and key. Rows from the first release (commit
- * cf28da9) have an attribute `instance` instead of `id`.
+ * Returns the event id of a legacy row, which is a hash of its source and key. Rows from the first release
+ * have an attribute `instance` instead of `id`.
  */
 function hashedIdOf(image: RowImage, names: RowNames | undefined): string | undefined {
   if (names === undefined || image['v'] === undefined || image['instance'] === undefined) return undefined

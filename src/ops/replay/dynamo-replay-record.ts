@@ -84,7 +84,7 @@ export async function beginReplay(
 }
 
 /**
- * Reads a replay's checkpoint record in the legacy format of commit cf28da9. A replay that was interrupted before an
+ * Reads a replay's checkpoint record in the format of the first release. A replay that was interrupted before an
  * upgrade must resume with its original id (`round`). With a new id, handlers would run the already replayed events a
  * second time.
  */
@@ -131,7 +131,7 @@ export type ListedReplay = Omit<ReplayRecord, 'position'> & {
 }
 
 /**
- * Lists all unexpired replay records, except those in the legacy format of commit cf28da9. Rejects with AWS SDK errors.
+ * Lists all unexpired replay records, except those in the format of the first release. Rejects with AWS SDK errors.
  */
 export async function listReplays({ dynamo, outboxTable, clock }: CheckedSystem): Promise<readonly ListedReplay[]> {
   if (outboxTable === undefined) return []

@@ -159,7 +159,7 @@ export function checkpointKey(options: ReplayOptions): string {
 }
 
 /**
- * Returns the key that this replay's checkpoint would have in the legacy format of commit cf28da9. Returns undefined if
+ * Returns the key that this replay's checkpoint would have in the format of the first release. Returns undefined if
  * the replay uses an option with which a legacy checkpoint cannot be resumed.
  */
 export function legacyCheckpointKey(options: ReplayOptions): string | undefined {
