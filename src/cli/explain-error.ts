@@ -35,7 +35,7 @@ export function explainError(error: unknown): string {
     return 'The table has no index `pending`, so it is not a complete outbox table. Check --outbox-table and --system, or run `doctor` with them.'
   if (name === UNKNOWN_OPERATION) return `${name}. ${explainUnknownOperation('a request of this command')}`
 
-  return explainConnection(error) ?? explainFile(error) ?? otherwise(name)
+  return explainConnection(error) ?? explainResponse(error) ?? explainFile(error) ?? otherwise(name)
 }
 
 /** The library names an invalid option as its callers pass it. If a flag in `typed` has set it, name that flag instead. */
@@ -46,6 +46,16 @@ export function withFlagName(error: unknown, typed: object): unknown {
   if (!Object.hasOwn(typed, name) || !error.message.startsWith(`${path} `)) return error
   const flag = `--${name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`
   return new OutboxError('INVALID_SETTING', flag + error.message.slice(path.length))
+}
+
+/**
+ * Explains a response that is not in the service's format, such as an HTML page. The SDK then throws its parser's error,
+ * or `Unknown` if it finds no error code. Returns undefined for any other error.
+ */
+function explainResponse(error: unknown): string | undefined {
+  const { name, $response } = Object(error) as { name?: string; $response?: { statusCode?: number } }
+  if ($response === undefined || !['SyntaxError', 'Error', 'Unknown'].includes(name ?? '')) return undefined
+  return `The response (HTTP ${$response.statusCode}) is not in the format of the AWS API. Repeat the command. If it fails again, check your proxy (HTTPS_PROXY, NO_PROXY) and the endpoint (\`AWS_ENDPOINT_URL*\`). What was done stays done.`
 }
 
 /** Explains a file system error. Returns undefined for any other error. */

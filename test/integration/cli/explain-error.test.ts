@@ -13,13 +13,13 @@ import { freePort } from '../../support/free-port.ts'
 
 /** A fake AWS endpoint that returns `answer` for every request. */
 let server: Server
-let answer: { readonly status: number; readonly body: object; readonly date?: string }
+let answer: { readonly status: number; readonly body: object | string; readonly date?: string }
 beforeAll(async () => {
   server = createServer((request, response) => {
     request.resume().once('end', () => {
       if (answer.date !== undefined) response.setHeader('date', answer.date)
       response.writeHead(answer.status, { 'content-type': 'application/x-amz-json-1.1' })
-      response.end(JSON.stringify(answer.body))
+      response.end(typeof answer.body === 'string' ? answer.body : JSON.stringify(answer.body))
     })
   })
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
@@ -99,6 +99,26 @@ it.each<[string, RegExp, string?]>([
 ])('the CLI prints a one-line explanation for the AWS error %s', async (type, says, message) => {
   refuse(type, message)
   expect(await said('list', '--state', 'dead', '--outbox-table', 'orders')).toMatch(says)
+})
+
+const PAGE = '<html><body>ann is blocked<hr></body></html>'
+
+it.each([
+  [200, PAGE],
+  [403, PAGE],
+  [503, PAGE],
+  [403, ''],
+])('the CLI names the proxy and the endpoint for the status %i with the body "%s"', async (status, body) => {
+  answer = { status, body }
+  for (const argv of [['status'], ['list', '--state', 'dead', '--outbox-table', 'orders']]) {
+    const text = await said(...argv)
+    expect(text).toMatch(new RegExp(`HTTP ${status}.*HTTPS_PROXY.*AWS_ENDPOINT_URL`))
+    expect(text).not.toMatch(/SyntaxError|blocked/)
+  }
+})
+
+it('the CLI does not blame a proxy for a `SyntaxError` that no response has caused', () => {
+  expect(explainError(new SyntaxError('Unexpected token'))).not.toContain('proxy')
 })
 
 it.each<[string, Environment, RegExp]>([
