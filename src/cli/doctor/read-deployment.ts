@@ -295,6 +295,7 @@ function mappingOf(mapping: EventSourceMappingConfiguration): MappingFacts {
     retries: mapping.MaximumRetryAttempts,
     maxAgeSeconds: mapping.MaximumRecordAgeInSeconds,
     filters: (mapping.FilterCriteria?.Filters ?? []).flatMap(({ Pattern }) => (Pattern === undefined ? [] : [Pattern])),
+    ...(mapping.KMSKeyArn && !mapping.FilterCriteria?.Filters?.length && { encryptsFilters: true }),
   }
 }
 

@@ -9,6 +9,7 @@ import {
   type MappingFacts,
   missingFinding,
   shellFix,
+  uncheckedFinding,
 } from './deployment.ts'
 
 /** The retry limit and maximum record age that the CDK constructs set on the relay's event source mapping. */
@@ -38,7 +39,7 @@ export function checkRelayMapping(deployment: Deployment): readonly Finding[] {
   if (current === undefined) return [noStreamMapping(names.relay, stream, relayMappings)]
 
   const resource = `mapping of the relay (${current.id})`
-  const { retries = -1, maxAgeSeconds = -1, bisects, filters } = current
+  const { retries = -1, maxAgeSeconds = -1, bisects, filters, encryptsFilters } = current
   const settings: readonly Setting[] = [
     ...commonSettings(current, ONLY_SWEEPER, SKIPS),
     {
@@ -62,10 +63,14 @@ export function checkRelayMapping(deployment: Deployment): readonly Finding[] {
       property: 'bisectBatchOnError',
       change: { BisectBatchOnFunctionError: true },
     },
-    filterSetting(deployment, filters),
+    ...(encryptsFilters ? [] : [filterSetting(deployment, filters)]),
   ]
 
-  return [...findWrong(resource, current.id, settings), ...checkStart(resource, current)]
+  return [
+    ...findWrong(resource, current.id, settings),
+    ...noteEncryptedFilters(resource, current),
+    ...checkStart(resource, current),
+  ]
 }
 
 /** Checks the event source mappings between a consumer's queue and its function. */
@@ -91,6 +96,7 @@ export function checkQueueMappings(consumer: ConsumerFacts): readonly Finding[] 
     return [
       ...findWrong(resource, mapping.id, settings),
       ...checkNoFilter(resource, mapping, ownFunction),
+      ...noteEncryptedFilters(resource, mapping),
       ...(mapping === first ? [] : [secondReader(resource, mapping)]),
     ]
   })
@@ -117,6 +123,20 @@ function checkNoFilter(resource: string, { id, filters }: MappingFacts, isError 
       ),
     },
   ]
+}
+
+/** Encrypting filters is not a mistake, so this is only a note, which passes `--strict`. */
+function noteEncryptedFilters(resource: string, { id, encryptsFilters }: MappingFacts): readonly Finding[] {
+  if (!encryptsFilters) return []
+
+  const advice = 'read them with a role that has kms:Decrypt on that key'
+  const finding = uncheckedFinding({
+    resource: `filters of the ${resource}`,
+    reason: 'encrypted with a KMS key',
+    advice,
+  })
+  const effect = 'A wrong filter would keep events from the function.'
+  return [{ ...finding, note: true, effect, ...shellFix(`aws lambda get-event-source-mapping --uuid ${id}`, advice) }]
 }
 
 function secondReader(resource: string, { functionName }: MappingFacts): Finding {

@@ -111,6 +111,8 @@ export type MappingFacts = {
   readonly retries: number | undefined
   readonly maxAgeSeconds: number | undefined
   readonly filters: readonly string[]
+  /** True if a KMS key encrypts the filters. Lambda does not list them then, so `filters` is empty. */
+  readonly encryptsFilters?: boolean | undefined
 }
 
 export type QueueFacts = {

@@ -53,6 +53,7 @@ async function serveLambda() {
     own: {},
     ownError: '',
     settings: {},
+    mapping: {},
     reserved: {} as Record<string, number>,
     concurrencyError: '',
   }
@@ -75,7 +76,9 @@ async function serveLambda() {
     if (pathname.endsWith('/configuration')) return { Runtime: 'nodejs99.x', Timeout: 30, ...lambda.settings }
     const State = lambda.disabled.has(UUID) ? 'Disabled' : 'Enabled'
     return {
-      EventSourceMappings: [{ UUID, EventSourceArn, State, FunctionResponseTypes: ['ReportBatchItemFailures'] }],
+      EventSourceMappings: [
+        { UUID, EventSourceArn, State, FunctionResponseTypes: ['ReportBatchItemFailures'], ...lambda.mapping },
+      ],
     }
   }
   // Record when the client sends each request. Arrival times would bunch up on a busy machine and cause false
@@ -228,6 +231,15 @@ it('`doctor --strict` notes a reservation without a maximum, passes, and changes
     '(function-0) has a reserved concurrency of 5, but its mapping has no maximum concurrency (note)',
   )
   expect(JSON.parse((await doctor('--fix', '--yes', '--json')).out).fixes).toEqual([])
+})
+
+it('`doctor --strict` notes that it cannot check encrypted filters, and passes', async () => {
+  const { lambda } = await deploy(1)
+  serveAlarms()
+  lambda.mapping = { KMSKeyArn: 'arn:aws:kms:eu-west-1:111111111111:key/filters' }
+  const { code, out } = await doctor('--strict')
+  expect(code).toBe(EXIT.ok)
+  expect(out.replaceAll(/\s+/g, ' ')).toContain('could not be checked (encrypted with a KMS key) (note)')
 })
 
 it('`doctor` finds a stopped verifier through the alarm that the constructs deploy', async () => {

@@ -228,6 +228,12 @@ describe('the `doctor` command', () => {
     expect(findingOf(drift)).toEqual({ text: expect.stringMatching(wrong), fix: undefined })
   })
 
+  it("neither reports the relay's encrypted filters as missing, nor offers to overwrite them", () => {
+    const findings = checkDeployment({ ...sound, ...withMapping({ filters: [], encryptsFilters: true }) })
+    expect(findings).toMatchObject([{ note: true, wrong: 'could not be checked (encrypted with a KMS key)' }])
+    expect(findings[0]?.fix).toBeUndefined()
+  })
+
   const RETRIES = { MaximumRetryAttempts: 10 }
   const AGE = { MaximumRecordAgeInSeconds: 82_800 }
   const RESPONSES = { FunctionResponseTypes: ['ReportBatchItemFailures'] }
