@@ -9,7 +9,7 @@ import { type FoundEvent, hasNames, hasUnreadableBody } from '../find/find-event
 import type { Search } from '../find/search.ts'
 import { pluralize } from '../format.ts'
 import { readHeartbeats } from '../store/dynamo-outbox-rows.ts'
-import { LONGEST_RETENTION_MS, queueName, readQueueDepth, readQueueTimes } from '../store/sqs-queues.ts'
+import { LONGEST_RETENTION_MS, queueName, readDepthWithDelayed, readQueueTimes } from '../store/sqs-queues.ts'
 import { eachCopy } from '../stored-messages/each-copy.ts'
 import { readStoredLetters } from '../stored-messages/stored-letters.ts'
 import { type CheckedSystem, type ConsumerResources, selectsHandler } from '../system.ts'
@@ -197,6 +197,8 @@ const AFTER_PAUSE_MS = 3_600_000
  * window.
  */
 const COUNT_LAG_MS = 120_000
+/** The maximum of a queue's `DelaySeconds`. */
+const LONGEST_DELAY_MS = 900_000
 
 /**
  * Returns how long the relay may keep an outbox row after sending it, in seconds. There can be several values: the
@@ -258,9 +260,9 @@ async function inQueue(
   { keeps, deliveries }: { readonly keeps: readonly number[]; readonly deliveries: Deliveries },
 ): Promise<readonly Remnant[]> {
   const { queueUrl } = consumer
-  const { visible, inFlight, unread } = await readQueueDepth(system.sqs, queueUrl)
+  const { visible, inFlight, delayed, unread } = await readDepthWithDelayed(system.sqs, queueUrl)
   const now = system.clock.now()
-  const seemsEmpty = visible + inFlight === 0 && unread === undefined
+  const seemsEmpty = visible + inFlight + delayed === 0 && unread === undefined
   const suspects = seemsEmpty ? all.filter((event) => lastSent(event, keeps, now) > now - COUNT_LAG_MS) : all
   if (suspects.length === 0) return []
 
@@ -271,6 +273,7 @@ async function inQueue(
     ({ name, end }) => end + AFTER_PAUSE_MS > now && ownerOf({ name, ledger }) === consumer,
   )
   const isFlowing = visible === 0 && unread === undefined && pauses.length === 0
+  const receivedWithinMs = visibilityMs + (delayed > 0 ? LONGEST_DELAY_MS : 0)
   const hasHandler = (name: string): boolean => ownerOf({ name, ledger }) === consumer
   const checkBlock = createBlockCheck(system, { consumer, visibilityMs, hasHandler })
 
@@ -282,7 +285,7 @@ async function inQueue(
     const ended = rows.find((one) => {
       const due = messageDue(one)
       if (due === undefined) return false
-      const goneAt = isFlowing ? due + visibilityMs : one.changed + retentionMs
+      const goneAt = isFlowing ? due + receivedWithinMs : one.changed + retentionMs
       return now < goneAt
     })
     if (ended !== undefined)
@@ -329,7 +332,7 @@ async function inQueue(
     if (rows.length === 0 && seemsEmpty && wasNotMeantFor(deliveries, consumer, event)) return []
 
     const sentAt = deliveries.sent.get(id)?.at ?? lastSent(event, keeps, now)
-    if (isFlowing && state === 'relayed' && (await wasDropped(consumer, event, sentAt + visibilityMs))) return []
+    if (isFlowing && state === 'relayed' && (await wasDropped(consumer, event, sentAt + receivedWithinMs))) return []
 
     return [
       { ...place, text: seemsEmpty ? uncountedText(consumer) : unhandledText(consumer, ledgerEntries, ownerOf), until },

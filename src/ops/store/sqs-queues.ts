@@ -123,22 +123,29 @@ export type QueueDepth = {
  * the others.
  */
 export async function readQueueDepth(client: SQSClient, queueUrl: string): Promise<QueueDepth> {
+  const { delayed: _, ...depth } = await readDepthWithDelayed(client, queueUrl)
+  return depth
+}
+
+/** A message that waits for its queue's `DelaySeconds` is neither visible nor in flight. */
+type DepthWithDelayed = QueueDepth & { readonly delayed: number }
+
+/** Like {@link readQueueDepth}, but also counts the delayed messages. */
+export async function readDepthWithDelayed(client: SQSClient, queueUrl: string): Promise<DepthWithDelayed> {
   try {
-    const { Attributes = {} } = await client.send(
-      new GetQueueAttributesCommand({
-        QueueUrl: queueUrl,
-        AttributeNames: ['ApproximateNumberOfMessages', 'ApproximateNumberOfMessagesNotVisible'],
-      }),
-    )
-    const { ApproximateNumberOfMessages: visible, ApproximateNumberOfMessagesNotVisible: inFlight } = Attributes
-    return { queueUrl, visible: Number(visible ?? 0), inFlight: Number(inFlight ?? 0) }
+    return await requestDepth(client, queueUrl)
   } catch (error) {
-    return { queueUrl, visible: 0, inFlight: 0, unread: errorName(error) }
+    return { queueUrl, visible: 0, inFlight: 0, delayed: 0, unread: errorName(error) }
   }
 }
 
 /** Adds up a queue's visible, in-flight and delayed messages. Rejects with the AWS SDK's errors. */
 export async function countAllMessages(client: SQSClient, queueUrl: string): Promise<number> {
+  const { visible, inFlight, delayed } = await requestDepth(client, queueUrl)
+  return visible + inFlight + delayed
+}
+
+async function requestDepth(client: SQSClient, queueUrl: string): Promise<DepthWithDelayed> {
   const names = [
     'ApproximateNumberOfMessages',
     'ApproximateNumberOfMessagesNotVisible',
@@ -146,7 +153,8 @@ export async function countAllMessages(client: SQSClient, queueUrl: string): Pro
   ] as const
   const request = new GetQueueAttributesCommand({ QueueUrl: queueUrl, AttributeNames: [...names] })
   const { Attributes = {} } = await client.send(request)
-  return names.reduce((sum, name) => sum + Number(Attributes[name] ?? 0), 0)
+  const [visible = 0, inFlight = 0, delayed = 0] = names.map((name) => Number(Attributes[name] ?? 0))
+  return { queueUrl, visible, inFlight, delayed }
 }
 
 /**

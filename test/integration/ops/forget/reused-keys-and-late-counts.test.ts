@@ -157,6 +157,19 @@ describe('while SQS reports a possibly stale message count of 0, `forget`', () =
     expect(await places(shop)).toEqual(['queue'])
   })
 
+  it.each(['sent', 'redriven'])("warns about a %s event that waits for the queue's `DelaySeconds`", async (how) => {
+    const shop = openWiredShop({ visibilitySeconds: 60 })
+    await (how === 'sent' ? shop.write({ key: 'k' }) : shop.order(['k']))
+    shop.queue.setAttributes({ DelaySeconds: '900' })
+    await (how === 'sent' ? shop.relayPending() : redrive(shop.system, { ...ANN, select: { all: true } }))
+    for (const call of ['first', 'second']) {
+      shop.skip(5 * MINUTE)
+      expect(await places(shop), call).toEqual(['queue'])
+    }
+    await shop.run(10 * MINUTE)
+    expect(await places(shop)).toBeUndefined()
+  })
+
   it('reports no remaining data for an event that was sent two minutes ago', async () => {
     const shop = openWiredShop()
     await shop.write({ key: 'k' })
