@@ -188,6 +188,7 @@ export function openWorld(first: number, { isSlow = false } = {}) {
 
   return {
     system,
+    fake,
     queue,
     record,
     finished,
