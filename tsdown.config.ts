@@ -48,6 +48,8 @@ export default defineConfig([
     entry: {
       cli: 'src/cli/bin.ts',
       'demo-consumer': 'src/cli/demo/demo-consumer.ts',
+      'consumer-reader': 'src/cli/template/consumer-reader.ts',
+      'template-editor': 'src/cli/template/template-editor.ts',
       'register-text': 'src/console/loader/register-text.ts',
       'register-tsx': 'src/console/loader/register-tsx.ts',
     },

@@ -1,5 +1,3 @@
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { statSync } from 'node:fs'
 import { devNull } from 'node:os'
 import { pathToFileURL } from 'node:url'
@@ -11,80 +9,20 @@ import {
   loadAdvice,
   loadersOf,
 } from '../../console/loader/loader.ts'
-import {
-  type ConsumerDeclaration,
-  type ConsumerOutline,
-  checkDeclaration,
-  longestTimeLimit,
-  outlineOf,
-} from '../../deployment/declaration.ts'
-import { DEFAULT_CLIENT } from '../../deployment/default-ledger.ts'
+import { type ConsumerOutline, checkDeclaration, longestTimeLimit, outlineOf } from '../../deployment/declaration.ts'
 import { ownPartsOf } from '../../deployment/gaps.ts'
 import { CONSUMER_MARK, consumerEnvironment } from '../../deployment/settings.ts'
 import { REPORT_HOOK_KEY } from '../../handler/task/local-report.ts'
 import { describeFailedCall } from '../../testing/lambda/ask-consumer.ts'
 import { contextFields } from '../../testing/lambda/local-context.ts'
-import { scriptArguments } from '../../testing/lambda/script-arguments.ts'
-import { onScriptMessage, SEND_TO_PARENT } from '../../testing/lambda/script-messages.ts'
 import { type Io, usageError } from '../io.ts'
 import type { DeclaredConsumer } from './consumer-part.ts'
+import type { ReadAnswer } from './consumer-reader.ts'
+import { runChild, TOOK_TOO_LONG } from './run-child.ts'
 
-const LOAD_MS = 60_000
 const MAX_STDERR_LENGTH = 10_000
-/** How long to wait for the rest of the child process's stderr after the process has exited. */
-const DRAIN_MS = 1000
 
-/**
- * The script that loads the user's file in a child process. It is a string for `node -e`, because the CLI is bundled
- * into one file.
- */
-const READER = `
-${SEND_TO_PARENT}
-const answer = (message) => sendToParent(message, () => process.exit())
-const describe = (error, depth = 0) => {
-  const own = typeof error === 'string' ? error : error?.message || (error instanceof Error ? error.name : require('node:util').inspect(error))
-  const causes = depth < 5 ? [error?.cause ?? [], error instanceof AggregateError ? error.errors : []].flat() : []
-  return [own, ...causes.map((cause) => describe(cause, depth + 1))].join('\\nCaused by: ')
-}
-const usesDefaultClient = (ledger) => Object.getOwnPropertyDescriptor(Object(ledger), Symbol.for('${DEFAULT_CLIENT.description}'))?.value(ledger)
-const [, file, reportName] = process.argv
-import(file).then(async (module) => {
-  // CommonJS has its exports in \`default\`.
-  const exported = new Set([...Object.values(module), ...Object.values(Object(module.default))])
-  const options = [...exported].filter((one) => typeof one === 'object' && Array.isArray(one?.handlers))
-  const handler = module.handler ?? module.default?.handler
-  // Without the mark, this may be the handler of an API or a schedule, which would do its work if it were called.
-  const createsConsumer = globalThis[Symbol.for('${CONSUMER_MARK}')] === true
-  const functions = createsConsumer ? [...exported].filter((one) => typeof one === 'function').length : 0
-  if (reportName && createsConsumer && options.length === 0 && typeof handler === 'function') {
-    // As under dev, a consumer reports its outline when it is invoked without messages.
-    let report
-    const reported = new Promise((resolve) => { report = resolve })
-    const context = { ...${JSON.stringify(contextFields('map', 'map'))}, getRemainingTimeInMillis: () => 30000, [Symbol.for(reportName)]: report }
-    let said
-    try {
-      said = await Promise.race([reported, handler({ Records: [] }, context, () => {})])
-    } catch (error) {
-      return answer({ error: describe(error), wasCalled: true })
-    }
-    if (!said?.outline) return answer({ hasOwnLoop: true, functions })
-    options.push(said.outline)
-  }
-  answer({ functions, declarations: options.map(({ name, handlers, ignore, decodeFirst, ledger, outbox }) => ({
-    name, ignore, decodeFirst, ledger: usesDefaultClient(ledger) ? undefined : ledger && {}, outbox: outbox && {},
-    handlers: handlers.map(Object).map(({ name, types, timeoutSeconds, emits, rateLimit }) => ({ name, types, timeoutSeconds, emits, rateLimit })),
-  })) })
-}).catch((error) => answer({ error: describe(error) }))
-`
-
-type Answer = {
-  readonly declarations?: readonly ConsumerDeclaration[]
-  readonly hasOwnLoop?: true
-  /** How many functions the file exports, if it creates a consumer. */
-  readonly functions?: number
-  readonly error?: string
-  /** Whether the file has loaded, and the error is that of its handler. */
-  readonly wasCalled?: true
+type Answer = ReadAnswer & {
   readonly isKilled?: boolean
   /** The end of what the file has written to standard error. */
   readonly stderr?: string
@@ -189,7 +127,6 @@ async function load(file: string, io: Io, wanted: Exports): Promise<Answer> {
   return answer
 }
 
-/** Loads the user's file in a child process, so that its output and timers do not affect the CLI. */
 async function loadWith(
   loader: readonly string[],
   file: string,
@@ -197,30 +134,24 @@ async function loadWith(
   wanted: Exports,
 ): Promise<Answer> {
   const mayInvoke = wanted === 'options-or-handler'
-  const args = [pathToFileURL(file).href, ...(mayInvoke ? [REPORT_HOOK_KEY] : [])]
-  const child = spawn(process.execPath, [...loader, '--no-warnings', ...scriptArguments(READER), ...args], {
-    env: { ...(mayInvoke && PLACEHOLDERS), ...withoutCredentials(process.env) },
-    stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
-    timeout: LOAD_MS,
-    killSignal: 'SIGKILL',
-    signal,
-  })
+  const call = mayInvoke ? { context: contextFields('map', 'map'), reportKey: REPORT_HOOK_KEY } : undefined
+  const request = { consumerMark: CONSUMER_MARK, call }
+  const url = pathToFileURL(file).href
 
   let stderr = ''
-  child.stderr?.setEncoding('utf8').on('data', (text: string) => {
-    stderr = (stderr + text).slice(-MAX_STDERR_LENGTH)
+  const { answer, code } = await runChild('consumer-reader', request, {
+    url,
+    loader,
+    // A file that checks whether it is the main module may need `process.argv[1]` to be a string.
+    args: [url],
+    env: { ...(mayInvoke && PLACEHOLDERS), ...withoutCredentials(process.env) },
+    signal,
+    onStderr: (text) => {
+      stderr = (stderr + text).slice(-MAX_STDERR_LENGTH)
+    },
   })
-  // Close stderr shortly after the child exits. A grandchild process could otherwise keep the pipe open, and 'close'
-  // would never fire.
-  child.once('exit', () => AbortSignal.timeout(DRAIN_MS).addEventListener('abort', () => child.stderr?.destroy()))
 
-  let answer: Answer | undefined
-  onScriptMessage(child, (message: Answer) => {
-    answer ??= message
-  })
-
-  const [code] = await once(child, 'close')
-  const error = code === null ? `it took more than ${LOAD_MS / 1000} s` : `it ended with exit code ${code}`
+  const error = code === null ? `it ${TOOK_TOO_LONG}` : `it ended with exit code ${code}`
   return { ...(answer ?? { error, isKilled: code === null }), stderr }
 }
 
