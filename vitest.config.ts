@@ -20,6 +20,9 @@ const BUILD_SCRIPTS = ['functions/{build,bundle,bundled-packages,sizes}.ts']
 /** By mode. Neither runs all files, so neither can check that each reported case has a test. */
 const REPORTERS: Record<string, string[]> = { quick: ['./test/support/tooling/quiet-reporter.ts'], rest: ['default'] }
 
+/** Runs the files in a random order. With one worker, the same seed repeats that order. */
+const { SHUFFLE_SEED } = process.env
+
 // These tests download nothing, and a proxy could not reach their servers.
 for (const name of Object.keys(process.env)) if (/^(https?|all|no)_proxy$/i.test(name)) delete process.env[name]
 
@@ -38,9 +41,9 @@ export default defineConfig(({ mode }) => {
       env: { ...SETTINGS.env, ...(isShort && { MODEL_RUNS: '0.02' }) },
       // Each worker loads and compiles all code again. More of them pay only in a long run, where tests wait for engines.
       maxWorkers: Math.ceil((isShort ? 1 : 1.5) * availableParallelism()),
-      sequence: { sequencer: ModelsFirst },
+      sequence: SHUFFLE_SEED ? { shuffle: { files: true }, seed: Number(SHUFFLE_SEED) } : { sequencer: ModelsFirst },
       silent: 'passed-only',
-      setupFiles: ['./test/support/tooling/shortcuts.ts', ...SETTINGS.setupFiles],
+      setupFiles: ['./test/support/tooling/shortcuts.ts', './test/support/tooling/clean-up.ts', ...SETTINGS.setupFiles],
       reporters: REPORTERS[mode] ?? ['default', './test/support/tooling/cases-reporter.ts'],
       coverage: { include: IN_PRODUCTION, exclude: BUILD_SCRIPTS, reporter: ['text-summary', 'html'] },
       globalSetup: './test/support/tooling/test-files.ts',

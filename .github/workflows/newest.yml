@@ -33,7 +33,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        test: [model, chaos]
+        test: [model, chaos, order]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:

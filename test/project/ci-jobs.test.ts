@@ -163,9 +163,10 @@ it('`.ci/run --list` prints the job names in the first column', () => {
 it.each([
   ['model', /^seed (\d+): run test:all -- test\/model test\/integration\/hostile$/m],
   ['chaos', /^seed : run chaos -- --minutes 10 --seed (\d+)$/m],
+  ['order', /^seed (\d+): test -- --maxWorkers 1$/m],
 ])('the weekly %s test gets a new seed, and a failure ends with the command that repeats it', (test, started) => {
-  const script = `npm() { echo "seed $MODEL_SEED: $*"; return 3; }; export -f npm; bash .ci/explore.sh ${test}`
-  const env = { ...process.env, MODEL_SEED: '', GITHUB_STEP_SUMMARY: '' }
+  const script = `npm() { echo "seed $MODEL_SEED$SHUFFLE_SEED: $*"; return 3; }; export -f npm; bash .ci/explore.sh ${test}`
+  const env = { ...process.env, MODEL_SEED: '', SHUFFLE_SEED: '', GITHUB_STEP_SUMMARY: '' }
   const seeds = [1, 2].map(() => {
     const { status, stdout } = spawnSync('bash', ['-c', script], { cwd: ROOT, encoding: 'utf8', env })
     const [, seed] = started.exec(stdout) ?? []

@@ -4,6 +4,7 @@ import { keepAlive } from '../../../src/base/keep-alive.ts'
 import { defineEvent } from '../../../src/event/define-event.ts'
 import { on } from '../../../src/handler/define/handler.ts'
 import { processOnce } from '../../../src/handler/process-once.ts'
+import { memoryOf } from '../../../src/handler/task/memory.ts'
 import { createPauses } from '../../../src/ledger/pauses/dynamo-pauses.ts'
 import { createOutbox } from '../../../src/outbox/transact/create-outbox.ts'
 import { createConsumerKit, FUNCTION_MS, START } from '../../support/consumer-kit.ts'
@@ -18,6 +19,8 @@ beforeEach(() => {
   vi.useFakeTimers({ now: START, toFake: ['setTimeout', 'clearTimeout', 'Date'] })
 })
 afterEach(() => {
+  // These handlers never end, so later tests on the system clock would seem to run beside them.
+  memoryOf({} as never, systemClock).handlerCalls.running = 0
   vi.useRealTimers()
   vi.unstubAllEnvs()
 })

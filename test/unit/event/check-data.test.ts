@@ -204,7 +204,8 @@ describe('the error for a payload that fails its schema', () => {
 it('an event is still written if its schema throws during the check for undeclared payload properties', async () => {
   const transform = vi.fn((): object => throwError('only once')).mockReturnValueOnce({})
   const event = typed(z.object({ id: z.number() }).transform(transform), { id: 1 })
-  const outbox = createOutbox({ tableName: 'outbox', region: 'eu-west-1' })
+  const logger = { info: vi.fn(), warn: vi.fn(), error: vi.fn() }
+  const outbox = createOutbox({ tableName: 'outbox', region: 'eu-west-1', logger })
   expect(await outbox.transact({ events: [event], send: async () => {} })).toMatchObject({ duplicate: false })
   expect(transform.mock.results[1]?.type).toBe('throw')
 })
