@@ -91,6 +91,8 @@ type BundledFunctionProps = {
   readonly options: FunctionOptions
 }
 
+const DEFAULT_HANDLER = 'index.handler'
+
 /** Older versions of the CDK have no `Runtime.NODEJS_24_X`. */
 const NODE_24 = new Runtime('nodejs24.x', RuntimeFamily.NODEJS, { supportsInlineCode: true })
 
@@ -124,7 +126,7 @@ export function createBundledFunction(scope: Construct, id: string, props: Bundl
       ? new LambdaFunction(scope, id, {
           ...settings,
           code: Code.fromAsset(bundleFolder(code)),
-          handler: 'index.handler',
+          handler: DEFAULT_HANDLER,
         })
       : new NodejsFunction(scope, id, { ...settings, entry, handler: code, bundling: BUNDLING })
   if (entry === undefined) {
@@ -150,10 +152,14 @@ export function useAllDestinations(sender: IFunction): void {
   const exported = plainFunctions.get(sender)
   if (!plainFunctions.delete(sender)) return
 
-  const asset = new Asset(sender, 'AllDestinations', { path: bundleFolder('all-destinations'), deployTime: true })
+  // Another handler on our code is a wrapper from a layer, such as Datadog's, and must stay. Without one, use the named
+  // export: a deployed bundle may lack `handler`, and CloudFormation does not update handler and code in one step.
   const resource = sender.node.defaultChild as CfnFunction
+  const isWrapped = resource.handler !== DEFAULT_HANDLER && bundleOf(sender) !== 'entry'
+  if (!isWrapped) resource.handler = `index.${exported}`
+
+  const asset = new Asset(sender, 'AllDestinations', { path: bundleFolder('all-destinations'), deployTime: true })
   resource.code = { s3Bucket: asset.s3BucketName, s3Key: asset.s3ObjectKey }
-  resource.handler = `index.${exported}`
   asset.addResourceMetadata(resource, 'Code')
   prebuiltCode.set(sender, resource.code)
 }
