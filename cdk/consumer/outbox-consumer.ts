@@ -1,4 +1,4 @@
-import { Annotations, type Duration, Lazy, RemovalPolicy, Stack, Token } from 'aws-cdk-lib'
+import { Annotations, type Duration, Lazy, RemovalPolicy, Resource, Stack, Token } from 'aws-cdk-lib'
 import type { Metric, MetricOptions } from 'aws-cdk-lib/aws-cloudwatch'
 import type { ITable } from 'aws-cdk-lib/aws-dynamodb'
 import type { Grant, IGrantable } from 'aws-cdk-lib/aws-iam'
@@ -21,6 +21,7 @@ import { consumerEnvironment, VARIABLES } from '../../src/deployment/settings.ts
 import { LEDGER_TABLE } from '../../src/table/definition.ts'
 import { ifResolved, isCrossEnvironment } from '../destinations/routes.ts'
 import { ACTIONS, grantActions, grantOnQueue, grantOnTable, grantSend } from '../grants.ts'
+import { warnIfIneffective } from '../ineffective-grant.ts'
 import { checkProps } from '../mistyped-props.ts'
 import { createAlarms } from '../monitoring/alarms.ts'
 import { type ConsumerAlarmOptions, consumerAlarms } from '../monitoring/consumer-alarms.ts'
@@ -311,7 +312,9 @@ export class OutboxConsumer extends Construct {
 
   /** Allows `sqs:SendMessage` on the queue. Also works for a grantee in another account. */
   grantSend(grantee: IGrantable): Grant {
-    return grantSend(this.queue, grantee)
+    const grant = grantSend(this.queue, grantee)
+    // The queue's policy can name any principal, but the CDK cannot change that of an imported queue.
+    return Resource.isOwnedResource(this.queue) ? grant : warnIfIneffective(this, 'grantSend', grantee, grant)
   }
 
   /**
@@ -332,6 +335,7 @@ export class OutboxConsumer extends Construct {
       .combine(grantOnTable(ledgerTable, operator, onLedger))
       .combine(this.grantSend(operator))
       .combine(grantDiscovery(this, operator))
+    warnIfIneffective(this, 'grantOperate', grantee, grant)
     return withFunctions(grant, operator, [this.handler], [this.mapping])
   }
 
@@ -342,7 +346,7 @@ export class OutboxConsumer extends Construct {
    */
   grantVerify(grantee: IGrantable): Grant {
     const use = { actions: ACTIONS.verifyLedger, index: LEDGER_TABLE.index, key: ACTIONS.receiveKey }
-    return grantOnTable(this.ledgerTable, grantee, use)
+    return warnIfIneffective(this, 'grantVerify', grantee, grantOnTable(this.ledgerTable, grantee, use))
   }
 
   /**

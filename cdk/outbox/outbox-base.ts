@@ -10,6 +10,7 @@ import { VARIABLES } from '../../src/deployment/settings.ts'
 import { OUTBOX_TABLE } from '../../src/table/definition.ts'
 import { setEnvironment } from '../consumer/consumer-function.ts'
 import { ACTIONS, grantOnTable } from '../grants.ts'
+import { warnIfIneffective } from '../ineffective-grant.ts'
 import { ownMetric } from '../monitoring/metrics.ts'
 import { warnOfOldRuntime } from '../old-runtime.ts'
 import { grantDiscovery } from '../operator-grants.ts'
@@ -61,24 +62,27 @@ export abstract class OutboxBase extends Construct implements ITransactionalOutb
     const role = grantee.grantPrincipal
     if (Construct.isConstruct(role) && Resource.isOwnedResource(role) && Resource.isOwnedResource(this.table))
       noteReference(role, this.table)
-    return grantOnTable(this.table, grantee, { actions: ACTIONS.enqueue, key: ACTIONS.writeKey })
+    const grant = grantOnTable(this.table, grantee, { actions: ACTIONS.enqueue, key: ACTIONS.writeKey })
+    return warnIfIneffective(this, 'grantEnqueue', grantee, grant)
   }
 
   /** Lets the grantee read events. */
   grantRead(grantee: IGrantable): Grant {
-    return grantOnTable(this.table, grantee, {
+    const grant = grantOnTable(this.table, grantee, {
       actions: ACTIONS.read,
       index: OUTBOX_TABLE.index,
       scansIndex: true,
       key: ACTIONS.readKey,
     })
+    return warnIfIneffective(this, 'grantRead', grantee, grant)
   }
 
   /** Lets the grantee use the CLI on the outbox table. */
   grantOperate(grantee: IGrantable): Grant {
     const operator = withinPolicyLimits(grantee)
     const onTable = { actions: ACTIONS.operate, index: OUTBOX_TABLE.index, scansIndex: true, key: ACTIONS.writeKey }
-    return grantOnTable(this.table, operator, onTable).combine(grantDiscovery(this, operator))
+    const grant = grantOnTable(this.table, operator, onTable).combine(grantDiscovery(this, operator))
+    return warnIfIneffective(this, 'grantOperate', grantee, grant)
   }
 
   /** Returns a metric of the relay and the sweeper. */
