@@ -9,6 +9,7 @@ import { mergeAlike } from '../../ops/unchecked.ts'
 import type { ConsoleInfo } from '../views/api.ts'
 import { TruncatedList, type TruncateOptions } from './collapsible.tsx'
 import { now } from './now.ts'
+import { relativeTime } from './relative-time.ts'
 
 export const AboutContext = createContext<ConsoleInfo>({ mode: 'console', title: '', options: '' })
 
@@ -17,14 +18,7 @@ export function useAbout(): ConsoleInfo & { readonly isDev: boolean } {
   return { ...about, isDev: about.mode === 'dev' }
 }
 
-const RELATIVE = new Intl.RelativeTimeFormat('en', { numeric: 'auto', style: 'short' })
 const EXACT = new Intl.DateTimeFormat('en', { dateStyle: 'medium', timeStyle: 'medium' })
-const UNITS = [
-  ['day', 86_400_000],
-  ['hour', 3_600_000],
-  ['minute', 60_000],
-  ['second', 1000],
-] as const
 
 /** Renders a relative time such as `5 min. ago`, with the exact time in a tooltip. */
 export function Time({ at }: { readonly at: number | undefined }) {
@@ -33,7 +27,7 @@ export function Time({ at }: { readonly at: number | undefined }) {
   const date = new Date(at)
   return (
     <time dateTime={date.toISOString()} title={EXACT.format(date)}>
-      {ago(at - now.value)}
+      {relativeTime(at - now.value)}
     </time>
   )
 }
@@ -92,11 +86,6 @@ export function NameList({ names }: { readonly names: readonly string[] }) {
       )}
     </>
   )
-}
-
-function ago(ms: number): string {
-  const [unit, size] = UNITS.find(([, length]) => Math.abs(ms) >= length) ?? ['second', 1000]
-  return RELATIVE.format(Math.trunc(ms / size), unit)
 }
 
 export function ErrorAlert({ text }: { readonly text: string | undefined }) {

@@ -29,20 +29,24 @@ const MAX_LINES = 200
 const MAX_TIMERS = 100
 /** The maximum number of events that a search reads for each state, such as pending, retrying or dead. */
 const MAX_SEARCHED = 1000
+/** A text with fewer characters occurs in many UUIDs by chance. */
+const MIN_ID_PART = 4
 
 /**
  * Implements the console's search box. Returns the events whose id, type, source, key or group contains `text`, newest
  * first. In a deployed system, only unfinished events are searched this way.
  *
  * If nothing matches, `text` is looked up directly: as a full event id, as an event key, or as a source and a key with
- * a space between them. Last, it is tried as a timer's whole name, with or without its source.
+ * a space between them. Next, it is tried as a timer's whole name, with or without its source. A short text counts as
+ * a part of an id only if all of that finds nothing.
  */
 export async function findEvents(system: CheckedSystem, text: string, dev: DevTools | undefined): Promise<EventList> {
   const { events, ...searched } = await (dev === undefined ? listOpenEvents(system) : listLocalEvents(system, dev))
 
   const search = async (wanted: string): Promise<readonly EventLine[]> => {
+    const fitsId = (id: string): boolean => (wanted.length < MIN_ID_PART ? id === wanted : contains(id, wanted))
     const fits = ({ id, type, source, key, group }: EventLine): boolean =>
-      [id, type, source, key, group].some((name) => name?.toLowerCase().includes(wanted.toLowerCase()))
+      fitsId(id) || [type, source, key, group].some((name) => contains(name, wanted))
     const fitting = events.filter(fits).sort(newestFirst)
     return fitting.length > 0 || wanted === '' ? fitting : findByName(system, wanted, events)
   }
@@ -50,9 +54,15 @@ export async function findEvents(system: CheckedSystem, text: string, dev: DevTo
   let found = await search(text)
   for (const spelling of spellingsOf(text).slice(1)) if (found.length === 0) found = await search(spelling)
   for (const spelling of spellingsOf(text)) if (found.length === 0) found = await findByTimer(system, spelling, events)
+  for (const spelling of spellingsOf(text))
+    if (found.length === 0) found = events.filter(({ id }) => contains(id, spelling)).sort(newestFirst)
 
   const more = searched.more || found.length > MAX_LINES
   return { ...searched, events: found.slice(0, MAX_LINES), more, isCut: searched.more, kinds: countKinds(found) }
+}
+
+function contains(name: string | undefined, text: string): boolean {
+  return (name ?? '').toLowerCase().includes(text.toLowerCase())
 }
 
 /** Lists the scheduled events (timers), the soonest first. */

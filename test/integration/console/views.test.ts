@@ -1,4 +1,4 @@
-import { afterAll, expect, it } from 'vitest'
+import { afterAll, expect, it, onTestFinished } from 'vitest'
 import { readEventDetails } from '../../../src/console/views/event-details.ts'
 import { findEvents, listTimers } from '../../../src/console/views/event-lists.ts'
 import { on } from '../../../src/handler/define/handler.ts'
@@ -65,4 +65,23 @@ it.each([
 
 it('the console lists timers with their names', async () => {
   expect(await listTimers(system)).toMatchObject({ events: [{ timer: 'unpaid/17' }], more: false })
+})
+
+it('a short search prefers names to ids, and a part of an id still finds its event', async () => {
+  const own = await startSystem(createFakeDynamo().client, {
+    shipping: { handlers: [on('parcel.lost', 'ship', fail, { maxAttempts: 1 }), on('order.placed', 'note', () => {})] },
+  })
+  onTestFinished(own.stop)
+  const uuid = '3fa9c1d2-5b0e-4c47-9a53-0d1f6c2e8b74'
+  const sources = { [uuid]: 'shop', first: 'depot-A9', second: 'depot-5b0e' }
+  for (const [id, source] of Object.entries(sources))
+    own.send(JSON.stringify({ specversion: '1.0', id, source, type: 'parcel.lost' }))
+  const handled = await own.write({ key: 'c1' })
+  await own.run()
+  const find = async (text: string) => (await findEvents(own.system, text, undefined)).events.map(({ id }) => id).sort()
+
+  expect(await find('a9')).toEqual(['depot-A9/first'])
+  expect(await find('c1')).toEqual([handled])
+  expect(await find('5b0e')).toEqual([uuid, 'depot-5b0e/second'])
+  for (const part of ['3FA', ' 3f ', '3fa9c1d2', '0d1f6c2e8b74']) expect(await find(part)).toEqual([uuid])
 })
