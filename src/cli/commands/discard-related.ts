@@ -83,7 +83,7 @@ export async function stopReport(
     scope === 'related' ? summary : { ...summary, ...omitUndefined({ handled: undefinedIfEmpty(stopped.handled) }) }
   return {
     json: withTarget(json, target, tallyOf(summary)),
-    text: [describeTarget(target, yes ? createTally() : tallyOf(work)), describeStop(stopped, scope, yes)],
+    text: [describeTarget(target, yes ? createTally() : tallyOf(work)), describeStop(stopped, scope, yes, handler)],
     hints: [
       options.json && followUpWarning(stopped, yes),
       summary.missing?.some(separatorIn) && ONE_ID_EACH,
@@ -131,7 +131,12 @@ function idLines(ids: readonly string[] = []): Block {
   return truncatedList(ids, (first) => first.map((id) => verbatim(`  ${shellQuote(id)}`)))
 }
 
-function describeStop(result: StopFanOutResult, scope: StopScope, isDone: boolean): Block {
+function describeStop(
+  result: StopFanOutResult,
+  scope: StopScope,
+  isDone: boolean,
+  selected: string | undefined,
+): Block {
   const { summary, work, events, handled } = result
   const { missing } = summary
   const { effects, precautions = 0, running, spared = {}, woken, leftover, withoutHandler, problems = [] } = summary
@@ -154,7 +159,7 @@ function describeStop(result: StopFanOutResult, scope: StopScope, isDone: boolea
     scope === 'unfinished' && rows > 0 && 'Follow-up events are left alone.',
     followUpWarning(result, isDone),
     handled.length > 0 && [
-      `! ${pluralize(handled.length, 'event was', 'events were')} already handled by at least one handler. Discarding does not undo that work, or stop a replay of it that is already queued:`,
+      `! ${pluralize(handled.length, 'event was', 'events were')} already handled by ${selected ?? 'at least one handler'}. Discarding does not undo that work, or stop a replay of it that is already queued:`,
       idLines(handled),
     ],
     isDone &&

@@ -304,6 +304,15 @@ describe.for(['--related', '--unfinished'])('`discard %s`', (flag) => {
     expect(await shop.ran()).toEqual(['pay a', 'pay a', 'send a'])
   })
 
+  it('names the selected handler when it counts handled events', async () => {
+    const shop = await openShop()
+    const [id] = await shop.queued('a')
+    await shop.run()
+
+    expect((await shop.cli(flag, id)).words).toContain('1 event was already handled by at least one handler.')
+    expect((await shop.cli(flag, id, '--handler', 'shop/pay')).words).toContain('already handled by shop/pay.')
+  })
+
   it('discards nothing for a source and several keys, which are the ids of other events', async () => {
     const shop = await openShop()
     const keys = await shop.queued('a', 'b')

@@ -58,6 +58,17 @@ it.for<[string, Buffer]>([
   expect(listDuplicates(bytes, PERIOD)).toMatchObject({ code: 0, lines: queued('c') })
 })
 
+it('refuses a file in Windows-1252, whose different names would look like copies', () => {
+  const text = JSON.stringify({ events: [event('a', 'Müller'), event('b', 'Möller')], more: false })
+  const err = expect.stringContaining('events.json has an unsupported encoding')
+
+  expect(listDuplicates(Buffer.from(text, 'latin1'), PERIOD)).toEqual({ code: 2, lines: [], err })
+})
+
+it('does not blame the encoding if the file ends within a character', () => {
+  expect(listDuplicates(Buffer.from(FILE).subarray(0, FILE.indexOf('é') + 1), PERIOD).err).toContain('is cut off')
+})
+
 it.for([
   ['nothing', '', 'is empty'],
   ['only a BOM and a line break', '\ufeff\r\n', 'is empty'],
