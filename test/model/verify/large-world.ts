@@ -36,6 +36,7 @@ export async function openLargeWorld({ isPaused = false } = {}) {
     if (fate !== 'young') await world.deliver()
     const newest = [...world.record.keys()].at(-1)
     const row = outbox.items().find(({ id }) => id?.S === newest) ?? expect.fail()
+    outbox.delete('G#shop/g', row['sk']?.S ?? '')
     return { row, results: ledger.items().filter(({ pk }) => pk?.S === row['id']?.S) }
   }
   const handled = await writeOriginal('handled')

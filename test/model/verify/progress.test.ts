@@ -41,7 +41,7 @@ describe('a long group', LONG, () => {
     world.add('long', 'handled')
     world.add('long', 'unfinished', 6400)
     expect(await world.verify({ latencyMs: 100 })).toMatchObject({ ok: false, unaccounted: 400, waiting: 6400 })
-    await world.finishScan(SMALL_LEDGER)
+    await world.finishScan({ latencyMs: 100, readCapacity: 15 })
     expect(await world.recorded()).toEqual(lost)
   })
 
