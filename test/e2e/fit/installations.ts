@@ -1,6 +1,7 @@
 import { engineFor } from '../../../src/testing/dynamodb/dynamo-engine.ts'
 import { HANG_MS } from '../../support/hang.ts'
 import { createCdkProject, type Shell, useCdkProject } from './cdk-init.ts'
+import { createMonitoredProject, useMonitoredProject } from './monitoring.ts'
 
 /** Packages that a user may have, and the projects that use them. */
 export type Installation = {
@@ -199,6 +200,26 @@ export const INSTALLATIONS: readonly Installation[] = [
       { ...BUNDLER, ...NODE },
       { ...ES, ...NODE_TEST },
       { ...BUNDLER, ...ESBUILD },
+    ],
+  },
+  {
+    title: 'Sentry, OpenTelemetry',
+    packages: [
+      ...aws('latest'),
+      ...typescript('7'),
+      ...['esbuild', '@sentry/aws-serverless'],
+      ...['api', 'core', 'context-async-hooks', 'sdk-trace', 'instrumentation-aws-lambda'].map(
+        (name) => `@opentelemetry/${name}`,
+      ),
+    ],
+    projects: [
+      {
+        module: 'ES module',
+        moduleResolution: 'nodenext',
+        runner: 'Node',
+        create: createMonitoredProject,
+        use: useMonitoredProject,
+      },
     ],
   },
   {

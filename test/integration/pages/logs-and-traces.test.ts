@@ -155,10 +155,12 @@ it('the error-tracking sample reports handler errors, but not `retryLater`', asy
   const error = new Error('no carrier')
   const ship = vi.fn().mockRejectedValueOnce(retryLater()).mockRejectedValueOnce(error)
   const capture = vi.fn()
+  const tracker = { captureException: capture, withIsolationScope: vi.fn((run) => run()) }
   const handlers = [on('order.placed', 'ship', ship)]
-  const kit = createConsumerKit({ handlers, consumer: { around: reportErrors(capture) } })
+  const kit = createConsumerKit({ handlers, consumer: { around: reportErrors(tracker) } })
   kit.sqs.queue.accept({ MessageBody: bodyFor(rowNames({ n: 1 })), MessageGroupId: 'a' })
   await kit.drain()
   expect(capture.mock.calls).toEqual([[error, { extra: { id: expect.any(String), type: 'order.placed', attempt: 1 } }]])
   expect(ship).toHaveBeenCalledTimes(3)
+  expect(tracker.withIsolationScope).toHaveBeenCalledTimes(3)
 })
